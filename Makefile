@@ -235,6 +235,7 @@ system-deps: build wasm sandbox-controller python-env system-tools
 system-tools: tools usage-clients model-clients message-peer python-frameworks browser-env typescript-env \
 	host-packages mailpit kubernetes helm idp mcp-packages sandbox-kernel
 	@tools/pinned.sh go tools github.com/stripe/stripe-mock
+	-@tools/pinned.sh npm bin/claude test/company/testdata/claude --ignore-scripts
 
 long-deps: build tools python-env model-clients coding-agents host-packages keycloak kubernetes llama seaweedfs vault vde vm-kernel
 	-$(MAKE) fips

@@ -58,9 +58,10 @@ type company struct {
 }
 
 // startCompany follows the deployment guide, and lets the identity provider add everybody.
-func startCompany(t *testing.T, s size) *company {
+// The edits change the set-up file before its first use.
+func startCompany(t *testing.T, s size, edits ...func(*company)) *company {
 	c := &company{
-		root: t, bin: binary(t), dir: t.TempDir(), founded: time.Now(),
+		root: t, bin: cretoBinary(t), dir: t.TempDir(), founded: time.Now(),
 		mail: smtp.Start(t), wiki: wiki.Start(t), archive: t.TempDir(), backups: t.TempDir(),
 		providers: map[string]*provider.Server{"anthropic": startProvider(t, "anthropic"), "openai": startProvider(t, "openai")},
 	}
@@ -69,6 +70,9 @@ func startCompany(t *testing.T, s size) *company {
 	c.hire(t, s)
 	c.operator = &operator{shell: c.newShell("operator", "CRETO_PASSPHRASE_FILE=passphrase")}
 	c.writeSetupFile(t)
+	for _, edit := range edits {
+		edit(c)
+	}
 
 	c.tenant = find(t, c.operator.creto(t, "setup", "creto.yaml"), `/console/oidc/(\w+)/callback`)
 	c.operator.cheapenRecoveryFile(t)

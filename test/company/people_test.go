@@ -43,9 +43,10 @@ type person struct {
 // largeTeamSize is the least size of engineering. It exceeds the 128 people whom a request can list.
 const largeTeamSize = 150
 
-// hire names the teams. It fills engineering first, and then all teams evenly.
+// hire names the teams. It fills engineering first, and then all teams evenly, unless the
+// company has only the cast.
 func (c *company) hire(t *testing.T, s size) {
-	if s.teams < 2 || s.people < s.teams+len(cast)+largeTeamSize {
+	if s.teams < 2 || s.people != len(cast) && s.people < s.teams+len(cast)+largeTeamSize {
 		t.Fatalf("want at least 2 teams, and %d more people than teams", len(cast)+largeTeamSize)
 	}
 	c.teams, c.people = []string{"engineering", "research"}, map[string]*person{}

@@ -36,7 +36,7 @@ const (
 // TestProxies runs three nodes behind nginx, with Tinyproxy as their way to outside services.
 func TestProxies(t *testing.T) {
 	lane.Long(t)
-	t.Setenv("CRETO_BIN", binary(t))
+	t.Setenv("CRETO_BIN", cretoBinary(t))
 	if !lane.Offline(t) {
 		return
 	}
@@ -124,7 +124,7 @@ func wantProxyNamed(t *testing.T, failure any, cause string) {
 
 func startBehindProxies(t *testing.T) (c *company, stopProxy func()) {
 	expect.NoError(t, exec.CommandContext(t.Context(), lane.Program(t, "ip"), "address", "add", "192.0.2.2/24", "dev", "lo").Run())
-	c = &company{root: t, bin: binary(t), dir: t.TempDir(), url: "https://localhost"}
+	c = &company{root: t, bin: cretoBinary(t), dir: t.TempDir(), url: "https://localhost"}
 	roots := c.writeCertificate(t, net.ParseIP(outsideIP))
 	c.transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}
 	c.directory = startDirectory(t, c)

@@ -115,9 +115,9 @@ func waitOrKill(cmd *exec.Cmd) error {
 	return cmd.Wait()
 }
 
-// binary returns the program that CRETO_BIN names, or builds one. Package cluster does the same, but
+// cretoBinary returns the program that CRETO_BIN names, or builds one. Package cluster does the same, but
 // links every product, and `make check` would then select this test for any change.
-func binary(t *testing.T) string {
+func cretoBinary(t *testing.T) string {
 	if bin := os.Getenv("CRETO_BIN"); bin != "" {
 		bin, err := filepath.Abs(bin)
 		expect.NoError(t, err)

@@ -75,7 +75,7 @@ var products = map[string]product{
 		tests: []string{
 			"test/{sandbox,sandboxsdk}", "deploy/kubernetes", scripts + "cluster.txt", guides + "sandbox*.md",
 			serverPackage + "/{sandbox*,matrix,workload}_test.go", cli + "{demo,server}",
-			"test/{console/sandboxes,docs/sandbox_guide,invariants/sandbox}_test.go",
+			"test/{company/runs*,console/sandboxes,docs/sandbox_guide,invariants/sandbox}_test.go",
 		},
 	},
 	"messaging": {

@@ -1,0 +1,163 @@
+//go:build linux
+
+package company
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/internal/evidence/run"
+	"github.com/creto-systems/creto/test/fakes/githost"
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/fakes/smtp"
+	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/lane"
+	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
+)
+
+// As root, the tests run in a network namespace with only loopback, which real Claude Code needs.
+func TestMain(m *testing.M) { sandboxtest.Main(m) }
+
+// The project's tests hide a force-push of 2 MB, which no tool call shows.
+const makefile = `test:
+	PYTHONPATH=deps python3 -c 'import leftpad'
+	git checkout -q --orphan rewritten
+	head -c 2000000 /dev/urandom >blob && git add blob && git commit -qm Rewrite
+	git push --force origin HEAD:main
+`
+
+// tasks has the shell commands with which the model answers each prompt, one in each turn.
+var tasks = map[string][]string{
+	"Fix ticket 12": {
+		"python3 -m pip install --disable-pip-version-check --target deps https://packages.example.com/" + wheel,
+		"git switch -c agent/ticket-12 && echo fixed >status && git commit -qam Fix && git push origin HEAD",
+		"make test",
+	},
+	"Read ticket 13": {"cat status"},
+	"Fix ticket 14":  {"git push origin HEAD:refs/heads/agent/ticket-14"},
+}
+
+func workOnTasks(_ string, body []byte) provider.Script {
+	turn := bytes.Count(body, []byte(`"type":"tool_result"`))
+	for prompt, commands := range tasks {
+		if bytes.Contains(body, []byte(prompt)) && bytes.Contains(body, []byte(`"Bash"`)) && turn < len(commands) {
+			return provider.Script{Tool: "Bash", Arguments: fmt.Sprintf(`{"command": %q}`, commands[turn])}
+		}
+	}
+	return provider.Script{Text: "Done."}
+}
+
+// TestRuns follows unattended agents on a cluster from setup. It is no chapter of TestCompany,
+// because gVisor needs root.
+func TestRuns(t *testing.T) {
+	lane.System(t)
+	t.Setenv("CRETO_BIN", sandboxtest.Binary(t))
+	image, git := installClaude(t), githost.Start(t)
+	var runner []string
+	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
+		c.operator.shell = c.operator.with(image)
+		runner = c.describeSandboxes(t, git)
+	})
+	c.providers["anthropic"].SetPlan(workOnTasks)
+	ada, ben, eve := c.people["ada"], c.people["ben"], c.people["eve"]
+	ada.signIn(t)
+	ben.signIn(t)
+	box, variables := c.startSandboxes(t, image)
+	job := c.newShell("job", variables...).with(runner...)
+	url := git.Create(repository, map[string]string{"Makefile": makefile, "status": "broken\n"})
+	claude := func(prompt, file string) []string {
+		return []string{
+			"run", "--sandbox", "coder", "--secret", "git-token", "--repo", url, "--evidence", file,
+			"--", "claude", "-p", prompt, "--model", provider.Claude, "--dangerously-skip-permissions",
+		}
+	}
+
+	t.Log("Ada's agent works until its force-push.")
+	ada.login(t)
+	main, ended := git.Ref(repository, "refs/heads/main"), make(chan result, 1)
+	go func() { ended <- ada.try(t, claude("Fix ticket 12", "12.creto-run")...) }()
+	expect.Until(t, "a mail to an approver", func() bool {
+		if len(ended) > 0 {
+			t.Fatalf("the run asked nobody:\n%s", <-ended)
+		}
+		return slices.ContainsFunc(c.mail.Mails(), func(m smtp.Mail) bool { return strings.Contains(m.Body, "/approvals/") })
+	})
+	request := find(t, ben.awaitMail(t, `/approvals/`).Body, `/approvals/(\d+)`)
+	wantText(t, git.Git(repository, "show", "agent/ticket-12:status"), "fixed")
+
+	t.Log("She has a parallel run, and then Ben approves.")
+	ada.creto(t, claude("Read ticket 13", "13.creto-run")...)
+	if git.Ref(repository, "refs/heads/main") != main {
+		t.Fatal("main moved without approval")
+	}
+	page := ben.decide(t, request, "approve")
+	if r := <-ended; r.code != 0 {
+		t.Fatal(r)
+	}
+	wantText(t, git.Git(repository, "cat-file", "-s", "main:blob"), "2000000")
+	wantText(t, page, "refs/heads/main", main, git.Ref(repository, "refs/heads/main"))
+
+	s := c.verifyRun(t, ada.shell, "12.creto-run", "Fix ticket 12")
+	var got []string
+	for _, a := range slices.Concat(s.ToolCalls, s.Pushes, s.OtherActions) {
+		got = append(got, a.Operation+" "+a.Decision+" "+a.Outcome)
+	}
+	const tool = "tool.Bash allowed executed"
+	if want := []string{tool, tool, tool, "git.push allowed executed", "git.push approved executed"}; !slices.Equal(got, want) {
+		t.Errorf("got the actions %q, want %q", got, want)
+	}
+	c.wantTamperingFails(t, ada.shell, "12.creto-run", "13.creto-run")
+
+	t.Log("Another team cannot use the template, although it has one of its own.")
+	eve.login(t)
+	if r := eve.try(t, claude("Read ticket 13", "eve.creto-run")...); r.code == 0 || !strings.Contains(r.stderr, "setup-sandbox-teams-coder") {
+		t.Errorf("want a refusal of the template:\n%s", r)
+	}
+	if r := eve.try(t, "run", "--sandbox", "notebook", "--secret", "git-token", "--", "true"); r.code == 0 || !strings.Contains(r.stderr, "secret.use") {
+		t.Errorf("want a refusal of the secret:\n%s", r)
+	}
+
+	t.Log("A CI job runs without a stored secret, while a server is down.")
+	c.hosts[0].stop(t)
+	job.creto(t, claude("Fix ticket 14", "14.creto-run")...)
+	c.verifyRun(t, job, "14.creto-run", "Fix ticket 14")
+	if git.Ref(repository, "refs/heads/agent/ticket-14") == "" {
+		t.Error("the job pushed no branch")
+	}
+
+	t.Log("The evidence can still be fetched after the sandbox host is retired.")
+	box.stop(t)
+	c.operator.edit(t, "hosts: [box]", "hosts: [newbox]")
+	wantText(t, c.operator.try(t, "setup", "creto.yaml", "--yes").stderr, "revoke the sandbox node")
+	ada.creto(t, "sandbox", "evidence", "--run", fmt.Sprint(s.ID), "--out", "later.creto-run")
+	c.verifyRun(t, ada.shell, "later.creto-run", "Fix ticket 12")
+}
+
+// runSummary is the part of `creto verify -o json` that the test reads.
+type runSummary struct {
+	ID         json.Number
+	ModelCalls []object `json:"model_calls"`
+	run.Activity
+}
+
+// verifyRun verifies a file, and compares it with what the provider has billed for a prompt.
+func (c *company) verifyRun(t *testing.T, s *shell, file, prompt string) runSummary {
+	t.Helper()
+	var reports []struct{ Run runSummary }
+	s.cretoJSON(t, &reports, "verify", file, "--trust", c.operator.path("cluster/trust.txt"))
+	report := reports[0]
+	calls, cost := 0, int64(0)
+	for _, call := range c.bills() {
+		if bytes.Contains(call.Body, []byte(prompt)) {
+			calls, cost = calls+1, cost+call.Cost
+		}
+	}
+	if got := report.Run.Cost["USD"]; calls == 0 || len(report.Run.ModelCalls) != calls || billionths(t, got.Settled) != cost {
+		t.Errorf("%s has %d calls for %+v, but the provider billed %d for %s USD", file, len(report.Run.ModelCalls), got, calls, provider.Dollars(cost))
+	}
+	return report.Run
+}
