@@ -184,7 +184,7 @@ func (h *sandboxHosts) report(o *outcome) error {
 			o.sandboxesWait = true
 			h.Print("Start the sandbox host %s, which ends any sandboxes on it. Then run setup again, to delete the unencrypted keys here:", host)
 			h.Print("  tar -c -C %s . | ssh %s '%s'", h.Quote(dir), host, installSandboxNode)
-			h.Log("That directory expires a day after it was written. For a new one, run setup with --replace %s.", host)
+			h.Log("If the certificate in that directory has expired, run setup with --replace %s.", host)
 		default:
 			o.sandboxesDown = append(o.sandboxesDown, host)
 			h.Log("The sandbox host %s does not report. If it lost its disk or its certificate expired, run setup with --replace %[1]s.", host)
