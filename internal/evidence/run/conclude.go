@@ -7,6 +7,8 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 )
 
+const restoredText = "the ledger was restored during the run, and can have lost some of its calls and actions"
+
 // conclude states what the evidence does and does not prove.
 func (v *verifier) conclude() {
 	r := v.report
@@ -20,6 +22,10 @@ func (v *verifier) conclude() {
 		"what other egress carried, including changes to a repository through an API",
 		"that providers counted these tokens, or the content of prompts and replies: usage is the gateway's statement",
 		"which rules allowed an action: the signers of the checkpoints vouch for each decision",
+	}
+	if v.end.Restored {
+		r.Statement = aboutSandbox(v.sandbox.Statement)
+		r.NotProved = slices.Insert(r.NotProved, 0, "that the record is complete: "+restoredText)
 	}
 	doesNotProve := func(n int, text string) {
 		if n > 0 {

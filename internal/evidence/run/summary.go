@@ -21,6 +21,8 @@ type Summary struct {
 	Activity
 	ModelCalls []*modelcall.Summary `json:"model_calls"`
 	Sandbox    *sandbox.Summary     `json:"sandbox"`
+	// Restored means that the record can be incomplete, because the ledger was restored during the run.
+	Restored bool `json:"restored,omitempty"`
 }
 
 // Activity is what a run's leaves say. Lists are in the log's order.

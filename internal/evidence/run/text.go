@@ -20,6 +20,9 @@ func (s *Summary) Lines() (lines []string) {
 		add(label, "%s", subject)
 		add("", "request %d: %s; %s", a.ID, a.DecisionText(), a.OutcomeText())
 	}
+	if s.Restored {
+		add("warning", restoredText)
+	}
 	box := s.Sandbox
 	add("agent", "%s", s.identity(box.Agent))
 	add("for", "%s", s.identity(box.Chain[0]))

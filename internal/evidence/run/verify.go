@@ -40,7 +40,7 @@ func Verify(ctx context.Context, r io.Reader, t *verify.Trust, o verify.Options)
 		return v.report, nil, err
 	}
 	s := &v.summary
-	s.Activity = v.record.activity()
+	s.Activity, s.Restored = v.record.activity(), v.end.Restored
 	s.OmittedRefusals, s.Names = v.file.OmittedRefusals, map[string]string{}
 	for _, n := range v.file.Names {
 		s.Names[n.ID.String()] = n.Name
@@ -187,8 +187,13 @@ func (v *verifier) checkLeaves(ctx context.Context) (string, error) {
 
 func (v *verifier) checkCounts() (string, error) {
 	c := v.end.Counts
-	detail := fmt.Sprintf("the file has all that the ledger counted: model calls %d, requests %d, claims %d", c.Calls, c.Requests, c.Claims)
-	return detail, v.record.checkCounts(c)
+	if err := v.record.checkCounts(c); err != nil {
+		return "", err
+	}
+	if v.end.Restored {
+		return "", container.Skip(restoredText)
+	}
+	return fmt.Sprintf("the file has all that the ledger counted: model calls %d, requests %d, claims %d", c.Calls, c.Requests, c.Claims), nil
 }
 
 // checkCalls gives each call to the verifier of model calls, which recomputes its cost.

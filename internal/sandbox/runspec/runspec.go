@@ -37,7 +37,8 @@ type Push struct {
 	// Refs repeats the names in Updates, because a policy cannot search a set of records.
 	Refs []string `json:"refs"`
 	// OwnBranches is true if every update creates a branch below agent/, or changes one that this run
-	// has created there. It is false with Options, which can ask a server to merge the branch.
+	// has created there. It is false with Options, which can ask a server to merge the branch, and if
+	// the sandbox brings its own credential.
 	OwnBranches bool `json:"own_branches"`
 }
 
