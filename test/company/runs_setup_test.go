@@ -141,6 +141,11 @@ func (c *company) startSandboxHost(t *testing.T, install, image string) *host {
 		t.Fatal(r)
 	}
 
+	// The node must not use the URL of a login on its host.
+	visitor := *c.people["ben"]
+	visitor.shell = h.shell
+	visitor.login(t)
+
 	unit := inHome(readFile(t, "../../deploy/systemd/creto-sandbox-node.service"))
 	env := strings.Fields(readFile(t, find(t, unit, `EnvironmentFile=(.*)`)))
 	log, err := os.Create(h.path("log"))

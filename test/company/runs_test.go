@@ -72,7 +72,7 @@ func TestRuns(t *testing.T) {
 	claude := func(prompt, file string) []string {
 		return []string{
 			"run", "--sandbox", "coder", "--secret", "git-token", "--repo", url, "--evidence", file,
-			"--", "claude", "-p", prompt, "--model", provider.Claude, "--dangerously-skip-permissions",
+			"--", "claude", "-p", prompt, "--model", provider.Claude,
 		}
 	}
 

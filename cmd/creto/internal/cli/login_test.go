@@ -101,9 +101,6 @@ func TestLogin(t *testing.T) {
 	sh.expect(t, cmdenv.ExitLocal, "not the gateway of your login", "run", "--inference-url", "http://127.0.0.1:2", "true")
 	sh.with("CRETO_USE_LOGIN", "always").expect(t, 42, "", "run", "--inference-url", "http://127.0.0.1:2", "sh", "-c", "exit 42")
 
-	// A sandbox node has its own identity, and takes no setting from the login.
-	sh.expect(t, cmdenv.ExitLocal, "--tenant ID", "sandbox-node", "--dir", t.TempDir())
-
 	// A login cannot vote, so these commands link to the console.
 	queue := fake.URL + "/console/t/" + fake.Tenant.String() + "/approvals"
 	impatient := sh.with("CRETO_TIMEOUT", "50ms") // the login's cluster does not answer

@@ -69,7 +69,7 @@ func (s *Settings) LoginStore(getenv func(string) string) (*session.Store, error
 // configured. It sends no request.
 func (s *Settings) chooseSession(getenv func(string) string, c *cobra.Command) {
 	l := &s.shortLived
-	if !discovers(c) || c.Annotations[NoSession] != "" {
+	if !discovers(c) {
 		return
 	}
 	l.mu, l.otherAgent = new(sync.Mutex), c.Flags().Changed("agent")
@@ -127,10 +127,6 @@ func (s *Settings) useLogin(store *session.Store, r *session.Record) error {
 	s.From["token"], s.Values["token"] = source, source
 	return nil
 }
-
-// NoSession is the annotation of a command that has its own credential. It ignores a login and a
-// workload's identity.
-const NoSession = "creto.no_session"
 
 const asAgent = "creto.as_agent"
 

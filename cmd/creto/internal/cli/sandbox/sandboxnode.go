@@ -54,8 +54,7 @@ reports on disk while the connection is lost.`,
   creto cluster token --role sandbox -q > join-token
   creto cluster join --role sandbox --addr "${CRETO_ADDR%%,*}" --join-token-file join-token --dir sandbox-node
   creto sandbox-node --dir sandbox-node`,
-		Args:        cmdenv.NoArgs,
-		Annotations: map[string]string{cmdenv.NoSession: "1"},
+		Args: cmdenv.NoArgs,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			if len(o.templates) > 0 {
 				env.Settings.ConfigFile = o.config // the global flag, which this command's hides
@@ -92,7 +91,11 @@ func (o *sandboxOptions) join(ctx context.Context, env *cmdenv.Env) (*sandboxnod
 	if err != nil {
 		return nil, tenant, nil, err
 	}
-	m, err := sandboxnode.Open(ctx, o.dir, env.Settings.Addrs)
+	addrs := env.Settings.Addrs
+	if env.Settings.From["addr"] == cmdenv.FromLogin && env.Settings.UsesURL() {
+		addrs = nil // a URL accepts no certificate, and the node's directory lists the servers
+	}
+	m, err := sandboxnode.Open(ctx, o.dir, addrs)
 	return m, tenant, (&datadir.Config{Log: o.log}).NewLogger(env.Err), nodeError(err)
 }
 
