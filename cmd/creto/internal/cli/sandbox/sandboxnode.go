@@ -114,6 +114,9 @@ func (o *sandboxOptions) runNode(ctx context.Context, env *cmdenv.Env) error {
 	}
 	defer m.Close()
 	node, err := m.OpenNode(ctx, sandboxd.Options{Config: config, Tenant: tenant, TTL: o.ttl, Log: log})
+	if err != nil && ctx.Err() != nil { // a stop interrupted the test of the backends
+		return nil
+	}
 	if err != nil {
 		return nodeError(err)
 	}
