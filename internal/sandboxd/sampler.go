@@ -1,7 +1,9 @@
 package sandboxd
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/creto-systems/creto/ledger/level"
@@ -77,9 +79,21 @@ func (s *session) takeSample(sequence uint64) *kind.SampleBody {
 	case len(s.commands) > 0:
 		s.sampleSoon()
 	case end != nil:
-		sample.End, sample.Message = end.reason, printable(end.detail, kind.MaxMessage)
+		sample.End, sample.Message = end.reason, printable(cmp.Or(end.detail, s.lastExit()), kind.MaxMessage)
 	}
 	return sample
+}
+
+// lastExit says how a run's last command ended, and is empty for other sandboxes.
+func (s *session) lastExit() string {
+	started := s.processes.started()
+	if s.actions == nil || len(started) == 0 {
+		return ""
+	}
+	if code := started[len(started)-1].describe().GetExitCode(); code >= 0 {
+		return fmt.Sprintf("the last command exited with code %d", code)
+	}
+	return "the last command had not finished"
 }
 
 // commitUnmeasured ends a sandbox for which the node has no usage to report.

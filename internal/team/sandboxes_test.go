@@ -128,7 +128,7 @@ func TestUneditedRulesAreAdaptedToRunsOnce(t *testing.T) {
 	s, _ := mustShare(t, &policy.Source{Hard: authz.DefaultHard})
 	s.Soft = edited(t, s.Soft, `"download-run"`, `"secret-read"`)
 	s, report := afterSetup(t, s)
-	if want := []string{"destructive-git", "delete-outside-project", "local-loss", "unlisted-command"}; !slices.Equal(report.exempted, want) || len(report.kept) > 0 {
+	if want := []string{"destructive-git", "delete-outside-project", "local-loss", "unlisted-command", "secret-files", "protected-files", "unlisted-tool"}; !slices.Equal(report.exempted, want) || len(report.kept) > 0 {
 		t.Errorf("got the exemptions %q and the notes %q, want only %q", report.exempted, report.kept, want)
 	}
 	team, forcePush := enforcing(eng.Account), fields{"command": "git push -f"}

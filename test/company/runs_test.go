@@ -121,6 +121,14 @@ func TestRuns(t *testing.T) {
 		t.Errorf("want a refusal of the secret:\n%s", r)
 	}
 
+	wantText(t, ada.try(t, "run", "--sandbox", "codr", "--", "claude").stderr, `there is no template "codr"`)
+
+	t.Log("A mistyped owner leaves the workload as it is.")
+	c.operator.edit(t, "owner: ada@", "owner: adda@")
+	wantText(t, c.operator.try(t, "setup", "creto.yaml", "--yes").stderr, `no person is named "adda@`)
+	c.operator.edit(t, "owner: adda@", "owner: ada@")
+	wantText(t, c.operator.try(t, "setup", "creto.yaml").stderr, "Nothing to do: ")
+
 	t.Log("A CI job runs without a stored secret, while a server is down.")
 	c.hosts[0].stop(t)
 	job.creto(t, claude("Fix ticket 14", "14.creto-run")...)
@@ -131,6 +139,7 @@ func TestRuns(t *testing.T) {
 
 	t.Log("The evidence can still be fetched after the sandbox host is retired.")
 	box.stop(t)
+	wantText(t, c.operator.authority.try(t, "doctor", "--tenant-only").stdout, "no sandbox node serves these templates: coder, notebook")
 	c.operator.edit(t, "hosts: [box]", "hosts: [newbox]")
 	wantText(t, c.operator.try(t, "setup", "creto.yaml", "--yes").stderr, "revoke the sandbox node")
 	ada.creto(t, "sandbox", "evidence", "--run", fmt.Sprint(s.ID), "--out", "later.creto-run")

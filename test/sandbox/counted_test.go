@@ -61,7 +61,11 @@ func TestRunIsSupervisedAndCounted(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", p.body, got, p.want)
 		}
 	}
-	run := kill(t, s).GetSession().GetRun()
+	ended := kill(t, s)
+	if got, want := ended.GetReason(), "the last command exited with code 0"; got != want {
+		t.Errorf("got the reason %q, want %q", got, want)
+	}
+	run := ended.GetSession().GetRun()
 	if run.GetModelCalls() != 1 || run.GetRequests() != uint64(len(posts)+1) || len(run.GetTokenDigests()) != 2 {
 		t.Errorf("got %v, want one model call, each command, one tool call and two tokens", run)
 	}

@@ -109,7 +109,7 @@ func TestSupervisedSandboxGetsNoModelSecret(t *testing.T) {
 	if err := create(supervised.token, kind.InferenceSecret); !refused(err) || status.Code(err) != codes.PermissionDenied {
 		t.Errorf("a supervised agent with the secret: got %v, want the refusal", err)
 	}
-	if err := create(supervised.token, kind.InferenceSecret, kind.RunSecret); !refused(err) {
+	if err := create(supervised.token, kind.InferenceSecret, kind.RunSecret); !strings.Contains(fmt.Sprint(err), "can run only Claude Code") {
 		t.Errorf("a supervised run without a hook: got %v, want the refusal", err)
 	}
 	if refused(create(supervised.token)) || refused(create(plain.token, kind.InferenceSecret)) {

@@ -30,8 +30,9 @@ type Tenant struct {
 	Names      map[nhi.ID]string // those that the caller may read
 	Unresolved []*cretov1.OpenCall
 	People     []*cretov1.Approver
-	// Err is why the tenant could not be read. The others say the same of its calls and its people.
-	Err, CallsErr, PeopleErr error
+	Pools      []*cretov1.SandboxPool
+	// Err is why the tenant could not be read. The others say the same of its parts.
+	Err, CallsErr, PeopleErr, PoolsErr error
 }
 
 // SurveyTenant reads a tenant's expiring access, its people and, if it has a gateway, its unresolved calls.
@@ -41,6 +42,8 @@ func SurveyTenant(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi
 		return t
 	}
 	t.People, t.PeopleErr = approvers.List(ctx, conn, tenant)
+	pools, err := cretov1.NewSandboxSessionServiceClient(conn).ListSandboxTemplates(ctx, &cretov1.ListSandboxTemplatesRequest{Tenant: tenant[:]})
+	t.Pools, t.PoolsErr = pools.GetPools(), err
 	if len(t.Gateways) > 0 {
 		for call, err := range modelcall.ListOpen(ctx, conn, tenant, modelcall.Filter{Unresolved: true}) {
 			if t.CallsErr = err; err == nil {
@@ -96,6 +99,7 @@ func (r *Report) CheckTenant(t *Tenant, only bool) {
 	}
 	r.checkPeople(t)
 	r.checkSCIM(t.People)
+	r.checkSandboxes(t)
 
 	switch c := r.check("calls", "gateway", Node{}); {
 	case len(t.Gateways) == 0:

@@ -182,9 +182,10 @@ func WriteStarter(name, dir string) error {
 }
 
 // engineeringRules completes the engineering starter with the hard rules of coding-agents, and with
-// its rules for files and tools, which then ask the owner.
+// its rules for files and tools, which then ask the owner, except in a run.
 func engineeringRules() (hard, soft string) {
 	strict := starterFile("coding-agents", SoftFile)
 	shared := strings.ReplaceAll(strict[strings.Index(strict, "// Names are"):], `@oversight("tools")`, `@oversight("owner")`)
+	shared = strings.ReplaceAll(shared, "\n};", "\n}\n"+`unless { principal in Group::"`+authz.GroupSandbox+`" };`)
 	return starterFile("coding-agents", HardFile), starterFile("engineering", SoftFile) + "\n" + shared
 }

@@ -46,6 +46,14 @@ func IsPending(err error) bool {
 	return ok
 }
 
+type deniedError struct{ error }
+
+// IsDenied reports whether an error of Authorize is a person's denial.
+func IsDenied(err error) bool {
+	_, ok := errors.AsType[deniedError](err)
+	return ok
+}
+
 func stillWaiting(d *cretov1.ApprovalDetail) error {
 	return pendingError{waitingText(d) + "\nTell the user. To keep waiting, call the tool again with the same arguments: that continues this request.", notice(d)}
 }
@@ -85,7 +93,7 @@ func outcomeError(d *cretov1.ApprovalDetail) error {
 		if leftToOwner(d) {
 			who = "the agent's owner"
 		}
-		return NotRun("%s denied request %d. Reason: %q. Do not repeat the call; tell the user.", who, id, cmp.Or(d.GetResponse(), "none given"))
+		return deniedError{NotRun("%s denied request %d. Reason: %q. Do not repeat the call; tell the user.", who, id, cmp.Or(d.GetResponse(), "none given"))}
 	case "responded":
 		return NotRun("an approver answered request %d with feedback: %q. Follow it before you call the tool again.", id, d.GetResponse())
 	case "expired":

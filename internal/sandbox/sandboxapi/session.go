@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,9 +15,13 @@ import (
 
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -59,7 +64,7 @@ func (s *Service) CreateSandbox(ctx context.Context, req *cretov1.CreateSandboxR
 	}
 	r, err := c.submit(ctx, kind.Create, req.GetIdempotencyKey(), body.Encode)
 	if err != nil {
-		return nil, err
+		return nil, c.explainDenial(ctx, body.Template, r, err)
 	}
 	i, p, err := s.await(ctx, c.tenant, r.GetIndex(), time.Duration(body.Wait)+timerSlack, func(i *sandbox.Info) bool {
 		return i.Session.Receipt != 0 || i.State.Done()
@@ -75,6 +80,27 @@ func (s *Service) CreateSandbox(ctx context.Context, req *cretov1.CreateSandboxR
 	return nil, status.Error(codes.Unavailable, "the sandbox has not started yet; retry the same request")
 }
 
+// explainDenial adds a hint to err if a policy refused to create a sandbox. Policies decide before the
+// ledger looks for the template, so a mistyped name can be the cause.
+func (c *caller) explainDenial(ctx context.Context, template string, r *cretov1.Result, err error) error {
+	why := refusal.Decode(kind.Create, verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail())
+	if why == nil || why.Cause != refusal.Policy || why.Policy == nil {
+		return err
+	}
+	var hint string
+	_ = c.read(ctx, c.tenant, stale, func(st *state) error { // a failed read leaves the general hint
+		reasons := authz.PolicyReasons(oversight.CurrentPolicy(st).Bundle.Hard)
+		for _, id := range why.Policy.Policies {
+			hint = cmp.Or(hint, reasons[id])
+		}
+		if _, ok := sandbox.GetTemplate(st, template); !ok {
+			hint = fmt.Sprintf("there is no template %q; see `creto sandbox template list`", template)
+		}
+		return nil
+	})
+	return failureWithHint(codes.PermissionDenied, "denied", status.Convert(err).Message(), hint)
+}
+
 // checkSupervision refuses model calls to a supervised agent's sandbox if its tools would run
 // unchecked. If the caller installs no hook after all, the gateway refuses the next call.
 func (c *caller) checkSupervision(st *state, body *kind.CreateBody, hookClient string) error {
@@ -86,6 +112,10 @@ func (c *caller) checkSupervision(st *state, body *kind.CreateBody, hookClient s
 		return nil
 	}
 	supervised, err := authn.Supervised(ledger.RegistryView(st), c.token, st.NextIndex())
+	if supervised && run {
+		return failureWithHint(codes.PermissionDenied, "denied", "a supervised agent can run only Claude Code in a sandbox, because no hook checks other programs there",
+			"run `claude`, or use an agent without supervision")
+	}
 	if supervised {
 		return failure(codes.PermissionDenied, "denied", "%s", authn.NoSandboxHook)
 	}

@@ -105,9 +105,13 @@ func createsOwnBranch(u runspec.Update) bool {
 
 // authorizePush returns once the ledger has committed the permission for a run's push.
 func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Execution, *refusal) {
+	arguments := s.pushArguments(q)
+	if err, ok := s.denied.Load(sha256.Sum256(arguments)); ok { // a run that retries must not wear its approvers down
+		return nil, deny(rulePush, "%v", err)
+	}
 	var shown string
 	e, err := s.hooks.Actions.Authorize(ctx, toolcheck.Call{
-		Operation: kind.ActionPush, Arguments: s.pushArguments(q), Wait: pushWait,
+		Operation: kind.ActionPush, Arguments: arguments, Wait: pushWait,
 		Progress: func(message string) {
 			if message == shown {
 				q.push.Say("") // a client that has left must not use the approval
@@ -117,6 +121,9 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 			q.push.Say(message)
 		},
 	})
+	if toolcheck.IsDenied(err) {
+		s.denied.Store(sha256.Sum256(arguments), err)
+	}
 	switch {
 	case toolcheck.IsPending(err):
 		no := deny(rulePush, "%s\nNothing was pushed. Push the same commits again to continue this request.", toolcheck.Notice(err))

@@ -168,6 +168,7 @@ func TestApprovalCoversOnePush(t *testing.T) {
 	f.sh("git push", false, "request 3 ")
 	f.ledger.set(3, "denied")
 	f.sh("git push", false, "denied request 3", "main -> main (denied)")
+	f.sh("git push", false, "denied request 3")
 	f.ledger.want(t, "executed pending denied")
 }
 

@@ -61,6 +61,7 @@ type Session struct {
 	ca         func() (*authority, error)
 	secrets    []*lease
 	created    sync.Map // the branches below agent/ that a server has created for this run
+	denied     sync.Map // the error of each push that a person has denied, by the digest of its arguments
 
 	connections, requests atomic.Int32
 	rules                 atomic.Pointer[rules]

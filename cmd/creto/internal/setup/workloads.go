@@ -117,8 +117,12 @@ func (t *tenantRun) planWorkload(ctx context.Context, key string, team Team, w W
 		return nil, err
 	}
 	owners, _, err := t.findPeople(ctx, key+".owner", []string{w.Owner})
-	if err != nil || len(owners) == 0 {
-		return item, err
+	if err != nil {
+		return nil, err
+	}
+	if len(owners) == 0 { // a mistyped name must not end the running jobs
+		item.file, item.steps = t.state.Applied[item.name].File, nil
+		return item, nil
 	}
 	scope, supervised := team.withSandboxes([]string{agents.InferenceActions}), team.Supervision != SupervisionOff
 	selector := w.selector(t.File.URL)

@@ -136,6 +136,20 @@ tests:
     parameters: {command: "git reset --hard && rm -rf /opt/cache && pip install idna"}
     expect: allow
 
+  - name: a run changes its own files without the owner
+    run: true
+    operation: tool.Bash
+    resource: tools
+    parameters: {command: "cat .env >.github/workflows/ci.yml"}
+    expect: allow
+
+  - name: egress policy decides a run's web access
+    run: true
+    operation: tool.WebFetch
+    resource: tools
+    parameters: {url: "https://pypi.org/"}
+    expect: allow
+
   - name: publishing from a run needs approval
     run: true
     operation: tool.Bash
