@@ -42,6 +42,9 @@ func PrepareSandboxed(g Guest, client string, c *creto.Command) (*Sandboxed, err
 		err = errors.New("a sandbox cannot reach the gateway's Gemini routes; use another coding agent, or remove --sandbox")
 	case clients[client] == nil:
 		err = fmt.Errorf("unknown client %q; use one of %s", client, strings.Join(Clients(), ", "))
+	case client == "codex": // its own sandbox cannot start in gVisor; flags override this file
+		p.files = map[string]string{"/.codex/config.toml": "sandbox_mode = \"danger-full-access\"\n"}
+		fallthrough
 	default:
 		err = clients[client](&p.command, Gateway{URL: BaseURL("http://" + g.InferenceHost)})
 	}
@@ -56,7 +59,7 @@ func PrepareSandboxed(g Guest, client string, c *creto.Command) (*Sandboxed, err
 func (p *Sandboxed) Install(ctx context.Context, s *creto.Sandbox) error {
 	for name, text := range p.files {
 		if err := s.Upload(ctx, p.guest.Home+name, strings.NewReader(text), 0o600); err != nil {
-			return fmt.Errorf("configure %s: %w", p.HookClient, err)
+			return fmt.Errorf("write %s: %w", p.guest.Home+name, err)
 		}
 	}
 	if p.userSettings == "" {

@@ -50,6 +50,7 @@ func (p *Sandboxed) configureClaude() error {
 	user.document["apiKeyHelper"] = `echo "$OPENAI_API_KEY"`
 	c.Env["ANTHROPIC_API_KEY"] = ""
 	c.Env["CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC"] = "1"
+	user.document["skipWebFetchPreflight"] = true // it would ask api.anthropic.com; egress policy decides instead
 
 	// These lists are merged, so a repository's list cannot exclude the hook.
 	urls, _ := user.document["allowedHttpHookUrls"].([]any)

@@ -19,6 +19,7 @@ func TestSandboxedClaudeSettings(t *testing.T) {
 	}
 	for _, c := range []struct{ args, want, without string }{
 		{"-p hi", "bypassPermissions", `"command"`},
+		{"-p fetch", `"skipWebFetchPreflight":true`, "api.anthropic.com"},
 		{"--permission-mode=plan", "http://gateway.test", "bypassPermissions"},
 		{"--allowedTools Read", "http://gateway.test", "bypassPermissions"},
 		{`--settings {"permissions":{"defaultMode":"plan"}}`, `"plan"`, "bypassPermissions"},
@@ -42,6 +43,18 @@ func TestSandboxedClaudeSettings(t *testing.T) {
 				t.Errorf("%s: got %s, %v, want a hook for %s", c.args, text, err, event)
 			}
 		}
+	}
+}
+
+func TestSandboxedCodexModeIsOnlyADefault(t *testing.T) {
+	c := creto.Command{Args: []string{"codex", "exec", "hi"}}
+	p, err := PrepareSandboxed(testGuest, "", &c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config, args := p.files["/.codex/config.toml"], strings.Join(c.Args, " ")
+	if !strings.Contains(config, `sandbox_mode = "danger-full-access"`) || strings.Contains(args, "danger") || !strings.Contains(args, "gateway.test") {
+		t.Errorf("got %q and %s, want the mode in the file and the gateway in the arguments", config, args)
 	}
 }
 
