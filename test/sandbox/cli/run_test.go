@@ -125,6 +125,14 @@ func (r runner) files(t *testing.T) {
 
 	r.wantExit(t, r.command(t, "", `test -z "$(cat; ls -A)"`), 0, "creto: run ")
 	r.wantExit(t, r.command(t, "--repo https://git.test/app.git", "true"), 1, "denied: egress.resolve git.test")
+
+	var id string
+	_, after, _ := strings.Cut(fmt.Sprint(cmd.Stderr), "creto: run ")
+	_, err := fmt.Sscan(after, &id)
+	must(t, err)
+	evidence := r.cluster.Command(t.Context(), "sandbox", "evidence", id, "--out", "-")
+	evidence.Stderr = new(strings.Builder)
+	r.wantExit(t, evidence, 0, "pass --run")
 }
 
 func (r runner) signals(t *testing.T) {

@@ -15,11 +15,8 @@ import (
 	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
 )
 
-func TestPushOfARunIsApprovedAndSurvivesItsNode(t *testing.T) {
-	lane.Long(t)
-	const app, main = "acme/app.git", "refs/heads/main"
-	host := githost.Start(t)
-	url := host.Create(app, nil)
+// startPushCluster starts a cluster in which writes to the host need approval.
+func startPushCluster(t *testing.T, host *githost.Server) (*sandboxtest.Cluster, *sandboxtest.Process) {
 	c := sandboxtest.Start(t, sandboxtest.Options{
 		NoNode: true,
 		Config: fmt.Sprintf(`
@@ -34,7 +31,7 @@ secrets: {items: {git-token: {file: %[4]q, hosts: [%[1]s], git: true}}}
 			"soft.cedar": `
 @id("writes") @oversight("ops") forbid (principal, action == Action::"egress.request", resource)
 unless { context.method == "GET" || context.path like "*/git-upload-pack" };
-@id("pushes") @oversight("ops") forbid (principal, action == Action::"git.push", resource) unless { context.own_branches };`,
+@id("pushes") @reason("It changes\na shared branch.") @oversight("ops") forbid (principal, action == Action::"git.push", resource) unless { context.own_branches };`,
 			"chains.yaml": "- {name: ops, steps: [{eligible: [dev-approver], approve: 1, timeout: 1h}]}",
 		},
 	})
@@ -42,6 +39,15 @@ unless { context.method == "GET" || context.path like "*/git-upload-pack" };
 	c.SetTemplate(t, kind.TemplateBody{})
 	node := c.StartNode(t, "node")
 	c.AwaitPool(t, sandboxtest.Template, 0)
+	return c, node
+}
+
+func TestPushOfARunIsApprovedAndSurvivesItsNode(t *testing.T) {
+	lane.Long(t)
+	const app, main = "acme/app.git", "refs/heads/main"
+	host := githost.Start(t)
+	url := host.Create(app, nil)
+	c, node := startPushCluster(t, host)
 	s := c.Agent(t).Create(t, creto.SandboxOptions{Secrets: []string{kind.RunSecret, "git-token"}})
 	old := host.Ref(app, main)
 	head := sandboxtest.Shell(t, s, `set -e; git clone -q `+url+`; cd app; git push -q origin HEAD:agent/fix

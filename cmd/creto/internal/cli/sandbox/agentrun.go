@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -39,6 +40,7 @@ type agentRun struct {
 	timeout time.Duration
 
 	repo, upload, download, evidence string
+	cloneHints                       []string
 
 	failure error // the first one, which sets the exit code
 }
@@ -54,10 +56,16 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 		return err
 	}
 	r.env.Infof("creto: run %d", s.ID())
+	requests := &requestWatcher{agentClient: a, sandbox: s}
+	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var watcher sync.WaitGroup
+	watcher.Go(func() { requests.watch(watching) })
 	r.work(ctx, s)
 	info, err := killDetached(ctx, s)
+	stop()
+	watcher.Wait()
 	if r.failure != nil {
-		a.reportDenials(ctx, r.env, info)
+		a.reportDenials(ctx, info)
 	}
 	r.fail(err)
 	if r.evidence != "" {
@@ -115,8 +123,7 @@ func (r *agentRun) prepare(ctx context.Context, s *creto.Sandbox) error {
 			return fmt.Errorf("clone %s: %w", r.repo, err)
 		}
 		if code != 0 {
-			return cmdenv.LocalError(fmt.Errorf("clone %s: git exited with code %d", r.repo, code),
-				"a policy must permit the host, and a private repository needs --secret NAME")
+			return cmdenv.LocalError(fmt.Errorf("clone %s: git exited with code %d", r.repo, code), r.cloneHints...)
 		}
 	}
 	if r.upload != "" {

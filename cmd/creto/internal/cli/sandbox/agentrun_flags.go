@@ -104,6 +104,9 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	}
 	r.options.Dir, r.options.HookClient = inside.Dir, r.program.HookClient
 	r.options.Timeout = min(r.timeout+downloadTime, time.Duration(kind.MaxWall))
+	if !given("secret") {
+		r.cloneHints = []string{"a private repository needs --secret NAME"}
+	}
 	r.options.Secrets = append(r.options.Secrets, kind.InferenceSecret, kind.RunSecret)
 	slices.Sort(r.options.Secrets)
 	r.options.Secrets = slices.Compact(r.options.Secrets)

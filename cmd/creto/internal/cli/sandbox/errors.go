@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	hintNewSandbox = "create a new sandbox; the files of this one are lost"
+	hintNewSandbox = "try again with a new sandbox; if this one had started, its files are lost"
 	hintNodeLog    = "`creto sandbox template list` shows the nodes' problems; on a node, run `creto sandbox doctor`"
 )
 
@@ -70,6 +70,15 @@ func hintFor(e *creto.SandboxError, err error) string {
 		}
 	}
 	return reasonHints[e.Reason]
+}
+
+// explainCreate replaces the server's advice to renew an agent, which a login cannot follow.
+func explainCreate(err error, login bool) error {
+	if !login || !errors.Is(err, creto.ErrSandboxDenied) || !strings.Contains(err.Error(), "the token does not allow") {
+		return err
+	}
+	const hint = "run `creto login` again; if that does not help, ask an operator to add the template to your team's `sandboxes` in the set-up file"
+	return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("your login does not allow sandbox.create (denied)"), Hints: []string{hint}}
 }
 
 // explain adds the exit code and the hint to an error that has a reason.

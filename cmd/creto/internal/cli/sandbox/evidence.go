@@ -11,6 +11,7 @@ import (
 	runevidence "github.com/creto-systems/creto/internal/evidence/run"
 	evidence "github.com/creto-systems/creto/internal/evidence/sandbox"
 	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -54,6 +55,11 @@ raise --timeout.`,
 				e, err := evidence.Fetch(ctx, cl, nhi.ID(tenant), id, o)
 				if err != nil {
 					return err
+				}
+				// The file is complete without this hint, so an error does not matter.
+				r, _ := cretov1.NewSandboxServiceClient(cl).GetSandbox(ctx, &cretov1.GetSandboxRequest{Tenant: tenant, Claim: id})
+				if r.GetSandbox().GetSession().GetRun() != nil {
+					env.Infof("creto: sandbox %d is a run; pass --run to include its commands, model calls, tool calls and pushes", id)
 				}
 				file, err = e.Encode()
 				return err

@@ -119,7 +119,7 @@ func (a *agentClient) create(ctx context.Context, o creto.SandboxOptions) (*cret
 	s, err := a.Create(call, o)
 	switch {
 	case ctx.Err() == nil || o.Key != "": // with a key, the sandbox can be an earlier command's
-		return s, err
+		return s, explainCreate(err, a.env.Settings.From["token"] == cmdenv.FromLogin)
 	case err != nil:
 		return nil, cmdenv.LocalError(ctx.Err(), "the sandbox may still start, and then runs until its timeout; see `creto sandbox list`")
 	}

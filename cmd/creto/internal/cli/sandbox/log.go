@@ -88,14 +88,16 @@ const (
 
 // reportDenials names what was denied to a sandbox that ran one command and has ended, because that
 // often explains a failure. It says nothing if it cannot find out quickly.
-func (a *agentClient) reportDenials(ctx context.Context, env *cmdenv.Env, info *cretov1.Sandbox) {
-	if info.GetSession().GetDenials() == 0 || env.Settings.Output != "table" {
+func (a *agentClient) reportDenials(ctx context.Context, info *cretov1.Sandbox) {
+	if info.GetSession().GetDenials() == 0 || a.env.Settings.Output != "table" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, denialsTimeout)
 	defer cancel()
 	tenant := a.Tenant()
 	flows, _, _ := listFlows(ctx, a.conn, tenant[:], info.GetClaim())
+	// Git has shown why a push was refused, and no egress permit would help.
+	flows = slices.DeleteFunc(flows, func(f flowView) bool { return slices.Contains(f.Policies, "builtin:push") })
 	var denials []string
 	for _, f := range flows {
 		if text := f.describe(); f.Outcome == kind.FlowDenied && len(denials) < maxDenials && !slices.Contains(denials, text) {
@@ -105,12 +107,12 @@ func (a *agentClient) reportDenials(ctx context.Context, env *cmdenv.Env, info *
 	if len(denials) == 0 {
 		return
 	}
-	env.Infof("creto: denied: %s", strings.Join(denials, ", "))
+	a.env.Infof("creto: denied: %s", strings.Join(denials, ", "))
 	if network := kind.Network(info.GetSession().GetNetwork()); network != kind.NetworkPolicy {
-		env.Infof("  hint: the sandbox was created with --network %s", network)
+		a.env.Infof("  hint: the sandbox was created with --network %s", network)
 		return
 	}
-	env.Infof("  hint: a policy must permit each action; `creto sandbox log %d` shows the decisions", info.GetClaim())
+	a.env.Infof("  hint: a policy must permit each action; `creto sandbox log %d` shows the decisions", info.GetClaim())
 }
 
 // describe returns the action and its object, such as "egress.request POST example.com:443".

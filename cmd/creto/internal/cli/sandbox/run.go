@@ -184,7 +184,7 @@ func (o *runOptions) runSandbox(c *cobra.Command, env *cmdenv.Env, args []string
 			env.Infof("warning: %s", cmdenv.Explain(err).Text())
 		}
 		if runErr != nil {
-			a.reportDenials(ctx, env, info)
+			a.reportDenials(ctx, info)
 		}
 		return runErr
 	})

@@ -38,6 +38,7 @@ func parseSize(s string) (uint64, error) {
 type agentClient struct {
 	*creto.Sandboxes
 	conn *creto.Client
+	env  *cmdenv.Env
 }
 
 // asAgent runs fn with the token of --agent, or else the configured token, and explains its error.
@@ -57,7 +58,7 @@ func asAgent(ctx context.Context, env *cmdenv.Env, fn func(*agentClient) error) 
 	if err != nil {
 		return err
 	}
-	return explain(fn(&agentClient{api, conn}))
+	return explain(fn(&agentClient{api, conn, env}))
 }
 
 // withSandbox is asAgent for a command whose first argument is a sandbox's ID.

@@ -1,0 +1,98 @@
+package sandbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/ledger/verify"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// A requestWatcher tells the user about a run's approval requests, which the program may not show.
+type requestWatcher struct {
+	*agentClient
+	sandbox    *creto.Sandbox
+	seen, last uint64   // how many requests were read, and the last one's ID
+	asked      []uint64 // the requests that needed approval
+	console    string   // the URL of the tenant's pages, if known
+}
+
+// watch announces pending requests until ctx ends, and then prints a summary.
+func (w *requestWatcher) watch(ctx context.Context) {
+	for ctxtime.Sleep(ctx, time.Second) == nil {
+		_ = w.poll(ctx, true) // the next poll tries again
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	failure := w.poll(ctx, false)
+	for _, id := range w.asked {
+		d, err := w.describe(ctx, id)
+		if failure = cmp.Or(failure, err); err == nil && d.GetClaimIndex() == 0 {
+			w.env.Infof("creto: request %d (%s) did not run: %s", id, d.GetApproval().GetOperation(), d.GetOutcome())
+		}
+	}
+	if failure != nil {
+		w.env.Infof("warning: cannot check the run's approval requests: %s", cmdenv.Explain(failure).Text())
+	}
+	if w.console != "" {
+		w.env.Infof("creto: see %s/sandboxes/%d", w.console, w.sandbox.ID())
+	}
+}
+
+// poll reads the run's new requests.
+func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
+	info, err := w.sandbox.Info(ctx)
+	run, tenant := info.GetSession().GetRun(), w.Tenant()
+	if err != nil || w.seen >= run.GetRequests() {
+		return err
+	}
+	req := &cretov1.ListEventsRequest{
+		Tenant: tenant[:], Consistency: cretov1.Consistency_CONSISTENCY_LINEARIZABLE,
+		Filter: &cretov1.EventFilter{Kind: "approval.request", Outcome: "accepted", Agent: info.GetAgent(), FromIndex: max(w.last, info.GetClaim()) + 1},
+	}
+	for e, err := range paging.Items(ctx, cretov1.NewEventServiceClient(w.conn).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
+		if err != nil || w.seen == run.GetRequests() { // later requests can have a newer token
+			return err
+		}
+		leaf, err := verify.DecodeLeaf(e.GetLeaf())
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(run.GetTokenDigests(), func(token []byte) bool { return slices.Equal(token, leaf.Token[:]) }) {
+			continue
+		}
+		d, err := w.describe(ctx, e.GetIndex())
+		if err != nil {
+			return err
+		}
+		w.seen, w.last = w.seen+1, e.GetIndex()
+		w.console, _, _ = strings.Cut(d.GetConsoleUrl(), "/approvals/")
+		if !d.GetApproval().GetAllowed() {
+			w.asked = append(w.asked, w.last)
+		}
+		if announce && d.GetOutcome() == "pending" {
+			reasons := cmdenv.Map(d.GetRules(), func(r *cretov1.PolicyRule) string { return cmp.Or(r.GetReason(), r.GetId()) })
+			line := fmt.Sprintf("creto: request %d (%s) waits for approval: %s %s",
+				w.last, d.GetApproval().GetOperation(), strings.Join(reasons, " "), d.GetShortUrl())
+			if line = cmdenv.Visible(strings.Join(strings.Fields(line), " ")); cmdenv.IsTerminal(w.env.Err) {
+				line = "\r\n" + line + "\r" // it can be in raw mode, and in the middle of a line
+			}
+			fmt.Fprintln(w.env.Err, line)
+		}
+	}
+	return nil
+}
+
+func (w *requestWatcher) describe(ctx context.Context, id uint64) (*cretov1.ApprovalDetail, error) {
+	tenant := w.Tenant()
+	r, err := cretov1.NewApprovalServiceClient(w.conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: id})
+	return r.GetDetail(), err
+}
