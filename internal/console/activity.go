@@ -35,6 +35,7 @@ type activity struct {
 	Days        []activityDay
 	Totals      *activityTotals // nil if the page has only a part of the period
 	Suggestions []string
+	Sandboxes   []timeline.Row // the person's latest, on the page without a subject
 }
 
 type activityDay struct {
@@ -133,6 +134,9 @@ func (c *Console) activityPage(r *request) error {
 	}
 	if a.Page == nil {
 		if a.Suggestions, err = c.agentSuggestions(r, owned.LoadVisible); err != nil {
+			return err
+		}
+		if a.Sandboxes, err = a.reader.LatestSandboxes(r.Context(), r.Human); err != nil {
 			return err
 		}
 	}

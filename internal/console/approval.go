@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"html/template"
 	"net/url"
@@ -43,6 +44,7 @@ type approvalPage struct {
 	Spending    *spending
 	Requested   *requestedBudget // of a person's budget request
 	Evidence    bool             // the person can download it
+	RunID       uint64           // of the run that the request names, if the person can open it
 
 	uncounted map[nhi.ID]string // why a person's vote does not count
 
@@ -171,9 +173,23 @@ func (c *Console) showApproval(r *request) error {
 		return c.render(r, "approval", page{Title: fmt.Sprintf("Budget request #%d", id), Section: "approvals", Data: p})
 	}
 	if !r.scripted() {
-		p.Spending = c.spendingOf(r, p.Approval)
+		p.Spending, p.RunID = c.spendingOf(r, p.Approval), c.runOf(r, p)
 	}
 	return c.render(r, "approval", page{Title: fmt.Sprintf("%s #%d", p.Action.Operation, id), Section: "approvals", Data: p})
+}
+
+// runOf returns the run that a request's arguments name, or 0 if the person cannot open it. Any agent
+// can write such arguments, so the run must be the requester's.
+func (c *Console) runOf(r *request, p *approvalPage) uint64 {
+	var arguments struct{ Sandbox uint64 }
+	if json.Unmarshal([]byte(p.Detail.GetAction().GetParameters()), &arguments) != nil || arguments.Sandbox == 0 {
+		return 0
+	}
+	res, err := cretov1.NewSandboxServiceClient(c.cfg.Conn).GetSandbox(r.Context(), &cretov1.GetSandboxRequest{Tenant: r.Tenant[:], Claim: arguments.Sandbox})
+	if s := res.GetSandbox(); err != nil || s.GetSession().GetRun() == nil || !slices.Equal(s.GetAgent(), p.Agent[:]) {
+		return 0
+	}
+	return arguments.Sandbox
 }
 
 // setPollURL records which ballot and forms the browser shows. Live updates never replace the forms:

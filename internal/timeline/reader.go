@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // Limits of one read.
@@ -112,6 +113,16 @@ func (r *Reader) Latest(ctx context.Context, q Query) (latest time.Time, err err
 		return latest.IsZero()
 	})
 	return latest, err
+}
+
+// LatestSandboxes returns the creations of a person's last ten sandboxes, newest first.
+func (r *Reader) LatestSandboxes(ctx context.Context, person nhi.ID) ([]Row, error) {
+	filter := &cretov1.EventFilter{Kind: sandbox.Create, Human: person[:], Outcome: "accepted"}
+	res, err := r.List(ctx, &cretov1.ListEventsRequest{Tenant: r.Tenant[:], Filter: filter, NewestFirst: true, PageSize: 10})
+	if err != nil {
+		return nil, unlessWithheld(err)
+	}
+	return r.Describe(ctx, res.GetEvents()...)
 }
 
 func (q *Query) filter() *cretov1.EventFilter {

@@ -66,8 +66,8 @@ func TestRunEvidence(t *testing.T) {
 }
 
 func (e *runProofTest) work(r *playedRun) {
-	r.do(kind.ActionCommand, runspec.Command{Argv: runspec.CloneCommand("https://git.test/app.git", "app")})
-	r.do(kind.ActionCommand, runspec.Command{Argv: []string{"claude", "-p", "Fix <b>it\npush none\x1b[2J"}})
+	r.do(kind.ActionCommand, runspec.Command{Sandbox: r.id, Argv: runspec.CloneCommand("https://git.test/app.git", "app")})
+	r.do(kind.ActionCommand, runspec.Command{Sandbox: 1 << 40, Argv: []string{"claude", "-p", "Fix <b>it\npush none\x1b[2J"}})
 	r.settle(r.reserve())
 	r.do("tool.Bash", map[string]string{"command": "make test"})
 	if _, err := r.ask(runAction("tool.WebFetch", map[string]string{"url": "https://x.test/\u202e"})); err == nil {
@@ -107,7 +107,8 @@ func (e *runProofTest) needsEnd(t *testing.T) {
 	go func() {
 		file <- must(runproof.Download(e.t.Context(), e.auditor, e.Tenant, r.id, runproof.FetchOptions{}))
 	}()
-	r.sample(kind.EndIdle)
+	r.sample("")
+	r.commit(kind.Sample, &kind.SampleBody{Claim: r.id, Sequence: r.samples + 1, End: kind.EndKilled, Message: "the last command exited with code 3"})
 	e.second.sample(kind.EndIdle)
 	r.settle(call)
 	e.contains(e.text(<-file), "0.006 USD for settled")
@@ -120,10 +121,11 @@ func (e *runProofTest) servesReaders(*testing.T) {
 	e.t.Log(text)
 	rest := text
 	for _, want := range []string{
-		`"ada_l-agent"`, `"ada_l"`, "git clone -- https://git.test/app.git", `claude -p "Fix <b>it\npush none\x1b[2J"`, "sha256:01",
+		`"ada_l-agent"`, `"ada_l"`, "git clone -- https://git.test/app.git", `claude -p "Fix <b>it\npush none\x1b[2J"`,
+		"allowed by policy; started", "on request; the last command exited with code 3", "sha256:01",
 		"delete refs/heads/main", `denied by "cy"; not started`, "move refs/heads/main from aaaa", `approved by "cy"; executed`,
 		"tool.WebFetch", "by rule no-web", "inference.reserve large", "2 denied egress.resolve other.test",
-		"2 large", "1 tool.Bash", "0.006 USD", "1000 downloaded, 200 of output", "votes of 2 of the 2",
+		"2 large", "1 tool.Bash", "0.006 USD", "1000 downloaded, 200 of output", "2 of the 2 requests that needed approval, 2 with votes",
 	} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, want); !found {
@@ -134,7 +136,7 @@ func (e *runProofTest) servesReaders(*testing.T) {
 		e.t.Error("the text has the agent's control characters")
 	}
 	e.contains(e.text(must(r.tryDownload(e.dial(0, r.creator, false)))),
-		"move refs/heads/main", "approved; executed", "denied; not started", "0.006 USD", "votes of 0 of the 2")
+		"move refs/heads/main", "approved; executed", "denied; not started", "0.006 USD", "history of 0 of the 2", `"ada_l-agent"`, `"ada_l"`)
 	if _, err := r.tryDownload(e.dial(0, e.tenant.other.token, false)); status.Code(err) != codes.PermissionDenied {
 		e.t.Errorf("another agent: got %v, want permission denied", err)
 	}
@@ -152,6 +154,19 @@ func (e *runProofTest) showsPage(t *testing.T) {
 	e.contains(owner(200, path, nil), "Fix &lt;b&gt;it", "move refs/heads/main", "no-web", "other.test", "make test", "0.006 USD", "Download evidence")
 	e.contains(owner(200, "timeline?agent="+s.me.id.String(), nil), path)
 	e.contains(e.text([]byte(owner(200, path+"?evidence", nil))), `approved by "cy"`)
+	e.contains(owner(200, path, nil), "Ended: <bdi>on request; the last command exited with code 3", ">started<")
+	e.contains(owner(200, "timeline", nil), path)
+	first := must(e.verified(must(e.first.tryDownload(e.auditor)))).Run
+	e.contains(owner(200, fmt.Sprint("approvals/", first.Commands[0].ID), nil), path)
+	e.contains(owner(200, fmt.Sprint("approvals/", first.Pushes[1].ID), nil), path, "can be a force-push")
+	for name, page := range map[string]string{
+		"a request that names an unreadable run": owner(200, fmt.Sprint("approvals/", first.Commands[1].ID), nil),
+		"another member's timeline":              s.console(t, s.bob)(200, "timeline", nil),
+	} {
+		if strings.Contains(page, "/sandboxes/") {
+			t.Errorf("%s links to a run", name)
+		}
+	}
 	for _, other := range []*person{s.bob, s.newManager("manager", s.team)} {
 		s.console(t, other)(403, path, nil)
 		s.console(t, other)(403, path+"?evidence", nil)
@@ -250,16 +265,16 @@ func (e *runProofTest) survivesCrashAndErasure(*testing.T) {
 	}))
 	e.Clock.Advance(11 * time.Minute)
 	file := must(runproof.Download(e.t.Context(), e.dial(0, r.creator, false), e.Tenant, r.id, runproof.FetchOptions{}))
-	e.contains(e.text(file), "ended with a gap", "command private", "1 unknown", "plus 0.004 USD held", "transfers not recorded")
+	e.contains(e.text(file), "ended with a gap", "command private", "1 unknown", "plus 0.004 USD held", "transfers not recorded", `"ada_l-agent"`)
 
 	e.Clock.Advance(11 * time.Minute)
 	r.gateway.resolveAll(modelcall.Filter{}, true, 1)
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: command})
-	e.contains(e.text(must(r.tryDownload(e.auditor))), "command (arguments absent)", "0.004 USD for settled", "resolved calls (1)")
+	e.contains(e.text(must(r.tryDownload(e.auditor))), "command (arguments erased or left out)", "0.004 USD for settled", "resolved calls (1)")
 
 	push := must(e.verified(must(e.first.tryDownload(e.auditor)))).Run.Pushes[1]
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: push.ID})
-	e.contains(e.text(must(e.first.tryDownload(e.auditor))), "push (arguments absent)", `approved by "cy"; executed`)
+	e.contains(e.text(must(e.first.tryDownload(e.auditor))), "push (arguments erased or left out)", `approved by "cy"; executed`)
 }
 
 func TestRunEvidenceSize(t *testing.T) {

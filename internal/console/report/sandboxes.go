@@ -60,6 +60,9 @@ type Sandbox struct {
 	Activity                        *run.Activity // of a run; nil unless the viewer can read all of it
 }
 
+// RunEnd says why a run ended.
+func (s Sandbox) RunEnd() string { return run.EndText(kind.End(s.End), s.GetReason()) }
+
 // SandboxUsage is one meter of a sandbox.
 type SandboxUsage struct{ Label, Value string }
 

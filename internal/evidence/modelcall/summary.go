@@ -82,8 +82,11 @@ type Summary struct {
 
 	Guardrails []Guardrail `json:"guardrails,omitempty"`
 
-	fallbackPrice bool // part of Cost is at a model family's fallback price
+	FallbackPrice bool `json:"-"` // part of Cost is at a model family's fallback price
 }
+
+// NotSent reports whether the gateway stated that it never sent the call.
+func (s *Summary) NotSent() bool { return strings.HasPrefix(s.Reason, "not sent") }
 
 // Lines returns the summary as aligned lines of text.
 func (s *Summary) Lines() []string {
@@ -96,7 +99,7 @@ func (s *Summary) Lines() []string {
 	add("id", fmt.Sprintf("%d, reserved at %s", s.ID, s.Reserved))
 	if s.Sent != "" {
 		label := "sent"
-		if strings.HasPrefix(s.Reason, "not sent") {
+		if s.NotSent() {
 			label = "started"
 		}
 		add(label, s.Sent+" (by the gateway's clock)")
@@ -154,7 +157,7 @@ func (s *Summary) Lines() []string {
 		add("cost", cost+" (the whole hold; the tokens are its bounds)")
 	case s.Overrun:
 		add("cost", cost+" (recomputed; above the maximum)")
-	case s.fallbackPrice:
+	case s.FallbackPrice:
 		add("cost", cost+" (recomputed; an estimate, because the price book does not list a model)")
 	default:
 		add("cost", cost+" (recomputed)")

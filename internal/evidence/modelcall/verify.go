@@ -366,7 +366,7 @@ func (v *verifier) summarize() *Summary {
 		}
 		if !u.Unresolved {
 			s.Cost, s.WholeHold, s.Overrun = amount(u.Cost), v.wholeHold, u.Cost > r.MaxCost
-			s.fallbackPrice = v.fallbackPrice
+			s.FallbackPrice = v.fallbackPrice
 		}
 	}
 	return s

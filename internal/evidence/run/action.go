@@ -119,9 +119,9 @@ func (a *Action) Subject() string {
 	var push runspec.Push
 	switch {
 	case a.Arguments == nil:
-		return "(arguments absent)"
+		return "(arguments erased or left out)"
 	case a.Operation == kind.ActionCommand && json.Unmarshal(a.Arguments, &command) == nil:
-		return quote(command.Argv...)
+		return commandText(command.Argv)
 	case a.Operation == kind.ActionPush && json.Unmarshal(a.Arguments, &push) == nil:
 		var updates []string
 		for _, u := range push.Updates {
@@ -130,6 +130,18 @@ func (a *Action) Subject() string {
 		return quote(push.Host+push.Repository) + ": " + strings.Join(updates, ", ")
 	}
 	return excerpt(string(a.Arguments))
+}
+
+// commandText shortens the settings that `creto run` puts before the user's arguments.
+func commandText(argv []string) string {
+	words := make([]string, len(argv))
+	for i, arg := range argv {
+		words[i] = quote(arg)
+		if value, ok := strings.CutPrefix(arg, "--managed-settings="); ok && argv[0] == "claude" {
+			words[i] = fmt.Sprintf("--managed-settings=…(%d bytes)", len(value))
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 func updateText(u runspec.Update) string {

@@ -2,6 +2,7 @@ package run
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
@@ -32,18 +33,21 @@ func (v *verifier) conclude() {
 			r.NotProved = append(r.NotProved, fmt.Sprintf(text, n))
 		}
 	}
-	doesNotProve(v.countCalls(modelcall.Open, modelcall.Unresolved),
+	doesNotProve(count(v.summary.ModelCalls, func(c *modelcall.Summary) bool { return c.Cost == "" }),
 		"the cost of open calls (%d): each costs at most its hold, unless that was an estimate or the provider exceeded it")
-	doesNotProve(v.countCalls(modelcall.Resolved), "the usage of resolved calls (%d): an administrator stated it")
+	doesNotProve(count(v.summary.ModelCalls, func(c *modelcall.Summary) bool { return c.Status == modelcall.Resolved }),
+		"the usage of resolved calls (%d): an administrator stated it")
 	doesNotProve(v.countActions(func(a *Action) bool { return a.Outcome == Unknown }),
 		"the outcome of actions without a report (%d): they may have happened")
 	doesNotProve(v.countActions(func(a *Action) bool { return a.Arguments == nil }),
 		"what actions with absent arguments (%d) did, or whether the arguments were erased or left out")
 	doesNotProve(v.countActions(func(a *Action) bool { return a.Decision != Allowed && a.Approval == nil }),
 		"who decided the requests without votes (%d): a download with the owner's login or by an auditor has them")
-	doesNotProve(len(v.withVotes), "the voters' identity beyond each vote's assurance (requests: %d): see `creto approval evidence`")
+	doesNotProve(v.countActions(hasVotes), "the voters' identity beyond each vote's assurance (requests: %d): see `creto approval evidence`")
 	r.NotProved = append(r.NotProved, aboutSandbox(v.sandbox.NotProved)...)
 }
+
+func hasVotes(a *Action) bool { return a.Approval != nil && len(a.Approval.Votes) > 0 }
 
 func aboutSandbox(statements []string) (labeled []string) {
 	for _, s := range statements {
@@ -52,18 +56,13 @@ func aboutSandbox(statements []string) (labeled []string) {
 	return labeled
 }
 
-func (v *verifier) countActions(match func(*Action) bool) (n int) {
-	for _, a := range v.record.actions {
-		if match(a) {
-			n++
-		}
-	}
-	return n
+func (v *verifier) countActions(match func(*Action) bool) int {
+	return count(slices.Collect(maps.Values(v.record.actions)), match)
 }
 
-func (v *verifier) countCalls(statuses ...modelcall.Status) (n int) {
-	for _, c := range v.summary.ModelCalls {
-		if slices.Contains(statuses, c.Status) {
+func count[T any](list []T, match func(T) bool) (n int) {
+	for _, item := range list {
+		if match(item) {
 			n++
 		}
 	}

@@ -24,8 +24,8 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // Reasons why there is no evidence file. A run that no node started gives sandbox.ErrNotBound.
@@ -58,6 +58,7 @@ func Download(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID,
 			return nil, err
 		}
 	}
+	d.addNames(ctx)
 	d.file.Pool = d.pool.data
 	return d.file.Encode()
 }
@@ -99,27 +100,30 @@ func (d *downloader) addSandbox(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	creation, _, err := container.DecodeProof(e.Create.Proof)
-	if err != nil {
-		return err
-	}
-	d.addNames(ctx, creation.Links)
 	d.file.Sandbox, err = d.pool.add(file)
 	return err
 }
 
-// addNames adds the names in the delegation chain, as far as the caller can read them.
-func (d *downloader) addNames(ctx context.Context, links [][]byte) {
+// addNames adds the names of the agent and of whom it acts for. It ignores errors, because the evidence
+// is complete without them. A workload cannot look up names, but its own requests show them.
+func (d *downloader) addNames(ctx context.Context) {
 	req := &cretov1.GetNamesRequest{Tenant: d.tenant[:], Kind: "identity", Ids: [][]byte{d.sandbox.GetAgent()}}
-	for _, body := range links {
-		if link, err := registry.DecodeLink(body); err == nil {
-			req.Ids = append(req.Ids, link.Issuer[:])
-		}
+	chain, _ := cretov1.NewIdentityServiceClient(d.conn).GetChain(ctx, &cretov1.GetChainRequest{Tenant: d.tenant[:], LinkId: d.sandbox.GetLinkId()})
+	for _, link := range chain.GetLinks() {
+		req.Ids = append(req.Ids, link.GetIssuer())
 	}
-	r, _ := cretov1.NewNameServiceClient(d.conn).GetNames(ctx, req) // the evidence is complete without names
+	known := map[string]string{}
+	if requests := slices.Collect(maps.Keys(d.record.actions)); len(requests) > 0 {
+		r, _ := creto.DescribeApproval(ctx, d.conn, d.tenant, slices.Max(requests))
+		maps.Copy(known, r.GetDetail().GetNames())
+	}
+	r, _ := cretov1.NewNameServiceClient(d.conn).GetNames(ctx, req)
 	for _, o := range r.GetObjects() {
-		if o.GetName() != "" {
-			d.file.Names = append(d.file.Names, modelcall.Name{ID: names.ToID(o.GetId()), Name: o.GetName()})
+		known[names.ToID(o.GetId()).String()] = o.GetName()
+	}
+	for _, id := range req.GetIds() {
+		if name := known[names.ToID(id).String()]; name != "" {
+			d.file.Names = append(d.file.Names, modelcall.Name{ID: names.ToID(id), Name: name})
 		}
 	}
 }

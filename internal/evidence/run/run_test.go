@@ -106,3 +106,24 @@ func FuzzVerify(f *testing.F) {
 		}
 	})
 }
+
+func TestLinesQualifyTheRecord(t *testing.T) {
+	file, trust := recorded()
+	_, s, err := Verify(t.Context(), bytes.NewReader(file), trust, verify.Options{})
+	before := strings.Join(must(s, err).Lines(), "\n")
+	s.Commands[0].Outcome = Failed
+	s.Commands[1].Arguments = []byte(`{"argv":["claude","--managed-settings={}","-p","Fix it"]}`)
+	s.ModelCalls[0].FallbackPrice, s.ModelCalls[1].Reason = true, "not sent: no connection to the provider"
+	s.Pushes[1].Approval.Owner = &s.Pushes[1].Approval.Votes[0].By
+	after := strings.Join(s.Lines(), "\n")
+	for _, want := range []string{
+		"failed to start", `--managed-settings=…(2 bytes) -p "Fix it"`, "(1) have a fallback price", "1 of them never sent", `confirmed by "cy"`,
+	} {
+		if strings.Contains(before, want) || !strings.Contains(after, want) {
+			t.Errorf("want %q only in the second text:\n%s\n\n%s", want, before, after)
+		}
+	}
+	if s.Pushes[1].Approval.Votes = nil; hasVotes(s.Pushes[1]) {
+		t.Error("a request without votes counts as one with votes")
+	}
+}

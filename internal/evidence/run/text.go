@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	approvalkind "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/sandbox/kind"
 )
 
 // Lines returns the summary as aligned lines of text.
@@ -29,6 +31,7 @@ func (s *Summary) Lines() (lines []string) {
 	for _, a := range s.Commands {
 		addAction("command", a, a.Subject())
 	}
+	add("ended", "%s", EndText(box.End, box.Message))
 	add("image", "sha256:%s (template %s)", box.Receipt.Image, box.Receipt.Template)
 	for _, a := range s.Pushes {
 		addAction("push", a, a.Subject())
@@ -46,6 +49,9 @@ func (s *Summary) Lines() (lines []string) {
 	lines = append(lines, box.DenialLines()...)
 
 	add("calls", "%d accepted%s", len(s.ModelCalls), breakdown(s.Models))
+	if n := count(s.ModelCalls, (*modelcall.Summary).NotSent); n > 0 {
+		add("", "%d of them never sent to a provider", n)
+	}
 	tools, outcomes := map[string]int{}, map[string]int{}
 	for _, a := range s.ToolCalls {
 		tools[a.Operation]++
@@ -66,11 +72,27 @@ func (s *Summary) Lines() (lines []string) {
 			add("", "plus %s %s held for open calls (%d), whose cost is unknown", c.Held, currency, c.OpenCalls)
 		}
 	}
-	lines = append(lines, box.Headline())
+	if n := count(s.ModelCalls, func(c *modelcall.Summary) bool { return c.FallbackPrice }); n > 0 {
+		add("", "an estimate: calls to models that the price book does not list (%d) have a fallback price", n)
+	}
+	if box.Gap != nil {
+		add("warning", "the sandbox ended with a gap in its measurements")
+	}
+	lines = append(lines, fmt.Sprintf("sandbox %d:", box.ID))
 	for _, line := range box.DetailLines() {
 		lines = append(lines, "  "+line)
 	}
 	return lines
+}
+
+// EndText says why a run ended, followed by the node's message. A client ends every normal run by
+// killing its sandbox.
+func EndText(end kind.End, message string) string {
+	text := strings.ReplaceAll(string(end), "_", " ")
+	if end == kind.EndKilled {
+		text = "on request"
+	}
+	return strings.TrimSuffix(text+"; "+message, "; ")
 }
 
 func (s *Summary) identity(id string) string {
@@ -96,6 +118,9 @@ func (a *Action) DecisionText() string {
 	case a.Decision == Approved && a.Approval.Claim != nil: // an earlier download may lack votes
 		voters = a.Approval.Voters(approvalkind.Approve)
 	}
+	if voters != "" && a.Decision == Approved && a.Approval.Owner != nil && !a.Approval.BreakGlass {
+		return "confirmed by " + voters
+	}
 	if voters != "" {
 		return a.Decision + " by " + voters
 	}
@@ -104,8 +129,13 @@ func (a *Action) DecisionText() string {
 
 // OutcomeText says how the action ended.
 func (a *Action) OutcomeText() string {
-	if a.Outcome == Unknown {
+	switch {
+	case a.Outcome == Unknown:
 		return "no report, so it may have happened"
+	case a.Operation == kind.ActionCommand && a.Outcome == Executed: // the node reports only the start
+		return "started"
+	case a.Operation == kind.ActionCommand && a.Outcome == Failed:
+		return "failed to start"
 	}
 	return strings.ReplaceAll(a.Outcome, "_", " ")
 }

@@ -271,7 +271,8 @@ func (v *verifier) checkVotes() (string, error) {
 		a.Approval = s
 	}
 	asked := v.countActions(func(a *Action) bool { return a.Decision != Allowed })
-	detail := fmt.Sprintf("the file has the votes of %d of the %d requests that needed approval", len(v.withVotes), asked)
+	detail := fmt.Sprintf("the file has the history of %d of the %d requests that needed approval, %d with votes",
+		len(v.withVotes), asked, v.countActions(hasVotes))
 	switch {
 	case asked == 0:
 		return "", container.Skip("no request needed approval")

@@ -3,6 +3,7 @@ package display
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -17,9 +18,9 @@ func (s *Summary) pushUpdates(d declarations, rest object) {
 		from, _ := stringOf(u["old"])
 		to, _ := stringOf(u["new"])
 		verb, commits := "move ", fmt.Sprintf(" from %.12s to %.12s", from, to)
-		if strings.Trim(to, "0") == "" {
+		if isZeroID(u["new"]) {
 			verb, commits = "delete ", fmt.Sprintf(" at %.12s", from)
-		} else if strings.Trim(from, "0") == "" {
+		} else if isZeroID(u["old"]) {
 			verb, commits = "create ", fmt.Sprintf(" at %.12s", to)
 		}
 		s.write(separator + verb)
@@ -30,7 +31,15 @@ func (s *Summary) pushUpdates(d declarations, rest object) {
 	if len(updates) > maxListed {
 		s.write(", and " + count(len(updates)-maxListed, "more ref"))
 	}
-	for _, name := range []string{"updates", "refs", "own_branches"} { // the others follow from updates
+	if slices.ContainsFunc(updates, func(u object) bool { return !isZeroID(u["old"]) && !isZeroID(u["new"]) }) {
+		s.warn("Moving an existing ref can be a force-push, which discards commits. Git's protocol does not say whether this is one.")
+	}
+	if string(rest["port"]) == "443" {
+		delete(rest, "port")
+	}
+	for _, name := range []string{"updates", "refs", "own_branches", "sandbox", "template"} { // they add nothing to the sentence
 		delete(rest, name)
 	}
 }
+
+func isZeroID(id json.RawMessage) bool { return strings.Trim(string(id), `"0`) == "" }
