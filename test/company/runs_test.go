@@ -125,7 +125,7 @@ func TestRuns(t *testing.T) {
 
 	t.Log("A mistyped owner leaves the workload as it is.")
 	c.operator.edit(t, "owner: ada@", "owner: adda@")
-	wantText(t, c.operator.try(t, "setup", "creto.yaml", "--yes").stderr, `no person is named "adda@`)
+	wantText(t, c.operator.try(t, "setup", "creto.yaml", "--yes").String(), `no person is named "adda@`)
 	c.operator.edit(t, "owner: adda@", "owner: ada@")
 	wantText(t, c.operator.try(t, "setup", "creto.yaml").stderr, "Nothing to do: ")
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -136,11 +137,15 @@ func (r runner) files(t *testing.T) {
 }
 
 func (r runner) signals(t *testing.T) {
-	for _, signal := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
-		cmd, _ := r.startWaiting(t, "--evidence "+signal.String())
-		must(t, cmd.Process.Signal(signal))
+	// Under nohup, the command would inherit an ignored SIGHUP. It does not inherit a handler.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+	for _, sent := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+		cmd, _ := r.startWaiting(t, "--evidence "+sent.String())
+		must(t, cmd.Process.Signal(sent))
 		r.wantExit(t, cmd, 130, "interrupted")
-		r.verify(t, signal.String())
+		r.verify(t, sent.String())
 	}
 }
 
