@@ -57,6 +57,8 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	}
 	r.env.Infof("creto: run %d", s.ID())
 	requests := &requestWatcher{agentClient: a, sandbox: s}
+	prints := slices.Contains(r.command.Args, "-p") || slices.Contains(r.command.Args, "--print")
+	requests.fullScreen = r.options.HookClient != "" && r.command.Terminal != nil && !prints
 	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var watcher sync.WaitGroup
 	watcher.Go(func() { requests.watch(watching) })

@@ -23,6 +23,7 @@ type requestWatcher struct {
 	seen, last uint64   // how many requests were read, and the last one's ID
 	asked      []uint64 // the requests that needed approval
 	console    string   // the URL of the tenant's pages, if known
+	fullScreen bool     // the program draws on the terminal and keeps track of the cursor
 }
 
 // watch announces pending requests until ctx ends, and then prints a summary.
@@ -82,13 +83,23 @@ func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
 			reasons := cmdenv.Map(d.GetRules(), func(r *cretov1.PolicyRule) string { return cmp.Or(r.GetReason(), r.GetId()) })
 			line := fmt.Sprintf("creto: request %d (%s) waits for approval: %s %s",
 				w.last, d.GetApproval().GetOperation(), strings.Join(reasons, " "), d.GetShortUrl())
-			if line = cmdenv.Visible(strings.Join(strings.Fields(line), " ")); cmdenv.IsTerminal(w.env.Err) {
-				line = "\r\n" + line + "\r" // it can be in raw mode, and in the middle of a line
-			}
-			fmt.Fprintln(w.env.Err, line)
+			fmt.Fprint(w.env.Err, notice(line, cmdenv.IsTerminal(w.env.Err), w.fullScreen))
 		}
 	}
 	return nil
+}
+
+// notice formats a line for an output that the program also writes to.
+func notice(line string, terminal, fullScreen bool) string {
+	const saveCursor, restoreCursor, topLeft, eraseRest = "\x1b7", "\x1b8", "\x1b[H", "\x1b[K"
+	line = cmdenv.Visible(strings.Join(strings.Fields(line), " "))
+	switch {
+	case !terminal:
+		return line + "\n"
+	case fullScreen: // the space keeps a link at the right margin from losing its last character
+		return saveCursor + topLeft + line + " " + eraseRest + restoreCursor
+	}
+	return "\r\n" + line + " " + eraseRest + "\r\n" // it can be in raw mode, and in the middle of a line
 }
 
 func (w *requestWatcher) describe(ctx context.Context, id uint64) (*cretov1.ApprovalDetail, error) {
