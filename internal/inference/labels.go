@@ -3,6 +3,9 @@ package inference
 import (
 	"cmp"
 	"net/http"
+	"regexp"
+
+	"github.com/creto-systems/creto/meter/kind"
 )
 
 // Headers that name a call's session, in order of precedence. Claude Code, Codex and opencode send
@@ -28,4 +31,19 @@ func firstLabel(h http.Header, names ...string) string {
 		}
 	}
 	return ""
+}
+
+// repositoryPattern matches HOST/PATH. It excludes the parts of a URL that can hold credentials.
+var repositoryPattern = regexp.MustCompile(`^[\w.-]+(:\d{1,5})?(/[\w.~%+-]+)+$`)
+
+// recordRepository adds the repository that the caller states, if the settlement has room for it.
+// It must follow all other dimensions.
+func (a *attempt) recordRepository() {
+	label, dims := firstLabel(a.r.Header, "Creto-Repository"), len(a.settlement.Dims)
+	for _, item := range a.settlement.Items {
+		dims = max(dims, len(item.Dims))
+	}
+	if dims < kind.MaxDims && repositoryPattern.MatchString(label) {
+		a.setDim(kind.DimRepository, label)
+	}
 }

@@ -143,6 +143,7 @@ func (a *attempt) finish(outcome string) {
 	a.announceSettlement()
 	a.keepReportedUsage()
 	a.recordGuardrails()
+	a.recordRepository()
 	s, pool := &a.settlement, a.grant.pool
 	if s.Sent = a.grant.sent; s.Sent != 0 && s.Unresolved && s.HoldCost == 0 { // a spare holds more than the call can cost
 		s.HoldCost, s.HoldBounds = a.grant.maxCost, a.grant.quote.reservation.Bounds

@@ -248,6 +248,7 @@ const MaxTokenCounts = 32
 const (
 	DimSession        = "session"         // the caller's session ID
 	DimSubagent       = "subagent"        // the caller's sub-agent ID
+	DimRepository     = "repository"      // the host and path of the repository that the caller names
 	DimRequestedModel = "requested_model" // the reserved model, if another model served the call
 )
 

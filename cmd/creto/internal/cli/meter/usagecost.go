@@ -120,7 +120,7 @@ see "creto invoice show --as csv".`
 
 // gatewayDimensions are the dimensions that the inference gateway records. Many calls omit some.
 var gatewayDimensions = []string{
-	kind.DimProvider, kind.DimModel, kind.DimRequestedModel, kind.DimSession, kind.DimSubagent,
+	kind.DimProvider, kind.DimModel, kind.DimRequestedModel, kind.DimSession, kind.DimSubagent, kind.DimRepository,
 	kind.DimServiceTier, kind.DimPromptAbove, kind.DimSpeed, kind.DimInferenceGeo, kind.DimSearchContext,
 	dim.Service, dim.Bedrock, dim.Unchecked(dim.Service), dim.Unchecked(dim.Bedrock),
 }
