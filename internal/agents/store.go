@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -17,6 +16,7 @@ import (
 	"github.com/google/renameio/v2/maybe"
 	"github.com/rogpeppe/go-internal/lockedfile"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/nhi"
 )

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/creto-systems/creto/internal/evidence"
@@ -22,8 +23,10 @@ const previewRows = 200
 var packTemplate string
 
 // A checkout with Windows line ends must produce the same pages.
-var pages = template.Must(template.New("pack").Funcs(template.FuncMap{"number": groupDigits, "base": path.Base}).
-	Parse(strings.ReplaceAll(packTemplate, "\r\n", "\n")))
+var pages = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("pack").Funcs(template.FuncMap{"number": groupDigits, "base": path.Base}).
+		Parse(strings.ReplaceAll(packTemplate, "\r\n", "\n")))
+})
 
 // statement is a list with its entries in this period.
 type statement struct {
@@ -264,7 +267,7 @@ func (p *pack) collect(ctx context.Context, s *source) (err error) {
 func writePage(out output, name, page string, data any) error {
 	f := out.create(name)
 	defer f.Close()
-	if err := pages.ExecuteTemplate(f, page, data); err != nil {
+	if err := pages().ExecuteTemplate(f, page, data); err != nil {
 		return fmt.Errorf("render %s: %w", name, err)
 	}
 	return nil

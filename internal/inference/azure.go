@@ -2,9 +2,10 @@ package inference
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 var (

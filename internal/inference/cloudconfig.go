@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // The values of a deployment's platform setting.

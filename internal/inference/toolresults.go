@@ -1,11 +1,11 @@
 package inference
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // toolClient is a program that runs tools. Each has its own way to say that a call did not run.

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/creto-systems/creto/internal/access/openid"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 const (
@@ -48,7 +48,7 @@ var loopbackURI = regexp.MustCompile(`^http://(?:127\.0\.0\.1|\[::1\]):([1-9][0-
 const redirectPath = `(?:/[A-Za-z0-9._~/-]{0,100})?$`
 
 // isRedirectURI reports whether a URI matches a pattern whose only group is the port.
-func isRedirectURI(pattern *regexp.Regexp, uri string) bool {
+func isRedirectURI(pattern regexp.Regexp, uri string) bool {
 	match := pattern.FindStringSubmatch(uri)
 	if match == nil {
 		return false

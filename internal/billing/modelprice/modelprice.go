@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
 	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/meter/kind"

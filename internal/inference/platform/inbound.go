@@ -4,11 +4,11 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"regexp"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/eventstream"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // headerWord matches a version or a beta flag that can move from the body to a header.

@@ -1,10 +1,10 @@
 package platform
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 var (
@@ -22,7 +22,7 @@ var (
 )
 
 // sourceRegions matches the regions from which the inference profiles of a geography can be called.
-var sourceRegions = map[string]*regexp.Regexp{
+var sourceRegions = map[string]regexp.Regexp{
 	"us":     regexp.MustCompile(`^(us-(east|west)|ca)-`),
 	"us-gov": regexp.MustCompile(`^us-gov-`),
 	"ca":     regexp.MustCompile(`^ca-`),

@@ -3,11 +3,11 @@ package platform
 import (
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // Route is what the path of a request says. The zero value adds no envelope to a response.

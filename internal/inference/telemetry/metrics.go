@@ -2,12 +2,12 @@ package telemetry
 
 import (
 	"math"
-	"regexp"
 	"strings"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/meter/kind"
 )
 

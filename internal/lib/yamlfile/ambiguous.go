@@ -3,11 +3,12 @@ package yamlfile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // A flaw is a reason why a string may not be what its author sees or means.

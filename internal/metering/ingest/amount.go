@@ -3,8 +3,8 @@ package ingest
 import (
 	"fmt"
 	"math/big"
-	"regexp"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/meter/kind"
 )
 

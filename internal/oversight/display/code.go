@@ -2,8 +2,9 @@ package display
 
 import (
 	"html/template"
-	"regexp"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // Language selects the colors of a text.
@@ -28,7 +29,7 @@ const maxColored = 256 << 10
 // A grammar has one class for each group of its pattern. No grammar dims comments: a mistake about
 // where one starts would make code that runs look harmless.
 type grammar struct {
-	pattern *regexp.Regexp
+	pattern regexp.Regexp
 	classes []string
 }
 
@@ -62,7 +63,7 @@ func Code(s string, language Language) template.HTML {
 	s = validUTF8(s)
 	var colors []span
 	if g, ok := grammars[language]; ok && len(s) <= maxColored {
-		for _, match := range g.pattern.FindAllStringSubmatchIndex(s, -1) {
+		for _, match := range g.pattern().FindAllStringSubmatchIndex(s, -1) {
 			for i, class := range g.classes {
 				if start, end := match[2*i+2], match[2*i+3]; start < end {
 					colors = append(colors, span{start, end, class})

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 const home = `(~[^/]*|/root|/(home|users)/[^/]+)`

@@ -1,9 +1,10 @@
 package toolinput
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // withSubcommands are the commands whose first operand is a subcommand.

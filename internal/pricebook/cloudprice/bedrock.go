@@ -3,9 +3,10 @@ package cloudprice
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 var (
@@ -21,7 +22,7 @@ var (
 
 	// geographies matches the regions inside each profile's geography. Others can call some
 	// profiles too: London and Zurich eu, Canada us, and New Zealand au.
-	geographies = map[string]*regexp.Regexp{
+	geographies = map[string]regexp.Regexp{
 		"us":     regexp.MustCompile(`^us-(east|west)-`),
 		"us-gov": regexp.MustCompile(`^us-gov-`),
 		"ca":     regexp.MustCompile(`^ca-`),

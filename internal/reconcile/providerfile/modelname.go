@@ -2,8 +2,9 @@ package providerfile
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // Bills name a model in free text. These functions return the name that its API uses, without a

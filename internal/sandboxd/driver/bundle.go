@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/lib/cgroups"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // bundleRoot is short, because runsc creates a Unix socket in each bundle.

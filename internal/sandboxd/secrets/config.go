@@ -11,10 +11,11 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // Config is the secrets section of a node's configuration file.

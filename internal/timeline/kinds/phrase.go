@@ -1,8 +1,9 @@
 package kinds
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 var (
@@ -25,7 +26,7 @@ func CutVerb(phrase string) (infinitive, past, rest string) {
 // {a.b:format} also names a format. The function field returns nil for a missing one. Text in brackets
 // has one field, and is left out without it. Render returns nil if any other field is missing.
 func Render[P any](phrase string, text func(string) P, field func(path, format string) []P) (parts []P) {
-	for _, m := range placeholder.FindAllStringSubmatch(phrase, -1) {
+	for _, m := range placeholder().FindAllStringSubmatch(phrase, -1) {
 		var before string
 		before, phrase, _ = strings.Cut(phrase, m[0])
 		parts = append(parts, text(before))

@@ -29,6 +29,10 @@ import (
 
 // addCommands adds the top-level commands, under the headings that the help shows.
 func addCommands(root *cobra.Command, env *cmdenv.Env) {
+	if len(env.Args) > 0 && env.Args[0] == "hook" { // it starts twice for every tool call
+		root.AddCommand(cmdenv.AsAgent(hook.NewHookCmd(env)))
+		return
+	}
 	add := func(heading string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: heading, Title: heading + ":"})
 		for _, c := range commands {

@@ -1,9 +1,10 @@
 package launch
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 var (

@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/authn/tokentext"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
@@ -33,7 +33,7 @@ const (
 var redactions = []struct {
 	what string
 	has  []string
-	re   *regexp.Regexp
+	re   regexp.Regexp
 }{
 	{"private key", []string{"private key-----"}, regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----`)},
 	// One of which the beginning or the end was cut off.
@@ -168,7 +168,7 @@ func (r *redactor) redact(text []byte) []byte {
 		if !slices.ContainsFunc(p.has, func(word string) bool { return bytes.Contains(lower, []byte(word)) }) {
 			continue
 		}
-		text = p.re.ReplaceAllFunc(text, func([]byte) []byte {
+		text = p.re().ReplaceAllFunc(text, func([]byte) []byte {
 			r.count++
 			return []byte("[redacted: " + p.what + "]")
 		})

@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"net/url"
 	"path"
-	"regexp"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // MaxPath is the length limit of a path in bytes.
@@ -67,7 +68,7 @@ func Path(escaped string) (string, error) {
 
 // Unescape decodes the valid escapes in s.
 func Unescape(s string) string {
-	return escape.ReplaceAllStringFunc(s, func(e string) string {
+	return escape().ReplaceAllStringFunc(s, func(e string) string {
 		c, _ := url.PathUnescape(e) // e is valid
 		return c
 	})
