@@ -40,7 +40,7 @@ func openBundle(name string) *Bundle {
 // node across restarts. An empty spec.Rootfs.Dir means an empty image.
 func NewBundle(owner string, spec Spec) (*Bundle, error) {
 	if !instanceName.MatchString(spec.Name) {
-		return nil, fmt.Errorf("instance name %q must match %s", spec.Name, instanceName)
+		return nil, fmt.Errorf("instance name %q must match %s", spec.Name, instanceName())
 	}
 	if err := spec.Resources.Check(); err != nil {
 		return nil, err
