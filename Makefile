@@ -402,6 +402,10 @@ MONTHDAYS ?= 30
 bench-archive: ## measure a node's disk and the archive over ten months on a test clock
 	$(GO) test ./test/bench/archivedisk -run '^$$' -bench . -benchtime 1x -timeout 0 -month $(MONTHDAYS)
 
+.PHONY: bench-scale
+bench-scale: build ## compare the nodes' CPU time for pages and commands at 300 and 3,000 people (Linux)
+	CRETO_BIN=$(CURDIR)/bin/creto $(GO) test -run '^$$' -bench '^BenchmarkScale$$' -benchtime 1x -timeout 0 ./test/company
+
 .PHONY: bench-audit
 bench-audit: build ## measure the time and memory of creto audit on 50,000 and 500,000 events (Linux)
 	CRETO_BIN=$(CURDIR)/bin/creto $(GO) test -run '^$$' -bench '^BenchmarkScale$$' -benchtime 1x -timeout 0 ./internal/audit

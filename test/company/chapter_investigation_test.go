@@ -64,14 +64,14 @@ func investigation(t *testing.T, c *company) {
 }
 
 // hireInto adds somebody who is in no team to the identity provider, in a new group.
-func (c *company) hireInto(t *testing.T, name, group string) *person {
+func (c *company) hireInto(t testing.TB, name, group string) *person {
 	t.Helper()
 	p := c.newPerson(name, "")
 	c.directory.addGroup(t, group, p)
 	return p
 }
 
-func (d *directory) removeMember(t *testing.T, group string, p *person) {
+func (d *directory) removeMember(t testing.TB, group string, p *person) {
 	t.Helper()
 	_, err := d.scim(http.MethodPatch, "/Groups/"+group, object{
 		"schemas":    []string{"urn:ietf:params:scim:api:messages:2.0:PatchOp"},

@@ -79,7 +79,7 @@ when { context.hosted_tools.contains("web_search") };`)
 }
 
 // addHardRule publishes the policy with one more rule, in the console's editor.
-func (p *person) addHardRule(t *testing.T, c *company, rule string) {
+func (p *person) addHardRule(t testing.TB, c *company, rule string) {
 	editor := p.browser.Get(t, c.console("/policy/edit"))
 	form := url.Values{"base": {editor.Field(t, "base")}}
 	for _, m := range regexp.MustCompile(`(?s)<textarea id="([^"]+)"[^>]*>\n(.*?)</textarea>`).FindAllStringSubmatch(editor.Body, -1) {

@@ -40,7 +40,7 @@ type directory struct {
 	mu sync.Mutex // mockoidc cannot serve two requests at once
 }
 
-func startDirectory(t *testing.T, c *company) *directory {
+func startDirectory(t testing.TB, c *company) *directory {
 	oidc, err := mockoidc.NewServer(nil)
 	expect.NoError(t, err)
 	d := &directory{company: c, oidc: oidc, token: rand.Text() + rand.Text()}
@@ -81,7 +81,7 @@ func subject(name string) string { return "subject-of-" + name }
 func address(name string) string { return name + "@example.com" }
 
 // provision creates every user, several at a time, and then a group for each team.
-func (d *directory) provision(t *testing.T) {
+func (d *directory) provision(t testing.TB) {
 	t.Helper()
 	var requests errgroup.Group
 	requests.SetLimit(16)
@@ -109,7 +109,7 @@ func (d *directory) addUser(p *person) (err error) {
 }
 
 // addGroup creates a group, and those of its members who are new. It returns the group's ID.
-func (d *directory) addGroup(t *testing.T, name string, people ...*person) string {
+func (d *directory) addGroup(t testing.TB, name string, people ...*person) string {
 	t.Helper()
 	var members []object
 	for _, p := range people {
@@ -128,7 +128,7 @@ func (d *directory) addGroup(t *testing.T, name string, people ...*person) strin
 
 // deactivate reports that a person has left. They can still sign in at the identity provider, so
 // that only SCIM can end their access.
-func (d *directory) deactivate(t *testing.T, p *person) {
+func (d *directory) deactivate(t testing.TB, p *person) {
 	t.Helper()
 	_, err := d.scim(http.MethodPatch, "/Users/"+p.id, object{
 		"schemas":    []string{"urn:ietf:params:scim:api:messages:2.0:PatchOp"},

@@ -28,7 +28,7 @@ type size struct{ people, teams int }
 
 // A company is the cluster, the services around it and the people who use it.
 type company struct {
-	root    *testing.T // owns whatever outlasts a chapter
+	root    testing.TB // owns whatever outlasts a chapter
 	bin     string
 	dir     string
 	founded time.Time
@@ -59,7 +59,7 @@ type company struct {
 
 // startCompany follows the deployment guide, and lets the identity provider add everybody.
 // The edits change the set-up file before its first use.
-func startCompany(t *testing.T, s size, edits ...func(*company)) *company {
+func startCompany(t testing.TB, s size, edits ...func(*company)) *company {
 	c := &company{
 		root: t, bin: cretoBinary(t), dir: t.TempDir(), founded: time.Now(),
 		mail: smtp.Start(t), wiki: wiki.Start(t), archive: t.TempDir(), backups: t.TempDir(),
@@ -87,7 +87,7 @@ func startCompany(t *testing.T, s size, edits ...func(*company)) *company {
 	return c
 }
 
-func startProvider(t *testing.T, name string) *provider.Server {
+func startProvider(t testing.TB, name string) *provider.Server {
 	p, err := provider.Start(provider.Options{Key: name + "-key", KeepRequests: true})
 	expect.NoError(t, err)
 	t.Cleanup(p.Close)
@@ -96,7 +96,7 @@ func startProvider(t *testing.T, name string) *provider.Server {
 }
 
 // writeSetupFile writes creto.yaml and the files that it names on the operator's workstation.
-func (c *company) writeSetupFile(t *testing.T) {
+func (c *company) writeSetupFile(t testing.TB) {
 	var hosts []string
 	for _, h := range c.hosts {
 		hosts = append(hosts, fmt.Sprintf("%q", h.addr))
@@ -130,7 +130,7 @@ func (c *company) writeSetupFile(t *testing.T) {
 func (c *company) console(path string) string { return c.url + "/console/t/" + c.tenant + path }
 
 // invite has the admin invite somebody who is in no team, with a role. They accept.
-func (c *company) invite(t *testing.T, name, role string) *person {
+func (c *company) invite(t testing.TB, name, role string) *person {
 	t.Helper()
 	page := c.admin.browser.Confirm(t, c.console("/people/new"), url.Values{"name": {name}, "role": {role}})
 	p := c.newPerson(name, "")

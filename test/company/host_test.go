@@ -52,7 +52,7 @@ func (c *company) runningHosts() (running []*host) {
 }
 
 // startHosts starts a new cluster from the directories that setup has written.
-func (c *company) startHosts(t *testing.T, hosts ...*host) {
+func (c *company) startHosts(t testing.TB, hosts ...*host) {
 	t.Helper()
 	for i, h := range hosts {
 		h.install(t, c.operator.path(fmt.Sprint("cluster/node", i+1)))
@@ -65,12 +65,12 @@ func (c *company) startHosts(t *testing.T, hosts ...*host) {
 }
 
 // install moves a node's directory from the operator's workstation to the host.
-func (h *host) install(t *testing.T, dir string) {
+func (h *host) install(t testing.TB, dir string) {
 	t.Helper()
 	expect.NoError(t, os.Rename(dir, h.path("data")))
 }
 
-func (h *host) start(t *testing.T) {
+func (h *host) start(t testing.TB) {
 	t.Helper()
 	log, err := os.OpenFile(h.path("log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	expect.NoError(t, err)
@@ -81,7 +81,7 @@ func (h *host) start(t *testing.T) {
 	h.server = server
 }
 
-func (h *host) awaitListener(t *testing.T) {
+func (h *host) awaitListener(t testing.TB) {
 	t.Helper()
 	expect.Eventually(t, h.name+" listens", func() error {
 		conn, err := net.Dial("tcp", h.api)
@@ -93,7 +93,7 @@ func (h *host) awaitListener(t *testing.T) {
 }
 
 // awaitGateway waits until the host refuses an unknown token, which takes a running gateway.
-func (h *host) awaitGateway(t *testing.T, c *company) {
+func (h *host) awaitGateway(t testing.TB, c *company) {
 	t.Helper()
 	expect.Until(t, h.name+"'s gateway runs", func() bool {
 		return c.modelsAt(h, "unknown").claude(t, "Hello.").status == http.StatusUnauthorized
@@ -110,7 +110,7 @@ func (h *host) kill() {
 }
 
 // stop stops the node as systemd would, and expects a clean exit.
-func (h *host) stop(t *testing.T) {
+func (h *host) stop(t testing.TB) {
 	t.Helper()
 	server := h.server
 	h.server = nil

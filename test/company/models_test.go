@@ -42,7 +42,7 @@ func (r reply) String() string {
 }
 
 // want stops the test unless the reply is whole, and has the status and the texts.
-func (r reply) want(t *testing.T, status int, texts ...string) reply {
+func (r reply) want(t testing.TB, status int, texts ...string) reply {
 	t.Helper()
 	if r.status != status || r.err != nil {
 		t.Fatalf("want status %d, got %s", status, r)
@@ -52,19 +52,19 @@ func (r reply) want(t *testing.T, status int, texts ...string) reply {
 }
 
 // wantAnswer stops the test unless a model answered.
-func (r reply) wantAnswer(t *testing.T) reply {
+func (r reply) wantAnswer(t testing.TB) reply {
 	t.Helper()
 	return r.want(t, http.StatusOK, provider.Word)
 }
 
 // claude sends a prompt to Anthropic's model. The options are more fields of the request.
-func (m modelClient) claude(t *testing.T, prompt string, options ...object) reply {
+func (m modelClient) claude(t testing.TB, prompt string, options ...object) reply {
 	t.Helper()
 	return m.post(t, "/messages", request(provider.Claude, prompt, options))
 }
 
 // gpt sends a prompt to OpenAI's model.
-func (m modelClient) gpt(t *testing.T, prompt string, options ...object) reply {
+func (m modelClient) gpt(t testing.TB, prompt string, options ...object) reply {
 	t.Helper()
 	return m.post(t, "/chat/completions", request(provider.GPT, prompt, options))
 }
@@ -81,7 +81,7 @@ func request(model, prompt string, options []object) object {
 
 // post repeats a request after status 503, as the libraries do. A node answers so while it starts,
 // and on a busy machine while the cluster elects a leader or cannot certify the time.
-func (m modelClient) post(t *testing.T, path string, request object) (r reply) {
+func (m modelClient) post(t testing.TB, path string, request object) (r reply) {
 	t.Helper()
 	expect.Eventually(t, "an available gateway", func() error {
 		if r = m.postOnce(t, path, request); r.status == http.StatusServiceUnavailable {
@@ -92,7 +92,7 @@ func (m modelClient) post(t *testing.T, path string, request object) (r reply) {
 	return r
 }
 
-func (m modelClient) postOnce(t *testing.T, path string, request object) reply {
+func (m modelClient) postOnce(t testing.TB, path string, request object) reply {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, m.url+path, bytes.NewReader(marshal(t, request)))
 	expect.NoError(t, err)
@@ -110,7 +110,7 @@ func (m modelClient) postOnce(t *testing.T, path string, request object) reply {
 	}
 }
 
-func marshal(t *testing.T, v any) []byte {
+func marshal(t testing.TB, v any) []byte {
 	t.Helper()
 	data, err := json.Marshal(v)
 	expect.NoError(t, err)

@@ -23,7 +23,7 @@ import (
 
 // startNetwork gives each of three hosts its own loopback address, and puts a TCP load balancer at
 // the company's URL. Consecutive connections go to different hosts, as they would in production.
-func (c *company) startNetwork(t *testing.T, port int) {
+func (c *company) startNetwork(t testing.TB, port int) {
 	c.url, c.port = fmt.Sprint("https://localhost:", port), port
 	c.setHosts(c.nextHost(), c.nextHost(), c.nextHost())
 	trusted := &tls.Config{RootCAs: c.writeCertificate(t), ServerName: "localhost"}
@@ -77,7 +77,7 @@ func (c *company) forward(client net.Conn, turn int) {
 }
 
 // writeCertificate writes tls.crt and tls.key for the company's URL.
-func (c *company) writeCertificate(t *testing.T, ips ...net.IP) *x509.CertPool {
+func (c *company) writeCertificate(t testing.TB, ips ...net.IP) *x509.CertPool {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	expect.NoError(t, err)
 	template := &x509.Certificate{

@@ -23,7 +23,7 @@ type operator struct {
 }
 
 // edit replaces a text in the set-up file.
-func (o *operator) edit(t *testing.T, from, to string) {
+func (o *operator) edit(t testing.TB, from, to string) {
 	t.Helper()
 	text := readFile(t, o.path("creto.yaml"))
 	wantText(t, text, from)
@@ -32,7 +32,7 @@ func (o *operator) edit(t *testing.T, from, to string) {
 
 // cheapenRecoveryFile encrypts the file again with the lowest cost. Setup runs after every chapter,
 // and would otherwise spend a second and 256 MiB on the passphrase each time.
-func (o *operator) cheapenRecoveryFile(t *testing.T) {
+func (o *operator) cheapenRecoveryFile(t testing.TB) {
 	t.Helper()
 	current := readFile(t, o.path("passphrase"))
 	ask := func() (string, error) { return current, nil }
@@ -43,7 +43,7 @@ func (o *operator) cheapenRecoveryFile(t *testing.T) {
 	o.write(t, "creto.recovery", string(cheap))
 }
 
-func (o *operator) exportKeys(t *testing.T) {
+func (o *operator) exportKeys(t testing.TB) {
 	t.Helper()
 	expect.NoError(t, os.RemoveAll(o.path("keys")))
 	o.creto(t, "setup", "creto.yaml", "--export", "keys")

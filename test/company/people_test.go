@@ -45,7 +45,7 @@ const largeTeamSize = 150
 
 // hire names the teams. It fills engineering first, and then all teams evenly, unless the
 // company has only the cast.
-func (c *company) hire(t *testing.T, s size) {
+func (c *company) hire(t testing.TB, s size) {
 	if s.teams < 2 || s.people != len(cast) && s.people < s.teams+len(cast)+largeTeamSize {
 		t.Fatalf("want at least 2 teams, and %d more people than teams", len(cast)+largeTeamSize)
 	}
@@ -72,7 +72,7 @@ func (c *company) newPerson(name, team string) *person {
 }
 
 // tryLogin runs `creto login`, and opens the URL that it prints in the person's browser.
-func (p *person) tryLogin(t *testing.T, flags ...string) result {
+func (p *person) tryLogin(t testing.TB, flags ...string) result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -93,7 +93,7 @@ func (p *person) tryLogin(t *testing.T, flags ...string) result {
 	return result{p.name + "$ creto login " + p.company.url, stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
 }
 
-func (p *person) login(t *testing.T) {
+func (p *person) login(t testing.TB) {
 	t.Helper()
 	if r := p.tryLogin(t); r.code != 0 {
 		t.Fatal(r)
@@ -102,25 +102,25 @@ func (p *person) login(t *testing.T) {
 }
 
 // signIn starts a console session.
-func (p *person) signIn(t *testing.T) {
+func (p *person) signIn(t testing.TB) {
 	t.Helper()
 	p.browser.Get(t, p.company.url+"/console/oidc/"+p.company.tenant+"/signin")
 }
 
 // acceptInvitation opens the invitation in a text, and creates a passkey.
-func (p *person) acceptInvitation(t *testing.T, text string) {
+func (p *person) acceptInvitation(t testing.TB, text string) {
 	t.Helper()
 	p.browser.AcceptInvitation(t, find(t, text, `https://[^\s"]+/console/invitation#[^\s"<]+`))
 }
 
 // decide approves or denies a request in the console, and returns the page that the person saw.
-func (p *person) decide(t *testing.T, request, choice string) string {
+func (p *person) decide(t testing.TB, request, choice string) string {
 	t.Helper()
 	return p.browser.Decide(t, p.company.console("/approvals/"+request), url.Values{"choice": {choice}}).Body
 }
 
 // awaitMail waits for a mail to the person whose subject or body matches a pattern.
-func (p *person) awaitMail(t *testing.T, pattern string) (found smtp.Mail) {
+func (p *person) awaitMail(t testing.TB, pattern string) (found smtp.Mail) {
 	t.Helper()
 	matches := regexp.MustCompile(pattern).MatchString
 	expect.Eventually(t, fmt.Sprintf("a mail to %s about %q", p.name, pattern), func() error {
@@ -152,7 +152,7 @@ func (c *company) mailedAbout(request string) (recipients []string) {
 }
 
 // awaitMailsAbout waits until five of a team's approvers have a mail about a request.
-func (c *company) awaitMailsAbout(t *testing.T, request string) {
+func (c *company) awaitMailsAbout(t testing.TB, request string) {
 	t.Helper()
 	expect.Eventually(t, "five mails about request "+request, func() error {
 		if got := c.mailedAbout(request); len(got) != 5 {

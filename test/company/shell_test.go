@@ -42,7 +42,7 @@ func (s *shell) with(env ...string) *shell {
 
 func (s *shell) path(name string) string { return filepath.Join(s.home, name) }
 
-func (s *shell) write(t *testing.T, name, text string) {
+func (s *shell) write(t testing.TB, name, text string) {
 	t.Helper()
 	expect.NoError(t, os.WriteFile(s.path(name), []byte(text), 0o600))
 }
@@ -65,7 +65,7 @@ func (r result) String() string {
 }
 
 // try runs a command that may fail.
-func (s *shell) try(t *testing.T, args ...string) result {
+func (s *shell) try(t testing.TB, args ...string) result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -73,7 +73,7 @@ func (s *shell) try(t *testing.T, args ...string) result {
 }
 
 // creto runs a command that must succeed, and returns its standard output and standard error.
-func (s *shell) creto(t *testing.T, args ...string) string {
+func (s *shell) creto(t testing.TB, args ...string) string {
 	t.Helper()
 	r := s.try(t, args...)
 	if r.code != 0 {
@@ -83,7 +83,7 @@ func (s *shell) creto(t *testing.T, args ...string) string {
 }
 
 // cretoJSON runs a command that must succeed, and decodes its output.
-func (s *shell) cretoJSON(t *testing.T, v any, args ...string) {
+func (s *shell) cretoJSON(t testing.TB, v any, args ...string) {
 	t.Helper()
 	r := s.try(t, append(args, "-o", "json")...)
 	if r.code != 0 {
@@ -94,7 +94,7 @@ func (s *shell) cretoJSON(t *testing.T, v any, args ...string) {
 	}
 }
 
-func runCommand(t *testing.T, prompt string, cmd *exec.Cmd) result {
+func runCommand(t testing.TB, prompt string, cmd *exec.Cmd) result {
 	t.Helper()
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -117,7 +117,7 @@ func waitOrKill(cmd *exec.Cmd) error {
 
 // cretoBinary returns the program that CRETO_BIN names, or builds one. Package cluster does the same, but
 // links every product, and `make check` would then select this test for any change.
-func cretoBinary(t *testing.T) string {
+func cretoBinary(t testing.TB) string {
 	if bin := os.Getenv("CRETO_BIN"); bin != "" {
 		bin, err := filepath.Abs(bin)
 		expect.NoError(t, err)

@@ -12,7 +12,7 @@ import (
 )
 
 // wantText stops the test unless a text has all the parts.
-func wantText(t *testing.T, text string, parts ...string) {
+func wantText(t testing.TB, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
@@ -22,7 +22,7 @@ func wantText(t *testing.T, text string, parts ...string) {
 }
 
 // find returns what the last group of a pattern matches in a text.
-func find(t *testing.T, text, pattern string) string {
+func find(t testing.TB, text, pattern string) string {
 	t.Helper()
 	match := regexp.MustCompile(pattern).FindStringSubmatch(text)
 	if match == nil {
@@ -31,7 +31,7 @@ func find(t *testing.T, text, pattern string) string {
 	return match[len(match)-1]
 }
 
-func readFile(t *testing.T, path string) string {
+func readFile(t testing.TB, path string) string {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	expect.NoError(t, err)

@@ -1,0 +1,105 @@
+//go:build linux
+
+package company
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/test/internal/expect"
+)
+
+const scaleRounds = 9
+
+// A scaleTask prepares one use of a page or command, and returns the part to measure.
+type scaleTask func(testing.TB, *busyCompany) func()
+
+var scaleTasks = []struct {
+	name string
+	task scaleTask
+}{
+	{"Overview", openPage("admin", "/overview")},
+	{"own Overview", openPage("engineer", "/overview")},
+	{"Spend", openPage("finance", "/spend")},
+	{"own Spend", openPage("engineer", "/spend")},
+	{"Models", openPage("admin", "/models")},
+	{"People", openPage("admin", "/people")},
+	{"one person", openPage("admin", "/people?q=eve")},
+	{"Agents", openPage("admin", "/agents")},
+	{"one agent", openPage("admin", "/agents?q=eve")},
+	{"Teams", openPage("admin", "/teams")},
+	{"Budgets", openPage("admin", "/budgets")},
+	{"Policy", openPage("admin", "/policy")},
+	{"Account", openPage("engineer", "/account")},
+	{"Controls", openPage("admin", "/controls")},
+	{"Approvals", openPage("admin", "/approvals")},
+	{"Denials", openPage("admin", "/denials")},
+	{"Events", openPage("admin", "/events")},
+	{"Timeline", openPage("admin", "/timeline?agent=AGENT")},
+	{"cost by model", runCreto("finance", "usage cost --group-by model")},
+	{"cost of one agent", runCreto("finance", "usage cost --agent AGENT --group-by session")},
+	{"budget get", runCreto("engineer", "budget get")},
+	{"approval list", runCreto("engineer", "approval list")},
+	{"tenant doctor", func(t testing.TB, c *busyCompany) func() {
+		return func() { c.operator.authority.creto(t, "doctor", "--tenant-only") }
+	}},
+	{"100 SCIM users", func(t testing.TB, c *busyCompany) func() {
+		return func() {
+			_, err := c.directory.scim(http.MethodGet, "/Users?startIndex=101&count=100", nil)
+			expect.NoError(t, err)
+		}
+	}},
+	{"first login", func(t testing.TB, c *busyCompany) func() {
+		hire := c.hireOne(t)
+		return func() { hire.loginWithoutCommand(t) }
+	}},
+}
+
+// BenchmarkScale compares the nodes' CPU time for pages and commands in two companies, of which one
+// has ten times the people, teams and calls. Run it with `make bench-scale`.
+func BenchmarkScale(b *testing.B) {
+	small := startBusyCompany(b, size{people: 300, teams: 20})
+	large := startBusyCompany(b, size{people: 3000, teams: 200})
+	idle := map[*busyCompany]float64{small: small.idleCores(b), large: large.idleCores(b)}
+	for _, s := range scaleTasks {
+		b.Run(s.name, func(b *testing.B) { compareSizes(b, s.task, small, large, idle) })
+	}
+}
+
+// compareSizes alternates between the companies, and reports medians. The first use of each, which
+// can build an index, is reported separately.
+func compareSizes(b *testing.B, task scaleTask, small, large *busyCompany, idle map[*busyCompany]float64) {
+	samples := map[*busyCompany][]float64{}
+	for range 1 + scaleRounds {
+		for _, c := range []*busyCompany{small, large} {
+			c.keepWorking(b)
+			work := task(b, c)
+			time.Sleep(300 * time.Millisecond) // the followers' share of that work is not the task's
+			cpu, elapsed := c.cost(b, work)
+			samples[c] = append(samples[c], cpu-idle[c]*elapsed)
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(median(samples[small][1:]), "small-ms")
+	b.ReportMetric(median(samples[large][1:]), "large-ms")
+	b.ReportMetric(samples[large][0], "first-large-ms")
+	b.ReportMetric(median(samples[large][1:])/median(samples[small][1:]), "ratio")
+}
+
+func (c *busyCompany) reader(role string) *person {
+	return map[string]*person{"admin": c.admin, "engineer": c.engineer, "finance": c.finance, "investigator": c.investigator}[role]
+}
+
+func openPage(role, path string) scaleTask {
+	return func(t testing.TB, c *busyCompany) func() {
+		return func() { c.reader(role).browser.Get(t, c.console(strings.ReplaceAll(path, "AGENT", c.agent))) }
+	}
+}
+
+func runCreto(role, args string) scaleTask {
+	return func(t testing.TB, c *busyCompany) func() {
+		return func() { c.reader(role).creto(t, strings.Fields(strings.ReplaceAll(args, "AGENT", c.agent))...) }
+	}
+}
