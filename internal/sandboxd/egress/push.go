@@ -41,7 +41,8 @@ type branch struct {
 	repository, ref string
 }
 
-// servePush reads the refs of a push, forwards it if it is allowed, and refuses it in git's protocol.
+// servePush reads the refs of a push, and forwards it if it is allowed. A run gets a refusal in
+// git's protocol. Other sandboxes get an HTTP status, on which their scripts can depend.
 func (p *proxy) servePush(w http.ResponseWriter, req *http.Request, q question) (no *refusal) {
 	head, err := gitwire.ReadPush(req)
 	repository, service := gitwire.Classify(req, q.path)
@@ -63,7 +64,7 @@ func (p *proxy) servePush(w http.ResponseWriter, req *http.Request, q question) 
 		return nil
 	}
 	_, _ = io.Copy(io.Discard, req.Body) // git reads the report only after it has sent the pack
-	if q.push.Reject(strings.ReplaceAll(no.outcome, "_", " "), no.message) {
+	if r.run && q.push.Reject(strings.ReplaceAll(no.outcome, "_", " "), no.message) {
 		return nil
 	}
 	return no

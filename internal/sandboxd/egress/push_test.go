@@ -241,7 +241,7 @@ func TestPushOutsideARun(t *testing.T) {
 		return &cretov1.ApproveEgressResponse{RequestId: 9, State: "pending", Approved: len(asked) == 2}, nil
 	}}
 	old := f.host.Ref(app, "refs/heads/main")
-	f.clone("").sh(bigCommit+"git push", false, "approval request 9", "(needs approval)")
+	f.clone("").sh(bigCommit+"git push", false, "HTTP 403")
 	f.sh("git push", true)
 	want := fmt.Sprintf(`"updates":[{"ref":"refs/heads/main","old":%q,"new":%q}]`, old, f.host.Ref(app, "refs/heads/main"))
 	if first, second := <-asked, <-asked; first != second || !strings.Contains(first, want) {
