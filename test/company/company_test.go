@@ -21,6 +21,7 @@ var chapters = []chapter{
 	{name: "names in tables", story: namesInTables},
 	{name: "the limits of a token", story: tokenLimits},
 	{name: "a change of team", story: changeOfTeam},
+	{name: "people change all day", story: peopleChange},
 	{name: "a leaver", story: leaver},
 	{name: "a return", story: personReturns},
 	{name: "a host stops", story: hostStops, leaves: stoppedHost},

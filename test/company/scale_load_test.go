@@ -13,12 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/oauth2"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
-	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 
@@ -30,10 +26,8 @@ const (
 // A busyCompany is one in which everybody has logged in and worked.
 type busyCompany struct {
 	*company
-	cluster                         *grpc.ClientConn
 	engineer, finance, investigator *person
 	agent                           string // the engineer's
-	hires                           int
 }
 
 func startBusyCompany(t testing.TB, s size) *busyCompany {
@@ -41,19 +35,17 @@ func startBusyCompany(t testing.TB, s size) *busyCompany {
 		// A handshake for each page would add the same cost at both sizes, and so lower the ratio.
 		c.transport.DisableKeepAlives, c.transport.MaxIdleConnsPerHost = false, peopleAtOnce
 	})}
-	var err error
-	c.cluster, err = grpc.NewClient(c.hosts[0].api, grpc.WithTransportCredentials(credentials.NewTLS(c.transport.TLSClientConfig)))
-	expect.NoError(t, err)
-	t.Cleanup(func() { _ = c.cluster.Close() })
 
 	c.forEverybody(t, func(p *person) { p.loginWithoutCommand(t) })
 	disk, cpu := c.storeBytes(t), c.nodeCPU(t)
 	c.forEverybody(t, func(p *person) {
 		session := rand.Text()
-		for turn := range turnsPerPerson {
-			c.modelCall(t, p, session)
-			c.toolCall(t, p, session, fmt.Sprintf("go test ./%s/package%d", p.team, turn))
-		}
+		p.withHook(t, session, func(run func(string)) {
+			for turn := range turnsPerPerson {
+				c.modelCall(t, p, session)
+				run(fmt.Sprintf("go test ./%s/package%d", p.team, turn))
+			}
+		})
 	})
 	turns := float64(s.people * turnsPerPerson)
 	fmt.Printf("%d people, %.0f turns: %.1f ms of CPU in all nodes, and %.0f bytes in each, per turn\n",
@@ -132,38 +124,23 @@ func (c *busyCompany) modelCall(t testing.TB, p *person, session string) {
 	client.claude(t, "Hello.").wantAnswer(t)
 }
 
-// toolCall makes the hook's requests for an allowed shell command.
-func (c *busyCompany) toolCall(t testing.TB, p *person, session, command string) {
-	tenant, err := nhi.ParseID(c.tenant)
-	expect.NoError(t, err)
-	ctx := metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+p.token)
-	checker := &toolcheck.Checker{Cluster: c.cluster, Tenant: tenant, StateDir: p.path("hook"), Timeout: patience}
-	expect.Eventually(t, "a tool call of "+p.name, func() error {
-		execution, err := checker.Authorize(ctx, toolcheck.Call{
-			Operation: "tool.Bash", Arguments: marshal(t, object{"command": command}), ID: "toolu_" + rand.Text(), Conversation: session,
+// withHook calls work with a function that makes the hook's requests for an allowed shell command.
+// They share one connection, as under `creto run`.
+func (p *person) withHook(t testing.TB, session string, work func(run func(command string))) {
+	cluster, tenant := p.dial(t)
+	defer cluster.Close()
+	checker := &toolcheck.Checker{Cluster: cluster, Tenant: tenant, StateDir: p.path("hook"), Timeout: patience}
+	work(func(command string) {
+		expect.Eventually(t, "a tool call of "+p.name, func() error {
+			execution, err := checker.Authorize(t.Context(), toolcheck.Call{
+				Operation: "tool.Bash", Arguments: marshal(t, object{"command": command}), ID: "toolu_" + rand.Text(), Conversation: session,
+			})
+			if err != nil {
+				return err
+			}
+			return checker.Report(t.Context(), execution, true)
 		})
-		if err != nil {
-			return err
-		}
-		return checker.Report(ctx, execution, true)
 	})
-}
-
-// hireOne adds a person to the engineering team at the identity provider.
-func (c *busyCompany) hireOne(t testing.TB) *person {
-	c.hires++
-	p := c.newPerson(fmt.Sprint("hire-", c.hires), "engineering")
-	expect.NoError(t, c.directory.addUser(p))
-	c.changeGroup(t, "add", p)
-	return p
-}
-
-func (c *busyCompany) changeGroup(t testing.TB, op string, p *person) {
-	_, err := c.directory.scim(http.MethodPatch, "/Groups/"+c.directory.groups[p.team], object{
-		"schemas":    []string{"urn:ietf:params:scim:api:messages:2.0:PatchOp"},
-		"Operations": []object{{"op": op, "path": "members", "value": []object{{"value": p.id}}}},
-	})
-	expect.NoError(t, err)
 }
 
 // keepWorking does what happens all day in a company, so that no cache is complete: somebody changes
@@ -174,5 +151,5 @@ func (c *busyCompany) keepWorking(t testing.TB) {
 	c.changeGroup(t, "add", mover)
 	mover.loginWithoutCommand(t)
 	c.modelCall(t, worker, session)
-	c.toolCall(t, worker, session, "git status")
+	worker.withHook(t, session, func(run func(string)) { run("git status") })
 }

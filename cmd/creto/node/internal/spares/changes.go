@@ -2,6 +2,7 @@
 package spares
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -18,24 +19,32 @@ import (
 const maxEvents = 20_000
 
 // harmless has the frequent kinds that cannot stop a model call, unless they raise an epoch. A name
-// that ends in a dot is a prefix. Any other kind outdates all earlier spares, which only costs a commit.
+// that ends in a dot is a prefix. A kind that is neither here nor in narrow outdates all earlier
+// spares, which only costs a commit.
 var harmless = []string{
 	"inference.", "usage", "usage.", "quota.reserve", "quota.settle", "quota.close", "approval.", "message.", "outbox.",
-	"access.person", "access.token", "approver.session", "budget.request", "token.create", "workload.exchange", "sandbox.sample", "sandbox.usage",
+	"budget.request", "token.create", "workload.exchange",
+	access.Profile, access.SCIMGroup, access.RoleToken, access.AcceptAgent, access.Connect, access.RotateTokens, access.Disconnect,
+	"approver.session", "approver.signout", "approver.away", "approver.invite", "approver.enroll", "approver.passkey.revoke",
+	"sandbox.sample", "sandbox.usage",
 	"system.approval.", "system.inference.", "system.lease.", "system.message.", "system.quota.threshold",
 }
 
 // Changes is the effect of a range of events on spare reservations.
 type Changes struct {
-	before   uint64          // every spare with a lower ID is outdated
-	accounts []nhi.ID        // whose budgets a sign-in can have changed
-	refusals []*kind.Refusal // of requests that holds have blocked
+	view     ledger.View
 	now      int64
+	before   uint64          // every spare with a lower ID is outdated
+	refusals []*kind.Refusal // of requests that holds have blocked
+	// signedIn has the accounts whose budgets a new token can have changed. That happens all the time,
+	// so it is matched without reading anything about a spare.
+	signedIn []nhi.ID
+	targets  *targets // nil if there are none
 }
 
 // ChangesSince reads a tenant's events from an index on. If it cannot, all spares are outdated.
 func ChangesSince(snap *ledger.Snapshot, v ledger.View, from uint64) *Changes {
-	c, end := &Changes{now: snap.Time()}, v.NextIndex()
+	c, end := &Changes{view: v, now: snap.Time()}, v.NextIndex()
 	if from == 0 || from > end || end-from > maxEvents {
 		c.before = end
 	}
@@ -47,15 +56,25 @@ func ChangesSince(snap *ledger.Snapshot, v ledger.View, from uint64) *Changes {
 		return c
 	}
 	needsDetail := func(leaf *verify.Leaf) bool {
-		return leaf.Outcome.Code == verify.OutcomeQuotaExhausted || leaf.Kind == access.Token
+		return leaf.Outcome.Code == verify.OutcomeQuotaExhausted || narrow[leaf.Kind] != nil
 	}
-	epochs := v.Epochs()
-	err := snap.Walk(v.Tenant().Slot, from, end, needsDetail, func(leaf *verify.Leaf, _, detail []byte) error {
-		if leaf.Epochs != epochs || !c.add(leaf, detail) {
+	// A leaf has the epochs from before its event, so the next leaf shows what it raised.
+	var last *verify.Leaf
+	var lastPayload []byte
+	finishLast := func(after verify.Epochs) {
+		if last != nil && !c.addTarget(last, lastPayload, after) {
+			c.before = max(c.before, last.Index+1)
+		}
+	}
+	err := snap.Walk(v.Tenant().Slot, from, end, needsDetail, func(leaf *verify.Leaf, payload, detail []byte) error {
+		finishLast(leaf.Epochs)
+		last, lastPayload = leaf, bytes.Clone(payload)
+		if !c.add(leaf, detail) {
 			c.before = leaf.Index + 1
 		}
 		return nil
 	})
+	finishLast(v.Epochs())
 	if err != nil {
 		c.before = end
 	}
@@ -78,23 +97,49 @@ func (c *Changes) add(leaf *verify.Leaf, detail []byte) bool {
 	case leaf.Kind == access.Token:
 		var issued access.Issued
 		err := canon.Unmarshal(detail, &issued)
-		c.accounts = append(c.accounts, issued.Account)
+		c.signedIn = append(c.signedIn, issued.Account)
 		return err == nil
 	}
-	return slices.ContainsFunc(harmless, func(name string) bool {
+	return narrow[leaf.Kind] != nil || slices.ContainsFunc(harmless, func(name string) bool {
 		return leaf.Kind == name || strings.HasSuffix(name, ".") && strings.HasPrefix(leaf.Kind, name)
 	})
 }
 
+// addTarget records whom an event changed, given the epochs after it. It reports false if that
+// can be anybody.
+func (c *Changes) addTarget(leaf *verify.Leaf, payload []byte, after verify.Epochs) bool {
+	raised, add := leaf.Epochs != after, narrow[leaf.Kind]
+	if add == nil || !leaf.Outcome.Code.Accepted() || leaf.Kind == access.Token && !raised {
+		return !raised
+	}
+	body := payload
+	if leaf.Cause == nil {
+		event, err := nhi.DecodeEvent(payload)
+		if err != nil {
+			return false
+		}
+		body = event.Body
+	}
+	if c.targets == nil {
+		c.targets = newTargets(c.view)
+	}
+	return add(c.targets, body) && leaf.Epochs.Policy == after.Policy
+}
+
 // Any reports whether the changes can affect a spare.
-func (c *Changes) Any() bool { return c.before > 0 || len(c.accounts)+len(c.refusals) > 0 }
+func (c *Changes) Any() bool {
+	return c.before > 0 || c.targets != nil || len(c.signedIn)+len(c.refusals) > 0
+}
 
 // Affect reports whether a call is a spare that its gateway must stop using.
 func (c *Changes) Affect(id uint64, call *inference.Call) bool {
 	if call.Reservation.Spare == 0 || call.Unresolved {
 		return false
 	}
-	return id < c.before || slices.Contains(c.accounts, call.Account) || slices.ContainsFunc(c.refusals, func(r *kind.Refusal) bool {
+	if id < c.before || slices.Contains(c.signedIn, call.Account) || c.targets != nil && c.targets.affect(call, c.now) {
+		return true
+	}
+	return slices.ContainsFunc(c.refusals, func(r *kind.Refusal) bool {
 		return call.Hold.Holds(r.Account, r.Link, r.Meter, r.Period, c.now)
 	})
 }
