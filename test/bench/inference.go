@@ -16,8 +16,10 @@ var singleCalls = callLoad{key: "small", name: "1 KiB", concurrency: 1, chunks: 
 
 // callLoads returns the loads of the inference row, in the order of measurement.
 func callLoads() []callLoad {
+	small := singleCalls
+	small.minCalls = 10_000 // so that a p99 rests on 100 calls
 	return []callLoad{
-		singleCalls,
+		small,
 		{key: "large", name: "200 KiB, 50 calls/s", concurrency: 1, rate: 50, chunks: 16, next: conversations(turnBytes)},
 		{key: "callers", name: "32 callers", concurrency: 32, chunks: 16},
 		{key: "streams", name: "32 streams", concurrency: 32, chunks: 100, stream: true, script: "delay=5ms"},
@@ -111,7 +113,7 @@ func (c *comparison) compare(ctx context.Context, load callLoad, litellm *endpoi
 		cpu := ratioFigure(name+", CPU / LiteLLM", "ms", column(turns, turn.cpu), column(rounds[litellm], turn.cpu))
 		cpu.More["gateway_ms"] = median(column(turns, func(t turn) float64 { return t.proxyCPU }))
 		cpu.More["ledger_ms"] = median(column(turns, func(t turn) float64 { return t.ledgerCPU }))
-		cpu.More["calls/s"] = median(column(turns, turn.calls)) / c.turnLength().Seconds()
+		cpu.More["calls/s"] = median(column(turns, func(t turn) float64 { return t.calls() / t.length.Seconds() }))
 		cpu.More["idle_cores"] = g.idleProxy + g.idleLedger
 		c.add(cpu)
 		for _, p := range []float64{0.5, 0.99} {

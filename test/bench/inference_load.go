@@ -20,6 +20,7 @@ type callLoad struct {
 	key, name   string // for -only, and for figures
 	concurrency int
 	rate        float64 // most calls per second; 0: no limit
+	minCalls    int     // of a turn, which lasts longer if it needs to
 	chunks      int     // output tokens, one per event of a stream
 	stream      bool
 	chat        bool   // use Chat Completions instead

@@ -99,10 +99,16 @@ func (e *endpoint) takeTurn(ctx context.Context, load callLoad, d time.Duration)
 	if before, err = e.usage(ctx); err != nil {
 		return t, before, err
 	}
-	t.times, err = e.run(ctx, load, d, nil)
+	for ; len(t.times) < max(load.minCalls, 1); d = time.Second {
+		times, err := e.run(ctx, load, d, nil)
+		if err != nil {
+			return t, before, err
+		}
+		t.times = append(t.times, times...)
+	}
 	t.length = time.Since(before.at)
 	slices.Sort(t.times)
-	return t, before, err
+	return t, before, nil
 }
 
 // takeTurns runs a load directly and against each endpoint, several times, so that all meet the same
@@ -131,6 +137,10 @@ func (c *comparison) takeTurns(ctx context.Context, load callLoad, endpoints ...
 			length := c.turnLength()
 			if e == c.direct && load.rate == 0 {
 				length /= 3
+			}
+			load := load
+			if c.commit != nil && e == c.commit.endpoint { // it would take minutes
+				load.minCalls = 0
 			}
 			t, start, err := e.takeTurn(ctx, load, length)
 			if err != nil {
