@@ -12,8 +12,8 @@ import (
 // Bounds of the replay in the review of a policy change.
 const (
 	replayPeriod  = 7 * 24 * time.Hour
-	replayTimeout = 4 * time.Second
-	replayLimit   = 20_000
+	replayTimeout = 10 * time.Second
+	replaySample  = 10_000 // events
 )
 
 // draftReplay says what a draft would have changed.
@@ -29,7 +29,7 @@ func (c *Console) replayDraft(r *request, draft *kind.PublishBody) *draftReplay 
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), replayTimeout)
 	defer cancel()
-	report, err := replay.FromCluster(ctx, c.policyCluster(r), replay.Options{Draft: draft, From: r.Now - int64(replayPeriod), Limit: replayLimit})
+	report, err := replay.FromCluster(ctx, c.policyCluster(r), replay.Options{Draft: draft, From: r.Now - int64(replayPeriod), Sample: replaySample})
 	// An RPC can report the deadline just before ctx does.
 	if deadline, _ := ctx.Deadline(); err != nil && !time.Now().Before(deadline) && report != nil && report.Total > 0 {
 		report.Stopped = true

@@ -149,3 +149,28 @@ func TestAllReadersCountTheSameCalls(t *testing.T) {
 		}
 	}
 }
+
+// Each spare is settled 201 events after its grant, and so never in the same window of a sample.
+func TestReplaySampleCoversThePeriod(t *testing.T) {
+	l := new(callLog)
+	var open []uint64
+	for len(l.leaves) < 5000 {
+		open = append(open, l.add(kind.CallReserve, verify.OutcomeAccepted, kind.CallReserveBody{
+			Deployment: "main", Model: sonnet, DataClass: 1, Book: nhi.Digest{1}, Currency: "USD", Timeout: int64(kind.CallLease), Spare: 1,
+		}))
+		if len(open) > 100 {
+			l.add(kind.CallSettle, verify.OutcomeAccepted, kind.CallSettleBody{Call: open[0], Sent: 1})
+			open = open[1:]
+		}
+	}
+	for _, tc := range []struct {
+		sample  uint64
+		calls   int
+		percent float64
+	}{{500, 245, 10}, {5000, 2450, 0}} {
+		r := must(replay.FromCluster(t.Context(), policy.Cluster{Conn: l, Tenant: logTenant}, replay.Options{Sample: tc.sample}))
+		if r.Total != tc.calls || r.SamplePercent != tc.percent || r.Through.UnixNano() < l.leaves[4700].Time {
+			t.Errorf("got %d calls until %v in %v%% of the events, want %+v until the end", r.Total, r.Through, r.SamplePercent, tc)
+		}
+	}
+}

@@ -62,9 +62,9 @@ func TestListEventsWithAddenda(t *testing.T) {
 	if a.check(err); r.Total != 4 || r.Changed != 4 {
 		t.Errorf("replay on an older server: got %d of %d calls changed, want 4 of 4", r.Changed, r.Total)
 	}
-	o.Limit = 1
+	o.Sample = 1
 	r, err = replay.FromCluster(t.Context(), policy.Cluster{Conn: a.reader, Tenant: a.Tenant}, o)
-	if a.check(err); r.Total != 1 || !r.Stopped {
-		t.Errorf("replay with a limit: got %d calls, stopped: %t, want 1 and true", r.Total, r.Stopped)
+	if a.check(err); r.Total > 1 || r.SamplePercent == 0 {
+		t.Errorf("replay of one event: got %d calls in a sample of %v%%", r.Total, r.SamplePercent)
 	}
 }

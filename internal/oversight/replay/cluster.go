@@ -56,11 +56,21 @@ func FromCluster(ctx context.Context, c policy.Cluster, o Options) (*Report, err
 	start := max(o.From-longest, 0)
 	filters := []*cretov1.EventFilter{
 		{Kind: kind.Publish, FromIndex: first}, {Kind: registry.KindGuard}, {Kind: kind.SetTeam},
-		{Kind: kind.Request, FromTimeNs: start, ToTimeNs: o.To}, {Kind: meterkind.CallReserve, FromTimeNs: o.From, ToTimeNs: o.To},
 		// A run's calls have one more group. A run can have started before the period.
 		{Kind: sandboxkind.Create, FromTimeNs: max(start-7*sandboxkind.MaxWall, 0), ToTimeNs: o.To},
 		{Kind: sandboxkind.Token, FromTimeNs: max(start-int64(sandboxkind.TokenLifetime), 0), ToTimeNs: o.To},
 	}
+	windows, err := l.chooseSample(d)
+	if err != nil {
+		return nil, err
+	}
+	if windows != nil {
+		err = l.replaySample(d, filters, windows)
+		return d.report.finish(), err
+	}
+	filters = append(filters,
+		&cretov1.EventFilter{Kind: kind.Request, FromTimeNs: start, ToTimeNs: o.To},
+		&cretov1.EventFilter{Kind: meterkind.CallReserve, FromTimeNs: o.From, ToTimeNs: o.To})
 	if longest > 0 {
 		for _, name := range endings {
 			filters = append(filters, &cretov1.EventFilter{Kind: name, FromTimeNs: start, ToTimeNs: o.To})
@@ -70,7 +80,7 @@ func FromCluster(ctx context.Context, c policy.Cluster, o Options) (*Report, err
 	// the period only while a spare is open.
 	var firstSpare uint64
 	visit := func(e *entry) (bool, error) {
-		if d.stopAtLimit() || o.To != 0 && e.Time >= o.To && len(d.spares) == 0 {
+		if o.To != 0 && e.Time >= o.To && len(d.spares) == 0 {
 			return false, nil
 		}
 		if err := d.add(e); err != nil || firstSpare != 0 || len(d.spares) == 0 {
@@ -101,6 +111,7 @@ type clusterLookup struct {
 	events     cretov1.EventServiceClient
 	identities cretov1.IdentityServiceClient
 	tenant     *cretov1.GetTenantResponse
+	epochs     *cretov1.Epochs // of the last GetAuthority; with them, the next one omits the policy
 }
 
 func openCluster(ctx context.Context, c policy.Cluster) (l *clusterLookup, err error) {
@@ -115,31 +126,51 @@ func openCluster(ctx context.Context, c policy.Cluster) (l *clusterLookup, err e
 }
 
 // merge visits the entries of several lists in log order, until visit returns false.
-func (l *clusterLookup) merge(filters []*cretov1.EventFilter, visit func(*entry) (bool, error)) (err error) {
+func (l *clusterLookup) merge(filters []*cretov1.EventFilter, visit func(*entry) (bool, error)) error {
+	for e, err := range merged(l.lists(filters)) {
+		if err != nil {
+			return err
+		}
+		if more, err := visit(e); !more || err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *clusterLookup) lists(filters []*cretov1.EventFilter) (lists []iter.Seq2[*entry, error]) {
+	for _, f := range filters {
+		lists = append(lists, l.list(f, false))
+	}
+	return lists
+}
+
+// merged yields the entries of several lists in log order. It ends after an error.
+func merged(lists []iter.Seq2[*entry, error]) iter.Seq2[*entry, error] {
 	type head struct {
 		*entry
 		next func() (*entry, error, bool)
 	}
-	heads := make([]head, len(filters))
-	for i, f := range filters {
-		next, stop := iter.Pull2(l.list(f, false))
-		defer stop()
-		heads[i].next = next
-		if heads[i].entry, err, _ = next(); err != nil {
-			return err
+	return func(yield func(*entry, error) bool) {
+		var err error
+		heads := make([]head, len(lists))
+		for i, list := range lists {
+			next, stop := iter.Pull2(list)
+			defer stop()
+			heads[i].next = next
+			if heads[i].entry, err, _ = next(); err != nil {
+				break
+			}
 		}
-	}
-	for {
-		if heads = slices.DeleteFunc(heads, func(h head) bool { return h.entry == nil }); len(heads) == 0 {
-			return nil
+		for err == nil {
+			heads = slices.DeleteFunc(heads, func(h head) bool { return h.entry == nil })
+			slices.SortFunc(heads, func(a, b head) int { return cmp.Compare(a.Index, b.Index) })
+			if len(heads) == 0 || !yield(heads[0].entry, nil) {
+				return
+			}
+			heads[0].entry, err, _ = heads[0].next()
 		}
-		slices.SortFunc(heads, func(a, b head) int { return cmp.Compare(a.Index, b.Index) })
-		if more, err := visit(heads[0].entry); !more || err != nil {
-			return err
-		}
-		if heads[0].entry, err, _ = heads[0].next(); err != nil {
-			return err
-		}
+		yield(nil, err)
 	}
 }
 
@@ -147,7 +178,8 @@ func (l *clusterLookup) merge(filters []*cretov1.EventFilter, visit func(*entry)
 func (l *clusterLookup) list(f *cretov1.EventFilter, newestFirst bool) iter.Seq2[*entry, error] {
 	f.ToIndex = cmp.Or(f.GetToIndex(), l.tenant.GetRead().GetTreeSize())
 	req := &cretov1.ListEventsRequest{
-		Tenant: l.tenant.GetTenant(), Filter: f, PageSize: pageSize, NewestFirst: newestFirst, WithPayload: true, WithAddenda: f.GetKind() == kind.Request,
+		Tenant: l.tenant.GetTenant(), Filter: f, PageSize: pageSize, NewestFirst: newestFirst,
+		WithPayload: true, WithoutSignatures: true, WithAddenda: f.GetKind() == kind.Request,
 	}
 	return func(yield func(*entry, error) bool) {
 		for v, err := range paging.Items(l.ctx, l.events.ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
@@ -210,7 +242,11 @@ func (l *clusterLookup) loadSigner(d *directory, id nhi.ID, last nhi.LinkID) err
 		if d.types[id].Valid() {
 			continue
 		}
-		r, err := l.identities.GetIdentity(l.ctx, &cretov1.GetIdentityRequest{Tenant: d.tenant[:], Id: id[:]})
+		// A type never changes, so any node that knows the identity can answer alone.
+		r, err := l.identities.GetIdentity(l.ctx, &cretov1.GetIdentityRequest{Tenant: d.tenant[:], Id: id[:], Consistency: cretov1.Consistency_CONSISTENCY_STALE})
+		if err != nil {
+			r, err = l.identities.GetIdentity(l.ctx, &cretov1.GetIdentityRequest{Tenant: d.tenant[:], Id: id[:]})
+		}
 		if err != nil {
 			return err
 		}
@@ -221,7 +257,10 @@ func (l *clusterLookup) loadSigner(d *directory, id nhi.ID, last nhi.LinkID) err
 
 // loadAccount adds the current ancestors of an account to a directory.
 func (l *clusterLookup) loadAccount(d *directory, account nhi.ID) error {
-	r, err := l.identities.GetAuthority(l.ctx, &cretov1.GetAuthorityRequest{Tenant: d.tenant[:], Identity: l.tenant.GetAuthorityId(), Accounts: [][]byte{account[:]}})
+	r, err := l.identities.GetAuthority(l.ctx, &cretov1.GetAuthorityRequest{
+		Tenant: d.tenant[:], Identity: l.tenant.GetAuthorityId(), Accounts: [][]byte{account[:]}, Known: l.epochs,
+	})
+	l.epochs = r.GetEpochs()
 	d.parents[account] = nhi.ID{} // unless it exists
 	for _, path := range r.GetPaths() {
 		child := names.ToID(path.GetAccount())

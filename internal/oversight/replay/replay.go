@@ -29,7 +29,9 @@ import (
 type Options struct {
 	Draft    *kind.PublishBody // nil checks each decision against the policy of its day
 	From, To int64             // commit times in ns; To is exclusive, and 0 means no bound
-	Limit    int               // if not 0, stop after this many calls
+	// Sample, if not 0, is how many of the period's events FromCluster reads at most. It spreads them
+	// evenly over the period.
+	Sample uint64
 }
 
 // entry is a leaf with what the source has about it.
@@ -227,12 +229,6 @@ func (d *decider) record(e *entry, add func()) {
 	} else {
 		add()
 	}
-}
-
-// stopAtLimit reports whether the report has as many calls as it may, and then marks it as stopped.
-func (d *decider) stopAtLimit() bool {
-	d.report.Stopped = d.Limit > 0 && d.report.Total >= d.Limit
-	return d.report.Stopped
 }
 
 // readCall builds the policy request as the server did. It returns nil if the source lacks the

@@ -42,7 +42,10 @@ type Report struct {
 	Undecidable int       `json:"undecidable"`
 	Skipped     int       `json:"skipped"`          // refused for another reason than policy; not in Total
 	Through     time.Time `json:"through,omitzero"` // the time of the last call
-	Stopped     bool      `json:"-"`                // at Options.Limit
+	Stopped     bool      `json:"-"`                // at the caller's deadline
+	// SamplePercent is the share of the period's events that was read, or 0 if all were. Every count
+	// then covers only the sample.
+	SamplePercent float64 `json:"sample_percent,omitempty"`
 
 	Changes  Counts    `json:"changes"` // such as "allow to deny"
 	Rules    Counts    `json:"rules"`
@@ -108,9 +111,10 @@ func (a *Asked) add(answer policy.Outcome, days int) {
 	a.PerDay = float64(a.Confirm+a.Approval) / float64(days)
 }
 
-func (a Asked) String() string {
-	return fmt.Sprintf("%.1f (%d confirm, %d approval)", a.PerDay, a.Confirm, a.Approval)
-}
+func (a Asked) String() string { return fmt.Sprintf("%.1f (%s)", a.PerDay, a.Counts()) }
+
+// Counts leaves out the daily rate, which a sample understates.
+func (a Asked) Counts() string { return fmt.Sprintf("%d confirm, %d approval", a.Confirm, a.Approval) }
 
 func newReport(draft bool) *Report {
 	return &Report{

@@ -21,9 +21,7 @@ func (d *decider) followSpares(e *entry) {
 		return
 	}
 	for _, running := range decode[meterkind.CallProgressBody](e.body).Calls {
-		if !d.stopAtLimit() {
-			d.decideSpare(running.Call, meterkind.CallState{Spare: true, RequestID: running.RequestID})
-		}
+		d.decideSpare(running.Call, meterkind.CallState{Spare: true, RequestID: running.RequestID})
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 
 func newReplayCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, since, arguments string
+	var o replay.Options
 	c := &cobra.Command{
 		Use: "replay [EXPORT]", Short: "Decide logged calls again, under a draft or the policy of their day",
 		Long: `Decide each logged tool call, action and model call again, and report the answers that change. Running
@@ -43,7 +44,9 @@ erased or missing.`,
 			if len(args) == 0 && since == "" {
 				since = "7d"
 			}
-			var o replay.Options
+			if len(args) > 0 && o.Sample > 0 {
+				return cmdenv.UsageError(errors.New("--sample does not apply to an EXPORT"), "an export is verified and replayed whole")
+			}
 			if since != "" {
 				if d, err := cmdenv.ParseDuration(since); err == nil {
 					since = d.String()
@@ -85,6 +88,7 @@ erased or missing.`,
 	f := c.Flags()
 	f.StringVar(&dir, "dir", "", "directory with the draft policy")
 	f.StringVar(&since, "since", "", "start time: RFC 3339, a date, or a duration ago (default: 7d, or the whole EXPORT)")
+	f.Uint64Var(&o.Sample, "sample", 0, "read at most this many events, spread over the period (default: all)")
 	f.StringVar(&arguments, "arguments", "", "the arguments file of EXPORT")
 	return cmdenv.NoDiscoveryIf(c, func(args []string) bool { return len(args) > 0 })
 }
@@ -139,6 +143,9 @@ func printReplay(env *cmdenv.Env, r *replay.Report) (err error) {
 func printReplayTable(env *cmdenv.Env, r *replay.Report) error {
 	w := tabwriter.NewWriter(env.Stdout(), 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "total\t%d\nchanged\t%d\nundecidable\t%d\n", r.Total, r.Changed, r.Undecidable)
+	if r.SamplePercent > 0 {
+		fmt.Fprintf(w, "sample\t%.3g%% of the period's events; all counts cover only the sample\n", r.SamplePercent)
+	}
 	if r.Skipped > 0 {
 		fmt.Fprintf(w, "skipped\t%d duplicates, or refused for another reason than policy\n", r.Skipped)
 	}
@@ -159,7 +166,9 @@ func printReplayTable(env *cmdenv.Env, r *replay.Report) error {
 	for _, e := range r.Examples {
 		fmt.Fprintf(w, "  event %d\t%s to %s\t%s\t%s\n", e.Index, e.Before, e.After, strings.Join(e.Rules, ", "), e.Call)
 	}
-	if i := r.Interruptions; r.Draft && i.Days > 0 {
+	if i := r.Interruptions; r.Draft && r.SamplePercent > 0 {
+		fmt.Fprintf(w, "\nInterruptions in the sample\n  before\t%s\n  after\t%s\n", i.Before.Counts(), i.After.Counts())
+	} else if r.Draft && i.Days > 0 {
 		fmt.Fprintf(w, "\nInterruptions per person and day\n  \tbefore\tafter\n  everybody\t%s\t%s\n", i.Before, i.After)
 		for _, p := range r.People[:min(len(r.People), 10)] {
 			fmt.Fprintf(w, "  %s\t%s\t%s\n", env.Label(names.Identity, p.Person), p.Before, p.After)
