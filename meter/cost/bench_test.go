@@ -85,3 +85,21 @@ func liveHeap() float64 {
 	runtime.ReadMemStats(&m)
 	return float64(m.HeapAlloc) / (1 << 20)
 }
+
+// BenchmarkCompany repeats the usual reports, each time after a new call.
+func BenchmarkCompany(b *testing.B) {
+	for _, people := range []int{300, 3000} {
+		c := newCompany(b, people)
+		for name, q := range c.reports() {
+			b.Run(name+"/"+strconv.Itoa(people), func(b *testing.B) {
+				c.ask(q)
+				for b.Loop() {
+					b.StopTimer()
+					c.call(0)
+					b.StartTimer()
+					c.ask(q)
+				}
+			})
+		}
+	}
+}

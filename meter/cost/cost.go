@@ -60,6 +60,8 @@ type Question struct {
 	AtTimeOfUse bool
 	Options
 
+	topAccounts, topLinks, topGroups *uint32 // see QueryCostRequest
+
 	most   uint64 // instead of MaxLeaves; for tests
 	before uint64 // for a statement: ignore the price books and reversals from this leaf on
 }
@@ -69,6 +71,8 @@ type Options struct {
 	Books *Books
 	// Rollups lets Query skip events that an earlier query has read. Figure ignores it.
 	Rollups *Rollups
+	// Cache lets Query reuse costs. It serves one ledger, whose Spenders must never change an answer.
+	Cache *Cache
 	// Spenders has, for kinds that a node signs on an agent's behalf, a function that returns the
 	// agent and its link. It gets the event of an accepted leaf.
 	Spenders map[string]func(v ledger.View, ev *nhi.Event) (agent nhi.ID, link nhi.LinkID, ok bool)
@@ -147,13 +151,9 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 	if err != nil {
 		return nil, err
 	}
-	sum := newTotals(len(q.GroupBy))
 	last := windows[len(windows)-1]
 	a := &Answer{Whole: true}
 	for _, w := range windows {
-		if err := sum.addWindow(ctx, w); err != nil {
-			return nil, err
-		}
 		a.Whole = a.Whole && w.whole
 		for index, by := range w.back {
 			if index >= w.first && by >= last.end {
@@ -164,7 +164,9 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 			a.Books = append(a.Books, UsedBook{w.q.Book, w.q.From, w.q.To})
 		}
 	}
-	sum.fill(a, last.links)
+	if err := q.Cache.answer(ctx, a, windows, now); err != nil {
+		return nil, err
+	}
 	if q.AtTimeOfUse {
 		r, err := newRevisions(s, t, Question{From: q.From, To: last.q.To})
 		if err != nil {

@@ -152,6 +152,7 @@ func (s *service) queryCost(ctx context.Context, req *cretov1.QueryCostRequest, 
 	}
 	q.Progress, q.Options, q.GroupBy, q.BookID, q.Currency = progress, s.options, req.GetGroupBy(), req.GetBookId(), req.GetCurrency()
 	q.GroupValues, q.AtTimeOfUse = req.GetGroupValues(), req.GetAtTimeOfUse()
+	q.topAccounts, q.topLinks, q.topGroups = req.TopAccounts, req.TopLinks, req.TopGroups
 	res := &cretov1.QueryCostResponse{}
 	err = s.logs.Snapshot(ctx, tenant, req.GetConsistency(), func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
 		if res.Read = info; req.GetStatement() {

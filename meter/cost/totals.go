@@ -2,7 +2,7 @@ package cost
 
 import (
 	"cmp"
-	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // totals adds up costs for each breakdown of an answer.
@@ -26,18 +25,27 @@ type totals struct {
 	calls callCounter
 	usage ModelUsage
 	moved map[nhi.ID]bool
+
+	trees   trees
+	parties map[nhi.LinkID]parties
 }
 
-func newTotals(dims int) *totals {
+// trees says which breakdowns a query needs.
+type trees struct{ accounts, links bool }
+
+type parties struct{ issuer, subject nhi.ID }
+
+func newTotals(q *Question) *totals {
 	return &totals{
 		charges: make(map[[2]string]*Charge), accounts: newTree[nhi.ID](), links: newTree[nhi.LinkID](),
-		dims: dims, groups: make(map[string]*Group), products: make(map[nhi.LinkID]map[string]price.Decimal),
-		calls: make(callCounter), moved: make(map[nhi.ID]bool),
+		dims: len(q.GroupBy), groups: make(map[string]*Group), products: make(map[nhi.LinkID]map[string]price.Decimal),
+		calls: make(callCounter), moved: make(map[nhi.ID]bool), parties: make(map[nhi.LinkID]parties),
+		trees: trees{q.topAccounts == nil || *q.topAccounts > 0, q.topLinks == nil || *q.topLinks > 0},
 	}
 }
 
-// addWindow prices a window and adds the costs that its question selects.
-func (t *totals) addWindow(ctx context.Context, w *window) error {
+// adder returns a function that adds a window's cost if its question selects it.
+func (t *totals) adder(w *window) func(invoice.Cost) error {
 	ceilings := make(map[string]bool)
 	for i := range w.q.Book.Charges {
 		if c := &w.q.Book.Charges[i]; c.Ceiling {
@@ -46,7 +54,7 @@ func (t *totals) addWindow(ctx context.Context, w *window) error {
 	}
 	group := strings.Join(w.q.GroupValues, invoice.GroupSeparator)
 	checked := make(map[callSource]bool) // for moves
-	_, err := w.costs(ctx, func(c invoice.Cost) error {
+	return func(c invoice.Cost) error {
 		labeled := c
 		u := w.takeUse(&c)
 		if len(w.q.GroupValues) > 0 && t.groupKey(&c) != group {
@@ -67,20 +75,21 @@ func (t *totals) addWindow(ctx context.Context, w *window) error {
 		t.addCharge(&c, ceilings[c.Charge])
 		usage := t.calls.add(&labeled)
 		t.addGroup(&c, usage)
-		t.accounts.add(path, c.Amount, usage)
+		t.usage = t.usage.plus(usage)
+		if t.trees.accounts {
+			t.accounts.add(path, c.Amount, usage)
+		}
+		if !t.trees.links {
+			return nil
+		}
 		ids := make([]nhi.LinkID, max(len(chain), 1)) // the zero ID stands for no delegation
 		for i, l := range chain {
-			ids[i] = l.ID
+			ids[i], t.parties[l.ID] = l.ID, parties{l.Link.Issuer, l.Link.Subject}
 		}
 		t.links.add(ids, c.Amount, usage)
 		t.addProduct(&c)
-		t.usage = t.usage.plus(usage)
-		if max(len(t.charges), len(t.groups), len(t.accounts.nodes), len(t.links.nodes)) > MaxRows {
-			return ErrTooWide
-		}
 		return nil
-	})
-	return err
+	}
 }
 
 func (t *totals) addCharge(c *invoice.Cost, ceiling bool) {
@@ -121,8 +130,8 @@ func (t *totals) addGroup(c *invoice.Cost, usage ModelUsage) {
 }
 
 // fill writes the breakdowns into an answer.
-func (t *totals) fill(a *Answer, links map[nhi.LinkID]*registry.LinkRecord) {
-	a.Amount, a.LinkProducts, a.MovedAccounts = t.amount, t.products, len(t.moved)
+func (t *totals) fill(a *Answer, w *window) error {
+	a.Amount, a.LinkProducts, a.MovedAccounts = t.amount, make(map[nhi.LinkID]map[string]price.Decimal), len(t.moved)
 	a.Usage, a.AccountUsage, a.LinkUsage = t.usage, make(map[nhi.ID]ModelUsage), make(map[nhi.LinkID]ModelUsage)
 	for _, x := range t.charges {
 		a.Charges = append(a.Charges, *x)
@@ -134,15 +143,64 @@ func (t *totals) fill(a *Answer, links map[nhi.LinkID]*registry.LinkRecord) {
 		a.Groups = append(a.Groups, *g)
 	}
 	slices.SortFunc(a.Groups, func(a, b Group) int { return cmp.Or(b.Amount.Cmp(a.Amount), slices.Compare(a.Values, b.Values)) })
-	t.accounts.walk(func(n *node[nhi.ID]) {
+	if limit := w.q.topGroups; limit != nil {
+		a.Groups = a.Groups[:min(len(a.Groups), int(*limit))]
+	}
+	for _, n := range t.accounts.list() {
+		if limit := w.q.topAccounts; limit != nil && len(t.accounts.nodes) > int(*limit) && n.depth > 1 {
+			continue
+		}
 		a.Accounts = append(a.Accounts, Account{n.id, n.parent, n.depth, n.direct, n.total, n.usage})
 		a.AccountUsage[n.id] = a.AccountUsage[n.id].plus(n.usage)
-	})
-	t.links.walk(func(n *node[nhi.LinkID]) {
+	}
+	for _, n := range t.topLinks(w.q.topLinks) {
 		l := Link{ID: n.id, Parent: n.parent, Depth: n.depth, Direct: n.direct, Total: n.total}
-		if r := links[n.id]; r != nil {
-			l.Issuer, l.Subject = r.Link.Issuer, r.Link.Subject
+		l.Issuer, l.Subject = t.parties[n.id].issuer, t.parties[n.id].subject
+		if amounts := t.products[n.id]; amounts != nil {
+			a.LinkProducts[n.id] = maps.Clone(amounts)
 		}
 		a.Links, a.LinkUsage[n.id] = append(a.Links, l), n.usage
-	})
+	}
+	if max(len(a.Charges), len(a.Groups), len(a.Accounts), len(a.Links)) > MaxRows {
+		return ErrTooWide
+	}
+	return nil
+}
+
+// topLinks returns the rows that QueryCostRequest.top_links describes.
+func (t *totals) topLinks(limit *uint32) []*node[nhi.LinkID] {
+	rows := t.links.list()
+	if limit == nil || len(rows) <= int(*limit) {
+		return rows
+	}
+	people, agents := make(map[nhi.ID]price.Decimal, len(rows)), make(map[nhi.ID]price.Decimal, len(rows))
+	for _, n := range rows {
+		l := t.parties[n.id]
+		agents[l.subject] = agents[l.subject].Add(n.direct)
+		if n.depth == 0 {
+			people[l.issuer] = people[l.issuer].Add(n.total)
+		}
+	}
+	person, agent := highest(people, int(*limit)), highest(agents, int(*limit))
+	kept := make(map[*node[nhi.LinkID]]bool)
+	for i, n := range rows {
+		l := t.parties[n.id]
+		wanted := i < int(*limit) || slices.Contains(agent, l.subject) || slices.Contains(agent, l.issuer) || slices.Contains(person, l.issuer)
+		for ; wanted && n != nil; n = n.above {
+			kept[n] = true
+		}
+	}
+	return slices.DeleteFunc(rows, func(n *node[nhi.LinkID]) bool { return !kept[n] })
+}
+
+// highest returns the IDs of the n highest amounts.
+func highest(amounts map[nhi.ID]price.Decimal, n int) (order []nhi.ID) {
+	compare := func(a, b nhi.ID) int { return cmp.Or(amounts[b].Cmp(amounts[a]), slices.Compare(a[:], b[:])) }
+	for id := range amounts {
+		if len(order) < n || compare(id, order[n-1]) < 0 {
+			i, _ := slices.BinarySearchFunc(order, id, compare)
+			order = slices.Insert(order, i, id)[:min(len(order)+1, n)]
+		}
+	}
+	return order
 }

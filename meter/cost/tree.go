@@ -30,6 +30,7 @@ type node[ID name] struct {
 	depth         int
 	direct, total price.Decimal
 	usage         ModelUsage // with those below
+	above         *node[ID]
 	below         []*node[ID]
 }
 
@@ -41,7 +42,7 @@ func (t *tree[ID]) add(path []ID, amount price.Decimal, usage ModelUsage) {
 	for i, id := range path {
 		n := t.nodes[place[ID]{above, id}]
 		if n == nil {
-			n = &node[ID]{id: id, depth: i}
+			n = &node[ID]{id: id, depth: i, above: above}
 			t.nodes[place[ID]{above, id}] = n
 			if above == nil {
 				t.top = append(t.top, n)
@@ -54,8 +55,11 @@ func (t *tree[ID]) add(path []ID, amount price.Decimal, usage ModelUsage) {
 	above.direct = above.direct.Add(amount)
 }
 
-// walk calls fn with each node before those below it, the dearest first.
-func (t *tree[ID]) walk(fn func(n *node[ID])) { walk(t.top, fn) }
+// list returns each node before those below it, the dearest first.
+func (t *tree[ID]) list() (rows []*node[ID]) {
+	walk(t.top, func(n *node[ID]) { rows = append(rows, n) })
+	return rows
+}
 
 func walk[ID name](list []*node[ID], fn func(n *node[ID])) {
 	slices.SortFunc(list, func(a, b *node[ID]) int {

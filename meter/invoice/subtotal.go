@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -117,4 +118,24 @@ func (d *Draft) AddSubtotals(list []Subtotal) error {
 		}
 	}
 	return nil
+}
+
+// Proportional reports whether all usage in the draft has no price, or a unit price that Split never
+// rounds. The costs of such usage neither depend on other usage nor change its costs.
+func (d *Draft) Proportional() bool {
+	for k, g := range d.groups {
+		if m := g.meter; !m.additive() || m != nil && m.signed() {
+			return false
+		}
+		c := d.find(k, g)
+		if c == nil {
+			continue
+		}
+		rate, err := money.UnitPrice(d.book, k.meter, g.of)
+		least := g.meter.priced(rate) // the price of the smallest quantity
+		if err != nil || c.Convert != nil || c.Tiers[0].UpTo != nil || !least.Equal(least.Round(sharePlaces, price.HalfUp)) {
+			return false
+		}
+	}
+	return true
 }

@@ -209,7 +209,7 @@ func (m *month) cold(ctx context.Context) (r monthResult, err error) {
 	}
 	for i := 0; i < len(answers); i += 10 {
 		q, start := m.queries[i], time.Now()
-		q.Rollups = nil
+		q.Rollups, q.Cache = nil, nil
 		scanned, err := cost.Query(ctx, m.snap, m.tenant, q, m.snap.Time())
 		if err != nil {
 			return r, err

@@ -55,6 +55,13 @@ type QueryCostRequest struct {
 	// Return the statement of the time range instead of the breakdowns. Later events do not change it.
 	// The range must be whole UTC days. It cannot be combined with book or group_by.
 	Statement bool `protobuf:"varint,15,opt,name=statement,proto3" json:"statement,omitempty"`
+	// If there are more than N accounts, return only the first and its children. 0 returns none.
+	TopAccounts *uint32 `protobuf:"varint,16,opt,name=top_accounts,json=topAccounts,proto3,oneof" json:"top_accounts,omitempty"`
+	// Shorten links to the first N, and those that give the cost and usage of the N most expensive people
+	// and agents. 0 returns none.
+	TopLinks *uint32 `protobuf:"varint,17,opt,name=top_links,json=topLinks,proto3,oneof" json:"top_links,omitempty"`
+	// Return only the N most expensive groups.
+	TopGroups *uint32 `protobuf:"varint,18,opt,name=top_groups,json=topGroups,proto3,oneof" json:"top_groups,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	// Alternative to account: the ID as printed by the CLI.
@@ -202,6 +209,27 @@ func (x *QueryCostRequest) GetStatement() bool {
 		return x.Statement
 	}
 	return false
+}
+
+func (x *QueryCostRequest) GetTopAccounts() uint32 {
+	if x != nil && x.TopAccounts != nil {
+		return *x.TopAccounts
+	}
+	return 0
+}
+
+func (x *QueryCostRequest) GetTopLinks() uint32 {
+	if x != nil && x.TopLinks != nil {
+		return *x.TopLinks
+	}
+	return 0
+}
+
+func (x *QueryCostRequest) GetTopGroups() uint32 {
+	if x != nil && x.TopGroups != nil {
+		return *x.TopGroups
+	}
+	return 0
 }
 
 func (x *QueryCostRequest) GetTenantText() string {
@@ -1367,7 +1395,7 @@ var File_creto_v1_cost_proto protoreflect.FileDescriptor
 
 const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
-	"\x13creto/v1/cost.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x15creto/v1/ledger.proto\"\x99\x06\n" +
+	"\x13creto/v1/cost.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x15creto/v1/ledger.proto\"\xd3\a\n" +
 	"\x10QueryCostRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12 \n" +
@@ -1387,7 +1415,11 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\x05owner\x18\f \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05owner\x12+\n" +
 	"\fgroup_values\x18\r \x03(\tB\b\xbaH\x05\x92\x01\x02\x10\bR\vgroupValues\x12#\n" +
 	"\x0eat_time_of_use\x18\x0e \x01(\bR\vatTimeOfUse\x12\x1c\n" +
-	"\tstatement\x18\x0f \x01(\bR\tstatement\x12(\n" +
+	"\tstatement\x18\x0f \x01(\bR\tstatement\x120\n" +
+	"\ftop_accounts\x18\x10 \x01(\rB\b\xbaH\x05*\x03\x18\x90NH\x00R\vtopAccounts\x88\x01\x01\x12*\n" +
+	"\ttop_links\x18\x11 \x01(\rB\b\xbaH\x05*\x03\x18\x90NH\x01R\btopLinks\x88\x01\x01\x12,\n" +
+	"\n" +
+	"top_groups\x18\x12 \x01(\rB\b\xbaH\x05*\x03\x18\x90NH\x02R\ttopGroups\x88\x01\x01\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12*\n" +
 	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x12)\n" +
@@ -1396,7 +1428,11 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\n" +
 	"agent_text\x18l \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\tagentText\x12&\n" +
 	"\n" +
-	"owner_text\x18p \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\townerText\"\x89\x06\n" +
+	"owner_text\x18p \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\townerTextB\x0f\n" +
+	"\r_top_accountsB\f\n" +
+	"\n" +
+	"_top_linksB\r\n" +
+	"\v_top_groups\"\x89\x06\n" +
 	"\x11QueryCostResponse\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\tR\x06amount\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\tR\arounded\x12\x1a\n" +
@@ -1582,6 +1618,7 @@ func file_creto_v1_cost_proto_init() {
 	}
 	file_creto_v1_common_proto_init()
 	file_creto_v1_ledger_proto_init()
+	file_creto_v1_cost_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -22,7 +22,7 @@ import (
 
 // CostOptions returns what cost queries need from the server.
 func (d *Domains) CostOptions() cost.Options {
-	return cost.Options{Books: d.Books, Rollups: d.Rollups, SandboxOf: chaincost.SandboxOf, Spenders: map[string]func(ledger.View, *nhi.Event) (nhi.ID, nhi.LinkID, bool){
+	return cost.Options{Books: d.Books, Rollups: d.Rollups, Cache: new(cost.Cache), SandboxOf: chaincost.SandboxOf, Spenders: map[string]func(ledger.View, *nhi.Event) (nhi.ID, nhi.LinkID, bool){
 		sandboxkind.Usage: func(v ledger.View, ev *nhi.Event) (agent nhi.ID, link nhi.LinkID, ok bool) {
 			if run, _, ok := sandboxUsage(v, ev); ok {
 				return run.Agent, run.Link, true

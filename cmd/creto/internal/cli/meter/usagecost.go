@@ -203,6 +203,9 @@ was in force. A file or a hash prices the whole range.
 				req.Agent = id[:]
 			}
 			filterCost(env, req)
+			if len(groupBy) > 0 && (env.Settings.Output == "table" || env.Settings.Output == cmdenv.CSV) { // these show only groups
+				req.TopAccounts, req.TopLinks = new(uint32), new(uint32)
+			}
 			var r *cretov1.QueryCostResponse
 			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
 				req.Tenant = tenant
@@ -270,7 +273,7 @@ was in force. A file or a hash prices the whole range.
 	}
 	o.flags(c)
 	c.Flags().StringVar(&agent, "agent", "", "include only the costs of this agent")
-	c.Flags().StringSliceVar(&groupBy, "group-by", nil, "break the total down by this dimension, such as model, session or subagent (repeatable)")
+	c.Flags().StringSliceVar(&groupBy, "group-by", nil, "break the total down by this dimension, such as model, repository or session (repeatable)")
 	c.Flags().BoolVar(&byChain, "by-chain", false, "show the cost of each delegation chain by product")
 	c.Flags().BoolVar(&atTimeOfUse, "at-time-of-use", false, "use the account tree as it was at the time of each use")
 	cmdenv.StaleFlag(c, &stale)
