@@ -51,7 +51,7 @@ func (c *changes) wait(r *request) error {
 	source := c.indexSource(r.Context(), r.Tenant, cretov1.Consistency_CONSISTENCY_STALE)
 	tick, timeout := time.Tick(changeInterval), time.After(changeWait)
 	for {
-		at, err := c.index.ChangedAt(r.Context(), r.Tenant, member, changeInterval, source)
+		at, err := c.index.ChangedAt(r.Context(), r.Tenant, member, r.Form.Get("region") == "spend", changeInterval, source)
 		if err != nil {
 			return err
 		}

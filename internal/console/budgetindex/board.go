@@ -24,6 +24,7 @@ import (
 const (
 	// maxFollowed is the most events that an update reads. Further behind, rereading all budgets is cheaper.
 	maxFollowed = 20_000
+	maxPeople   = 100 // likewise, of personal events
 	// maxBoardAge bounds how long amounts that change with time alone, as under a throttle, stay old.
 	maxBoardAge = 5 * time.Minute
 )
@@ -79,6 +80,7 @@ type Board struct {
 
 	size                        uint64 // of the log at the last update
 	builtAt, updatedAt, staleAt int64
+	usedAt                      int64 // of the last update that found usage
 
 	root     *holder
 	accounts map[nhi.ID]*holder
@@ -87,6 +89,7 @@ type Board struct {
 	owners   map[nhi.LinkID]nhi.ID  // by valid link, the root of its chain
 	active   map[nhi.ID]int64       // by owner, the time of the last update that found an event
 	members  map[nhi.ID]*owned.Set
+	shared   map[*holder]bool // accounts at which several agents spend
 	refusals refusals
 }
 
@@ -118,7 +121,7 @@ func (b *Board) update(ctx context.Context, s State) error {
 // account and delegation, or who owns them.
 var administrative = []string{
 	kind.Account, kind.Set, kind.Raise, kind.Credit, kind.Correct, kind.Share, kind.WriteOff,
-	"access.agent", "access.person", "access.scim_", "admin.role.", "delegation.", "identity.", "meter.", "usage.reverse",
+	"admin.role.", "delegation.", "identity.", "meter.", "usage.reverse",
 	"system.recovered", "system.restored", "system.tenant.", "system.void", oversightkind.SetManagers,
 }
 
@@ -129,7 +132,12 @@ func (b *Board) follow(s State) (rebuild bool, err error) {
 	if s.NextIndex()-b.size > maxFollowed {
 		return true, nil
 	}
-	dirty := make(map[*holder]bool)
+	dirty, people := make(map[*holder]bool), 0
+	touch := func(h *holder) {
+		for ; h != nil && !dirty[h]; h = h.parent {
+			dirty[h] = true
+		}
+	}
 	err = s.Log.Leaves(s.Tenant().Slot, b.size, s.NextIndex(), func(_ uint64, raw []byte) error {
 		leaf, err := verify.DecodeLeaf(raw)
 		if err != nil {
@@ -138,12 +146,18 @@ func (b *Board) follow(s State) (rebuild bool, err error) {
 		if leaf.Outcome.Code.Accepted() && slices.ContainsFunc(administrative, func(p string) bool { return strings.HasPrefix(leaf.Kind, p) }) {
 			return errAdministrative
 		}
-		account, err := chargedAccount(s, leaf)
-		for _, h := range []*holder{b.accounts[account], b.nearest[leaf.Link]} {
-			for ; h != nil && !dirty[h]; h = h.parent {
-				dirty[h] = true
+		if leaf.Outcome.Code.Accepted() && slices.Contains(personal, leaf.Kind) {
+			if people++; people > maxPeople {
+				return errAdministrative
 			}
+			return b.followPerson(s, leaf.Index, touch)
 		}
+		if len(leaf.Quantities) > 0 || leaf.Kind == kind.BookActivate {
+			b.usedAt = s.Now
+		}
+		account, err := chargedAccount(s, leaf)
+		touch(b.accounts[account])
+		touch(b.nearest[leaf.Link])
 		if owner, ok := b.owners[leaf.Link]; ok {
 			b.active[owner] = s.Now
 		}
@@ -184,6 +198,7 @@ func (b *Board) rebuild(s State) error {
 		meter: b.meter, refusals: b.refusals, builtAt: s.Now, staleAt: min(s.Now+int64(maxBoardAge), b.refusals.day.End),
 		accounts: make(map[nhi.ID]*holder), links: make(map[nhi.LinkID]*holder), nearest: make(map[nhi.LinkID]*holder),
 		owners: make(map[nhi.LinkID]nhi.ID), active: make(map[nhi.ID]int64), members: make(map[nhi.ID]*owned.Set),
+		shared: make(map[*holder]bool), usedAt: s.Now,
 	}
 	if err := fresh.readAccounts(s); err != nil {
 		return err
@@ -230,6 +245,11 @@ func (b *Board) readLinks(s State) error {
 		ids = append(ids, nhi.LinkID(key))
 		return true
 	})
+	return b.addLinks(s, ids)
+}
+
+func (b *Board) addLinks(s State, ids []nhi.LinkID) error {
+	rv, shared := ledger.RegistryView(s.View), b.shared
 	var chains []*registry.Chain
 	for _, id := range ids {
 		if chain, err := registry.ResolveChain(rv, id, s.NextIndex()); err == nil && chain.Live(s.Now) == nil {
@@ -237,7 +257,6 @@ func (b *Board) readLinks(s State) error {
 		}
 	}
 	slices.SortFunc(chains, func(a, b *registry.Chain) int { return cmp.Compare(a.Depth, b.Depth) })
-	shared := make(map[*holder]bool)
 	for _, chain := range chains {
 		id, link := chain.ID(), chain.Links[len(chain.Links)-1]
 		b.staleAt, b.owners[id], b.nearest[id] = min(b.staleAt, chain.Exp), chain.Root, b.nearest[link.Parent]

@@ -88,18 +88,19 @@ func (x *Index) Read(ctx context.Context, s State, member nhi.ID, fn func(Select
 
 // ChangedAt returns a time that is not before the last commit that concerns a member's agents, or the
 // tenant if member is zero. All callers together read the source about once in maxAge.
-func (x *Index) ChangedAt(ctx context.Context, tenant, member nhi.ID, maxAge time.Duration, source Source) (at int64, err error) {
+// With usage, it ignores commits that change no cost.
+func (x *Index) ChangedAt(ctx context.Context, tenant, member nhi.ID, usage bool, maxAge time.Duration, source Source) (at int64, err error) {
 	e := x.entry(tenant)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if own := e.board.members[member]; time.Since(e.checked) < maxAge && (own != nil || member.IsZero()) {
-		return Selection{&e.board, own}.changedAt(), nil
+		return Selection{&e.board, own}.changedAt(usage), nil
 	}
 	err = source(func(s State) error {
 		if err := e.board.update(ctx, s); err != nil {
 			return err
 		}
-		e.checked, at = time.Now(), e.board.selectFor(s, member).changedAt()
+		e.checked, at = time.Now(), e.board.selectFor(s, member).changedAt(usage)
 		return nil
 	})
 	return at, err

@@ -34,14 +34,17 @@ func (b *Board) selectFor(s State, member nhi.ID) Selection {
 	own := b.members[member]
 	if own == nil {
 		// An older state could lack a change that the board has already followed.
-		if own = owned.LoadVisible(s.View, member, s.Now); s.Now >= b.builtAt {
+		if own = owned.LoadVisible(s.View, member, s.Now); s.Now >= b.updatedAt {
 			b.members[member] = own
 		}
 	}
 	return Selection{b, own}
 }
 
-func (s Selection) changedAt() int64 {
+func (s Selection) changedAt(usage bool) int64 {
+	if usage {
+		return min(s.changedAt(false), s.board.usedAt)
+	}
 	if s.own == nil {
 		return s.board.updatedAt
 	}

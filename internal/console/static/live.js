@@ -5,6 +5,7 @@
 const region = document.querySelector("[data-changes]");
 const minPause = 300; // ms between refreshes; a slow page pauses for twice its time
 const maxAge = 60_000; // ms, for what changes without such a commit
+const restRatio = 60; // after a first burst, a tab rests this many times as long as it refreshes
 
 /** @param {number} ms @returns {Promise<void>} */
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -68,9 +69,10 @@ function refresh() {
 async function follow() {
   let after = region.dataset.after;
   let refreshed = Date.now();
+  let rested = 0;
   for (;;) {
     while (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
-    const response = await fetch(`${region.dataset.changes}?after=${after}`, { headers: { "HX-Request": "true" } }).catch(() => null);
+    const response = await fetch(`${region.dataset.changes}?after=${after}&region=${region.id}`, { headers: { "HX-Request": "true" } }).catch(() => null);
     const next = response?.status === 200 ? await response.text().catch(() => after) : after;
     const idle = response?.status === 204 && !response.headers.has("HX-Redirect");
     if (idle && Date.now() - refreshed < maxAge) continue;
@@ -78,7 +80,8 @@ async function follow() {
     refreshed = Date.now();
     const ok = await refresh();
     if (ok) after = next;
-    await sleep(ok && (idle || response?.status === 200) ? Math.max(minPause, 2 * (Date.now() - refreshed)) : 3000);
+    if (ok) rested = Math.max(rested, refreshed - maxAge) + Math.min(maxAge, restRatio * (Date.now() - refreshed));
+    await sleep(ok && (idle || response?.status === 200) ? Math.max(minPause, 2 * (Date.now() - refreshed), rested - Date.now()) : 3000);
   }
 }
 
