@@ -67,7 +67,7 @@ func (c *Console) readSpend(r *request, m *modelCatalog) {
 		m.SpendProblem = "Your roles do not permit reading the tenant's spend."
 		return
 	}
-	query := url.Values{"period": {"month"}, "book": {m.Version.GetId()}, "format": {"csv"}} // all rows, and no chart
+	query := url.Values{"period": {"month"}, "book": {m.Version.GetId()}, "format": {"csv"}, "table": {"model"}} // only this table
 	spend, err := report.NewReader(c.cfg.Conn, r.Tenant).Spend(r.Context(), query)
 	if err != nil {
 		m.SpendProblem = explain(asInputError(err)).Message

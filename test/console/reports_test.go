@@ -58,7 +58,7 @@ func seedReports(t *testing.T, d *devCluster) {
 			"usage add llm_tokens_input=7654321 searches=80 --agent planner --dim model=small",
 			"dev clock advance 24h")
 	}
-	do("usage add llm_tokens_input=5000 --agent coder --dim model=unlisted", "usage add cost_eur=450000000 --agent coder",
+	do("usage add llm_tokens_input=5000 --agent coder --dim model=unlisted --dim repository=example.com/acme/api", "usage add cost_eur=450000000 --agent coder",
 		"dev clock advance next-month", "dev clock advance 25h",
 		"invoice run --period last --issue --leave-unpriced --tax VAT=19 --out "+d.dir)
 }
@@ -182,6 +182,9 @@ func TestReports(t *testing.T) {
 			}
 		}
 		v.get("spend?period=last-month&account=Acme&model=large", 200, "Spend: Acme · large", "11.11 USD", "3,703,701 tokens")
+		v.get("spend?period=last-month&by=repository", 200, "example.com/acme/api", "No repository", "cannot be erased")
+		v.get("spend?period=last-month&by=repository&format=csv&table=repository", 200, "repository"+columns, "example.com/acme/api,0,1,5000,0,USD,true")
+		v.get("spend?by=repository&model=large", 400, "Remove the model filter")
 		v.get("spend?format=csv&table=colors", 400, "no table")
 		v.get("invoices?format=csv", 200, "INV-000001,Acme,", ",issued,30.89,0,USD")
 		v.get("invoices/INV-000001?format=csv", 200, "0.15 per 1M,3.44,USD")

@@ -85,7 +85,7 @@ func limit[T any](s *Spend, t *Table, rows []T) []T {
 func (b *breakdowns) models(groups []*cretov1.GroupCost) {
 	s := b.spend
 	for _, g := range limit(s, &s.Models, groups) {
-		row := b.row(modelName(g), b.parse(g.GetAmount()), usageOf(g.GetModelUsage(), b.decimals))
+		row := b.row(groupName(g, s.Dimension()), b.parse(g.GetAmount()), usageOf(g.GetModelUsage(), b.decimals))
 		if len(g.GetValues()) == 1 {
 			row.Filter = g.GetValues()[0]
 		}

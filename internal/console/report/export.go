@@ -49,7 +49,7 @@ func (s *Spend) Export(table string) (*Export, error) {
 		return &Export{Name: s.fileName(table), File: s.statement}, nil
 	}
 	table = cmp.Or(table, "agent")
-	t, ok := map[string]Table{"person": s.People, "agent": s.Agents, "team": s.Teams, "model": s.Models, "product": s.Products, "delegation": s.Delegations}[table]
+	t, ok := map[string]Table{"person": s.People, "agent": s.Agents, "team": s.Teams, s.Dimension(): s.Models, "product": s.Products, "delegation": s.Delegations}[table]
 	if !ok {
 		return nil, unknownTable(table)
 	}

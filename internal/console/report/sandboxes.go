@@ -164,9 +164,7 @@ var sandboxMeters = []struct {
 	{kind.MeterWall, "Run time", durationText},
 	{kind.MeterCPU, "CPU", durationText},
 	{kind.MeterMemory, "Peak memory", sizeText},
-	{kind.MeterMemoryTime, "Memory", func(n uint64) string {
-		return invoice.Grouped(fmt.Sprintf("%d.%03d", n/1000, n%1000)) + " GiB·s"
-	}},
+	{kind.MeterMemoryTime, "Memory", memoryText},
 	{kind.MeterEgress, "Egress", sizeText},
 }
 
@@ -260,4 +258,8 @@ func egressKey(f *cretov1.SandboxFlow) EgressRow {
 		key.Destination += ":" + strconv.Itoa(int(f.GetPort()))
 	}
 	return key
+}
+
+func memoryText(n uint64) string {
+	return invoice.Grouped(fmt.Sprintf("%d.%03d", n/1000, n%1000)) + " GiB·s"
 }

@@ -41,9 +41,9 @@ func (r *Reader) split(ctx context.Context, res *cretov1.QueryCostResponse, by s
 	c := make(costs)
 	add := func(key, amount string) { c[key] = c[key].Add(d.parse(amount)) }
 	switch by {
-	case "model":
+	case "model", "repository":
 		for _, g := range res.GetGroups() {
-			add(modelName(g), g.GetAmount())
+			add(groupName(g, by), g.GetAmount())
 		}
 	case "product":
 		for _, p := range res.GetProducts() {
@@ -73,7 +73,7 @@ func (r *Reader) split(ctx context.Context, res *cretov1.QueryCostResponse, by s
 func costOverTime(list []interval, total costs, query func(Range) (costs, error)) ([]costs, error) {
 	out := make([]costs, len(list))
 	rest := total
-	for i, in := range list {
+	for i, in := range slices.Backward(list) { // the newest first, before the server's cache moves past it
 		var err error
 		if out[i], err = query(in.Range); err != nil {
 			return nil, err
@@ -111,6 +111,7 @@ func (r *Reader) chart(ctx context.Context, s *Spend, req *cretov1.QueryCostRequ
 	defer cancel()
 	bars, err := costOverTime(past, total, func(in Range) (costs, error) {
 		part := proto.CloneOf(req)
+		s.limitRows(part, timeTable)
 		part.FromTimeNs, part.ToTimeNs, part.Consistency = in.From.UnixNano(), min(in.To.UnixNano(), end), local
 		if books := res.GetBooks(); len(books) > 0 && part.ToTimeNs <= books[0].GetFromTimeNs() {
 			return costs{}, nil

@@ -56,7 +56,31 @@ type Spend struct {
 
 // Groupings returns the ways to divide the chart into series.
 func (*Spend) Groupings() []Option {
-	return []Option{{"model", "Model"}, {"team", "Team"}, {"agent", "Agent"}, {"product", "Product"}}
+	return []Option{{"model", "Model"}, {"team", "Team"}, {"agent", "Agent"}, {"product", "Product"}, {"repository", "Repository"}}
+}
+
+// Dimension returns what the rows of the table Models are.
+func (s *Spend) Dimension() string {
+	if s.By == "repository" {
+		return s.By
+	}
+	return "model"
+}
+
+// limitRows asks only for the rows that the page, an exported table or the chart needs.
+func (s *Spend) limitRows(req *cretov1.QueryCostRequest, table string) {
+	req.TopAccounts, req.TopLinks = new(uint32), new(uint32)
+	if !s.export && table != timeTable {
+		*req.TopAccounts, *req.TopLinks = maxRows+1, maxRows+1
+	}
+	if s.export && table == "team" {
+		req.TopAccounts = nil
+	} else if s.By == "team" {
+		*req.TopAccounts = maxRows + 1
+	}
+	if s.By == "agent" || s.export && slices.Contains([]string{"", "person", "agent", "delegation"}, table) {
+		req.TopLinks = nil
+	}
 }
 
 // Spend reads a report. The query has period, or from and to, and optionally by, book and the
@@ -77,7 +101,7 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 		return s, inputErrorf("Spend cannot be grouped by %q.", s.By)
 	}
 	req := &cretov1.QueryCostRequest{
-		Tenant: r.tenant[:], FromTimeNs: s.From.UnixNano(), ToTimeNs: s.To.UnixNano(), GroupBy: []string{"model"}, AtTimeOfUse: true,
+		Tenant: r.tenant[:], FromTimeNs: s.From.UnixNano(), ToTimeNs: s.To.UnixNano(), GroupBy: []string{s.Dimension()}, AtTimeOfUse: true,
 	}
 	if err := r.filter(ctx, s, q, req); err != nil {
 		return s, err
@@ -100,6 +124,7 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 		return s, r.unpricedUsage(ctx, s, req)
 	}
 	req.BookId = s.Book
+	s.limitRows(req, q.Get("table"))
 	total, err := r.cost(ctx, req)
 	if err != nil {
 		return s, err
@@ -196,6 +221,8 @@ func (s *Spend) exclude(meter, units string) {
 	case units == "0":
 	case isMoney && err == nil:
 		s.Reported = append(s.Reported, invoice.Grouped(money.Number(n, currency))+" "+currency)
+	case meter == "memory_gib_seconds" && err == nil:
+		s.Unpriced = append(s.Unpriced, memoryText(n)+" of memory")
 	default:
 		s.Unpriced = append(s.Unpriced, invoice.Grouped(units)+" "+timeline.MeterWords(meter))
 	}
@@ -267,13 +294,12 @@ func (s *Spend) addNotes(res *cretov1.QueryCostResponse, ceilings []string) {
 }
 
 const (
-	noModel      = "No model"
 	noTeam       = "No team"
 	noDelegation = "No delegation"
 )
 
-func modelName(g *cretov1.GroupCost) string {
-	return cmp.Or(strings.Join(g.GetValues(), ""), noModel)
+func groupName(g *cretov1.GroupCost, dimension string) string {
+	return cmp.Or(strings.Join(g.GetValues(), ""), "No "+dimension)
 }
 
 func productName(p *cretov1.ProductCost) string {

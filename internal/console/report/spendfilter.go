@@ -56,6 +56,9 @@ func (r *Reader) filter(ctx context.Context, s *Spend, q url.Values, req *cretov
 		s.Filters = append(s.Filters, Filter{"agent", "Agent", r.identityName(ctx, s.Agent), "--agent " + s.Agent.String()})
 	}
 	if model := q.Get("model"); model != "" {
+		if s.Dimension() != "model" {
+			return InputError("Remove the model filter to group by repository.")
+		}
 		req.GroupValues = []string{model}
 		s.Filters = append(s.Filters, Filter{"model", "Model", model, "--group-by model"})
 	}
