@@ -129,18 +129,24 @@ func TestCacheEqualsScan(t *testing.T) {
 			h.define(m)
 		}
 		books := []*price.Book{h.book, h.randomBook()}
-		for _, rate := range []string{`"0.000003"`, pick(r, `"1","per":"7"`, `"0.0000000000015"`)} {
+		for i, rate := range []string{`"0.000003"`, pick(r, `"1","per":"7"`, `"0.0000000000015"`), `"1"`} {
 			h.priceBy(`{"id":"in","meter":"llm_tokens_input","where":{"model":["s","l"]},"tiers":[{"price":`+rate+`}]}`,
 				`{"id":"base","meter":"messages","tiers":[{"flat":"5","price":"1"}]}`,
-				`{"id":"other","meter":"`+pick(r, "peak", "calls", "users", "some")+`","unit":"u","tiers":[{"price":"2"}]}`)
+				`{"id":"other","meter":"`+[]string{"some", "calls", pick(r, "peak", "users")}[i]+`","unit":"u","tiers":[{"price":"2"}]}`)
 			books = append(books, h.book)
 		}
+		h.leases = int(seed%2) * 4 // without leases, a history has no external IDs
 		cache, rollups := new(Cache), newTestRollups(t)
 		var questions []Question
 		for step := range 120 {
 			h.step()
+			if step%50 == 10 {
+				h.forge()
+			} else if step%50 == 30 && len(h.forged) > 0 {
+				h.void()
+			}
 			if step%20 == 0 {
-				questions = append(questions, h.randomQuestion(books[step/20%len(books):][:1]))
+				questions = append(questions, h.randomQuestion(books[[]int{2, 2, 3, 4, 0, 1}[step/20]:][:1]))
 			}
 			for i, q := range questions {
 				if r.IntN(3) == 0 {
@@ -169,7 +175,8 @@ func TestCacheEqualsScan(t *testing.T) {
 			}
 		}
 	}
-	if extended < 100 || len(changes) != 3 {
+	t.Logf("%d incremental updates", extended)
+	if extended < 100 || changes["move"] == 0 || changes["void"] == 0 {
 		t.Errorf("got %d incremental updates and %v: the test covers too little", extended, changes)
 	}
 }

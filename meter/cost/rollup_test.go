@@ -108,6 +108,14 @@ func (h *history) forge() {
 	h.forged = append(h.forged, h.Accepted(h.SubmitSigned(h.Tenant, 1, raw)...).Index)
 }
 
+// void disputes the oldest forged event.
+func (h *history) void() {
+	if res := h.Apply(&ledger.Command{Type: ledger.CommandDispute, Tenant: h.Tenant, Index: h.forged[0]}).(ledger.DisputeResult); !res.Void {
+		h.T.Fatalf("got %+v, want a void leaf", res)
+	}
+	h.forged, h.changes["void"] = h.forged[1:], h.changes["void"]+1
+}
+
 func pick[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
 func (h *history) define(m kind.MeterBody) {
@@ -132,10 +140,7 @@ func (h *history) step() {
 	case n < 72:
 		h.forge()
 	case n < 73 && len(h.forged) > 0:
-		if res := h.Apply(&ledger.Command{Type: ledger.CommandDispute, Tenant: h.Tenant, Index: h.forged[0]}).(ledger.DisputeResult); !res.Void {
-			h.T.Fatalf("got %+v, want a void leaf", res)
-		}
-		h.forged, h.changes["void"] = h.forged[1:], h.changes["void"]+1
+		h.void()
 	case n < 74:
 		move := kind.MoveAccountBody{Account: h.blue, Parent: pick(r, nhi.ID{}, h.org, h.red)}
 		if h.Submit(h.Event(h.Authority, kind.MoveAccount, move))[0].Outcome.Accepted() {
