@@ -7,6 +7,7 @@ await browse(async (newPage) => {
   const page = await signIn(await newPage(), "dev-owner");
   for (const [name, path] of Object.entries({
     "spend-empty": "spend?period=24h",
+    "spend-repository": "spend?period=last-month&by=repository",
     budgets: "budgets",
     invoices: "invoices",
     invoice: "invoices/INV-000001",
