@@ -99,7 +99,7 @@ var Rooms = []Room{
 	{Path: "meter/money", Own: []string{"ledger/verify", "meter/kind", "meter/price"}, Denied: []string{"net", "net/http", "os", "os/exec"}},
 	// An invoice is a function of leaves and book: whoever has both computes it.
 	{
-		Path: "meter/invoice", Own: []string{"nhi", "ledger/verify", "meter/kind", "meter/aggregate", "meter/price"},
+		Path: "meter/invoice", Own: []string{"nhi", "ledger/verify", "meter/kind", "meter/aggregate", "meter/money", "meter/price"},
 		Denied: []string{"net", "net/http", "os", "os/exec", "math/rand", "math/rand/v2"},
 	},
 	// The PDF renderer reads font files, which the rest of meter/invoice must not.
