@@ -56,7 +56,8 @@ func infoOf(identity *cretov1.Identity) Info {
 func hasKey(identity *cretov1.Identity) bool { return identity.GetSuite() != "" }
 
 // List returns the tenant's agents in order of name. It does not use the store.
-func (m *Manager) List(ctx context.Context) ([]Info, error) {
+// It selects those with a text in their name, in any case. A limit of 0 returns all.
+func (m *Manager) List(ctx context.Context, text string, limit uint) ([]Info, error) {
 	var list []Info
 	req := &cretov1.ListIdentitiesRequest{Tenant: m.Tenant[:], Type: registry.Agent.String(), PageSize: 1000}
 	for identity, err := range paging.Items(ctx, cretov1.NewIdentityServiceClient(m.conn()).ListIdentities, req, (*cretov1.ListIdentitiesResponse).GetIdentities) {
@@ -69,6 +70,10 @@ func (m *Manager) List(ctx context.Context) ([]Info, error) {
 		return nil, err
 	}
 	slices.SortFunc(list, func(a, b Info) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.index, b.index)) })
+	list = slices.DeleteFunc(list, func(a Info) bool { return !strings.Contains(strings.ToLower(a.Name), strings.ToLower(text)) })
+	if limit > 0 {
+		list = list[:min(limit, uint(len(list)))]
+	}
 	tokens, err := m.tokens(ctx)
 	if err != nil {
 		return nil, err
@@ -176,30 +181,6 @@ func (m *Manager) addDelegation(ctx context.Context, info *Info, held *cretov1.L
 		info.Account, _ = nhi.ParseID(strings.TrimPrefix(last.Scopes[0].Resource, "account:"))
 	}
 	return err
-}
-
-// Teams returns up to limit labels of open accounts that are not agents'. It reads one page of accounts.
-func (m *Manager) Teams(ctx context.Context, limit int) (labels []string, err error) {
-	r, err := cretov1.NewMeterServiceClient(m.conn()).ListAccounts(ctx, &cretov1.ListAccountsRequest{Tenant: m.Tenant[:], PageSize: 1000})
-	if err != nil {
-		return nil, err
-	}
-	var ids []nhi.ID
-	for _, a := range r.GetAccounts() {
-		if id := names.ToID(a.GetId()); id != m.Tenant && !IsOwnAccount(a.GetType()) && a.GetClosedIndex() == 0 && len(ids) < limit {
-			ids = append(ids, id)
-		}
-	}
-	d, err := names.Describe(ctx, m.conn(), m.Tenant, names.Account, ids, names.MaxEntries)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range d.Entries() {
-		if e.Name != "" {
-			labels = append(labels, d.Label(e.ID))
-		}
-	}
-	return labels, nil
 }
 
 // Quotas returns the quotas of an account, without those of its ancestors.

@@ -74,7 +74,7 @@ func (m *Manager) RenewMany(ctx context.Context, b Bulk) ([]Outcome, error) {
 	}
 	readCtx, cancel := context.WithTimeout(ctx, b.Timeout)
 	defer cancel()
-	list, err := m.List(readCtx)
+	list, err := m.List(readCtx, "", 0)
 	if err != nil {
 		return nil, fmt.Errorf("list agents: %w", err)
 	}

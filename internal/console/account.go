@@ -19,7 +19,6 @@ type accountView struct {
 	PasskeysFull   bool
 	AwayUnsigned   bool // the absence does not apply to chains that require a passkey
 	SubstituteName string
-	Colleagues     []names.Entry
 	Tomorrow       string
 	CanConnect     bool   // to an MCP server
 	Next           string // the page to open after adding a passkey, or ""
@@ -39,9 +38,6 @@ func (c *Console) accountPage(r *request) error {
 		return nil
 	})
 	if err != nil {
-		return err
-	}
-	if view.Colleagues, err = c.colleagues(r); err != nil {
 		return err
 	}
 	return c.render(r, "account", page{Title: "Account", Section: "account", Data: view})
@@ -99,7 +95,9 @@ func (c *Console) setAway(r *request) error {
 		}
 		if id := r.PostForm.Get("substitute"); id != "" {
 			if body.Substitute, err = nhi.ParseID(id); err != nil {
-				return failure(http.StatusBadRequest, "Choose a substitute from the list.")
+				if body.Substitute, err = c.resolveAgentField(r, names.Identity, "person", id); err != nil {
+					return err
+				}
 			}
 		}
 		body.Until, notice = until.UnixNano(), "You are out of office."

@@ -12,7 +12,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/console/report"
 	"github.com/creto-systems/creto/internal/timeline"
 )
@@ -34,8 +33,7 @@ type activity struct {
 	Page        *timeline.Page // nil without a subject
 	Days        []activityDay
 	Totals      *activityTotals // nil if the page has only a part of the period
-	Suggestions []string
-	Sandboxes   []timeline.Row // the person's latest, on the page without a subject
+	MySandboxes []timeline.Row  // the person's latest, on the page without a subject
 }
 
 type activityDay struct {
@@ -133,10 +131,7 @@ func (c *Console) activityPage(r *request) error {
 		p.Status, a.Problem = e.Status, e.Message
 	}
 	if a.Page == nil {
-		if a.Suggestions, err = c.agentSuggestions(r, owned.LoadVisible); err != nil {
-			return err
-		}
-		if a.Sandboxes, err = a.reader.LatestSandboxes(r.Context(), r.Human); err != nil {
+		if a.MySandboxes, err = a.reader.LatestSandboxes(r.Context(), r.Human); err != nil {
 			return err
 		}
 	}

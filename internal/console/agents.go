@@ -15,70 +15,52 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
-	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// The most agents on a page and in a CSV file.
-const (
-	agentsPerPage     = 25
-	maxExportedAgents = 5000
-)
+const agentsPerPage = 25
 
 type agentList struct {
 	reportPage
+	pager
 	Agents    []agentRow
-	Next      nhi.ID // the cursor of the next page, or zero
 	Owner     string // the name of the person whose agents are listed, if the query selects one
 	CanCreate bool
 }
 
 // Filtered reports whether the list can omit agents that the person may see.
 func (l agentList) Filtered() bool {
-	return slices.ContainsFunc([]string{"q", "owner", "expiring", "after"}, func(key string) bool { return l.Query.Get(key) != "" })
+	return slices.ContainsFunc([]string{"q", "owner", "expiring"}, func(key string) bool { return l.Query.Get(key) != "" })
 }
 
 func (c *Console) agentsPage(r *request) (err error) {
 	list := agentList{reportPage: reportPage{Query: maps.Clone(r.Form)}}
-	search := names.Search{Type: registry.Agent.String(), Text: strings.TrimSpace(r.Form.Get("q")), Limit: agentsPerPage + 1}
 	owner, err := optionalID(r.Form, "owner")
 	if err != nil {
 		return err
 	}
-	if r.wantsCSV() {
-		search.Limit = maxExportedAgents + 1
-	} else if search.After, err = optionalID(r.Form, "after"); err != nil {
+	roster, labels, err := c.readRoster(r)
+	if err != nil {
 		return err
 	}
+	var only map[nhi.ID]bool
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
 		list.CanCreate = managesAgents(state.View, r.Roles)
-		search.Only, err = c.listedAgents(r, state.View, owner)
+		only, err = c.listedAgents(r, state.View, roster, owner)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	text := search.Text
-	if text != "" {
-		if search.Only, err = c.agentCandidates(r, search); err != nil {
-			return err
-		}
-		search.Text = ""
-	}
-	ids, err := c.cfg.SearchNames(r.Context(), r.Tenant, search)
+	ids, err := c.findAgents(r, roster, labels, only)
 	if err != nil {
 		return err
 	}
-	if len(ids) == search.Limit {
-		if r.wantsCSV() {
-			return failure(http.StatusBadRequest, "A CSV file has at most %d agents. Narrow the search, or run creto agent list.", maxExportedAgents)
-		}
-		ids = ids[:agentsPerPage]
-		list.Next = ids[len(ids)-1]
+	if !r.wantsCSV() {
+		ids, list.pager = pageOf(r, ids, agentsPerPage)
 	}
 	if list.Agents, err = c.readAgents(r, ids); err != nil {
 		return err
 	}
-	list.Agents = slices.DeleteFunc(list.Agents, func(a agentRow) bool { return !a.matches(text) })
 	if r.wantsCSV() {
 		return writeAgentsCSV(r, list.Agents)
 	}
@@ -102,7 +84,7 @@ func optionalID(q url.Values, key string) (nhi.ID, error) {
 }
 
 // listedAgents returns the agents to which the person's roles and the query limit the list, or nil for all.
-func (c *Console) listedAgents(r *request, v ledger.View, owner nhi.ID) (only map[nhi.ID]bool, err error) {
+func (c *Console) listedAgents(r *request, v ledger.View, roster names.Roster, owner nhi.ID) (only map[nhi.ID]bool, err error) {
 	if !owner.IsZero() {
 		only = owned.Load(v, owner, r.Now).Agents
 	}
@@ -116,7 +98,7 @@ func (c *Console) listedAgents(r *request, v ledger.View, owner nhi.ID) (only ma
 	if r.Form.Get("expiring") == "" {
 		return only, nil
 	}
-	entries, _, err := c.expiring.First(r.Context(), v, r.Now, only, maxExportedAgents)
+	entries, _, err := c.expiring.First(r.Context(), v, roster, r.Now, only, len(roster.ByID))
 	only = make(map[nhi.ID]bool)
 	for _, e := range entries {
 		if id, ok := e.Identity(); ok && e.Kind == expiry.Agent {

@@ -30,33 +30,11 @@ func (c *Console) checkManagesAgents(r *request) error {
 	})
 }
 
-type newAgentForm struct {
-	Owners []string
-	Teams  []string
-}
-
 func (c *Console) newAgentPage(r *request) error {
 	if err := c.checkManagesAgents(r); err != nil {
 		return err
 	}
-	people, err := c.cfg.SearchNames(r.Context(), r.Tenant, names.Search{Type: registry.Human.String(), Limit: maxSuggestions})
-	if err != nil {
-		return err
-	}
-	d, err := c.describe(r, names.Identity, people)
-	if err != nil {
-		return err
-	}
-	var form newAgentForm
-	for _, e := range d.Entries() {
-		if e.Name != "" && e.Status == registry.Active.String() {
-			form.Owners = append(form.Owners, d.Label(e.ID))
-		}
-	}
-	if form.Teams, err = c.agentManager(r).Teams(r.Context(), maxSuggestions); err != nil {
-		return err
-	}
-	return c.render(r, "agent_new", page{Title: "New agent", Section: "agents", Data: form})
+	return c.render(r, "agent_new", page{Title: "New agent", Section: "agents", Data: struct{}{}})
 }
 
 func (c *Console) createAgent(r *request) error {
@@ -122,7 +100,7 @@ func (c *Console) resolveAgentField(r *request, kind names.Kind, noun, text stri
 	if err == nil {
 		d, err = c.describe(r, kind, []nhi.ID{id})
 	} else {
-		d, err = names.Lookup(r.Context(), c.cfg.Conn, r.Tenant, kind, text)
+		d, err = c.lookup(r, kind, text)
 	}
 	if err != nil {
 		return id, err

@@ -20,13 +20,14 @@ type expiringItem struct {
 
 // expiringAccess returns the access that ends first among what the person may see, and the number of all.
 func (c *Console) expiringAccess(r *request, limit int) (first []expiringItem, total int, err error) {
+	roster, _ := c.cfg.Roster(r.Context(), r.Tenant) // without one, the survey reads every identity
 	var entries []expiry.Entry
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
 		var only map[nhi.ID]bool
 		if r.OwnOnly(roles.IdentityRead) {
 			only = owned.LoadVisible(state.View, r.Human, r.Now).Agents
 		}
-		entries, total, err = c.expiring.First(r.Context(), state.View, r.Now, only, limit)
+		entries, total, err = c.expiring.First(r.Context(), state.View, roster, r.Now, only, limit)
 		return err
 	})
 	if err != nil {

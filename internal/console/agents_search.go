@@ -1,73 +1,63 @@
 package console
 
 import (
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// agentCandidates returns the agents of search.Only whose name, owner or team can match the search.
-// It checks no permission and includes former owners, so the caller must apply agentRow.matches.
-func (c *Console) agentCandidates(r *request, search names.Search) (map[nhi.ID]bool, error) {
-	named, err := c.cfg.SearchNames(r.Context(), r.Tenant, names.Search{Type: search.Type, Text: search.Text, Only: search.Only, Limit: math.MaxInt})
+// findAgents returns the agents whose name, owner or team matches the search, by name. It matches
+// only names that the person may read. If only is not nil, it returns no other agent.
+func (c *Console) findAgents(r *request, roster names.Roster, labels func(*names.Profile) (string, string), only map[nhi.ID]bool) (ids []nhi.ID, err error) {
+	text := strings.ToLower(strings.TrimSpace(r.Form.Get("q")))
+	exact, _ := nhi.ParseID(strings.TrimSpace(r.Form.Get("q"))) // zero unless the text is an ID
+	named := map[nhi.ID]bool{exact: !exact.IsZero()}
+	for _, p := range roster.ByID {
+		if name, _ := labels(p); name != "" && text != "" && strings.Contains(p.Lower, text) {
+			named[p.ID] = true
+		}
+	}
+	resources, err := c.teamResources(r, roster, text)
+	inTeam := func(scope registry.Scope) bool { return resources[scope.Resource] }
+	for _, p := range roster.ByName {
+		matches := text == "" || named[p.ID] || named[p.Owner] || slices.ContainsFunc(p.Scopes, inTeam)
+		if matches && p.Type == registry.Agent.String() && (only == nil || only[p.ID]) {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids, err
+}
+
+// teamResources returns the accounts at and below the teams with a text in their name, as scopes name them.
+func (c *Console) teamResources(r *request, roster names.Roster, text string) (map[string]bool, error) {
+	var queue []nhi.ID
+	for _, a := range roster.Accounts {
+		if text != "" && !agents.IsOwnAccount(a.Type) && strings.Contains(a.Lower, text) {
+			queue = append(queue, a.ID)
+		}
+	}
+	d, err := c.describe(r, names.Account, queue)
 	if err != nil {
 		return nil, err
 	}
-	people, err := c.cfg.SearchNames(r.Context(), r.Tenant, names.Search{Type: registry.Human.String(), Text: search.Text, Limit: math.MaxInt})
-	if err != nil {
-		return nil, err
-	}
-	found, related := make(map[nhi.ID]bool), make(map[nhi.ID]bool) // related has owners and teams
-	for _, id := range named {
-		found[id] = true
-	}
-	for _, id := range people {
-		related[id] = true
-	}
-	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		accounts, _ := meter.ListAccounts(state.View, nhi.ID{}, math.MaxInt)
-		for _, a := range accounts[1:] { // the first is the root
-			if !agents.IsOwnAccount(a.Type) && containsFold(state.PersonalAt(a.Created).Name, search.Text) {
-				related[a.ID] = true
-			}
-		}
-		var links []nhi.LinkID
-		rv := ledger.RegistryView(state.View)
-		rv.Scan(registry.TableLink, nil, nil, false, func(key, _ []byte) bool {
-			links = append(links, nhi.LinkID(key))
-			return len(related) > 0
-		})
-		inTeam := func(scope registry.Scope) bool {
-			account, _ := nhi.ParseID(strings.TrimPrefix(scope.Resource, "account:"))
-			path, _ := meter.Path(state.View, account, nil)
-			return slices.ContainsFunc(path, func(id nhi.ID) bool { return related[id] })
-		}
-		for _, id := range links {
-			if chain, err := registry.Walk(rv, id, state.NextIndex()); err == nil {
-				last := chain[len(chain)-1].Link
-				if (search.Only == nil || search.Only[last.Subject]) && (related[chain[0].Link.Issuer] || slices.ContainsFunc(last.Scopes, inTeam)) {
-					found[last.Subject] = true
-				}
-			}
+	queue = slices.DeleteFunc(queue, func(id nhi.ID) bool { return labeled(d, id).Name == id.String() }) // hidden
+	found := make(map[string]bool)
+	return found, c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		for ; len(queue) > 0; queue = queue[1:] {
+			found[registry.AccountResource(queue[0])] = true
+			state.Scan(meter.TableChild, queue[0][:], nil, false, func(key, _ []byte) bool {
+				queue = append(queue, nhi.ID(key[len(nhi.ID{}):])) // the key is the parent and then the child
+				return true
+			})
 		}
 		return r.Context().Err()
 	})
-	return found, err
-}
-
-// matches reports whether a search finds what the row shows. A row has only the names that the
-// person can read.
-func (a agentRow) matches(search string) bool {
-	return search == a.ID.String() || search == a.Owner.ID.String() ||
-		containsFold(a.Name, search) || containsFold(a.Owner.Name, search) || containsFold(a.Team.Name, search)
 }
 
 func containsFold(text, part string) bool {

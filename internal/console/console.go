@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -73,8 +74,8 @@ type Config struct {
 	Connections  *connection.Service // required with OAuthServers
 	// Access lists a person's MCP clients and assigned agents. It is required with MCPTenant.
 	Access *accessapi.Service
-	// SearchNames returns a page of identities. It checks no permission.
-	SearchNames func(context.Context, nhi.ID, names.Search) ([]nhi.ID, error)
+	// Roster lists identities and accounts. It checks no permission.
+	Roster names.RosterFunc
 	// DecodeBody names the fields of event bodies. Without it, they are shown in hexadecimal.
 	DecodeBody func(kind string, body []byte) (any, error)
 }
@@ -91,6 +92,7 @@ type Console struct {
 	meter  *meter.Meter
 
 	expiring expiry.Cache
+	denials  sync.Map // see countDenials
 	book     atomic.Pointer[parsedBook]
 	price    atomic.Pointer[plannedPrice]
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -29,7 +28,6 @@ type controlsPage struct {
 	Approvals bool // the person can read standing grants and reviews
 	Approver  bool
 	Member    bool
-	Agents    []string
 	Reviews   []dueReview
 	Always    []alwaysGrant
 	Next      int // the skip of the next page of Always, or 0
@@ -64,9 +62,6 @@ func (p *controlsPage) Name(id string) string { return cmp.Or(p.GetNames()[id], 
 
 func (c *Console) showControls(r *request) (err error) {
 	p := &controlsPage{Approvals: r.CanOpen(roles.ApprovalRead), Approver: r.Roles.Has(roles.Approver), Member: r.Roles.Has(roles.Member)}
-	if p.Agents, err = c.agentSuggestions(r, owned.Load); err != nil {
-		return err
-	}
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		p.GetControlsResponse = state.Controls(r.controlsOf())
 		skip, _ := strconv.Atoi(r.Form.Get("skip"))

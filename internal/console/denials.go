@@ -135,7 +135,6 @@ func denialPeriod(r *request) (q ledger.Query, err error) {
 
 type denialSummary struct {
 	Count int
-	More  bool
 	From  string // the first day that is counted
 	Days  int64
 }
@@ -157,8 +156,8 @@ func (c *Console) summarizeDenials(r *request) (out denialSummary, err error) {
 				_, from = timeline.Day(time.Unix(0, last.Segment.Last).UTC())
 			}
 		}
-		found, next, err := listDenials(r, state, ledger.Query{FromTime: from.UnixNano()})
-		out = denialSummary{len(found), next != 0, from.Format(time.DateOnly), 1 + (r.Now-from.UnixNano())/int64(24*time.Hour)}
+		count, err := c.countDenials(r, state, from.UnixNano())
+		out = denialSummary{count, from.Format(time.DateOnly), 1 + (r.Now-from.UnixNano())/int64(24*time.Hour)}
 		return err
 	})
 	return out, err

@@ -1,26 +1,23 @@
 package console
 
 import (
+	"encoding/json"
 	"errors"
-	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// The most identities that a form offers.
-const (
-	maxSuggestions = 200
-	maxColleagues  = 5000
-)
+const maxSuggestions = 20
 
 // describe returns a directory of some objects. Their labels are IDs if the person cannot read names.
 func (c *Console) describe(r *request, kind names.Kind, ids []nhi.ID) (*names.Directory, error) {
@@ -31,31 +28,11 @@ func (c *Console) describe(r *request, kind names.Kind, ids []nhi.ID) (*names.Di
 	return d, err
 }
 
-// identities returns a directory of up to limit identities of a type. It is empty if the person
-// cannot list them.
-func (c *Console) identities(r *request, typ registry.Type, limit int) (*names.Directory, error) {
-	var ids []nhi.ID
-	req := &cretov1.ListIdentitiesRequest{Tenant: r.Tenant[:], Type: typ.String(), PageSize: uint32(min(limit, 1000))}
-	for more := r.Can(roles.IdentityRead); more; more = req.Cursor != "" && len(ids) < limit {
-		page, err := cretov1.NewIdentityServiceClient(c.cfg.Conn).ListIdentities(r.Context(), req)
-		if err != nil {
-			return nil, err
-		}
-		for _, who := range page.GetIdentities() {
-			if who.GetStatus() != registry.Revoked.String() && len(ids) < limit {
-				ids = append(ids, nhi.ID(who.GetId()))
-			}
-		}
-		req.Cursor = page.GetNextCursor()
-	}
-	return c.describe(r, names.Identity, ids)
-}
-
-// findIdentity returns the ID of an identity's name or ID. The zero ID is never found.
+// findIdentity returns the ID of an identity's name, email address or ID. The zero ID is never found.
 func (c *Console) findIdentity(r *request, name string) (id nhi.ID, found bool, err error) {
 	if id, err = nhi.ParseID(name); err != nil {
 		var d *names.Directory
-		if d, err = names.Lookup(r.Context(), c.cfg.Conn, r.Tenant, names.Identity, name); err != nil {
+		if d, err = c.lookup(r, names.Identity, name); err != nil {
 			return id, false, err
 		}
 		id, err = d.Resolve(name)
@@ -78,38 +55,75 @@ func (c *Console) resolveIdentity(r *request, name string) (nhi.ID, error) {
 	return id, failure(http.StatusBadRequest, "No agent is named %q. Check the name, or enter the agent's ID.", name)
 }
 
-// agentSuggestions returns names for an agent field to suggest. load finds those of a member.
-func (c *Console) agentSuggestions(r *request, load loader) (labels []string, err error) {
-	d, err := c.suggestedAgents(r, load)
-	if err != nil {
-		return nil, err
+// lookup is names.Lookup that also finds a person by any label that the type-ahead offers.
+func (c *Console) lookup(r *request, kind names.Kind, text string) (*names.Directory, error) {
+	d, err := names.Lookup(r.Context(), c.cfg.Conn, r.Tenant, kind, text)
+	if err != nil || kind != names.Identity || len(d.Matches(text)) > 0 {
+		return d, err
 	}
-	for _, e := range d.Entries() {
-		if !e.Revoked() && len(labels) < maxSuggestions {
-			labels = append(labels, d.Label(e.ID))
+	roster, labels, err := c.readRoster(r)
+	var found []names.Entry
+	for _, p := range roster.ByID {
+		if name, email := labels(p); text != "" && !p.Ended && (name == text || strings.EqualFold(email, text)) {
+			found = append(found, names.Entry{ID: p.ID, Name: text})
 		}
 	}
-	return labels, nil
+	return names.NewDirectory(kind, r.Tenant, found), err
 }
 
-func (c *Console) suggestedAgents(r *request, load loader) (*names.Directory, error) {
-	if r.controlsOf().IsZero() {
-		return c.identities(r, registry.Agent, maxSuggestions)
-	}
-	own, err := c.loadOwned(r, load)
+// readRoster returns the roster, and a function that gives the labels that the person may read.
+func (c *Console) readRoster(r *request) (roster names.Roster, labels func(*names.Profile) (name, email string), err error) {
+	d, err := c.describe(r, names.Identity, []nhi.ID{r.Human}) // the API decides who reads which names
 	if err != nil {
-		return nil, err
+		return roster, nil, err
 	}
-	return c.describe(r, names.Identity, slices.Collect(maps.Keys(own.Agents)))
+	var own *owned.Set
+	if r.OwnOnly(roles.IdentityRead) {
+		if own, err = c.loadOwned(r, owned.LoadVisible); err != nil {
+			return roster, nil, err
+		}
+	}
+	denied, addresses := len(d.Entries()) == 0, r.Can(roles.ApproverRead)
+	roster, err = c.cfg.Roster(r.Context(), r.Tenant)
+	return roster, func(p *names.Profile) (name, email string) {
+		switch {
+		case denied || own != nil && !own.CanName(p.ID) || own == nil && d.Partial && (p.SignIn || p.Type != registry.Agent.String()):
+			return "", ""
+		case addresses:
+			return p.Name, p.Person.GetEmail()
+		}
+		return p.Name, ""
+	}, err
 }
 
-// colleagues returns the other active people whose names the person may see.
-func (c *Console) colleagues(r *request) ([]names.Entry, error) {
-	d, err := c.identities(r, registry.Human, maxColleagues)
-	if err != nil {
-		return nil, err
+// suggestNames serves the type-ahead. The parameter kind has one or more of people, agents and teams.
+func (c *Console) suggestNames(r *request) error {
+	kinds, found := r.Form.Get("kind"), []string{}
+	offer := func(labels ...string) {
+		matches := func(label string) bool { return label != "" && containsFold(label, r.Form.Get("q")) }
+		if i := slices.IndexFunc(labels, matches); i >= 0 && len(found) < maxSuggestions {
+			found = append(found, labels[i])
+		}
 	}
-	return slices.DeleteFunc(d.Entries(), func(e names.Entry) bool {
-		return e.ID == r.Human || e.Status != registry.Active.String() || d.Partial && e.Name == ""
-	}), nil
+	roster, labels, err := c.readRoster(r)
+	if err != nil {
+		return err
+	}
+	wanted := map[string]bool{"human": strings.Contains(kinds, "people"), "agent": strings.Contains(kinds, "agents")}
+	for _, p := range roster.ByName {
+		if wanted[p.Type] && !p.Ended {
+			offer(labels(p))
+		}
+	}
+	if strings.Contains(kinds, "teams") {
+		teams, err := c.listTeams(r)
+		if err != nil {
+			return err
+		}
+		for _, t := range teams {
+			offer(t.Name)
+		}
+	}
+	r.w.Header().Set("Content-Type", "application/json")
+	return json.NewEncoder(r.w).Encode(found)
 }

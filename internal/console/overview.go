@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/console/report"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -110,7 +111,7 @@ func (c budgetPages) summarizeBudgets(r *request) (out budgetSummary, err error)
 }
 
 type pendingSummary struct {
-	Count, Mine int // at most maxPendingCounted
+	Count, Mine int // at most maxPendingCounted, except the whole tenant's Count
 	Rows        []pendingRow
 }
 
@@ -132,6 +133,10 @@ func (c *Console) summarizePending(r *request) (out pendingSummary, err error) {
 		filter.waitingFor = r.Human
 		mine, _ := filter.list(state, maxPendingCounted)
 		out.Count, out.Mine = max(len(all), len(mine)), len(mine)
+		if out.Capped(out.Count) && filter.involving.IsZero() { // keys are much cheaper than requests
+			out.Count = 0
+			state.Scan(oversight.TableByState, []byte{byte(kind.StatePending)}, nil, false, func(_, _ []byte) bool { out.Count++; return true })
+		}
 		agents := make(map[nhi.ID]string)
 		state.TakeTurns(r.Context(), r.Human)
 		for _, a := range append(mine, all...) {
@@ -146,6 +151,30 @@ func (c *Console) summarizePending(r *request) (out pendingSummary, err error) {
 		return nil
 	})
 	return out, err
+}
+
+// countDenials counts the denials since a time. It reads only those after the person's last count.
+func (c *Console) countDenials(r *request, state *approvalapi.State, from int64) (int, error) {
+	type tally struct {
+		rest  ledger.Query // the events that are not counted yet
+		count int
+	}
+	key := [...]any{r.Tenant, r.Human, r.Roles}
+	stored, _ := c.denials.Load(key)
+	t, _ := stored.(tally)
+	if t.rest.FromTime != from || t.rest.FromIndex > state.NextIndex() {
+		t = tally{rest: ledger.Query{FromTime: from}}
+	}
+	for more := true; more; more = t.rest.ToIndex != 0 {
+		found, next, err := listDenials(r, state, t.rest)
+		if err != nil {
+			return 0, err
+		}
+		t.count, t.rest.ToIndex = t.count+len(found), next
+	}
+	t.rest.FromIndex = state.NextIndex()
+	c.denials.Store(key, t)
+	return t.count, nil
 }
 
 type unresolvedSummary struct {

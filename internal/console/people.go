@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +21,6 @@ import (
 
 const (
 	peoplePerPage   = 50
-	maxPeople       = 20_000 // that one search reads
 	maxPersonAgents = 50
 )
 
@@ -98,63 +96,67 @@ func (p personEntry) matches(search, role, state string) bool {
 		(state == p.State() || state == "" && p.GetStatus() != registry.Revoked.String())
 }
 
-// findPeople returns the people who pass the page's filters, sorted by name. It reports whether the
-// tenant has more than it read.
-func findPeople(state *approvalapi.State, r *request) (found []personEntry, partial bool) {
-	const batch = 1000
-	search, read := strings.TrimSpace(r.Form.Get("q")), 0
-	for after, more := (nhi.ID{}), true; more && !partial; partial = more && read >= maxPeople {
-		identities := registry.ListIdentities(ledger.RegistryView(state.View), after, batch, state.NextIndex())
-		for _, who := range identities {
-			after = who.ID
-			if p, ok := readPerson(state, who); ok {
-				if read++; p.matches(search, r.Form.Get("role"), r.Form.Get("state")) {
-					found = append(found, p)
-				}
-			}
+// findPeople returns the people who pass the page's filters, sorted by name.
+func findPeople(state *approvalapi.State, roster names.Roster, r *request) (found []personEntry) {
+	for _, who := range roster.ByName {
+		entry, ok := state.Listed(who)
+		p := personEntry{Approver: entry, ID: who.ID, Roles: who.Roles, hasKey: who.Identity.GetSuite() != ""}
+		if ok && p.matches(strings.TrimSpace(r.Form.Get("q")), r.Form.Get("role"), r.Form.Get("state")) {
+			found = append(found, p)
 		}
-		more = len(identities) == batch
 	}
-	slices.SortStableFunc(found, func(a, b personEntry) int {
-		return cmp.Compare(strings.ToLower(a.Label()), strings.ToLower(b.Label()))
-	})
-	return found, partial
+	return found
+}
+
+// pager is the data of the template "pager".
+type pager struct {
+	Total, Page, Last int
+	Previous, Next    int // 0 if there is no such page
+}
+
+// pageOf returns the rows of the page that a request asks for.
+func pageOf[T any](r *request, rows []T, size int) ([]T, pager) {
+	asked, _ := strconv.Atoi(r.Form.Get("page")) // anything else is the first page
+	p := pager{Total: len(rows), Last: max(1, (len(rows)+size-1)/size)}
+	p.Page = min(max(asked, 1), p.Last)
+	if p.Previous = p.Page - 1; p.Page < p.Last {
+		p.Next = p.Page + 1
+	}
+	return rows[(p.Page-1)*size : min(p.Page*size, p.Total)], p
 }
 
 type peopleView struct {
 	reportPage
-	Rights            peopleRights
-	People            []personEntry
-	Total, Page, Last int
-	Previous, Next    int // 0 if there is no such page
-	Partial           bool
-	Roles             []roleChoice
-	States            []string
+	pager
+	Rights peopleRights
+	People []personEntry
+	Roles  []roleChoice
+	States []string
 }
 
 func (c *Console) peoplePage(r *request) error {
 	view := peopleView{reportPage: reportPage{Query: r.Form}, Roles: roleChoices(roles.SetOf(roles.Registrar)), States: personStates}
-	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+	roster, err := c.cfg.Roster(r.Context(), r.Tenant)
+	if err != nil {
+		return err
+	}
+	var found []personEntry
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		view.Rights = peopleRightsOf(state, r.Roles)
-		view.People, view.Partial = findPeople(state, r)
+		found = findPeople(state, roster, r)
+		view.People, view.pager = pageOf(r, found, peoplePerPage)
+		for i, p := range view.People { // the roster has only what the filters need
+			if who, err := registry.ResolveIdentity(ledger.RegistryView(state.View), p.ID, state.NextIndex()); err == nil {
+				view.People[i], _ = readPerson(state, who)
+			}
+		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 	if r.wantsCSV() {
-		if view.Partial {
-			return failure(http.StatusUnprocessableEntity, "The tenant has more than %d people, so the export would be incomplete. Use creto approver list.", maxPeople)
-		}
-		return writePeopleCSV(r, view.People)
-	}
-	asked, _ := strconv.Atoi(r.Form.Get("page")) // anything else is the first page
-	view.Total = len(view.People)
-	view.Last = max(1, (view.Total+peoplePerPage-1)/peoplePerPage)
-	view.Page = min(max(asked, 1), view.Last)
-	view.People = view.People[(view.Page-1)*peoplePerPage : min(view.Page*peoplePerPage, view.Total)]
-	if view.Previous = view.Page - 1; view.Page < view.Last {
-		view.Next = view.Page + 1
+		return writePeopleCSV(r, found)
 	}
 	return c.render(r, "people", page{Title: "People", Section: "people", Data: view})
 }

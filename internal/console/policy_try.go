@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	message "github.com/creto-systems/creto/messaging/kind"
@@ -32,15 +31,10 @@ func (c *Console) policyTryPage(r *request) error {
 	if err != nil {
 		return err
 	}
-	suggestions, err := c.agentSuggestions(r, owned.Load)
-	if err != nil {
-		return err
-	}
 	return c.render(r, "policy_try", page{Title: "Try an action", Section: "policy", Data: struct {
 		Tab, Agent string
-		Agents     []string
 		Totals     []policy.Total
-	}{"try", r.Form.Get("agent"), suggestions, totals}})
+	}{"try", r.Form.Get("agent"), totals}})
 }
 
 // policyAnswer is how the policy decides an action.

@@ -27,7 +27,11 @@ type handler func(*request) error
 // public registers a route that needs no session. "GET /signin" serves /console/signin.
 func (c *Console) public(pattern string, h handler) {
 	c.mux.HandleFunc(strings.Replace(pattern, "/", Prefix, 1), func(w http.ResponseWriter, req *http.Request) {
-		ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
+		timeout := requestTimeout
+		if req.URL.Query().Get("format") == "csv" {
+			timeout = 55 * time.Second // within the server's write timeout
+		}
+		ctx, cancel := context.WithTimeout(req.Context(), timeout)
 		defer cancel()
 		r := &request{Request: req.WithContext(ctx), w: w}
 		if err := h(r); err != nil {

@@ -16,6 +16,7 @@ func (c *Console) privateRoutes() {
 	c.private("GET /{$}", signedIn, c.home)
 	c.private("GET /overview", signedIn, budgets.showOverview) // each card has a permission
 	c.private("GET /changes", signedIn, live.wait)
+	c.private("GET /suggest", signedIn, c.suggestNames) // only names that the person may read
 	c.private("GET /cluster", signedIn, c.clusterPage)
 	c.private("GET /verify", signedIn, c.verifyPage)
 	c.private("GET /verify/trust.txt", signedIn, c.trustFile)

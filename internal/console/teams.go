@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strings"
 
@@ -21,6 +20,7 @@ import (
 const (
 	teamType       = "team" // of an account
 	maxTeamMembers = 500    // on a team's page
+	teamsPerPage   = 25
 )
 
 // team is an account of teamType. Only readTeams sets its budgets.
@@ -47,26 +47,39 @@ func storedAccountName(state *approvalapi.State, id nhi.ID) string {
 // listTeams returns the open teams that the person can see, by name. A manager's session cannot read
 // a team through the API, so this reads the ledger's state and is the only check.
 func (c *Console) listTeams(r *request) (teams []*team, err error) {
+	roster, err := c.cfg.Roster(r.Context(), r.Tenant)
+	if err != nil {
+		return nil, err
+	}
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		accounts, _ := meter.ListAccounts(state.View, nhi.ID{}, math.MaxInt)
-		rules := signin.Rules(state.View)
-		for _, a := range accounts {
-			if a.Type != teamType || a.Closed != 0 {
+		managed, all := oversight.ManagedBy(state.View, r.Human), r.Can(roles.MeterRead)
+		for _, a := range roster.Accounts {
+			if a.Type != teamType {
 				continue
 			}
-			t := &team{Rules: signinrule.OfAccount(rules, a.ID)}
-			for _, id := range oversight.Managers(state.View, a.ID) {
-				t.Managers, t.Managed = append(t.Managers, teamManager{id, identityName(state, id)}), t.Managed || id == r.Human
-			}
-			if t.Managed || r.Can(roles.MeterRead) {
-				t.Account, t.Name = a.ID, storedAccountName(state, a.ID)
+			account, _ := meter.LookupAccount(state.View, a.ID)
+			if t := (&team{Managed: slices.Contains(managed, a.ID)}); account.Closed == 0 && (t.Managed || all) {
+				t.Account, t.Name = a.ID, cmp.Or(a.Name, a.ID.String())
 				teams = append(teams, t)
 			}
 		}
 		return nil
 	})
-	slices.SortFunc(teams, func(a, b *team) int { return cmp.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name)) })
 	return teams, err
+}
+
+// describeTeams adds the managers and the sign-in rules.
+func (c *Console) describeTeams(r *request, teams []*team) error {
+	return c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		rules := signin.Rules(state.View)
+		for _, t := range teams {
+			t.Rules = signinrule.OfAccount(rules, t.Account)
+			for _, id := range oversight.Managers(state.View, t.Account) {
+				t.Managers = append(t.Managers, teamManager{id, identityName(state, id)})
+			}
+		}
+		return nil
+	})
 }
 
 // readTeams is listTeams with budgets. If the path names a team, it returns only that one, with its members.
@@ -78,6 +91,11 @@ func (c budgetPages) readTeams(r *request) ([]*team, error) {
 	only := r.PathValue("account")
 	if teams = slices.DeleteFunc(teams, func(t *team) bool { return only != "" && t.Account.String() != only }); only != "" && len(teams) == 0 {
 		return nil, errNotFound
+	}
+	if only != "" {
+		if err := c.describeTeams(r, teams); err != nil {
+			return nil, err
+		}
 	}
 	return teams, c.indexSource(r.Context(), r.Tenant, cretov1.Consistency_CONSISTENCY_STALE)(func(s budgetindex.State) error {
 		return c.index.Read(r.Context(), s, nhi.ID{}, func(all budgetindex.Selection) {
@@ -101,7 +119,42 @@ func (c budgetPages) teamsPage(r *request) error {
 	if err != nil {
 		return err
 	}
-	return c.render(r, "teams", page{Title: "Teams", Section: "teams", Data: teams})
+	teams = slices.DeleteFunc(teams, func(t *team) bool { return !containsFold(t.Name, strings.TrimSpace(r.Form.Get("q"))) })
+	keys := make(map[*team]float64) // without a sort key, the order of names stays
+	for _, t := range teams {
+		if b := t.Tightest(); b != nil {
+			keys[t] = map[string]float64{"spent": float64(b.Counted()), "budget": float64(b.Limit), "used": b.Used()}[r.Form.Get("sort")]
+		}
+	}
+	slices.SortStableFunc(teams, func(a, b *team) int { return cmp.Compare(keys[b], keys[a]) })
+	if r.wantsCSV() {
+		return writeTeamsCSV(r, teams)
+	}
+	list := teamList{reportPage: reportPage{Query: r.Form}}
+	list.Teams, list.pager = pageOf(r, teams, teamsPerPage)
+	if err := c.describeTeams(r, list.Teams); err != nil {
+		return err
+	}
+	return c.render(r, "teams", page{Title: "Teams", Section: "teams", Data: list})
+}
+
+type teamList struct {
+	reportPage
+	pager
+	Teams []*team
+}
+
+// writeTeamsCSV writes one row for each team, with its tightest budget.
+func writeTeamsCSV(r *request, teams []*team) error {
+	var rows [][]string
+	for _, t := range teams {
+		budget := make([]string, 4)
+		if b := t.Tightest(); b != nil {
+			budget = []string{b.Amount(b.Counted()).Exact, b.Amount(b.Limit).Exact, b.Label, b.Span()}
+		}
+		rows = append(rows, append([]string{t.Name, t.Account.String()}, budget...))
+	}
+	return r.writeCSV("teams", []string{"name", "id", "spent", "budget", "unit", "period"}, rows)
 }
 
 type teamPage struct {

@@ -48,7 +48,7 @@ func budgetRequest(t *testing.T, c *company) {
 // appointManager has the admin name a person on their team's page, and leave the other settings.
 func (c *company) appointManager(t *testing.T, manager *person) {
 	t.Helper()
-	teams := c.admin.browser.Get(t, c.console("/teams"))
+	teams := c.admin.browser.Get(t, c.console("/teams?q="+manager.team))
 	page := c.admin.browser.Get(t, c.console(find(t, teams.Body, `(/teams/\w+)">(?:<bdi>)?`+manager.team+`<`)))
 	form := url.Values{"managers": {address(manager.name)}, "supervision": {"enforce"}}
 	for _, name := range []string{"version", "group", "budget", "member_budget"} {

@@ -47,7 +47,7 @@ func managersView(t *testing.T, c *company) {
 
 	// Ada is in another team.
 	other := find(t, ada.browser.Get(t, c.console("/agents")).Body, `/agents/(\w{26})"`)
-	team := find(t, c.admin.browser.Get(t, c.console("/teams")).Body, `/teams/(\w{26})"><bdi>engineering<`)
+	team := find(t, c.admin.browser.Get(t, c.console("/teams?q=engineering")).Body, `/teams/(\w{26})"><bdi>engineering<`)
 	for _, page := range []string{"/timeline?agent=" + other, "/spend?account=" + team} {
 		resp, err := mia.browser.Client.Get(c.console(page))
 		expect.NoError(t, err)

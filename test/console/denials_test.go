@@ -103,7 +103,9 @@ func testDenials(t *testing.T, d *devCluster) {
 	rows(admin, "denials?q=rm+-rf&from=today&to=today", 1, "coder", "ada")
 	rows(admin, "denials?to=yesterday", 0)
 	admin.get("denials?from=today&to=yesterday", 400, "must not be before")
-	admin.get("overview", 200, "Denials102+ in the last 7 days")
+	admin.get("overview", 200, "Denials109 in the last 7 days")
+	admin.get("overview", 200, "Denials109 in") // none is counted twice
+	ada.get("overview", 200, "Denials2 that involve you")
 	rows(ada, "denials", 2, "npm install leftpad", "rm -rf <data>")
 	rows(reviewer, "denials?q=force", 1)
 	rows(reviewer, "denials?q=shred", 0)
@@ -134,4 +136,10 @@ func testDenials(t *testing.T, d *devCluster) {
 	if got := csvColumns(t, ada.get("agents?format=csv&q=research", 200), "name"); len(got) > 0 {
 		t.Errorf("a member finds other people's agents: %v", got)
 	}
+	reviewer.get("suggest?kind=agents&q=SCO", 200, "scout")
+
+	for i := range 102 {
+		ask([]string{"coder", "other"}[i%2], "tool.Push", fmt.Sprint("git push origin b", i))
+	}
+	admin.get("overview", 200, "Pending approvals102 ")
 }

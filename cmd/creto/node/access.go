@@ -14,6 +14,7 @@ func (s *Server) newAccessService() *accessapi.Service {
 		Read:       accessReader(s),
 		Submit:     s.submitAsNode,
 		ConsoleURL: s.approvalConfig().ConsoleURL,
+		Namesakes:  s.names.Namesakes,
 		NameTaken: func(ctx context.Context, tenant nhi.ID, name string) (bool, error) {
 			same, err := s.names.Taken(ctx, tenant, name)
 			return len(same) > 0, err

@@ -29,7 +29,7 @@ func (s *Server) approvalConfig() approvalapi.Config {
 	return approvalapi.Config{
 		Reads: snapshots{s}, OpenAddendum: s.openAddendum, Token: g.token, SubmitAsNode: s.submitAsNode, RequestURL: s.requestURL,
 		ConsoleURL: s.ConsoleURL(), Member: limitedMember, SubmitEvent: g.submitEvent, Caller: g.callerID, WaitTurn: s.domains.Reads.Wait,
-		Oversight: s.domains.Oversight, Tokens: newTokenIssuer(s), Delegation: signin.DelegationOf,
+		Oversight: s.domains.Oversight, Tokens: newTokenIssuer(s), Delegation: signin.DelegationOf, Roster: s.names.Roster,
 		SubmitForToken: func(ctx context.Context, tenant nhi.ID, token *registry.Token, e approvalapi.Event) (*cretov1.Result, error) {
 			return g.submitForToken(ctx, tenant, token, tokenEvent{
 				key: e.Key, kind: e.Kind, account: token.Account, body: e.Body, intent: e.Intent, addenda: e.Addenda,

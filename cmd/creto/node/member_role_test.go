@@ -202,7 +202,7 @@ func (s *memberTenant) testAgents(t *testing.T) {
 		defer client.Close()
 		m := agents.Manager{Client: client, Tenant: s.Tenant}
 		var got []string
-		for _, info := range must(m.List(ctx)) {
+		for _, info := range must(m.List(ctx, "", 0)) {
 			got = append(got, info.Name)
 			if shown := must(m.Get(ctx, info.ID)); shown.Account != p.agent.account || len(shown.Chain) != 1 {
 				t.Errorf("%s: got agent %+v, want its account and delegation", p.name, shown)

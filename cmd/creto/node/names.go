@@ -2,17 +2,27 @@ package node
 
 import (
 	"context"
+	"encoding/base64"
+	"math"
 
+	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/authn/credentialapi"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/names/nameapi"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 func newNameService(s *Server) *nameapi.Service {
 	return nameapi.New(nameapi.Config{
 		Log: s.ledger, Sync: s.barrier, OpenAddendum: s.openAddendum, Access: nameAccess, Logger: s.log,
+		Describe: func(snap *ledger.Snapshot, v ledger.View, p *names.Profile) error {
+			return describeProfile(&approvalapi.Config{OpenAddendum: s.openAddendum}, snap, v, p)
+		},
 		Info: func(snap *ledger.Snapshot, t ledger.Tenant) (*cretov1.ReadInfo, error) {
 			return s.readInfo(snap, t, cretov1.Consistency_CONSISTENCY_LINEARIZABLE)
 		},
@@ -50,4 +60,50 @@ func nameAccess(ctx context.Context) nameapi.Access {
 
 		PeopleByID: chargesBack, // statements name them
 	}
+}
+
+// describeProfile implements nameapi.Config.Describe. The index must follow every kind of event that
+// changes what it reads.
+func describeProfile(cfg *approvalapi.Config, snap *ledger.Snapshot, v ledger.View, p *names.Profile) error {
+	rv := ledger.RegistryView(v)
+	who, err := registry.ResolveIdentity(rv, p.ID, v.NextIndex())
+	if err != nil {
+		return err
+	}
+	p.Identity = identityMessage(v, who)
+	if who.Type == registry.Human {
+		p.Roles = signin.RolesOf(v, who)
+		p.Person, err = approvalapi.StoredApprover(cfg, snap, v, p.ID)
+		return err
+	}
+	p.CanExpire = !p.SignIn
+	for i, id := range registry.NewestLinksTo(rv, p.ID, math.MaxInt) {
+		chain, err := registry.Walk(rv, id, v.NextIndex())
+		if err != nil {
+			return err
+		}
+		link := chain[len(chain)-1].Link
+		if i == 0 {
+			p.Owner, p.Scopes = chain[0].Link.Issuer, link.Scopes
+		}
+		if p.CanExpire = p.CanExpire || !link.Origin.SignIn(); p.CanExpire {
+			break
+		}
+	}
+	return nil
+}
+
+// listFromRoster returns a page of the identities of one type.
+func listFromRoster(roster names.Roster, typ string, after nhi.ID, size int) *cretov1.ListIdentitiesResponse {
+	resp := &cretov1.ListIdentitiesResponse{Read: roster.Read}
+	for _, p := range roster.After(after) {
+		if p.Type == typ {
+			resp.Identities = append(resp.Identities, p.Identity)
+		}
+		if len(resp.Identities) == size {
+			resp.NextCursor = base64.RawURLEncoding.EncodeToString(p.ID[:])
+			break
+		}
+	}
+	return resp
 }

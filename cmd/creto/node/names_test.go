@@ -80,7 +80,7 @@ func TestNameService(t *testing.T) {
 	}
 
 	m := &agents.Manager{Client: client, Tenant: c.Tenant, Store: agents.Store{Dir: t.TempDir()}}
-	for _, info := range []agents.Info{must(m.List(ctx))[0], must(m.Get(ctx, ada.Agent))} {
+	for _, info := range []agents.Info{must(m.List(ctx, "", 0))[0], must(m.Get(ctx, ada.Agent))} {
 		if !info.Personal || info.Name != ada.AgentName || info.Account != ada.Account || len(info.Chain) != 1 || info.Status != "active" {
 			t.Errorf("got %+v, want the personal agent with its account and delegation", info)
 		}

@@ -144,6 +144,12 @@ func (i *identityService) ListIdentities(ctx context.Context, req *cretov1.ListI
 			return listAuthorities(snap, suite, after, size, resp)
 		})
 	}
+	if (want == registry.Human || want == registry.Agent) && suite == 0 && len(req.GetRegisteredBy()) == 0 && viewerOf(ctx) == nil {
+		// The tables also answer while names cannot be decrypted.
+		if roster, err := i.s.names.Roster(ctx, nhi.ID(req.GetTenant())); err == nil {
+			return listFromRoster(roster, want.String(), after, size), nil
+		}
+	}
 	err := i.read(ctx, req.GetTenant(), nil, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(_ ledger.Tenant, v ledger.View, asOf uint64, info *cretov1.ReadInfo) error {
 		resp.Read = info
 		for scanned := 0; scanned < maxIdentityScan; {

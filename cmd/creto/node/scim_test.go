@@ -67,6 +67,7 @@ func newSCIMTest(t *testing.T, edits ...func(*datadir.OIDCConfig)) *scimTest {
 	s.signInTest = &signInTest{cluster: c, account: "t/" + c.Tenant.String() + "/account"}
 	s.api = must(creto.Dial(t.Context(), creto.Options{Addrs: []string{c.Servers()[0].GRPCAddr()}, CA: c.AdminSVID.Bundle, Token: c.ReadToken}))
 	t.Cleanup(func() { s.api.Close() })
+	t.Cleanup(func() { wantCurrentRoster(t, c.Servers()[0], c.Tenant) })
 	s.authority = must(creto.Connect(t.Context(), creto.AgentConfig{Client: s.api, Signer: c.AuthorityKey, ID: c.Authority, Tenant: c.Tenant}))
 	return s
 }
@@ -123,6 +124,7 @@ func (s *scimTest) wantPerson(id, status, groups string, held ...roles.Role) {
 	s.t.Helper()
 	human := must(nhi.ParseID(id))
 	entry := s.entry(human)
+	wantCurrentRoster(s.t, s.Servers()[0], s.Tenant)
 	var got roles.Set
 	s.state(func(v ledger.View) {
 		got = ledger.RolesOf(v, must(registry.ResolveIdentity(ledger.RegistryView(v), human, v.NextIndex())))

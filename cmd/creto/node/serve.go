@@ -171,7 +171,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterSignInServiceServer(g, s.newAccessService())
 	cretov1.RegisterChannelServiceServer(g, s.channels)
 	cretov1.RegisterWorkloadServiceServer(g, s.workloads)
-	cretov1.RegisterExpiryServiceServer(g, expiry.NewServer(s, s.now))
+	cretov1.RegisterExpiryServiceServer(g, expiry.NewServer(s, s.names.Roster, s.now))
 	cretov1.RegisterMessageServiceServer(g, s.messages)
 	cretov1.RegisterLedgerServiceServer(g, &ledgerService{s: s, exportTime: maxExport})
 	cretov1.RegisterIdentityServiceServer(g, &identityService{s: s})

@@ -128,7 +128,7 @@ func TestListsBoundTheArgumentsTheyRead(t *testing.T) {
 	}
 	pages := must(console.New(console.Config{
 		Conn: countingConn{a.dial(0, "", false), &read}, Approvals: approvalapi.New(approvals), URL: "http://localhost",
-		Logger: slog.Default(), Secret: func() []byte { return make([]byte, 32) }, SearchNames: s.names.Search,
+		Logger: slog.Default(), Secret: func() []byte { return make([]byte, 32) }, Roster: s.names.Roster,
 	}))
 	for _, c := range []struct {
 		method, path string

@@ -2,7 +2,6 @@ package accessapi
 
 import (
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/names"
@@ -12,13 +11,13 @@ import (
 	"github.com/creto-systems/creto/oversight/approver"
 )
 
-// MatchPeople returns the people whose name or contact address matches one of some names or
-// addresses, ascending. It omits those who are revoked or linked to the provider. It reads every
-// identity of the tenant.
-func MatchPeople(state State, labels ...string) []nhi.ID {
+// matchPeople returns the candidates whose name or contact address matches one of some names or
+// addresses, ascending. It omits those who are revoked or linked to the provider.
+func matchPeople(state State, candidates []nhi.ID, labels ...string) []nhi.ID {
 	var people names.People
-	for _, who := range registry.ListIdentities(ledger.RegistryView(state.View), nhi.ID{}, math.MaxInt, state.NextIndex()) {
-		if who.Type == registry.Human && who.Status != registry.Revoked && approver.Get(state.View, who.ID).Subject == (nhi.Digest{}) {
+	for _, id := range candidates {
+		who, err := registry.ResolveIdentity(ledger.RegistryView(state.View), id, state.NextIndex())
+		if err == nil && who.Status != registry.Revoked && approver.Get(state.View, who.ID).Subject == (nhi.Digest{}) {
 			people.Add(who.ID, state.Name(who.ID), state.Email(who.ID))
 		}
 	}

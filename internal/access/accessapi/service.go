@@ -40,6 +40,8 @@ type Config struct {
 	Submit func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
 	// NameTaken reports whether an identity has the name, or one that looks like it.
 	NameTaken func(ctx context.Context, tenant nhi.ID, name string) (bool, error)
+	// Namesakes returns at least the unlinked people whose name or contact address matches a label.
+	Namesakes func(ctx context.Context, tenant nhi.ID, labels ...string) ([]nhi.ID, error)
 	// ConsoleURL is where a person without an agent signs in.
 	ConsoleURL string
 }

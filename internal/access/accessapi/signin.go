@@ -118,7 +118,7 @@ func noRule(p Person) error {
 // an event where it can, so that people without access cannot grow the log.
 func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*kind.PersonBody, error) {
 	b := &kind.PersonBody{Subject: oversightkind.SubjectDigest(tenant, p.Issuer, p.Subject)}
-	var exists, current bool
+	var exists, current, canHold bool
 	err := s.cfg.Read(ctx, tenant, func(state State) (err error) {
 		v := state.View
 		if v.Active() < level.Access {
@@ -134,7 +134,7 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 		case !exists && !signin.Admits(v, p.Groups):
 			return noRule(p)
 		case !exists:
-			b.Matches = firstSignIn(state, p)
+			canHold = v.Active() >= level.JoinedPeople
 		case approver.Movable(v, b.Human):
 			return heldRefusal(b.Human, approver.Get(v, b.Human).HeldFor)
 		case !approver.Active(v, b.Human):
@@ -148,6 +148,13 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 	})
 	if err != nil || current {
 		return b, err
+	}
+	if canHold { // a first sign-in that matches nobody becomes a new person
+		matches, err := s.SimilarPeople(ctx, tenant, p.UserName, p.Email, p.Name)
+		if err != nil {
+			return nil, err
+		}
+		b.Matches = matches[:min(len(matches), kind.MaxMatches)]
 	}
 	var addenda []nhi.Addendum
 	if !exists {
@@ -168,16 +175,6 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 		return nil, heldRefusal(b.Human, b.Matches)
 	}
 	return b, err
-}
-
-// firstSignIn decides about an account that is linked to nobody. It returns the people for whom the
-// sign-in is held. With none, the account becomes a new person.
-func firstSignIn(state State, p Person) []nhi.ID {
-	if state.Active() < level.JoinedPeople {
-		return nil
-	}
-	matches := MatchPeople(state, p.UserName, p.Email, p.Name)
-	return matches[:min(len(matches), kind.MaxMatches)]
 }
 
 // ChainGroups returns the groups to record for approval chains: all that a chain could name, or, if

@@ -228,3 +228,14 @@ document.addEventListener("htmx:afterRequest", ({ detail }) => {
   const notice = document.getElementById("offline");
   if (notice) notice.hidden = detail.xhr.status >= 200 && detail.xhr.status < 500;
 });
+
+// An input with data-suggest="people agents teams", or some of these, offers names as the person types.
+document.addEventListener("input", async ({ target }) => {
+  if (!target.dataset.suggest) return;
+  const q = target.value;
+  target.setAttribute("list", "suggestions");
+  const url = `${target.list.dataset.url}?${new URLSearchParams({ kind: target.dataset.suggest, q })}`;
+  const names = await fetch(url).then((response) => response.json()).catch(() => []);
+  if (target.value === q && target === document.activeElement) target.list.replaceChildren(...names.map((name) => new Option(name)));
+});
+document.addEventListener("focusout", () => document.getElementById("suggestions")?.replaceChildren());

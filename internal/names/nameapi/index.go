@@ -23,8 +23,8 @@ import (
 // signInPrefix begins the kinds with which sign-in creates people and their agents and accounts.
 const signInPrefix = "access."
 
-// erasureKinds are the kinds of the leaves that complete an erasure.
-var erasureKinds = []string{registry.KindErase, ledger.KindErased, ledger.KindEraseTenant}
+// erasureKinds are the kinds of the leaves that complete or interrupt a removal of personal data.
+var erasureKinds = []string{registry.KindErase, ledger.KindErased, ledger.KindEraseTenant, ledger.KindHoldSet, ledger.KindPruned, ledger.KindTenantRestored}
 
 // createsNames reports whether events of a kind can create a named object.
 func createsNames(name string) bool {
@@ -53,13 +53,11 @@ type skeleton struct {
 	key  string
 }
 
-// index holds the names of one tenant. Types, statuses and parents are always read from the ledger.
+// index holds the names of one tenant. Lookups read types, statuses and parents from the ledger.
 type index struct {
 	records map[object]record
 	similar map[skeleton][]nhi.ID
-
-	identities map[string][]nhi.ID // by type, also those without a name
-	sorted     bool                // each list of identities is in order of name
+	roster  *roster // nil until updateRoster builds it
 
 	next    map[string]uint64 // by event kind, the first leaf that is not read yet; nil before the first update
 	pending []source          // names to decrypt, oldest first
@@ -80,10 +78,10 @@ func (x *index) update(ctx context.Context, s *state) error {
 		return err
 	}
 	for name := range x.next {
-		if !createsNames(name) {
+		if slices.Contains(erasureKinds, name) {
 			continue
 		}
-		if err := x.follow(ctx, s, name, func(e *ledger.StoredEvent) { x.pending = append(x.pending, s.created(e)...) }); err != nil {
+		if err := x.follow(ctx, s, name, func(e *ledger.StoredEvent) { x.note(s, e) }); err != nil {
 			return err
 		}
 	}
@@ -95,21 +93,14 @@ func (x *index) update(ctx context.Context, s *state) error {
 		if err != nil {
 			return fmt.Errorf("read the name in leaf %d: %w", x.pending[0].index, err)
 		}
-		o := x.pending[0].object
-		x.set(o, r)
-		if o.kind == names.Identity {
-			e, _ := s.entry(o)
-			x.identities[e.Type] = append(x.identities[e.Type], o.id)
-		}
+		x.set(x.pending[0].object, r)
 	}
 	x.pending, x.size = nil, s.NextIndex()
 	return nil
 }
 
-// seed queues the existing identities and accounts from their tables, which is cheaper than reading
-// every sign-in. Customers are found in the log.
-func (x *index) seed(s *state) {
-	var pending []source
+// objects returns all identities and accounts.
+func (s *state) objects() (pending []source) {
 	for _, who := range registry.ListIdentities(ledger.RegistryView(s.View), nhi.ID{}, math.MaxInt, s.NextIndex()) {
 		pending = append(pending, source{object{names.Identity, who.ID}, who.Registered})
 	}
@@ -117,18 +108,23 @@ func (x *index) seed(s *state) {
 	for _, a := range accounts[1:] { // the first is the root
 		pending = append(pending, source{object{names.Account, a.ID}, a.Created})
 	}
-	*x = index{
-		records: make(map[object]record), similar: make(map[skeleton][]nhi.ID), identities: make(map[string][]nhi.ID),
-		next: make(map[string]uint64), pending: pending,
-	}
+	return pending
+}
+
+// seed queues the existing identities and accounts from their tables, which is cheaper than reading
+// every sign-in. Customers are found in the log.
+func (x *index) seed(s *state) {
+	*x = index{records: make(map[object]record), similar: make(map[skeleton][]nhi.ID), next: make(map[string]uint64), pending: s.objects()}
 	for _, k := range s.cfg.Log.Kinds() {
-		if createsNames(k.Name) {
+		begins := func(prefix string) bool { return strings.HasPrefix(k.Name, prefix) }
+		if createsNames(k.Name) || slices.ContainsFunc(profileKinds, begins) || slices.Contains(tenantKinds, k.Name) {
 			x.next[k.Name] = s.NextIndex()
 		}
 	}
 	for _, name := range erasureKinds {
 		x.next[name] = s.NextIndex()
 	}
+	x.next[registry.KindRevoked] = s.NextIndex() // an invitation can retire a held sign-in
 	x.next[kind.CustomerSet] = 0
 }
 
@@ -163,6 +159,7 @@ func (x *index) forgetErased(ctx context.Context, s *state) error {
 	if !x.erased {
 		return nil
 	}
+	x.roster = nil
 	for o := range x.records {
 		if _, err := x.get(s, o); err != nil {
 			return err
@@ -192,7 +189,6 @@ func (x *index) get(s *state, o object) (record, error) {
 
 // set replaces an object's record. A record without a name removes it.
 func (x *index) set(o object, r record) {
-	x.sorted = x.sorted && o.kind != names.Identity
 	if old, ok := x.records[o]; ok {
 		for _, key := range names.Skeletons(old.name) {
 			k := skeleton{o.kind, key}
@@ -212,40 +208,44 @@ func (x *index) set(o object, r record) {
 	}
 }
 
-// created returns the objects whose name an event can hold. It tries every ID in the body, so it
+// note queues the objects that an event can name or change. It tries every ID in the body, so it
 // needs no decoder for each kind.
-func (s *state) created(e *ledger.StoredEvent) (sources []source) {
+func (x *index) note(s *state, e *ledger.StoredEvent) {
 	if !e.Leaf.Outcome.Code.Accepted() {
-		return nil
+		return
 	}
-	var body any
-	if ev, err := nhi.DecodeEvent(e.Payload); err != nil || cbor.Unmarshal(ev.Body, &body) != nil {
-		return nil
+	body := e.Payload // of a system leaf
+	if ev, err := nhi.DecodeEvent(e.Payload); err == nil {
+		body = ev.Body
 	}
-	for _, id := range appendIDs(nil, body) {
+	ids := appendIDs(nil, body, 2) // a body can contain an encoded delegation
+	x.markChanged(s, e, ids)
+	for _, id := range ids {
 		for _, k := range [...]names.Kind{names.Identity, names.Account, names.Customer} {
 			if entry, ok := s.entry(object{k, id}); ok && entry.Index == e.Index {
-				sources = append(sources, source{object{k, id}, e.Index})
+				x.pending = append(x.pending, source{object{k, id}, e.Index})
 			}
 		}
 	}
-	return sources
 }
 
 // appendIDs appends the byte strings of a decoded CBOR value that have the length of an ID.
-func appendIDs(ids []nhi.ID, value any) []nhi.ID {
+// It decodes other byte strings, down to a depth.
+func appendIDs(ids []nhi.ID, value any, depth int) []nhi.ID {
 	switch v := value.(type) {
 	case []byte:
 		if len(v) == len(nhi.ID{}) {
 			ids = append(ids, nhi.ID(v))
+		} else if inner := new(any); depth > 0 && cbor.Unmarshal(v, inner) == nil {
+			ids = appendIDs(ids, *inner, depth-1)
 		}
 	case []any:
 		for _, item := range v {
-			ids = appendIDs(ids, item)
+			ids = appendIDs(ids, item, depth)
 		}
 	case map[any]any:
 		for _, item := range v {
-			ids = appendIDs(ids, item)
+			ids = appendIDs(ids, item, depth)
 		}
 	}
 	return ids

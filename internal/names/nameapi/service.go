@@ -50,6 +50,8 @@ type Config struct {
 	Sync         func(context.Context) error
 	OpenAddendum func(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error)
 	Access       func(context.Context) Access
+	// Describe completes the profile of an identity.
+	Describe func(*ledger.Snapshot, ledger.View, *names.Profile) error
 	// Info describes a linearizable read of a snapshot.
 	Info   func(*ledger.Snapshot, ledger.Tenant) (*cretov1.ReadInfo, error)
 	Logger *slog.Logger
@@ -104,7 +106,7 @@ func (s *Service) refresh(ctx context.Context) {
 	}
 	s.mu.Unlock()
 	for _, t := range kept {
-		if err := s.withIndex(ctx, t, func(*state) error { return nil }); err != nil {
+		if err := s.withIndex(ctx, t, t.index.updateRoster); err != nil {
 			s.cfg.Logger.DebugContext(ctx, "cannot update the name index", "tenant", t.id, "err", err)
 		}
 	}

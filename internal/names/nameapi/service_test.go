@@ -39,12 +39,13 @@ func (m signInMeter) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 
 type world struct {
 	*ledgertest.Fixture
-	t       *testing.T
-	kek     keyring.KEK
-	service *Service
-	access  Access
-	opened  int
-	openErr error
+	t         *testing.T
+	kek       keyring.KEK
+	service   *Service
+	access    Access
+	described int
+	opened    int
+	openErr   error
 }
 
 func newWorld(t *testing.T) *world {
@@ -70,8 +71,9 @@ func (w *world) restart() {
 	w.service = New(Config{
 		Info: func(*ledger.Snapshot, ledger.Tenant) (*cretov1.ReadInfo, error) { return nil, nil },
 		Log:  w.Log, Logger: slog.New(slog.DiscardHandler),
-		Sync:   func(context.Context) error { return nil },
-		Access: func(context.Context) Access { return w.access },
+		Describe: func(*ledger.Snapshot, ledger.View, *names.Profile) error { w.described++; return nil },
+		Sync:     func(context.Context) error { return nil },
+		Access:   func(context.Context) Access { return w.access },
 		OpenAddendum: func(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error) {
 			if w.openErr != nil {
 				return nhi.Addendum{}, w.openErr

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/provision"
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -31,6 +32,10 @@ func (s *Service) ListApprovers(ctx context.Context, req *cretov1.ListApproversR
 	if n := len(req.GetHuman()); n != 0 && n != len(after) {
 		return nil, status.Error(codes.InvalidArgument, "human must be an ID, not a name")
 	}
+	roster, err := s.cfg.Roster(ctx, nhi.ID(req.GetTenant()))
+	if err != nil {
+		return nil, err
+	}
 	resp := &cretov1.ListApproversResponse{ConsoleUrl: s.cfg.ConsoleURL}
 	return resp, s.Current(ctx, nhi.ID(req.GetTenant()), func(s *State) error {
 		resp.Read = s.Info
@@ -42,9 +47,10 @@ func (s *Service) ListApprovers(ctx context.Context, req *cretov1.ListApproversR
 			resp.Approvers = append(resp.Approvers, one)
 			return nil
 		}
-		page := registry.ListIdentities(ledger.RegistryView(s.View), after, pageSize, s.NextIndex())
+		page := roster.After(after)
+		page = page[:min(len(page), pageSize)]
 		for _, who := range page {
-			if one, ok := s.Approver(who.ID); ok {
+			if one, ok := s.Listed(who); ok {
 				resp.Approvers = append(resp.Approvers, one)
 			}
 		}
@@ -105,4 +111,20 @@ func (s *State) Approver(human nhi.ID) (*cretov1.Approver, bool) {
 		out.AwayUntilNs, out.Substitute = entry.AwayUntil, s.mention(entry.Substitute)
 	}
 	return out, true
+}
+
+// StoredApprover is State.Approver with the invitation and the absence even if they have ended.
+func StoredApprover(cfg *Config, snap *ledger.Snapshot, v ledger.View, human nhi.ID) (*cretov1.Approver, error) {
+	s := &State{View: v, cfg: cfg, snap: snap, names: make(map[string]string)}
+	person, _ := s.Approver(human)
+	return person, s.err
+}
+
+// Listed is Approver for a profile of the roster. It reads only an entry that time has changed.
+func (s *State) Listed(p *names.Profile) (*cretov1.Approver, bool) {
+	ended := func(at int64) bool { return at != 0 && at <= s.Info.GetTimeNs() }
+	if ended(p.Person.GetInvitationEndsAtNs()) || ended(p.Person.GetAwayUntilNs()) {
+		return s.Approver(p.ID)
+	}
+	return p.Person, p.Person != nil
 }

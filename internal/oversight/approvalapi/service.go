@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/calltoken"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -36,6 +37,8 @@ type Event struct {
 // Config names the service's dependencies. The caller of an RPC is authorized before it runs.
 type Config struct {
 	Reads Reads
+	// Roster lists the people.
+	Roster names.RosterFunc
 	// Oversight evaluates policy. Without it, no request reads as voided.
 	Oversight    *oversight.Oversight
 	OpenAddendum func(ledgerID nhi.Digest, tenant nhi.ID, sealed keyring.SealedAddendum) (nhi.Addendum, error)

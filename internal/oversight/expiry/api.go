@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -21,13 +22,14 @@ type Reads interface {
 type server struct {
 	cretov1.UnsafeExpiryServiceServer
 	reads Reads
+	list  names.RosterFunc
 	now   func() int64
 	turn  chan struct{} // a survey reads all identities and tokens, so one runs at a time
 }
 
 // NewServer returns the ExpiryService. now is the node's clock in Unix nanoseconds.
-func NewServer(reads Reads, now func() int64) cretov1.ExpiryServiceServer {
-	return &server{reads: reads, now: now, turn: make(chan struct{}, 1)}
+func NewServer(reads Reads, roster names.RosterFunc, now func() int64) cretov1.ExpiryServiceServer {
+	return &server{reads: reads, list: roster, now: now, turn: make(chan struct{}, 1)}
 }
 
 // ListExpiring surveys a tenant.
@@ -38,9 +40,10 @@ func (s *server) ListExpiring(ctx context.Context, req *cretov1.ListExpiringRequ
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	roster, _ := s.list(ctx, nhi.ID(req.GetTenant())) // without one, the survey reads every identity
 	resp := new(cretov1.ListExpiringResponse)
 	return resp, s.reads.View(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, info *cretov1.ReadInfo) error {
-		r, err := Survey(ctx, v, max(info.GetTimeNs(), s.now()))
+		r, err := Survey(ctx, v, max(info.GetTimeNs(), s.now()), roster)
 		if err != nil {
 			return err
 		}

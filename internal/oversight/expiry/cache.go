@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -36,8 +37,8 @@ type Entry struct {
 // First returns the entries that end first, and the number of all. If only is not nil, it selects
 // identities. An identity that was renewed, suspended or revoked after the survey is not returned;
 // any other change shows within a minute.
-func (c *Cache) First(ctx context.Context, v ledger.View, now int64, only map[nhi.ID]bool, limit int) (first []Entry, total int, err error) {
-	s, err := c.survey(ctx, v, now)
+func (c *Cache) First(ctx context.Context, v ledger.View, roster names.Roster, now int64, only map[nhi.ID]bool, limit int) (first []Entry, total int, err error) {
+	s, err := c.survey(ctx, v, roster, now)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -58,7 +59,7 @@ func (c *Cache) First(ctx context.Context, v ledger.View, now int64, only map[nh
 	return first, total, nil
 }
 
-func (c *Cache) survey(ctx context.Context, v ledger.View, now int64) (cachedSurvey, error) {
+func (c *Cache) survey(ctx context.Context, v ledger.View, roster names.Roster, now int64) (cachedSurvey, error) {
 	c.mu.Lock()
 	maps.DeleteFunc(c.tenants, func(_ nhi.ID, s cachedSurvey) bool { return now-s.Now >= cacheLifetime })
 	s, ok := c.tenants[v.Tenant().ID]
@@ -66,7 +67,7 @@ func (c *Cache) survey(ctx context.Context, v ledger.View, now int64) (cachedSur
 	if ok {
 		return s, nil
 	}
-	report, err := Survey(ctx, v, now)
+	report, err := Survey(ctx, v, now, roster)
 	if err != nil {
 		return s, err
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
@@ -136,7 +137,7 @@ func (w *world) stateLink(origin registry.Origin) {
 func (w *world) survey(days float64) (r *Report, due *DigestBody) {
 	w.WithView(w.Tenant, func(v ledger.View) {
 		var err error
-		if r, err = Survey(w.T.Context(), v, on(days).UnixNano()); err != nil {
+		if r, err = Survey(w.T.Context(), v, on(days).UnixNano(), names.Roster{}); err != nil {
 			w.T.Fatal(err)
 		}
 		due = dueDigest(v, r)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -70,7 +71,8 @@ func (r *Report) changedSince(at int64) bool {
 // is reported once, with the first end among its delegations and tokens that nothing
 // replaces. Connection tokens are reported separately. Revoked and suspended credentials are neither
 // reported nor count as a replacement.
-func Survey(ctx context.Context, v ledger.View, now int64) (*Report, error) {
+// A roster, which may be empty, lets it skip the people and agents whose access sign-in renews.
+func Survey(ctx context.Context, v ledger.View, now int64, roster names.Roster) (*Report, error) {
 	s := &survey{
 		view: v, registry: ledger.RegistryView(v), asOf: v.NextIndex(), now: now,
 		links: make(map[nhi.LinkID]*link), tokens: make(map[nhi.ID][]*registry.Token), lastToken: make(map[nhi.ID]int64),
@@ -79,7 +81,15 @@ func Survey(ctx context.Context, v ledger.View, now int64) (*Report, error) {
 		return nil, err
 	}
 	r := &Report{Now: now, items: s.expiringReadTokens()}
-	for after, more := (nhi.ID{}), true; more; {
+	for _, p := range roster.ByID {
+		if !p.CanExpire && s.tokens[p.ID] == nil {
+			continue
+		}
+		if who, err := registry.ResolveIdentity(s.registry, p.ID, s.asOf); err == nil {
+			s.addIdentity(r, who)
+		}
+	}
+	for after, more := (nhi.ID{}), roster.ByID == nil; more; {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -120,7 +121,7 @@ func (w *watcher) survey(ctx context.Context, t ledger.Tenant) (report *Report, 
 		return nil, nil, err
 	}
 	err = ledger.Guard(func() (err error) {
-		if report, err = Survey(ctx, v, max(snap.Time(), w.Now().UnixNano())); err == nil {
+		if report, err = Survey(ctx, v, max(snap.Time(), w.Now().UnixNano()), names.Roster{}); err == nil {
 			digest = dueDigest(v, report)
 		}
 		return err

@@ -33,7 +33,9 @@ await browse(async (newPage) => {
   await see("This device already has one of your passkeys");
 
   await page.getByLabel("Return date").fill(new Date(Date.now() + 7 * 86_400_000).toISOString().slice(0, 10));
-  await page.getByLabel("Substitute").selectOption({ label: "dev-approver" });
+  await page.getByLabel("Substitute").fill("dev-appr");
+  await page.locator("#suggestions option", { hasText: "dev-approver" }).waitFor({ state: "attached" });
+  await page.getByLabel("Substitute").fill("dev-approver");
   await click("Set out of office");
   await see("New requests ask dev-approver instead");
   assert.equal(await page.getByText("not signed with a passkey").count(), 0);

@@ -29,13 +29,15 @@ Pass --agent NAME to other commands to act as the agent.`,
 }
 
 func newListCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
+	var search string
+	var limit uint
+	c := &cobra.Command{
 		Use: "list", Short: "List agents",
 		Example: "  creto agent list",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return withManager(c.Context(), env, func(ctx context.Context, m *agents.Manager) error {
-				list, err := m.List(ctx)
+				list, err := m.List(ctx, search, limit)
 				if status.Code(err) == codes.NotFound {
 					return &cmdenv.Failure{
 						Code: cmdenv.ExitNotFound, Err: fmt.Errorf("list agents: %w: these credentials may not list the tenant's agents, the token has expired, or the tenant does not exist", err),
@@ -52,6 +54,9 @@ func newListCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
+	c.Flags().StringVar(&search, "search", "", "list only agents whose name contains this `text`, in any case")
+	c.Flags().UintVar(&limit, "limit", 0, "list at most this many agents, in order of name (default all)")
+	return c
 }
 
 func newShowCmd(env *cmdenv.Env) *cobra.Command {
