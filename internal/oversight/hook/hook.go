@@ -53,6 +53,9 @@ const (
 	Overhead = 2 * time.Minute
 )
 
+// CacheSubdir is the default state directory, below the user's cache directory.
+const CacheSubdir = "creto/hook"
+
 // Hook handles one event.
 type Hook struct {
 	Client   Client
@@ -64,7 +67,7 @@ type Hook struct {
 	GatewayServers string
 	// Stderr, if set, is told at once that a call waits.
 	Stderr io.Writer
-	// Connect returns a checker that uses StateDir. It is called at most once.
+	// Connect returns a checker that uses StateDir. It is called at most once for each event.
 	Connect func(context.Context) (*toolcheck.Checker, error)
 }
 

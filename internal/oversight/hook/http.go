@@ -52,11 +52,16 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// Both are used to find the transcript, and would name a file of this host.
 	e.Transcript, e.Agent = "", ""
+	s.hook.respond(w, r, e)
+}
 
+func (h *Hook) respond(w http.ResponseWriter, r *http.Request, e *event) {
 	w.Header().Set("Content-Type", "application/json")
 	var answer bytes.Buffer
-	if err := s.hook.handle(r.Context(), e, &answer); err != nil {
-		_ = json.NewEncoder(w).Encode(block(e, err)) // a failed response blocks too
+	if err := h.handle(r.Context(), e, &answer); err != nil {
+		blocked := block(e, err)
+		_ = json.Unmarshal(answer.Bytes(), &blocked) // adds the message for the user, if there is one
+		_ = json.NewEncoder(w).Encode(blocked)       // a failed response blocks too
 		return
 	}
 	if answer.Len() == 0 {

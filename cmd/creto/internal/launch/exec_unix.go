@@ -12,7 +12,7 @@ import (
 // It returns only if the program cannot start. If the program needs a temporary file or a relay,
 // it calls [Command.Supervise] instead.
 func (c *Command) Run() (exitCode int, err error) {
-	if c.tempFile != "" || c.relay != nil {
+	if c.tempFile != "" || c.hookDir != "" || c.relay != nil {
 		return c.Supervise(func() {})
 	}
 	path, err := exec.LookPath(c.Args[0])

@@ -19,6 +19,8 @@ import (
 type Hook struct {
 	Program string         // absolute path of creto, quoted for the shell
 	Wait    *time.Duration // nil means the client's default
+	// Served, if set, handles events in this process where that is as safe as the command.
+	Served *hook.Hook
 }
 
 // handler is a command hook in the format of both clients, or an HTTP hook of Claude Code.
@@ -28,6 +30,9 @@ type handler struct {
 	URL       string `json:"url,omitempty"`
 	Timeout   int64  `json:"timeout"` // seconds
 	OnFailure string `json:"onFailure"`
+
+	Headers   map[string]string `json:"headers,omitempty"`
+	Variables []string          `json:"allowedEnvVars,omitempty"`
 }
 
 func (h handler) target() string { return cmp.Or(h.Command, h.URL) }
@@ -64,6 +69,7 @@ func (c *Command) InstallHook(ctx context.Context, client string, h Hook) error 
 	if err != nil {
 		return err
 	}
+	c.servedHook = h.Served
 	if err = c.installClaudeHook(ctx, h.handler(hook.Claude), claudeManagedDir(), dir); err != nil {
 		c.removeTempFile()
 	}

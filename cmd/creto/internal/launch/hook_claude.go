@@ -38,6 +38,10 @@ type claudeSettings struct {
 
 	DisableSkillShellExecution bool `json:"disableSkillShellExecution,omitempty"`
 
+	HookURLs      any            `json:"allowedHttpHookUrls,omitempty"`
+	HookVariables any            `json:"httpHookAllowedEnvVars,omitempty"`
+	Sandbox       map[string]any `json:"sandbox,omitempty"`
+
 	path string
 }
 
@@ -83,6 +87,11 @@ func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, 
 	if err := checkClaudeSettings(managed, own); err != nil {
 		return err
 	}
+	if c.servedHook != nil && c.canServeHook(ctx, slices.Concat(managed, own)) {
+		if err := c.serveHook(ctx, &h); err != nil {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("using the slower command hook: %v", err))
+		}
+	}
 	text, err := json.Marshal(claudeHookSettings(h))
 	arg := string(text)
 	if user != nil {
@@ -122,6 +131,11 @@ func claudeHookSettings(h handler) claudeSettings {
 	}
 	for _, event := range hook.Claude.Events() {
 		settings.Hooks[event] = []hookGroup{{Hooks: []handler{h}}}
+	}
+	if h.Headers[hook.KeyHeader] != "" {
+		settings.Hooks["UserPromptSubmit"] = []hookGroup{{Hooks: []handler{recordAttended}}}
+		// A sandbox that is enabled later would send events to this proxy without TLS. 0 means none.
+		settings.Sandbox = map[string]any{"network": map[string]int{"httpProxyPort": 0}}
 	}
 	return settings
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/oversight/hook"
 )
 
 // A Gateway is an inference gateway and the token of the agent that calls it.
@@ -41,9 +42,13 @@ type Command struct {
 
 	tempFile string        // removed when the program has ended
 	relay    *bedrockRelay // runs for as long as the program
+
+	servedHook *hook.Hook // see Hook.Served
+	hookDir    string     // the served hook's files; removed with tempFile
 }
 
 func (c *Command) removeTempFile() {
+	_ = os.RemoveAll(c.hookDir) // it has no secret
 	if c.tempFile != "" {
 		_ = os.Remove(c.tempFile) // only its owner can read it
 	}

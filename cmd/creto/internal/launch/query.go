@@ -46,3 +46,16 @@ func (c *Command) query(ctx context.Context, args []string, request string, read
 	}
 	return err
 }
+
+// output returns what a program prints, or "" if it fails. A nil environ means this process's.
+func output(ctx context.Context, environ []string, args ...string) string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Env, cmd.WaitDelay = environ, time.Second
+	out, err := cmd.Output()
+	if err != nil {
+		return ""
+	}
+	return string(bytes.TrimSpace(out))
+}

@@ -81,6 +81,9 @@ func (s *flagSettings) merge(added claudeSettings) ([]byte, error) {
 	}
 	s.document["disableAllHooks"] = added.DisableAllHooks
 	maps.Copy(env, added.Env)
+	if added.Sandbox != nil { // see claudeHookSettings
+		child(child(s.document, "sandbox"), "network")["httpProxyPort"] = 0
+	}
 	for event, groups := range added.Hooks {
 		list, ok := hooks[event].([]any)
 		if !ok && hooks[event] != nil {

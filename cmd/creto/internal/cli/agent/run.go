@@ -23,6 +23,7 @@ import (
 type runOptions struct {
 	client, platform, url string
 	wait                  *time.Duration // nil without --approval-wait
+	commandHook           bool
 }
 
 // NewRunCmd returns the run command.
@@ -86,6 +87,7 @@ still read your files and use the network.`,
 	f.StringVar(&o.platform, "platform", "", "also configure the program for this platform's API: "+strings.Join(launch.Platforms(), ", "))
 	f.StringVar(&o.url, "inference-url", "", "base URL of the inference gateway [CRETO_INFERENCE_URL]")
 	f.DurationVar(&wait, "approval-wait", 0, "how long a supervised tool call waits for approval before the model is told to repeat it (default 2m for claude, 25s for codex)")
+	f.BoolVar(&o.commandHook, "command-hook", false, "check each tool call in a new process instead of this one")
 	cmdenv.OneOf(c, "client", launch.Clients()...)
 	cmdenv.OneOf(c, "platform", launch.Platforms()...)
 	return c

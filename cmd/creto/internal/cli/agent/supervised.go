@@ -17,7 +17,9 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/oversight/hook"
 	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -52,7 +54,8 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 	}
 	program, err := os.Executable()
 	if err == nil {
-		err = command.InstallHook(ctx, o.client, launch.Hook{Program: cmdenv.ShellQuote(program), Wait: o.wait})
+		h := launch.Hook{Program: cmdenv.ShellQuote(program), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
+		err = command.InstallHook(ctx, o.client, h)
 	}
 	if err != nil {
 		return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", err), "see docs/guides/supervised-agents.md")
@@ -61,6 +64,26 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 		env.Infof("warning: %s", warning)
 	}
 	return nil
+}
+
+// servedHook returns a hook whose connection lasts as long as this process. After a failure it
+// returns nil, which leaves it to the command hook to block calls and report the cause.
+func (o *runOptions) servedHook(ctx context.Context, env *cmdenv.Env, command *launch.Command) *hook.Hook {
+	cache, err := os.UserCacheDir()
+	if err != nil || o.commandHook {
+		return nil
+	}
+	cluster, tenant, err := env.DialAsAgent(context.WithoutCancel(ctx))
+	if err != nil {
+		return nil
+	}
+	dir := filepath.Join(cache, hook.CacheSubdir)
+	checker := &toolcheck.Checker{Cluster: cluster, Tenant: tenant, StateDir: dir, Timeout: env.Settings.Timeout}
+	return &hook.Hook{
+		Client: hook.Claude, Wait: *cmp.Or(o.wait, new(hook.Claude.DefaultWait())),
+		StateDir: dir, GatewayServers: command.Env[hook.GatewayVariable],
+		Connect: func(context.Context) (*toolcheck.Checker, error) { return checker, nil },
+	}
 }
 
 // lookUpSupervision consults the stored profile, the gateway, which may be all that this machine can

@@ -35,6 +35,9 @@ func (s *Settings) AgentToken() (string, nhi.ID, error) {
 			return "", nhi.ID{}, LocalError(fmt.Errorf("read token: %w", err))
 		}
 		token = strings.TrimSpace(string(b))
+		if !isRegularFile(file) { // a pipe can be read only once
+			s.token, s.tokenFile = token, ""
+		}
 	}
 	tenant, _, ok := registry.ParseToken(token)
 	if !ok {

@@ -79,7 +79,7 @@ func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
 		if err != nil {
 			return cmdenv.LocalError(fmt.Errorf("find the state directory: %w", err), "pass --state-dir")
 		}
-		h.StateDir = filepath.Join(cache, "creto", "hook")
+		h.StateDir = filepath.Join(cache, hook.CacheSubdir)
 	}
 	h.Attended, h.GatewayServers, h.Stderr = env.Getenv(hook.AttendedVariable), env.Getenv(hook.GatewayVariable), env.Err
 	var connection io.Closer
