@@ -41,6 +41,7 @@ func (b *bench) rows() []part {
 		{"batch", "events per second, against Tessera", b.batchRatio},
 		{"lone", "events per second, against etcd", b.loneRatio},
 		{"release", "events per second, against another binary", b.releaseRatio},
+		{"hook", "client CPU time per allowed tool call, against another binary", b.hookRatio},
 		{"policy", "decisions per second, against cedar-go", b.policyRatio},
 	}
 }
