@@ -38,6 +38,8 @@ type Config struct {
 	Deployments     []DeploymentConfig `yaml:"deployments"`
 	Aliases         []AliasConfig      `yaml:"aliases"`
 
+	LabelRepositories bool `yaml:"label_repositories"`
+
 	Node *Node `yaml:"-"` // nil for a separate gateway
 }
 

@@ -43,7 +43,7 @@ func (a *attempt) recordRepository() {
 	for _, item := range a.settlement.Items {
 		dims = max(dims, len(item.Dims))
 	}
-	if dims < kind.MaxDims && repositoryPattern.MatchString(label) {
+	if dims < kind.MaxDims && a.g.config.LabelRepositories && repositoryPattern.MatchString(label) {
 		a.setDim(kind.DimRepository, label)
 	}
 }

@@ -15,6 +15,11 @@ func TestRepositoryLabel(t *testing.T) {
 		_, _ = io.WriteString(w, `{"model":"small","usage":{"input_tokens":2,"output_tokens":1}}`)
 	})
 	h.useItemPrices()
+	h.call("/v1/messages", `{"model":"small","max_tokens":200,"messages":[]}`, "Creto-Repository", "host/a")
+	if got := h.settled[0].Dims[kind.DimRepository]; got != "" {
+		t.Errorf("recorded %q without label_repositories", got)
+	}
+	h.config.LabelRepositories = true
 	for label, valid := range map[string]bool{
 		"github.com/acme/api": true, "git.example:8443/~a/My%20Project/_git/b": true,
 		"https://github.com/acme/api": false, "ada:secret@github.com/acme/api": false, "github.com/acme/api?token=1": false,

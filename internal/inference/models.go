@@ -3,6 +3,7 @@ package inference
 import (
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -15,6 +16,7 @@ func (g *Gateway) serveModels(x *exchange, name string) *failure {
 		return &failure{Error: e}
 	}
 	x.markSupervision(c)
+	x.w.Header().Set("Creto-Label-Repositories", strconv.FormatBool(g.config.LabelRepositories))
 	_ = g.refreshBook(x.r.Context(), time.Now().Add(-time.Second)) // the cached book will do
 	routes, b := g.router.Load(), g.books.current.Load()
 	if name == "" {

@@ -40,8 +40,8 @@ func leaver(t *testing.T, c *company) {
 	}
 	session.claude(t, "Are you there?").want(t, http.StatusUnauthorized)
 	call := object{"id": "toolu_last", "name": "Bash", "input": object{"command": "git status"}}
-	if r := session.hook(t, "PreToolUse", call); r.code != 2 {
-		t.Fatalf("want the hook to block his tool call:\n%s", r)
+	if session.hook(t, "PreToolUse", call) == "" {
+		t.Fatal("want the hook to block his tool call")
 	}
 	if r := leo.tryLogin(t); r.code == 0 || !strings.Contains(r.stderr, "deactivated your access") {
 		t.Fatalf("want his login refused:\n%s", r)

@@ -3,20 +3,19 @@
 package company
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/internal/claudehook"
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 
@@ -53,7 +52,7 @@ func (p *person) startClaude(t *testing.T) *claudeSession {
 	programs, err := filepath.Abs("testdata/bin")
 	expect.NoError(t, err)
 	var stderr strings.Builder
-	cmd := p.with("PATH="+programs).command(context.Background(), "run", "--approval-wait", "0s", "--", "claude")
+	cmd := p.with("PATH="+programs+":"+os.Getenv("PATH")).command(context.Background(), "run", "--approval-wait", "0s", "--", "claude")
 	cmd.Stderr = &stderr
 	stdin, err := cmd.StdinPipe()
 	expect.NoError(t, err)
@@ -75,7 +74,7 @@ func (p *person) startClaude(t *testing.T) *claudeSession {
 	s.args = strings.Split(readFile(t, fmt.Sprintf("/proc/%d/cmdline", pid)), "\x00")
 	s.env = strings.FieldsFunc(readFile(t, fmt.Sprintf("/proc/%d/environ", pid)), func(r rune) bool { return r == 0 })
 	s.modelClient = modelClient{
-		transport: p.company.transport, session: rand.Text(),
+		transport: p.company.transport, session: rand.Text(), header: s.getenv("ANTHROPIC_CUSTOM_HEADERS"),
 		url: s.getenv("ANTHROPIC_BASE_URL") + "/v1", key: s.getenv("ANTHROPIC_AUTH_TOKEN"),
 	}
 	return s
@@ -126,16 +125,10 @@ func (s *claudeSession) bash(t *testing.T, command string) (refusal string) {
 	call := proposal.Content[len(proposal.Content)-1]
 
 	outcome := object{"type": "tool_result", "tool_use_id": call["id"], "content": "Done."}
-	switch r := s.hook(t, "PreToolUse", call); {
-	case r.code == 2:
-		refusal = r.stderr
-		outcome["is_error"], outcome["content"] = true, "PreToolUse:Bash hook error: [creto hook claude]: "+refusal
-	case r.code != 0 || strings.Contains(r.stdout, `"ask"`):
-		t.Fatalf("want the hook to allow or block the call:\n%s", r)
-	default:
-		if r := s.hook(t, "PostToolUse", call); r.code != 0 {
-			t.Fatal(r)
-		}
+	if refusal = s.hook(t, "PreToolUse", call); refusal != "" {
+		outcome["is_error"], outcome["content"] = true, "PreToolUse:Bash hook error: "+refusal
+	} else if failure := s.hook(t, "PostToolUse", call); failure != "" {
+		t.Fatal(failure)
 	}
 	s.claude(t, "", tools, object{"messages": []object{
 		{"role": "user", "content": prompt},
@@ -163,25 +156,20 @@ func (s *claudeSession) wantWaits(t *testing.T, command string) string {
 	return find(t, refusal, `Approval request (\d+) is pending`)
 }
 
-// hook runs the command that `creto run` installed for an event.
-func (s *claudeSession) hook(t *testing.T, event string, call object) result {
+// hook sends an event to the hook that `creto run` installed, and returns its refusal or "".
+func (s *claudeSession) hook(t *testing.T, event string, call object) string {
 	t.Helper()
-	var settings struct {
-		Hooks map[string][]struct{ Hooks []struct{ Command string } }
-	}
-	if json.Unmarshal([]byte(s.flag("--settings")), &settings) != nil || len(settings.Hooks[event]) == 0 {
-		t.Fatalf("creto run installed no %s hook: %q", event, s.args)
-	}
-	command := settings.Hooks[event][0].Hooks[0].Command
+	client, err := claudehook.New(s.args, s.env)
+	expect.NoError(t, err)
 	input := marshal(t, object{
 		"hook_event_name": event, "session_id": s.session,
 		"tool_use_id": call["id"], "tool_name": call["name"], "tool_input": call["input"],
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
-	cmd.Dir, cmd.Env, cmd.Stdin = s.owner.home, s.env, bytes.NewReader(input)
-	return runCommand(t, fmt.Sprintf("%s$ %s <<<'%s'", s.owner.name, command, input), cmd)
+	answer, err := client.Send(ctx, event, input)
+	expect.NoError(t, err)
+	return answer.Refusal
 }
 
 // expand replaces the variables in a text of the session's configuration.

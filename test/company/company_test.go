@@ -20,6 +20,7 @@ var chapters = []chapter{
 	{name: "a manager's view", story: managersView},
 	{name: "names in tables", story: namesInTables},
 	{name: "long lists", story: longLists},
+	{name: "cost by repository", story: costByRepository},
 	{name: "the limits of a token", story: tokenLimits},
 	{name: "a change of team", story: changeOfTeam},
 	{name: "people change all day", story: peopleChange},

@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/test/fakes/provider"
@@ -21,6 +22,7 @@ type modelClient struct {
 	transport http.RoundTripper
 	url, key  string // the URL ends in /v1
 	session   string
+	header    string // NAME: VALUE
 }
 
 // modelsAt returns a client that bypasses the load balancer.
@@ -97,6 +99,9 @@ func (m modelClient) postOnce(t testing.TB, path string, request object) reply {
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, m.url+path, bytes.NewReader(marshal(t, request)))
 	expect.NoError(t, err)
 	req.Header = http.Header{"Authorization": {"Bearer " + m.key}, "Content-Type": {"application/json"}}
+	if name, value, ok := strings.Cut(m.header, ": "); ok {
+		req.Header.Set(name, value)
+	}
 	if m.session != "" {
 		req.Header.Set("X-Claude-Code-Session-Id", m.session)
 	}

@@ -17,6 +17,7 @@ providers:
     url: {{.OpenAI}}
     key_file: openai.key
     guardrail: {name: dlp, url: "{{.Guardrail}}", timeout: 1m}
+label_repositories: true
 mcp_servers:
   - {name: wiki, url: "{{.Wiki}}", key_file: wiki.key}
 archive: file://{{.Archive}}

@@ -35,6 +35,10 @@ func configureCodex(c *Command, g Gateway) error {
 		"-c", fmt.Sprintf(`model_providers.creto-run={name="Creto",base_url=%q,env_key="OPENAI_API_KEY"}`, g.URL),
 		"-c", `web_search="disabled"`,
 	}
+	if g.Repository != "" {
+		header := fmt.Sprintf("model_providers.creto-run.http_headers.%s=%q", repositoryHeader, g.Repository)
+		overrides = append(overrides, "-c", header)
+	}
 	_, end := c.options("codex") // the last override wins
 	c.Args = slices.Insert(c.Args, end, overrides...)
 	return nil
@@ -66,6 +70,9 @@ func configureOpencode(c *Command, g Gateway) error {
 	for _, name := range providers {
 		options := child(child(child(config, "provider"), name), "options")
 		options["baseURL"], options["apiKey"] = g.URL, "{env:OPENAI_API_KEY}"
+		if g.Repository != "" && child(options, "headers")[repositoryHeader] == nil {
+			child(options, "headers")[repositoryHeader] = g.Repository
+		}
 	}
 	text, err := json.Marshal(config)
 	if err != nil {

@@ -23,6 +23,8 @@ type Gateway struct {
 	Token string
 	// Platform is one of [Platforms] if the program also calls that platform's routes.
 	Platform string
+	// Repository, if set, labels the program's model calls.
+	Repository string
 }
 
 // BaseURL returns a gateway's URL in the form that ends in /v1.
@@ -83,6 +85,7 @@ func Prepare(g Gateway, client string, args, environ []string) (*Command, error)
 	}
 	c := &Command{Args: slices.Clone(args), Env: inherit(environ)}
 	maps.Copy(c.Env, g.Variables())
+	c.labelRepository(g.Repository)
 	c.bypassProxy(u.Hostname())
 	if g.Platform == azure && slices.Contains([]string{"claude", "codex", "opencode"}, client) {
 		return nil, fmt.Errorf("--platform azure does not apply to %s; remove it, because the gateway's configuration selects the cloud", client)

@@ -16,6 +16,7 @@ import (
 type Guest struct {
 	Home, Dir     string // absolute
 	InferenceHost string
+	Repository    string // as in Gateway
 }
 
 // A Sandboxed is a program that is configured for a run's sandbox.
@@ -34,6 +35,7 @@ type Sandboxed struct {
 func PrepareSandboxed(g Guest, client string, c *creto.Command) (*Sandboxed, error) {
 	p := &Sandboxed{guest: g, command: Command{Args: slices.Clone(c.Args), Env: map[string]string{}}}
 	maps.Copy(p.command.Env, c.Env)
+	p.command.labelRepository(g.Repository)
 	var err error
 	switch client = cmp.Or(client, detect(c.Args[0])); {
 	case client == "claude":
@@ -46,7 +48,7 @@ func PrepareSandboxed(g Guest, client string, c *creto.Command) (*Sandboxed, err
 		p.files = map[string]string{"/.codex/config.toml": "sandbox_mode = \"danger-full-access\"\n"}
 		fallthrough
 	default:
-		err = clients[client](&p.command, Gateway{URL: BaseURL("http://" + g.InferenceHost)})
+		err = clients[client](&p.command, Gateway{URL: BaseURL("http://" + g.InferenceHost), Repository: g.Repository})
 	}
 	if err != nil {
 		return nil, err

@@ -51,6 +51,8 @@ type File struct {
 	Drain      Drain                     `yaml:"drain"`
 	Node       datadir.Config            `yaml:"node"`
 
+	LabelRepositories bool `yaml:"label_repositories"`
+
 	Path     string   `yaml:"-"` // of the file itself
 	Warnings []string `yaml:"-"`
 

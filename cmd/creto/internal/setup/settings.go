@@ -224,9 +224,13 @@ func gatewayConfig(f *File, r *Recovery, haveLimits bool, include func(name, sou
 			d["model_limits"] = limitsFile
 		}
 	}
-	return yamlfile.MarshalConfig(map[string]any{
+	config := map[string]any{
 		"price_book": PriceBookID, "admission": f.Admission, "defaults": inference.RecommendedDeployment().Defaults, "deployments": deployments,
-	})
+	}
+	if f.LabelRepositories { // older nodes refuse the key
+		config["label_repositories"] = true
+	}
+	return yamlfile.MarshalConfig(config)
 }
 
 // sum is what a node that runs with these settings reports.

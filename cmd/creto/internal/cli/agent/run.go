@@ -24,6 +24,7 @@ type runOptions struct {
 	client, platform, url string
 	wait                  *time.Duration // nil without --approval-wait
 	commandHook           bool
+	repository            string // set by askGateway
 }
 
 // NewRunCmd returns the run command.
@@ -95,7 +96,7 @@ still read your files and use the network.`,
 
 // prepare returns the command that runs args through a gateway.
 func (o *runOptions) prepare(gateway launch.Gateway, args, environ []string) (*launch.Command, error) {
-	gateway.Platform = o.platform
+	gateway.Platform, gateway.Repository = o.platform, o.repository
 	return launch.Prepare(gateway, o.client, args, environ)
 }
 
@@ -133,11 +134,10 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 	}
 	gateway := launch.Gateway{URL: launch.BaseURL(url), Token: token}
 	environ := cmdenv.AgentEnviron(withoutUpstreamKeys(env))
-	command, err := o.prepare(gateway, args, environ)
-	if err != nil {
+	if _, err := o.prepare(gateway, args, environ); err != nil { // before the token is sent
 		return cmdenv.UsageError(err)
 	}
-	state, err := lookUpSupervision(ctx, env, gateway)
+	state, err := o.lookUpSupervision(ctx, env, gateway)
 	if err != nil {
 		return err
 	}
@@ -149,11 +149,13 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 		return cmdenv.LocalError(err)
 	case proxy != nil:
 		defer proxy.Close()
-		if command, err = o.prepare(proxy.Gateway, args, environ); err != nil {
-			return cmdenv.UsageError(err)
-		}
+		gateway = proxy.Gateway
 	case state == supervisionUnknown: // it has no hook in any case, and the gateway refuses its unchecked tool results
 		env.Infof("warning: cannot ask the gateway or the cluster whether the agent is supervised; %s runs without a hook", args[0])
+	}
+	command, err := o.prepare(gateway, args, environ)
+	if err != nil {
+		return cmdenv.UsageError(err)
 	}
 	maps.Copy(command.Env, apiVariables(env, token))
 	if proxy != nil { // before the hook, whose check starts Codex with the user's settings for these servers
@@ -198,6 +200,11 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 		return cmdenv.LocalError(err)
 	}
 	defer proxy.Close()
+	defer source.Wait()
+	state, err := o.lookUpSupervision(starting, env, proxy.Gateway) // the proxy replaces an expired token
+	if err != nil {
+		return err
+	}
 	command, err := o.prepare(proxy.Gateway, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
 	if err != nil {
 		return cmdenv.UsageError(err)
@@ -212,12 +219,10 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 			return cmdenv.LocalError(err)
 		}
 	}
-	// Ask through the proxy, which replaces an expired token.
-	state, err := lookUpSupervision(starting, env, proxy.Gateway)
 	if state == supervisionUnknown {
 		proxy.RequireUnsupervised()
 	}
-	if err == nil && state != supervisionUnknown && launch.TakesMCP(o.client, args) {
+	if state != supervisionUnknown && launch.TakesMCP(o.client, args) {
 		warnWithoutMCP(env, command.AddMCP(o.client, proxy, findMCP(starting, env, proxy, launch.BaseURL(url), true)))
 		err = starting.Err()
 	}
@@ -225,7 +230,6 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 		err = o.installHook(starting, env, command)
 	}
 	if err != nil {
-		source.Wait()
 		return err
 	}
 	dir, err := cmdenv.TempDir()

@@ -88,11 +88,11 @@ func (o *runOptions) servedHook(ctx context.Context, env *cmdenv.Env, command *l
 
 // lookUpSupervision consults the stored profile, the gateway, which may be all that this machine can
 // reach, and then the cluster. It fails only if ctx ends.
-func lookUpSupervision(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (supervision, error) {
+func (o *runOptions) lookUpSupervision(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (supervision, error) {
+	state, stated := o.askGateway(ctx, env, gateway)
 	if env.Settings.AgentIsSupervised() {
-		return supervisionOn, nil
+		return supervisionOn, ctx.Err()
 	}
-	state, stated := askGateway(ctx, env, gateway)
 	if !stated {
 		state = cmp.Or(askCluster(ctx, env), state)
 	}
@@ -100,8 +100,8 @@ func lookUpSupervision(ctx context.Context, env *cmdenv.Env, gateway launch.Gate
 }
 
 // askGateway requests the model list. A gateway that predates supervision counts as supervisionOff,
-// but has not stated it.
-func askGateway(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (_ supervision, stated bool) {
+// but has not stated it. If the gateway asks for a repository label, it sets o.repository.
+func (o *runOptions) askGateway(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (_ supervision, stated bool) {
 	ctx, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
 	client, err := session.NewClient(env.Getenv)
@@ -120,6 +120,9 @@ func askGateway(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (_
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		return supervisionUnknown, false
+	}
+	if resp.Header.Get("Creto-Label-Repositories") == "true" {
+		o.repository = launch.RepositoryLabel(launch.Remote(ctx, "."))
 	}
 	supervised, stated := launch.ReadSupervision(resp)
 	if supervised {

@@ -99,6 +99,10 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 		return err
 	}
 	inside := launch.Guest{Home: guest.Home, Dir: path.Clean(o.dir), InferenceHost: egress.InferenceHost}
+	inside.Repository = launch.RepositoryLabel(r.repo) // the node's gateway decides whether to record it
+	if r.repo == "" && r.upload != "" {
+		inside.Repository = launch.RepositoryLabel(launch.Remote(c.Context(), r.upload))
+	}
 	if r.program, err = launch.PrepareSandboxed(inside, c.Flag("client").Value.String(), &r.command); err != nil {
 		return cmdenv.UsageError(err)
 	}

@@ -30,6 +30,7 @@ type devOptions struct {
 	logLevel  string
 	prices    string
 	admission string
+	labels    bool
 	upstream  upstreamOptions
 	sandbox   sandboxOptions
 	stripe    datadir.StripeConfig
@@ -105,6 +106,7 @@ the next "creto dev" or "creto dev stop". --ready FILE is written once the clust
 	c.Flags().StringVar(&o.upstream.keyFile, "upstream-key-file", "", "file with the upstream server's API key")
 	c.Flags().StringVar(&o.upstream.keyEnv, "upstream-key-env", "", "`NAME` of the environment variable with the upstream server's API key")
 	c.Flags().StringVar(&o.upstream.provider, "upstream-provider", "", "provider whose prices apply, if the price list has several for a model")
+	c.Flags().BoolVar(&o.labels, "label-repositories", false, `have "creto run" label model calls with their git repository`)
 	c.Flags().StringVar(&o.admission, "admission", inference.AdmissionCommit, "`MODE` of the gateway: commit, or ahead to reserve each caller's next call in advance")
 	c.Flags().StringArrayVar(&o.upstream.settings, "upstream-set", nil, "deployment setting of gateway.yaml as `NAME=VALUE`, with a YAML value (repeatable)")
 	c.Flags().StringVar(&o.archive, "archive", "", "archive history at this `URL`: s3://BUCKET/PREFIX or file:///DIR; --dir remembers it")
@@ -231,6 +233,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		if upstream != nil {
 			upstream.AddModelLimits(limits)
 			config := &inference.Config{PriceBook: book.ID, Admission: o.admission, Deployments: []inference.DeploymentConfig{*upstream}}
+			config.LabelRepositories = o.labels
 			gateway, startErr := startDevGateway(ctx, d, r, port, config, log)
 			if startErr != nil {
 				return fmt.Errorf("start the inference gateway: %w", startErr)
