@@ -9,7 +9,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli"
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	_ "github.com/creto-systems/creto/cmd/creto/internal/hookgc"
 	"github.com/creto-systems/creto/cmd/creto/node"
 )
 

@@ -15,7 +15,7 @@ func TestHookStartUp(t *testing.T) {
 	}
 	const maxBytes = 3 << 20
 	cmd := exec.CommandContext(t.Context(), "creto", "hook", "claude") // see TestMain
-	cmd.Env = []string{"GODEBUG=inittrace=1,gctrace=1", "HOME=" + t.TempDir(), "CRETO_DISCOVERY=off"}
+	cmd.Env = []string{"GODEBUG=inittrace=1,gctrace=1", "GOGC=400", "HOME=" + t.TempDir(), "CRETO_DISCOVERY=off"}
 	cmd.Stdin = strings.NewReader(`{"hook_event_name":"PostToolUse","session_id":"s","tool_use_id":"c","tool_name":"Bash","tool_input":{}}`)
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // Hook says how a client runs `creto hook`, which takes its other settings from the environment.
 type Hook struct {
-	Program string         // absolute path of creto, quoted for the shell
+	Program string         // the shell words that start creto
 	Wait    *time.Duration // nil means the client's default
 	// Served, if set, handles events in this process where that is as safe as the command.
 	Served *hook.Hook

@@ -38,6 +38,9 @@ const (
 	supervisionOn
 )
 
+// shortLived lets the command hook end before its first garbage collection, without idle threads.
+const shortLived = "/usr/bin/env GOGC=400 GOMAXPROCS=1 "
+
 // installHook makes a supervised agent's program check its tool calls.
 func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *launch.Command) error {
 	if !env.Settings.HasCluster() {
@@ -54,7 +57,7 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 	}
 	program, err := os.Executable()
 	if err == nil {
-		h := launch.Hook{Program: cmdenv.ShellQuote(program), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
+		h := launch.Hook{Program: shortLived + cmdenv.ShellQuote(program), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
 		err = command.InstallHook(ctx, o.client, h)
 	}
 	if err != nil {
