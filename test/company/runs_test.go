@@ -101,6 +101,8 @@ func TestRuns(t *testing.T) {
 	wantText(t, git.Git(repository, "cat-file", "-s", "main:blob"), "2000000")
 	wantText(t, page, "refs/heads/main", main, git.Ref(repository, "refs/heads/main"))
 
+	wantText(t, ada.creto(t, "usage", "cost", "--group-by", "repository"), strings.TrimSuffix(repository, ".git"))
+
 	s := c.verifyRun(t, ada.shell, "12.creto-run", "Fix ticket 12")
 	var got []string
 	for _, a := range slices.Concat(s.ToolCalls, s.Pushes, s.OtherActions) {
