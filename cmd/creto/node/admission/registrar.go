@@ -23,7 +23,7 @@ func (r Registrar) RegisterService(d *grpc.ServiceDesc, impl any) {
 	}
 	for _, m := range d.Methods {
 		add(grpc.StreamDesc{StreamName: m.MethodName, Handler: func(srv any, stream grpc.ServerStream) error {
-			resp, err := m.Handler(srv, stream.Context(), stream.RecvMsg, nil)
+			resp, err := m.Handler(srv, stream.Context(), stream.RecvMsg, fitPage)
 			if err != nil {
 				return err
 			}
