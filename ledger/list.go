@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -30,7 +32,8 @@ type Query struct {
 	Key     nhi.KeyID
 	Outcome *verify.OutcomeCode
 	Topic   Topic
-	Related *Related // widens Agent
+	Related *Related  // widens Agent
+	Kinds   *[]string // any of them; a pointer keeps Query comparable
 
 	FromTime, ToTime   int64  // commit times: from ≤ t < to; a ToTime of 0 is open
 	FromIndex, ToIndex uint64 // from ≤ index < to; a ToIndex of 0 is open
@@ -204,6 +207,7 @@ func (s *Snapshot) window(slot uint32, q *Query) (lo, hi uint64, err error) {
 func (q *Query) matches(e *StoredEvent) bool {
 	l := e.Leaf
 	return (q.Kind == "" || l.Kind == q.Kind) && (q.Link.IsZero() || l.Link == q.Link) &&
+		(q.Kinds == nil || slices.Contains(*q.Kinds, l.Kind)) &&
 		(q.Outcome == nil || l.Outcome.Code == *q.Outcome) && (q.Key.IsZero() || e.Signature != nil && e.Signature.Key == q.Key)
 }
 
@@ -248,6 +252,12 @@ func (q *Query) postings(slot uint32) (fields [][]store.Posting) {
 	}
 	if q.Kind != "" {
 		add(store.ByKind, store.TextTerm(q.Kind))
+	}
+	if q.Kinds != nil {
+		fields = append(fields, nil)
+		for _, kind := range *q.Kinds {
+			widen(store.ByKind, store.TextTerm(kind))
+		}
 	}
 	if q.Outcome != nil {
 		add(store.ByOutcome, store.Term{byte(*q.Outcome)})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	calls "github.com/creto-systems/creto/internal/activity"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/timeline"
 	"github.com/creto-systems/creto/ledger"
@@ -34,6 +35,7 @@ type denialsPage struct {
 	Rows    []denial
 	Next    uint64 // the "before" of the next page, or 0
 	Partial bool   // the search stopped before it had filled the page
+	Unread  int    // rows that did not match, but whose arguments could not be searched
 
 	Arguments       bool // the person can read those of every denial
 	SecurityGranted bool // so can the security role
@@ -74,7 +76,25 @@ func (c *Console) showDenials(r *request) error {
 		}
 		p.Problem, code = e.Message, e.Status
 	}
+	if r.wantsCSV() && p.Problem == "" {
+		return p.writeCSV(r)
+	}
 	return c.render(r, "denials", page{Title: "Denials", Section: "denials", Status: code, Data: p})
+}
+
+func (p *denialsPage) writeCSV(r *request) error {
+	if p.Partial {
+		return failure(http.StatusBadRequest, "An export reads about %d denials at most. Choose a shorter period.", maxExportedActions)
+	}
+	var rows [][]string
+	for _, d := range p.Rows {
+		rows = append(rows, []string{strconv.FormatUint(d.Index, 10), csvTime(d.Time), d.Owner.Name, d.Agent.Name, d.Action.String(), d.Cause, d.Note})
+	}
+	name := "denials"
+	if p.Unread > 0 {
+		name += "-some-not-searched"
+	}
+	return r.writeCSV(name, []string{"index", "time", "person", "agent", "action", "cause", "note"}, rows)
 }
 
 func (c *Console) searchDenials(r *request, p *denialsPage) error {
@@ -86,16 +106,24 @@ func (c *Console) searchDenials(r *request, p *denialsPage) error {
 	if err != nil {
 		return err
 	}
-	for range denialBatches {
+	batches := denialBatches
+	if r.wantsCSV() {
+		batches, period.ToIndex = maxExportedActions/denialBatch, 0
+	}
+	for range batches {
 		var batch []denial
 		if batch, p.Next, err = c.readDenials(r, period, p.Arguments); err != nil {
 			return err
 		}
 		for _, d := range batch {
-			if !matchesPrefixes(search, strings.Join([]string{d.Agent.Name, d.Owner.Name, d.Action.String(), d.Cause}, " ")) {
+			if search != "" && !calls.Match(search, strings.Join([]string{d.Agent.Name, d.Owner.Name, d.Action.String(), d.Cause, calls.Values(d.arguments)}, " ")) {
+				if d.Note != "" {
+					p.Unread++
+				}
 				continue
 			}
-			if len(p.Rows) == denialsPerPage {
+			d.arguments, d.event, d.approval = nil, nil, nil // an export keeps many rows
+			if len(p.Rows) == denialsPerPage && !r.wantsCSV() {
 				p.Next = d.Index + 1
 				return nil
 			}

@@ -36,6 +36,7 @@ type denial struct {
 	Action         timeline.Sentence
 	Note           string // why Action lacks the arguments
 	Cause          string // the rule or the person
+	arguments      []byte // that the person may read
 
 	event    *ledger.StoredEvent
 	approval *oversight.Approval // that a person denied
@@ -96,6 +97,8 @@ func (c *Console) readDenials(r *request, period ledger.Query, arguments bool) (
 				view := &cretov1.EventView{Index: e.Index, Leaf: e.Raw}
 				if readable {
 					view.Payload, view.Detail = e.Payload, e.Detail
+				} else {
+					d.Note = "Arguments hidden"
 				}
 				others, views = append(others, d), append(views, view)
 			}
@@ -175,6 +178,7 @@ func (d *denial) describeRequest(r *request, state *approvalapi.State, readable 
 		d.Note = "The arguments were erased or not stored"
 	}
 	summary := display.Summarize(shown)
+	d.arguments = shown.Parameters
 	d.Action = timeline.Sentence{{Text: "Tried to "}, {Text: summary.Action, HTML: summary.HTML()}}
 	return true
 }

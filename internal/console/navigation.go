@@ -15,6 +15,8 @@ var sections = []struct {
 	{"", "overview", "Overview", signedIn},
 	{"", "approvals", "Approvals", readRequests},
 	{"Fleet", "agents", "Agents", readAgents},
+	{"Fleet", "activity", "Activity", readRequests},
+	{"Fleet", "sessions", "Sessions", readSpend},
 	{"Fleet", "timeline", "Timeline", readEvents},
 	{"Fleet", "denials", "Denials", readDenials},
 	{"Fleet", "sandboxes", "Sandboxes", readSandboxes},

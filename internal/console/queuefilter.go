@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
+	calls "github.com/creto-systems/creto/internal/activity"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/nhi"
@@ -67,7 +67,7 @@ func (f *queueFilter) matches(state *approvalapi.State, a *oversight.Approval) b
 	inView := f.owners != a.Owner.IsZero() || a.Owner == f.viewer && a.State == kind.StatePending
 	return inView && (f.waitingFor.IsZero() || kind.HasID(a.Eligible, f.waitingFor)) && (f.state == 0 || a.State == f.state) &&
 		(f.agent.IsZero() || a.Agent == f.agent) && (f.operation == "" || a.Action.Operation == f.operation) &&
-		(f.search == "" || matchesPrefixes(f.search, requestSearchText(state, a)))
+		(f.search == "" || calls.Match(f.search, requestSearchText(state, a)))
 }
 
 func requestSearchText(state *approvalapi.State, a *oversight.Approval) string {
@@ -78,22 +78,6 @@ func requestSearchText(state *approvalapi.State, a *oversight.Approval) string {
 	text += " " + state.Summary(a).Action + " " + display.Excerpt(state.Reason(a), maxQueueReason)
 	state.Omitted() // or the first row would report what the search left out
 	return text
-}
-
-// matchesPrefixes reports whether each term of a search starts a word of a text, in any case.
-func matchesPrefixes(search, text string) bool {
-	text = strings.ToLower(text)
-	starts := func(term string) bool {
-		inWord := false
-		for i, r := range text {
-			if !inWord && strings.HasPrefix(text[i:], term) {
-				return true
-			}
-			inWord = unicode.IsLetter(r) || unicode.IsDigit(r)
-		}
-		return false
-	}
-	return !slices.ContainsFunc(strings.Fields(strings.ToLower(search)), func(term string) bool { return !starts(term) })
 }
 
 // list returns up to limit requests, newest first, and the cursor of the older ones or 0. It reads one

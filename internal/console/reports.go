@@ -166,6 +166,23 @@ func (c *Console) eventsPage(r *request) error {
 	})
 }
 
+// searchPage returns the handler of the Activity or the Sessions page.
+func (c *Console) searchPage(template string, p page) handler {
+	return func(r *request) error {
+		name := template
+		if r.scripted() && r.Method == http.MethodPost {
+			name += "#step"
+		}
+		return renderReport(c, r, name, p, func(reader *report.Reader) (*report.Activity, error) {
+			period, err := denialPeriod(r)
+			if err != nil {
+				return new(report.Activity), err
+			}
+			return reader.Activity(r.Context(), r.Form, period.FromTime, period.ToTime, template == "sessions")
+		})
+	}
+}
+
 func (c *Console) eventPage(r *request) error {
 	index, err := strconv.ParseUint(r.PathValue("index"), 10, 64)
 	if err != nil {

@@ -26,12 +26,12 @@ var layers = []struct {
 		"a product may import only itself and shared packages; move the code that both need to a shared package",
 	},
 	{
-		[]string{"evidence", "team", "timeline"},
-		"evidence, team and timeline may import only products and shared packages",
+		[]string{"activity", "evidence", "team", "timeline"},
+		"activity, evidence, team and timeline may import only products and shared packages",
 	},
 	{
 		[]string{"audit", "console", "manifest", "ocsf", "ops", "reconcile"},
-		"a package that spans products may import only evidence, team, timeline, products and shared packages",
+		"a package that spans products may import only activity, evidence, team, timeline, products and shared packages",
 	},
 }
 

@@ -48,8 +48,8 @@ func TestLayers(t *testing.T) {
 		library  = "a library may import only other libraries within internal, because lower layers import it"
 		shared   = "a shared package may import only other shared packages and libraries within internal"
 		product  = "a product may import only itself and shared packages; move the code that both need to a shared package"
-		evidence = "evidence, team and timeline may import only products and shared packages"
-		spanning = "a package that spans products may import only evidence, team, timeline, products and shared packages"
+		evidence = "activity, evidence, team and timeline may import only products and shared packages"
+		spanning = "a package that spans products may import only activity, evidence, team, timeline, products and shared packages"
 	)
 	for _, c := range []struct{ from, to, broken string }{
 		{"lib/table", "lib/textfile", ""},

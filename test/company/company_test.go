@@ -32,6 +32,7 @@ var chapters = []chapter{
 	{name: "the call is resolved", story: callIsResolved},
 	{name: "month end", story: monthEnd},
 	{name: "an investigation", story: investigation},
+	{name: "a search for a command", story: searchForCommand},
 	{name: "a host is replaced", story: hostIsReplaced},
 	{name: "a restore is tested", story: restoreIsTested},
 	{name: "every host is lost", story: everyHostIsLost},

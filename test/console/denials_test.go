@@ -3,6 +3,7 @@
 package console
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -38,7 +39,7 @@ func testDenials(t *testing.T, d *devCluster) {
 	api, _, _ := strings.Cut(d.vars["CRETO_API_URL"], ",")
 	tokens := map[string]string{"coder": d.creto(t, "agent", "env", "coder", "--api", "-q"), "other": d.creto(t, "agent", "env", "other", "--api", "-q")}
 	ask := func(agent, operation, command string) string {
-		body, err := json.Marshal(map[string]any{"idempotency_key": command, "action": map[string]any{
+		body, err := json.Marshal(map[string]any{"idempotency_key": fmt.Sprintf("%.100s", command), "execution_id": rand.Text(), "action": map[string]any{
 			"operation": operation, "resource": "repo", "erasable": true, "parameters": fmt.Sprintf(`{"command": %q}`, command),
 		}})
 		check(t, err)
@@ -115,7 +116,18 @@ func testDenials(t *testing.T, d *devCluster) {
 	if page := rows(security, "denials", 50, "Rule no-deletes", "Arguments hidden", "a tenant admin adds"); strings.Contains(page, "shred") || strings.Contains(page, "leftpad") || strings.Contains(page, "large") {
 		t.Error("the security role reads arguments without a grant")
 	}
-	rows(security, "denials?q=force", 0)
+	if page := rows(security, "denials?q=force", 0, "Not searched: the arguments of 109 denials"); strings.Contains(page, "No matching") {
+		t.Error("the page reports no matches for arguments that it did not search")
+	}
+	for v, want := range map[*viewer]int{admin: 105, security: 0} {
+		if file := v.get("denials?format=csv&before=1", 200); strings.Count(file, "Tried to") != 109 || strings.Count(file, "shred") != want {
+			t.Errorf("want every denial, and %d with the command:\n%s", want, file)
+		}
+	}
+	for i := range 10 { // more than one request of a search reads, so the Activity page must continue by itself
+		ask("other", "tool.Large", fmt.Sprint(i, strings.Repeat(" padding", 125_000)))
+	}
+	admin.get("activity?q=shred", 200, "Matches: 0.", "Not searched yet")
 	d.runScript(t, "denials.mjs")
 	publish(denyingRules + rule)
 	rows(security, "denials", 50, "shred file104", "git push --force", "npm install leftpad", "call large")

@@ -91,7 +91,7 @@ var products = map[string]product{
 		tests: []string{"test/{company,console}", guides + "console.md", serverPackage + "/{approval*,channels*,member_role,signin*}_test.go"},
 	},
 	"timeline": { // its fields also appear in "creto event get" and in forwarded events
-		code: []string{"internal/timeline"},
+		code: []string{"internal/activity", "internal/timeline"},
 		tests: []string{
 			"test/console", scripts + "{agent,forward*,message_billing,quota,strict}.txt", guides + "{console,policies,siem}.md", "test/deploy",
 		},

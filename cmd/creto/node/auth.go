@@ -182,6 +182,8 @@ var methods = map[string]rule{
 	cretov1.ToolService_FilterOperations_FullMethodName: of(roles.UsageRecord),
 	cretov1.ToolService_PrepareApproval_FullMethodName:  of(roles.ApprovalRead),
 
+	cretov1.ActivityService_SearchToolCalls_FullMethodName: of(roles.ApprovalRead), // see activityReader
+
 	cretov1.ChannelService_ListChannels_FullMethodName: of(roles.PolicyRead),
 	cretov1.ExpiryService_ListExpiring_FullMethodName:  of(roles.IdentityRead),
 
@@ -298,7 +300,7 @@ func more(req any) []roles.Action {
 		out = append(out, roles.EventPayload)
 	}
 	// A session is named in event bodies, so searching for one reveals part of them.
-	if r, ok := req.(interface{ GetFilter() *cretov1.EventFilter }); ok && r.GetFilter().GetSession() != "" {
+	if r, ok := req.(interface{ GetFilter() *cretov1.EventFilter }); ok && r.GetFilter().GetSession() != "" && !listsCalls(req) {
 		out = append(out, roles.EventPayload)
 	}
 	if r, ok := req.(interface{ GetWithAddenda() bool }); ok && r.GetWithAddenda() {

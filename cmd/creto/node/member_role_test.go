@@ -140,6 +140,7 @@ func (s *memberTenant) testEveryRPC(t *testing.T) {
 		r["ListCredentials"] = &cretov1.ListCredentialsRequest{Tenant: tenant, Holder: p.agent.id[:]}
 		r["ListApprovals"] = &cretov1.ListApprovalsRequest{Tenant: tenant, Involving: p.id[:]}
 		r["PrepareApproval"] = prepareRequest(s.Tenant, p.id)
+		r["SearchToolCalls"] = &cretov1.SearchToolCallsRequest{Tenant: tenant, Owner: p.id[:]}
 		r["GetApprovalEvidence"] = &cretov1.GetApprovalEvidenceRequest{Tenant: tenant, RequestId: p.agent.approval}
 		r["ListSandboxSamples"] = &cretov1.ListSandboxSamplesRequest{Tenant: tenant, Claim: runs.start(p.agent).id}
 		return r

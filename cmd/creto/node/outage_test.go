@@ -297,6 +297,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "ApprovalService.CommentOnApproval", as: holder, req: &cretov1.CommentOnApprovalRequest{Tenant: tenant, Text: "text"}},
 		{row: "ToolService.FilterOperations", as: holder, req: &cretov1.FilterOperationsRequest{Tenant: tenant}},
 		{row: "ToolService.PrepareApproval", as: token, req: &cretov1.PrepareApprovalRequest{Tenant: tenant, Agent: tenant, Action: pay}},
+		{row: "ActivityService.SearchToolCalls", as: token, req: &cretov1.SearchToolCallsRequest{Tenant: tenant}},
 
 		{row: "MessageService.GetMailboxKeys", as: token, req: &cretov1.GetMailboxKeysRequest{Tenant: tenant, Agent: tenant}},
 		{row: "MessageService.FetchMessages", as: token, req: &cretov1.FetchMessagesRequest{Tenant: tenant, Agent: tenant}},

@@ -162,6 +162,7 @@ func (s *strictTenant) requestsFor(a *strictAgent) map[protoreflect.Name]proto.M
 		"ListApprovals":    &cretov1.ListApprovalsRequest{Tenant: tenant, Agent: a.id[:]},
 		"DescribeApproval": &cretov1.DescribeApprovalRequest{Tenant: tenant, RequestId: a.approval},
 		"PrepareApproval":  prepareRequest(s.Tenant, a.id),
+		"SearchToolCalls":  &cretov1.SearchToolCallsRequest{Tenant: s.Tenant[:], Agent: a.id[:]},
 		"GetSandbox":       run,
 		"AwaitSandbox":     run,
 		"ListSandboxes":    &cretov1.ListSandboxesRequest{Tenant: tenant, Agent: a.id[:]},

@@ -267,6 +267,9 @@ func query(f *cretov1.EventFilter) (ledger.Query, error) {
 	if f.GetSession() != "" {
 		q.Topic = domains.SessionTopic(f.GetSession())
 	}
+	if len(f.GetKinds()) > 0 {
+		q.Kinds = &f.Kinds
+	}
 	if f.GetWithRelated() {
 		q.Related = new(ledger.Related)
 	}

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
+	"github.com/creto-systems/creto/internal/activity"
 	"github.com/creto-systems/creto/internal/oversight/budgetrequest"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/ledger"
@@ -167,6 +168,9 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterReconciliationServiceServer(g, &reconciliationService{gateway: &gatewayService{s: s}})
 	cretov1.RegisterEvidenceServiceServer(g, &evidenceService{s: s})
 	cretov1.RegisterToolServiceServer(g, newToolService(s))
+	cretov1.RegisterActivityServiceServer(g, &activity.Service{
+		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, ReaderOf: activityReader,
+	})
 	cretov1.RegisterMCPRelayServiceServer(g, newMCPRelay(s))
 	cretov1.RegisterSignInServiceServer(g, s.newAccessService())
 	cretov1.RegisterChannelServiceServer(g, s.channels)

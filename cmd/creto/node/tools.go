@@ -1,8 +1,15 @@
 package node
 
 import (
+	"context"
+
 	"github.com/creto-systems/creto/cmd/creto/node/domains"
+	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
+	"github.com/creto-systems/creto/internal/activity"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/toolapi"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 )
 
 // newToolService wires ToolService to the node.
@@ -11,4 +18,21 @@ func newToolService(s *Server) *toolapi.Service {
 		Approvals: s.newApprovalService(), Oversight: s.domains.Oversight, Token: (&gatewayService{s: s}).token, Policies: domains.CompiledPolicies(),
 		Tokens: newTokenIssuer(s),
 	})
+}
+
+// activityReader returns the caller's right to arguments, as GetEvent and DescribeApproval grant it.
+func activityReader(ctx context.Context, state *approvalapi.State) activity.Reader {
+	own := owndata.State{View: state.View, Snapshot: state.Log(), Now: state.Log().Time()}
+	viewers := ctx.Value(callKey{}).(*call).viewersIn(own)
+	return activity.Reader{
+		OwnOnly: viewerOf(ctx) != nil, All: allows(ctx, roles.EventAddenda), Requests: allows(ctx, roles.ApprovalRead),
+		Reads: func(e *ledger.StoredEvent) (bool, error) {
+			for _, viewer := range viewers {
+				if ok, err := viewer.ReadsEvent(own, e); ok || err != nil {
+					return ok, err
+				}
+			}
+			return false, nil
+		},
+	}
 }

@@ -97,7 +97,7 @@ func (e Event) State() string {
 	return stateOf(e.Outcome)
 }
 
-// Events searches the log. The query can have kind, agent or person, outcome, from, to and cursor.
+// Events searches the log. The query can have kind, changes, agent or person, outcome, from, to and cursor.
 // Housekeeping events are omitted unless it has housekeeping or kind.
 func (r *Reader) Events(ctx context.Context, q url.Values) (*Events, error) {
 	return r.searchEvents(ctx, q, q.Get("cursor"), pageSize)
@@ -135,6 +135,7 @@ func (r *Reader) searchEvents(ctx context.Context, q url.Values, cursor string, 
 	}
 	var views []*cretov1.EventView
 	req := &cretov1.ListEventsRequest{Tenant: r.tenant[:], Filter: filter, NewestFirst: true, Cursor: cursor, PageSize: uint32(max(size, minListSize))}
+	req.WithoutSignatures = true // they are most of an event, and no row shows them
 	for calls := 1; page.Next == ""; calls++ {
 		res, err := log.List(ctx, req)
 		if err != nil {
@@ -167,6 +168,9 @@ func bodyOf(view *cretov1.EventView) []byte {
 
 func (r *Reader) eventFilter(ctx context.Context, q url.Values) (*cretov1.EventFilter, error) {
 	f := &cretov1.EventFilter{Kind: strings.TrimSpace(q.Get("kind")), Outcome: q.Get("outcome")}
+	if q.Get("changes") != "" {
+		f.Kinds = kinds.Changes
+	}
 	if f.Outcome == otherRefusal {
 		f.Outcome = ""
 	} else if _, ok := verify.ParseOutcomeCode(f.Outcome); f.Outcome != "" && !ok {

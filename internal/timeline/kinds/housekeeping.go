@@ -22,6 +22,14 @@ var housekeeping = []string{
 	access.RotateTokens, message.Prekeys, sandbox.Offer, sandbox.Allocated, sandbox.Sample, sandbox.Token,
 }
 
+// Changes are the kinds that change roles, budgets or policy.
+var Changes = []string{
+	ledger.KindRoleSet, ledger.KindTenantDelegate, ledger.KindTenantMemberDefault, ledger.KindTenantStrict,
+	access.GroupRoles, access.Rules, access.SCIMMember, oversight.SetApprover, oversight.SetManagers,
+	meter.Set, meter.Raise, meter.Share, meter.Credit, oversight.BudgetRequest, oversight.Closed,
+	oversight.Publish, oversight.SetTeam, oversight.Stop,
+}
+
 // Housekeeping reports whether an event is routine upkeep, such as a token refresh or a spare
 // reservation. No refused event is, except a spare.
 func Housekeeping(leaf *verify.Leaf, body []byte) bool {

@@ -892,7 +892,9 @@ type EventFilter struct {
 	// that a node signed for the identity, and changes to its status, keys, roles and delegations.
 	WithRelated bool `protobuf:"varint,13,opt,name=with_related,json=withRelated,proto3" json:"with_related,omitempty"`
 	// Matches the model calls and approval requests that name this session; feature level 4.
-	Session       string `protobuf:"bytes,14,opt,name=session,proto3" json:"session,omitempty"`
+	Session string `protobuf:"bytes,14,opt,name=session,proto3" json:"session,omitempty"`
+	// Matches any of these kinds. Older servers ignore it.
+	Kinds         []string `protobuf:"bytes,15,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1023,6 +1025,13 @@ func (x *EventFilter) GetSession() string {
 		return x.Session
 	}
 	return ""
+}
+
+func (x *EventFilter) GetKinds() []string {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
 }
 
 type ListEventsRequest struct {
@@ -1331,7 +1340,7 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\x12max_addendum_bytes\x18\x05 \x01(\rR\x10maxAddendumBytes\"e\n" +
 	"\x10GetEventResponse\x12)\n" +
 	"\x05event\x18\x01 \x01(\v2\x13.creto.v1.EventViewR\x05event\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xc9\x03\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe9\x03\n" +
 	"\vEventFilter\x12\x1b\n" +
 	"\x04kind\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18@R\x04kind\x12\x1d\n" +
 	"\x05agent\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05agent\x12\x1d\n" +
@@ -1350,7 +1359,8 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"from_index\x18\v \x01(\x04R\tfromIndex\x12\x19\n" +
 	"\bto_index\x18\f \x01(\x04R\atoIndex\x12!\n" +
 	"\fwith_related\x18\r \x01(\bR\vwithRelated\x12\"\n" +
-	"\asession\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x02R\asession\"\x87\x03\n" +
+	"\asession\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x02R\asession\x12\x1e\n" +
+	"\x05kinds\x18\x0f \x03(\tB\b\xbaH\x05\x92\x01\x02\x10@R\x05kinds\"\x87\x03\n" +
 	"\x11ListEventsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12-\n" +
 	"\x06filter\x18\x02 \x01(\v2\x15.creto.v1.EventFilterR\x06filter\x12%\n" +

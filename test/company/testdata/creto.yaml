@@ -22,7 +22,7 @@ mcp_servers:
   - {name: wiki, url: "{{.Wiki}}", key_file: wiki.key}
 archive: file://{{.Archive}}
 backups: file://{{.Backups}}
-roles: {auditor: [audit], finance: [fin], investigator: [secops]}
+roles: {auditor: [audit], finance: [fin, controlling], investigator: [secops, incidents]}
 retention: {arguments: 400d}
 drain: {delay: 0s} # the load balancer retries a refused connection
 

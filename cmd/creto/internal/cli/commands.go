@@ -61,7 +61,7 @@ func addCommands(root *cobra.Command, env *cmdenv.Env) {
 		channel.NewChannelCmd(env), sandbox.NewSandboxCmd(env),
 		sandbox.NewSandboxNodeCmd(env))
 	add("Audit and retention",
-		ledger.NewEventCmd(env), ledger.NewLedgerCmd(env), ledger.NewAuditCmd(env), ledger.NewVerifyCmd(env),
+		agent.NewActivityCmd(env), ledger.NewEventCmd(env), ledger.NewLedgerCmd(env), ledger.NewAuditCmd(env), ledger.NewVerifyCmd(env),
 		ledger.NewMonitorCmd(env), ledger.NewRetentionCmd(env), ledger.NewEraseCmd(env))
 	add("Declarative configuration", apply.NewDiffCmd(env), apply.NewApplyCmd(env), apply.NewExportCmd(env))
 	add("Cluster operations",

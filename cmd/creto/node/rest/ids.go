@@ -28,7 +28,7 @@ var texts = map[string]bool{
 	"command": true, "directory": true, "isolation": true, "network": true, "path": true, "processid": true, "secrets": true, "template": true,
 	"action": true, "digest": true, "image": true, "provenancebuilder": true, "uploadid": true, "dependsonsuite": true,
 	"callid": true, "conversation": true, "groupvalues": true, "newidempotencykey": true, "operations": true, "session": true,
-	"newpath": true, "requestid": true, "transferid": true, "identitytokenserver": true, "hookclient": true,
+	"kinds": true, "newpath": true, "requestid": true, "transferid": true, "identitytokenserver": true, "hookclient": true,
 	"humantext": true, "accounttext": true, "agenttext": true, "customertext": true, "linkidtext": true, "ownertext": true, "tenanttext": true,
 }
 

@@ -79,6 +79,7 @@ var memberRules = map[string]rule[*Member]{
 	cretov1.ToolService_PrepareApproval_FullMethodName:      typed((*Member).prepareApproval),
 
 	cretov1.EvidenceService_GetApprovalEvidence_FullMethodName: typed((*Member).getApprovalEvidence),
+	cretov1.ActivityService_SearchToolCalls_FullMethodName:     typed((*Member).searchToolCalls),
 
 	cretov1.SandboxService_GetSandbox_FullMethodName:                typed((*Member).getSandbox),
 	cretov1.SandboxSessionService_ListSandboxSamples_FullMethodName: typed((*Member).getSandbox),
@@ -146,6 +147,10 @@ func (m *Member) prepareApproval(_ State, r *cretov1.PrepareApprovalRequest) boo
 	return idOf(r.GetAgent()) == m.ID
 }
 
+func (m *Member) searchToolCalls(_ State, r *cretov1.SearchToolCallsRequest) bool {
+	return narrow(&r.Owner, m.ID)
+}
+
 func (m *Member) listEvents(s State, r *cretov1.ListEventsRequest) bool {
 	r.Filter = cmp.Or(r.Filter, new(cretov1.EventFilter))
 	return m.allowEscalations(s, r.Filter) || m.narrowEvents(s, r.Filter)
@@ -170,7 +175,7 @@ func (m *Member) narrowEvents(s State, f *cretov1.EventFilter) bool {
 	case len(f.GetHuman()) > 0:
 	case byAgent || strings.HasPrefix(f.GetKind(), "system."):
 		return m.load(s) != nil
-	case f.GetSession()+f.GetOutcome() != "" && m.load(s).IsManager():
+	case f.GetSession()+f.GetOutcome() != "" && len(owned.ManagedTeams(s.View, m.ID)) > 0 && m.load(s).IsManager():
 		return true
 	}
 	return narrow(&f.Human, m.ID)

@@ -62,6 +62,7 @@ var rules = map[string]rule[Owner]{
 	cretov1.ToolService_PrepareApproval_FullMethodName:      typed(Owner.prepareApproval),
 
 	cretov1.EvidenceService_GetApprovalEvidence_FullMethodName: typed(Owner.getApprovalEvidence),
+	cretov1.ActivityService_SearchToolCalls_FullMethodName:     typed(Owner.searchToolCalls),
 
 	cretov1.MessageService_GetMailboxKeys_FullMethodName:  nil, // public keys
 	cretov1.MessageService_FetchMessages_FullMethodName:   typed(Owner.fetchMessages),
@@ -113,6 +114,10 @@ func (o Owner) listEvents(_ State, r *cretov1.ListEventsRequest) bool {
 	}
 	r.Filter.WithRelated = false
 	return narrow(&r.Filter.Agent, o.ID)
+}
+
+func (o Owner) searchToolCalls(_ State, r *cretov1.SearchToolCallsRequest) bool {
+	return narrow(&r.Agent, o.ID)
 }
 
 func (o Owner) tailEvents(_ State, r *cretov1.TailEventsRequest) bool {

@@ -1,0 +1,38 @@
+package activity
+
+import "testing"
+
+func TestMatch(t *testing.T) {
+	const arguments = `{"command":"cd api\nRM -rf \"prod.env\" 顧客名簿","content":"format notes.txt",` +
+		`"edits":[{"filePath":"/src/a.go"}],"id":12345678901234567890,"none":null}`
+	words, files := Values([]byte(arguments)), Values([]byte(arguments), fileArguments...)
+	for search, want := range map[string][2]bool{
+		"":                     {true, true},
+		"-rf rm":               {true, true}, // after an escaped line break
+		`"prod.env"`:           {true, true},
+		".env":                 {true, true},
+		"名簿":                   {true, true},
+		"src/a.go":             {true, true},
+		"notes.txt":            {true, false},
+		"12345678901234567890": {true, false},
+		"rmat":                 {false, false},
+		"rm absent":            {false, false},
+		"command":              {false, false},
+		"nil":                  {false, false},
+	} {
+		if got := [2]bool{Match(search, words), Match(search, files)}; got != want {
+			t.Errorf("%q: got %v as words and as a file, want %v", search, got, want)
+		}
+	}
+}
+
+func TestQueueSearchMatchesPrefixes(t *testing.T) {
+	for search, want := range map[string]bool{
+		"support": true, "SHELL": true, "support-a exec": true, "shell.ex": true, "#20": true,
+		"port": false, "support pay": false,
+	} {
+		if got := Match(search, "support-agent tool.shell.exec #20"); got != want {
+			t.Errorf("%q: got %t, want %t", search, got, want)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package activity
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/creto-systems/creto/internal/lib/rpcarg"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Session is the usage of one session ID in a period. Started, Person and Agent are those
+// of its first model call in the period, and zero if no gateway made one.
+type Session struct {
+	ID        string `json:"session"`
+	Started   string `json:"started,omitzero"`
+	StartedNs int64  `json:"-"`
+	Person    nhi.ID `json:"person,omitzero" table:"identity"`
+	Agent     nhi.ID `json:"agent,omitzero" table:"identity"`
+	Cost      string `json:"cost"`
+	Currency  string `json:"currency"`
+}
+
+// QuietID returns what the CLI prints with --quiet.
+func (s Session) QuietID() string { return s.ID }
+
+// Pricer runs a cost query.
+type Pricer func(context.Context, *cretov1.QueryCostRequest) (*cretov1.QueryCostResponse, error)
+
+// Sessions returns a page of sessions, the most expensive first. By default, the period starts
+// at midnight UTC before its last 24 hours, so that pages share the node's cached result.
+func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, err error) {
+	offset, err := strconv.Atoi(cmp.Or(s.Cursor, "0"))
+	if err != nil || offset < 0 {
+		return nil, rpcarg.ErrCursor
+	}
+	const day = int64(24 * time.Hour)
+	s.Cursor, s.From = "", cmp.Or(s.From, (cmp.Or(s.To, time.Now().UnixNano())/day-1)*day)
+	cost, err := price(ctx, &cretov1.QueryCostRequest{
+		Tenant: s.Tenant, Owner: s.Person, Account: s.Team, FromTimeNs: s.From, ToTimeNs: s.To,
+		GroupBy: []string{kind.DimSession}, AtTimeOfUse: true, TopAccounts: new(uint32),
+	})
+	if err != nil {
+		return nil, err
+	}
+	groups := slices.DeleteFunc(cost.Groups, func(g *cretov1.GroupCost) bool { return g.Values[0] == "" })
+	s.noteIf(true, "Sessions in the period from %s: %d.", formatTime(s.From), len(groups))
+	s.noteIf(!cost.Exact, "The list is incomplete: %s.", cost.Why)
+	s.noteIf(slices.ContainsFunc(groups, (*cretov1.GroupCost).GetUnpriced), "Some costs exclude usage that has no price.")
+	groups = groups[min(offset, len(groups)):]
+	if len(groups) > s.Limit {
+		groups, s.Cursor = groups[:s.Limit], strconv.Itoa(offset+s.Limit)
+	}
+	for _, group := range groups {
+		session := Session{ID: group.Values[0], Cost: group.Amount, Currency: cost.Currency}
+		if err := s.findStart(ctx, &session, cost.Links); err != nil {
+			return nil, err
+		}
+		page = append(page, session)
+	}
+	return page, nil
+}
+
+func (s *Search) findStart(ctx context.Context, session *Session, links []*cretov1.LinkCost) error {
+	res, err := cretov1.NewEventServiceClient(s.Conn).ListEvents(ctx, &cretov1.ListEventsRequest{
+		Tenant: s.Tenant, PageSize: 1, Consistency: cretov1.Consistency_CONSISTENCY_STALE,
+		WithPayload: true, WithoutSignatures: true, // the form that the finance role may use
+		Filter: &cretov1.EventFilter{Kind: kind.CallReserve, Session: session.ID, Human: s.Person, FromTimeNs: s.From, ToTimeNs: s.To},
+	})
+	if err != nil || len(res.Events) == 0 {
+		return err
+	}
+	leaf, err := verify.DecodeLeaf(res.Events[0].Leaf)
+	if err != nil {
+		return err
+	}
+	session.Started, session.StartedNs, session.Agent = formatTime(leaf.Time), leaf.Time, leaf.Agent
+	id := leaf.Link[:]
+	for _, link := range slices.Backward(links) { // parents come first, so this climbs to the root
+		if len(id) > 0 && slices.Equal(link.LinkId, id) {
+			session.Person, id = names.ToID(link.Issuer), link.Parent
+		}
+	}
+	return nil
+}
