@@ -77,6 +77,7 @@ func (s *memberTenant) adaPath(t *testing.T, route string, request uint64) strin
 		"/approvals":       "?view=all",
 		"/changes":         "?after=0",
 		"/models/show":     "?model=small",
+		"/suggest":         "?kind=people+agents+teams",
 		"/timeline":        "?agent=" + agent.id.String(),
 		"/timeline/totals": "?agent=" + agent.id.String(),
 	}[route]

@@ -50,7 +50,7 @@ func (s *managerTenant) testPages(t *testing.T) {
 		"overview": "55.00", "budgets": "ada_l-account", "spend": "ada_l-agent", "spend?mine=1": "Your agents only",
 		"spend?agent=" + agent: "0.003", "spend?link=" + s.ada.agent.link.String(): "0.003",
 		"agents": "ada_l-agent", "agents?q=ada": "ada_l-agent", "agents/" + agent: "engineering",
-		"timeline": "ada_l-agent", "timeline?agent=ada_l-agent": "2 requests that you cannot read",
+		"suggest?kind=agents": "ada_l-agent", "timeline?agent=ada_l-agent": "2 requests that you cannot read",
 		fmt.Sprint("calls/", s.ada.open): "ada_l-agent", fmt.Sprint("events/", s.request): "do not permit reading it",
 	} {
 		body := get(200, page, nil)
