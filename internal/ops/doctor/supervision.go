@@ -46,6 +46,13 @@ func (s *Supervision) survey(ctx context.Context, c policy.Cluster) error {
 	if err != nil {
 		return err
 	}
+	var accounts []nhi.ID
+	for _, one := range list {
+		accounts = append(accounts, one.by.Account)
+	}
+	if c, err = c.Preload(ctx, accounts); err != nil {
+		return err
+	}
 	uncovered := make([]bool, len(list))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentTries)

@@ -28,6 +28,8 @@ import (
 type Cluster struct {
 	Conn   grpc.ClientConnInterface
 	Tenant nhi.ID
+
+	preloaded map[nhi.ID]*cretov1.GetAuthorityResponse // by account
 }
 
 // Published returns the tenant's policy, and its epoch, which is 0 for the default policy.
@@ -203,6 +205,9 @@ func (c Cluster) Explain(ctx context.Context, p *Policy, by Requester, a Action)
 
 // authority reads a requester's delegation and the ancestors of accounts.
 func (c Cluster) authority(ctx context.Context, by Requester, accounts ...nhi.ID) (*cretov1.GetAuthorityResponse, error) {
+	if auth := c.preloaded[by.Account]; auth != nil && by.ID.IsZero() {
+		return auth, nil
+	}
 	rpc := cretov1.NewIdentityServiceClient(c.Conn)
 	req := &cretov1.GetAuthorityRequest{Tenant: c.Tenant[:], Identity: by.ID[:], ReadTeams: true}
 	if by.ID.IsZero() { // the call needs some identity
@@ -427,4 +432,20 @@ func (d directory) exclusion(id nhi.ID) string {
 		return "away"
 	}
 	return ""
+}
+
+// Preload reads at once what Uncovered needs for any agent of some accounts. Use the result only for that.
+func (c Cluster) Preload(ctx context.Context, accounts []nhi.ID) (Cluster, error) {
+	preloaded := make(map[nhi.ID]*cretov1.GetAuthorityResponse)
+	for batch := range slices.Chunk(accounts, 100) { // the limit of GetAuthority
+		auth, err := c.authority(ctx, Requester{}, batch...)
+		if err != nil {
+			return c, err
+		}
+		for _, account := range batch {
+			preloaded[account] = auth
+		}
+	}
+	c.preloaded = preloaded
+	return c, nil
 }
