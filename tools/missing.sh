@@ -11,6 +11,7 @@ need git git
 need make make
 need gcc gcc
 need bwrap bubblewrap
+need socat socat
 need runc runc
 need containerd containerd
 file=$(command -v busybox) && ! ldd "$file" >/dev/null 2>&1 || missing+=(busybox-static)

@@ -60,8 +60,8 @@ func (b *bench) hookRatio(ctx context.Context) (err error) {
 	}
 	var served, command, released []float64
 	for range b.rounds {
-		s, err1 := hookCPU(ctx, d, ours)
-		c, err2 := hookCPU(ctx, d, ours, "--command-hook")
+		s, err1 := hookCPU(ctx, d, ours, "--hook=http")
+		c, err2 := hookCPU(ctx, d, ours, "--hook=command")
 		r, err3 := hookCPU(ctx, d, base)
 		if err := errors.Join(err1, err2, err3); err != nil {
 			return err

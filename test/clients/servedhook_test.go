@@ -118,7 +118,7 @@ func startServedRun(t *testing.T, p *push, a codingAgent) servedRun {
 	wrapper := filepath.Join(t.TempDir(), "claude")
 	check(t, os.WriteFile(wrapper, fmt.Appendf(nil, "#!/bin/sh\necho \"$@\" >args\nANTHROPIC_BASE_URL=%s ANTHROPIC_AUTH_TOKEN=%s %q \"$@\"\nexit\n",
 		strings.TrimSuffix(p.team.upstream.URL, "/v1"), providerKey, installed(t, "CRETO_CODING_AGENTS", "node_modules/"+a.binary)), 0o700))
-	args := []string{p.bin, "run", "--ready", p.dev.ReadyFile, "--agent", p.agent, "--approval-wait", "0s", "--", wrapper}
+	args := []string{p.bin, "run", "--ready", p.dev.ReadyFile, "--agent", p.agent, "--approval-wait", "0s", "--hook", "http", "--", wrapper}
 	cmd := p.session.command(t, t.TempDir(), append(args, a.args...), a.env)
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Setsid: true}
 	check(t, cmd.Start())

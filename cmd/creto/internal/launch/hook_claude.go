@@ -134,7 +134,9 @@ func claudeHookSettings(h handler) claudeSettings {
 	}
 	if h.Headers[hook.KeyHeader] != "" {
 		settings.Hooks["UserPromptSubmit"] = []hookGroup{{Hooks: []handler{recordAttended}}}
-		// A sandbox that is enabled later would send events to this proxy without TLS. 0 means none.
+	}
+	if h.Type == "http" {
+		// Claude Code's own sandbox would send events to this proxy without TLS. 0 means none.
 		settings.Sandbox = map[string]any{"network": map[string]int{"httpProxyPort": 0}}
 	}
 	return settings

@@ -23,8 +23,8 @@ import (
 type runOptions struct {
 	client, platform, url string
 	wait                  *time.Duration // nil without --approval-wait
-	commandHook           bool
-	repository            string // set by askGateway
+	hook                  string         // http or command; empty for the default
+	repository            string         // set by askGateway
 }
 
 // NewRunCmd returns the run command.
@@ -88,7 +88,8 @@ still read your files and use the network.`,
 	f.StringVar(&o.platform, "platform", "", "also configure the program for this platform's API: "+strings.Join(launch.Platforms(), ", "))
 	f.StringVar(&o.url, "inference-url", "", "base URL of the inference gateway [CRETO_INFERENCE_URL]")
 	f.DurationVar(&wait, "approval-wait", 0, "how long a supervised tool call waits for approval before the model is told to repeat it (default 2m for claude, 25s for codex)")
-	f.BoolVar(&o.commandHook, "command-hook", false, "check each tool call in a new process instead of this one")
+	f.StringVar(&o.hook, "hook", "", "how Claude Code checks tool calls: http, in this process, or command (default: http with a login or workload identity)")
+	cmdenv.OneOf(c, "hook", "http", "command")
 	cmdenv.OneOf(c, "client", launch.Clients()...)
 	cmdenv.OneOf(c, "platform", launch.Platforms()...)
 	return c
@@ -227,6 +228,8 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 		err = starting.Err()
 	}
 	if err == nil && state == supervisionOn {
+		// A session needs this process for its tokens anyway. One with a fixed token can outlive it.
+		o.hook = cmp.Or(o.hook, "http")
 		err = o.installHook(starting, env, command)
 	}
 	if err != nil {

@@ -73,7 +73,7 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 // returns nil, which leaves it to the command hook to block calls and report the cause.
 func (o *runOptions) servedHook(ctx context.Context, env *cmdenv.Env, command *launch.Command) *hook.Hook {
 	cache, err := os.UserCacheDir()
-	if err != nil || o.commandHook {
+	if err != nil || o.hook != "http" {
 		return nil
 	}
 	cluster, tenant, err := env.DialAsAgent(context.WithoutCancel(ctx))
