@@ -225,7 +225,7 @@ func isMeasure(key, name string) bool {
 func (f *fields) unread() error {
 	for _, key := range slices.Sorted(maps.Keys(f.byKey)) {
 		for _, x := range f.byKey[key] {
-			if x.read {
+			if _, isObject := x.value.(map[string]any); x.read || isObject { // its members are fields too
 				continue
 			}
 			text := fmt.Sprint(x.value)

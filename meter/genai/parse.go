@@ -106,8 +106,8 @@ func (f *fields) addObject(prefix string, text []byte) error {
 
 // decodeObject keeps numbers as text.
 func decodeObject(text []byte) (map[string]any, error) {
-	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil {
-		return nil, err
+	if !json.Valid(text) {
+		return nil, json.Unmarshal(text, new(json.RawMessage)) // describes the syntax error
 	}
 	var object map[string]any
 	d := json.NewDecoder(bytes.NewReader(text))

@@ -330,7 +330,7 @@ func checkCallUsage(quantities map[string]uint64, dims map[string]string, cost u
 	if cost > MaxAmount || len(quantities) >= MaxQuantities {
 		return invalid("usage", "is out of range")
 	}
-	for _, meter := range slices.Sorted(maps.Keys(quantities)) {
+	for meter := range quantities { // the error is the same in any order
 		if strings.HasPrefix(meter, MoneyMeterPrefix) {
 			return invalid("quantities", "must not include money")
 		}

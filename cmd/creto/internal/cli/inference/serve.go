@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -68,6 +69,10 @@ func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 	signal.Notify(hangup, syscall.SIGHUP)
 	defer signal.Stop(hangup)
 	log := (&datadir.Config{Log: datadir.LogConfig{Level: o.logLevel}}).NewLogger(env.Err)
+	// A quiet gateway's live heap is so small that Go would collect garbage every hundred calls, and
+	// delay some of them. This memory counts as live, but is never touched.
+	ballast := make([]byte, 48<<20)
+	defer runtime.KeepAlive(ballast)
 	g, err := inference.Start(ctx, config, log)
 	if err != nil {
 		return cmdenv.LocalError(err)
