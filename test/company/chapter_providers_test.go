@@ -80,12 +80,18 @@ when { context.hosted_tools.contains("web_search") };`)
 
 // addHardRule publishes the policy with one more rule, in the console's editor.
 func (p *person) addHardRule(t testing.TB, c *company, rule string) {
+	form := p.draftHardRule(t, c, rule)
+	form.Set("reviewed", p.browser.Post(t, c.console("/policy/review"), form).Field(t, "reviewed"))
+	p.browser.Confirm(t, c.console("/policy/publish"), form)
+}
+
+// draftHardRule returns the editor's form with one more rule.
+func (p *person) draftHardRule(t testing.TB, c *company, rule string) url.Values {
 	editor := p.browser.Get(t, c.console("/policy/edit"))
 	form := url.Values{"base": {editor.Field(t, "base")}}
 	for _, m := range regexp.MustCompile(`(?s)<textarea id="([^"]+)"[^>]*>\n(.*?)</textarea>`).FindAllStringSubmatch(editor.Body, -1) {
 		form.Set(m[1], html.UnescapeString(m[2]))
 	}
 	form.Set("hard.cedar", form.Get("hard.cedar")+"\n"+rule+"\n")
-	form.Set("reviewed", p.browser.Post(t, c.console("/policy/review"), form).Field(t, "reviewed"))
-	p.browser.Confirm(t, c.console("/policy/publish"), form)
+	return form
 }

@@ -3,8 +3,10 @@
 package company
 
 import (
+	"context"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -38,6 +40,17 @@ var scaleTasks = []struct {
 	{"Denials", openPage("admin", "/denials")},
 	{"Events", openPage("admin", "/events")},
 	{"Timeline", openPage("admin", "/timeline?agent=AGENT")},
+	{"Changes", openPage("admin", "/events?changes=on")},
+	{"Sessions", openPage("finance", "/sessions")},
+	{"Activity", openPage("investigator", "/activity")},
+	{"suggestions", openPage("admin", "/suggest?kind=people&q=engineering")},
+	{"own search", runCreto("engineer", "activity package7")},
+	{"policy review", func(t testing.TB, c *busyCompany) func() {
+		form := c.admin.draftHardRule(t, c.company, `@id("no-shell") forbid (principal, action == Action::"tool.Bash", resource);`)
+		return func() {
+			wantText(t, c.admin.browser.Post(t, c.console("/policy/review"), form).Body, "This is a sample")
+		}
+	}},
 	{"cost by model", runCreto("finance", "usage cost --group-by model")},
 	{"cost of one agent", runCreto("finance", "usage cost --agent AGENT --group-by session")},
 	{"budget get", runCreto("engineer", "budget get")},
@@ -66,6 +79,7 @@ func BenchmarkScale(b *testing.B) {
 	for _, s := range scaleTasks {
 		b.Run(s.name, func(b *testing.B) { compareSizes(b, s.task, small, large, idle) })
 	}
+	b.Run("open Spend tab", large.measureOpenTab)
 }
 
 // compareSizes alternates between the companies, and reports medians. The first use of each, which
@@ -101,5 +115,49 @@ func openPage(role, path string) scaleTask {
 func runCreto(role, args string) scaleTask {
 	return func(t testing.TB, c *busyCompany) func() {
 		return func() { c.reader(role).creto(t, strings.Fields(strings.ReplaceAll(args, "AGENT", c.agent))...) }
+	}
+}
+
+// measureOpenTab reports the share of a core that an open Spend tab adds during two tool calls a second.
+func (c *busyCompany) measureOpenTab(b *testing.B) {
+	toolCalls := func() {
+		c.people["cleo"].withHook(b, "tab", func(run func(string)) {
+			tick := time.Tick(500 * time.Millisecond)
+			for range 24 {
+				run("git status")
+				<-tick
+			}
+		})
+	}
+	var added []float64
+	for range 3 {
+		closed, _ := c.cost(b, toolCalls)
+		ctx, closeTab := context.WithCancel(b.Context())
+		var tab sync.WaitGroup
+		open, elapsed := c.cost(b, func() {
+			tab.Go(func() { c.followSpend(ctx, b) })
+			toolCalls()
+		})
+		closeTab()
+		tab.Wait()
+		added = append(added, 100*(open-closed)/elapsed)
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(median(added), "%-of-a-core")
+}
+
+// followSpend makes the requests of the page's script. It omits the script's pauses, and reloads
+// after each poll instead of once a minute, so it overstates the cost.
+func (c *busyCompany) followSpend(ctx context.Context, t testing.TB) {
+	for {
+		after := find(t, c.finance.browser.Get(t, c.console("/spend")).Body, `data-after="(\d+)"`)
+		poll, err := http.NewRequestWithContext(ctx, http.MethodGet, c.console("/changes?region=spend&after="+after), nil)
+		expect.NoError(t, err)
+		resp, err := c.finance.browser.Client.Do(poll)
+		if ctx.Err() != nil {
+			return
+		}
+		expect.NoError(t, err)
+		expect.NoError(t, resp.Body.Close())
 	}
 }
