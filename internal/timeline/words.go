@@ -10,13 +10,16 @@ import (
 )
 
 var (
-	modelMeter = regexp.MustCompile(`\bllm_[a-z0-9_]+`)
+	modelMeter = regexp.MustCompile(`[\w-]+(?:\.[\w-]+)+/\S*|\bllm_[a-z0-9_]+`)
 	instant    = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT[\d:]{8}Z`)
 )
 
 // MeterWords replaces the meters of model calls in text: llm_tokens_cache_read becomes "cache read tokens".
 func MeterWords(text string) string {
 	return modelMeter.ReplaceAllStringFunc(text, func(name string) string {
+		if strings.Contains(name, "/") { // a path, such as a repository's
+			return name
+		}
 		if rest, ok := strings.CutPrefix(name, "llm_tokens_"); ok {
 			name = rest + " tokens"
 		}

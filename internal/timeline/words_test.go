@@ -9,3 +9,10 @@ func TestMeteredRewordsOnlyThePage(t *testing.T) {
 		t.Errorf("got %q and the page %q, want %q and %q", got, got.HTML, text, page)
 	}
 }
+
+func TestMeterWordsKeepsRepositories(t *testing.T) {
+	const want = "input tokens of github.com/acme/llm_proxy"
+	if got := MeterWords("llm_tokens_input of github.com/acme/llm_proxy"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
