@@ -15,6 +15,9 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
+// maxSessions is the most groups that a cost query returns.
+const maxSessions = 10_000
+
 // Session is the usage of one session ID in a period. Started, Person and Agent are those
 // of its first model call in the period, and zero if no gateway made one.
 type Session struct {
@@ -37,20 +40,22 @@ type Pricer func(context.Context, *cretov1.QueryCostRequest) (*cretov1.QueryCost
 // at midnight UTC before its last 24 hours, so that pages share the node's cached result.
 func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, err error) {
 	offset, err := strconv.Atoi(cmp.Or(s.Cursor, "0"))
-	if err != nil || offset < 0 {
+	if err != nil || offset < 0 || offset > maxSessions {
 		return nil, rpcarg.ErrCursor
 	}
 	const day = int64(24 * time.Hour)
 	s.Cursor, s.From = "", cmp.Or(s.From, (cmp.Or(s.To, time.Now().UnixNano())/day-1)*day)
 	cost, err := price(ctx, &cretov1.QueryCostRequest{
 		Tenant: s.Tenant, Owner: s.Person, Account: s.Team, FromTimeNs: s.From, ToTimeNs: s.To,
-		GroupBy: []string{kind.DimSession}, AtTimeOfUse: true, TopAccounts: new(uint32),
+		GroupBy: []string{kind.DimSession}, AtTimeOfUse: true, TopAccounts: new(uint32), TopLinks: new(uint32),
+		TopGroups: new(uint32(min(offset+s.Limit+2, maxSessions))), // also the next page's first, and usage without a session
 	})
 	if err != nil {
 		return nil, err
 	}
 	groups := slices.DeleteFunc(cost.Groups, func(g *cretov1.GroupCost) bool { return g.Values[0] == "" })
-	s.noteIf(true, "Sessions in the period from %s: %d.", formatTime(s.From), len(groups))
+	s.noteIf(true, "Sessions in the period from %s: %d.", formatTime(s.From), len(groups)+int(cost.OmittedGroups))
+	s.noteIf(cost.OmittedGroups > 0 && len(groups) <= offset+s.Limit, "The list ends here. To see cheaper sessions, select a team or fewer days.")
 	s.noteIf(!cost.Exact, "The list is incomplete: %s.", cost.Why)
 	s.noteIf(slices.ContainsFunc(groups, (*cretov1.GroupCost).GetUnpriced), "Some costs exclude usage that has no price.")
 	groups = groups[min(offset, len(groups)):]
@@ -59,7 +64,7 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 	}
 	for _, group := range groups {
 		session := Session{ID: group.Values[0], Cost: group.Amount, Currency: cost.Currency}
-		if err := s.findStart(ctx, &session, cost.Links); err != nil {
+		if err := s.findStart(ctx, &session); err != nil {
 			return nil, err
 		}
 		page = append(page, session)
@@ -67,7 +72,7 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 	return page, nil
 }
 
-func (s *Search) findStart(ctx context.Context, session *Session, links []*cretov1.LinkCost) error {
+func (s *Search) findStart(ctx context.Context, session *Session) error {
 	res, err := cretov1.NewEventServiceClient(s.Conn).ListEvents(ctx, &cretov1.ListEventsRequest{
 		Tenant: s.Tenant, PageSize: 1, Consistency: cretov1.Consistency_CONSISTENCY_STALE,
 		WithPayload: true, WithoutSignatures: true, // the form that the finance role may use
@@ -81,11 +86,14 @@ func (s *Search) findStart(ctx context.Context, session *Session, links []*creto
 		return err
 	}
 	session.Started, session.StartedNs, session.Agent = formatTime(leaf.Time), leaf.Time, leaf.Agent
-	id := leaf.Link[:]
-	for _, link := range slices.Backward(links) { // parents come first, so this climbs to the root
-		if len(id) > 0 && slices.Equal(link.LinkId, id) {
-			session.Person, id = names.ToID(link.Issuer), link.Parent
+	if leaf.Link.IsZero() {
+		return nil
+	}
+	chain, err := cretov1.NewIdentityServiceClient(s.Conn).GetChain(ctx, &cretov1.GetChainRequest{Tenant: s.Tenant, LinkId: leaf.Link[:]})
+	for _, link := range chain.GetLinks() {
+		if link.GetDepth() == 0 {
+			session.Person = names.ToID(link.GetIssuer())
 		}
 	}
-	return nil
+	return err
 }

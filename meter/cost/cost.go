@@ -96,6 +96,8 @@ type Answer struct {
 	Restated bool
 	Groups   []Group    // the most expensive first
 	Books    []UsedBook // in time order; at least one
+	// OmittedGroups counts the groups with a value that a request's top_groups has left out.
+	OmittedGroups uint32
 	// LinkProducts has each link's direct cost by product.
 	LinkProducts map[nhi.LinkID]map[string]price.Decimal
 

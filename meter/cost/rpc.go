@@ -201,6 +201,7 @@ func (a *Answer) fill(res *cretov1.QueryCostResponse) {
 	}
 	res.Amount, res.Exact = a.Amount.String(), a.Whole
 	res.ReversedLater, res.ModelUsage = a.ReversedLater, a.Usage.proto()
+	res.OmittedGroups = a.OmittedGroups
 	res.MovedAccounts, res.Restated = uint32(a.MovedAccounts), a.Restated
 	if !a.Whole {
 		res.Why = "events of the window have been pruned, and are missing"

@@ -143,8 +143,13 @@ func (t *totals) fill(a *Answer, w *window) error {
 		a.Groups = append(a.Groups, *g)
 	}
 	slices.SortFunc(a.Groups, func(a, b Group) int { return cmp.Or(b.Amount.Cmp(a.Amount), slices.Compare(a.Values, b.Values)) })
-	if limit := w.q.topGroups; limit != nil {
-		a.Groups = a.Groups[:min(len(a.Groups), int(*limit))]
+	if limit := w.q.topGroups; limit != nil && len(a.Groups) > int(*limit) {
+		for _, g := range a.Groups[*limit:] {
+			if slices.Max(g.Values) != "" {
+				a.OmittedGroups++
+			}
+		}
+		a.Groups = a.Groups[:*limit]
 	}
 	for _, n := range t.accounts.list() {
 		if limit := w.q.topAccounts; limit != nil && len(t.accounts.nodes) > int(*limit) && n.depth > 1 {

@@ -306,7 +306,9 @@ type QueryCostResponse struct {
 	Restated bool `protobuf:"varint,19,opt,name=restated,proto3" json:"restated,omitempty"`
 	// Set if the request has statement. StreamCost sends it in several messages, and the last has
 	// read. QueryCost returns at most 10,000 rows.
-	Statement     *StatementPage `protobuf:"bytes,20,opt,name=statement,proto3" json:"statement,omitempty"`
+	Statement *StatementPage `protobuf:"bytes,20,opt,name=statement,proto3" json:"statement,omitempty"`
+	// How many groups top_groups has left out, apart from the group without any value.
+	OmittedGroups uint32 `protobuf:"varint,21,opt,name=omitted_groups,json=omittedGroups,proto3" json:"omitted_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -479,6 +481,13 @@ func (x *QueryCostResponse) GetStatement() *StatementPage {
 		return x.Statement
 	}
 	return nil
+}
+
+func (x *QueryCostResponse) GetOmittedGroups() uint32 {
+	if x != nil {
+		return x.OmittedGroups
+	}
+	return 0
 }
 
 // StatementPage has consecutive rows of a statement.
@@ -1432,7 +1441,7 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\r_top_accountsB\f\n" +
 	"\n" +
 	"_top_linksB\r\n" +
-	"\v_top_groups\"\x89\x06\n" +
+	"\v_top_groups\"\xb0\x06\n" +
 	"\x11QueryCostResponse\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\tR\x06amount\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\tR\arounded\x12\x1a\n" +
@@ -1456,7 +1465,8 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\x0emoved_accounts\x18\x11 \x01(\rR\rmovedAccounts\x12#\n" +
 	"\x0eat_time_of_use\x18\x12 \x01(\bR\vatTimeOfUse\x12\x1a\n" +
 	"\brestated\x18\x13 \x01(\bR\brestated\x125\n" +
-	"\tstatement\x18\x14 \x01(\v2\x17.creto.v1.StatementPageR\tstatement\";\n" +
+	"\tstatement\x18\x14 \x01(\v2\x17.creto.v1.StatementPageR\tstatement\x12%\n" +
+	"\x0eomitted_groups\x18\x15 \x01(\rR\romittedGroups\";\n" +
 	"\rStatementPage\x12*\n" +
 	"\x04rows\x18\x01 \x03(\v2\x16.creto.v1.StatementRowR\x04rows\"\x89\x04\n" +
 	"\fStatementRow\x12\x10\n" +
