@@ -3,8 +3,8 @@ package inference
 import (
 	"cmp"
 	"net/http"
-	"regexp"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/meter/kind"
 )
 

@@ -4,10 +4,10 @@ package modelcall
 
 import (
 	"bytes"
-	"regexp"
 	"slices"
 	"strconv"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

@@ -3,12 +3,12 @@ package run
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	approvalkind "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/sandbox/kind"
 )

@@ -2,10 +2,10 @@ package platform
 
 import (
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 var (

@@ -15,11 +15,11 @@ import (
 	"net/netip"
 	"net/url"
 	"reflect"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/fips"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/nhi"
 )
 

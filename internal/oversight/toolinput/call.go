@@ -2,9 +2,10 @@ package toolinput
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // Limits of one simple command.

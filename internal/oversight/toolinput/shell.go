@@ -3,11 +3,12 @@ package toolinput
 import (
 	"errors"
 	"io"
-	"regexp"
 	"runtime"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // Limits of a shell command.

@@ -1,10 +1,11 @@
 package toolinput
 
 import (
-	"regexp"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // A word is an argument of a command, without its quotes.

@@ -1,8 +1,9 @@
 package cloudprice
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // FedRAMPGeo is the inference_geo of a call to OpenAI's FedRAMP host.

@@ -2,9 +2,9 @@ package litellm
 
 import (
 	"maps"
-	"regexp"
 	"strconv"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/meter/kind"
 )
 

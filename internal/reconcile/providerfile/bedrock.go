@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"errors"
 	"io"
-	"regexp"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/lib/table"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 )

@@ -3,11 +3,11 @@ package providerfile
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/lib/table"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 )

@@ -14,11 +14,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 const maxSecret = 1 << 20 // Kubernetes' limit
