@@ -2,7 +2,9 @@ package launch
 
 import (
 	"context"
+	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
@@ -27,7 +29,15 @@ func Remote(ctx context.Context, dir string) string {
 
 // RepositoryLabel returns a git remote as HOST/PATH, or "" if it is local or has an unknown form.
 func RepositoryLabel(remote string) string {
-	m := remoteURL.FindStringSubmatch(strings.ToLower(remote))
+	var ascii strings.Builder
+	for _, b := range []byte(remote) {
+		if b < utf8.RuneSelf {
+			ascii.WriteByte(b)
+		} else {
+			fmt.Fprintf(&ascii, "%%%02x", b)
+		}
+	}
+	m := remoteURL.FindStringSubmatch(strings.ToLower(ascii.String()))
 	if m == nil {
 		return ""
 	}
