@@ -18,6 +18,8 @@ import (
 const (
 	// changeInterval is how often the waiting requests of a tenant together look for a commit.
 	changeInterval = 150 * time.Millisecond
+	// spendInterval replaces it for Spend, which people leave open all day.
+	spendInterval = time.Second
 	// changeWait is how long a request waits. It is below requestTimeout.
 	changeWait = 12 * time.Second
 )
@@ -49,9 +51,13 @@ func (c *changes) wait(r *request) error {
 		member = r.Human
 	}
 	source := c.indexSource(r.Context(), r.Tenant, cretov1.Consistency_CONSISTENCY_STALE)
-	tick, timeout := time.Tick(changeInterval), time.After(changeWait)
+	interval, spend := changeInterval, r.Form.Get("region") == "spend"
+	if spend {
+		interval = spendInterval
+	}
+	tick, timeout := time.Tick(interval), time.After(changeWait)
 	for {
-		at, err := c.index.ChangedAt(r.Context(), r.Tenant, member, r.Form.Get("region") == "spend", changeInterval, source)
+		at, err := c.index.ChangedAt(r.Context(), r.Tenant, member, spend, interval, source)
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 const (
 	replayPeriod  = 7 * 24 * time.Hour
 	replayTimeout = 10 * time.Second
-	replaySample  = 10_000 // events
+	replaySample  = 4000 // events; in a large company, nearly every call needs a lookup of its agent
 )
 
 // draftReplay says what a draft would have changed.
