@@ -39,7 +39,7 @@ func (c *company) idleCores(t testing.TB) float64 {
 		cpu, elapsed := c.cost(t, func() { time.Sleep(time.Second) })
 		samples = append(samples, cpu/elapsed)
 	}
-	return slices.Min(samples)
+	return slices.Min(samples) // too high a figure would hide the cost of a task
 }
 
 // storeBytes returns the size of one node's state store. It stops the node, which flushes the store.

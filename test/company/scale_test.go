@@ -75,6 +75,7 @@ var scaleTasks = []struct {
 func BenchmarkScale(b *testing.B) {
 	small := startBusyCompany(b, size{people: 300, teams: 20})
 	large := startBusyCompany(b, size{people: 3000, teams: 200})
+	expect.Until(b, "the end of the background work after the load", func() bool { return large.idleCores(b) < 1.5*small.idleCores(b) })
 	idle := map[*busyCompany]float64{small: small.idleCores(b), large: large.idleCores(b)}
 	for _, s := range scaleTasks {
 		b.Run(s.name, func(b *testing.B) { compareSizes(b, s.task, small, large, idle) })
