@@ -47,6 +47,9 @@ var Outcomes = []string{
 	"expired", "cancelled", "withdrawn", "lapsed",
 }
 
+// afterApproval are the states of a request whose approval was not withdrawn.
+var afterApproval = []string{"approved", "claimed", "executed", "failed", "unknown", "lapsed"}
+
 // Reader is the caller of a search.
 type Reader struct {
 	OwnOnly  bool // the request was narrowed to the caller's agents
@@ -99,6 +102,9 @@ type search struct {
 func (s *search) parseFilters() (err error) {
 	if outcome := s.req.GetOutcome(); outcome != "" && !slices.Contains(Outcomes, outcome) {
 		return status.Errorf(codes.InvalidArgument, "outcome %q is unknown; use one of %s", outcome, strings.Join(Outcomes, ", "))
+	}
+	if strings.Contains(s.req.GetPath(), "*") { // it would silently find nothing
+		return status.Error(codes.InvalidArgument, "the file filter does not expand *; give a part of the path, such as .js")
 	}
 	s.query = ledger.Query{Kind: kind.Request, NewestFirst: true, Limit: batchSize}
 	if s.query.Human, err = rpcarg.OptionalID("owner", s.req.GetOwner()); err != nil {
@@ -238,8 +244,11 @@ func (s *search) outcome(leaf *verify.Leaf) (name string, stored bool) {
 }
 
 func (s *search) wantsOutcome(leaf *verify.Leaf, outcome string) bool {
-	if s.req.GetOutcome() == "allowed" {
+	switch s.req.GetOutcome() {
+	case "allowed":
 		return leaf.Outcome.Code.Accepted() && !oversight.NeededApproval(s.state.View, leaf.Index)
+	case "approved":
+		return slices.Contains(afterApproval, outcome) && oversight.NeededApproval(s.state.View, leaf.Index)
 	}
 	return s.req.GetOutcome() == "" || s.req.GetOutcome() == outcome
 }

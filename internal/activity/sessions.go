@@ -73,10 +73,14 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 }
 
 func (s *Search) findStart(ctx context.Context, session *Session) error {
+	person := s.Person
+	if s.Team != nil { // a manager cannot select events by person
+		person = nil
+	}
 	res, err := cretov1.NewEventServiceClient(s.Conn).ListEvents(ctx, &cretov1.ListEventsRequest{
 		Tenant: s.Tenant, PageSize: 1, Consistency: cretov1.Consistency_CONSISTENCY_STALE,
 		WithPayload: true, WithoutSignatures: true, // the form that the finance role may use
-		Filter: &cretov1.EventFilter{Kind: kind.CallReserve, Session: session.ID, Human: s.Person, FromTimeNs: s.From, ToTimeNs: s.To},
+		Filter: &cretov1.EventFilter{Kind: kind.CallReserve, Session: session.ID, Human: person, FromTimeNs: s.From, ToTimeNs: s.To},
 	})
 	if err != nil || len(res.Events) == 0 {
 		return err

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"sync"
 
 	"google.golang.org/grpc/metadata"
@@ -178,9 +179,32 @@ func (c *Console) searchPage(template string, p page) handler {
 			if err != nil {
 				return new(report.Activity), err
 			}
-			return reader.Activity(r.Context(), r.Form, period.FromTime, period.ToTime, template == "sessions")
+			filters, err := c.resolvePerson(r, template == "sessions")
+			if err != nil {
+				return new(report.Activity), err
+			}
+			return reader.Activity(r.Context(), filters, period.FromTime, period.ToTime, template == "sessions")
 		})
 	}
+}
+
+// resolvePerson returns a search's filters with an ID in place of any name that the type-ahead offers.
+func (c *Console) resolvePerson(r *request, sessions bool) (url.Values, error) {
+	filters, name := maps.Clone(r.Form), strings.TrimSpace(r.Form.Get("person"))
+	if name == "" {
+		return filters, nil
+	}
+	person, found, err := c.findIdentity(r, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case !found:
+		return nil, failure(http.StatusBadRequest, "No person that you can see is named %q. Check the name.", name)
+	case sessions && person != r.Human && r.OwnOnly(roles.MeterSplit) && filters.Get("team") == "":
+		return nil, failure(http.StatusBadRequest, "To see another person's sessions, also enter a team that you manage.")
+	}
+	filters.Set("person", person.String())
+	return filters, nil
 }
 
 func (c *Console) eventPage(r *request) error {

@@ -33,6 +33,7 @@ func managersView(t *testing.T, c *company) {
 	read("/overview", "Your agents and teams", "research", "5,000.00")
 	read("/budgets", "research", "eve-agent")
 	read("/spend", "research", "eve-agent", address("eve"), "claude-opus-5-5")
+	read("/sessions?team=research&person="+address("eve"), session.session)
 	read("/spend?format=csv&table=statement", "research", "eve-agent")
 	agent := find(t, read("/agents?q=eve", address("eve")), `/agents/(\w{26})"`)
 	read("/agents/"+agent, "eve-agent", "25.00")

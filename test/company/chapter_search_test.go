@@ -47,6 +47,10 @@ func searchForCommand(t *testing.T, c *company) {
 		}
 	}
 	wantFound(ida, ada, ben)
+	approved := ida.creto(t, "activity", "--outcome", "approved", "--person", address("ada"))
+	if !strings.Contains(approved, forcePush) || strings.Contains(approved, command) {
+		t.Errorf("want the force-push that ran after an approval, and no allowed call:\n%s", approved)
+	}
 	ada.signIn(t)
 	wantFound(ada, ada)
 	if r := finance.try(t, "activity", command); r.code == 0 || r.stdout != "" {
@@ -62,7 +66,7 @@ func searchForCommand(t *testing.T, c *company) {
 	for _, p := range []*person{ida, finance, ada} {
 		for _, text := range []string{
 			p.creto(t, "activity", "--sessions", "--person", ada.id),
-			p.browser.Get(t, c.console("/sessions?person="+ada.id)).Body,
+			p.browser.Get(t, c.console("/sessions?person="+address("ada"))).Body,
 		} {
 			wantText(t, text, sessions[0], address("ada"), "USD")
 			if strings.Contains(text, sessions[1]) {

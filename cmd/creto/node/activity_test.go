@@ -105,7 +105,7 @@ func TestSearchToolCalls(t *testing.T) {
 		asOfWhen(t, "SearchToolCalls", found.Last.Read, true)
 	}
 
-	for _, bad := range []activity.Search{{Outcome: "fine"}, {Cursor: "7"}, {Cursor: "7-0-0-0-0x"}, {From: 2, To: 1}, {Person: s.ada.agent.id[:]}} {
+	for _, bad := range []activity.Search{{Outcome: "fine"}, {File: "*.js"}, {Cursor: "7"}, {Cursor: "7-0-0-0-0x"}, {From: 2, To: 1}, {Person: s.ada.agent.id[:]}} {
 		bad.Conn, bad.Tenant = s.reader, s.Tenant[:]
 		if err := bad.Step(t.Context()); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("%+v: got %v, want invalid argument", bad, err)

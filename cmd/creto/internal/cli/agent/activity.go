@@ -25,7 +25,8 @@ func NewActivityCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "activity [WORDS...]", Short: "Search agents' tool calls, or list their sessions",
 		Long: `Search the tool calls that you may read, newest first, including allowed ones. Each word must start a
-word of the tool's name or arguments. Standard error says what was not searched.`,
+word of the tool's name or arguments. Quote words that start with a dash.
+Standard error says what was not searched.`,
 		Example: `  creto activity "git push --force" --from 30d -o csv
   creto activity --sessions --team payments --from 7d`,
 		Args: cobra.ArbitraryArgs, Annotations: map[string]string{cmdenv.WritesCSV: "true"},
@@ -55,11 +56,11 @@ word of the tool's name or arguments. Standard error says what was not searched.
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&s.File, "file", "", "only calls that name this file or directory")
+	f.StringVar(&s.File, "file", "", "only calls whose path or command contains this part of a path")
 	f.StringVar(&s.Outcome, "outcome", "", "only calls with this outcome, such as allowed, denied or executed")
-	f.StringVar(&person, "person", "", "only the agents of this person")
+	f.StringVar(&person, "person", "", "only the agents of this person; finance needs the ID, which -o json shows")
 	f.StringVar(&team, "team", "", "only this team or account")
-	f.StringVar(&from, "from", "", "start: a UTC date, a time, or a duration before now such as 7d (default for --sessions: yesterday)")
+	f.StringVar(&from, "from", "", "start: a UTC date, a time, or a duration before now such as 7d (default for --sessions: the previous UTC day)")
 	f.StringVar(&to, "to", "", "end, exclusive; in the same forms as --from")
 	f.Uint16Var(&limit, "limit", 0, "show at most this many rows (default: 50 in a table, otherwise all)")
 	f.StringVar(&s.Cursor, "cursor", "", "continue an earlier command that had the same filters")
@@ -88,7 +89,7 @@ func printSessions(ctx context.Context, env *cmdenv.Env, s *activity.Search, pri
 	}
 	defer printNotes(env, s)
 	env.Settings.SayOwnOnly(env.Err, "its own agent's sessions")
-	s.Notes = append(s.Notes, "To open one, run `creto agent timeline --session ID`.")
+	s.Notes = append(s.Notes, "Its owner or an investigator can open a session with `creto agent timeline --session ID`.")
 	return cmdenv.PrintList(env, sessions)
 }
 
