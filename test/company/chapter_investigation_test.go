@@ -63,11 +63,16 @@ func investigation(t *testing.T, c *company) {
 	dan.login(t)
 }
 
-// hireInto adds somebody who is in no team to the identity provider, in a new group.
+// hireInto adds somebody who is in no team to the identity provider, in a group that may be new.
 func (c *company) hireInto(t testing.TB, name, group string) *person {
 	t.Helper()
 	p := c.newPerson(name, "")
-	c.directory.addGroup(t, group, p)
+	if c.directory.groups[group] == "" {
+		c.directory.groups[group] = c.directory.addGroup(t, group, p)
+		return p
+	}
+	expect.NoError(t, c.directory.addUser(p))
+	c.changeGroup(t, "add", group, p)
 	return p
 }
 

@@ -20,8 +20,7 @@ import (
 func peopleChange(t *testing.T, c *company) {
 	worker := c.hireOne(t)
 	worker.login(t)
-	reader := c.newPerson("sal", "")
-	group := c.directory.addGroup(t, "audit", reader)
+	reader := c.hireInto(t, "sal", "audit")
 	reader.login(t)
 	cluster, tenant := reader.dial(t)
 	defer cluster.Close()
@@ -59,7 +58,7 @@ func peopleChange(t *testing.T, c *company) {
 		other.login(t)
 		other.signIn(t)
 		other.creto(t, "logout")
-		c.changeGroup(t, "remove", other)
+		c.changeGroup(t, "remove", other.team, other)
 		c.directory.deactivate(t, other)
 		return usable(spare)
 	})
@@ -79,8 +78,6 @@ func peopleChange(t *testing.T, c *company) {
 			t.Errorf("the engineer's spare is usable after %s", change.name)
 		}
 	}
-	_, err := c.directory.scim(http.MethodDelete, "/Groups/"+group, nil) // month end creates it again
-	expect.NoError(t, err)
 }
 
 // dial connects to the API with the person's last login.
@@ -98,14 +95,14 @@ func (c *company) hireOne(t testing.TB) *person {
 	t.Helper()
 	p := c.newPerson(fmt.Sprintf("hire-%x", rand.Text()[:8]), "engineering")
 	expect.NoError(t, c.directory.addUser(p))
-	c.changeGroup(t, "add", p)
+	c.changeGroup(t, "add", p.team, p)
 	return p
 }
 
-// changeGroup adds a person to their team's group, or removes them.
-func (c *company) changeGroup(t testing.TB, op string, p *person) {
+// changeGroup adds a person to a group, or removes them.
+func (c *company) changeGroup(t testing.TB, op, group string, p *person) {
 	t.Helper()
-	_, err := c.directory.scim(http.MethodPatch, "/Groups/"+c.directory.groups[p.team], object{
+	_, err := c.directory.scim(http.MethodPatch, "/Groups/"+c.directory.groups[group], object{
 		"schemas":    []string{"urn:ietf:params:scim:api:messages:2.0:PatchOp"},
 		"Operations": []object{{"op": op, "path": "members", "value": []object{{"value": p.id}}}},
 	})

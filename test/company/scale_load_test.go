@@ -147,8 +147,8 @@ func (p *person) withHook(t testing.TB, session string, work func(run func(comma
 // groups and signs in, and somebody else has a turn. The company does not grow.
 func (c *busyCompany) keepWorking(t testing.TB) {
 	mover, worker, session := c.people["dan"], c.people["cleo"], rand.Text()
-	c.changeGroup(t, "remove", mover)
-	c.changeGroup(t, "add", mover)
+	c.changeGroup(t, "remove", mover.team, mover)
+	c.changeGroup(t, "add", mover.team, mover)
 	mover.loginWithoutCommand(t)
 	c.modelCall(t, worker, session)
 	worker.withHook(t, session, func(run func(string)) { run("git status") })
