@@ -80,5 +80,5 @@ func searchForCommand(t *testing.T, c *company) {
 	request := ida.try(t, "activity", command, "--person", address("ben"), "--team", ben.team, "-q").stdout
 	c.operator.authority.creto(t, "erase", "request", strings.TrimSpace(request), "--as", "keys/authority/authority.key")
 	wantFound(ida, ada)
-	wantText(t, ida.try(t, "activity", command).stderr, "Not searched: 1 whose arguments were erased")
+	wantText(t, ida.try(t, "activity", command, "--person", ben.id).stderr, "Not searched: 1 whose arguments were erased")
 }
