@@ -59,6 +59,7 @@ var listeners = []struct {
 	{name: "creto run, model proxy", file: launch + "proxy.go", flood: floodRunProxy},
 	{name: "creto run, API relay", file: launch + "relay.go", reason: "streams bodies"},
 	{name: "creto run, Bedrock relay", file: launch + "bedrock_tls.go", reason: "streams bodies"},
+	{name: "creto run, hook", file: launch + "hook_serve.go", reason: "on loopback, and reads a bounded body only from the holder of the run's key"},
 	{name: "creto login", file: "cmd/creto/internal/session/flows.go", reason: "reads no bodies"},
 	{name: "creto demo, provider", file: "cmd/creto/internal/cli/demo/provider.go", reason: "a mock on loopback, for the demo's own calls"},
 	{name: "creto dev --sample, provider", file: "cmd/creto/internal/sample/provider.go", reason: "a mock on loopback that reads at most 1 MiB"},
