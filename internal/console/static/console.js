@@ -236,6 +236,6 @@ document.addEventListener("input", async ({ target }) => {
   target.setAttribute("list", "suggestions");
   const url = `${target.list.dataset.url}?${new URLSearchParams({ kind: target.dataset.suggest, q })}`;
   const names = await fetch(url).then((response) => response.json()).catch(() => []);
-  if (target.value === q && target === document.activeElement) target.list.replaceChildren(...names.map((name) => new Option(name)));
+  if (target.value === q && target === document.activeElement) target.list.replaceChildren(...names.map((name) => new window.Option(name)));
 });
 document.addEventListener("focusout", () => document.getElementById("suggestions")?.replaceChildren());
