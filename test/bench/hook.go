@@ -75,7 +75,7 @@ func (b *bench) hookRatio(ctx context.Context) (err error) {
 
 // hookCPU returns the milliseconds per call of the hooks and of `creto run`, from its start to its end.
 func hookCPU(ctx context.Context, d *devCluster, bin string, flags ...string) (float64, error) {
-	// The session calls no model, so the console stands in for the gateway.
+	// The session calls no model, so any URL will do for the gateway.
 	args := append([]string{"run", "--agent", "coder", "--inference-url", d.ready.ConsoleURL}, flags...)
 	run := d.command(ctx, append(args, "--", filepath.Join(d.dir, "claude"))...)
 	run.Path, run.Stderr = bin, os.Stderr

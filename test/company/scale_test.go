@@ -18,10 +18,13 @@ const scaleRounds = 9
 // A scaleTask prepares one use of a page or command, and returns the part to measure.
 type scaleTask func(testing.TB, *busyCompany) func()
 
-var scaleTasks = []struct {
+type namedTask struct {
 	name string
 	task scaleTask
-}{
+}
+
+// scaleTasks show a fixed amount, so they should cost about the same at each size.
+var scaleTasks = []namedTask{
 	{"Overview", openPage("admin", "/overview")},
 	{"own Overview", openPage("engineer", "/overview")},
 	{"Spend", openPage("finance", "/spend")},
@@ -70,6 +73,16 @@ var scaleTasks = []struct {
 	}},
 }
 
+// wholeCompanyTasks read everything, so they run once, in the large company.
+var wholeCompanyTasks = []namedTask{
+	{"search of all calls", runCreto("investigator", "activity package7 -o csv")},
+	{"Activity export", exportPage("investigator", "/activity?format=csv", 3000*turnsPerPerson)},
+	{"Spend export", exportPage("finance", "/spend?format=csv", 3000)},
+	{"People export", exportPage("admin", "/people?format=csv", 3000)},
+	{"Agents export", exportPage("admin", "/agents?format=csv", 3000)},
+	{"Events export", exportPage("admin", "/events?format=csv&kind=delegation.assign", 3000)},
+}
+
 // BenchmarkScale compares the nodes' CPU time for pages and commands in two companies, of which one
 // has ten times the people, teams and calls. Run it with `make bench-scale`.
 func BenchmarkScale(b *testing.B) {
@@ -79,6 +92,14 @@ func BenchmarkScale(b *testing.B) {
 	idle := map[*busyCompany]float64{small: small.idleCores(b), large: large.idleCores(b)}
 	for _, s := range scaleTasks {
 		b.Run(s.name, func(b *testing.B) { compareSizes(b, s.task, small, large, idle) })
+	}
+	for _, s := range wholeCompanyTasks {
+		b.Run(s.name, func(b *testing.B) {
+			cpu, elapsed := large.cost(b, s.task(b, large))
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(cpu, "large-ms")
+			b.ReportMetric(elapsed, "elapsed-ms")
+		})
 	}
 	b.Run("open Spend tab", large.measureOpenTab)
 }
@@ -113,6 +134,16 @@ func openPage(role, path string) scaleTask {
 	}
 }
 
+func exportPage(role, path string, minRows int) scaleTask {
+	return func(t testing.TB, c *busyCompany) func() {
+		return func() {
+			if rows := strings.Count(c.reader(role).browser.Get(t, c.console(path)).Body, "\n") - 1; rows < minRows {
+				t.Errorf("%s has %d rows, want at least %d", path, rows, minRows)
+			}
+		}
+	}
+}
+
 func runCreto(role, args string) scaleTask {
 	return func(t testing.TB, c *busyCompany) func() {
 		return func() { c.reader(role).creto(t, strings.Fields(strings.ReplaceAll(args, "AGENT", c.agent))...) }
@@ -124,7 +155,7 @@ func (c *busyCompany) measureOpenTab(b *testing.B) {
 	toolCalls := func() {
 		c.people["cleo"].withHook(b, "tab", func(run func(string)) {
 			tick := time.Tick(500 * time.Millisecond)
-			for range 24 {
+			for range 120 { // a minute, which is how often the page reloads without new spending
 				run("git status")
 				<-tick
 			}
@@ -147,11 +178,14 @@ func (c *busyCompany) measureOpenTab(b *testing.B) {
 	b.ReportMetric(median(added), "%-of-a-core")
 }
 
-// followSpend makes the requests of the page's script. It omits the script's pauses, and reloads
-// after each poll instead of once a minute, so it overstates the cost.
+// followSpend makes the requests of the page's script during one minute: it loads the page, polls,
+// and loads it again if the poll reports a change.
 func (c *busyCompany) followSpend(ctx context.Context, t testing.TB) {
-	for {
-		after := find(t, c.finance.browser.Get(t, c.console("/spend")).Body, `data-after="(\d+)"`)
+	var after string
+	for changed := true; ; {
+		if changed {
+			after = find(t, c.finance.browser.Get(t, c.console("/spend")).Body, `data-after="(\d+)"`)
+		}
 		poll, err := http.NewRequestWithContext(ctx, http.MethodGet, c.console("/changes?region=spend&after="+after), nil)
 		expect.NoError(t, err)
 		resp, err := c.finance.browser.Client.Do(poll)
@@ -160,5 +194,6 @@ func (c *busyCompany) followSpend(ctx context.Context, t testing.TB) {
 		}
 		expect.NoError(t, err)
 		expect.NoError(t, resp.Body.Close())
+		changed = resp.StatusCode != http.StatusNoContent
 	}
 }

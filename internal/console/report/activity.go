@@ -43,7 +43,7 @@ func (r *Reader) Activity(ctx context.Context, q url.Values, from, to int64, ses
 	case !exporting(q):
 		return a, a.Step(ctx)
 	}
-	const maxExportedCalls = 10_000
+	const maxExportedCalls = 250_000 // the rows are held in memory
 	a.Cursor, a.Limit = "", maxExportedCalls+1
 	err = a.Run(ctx, func(_, _ uint64) {})
 	if ctx.Err() != nil || len(a.Calls) > maxExportedCalls {

@@ -57,7 +57,7 @@ Standard error says what was not searched.`,
 	}
 	f := c.Flags()
 	f.StringVar(&s.File, "file", "", "only calls whose path or command contains this part of a path")
-	f.StringVar(&s.Outcome, "outcome", "", "only calls with this outcome, such as allowed, denied or executed")
+	f.StringVar(&s.Outcome, "outcome", "", "only calls with this outcome, such as allowed, approved or denied")
 	f.StringVar(&person, "person", "", "only the agents of this person; finance needs the ID, which -o json shows")
 	f.StringVar(&team, "team", "", "only this team or account")
 	f.StringVar(&from, "from", "", "start: a UTC date, a time, or a duration before now such as 7d (default for --sessions: the previous UTC day)")
