@@ -19,6 +19,7 @@ type Team struct {
 	Groups      []string `cbor:"2,keyasint,omitempty"` // whose members approve
 	People      []nhi.ID `cbor:"3,keyasint,omitempty"` // who approve
 	Index       uint64   `cbor:"4,keyasint"`           // of the event that set it
+	OwnLogin    bool     `cbor:"5,keyasint,omitempty"` // see kind.TeamBody
 }
 
 // teamKey is the key of a team's record in TableManagers.
@@ -64,6 +65,12 @@ func CallerTeam(v ledger.View, chain *registry.Chain, account nhi.ID, ancestors 
 	}.OfChain(chain, account)
 }
 
+// OwnLoginTeam returns the nearest team from an account upwards, if that team has OwnLogin.
+func OwnLoginTeam(v ledger.View, account nhi.ID, ancestors func(ledger.View, nhi.ID) []nhi.ID) (nhi.ID, bool) {
+	team := CallerTeam(v, nil, account, ancestors).Account
+	return team, !team.IsZero() && TeamOf(v, team).OwnLogin
+}
+
 // setTeam replaces a team's record. The ledger has checked the signer's right and the policy's
 // decision, as for a publication.
 func (o *Oversight) setTeam(v ledger.View, ev *ledger.Event, b *kind.TeamBody) ledger.Decision {
@@ -85,7 +92,7 @@ func (o *Oversight) setTeam(v ledger.View, ev *ledger.Event, b *kind.TeamBody) l
 			Reason: kind.ReasonUnknownHuman, Hint: "every approver must be a registered person who is not revoked",
 		})
 	}
-	row := Team{Supervision: b.Supervision, Groups: b.Groups, People: b.People, Index: v.NextIndex()}
+	row := Team{Supervision: b.Supervision, Groups: b.Groups, People: b.People, Index: v.NextIndex(), OwnLogin: b.OwnLogin}
 	return ledger.Decision{
 		Writes: []ledger.Write{{Table: TableManagers, Key: teamKey(b.Account), Value: canon.MustMarshal(row)}},
 		Bump:   ledger.BumpEntities, // cached decisions depend on the team

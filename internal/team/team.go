@@ -23,6 +23,7 @@ type Record struct {
 	Supervision string
 	Groups      []string // ascending
 	People      []nhi.ID // ascending
+	OwnLogin    bool     // its coding agents do not use the gateway by default
 }
 
 // NewRecord returns a record. Without approvers, the team's own groups approve.
@@ -30,12 +31,13 @@ func NewRecord(supervision string, groups []string, people []nhi.ID, ownGroups .
 	if len(groups)+len(people) == 0 {
 		groups = ownGroups
 	}
-	return Record{supervision, slices.Compact(slices.Sorted(slices.Values(groups))), kind.Union(people, nil)}
+	return Record{Supervision: supervision, Groups: slices.Compact(slices.Sorted(slices.Values(groups))), People: kind.Union(people, nil)}
 }
 
 // Equal reports whether two records have the same settings.
 func (r Record) Equal(other Record) bool {
-	return r.Supervision == other.Supervision && slices.Equal(r.Groups, other.Groups) && slices.Equal(r.People, other.People)
+	return r.Supervision == other.Supervision && r.OwnLogin == other.OwnLogin &&
+		slices.Equal(r.Groups, other.Groups) && slices.Equal(r.People, other.People)
 }
 
 // Tenant is what a tenant's teams depend on, at one time.
@@ -89,7 +91,8 @@ func (t *Tenant) OwnGroups(account nhi.ID) (groups []string) {
 // Stored returns a team's record, if the ledger has one.
 func (t *Tenant) Stored(account nhi.ID) (Record, bool) {
 	stored := t.stored[account]
-	return Record{stored.GetSupervision(), stored.GetApproverGroups(), toIDs(stored.GetApprovers())}, stored.GetSupervision() != ""
+	r := Record{stored.GetSupervision(), stored.GetApproverGroups(), toIDs(stored.GetApprovers()), stored.GetOwnLogin()}
+	return r, r.Supervision != ""
 }
 
 // Managers returns a team's managers, ascending.
@@ -127,7 +130,9 @@ func (t *Tenant) PlanRecord(account nhi.ID, want Record) (*change.Event, error) 
 	if have, ok := t.Stored(account); ok && have.Equal(want) {
 		return nil, nil
 	}
-	body, err := (&kind.TeamBody{Account: account, Supervision: want.Supervision, Groups: want.Groups, People: want.People}).Encode()
+	body, err := (&kind.TeamBody{
+		Account: account, Supervision: want.Supervision, Groups: want.Groups, People: want.People, OwnLogin: want.OwnLogin,
+	}).Encode()
 	if err != nil {
 		return nil, err
 	}

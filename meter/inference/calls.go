@@ -23,15 +23,32 @@ const (
 	HintBook     = "the price book is not in force"
 	HintDisabled = "the deployment is disabled for this model because a call exceeded its reservation"
 	HintLost     = "a restore or recovery lost the call's reservation"
+	HintOwnLogin = "the team uses its own logins, and has no budget for model calls"
 
 	HintEstimatesDisabled = "estimated calls are disabled for this agent on this deployment because one exceeded its reservation"
 )
 
 // Calls is the handler of model calls.
-type Calls struct{ meter *meter.Meter }
+type Calls struct {
+	meter *meter.Meter
+	teams Teams // can be nil
+}
+
+// Teams answers the handler's question about an account's team.
+type Teams interface {
+	// LacksBudget reports whether the team uses its own logins in place of a budget. Nothing would
+	// limit its calls. It must be false below level.Teams.
+	LacksBudget(v ledger.View, account nhi.ID) bool
+}
 
 // New returns the handler.
-func New(m *meter.Meter) Calls { return Calls{m} }
+func New(m *meter.Meter) Calls { return Calls{meter: m} }
+
+// WithTeams returns a handler that refuses the calls of teams that lack a budget.
+func (h Calls) WithTeams(teams Teams) Calls {
+	h.teams = teams
+	return h
+}
 
 // Kinds returns the kinds of events about model calls.
 func (h Calls) Kinds() []ledger.Kind {
@@ -140,6 +157,9 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	}
 	if d, own := catalog.Lookup(v, kind.MoneyMeter(b.Currency), versions.Latest); own && !d.Retired && d.Scale != kind.MoneyScale {
 		return meter.Refuse(verify.OutcomeInvalid, "the tenant defines the currency's money meter with a scale other than 9")
+	}
+	if h.teams != nil && h.teams.LacksBudget(v, ev.Account) {
+		return meter.Refuse(verify.OutcomeUnauthorized, HintOwnLogin)
 	}
 	if Disabled(v, b) {
 		return meter.Refuse(verify.OutcomeClosed, HintDisabled)

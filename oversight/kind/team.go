@@ -16,6 +16,8 @@ type TeamBody struct {
 	// Groups and People are the approvers, ascending. Without any, a step that asks the team fails.
 	Groups []string `cbor:"3,keyasint,omitempty"`
 	People []nhi.ID `cbor:"4,keyasint,omitempty"`
+	// OwnLogin means that its coding agents call models with their users' own logins by default.
+	OwnLogin bool `cbor:"5,keyasint,omitempty"`
 }
 
 // Kind implements Body.

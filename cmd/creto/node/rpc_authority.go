@@ -152,7 +152,7 @@ func protoTeams(v ledger.View) (teams []*cretov1.Team) {
 			t.Managers = append(t.Managers, id[:])
 		}
 		if record := oversight.TeamOf(v, account); record != nil {
-			t.Supervision, t.ApproverGroups = record.Supervision, record.Groups
+			t.Supervision, t.ApproverGroups, t.OwnLogin = record.Supervision, record.Groups, record.OwnLogin
 			for _, id := range record.People {
 				t.Approvers = append(t.Approvers, id[:])
 			}

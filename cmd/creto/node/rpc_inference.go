@@ -139,6 +139,7 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 			resp.Counts[i] = inference.LookupCount(v, token.Agent, [16]byte(key))
 		}
 		resp.Run = sandbox.RunOfToken(v, token.ID)
+		_, resp.OwnLogin = oversight.OwnLoginTeam(v, token.Account, meter.Ancestors)
 		if resp.Supervised, err = authn.Supervised(rows, token, v.NextIndex()); err != nil {
 			return err
 		}

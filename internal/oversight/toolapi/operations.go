@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
@@ -51,6 +52,7 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 	err = s.cfg.Approvals.Current(ctx, tenant, func(state *approvalapi.State) (err error) {
 		v := state.View
 		resp.Read, resp.Stopped = state.Info, oversight.HolderStopped(v, token.Agent, token.Link)
+		_, resp.OwnLogin = oversight.OwnLoginTeam(v, token.Account, meter.Ancestors)
 		var chain *registry.Chain
 		if !token.Link.IsZero() {
 			if chain, err = registry.ResolveChain(ledger.RegistryView(v), token.Link, v.NextIndex()); err != nil {

@@ -1457,8 +1457,10 @@ type Team struct {
 	ApproverGroups []string `protobuf:"bytes,3,rep,name=approver_groups,json=approverGroups,proto3" json:"approver_groups,omitempty"`
 	Approvers      [][]byte `protobuf:"bytes,4,rep,name=approvers,proto3" json:"approvers,omitempty"`
 	Managers       [][]byte `protobuf:"bytes,5,rep,name=managers,proto3" json:"managers,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// True if the team's coding agents call models with their users' own logins by default.
+	OwnLogin      bool `protobuf:"varint,6,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Team) Reset() {
@@ -1524,6 +1526,13 @@ func (x *Team) GetManagers() [][]byte {
 		return x.Managers
 	}
 	return nil
+}
+
+func (x *Team) GetOwnLogin() bool {
+	if x != nil {
+		return x.OwnLogin
+	}
+	return false
 }
 
 type GetAuthorityResponse struct {
@@ -1807,13 +1816,14 @@ const file_creto_v1_identity_proto_rawDesc = "" +
 	"\x06within\x18\x03 \x01(\fR\x06within\"=\n" +
 	"\vAccountPath\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x12\x14\n" +
-	"\x05above\x18\x02 \x03(\fR\x05above\"\xa5\x01\n" +
+	"\x05above\x18\x02 \x03(\fR\x05above\"\xc2\x01\n" +
 	"\x04Team\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x12 \n" +
 	"\vsupervision\x18\x02 \x01(\tR\vsupervision\x12'\n" +
 	"\x0fapprover_groups\x18\x03 \x03(\tR\x0eapproverGroups\x12\x1c\n" +
 	"\tapprovers\x18\x04 \x03(\fR\tapprovers\x12\x1a\n" +
-	"\bmanagers\x18\x05 \x03(\fR\bmanagers\"\xb6\x03\n" +
+	"\bmanagers\x18\x05 \x03(\fR\bmanagers\x12\x1b\n" +
+	"\town_login\x18\x06 \x01(\bR\bownLogin\"\xb6\x03\n" +
 	"\x14GetAuthorityResponse\x12(\n" +
 	"\x06epochs\x18\x01 \x01(\v2\x10.creto.v1.EpochsR\x06epochs\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12#\n" +

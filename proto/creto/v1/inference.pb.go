@@ -676,7 +676,9 @@ type GetTokenResponse struct {
 	// Log index of the conversation's last allowed or claimed action. 0 means none.
 	LastActionIndex uint64 `protobuf:"varint,8,opt,name=last_action_index,json=lastActionIndex,proto3" json:"last_action_index,omitempty"`
 	// The ID of the run that the token was issued for. 0 means none.
-	Run           uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
+	Run uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
+	// True if the team of the token's account has own_login.
+	OwnLogin      bool `protobuf:"varint,10,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -774,6 +776,13 @@ func (x *GetTokenResponse) GetRun() uint64 {
 	return 0
 }
 
+func (x *GetTokenResponse) GetOwnLogin() bool {
+	if x != nil {
+		return x.OwnLogin
+	}
+	return false
+}
+
 var File_creto_v1_inference_proto protoreflect.FileDescriptor
 
 const file_creto_v1_inference_proto_rawDesc = "" +
@@ -854,7 +863,7 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"count_keys\x18\x04 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h\x10R\tcountKeys\x12.\n" +
 	"\n" +
 	"tool_calls\x18\x05 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h R\ttoolCalls\x12+\n" +
-	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\"\xd2\x02\n" +
+	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\"\xef\x02\n" +
 	"\x10GetTokenResponse\x12%\n" +
 	"\x05token\x18\x01 \x01(\v2\x0f.creto.v1.TokenR\x05token\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12!\n" +
@@ -866,7 +875,9 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"supervised\x12#\n" +
 	"\rtool_requests\x18\a \x03(\x04R\ftoolRequests\x12*\n" +
 	"\x11last_action_index\x18\b \x01(\x04R\x0flastActionIndex\x12\x10\n" +
-	"\x03run\x18\t \x01(\x04R\x03runB\f\n" +
+	"\x03run\x18\t \x01(\x04R\x03run\x12\x1b\n" +
+	"\town_login\x18\n" +
+	" \x01(\bR\bownLoginB\f\n" +
 	"\n" +
 	"_remaining2\x9b\x01\n" +
 	"\x10InferenceService\x12D\n" +

@@ -200,7 +200,9 @@ type FilterOperationsResponse struct {
 	IdentityToken string `protobuf:"bytes,8,opt,name=identity_token,json=identityToken,proto3" json:"identity_token,omitempty"`
 	// True if an administrator assigned the agent to person, who has not accepted it. The agent then
 	// cannot use that person's connections. False below feature level 6.
-	Unaccepted    bool `protobuf:"varint,9,opt,name=unaccepted,proto3" json:"unaccepted,omitempty"`
+	Unaccepted bool `protobuf:"varint,9,opt,name=unaccepted,proto3" json:"unaccepted,omitempty"`
+	// True if the team of the token's account has own_login.
+	OwnLogin      bool `protobuf:"varint,10,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,6 +296,13 @@ func (x *FilterOperationsResponse) GetIdentityToken() string {
 func (x *FilterOperationsResponse) GetUnaccepted() bool {
 	if x != nil {
 		return x.Unaccepted
+	}
+	return false
+}
+
+func (x *FilterOperationsResponse) GetOwnLogin() bool {
+	if x != nil {
+		return x.OwnLogin
 	}
 	return false
 }
@@ -463,7 +472,7 @@ const file_creto_v1_tool_proto_rawDesc = "" +
 	"\x10\x80 \"\x05r\x03\x18\x80\x02R\n" +
 	"operations\x12$\n" +
 	"\bresource\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\bresource\x12;\n" +
-	"\x15identity_token_server\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x18\x18R\x13identityTokenServer\"\xab\x02\n" +
+	"\x15identity_token_server\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x18\x18R\x13identityTokenServer\"\xc8\x02\n" +
 	"\x18FilterOperationsResponse\x12\x1c\n" +
 	"\tforbidden\x18\x01 \x03(\tR\tforbidden\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\x1a\n" +
@@ -477,7 +486,9 @@ const file_creto_v1_tool_proto_rawDesc = "" +
 	"\x0eidentity_token\x18\b \x01(\tR\ridentityToken\x12\x1e\n" +
 	"\n" +
 	"unaccepted\x18\t \x01(\bR\n" +
-	"unaccepted\"\xe5\x01\n" +
+	"unaccepted\x12\x1b\n" +
+	"\town_login\x18\n" +
+	" \x01(\bR\bownLogin\"\xe5\x01\n" +
 	"\x16PrepareApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05agent\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\x05agent\x128\n" +

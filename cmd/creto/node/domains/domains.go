@@ -70,7 +70,7 @@ func New() *Domains {
 		Customers: customer.New(m),
 		Billing:   billing.New(m),
 		Stripe:    stripe.New(m),
-		Calls:     inference.New(m),
+		Calls:     inference.New(m).WithTeams(ownLoginTeams{}),
 		Oversight: o,
 		Messaging: messaging.New(messaging.Config{Meter: m, Stopped: killSwitched}),
 		Outbox:    notify.NewOutbox(o),

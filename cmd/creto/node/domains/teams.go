@@ -6,6 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
@@ -15,6 +16,14 @@ import (
 // Groups returns the groups by which policies know a signer whose event charges an account.
 func Groups(v ledger.View, chain *registry.Chain, account nhi.ID) []string {
 	return oversight.CallerTeam(v, chain, account, Ancestors).Groups()
+}
+
+// ownLoginTeams implements inference.Teams.
+type ownLoginTeams struct{}
+
+func (ownLoginTeams) LacksBudget(v ledger.View, account nhi.ID) bool {
+	team, ownLogin := oversight.OwnLoginTeam(v, account, Ancestors)
+	return ownLogin && !meter.HasBudget(v, team)
 }
 
 // WithoutTeams rewrites Cedar text for an enforcer that knows no teams. A rule for the teams that
