@@ -64,6 +64,7 @@ type books struct {
 	conn    grpc.ClientConnInterface
 	tenant  nhi.ID
 	current atomic.Pointer[book]
+	unused  bool // the gateway has no provider, so current is an empty book
 
 	mu      sync.Mutex
 	id      string    // configured, or that of the first book that was loaded
@@ -72,6 +73,10 @@ type books struct {
 
 // refresh loads the book in force, unless another refresh has started since a given time.
 func (s *books) refresh(ctx context.Context, since time.Time) error {
+	if s.unused {
+		s.current.CompareAndSwap(nil, &book{Book: new(price.Book)})
+		return nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.checked.After(since) {

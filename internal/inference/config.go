@@ -39,6 +39,8 @@ type Config struct {
 	Aliases         []AliasConfig      `yaml:"aliases"`
 
 	LabelRepositories bool `yaml:"label_repositories"`
+	// NoProvider starts the gateway without deployments or prices. It refuses every model call.
+	NoProvider bool `yaml:"no_provider"`
 
 	Node *Node `yaml:"-"` // nil for a separate gateway
 }
@@ -227,7 +229,9 @@ func (c *Config) complete() error {
 		return fmt.Errorf("wait %s is not between 1ms and 1h", c.Wait)
 	case CheckAdmission(c.Admission) != nil:
 		return fmt.Errorf("admission is %q: %w", c.Admission, CheckAdmission(c.Admission))
-	case len(c.Deployments) == 0:
+	case c.NoProvider && len(c.Deployments) > 0:
+		return errors.New("no_provider conflicts with deployments; remove one of them")
+	case !c.NoProvider && len(c.Deployments) == 0:
 		return errors.New("deployments is empty; add one with a name, a url and defaults: recommended")
 	}
 	models := map[string]string{} // by deployment

@@ -143,7 +143,7 @@ func (g *Gateway) dial(ctx context.Context) error {
 		return err
 	}
 	g.client, g.tenant = client, token.tenant
-	g.books = &books{conn: g.client, tenant: g.tenant, id: g.config.PriceBook}
+	g.books = &books{conn: g.client, tenant: g.tenant, id: g.config.PriceBook, unused: g.config.NoProvider}
 	return nil
 }
 

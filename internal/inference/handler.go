@@ -154,6 +154,9 @@ func (g *Gateway) dispatch(x *exchange) *failure {
 	if strings.EqualFold(x.r.Header.Get("Upgrade"), "websocket") {
 		return &failure{Error: permanent(http.StatusUpgradeRequired, "websocket_unsupported", "The gateway does not serve WebSockets. Use HTTP.")}
 	}
+	if g.config.NoProvider { // for "creto run" and "creto hook settings"
+		x.w.Header().Set(ownLoginHeader, "true")
+	}
 	var route string
 	route, x.route = platform.CutAzure(routePath(x.r.URL.EscapedPath()))
 	route = x.r.Method + " " + route
@@ -199,12 +202,19 @@ func (g *Gateway) dispatch(x *exchange) *failure {
 		"No such route. The gateway serves GET /models and /models/{id}, and POST %s, each with or without the prefix /v1, /openai or /openai/deployments/NAME.", strings.Join(paths, ", "))}
 }
 
+// ownLoginHeader tells a client to call its provider directly by default.
+const ownLoginHeader = "Creto-Own-Login"
+
 // markSupervision tells "creto run" whether the caller's program needs the hook.
 func (x *exchange) markSupervision(c *caller) {
 	x.w.Header().Set("Creto-Supervised", strconv.FormatBool(c.supervised.Load()))
 }
 
 func (g *Gateway) serveCall(x *exchange) *failure {
+	if g.config.NoProvider {
+		return &failure{Error: permanent(http.StatusForbidden, "no_deployment",
+			"This cluster has no model provider. Use the client's own login, as with `creto run --own-login`, or ask an operator to add a provider.")}
+	}
 	var e *wire.Error
 	if x.caller, e = g.authenticate(x.r, false); e != nil {
 		return &failure{Error: e}

@@ -16,6 +16,9 @@ func (g *Gateway) serveModels(x *exchange, name string) *failure {
 		return &failure{Error: e}
 	}
 	x.markSupervision(c)
+	if c.ownLogin.Load() {
+		x.w.Header().Set(ownLoginHeader, "true")
+	}
 	x.w.Header().Set("Creto-Label-Repositories", strconv.FormatBool(g.config.LabelRepositories))
 	_ = g.refreshBook(x.r.Context(), time.Now().Add(-time.Second)) // the cached book will do
 	routes, b := g.router.Load(), g.books.current.Load()

@@ -98,6 +98,9 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		return permanent(http.StatusForbidden, "estimates_disabled",
 			"An estimated call of this agent exceeded its reservation, so deployment %q now takes only its bounded calls. This call is an estimate (%s). "+
 				"Change the request, or ask the gateway's operator to change the deployment's revision.", t.Name, cmp.Or(asked.EstimateReason, "its cost has no upper bound"))
+	case refusedBy(why, calls.HintOwnLogin):
+		return permanent(http.StatusForbidden, "permission_denied",
+			"Your team uses its own logins, and has no budget for the gateway. Start the client with `creto run --own-login`, or ask a tenant admin for a team budget.")
 	case refusedBy(why, meter.HintCurrency):
 		return permanent(http.StatusForbidden, "permission_denied",
 			"Calls are priced in %s, but one of the budgets that apply to this agent is only in another currency. Set it in %[1]s too; `creto budget get --agent NAME` lists the budgets.", asked.Currency)

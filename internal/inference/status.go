@@ -12,7 +12,7 @@ import (
 // Status describes the deployments, from what this replica's calls have shown. It calls no provider.
 func (g *Gateway) Status() *models.Status {
 	routes, b := g.router.Load(), g.books.current.Load()
-	s := &models.Status{Book: b.ID, Served: func() []string { return routes.models(b) }}
+	s := &models.Status{Book: b.ID, NoProvider: g.config.NoProvider, Served: func() []string { return routes.models(b) }}
 	if why := g.health.unready(); why != nil {
 		s.Problem = why.text
 	}

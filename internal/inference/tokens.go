@@ -55,6 +55,7 @@ type caller struct {
 	login bool // the token is short-lived, like that of creto login
 	*spender
 	supervised atomic.Bool // set once the cluster records actions
+	ownLogin   atomic.Bool // of its team
 	inRun      atomic.Bool // the token is a run's
 	spares     spares.Holder
 
@@ -207,6 +208,11 @@ func apiKey(h http.Header) string {
 	return ""
 }
 
+// isSubscriptionLogin reports whether a request comes from a Claude or ChatGPT seat.
+func isSubscriptionLogin(h http.Header) bool {
+	return strings.Contains(h.Get("Anthropic-Beta"), "oauth-") || h.Get("Chatgpt-Account-Id") != ""
+}
+
 // authenticate returns the caller of a request. If fresh is set, it asks the ledger in any case.
 func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Error) {
 	tenant, id, ok := registry.ParseToken(apiKey(r.Header))
@@ -216,6 +222,10 @@ func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Erro
 	}
 	if !ok && strings.Contains(r.Header.Get("Authorization")+r.Header.Get("X-Api-Key"), tokentext.AccessPrefix) {
 		return nil, invalidKey("an MCP client's token, which works only at its MCP server. Use an agent's Creto token")
+	}
+	if !ok && isSubscriptionLogin(r.Header) {
+		return nil, invalidKey("a subscription login, which the gateway does not accept or forward. " +
+			"To use the subscription, remove the gateway's URL from the client and start it with `creto run --own-login`")
 	}
 	if !ok || tenant != g.tenant {
 		return nil, invalidKey(unknownKey)
@@ -264,6 +274,7 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 	c.login = t.GetUntilNs()-r.GetRead().GetTimeNs() <= int64(registry.MaxShortTokenLife) && r.GetFeatureLevel() >= level.BudgetRequests
 	c = g.callers.add(c)
 	c.inRun.Store(r.GetRun() != 0)
+	c.ownLogin.Store(r.GetOwnLogin())
 	c.supervised.Store(r.GetSupervised() && r.GetFeatureLevel() >= level.ToolControl)
 	c.noteValid()
 	return c, nil

@@ -5,6 +5,8 @@ type Status struct {
 	Problem string   // why the gateway cannot serve calls; the other fields can then be zero
 	Book    string   // the ID of its price book
 	Named   []string // the models that deployments name
+	// NoProvider means that the gateway has no deployments on purpose, because people have seats.
+	NoProvider bool
 	// Served returns every priced name that requests can use, sorted.
 	Served func() []string
 	// Deployments returns those that would get a call to a model.
