@@ -79,23 +79,32 @@ func (p *preflight) note(key, format string, args ...any) {
 	p.notes = append(p.notes, p.ErrorAt(key, format, args...).Error())
 }
 
-// checkTenant finds what ApplyTenant would otherwise refuse only after the nodes have started.
-func (p *preflight) checkTenant(prices []byte) {
-	_, teamsErr := teamManifest(p.File, nhi.ID{1}, level.V6)
+// checkPrices checks the price book, and the providers and budgets against it.
+func (p *preflight) checkPrices(prices []byte) {
 	book, err := readBook(p.File, prices, time.Now(), nil)
-	p.problems = append(p.problems, teamsErr, err)
-	if err == nil && book.Effective.After(time.Now()) {
+	if err != nil {
+		p.problems = append(p.problems, err)
+		return
+	}
+	if book.Effective.After(time.Now()) {
 		p.note(pricesKey(p.File), "the book applies only from %s", book.Effective.Format(time.RFC3339))
 	}
-	if err == nil {
-		p.noteProviderMistakes(book)
-	}
+	p.noteProviderMistakes(book)
 	for i, team := range p.Teams {
 		for _, field := range [][2]string{{"budget", team.Budget}, {"member_budget", team.MemberBudget}} {
-			if b, bad := money.ParseBudget(field[1]); err == nil && bad == nil && b.Meter != kind.MoneyMeter(book.Currency) {
+			if b, bad := money.ParseBudget(field[1]); bad == nil && b.Meter != kind.MoneyMeter(book.Currency) {
 				p.problem(fmt.Sprintf("teams[%d].%s", i, field[0]), "the prices are in %[1]s, and Creto converts no currencies; write the budget in %[1]s", book.Currency)
 			}
 		}
+	}
+}
+
+// checkTenant finds what ApplyTenant would otherwise refuse only after the nodes have started.
+func (p *preflight) checkTenant(prices []byte) {
+	_, err := teamManifest(p.File, nhi.ID{1}, level.V6)
+	p.problems = append(p.problems, err)
+	if p.Prices != "" {
+		p.checkPrices(prices)
 	}
 	for i, name := range p.Admins {
 		if _, notID := nhi.ParseID(name); notID != nil {

@@ -108,6 +108,10 @@ func (f *File) ErrorAt(key, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAt(key, fmt.Sprintf(format, args...)))
 }
 
+func (f *File) warnAt(key, text string) {
+	f.Warnings = append(f.Warnings, f.ErrorAt(key, "%s", text).Error())
+}
+
 // require returns nil if ok, and otherwise the error for a key.
 func (f *File) require(ok bool, key, format string, args ...any) error {
 	if ok {
@@ -251,7 +255,7 @@ func (f *File) validateFiles() error {
 		errs = append(errs, f.require(err == nil || errors.Is(err, os.ErrNotExist), "mail", "%v", err))
 	}
 	if !f.PricesURL() {
-		limited("prices", &f.Prices, true, maxListSize)
+		limited("prices", &f.Prices, len(f.Providers) > 0, maxListSize)
 	}
 	for i := range f.Providers {
 		p, key := &f.Providers[i], fmt.Sprintf("providers[%d].", i)

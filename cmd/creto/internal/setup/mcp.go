@@ -71,7 +71,11 @@ func (f *File) validateMCP() error {
 
 // printURLs lists what people and their clients connect to.
 func (s *Setup) printURLs() {
-	s.Print("Inference gateway: %s/inference/v1", s.File.URL)
+	if len(s.File.Providers) == 0 {
+		s.Print("The cluster has no provider: coding agents keep their own logins, and spend is not measured.")
+	} else {
+		s.Print("Inference gateway: %s/inference/v1", s.File.URL)
+	}
 	for _, server := range s.File.MCPServers {
 		s.Print("MCP gateway: %s/mcp/%s", s.File.URL, server.Name)
 	}

@@ -24,7 +24,7 @@ type Provider struct {
 func (f *File) validateProviders() error {
 	f.Admission = cmp.Or(f.Admission, inference.AdmissionAhead)
 	badMode := inference.CheckAdmission(f.Admission)
-	errs := []error{f.require(len(f.Providers) > 0, "providers", "add one with a name, a url and a key_file"), f.require(badMode == nil, "admission", "%v", badMode)}
+	errs := []error{f.require(badMode == nil, "admission", "%v", badMode)}
 	for i, p := range f.Providers {
 		key := fmt.Sprintf("providers[%d]", i)
 		p.Defaults = cmp.Or(p.Defaults, inference.RecommendedDeployment().Defaults)

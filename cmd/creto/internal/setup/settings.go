@@ -227,6 +227,9 @@ func gatewayConfig(f *File, r *Recovery, haveLimits bool, include func(name, sou
 	config := map[string]any{
 		"price_book": PriceBookID, "admission": f.Admission, "defaults": inference.RecommendedDeployment().Defaults, "deployments": deployments,
 	}
+	if len(f.Providers) == 0 {
+		config["no_provider"] = true
+	}
 	if f.LabelRepositories { // older nodes refuse the key
 		config["label_repositories"] = true
 	}

@@ -73,6 +73,9 @@ func (s *Setup) settings(i int) (settings, error) {
 }
 
 func (s *Setup) loadPrices(ctx context.Context) (err error) {
+	if s.File.Prices == "" {
+		return nil
+	}
 	if s.prices, err = s.Read(ctx, s.File.Prices, litellm.MaxSize); err != nil {
 		return fmt.Errorf("%s: prices: %w", s.File.Path, err)
 	}

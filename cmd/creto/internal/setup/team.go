@@ -23,6 +23,7 @@ type Team struct {
 	Group        string     `yaml:"group"`
 	Budget       string     `yaml:"budget"`
 	MemberBudget string     `yaml:"member_budget"`
+	OwnLogin     bool       `yaml:"own_login"`   // Load sets it if the file has no providers
 	Supervision  string     `yaml:"supervision"` // Load sets the default
 	Approvers    *Approvers `yaml:"approvers"`   // nil means the team's own group
 	Managers     []string   `yaml:"managers"`    // names or IDs
@@ -63,19 +64,39 @@ func (f *File) validateTeams() error {
 	for i := range f.Teams {
 		t, key := &f.Teams[i], fmt.Sprintf("teams[%d].", i)
 		t.Supervision = cmp.Or(t.Supervision, SupervisionOff)
-		_, budget := money.ParseBudget(t.Budget)
-		_, member := money.ParseBudget(t.MemberBudget)
+		t.OwnLogin = t.OwnLogin || len(f.Providers) == 0
+		if t.OwnLogin && t.Supervision == SupervisionOff {
+			f.warnAt(key+"name", "the team uses its own logins without supervision, so Creto sees none of its model or tool calls; add supervision: enforce")
+		}
 		errs = append(errs,
 			f.require(t.Name != "" && !slices.ContainsFunc(f.Teams[:i], func(o Team) bool { return o.Name == t.Name }), key+"name", "give each team a different name"),
 			f.require(t.Group != "" || f.SignIn == nil, key+"group", "name the provider's group whose members belong to this team"),
 			f.require(t.Group == "" || !slices.ContainsFunc(f.Teams[:i], func(o Team) bool { return o.Group == t.Group }), key+"group", "an earlier team has this group; use another"),
-			f.require(budget == nil, key+"budget", "write an amount, a currency and a period, such as 5000USD/month"),
-			f.require(member == nil || t.MemberBudget == "", key+"member_budget", "write an amount, a currency and a period, such as 50USD/month"),
+			f.validateBudgets(key, t),
 			f.require(callerteam.ValidSupervision(t.Supervision), key+"supervision", "write off, record or enforce"),
 			f.requireNoControl(key+"name", t.Name), f.requireNoControl(key+"group", t.Group),
 			f.validateNames(key+"managers", t.Managers), f.validateApprovers(key+"approvers", t.Approvers))
 	}
 	return errors.Join(errs...)
+}
+
+// validateBudgets drops the budgets of a file without prices, which would always show zero spent.
+func (f *File) validateBudgets(key string, t *Team) error {
+	if t.Budget == "" {
+		return errors.Join(
+			f.require(t.OwnLogin, key+"budget", "write an amount, a currency and a period, such as 5000USD/month, or add own_login: true if the team has seats"),
+			f.require(!t.OwnLogin || t.MemberBudget == "", key+"member_budget", "the team has no budget; add one, or remove this key"))
+	}
+	_, budget := money.ParseBudget(t.Budget)
+	_, member := money.ParseBudget(t.MemberBudget)
+	err := errors.Join(
+		f.require(budget == nil, key+"budget", "write an amount, a currency and a period, such as 5000USD/month"),
+		f.require(member == nil || t.MemberBudget == "", key+"member_budget", "write an amount, a currency and a period, such as 50USD/month"))
+	if f.Prices == "" {
+		f.warnAt(key+"budget", "spend is not measured, so the team's budgets apply only once the file has providers and prices")
+		t.Budget, t.MemberBudget = "", ""
+	}
+	return err
 }
 
 func (f *File) validateApprovers(key string, a *Approvers) error {

@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -71,13 +72,23 @@ func (t *tenantRun) teamItem(teams *team.Tenant, name, key string, describe func
 }
 
 func describeRecord(r team.Record) string {
-	return fmt.Sprintf("%s, groups %q, people %v", r.Supervision, r.Groups, r.People)
+	return fmt.Sprintf("%s, groups %q, people %v", r.Supervision, r.Groups, r.People) + describeLogin(r)
+}
+
+func describeLogin(r team.Record) string {
+	if r.OwnLogin {
+		return ", with its own logins"
+	}
+	return ""
 }
 
 func (t *tenantRun) planRecord(ctx context.Context, teams *team.Tenant, i int) (*tenantItem, error) {
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d]", i)
 	if t.info.GetActiveLevel() < level.Teams {
-		return nil, t.File.require(file.Approvers == nil, key+".approvers", "approvers need feature level %d; upgrade every node and run setup with --finalize", level.Teams)
+		const upgrade = "%s need feature level %d; upgrade every node and run setup with --finalize"
+		return nil, errors.Join(
+			t.File.require(file.Approvers == nil, key+".approvers", upgrade, "approvers", level.Teams),
+			t.File.require(!file.OwnLogin, key+".own_login", upgrade, "own logins", level.Teams))
 	}
 	account := teamAccount(t.id, file.Name)
 	want, approvers := team.NewRecord(file.Supervision, nil, nil, file.ownGroup()), []string{"group " + file.ownGroup()}
@@ -97,13 +108,15 @@ func (t *tenantRun) planRecord(ctx context.Context, teams *team.Tenant, i int) (
 		}
 		return ""
 	})
+	want.OwnLogin = file.OwnLogin
 	item.file = describeRecord(want)
 	event, err := teams.PlanRecord(account, want)
 	if err != nil {
 		return nil, t.File.ErrorAt(key, "%v", err)
 	}
 	if event != nil {
-		item.add(t.submitStep(*event), "set the supervision of %s: %s, approved by %s", file.Name, file.Supervision, listOrNobody(approvers))
+		item.add(t.submitStep(*event), "set the supervision of %s: %s, approved by %s%s",
+			file.Name, file.Supervision, listOrNobody(approvers), describeLogin(want))
 	}
 	return item, nil
 }

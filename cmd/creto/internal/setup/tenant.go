@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/authn/tokentext"
@@ -73,6 +74,9 @@ func ApplyTenant(ctx context.Context, cfg TenantConfig) error {
 			t.printf("The cluster lacks the tenant that an earlier run created. If you restored a backup, it is from before that run; use a newer one to keep the tenant's history.")
 		}
 		plan := "create the tenant, with its prices, gateway, teams and admins, and this retention: " + t.File.periods().String()
+		if t.File.Prices == "" {
+			plan = strings.Replace(plan, "prices, gateway, ", "", 1)
+		}
 		if err := cfg.Confirm([]string{plan}); err != nil {
 			return err
 		}

@@ -81,6 +81,9 @@ func (t *tenantRun) fetchBook(ctx context.Context, version *cretov1.PriceBook) (
 }
 
 func (t *tenantRun) planPrices(ctx context.Context) ([]*tenantItem, error) {
+	if t.File.Prices == "" {
+		return nil, nil
+	}
 	alone := len(t.File.Admins) == 1
 	item := &tenantItem{name: priceItem, key: pricesKey(t.File), file: fmt.Sprintf("sha256 %.6x, one admin: %t", sha256.Sum256(t.Prices), alone)}
 	item.file += t.File.providerPrices()

@@ -36,7 +36,9 @@ func teamManifest(f *File, tenant nhi.ID, active uint32) (*manifest.Manifest, er
 	for _, team := range f.Teams {
 		id := teamAccount(tenant, team.Name)
 		spec.Accounts[team.Name], spec.IDs[team.Name] = &manifest.Account{Type: "team"}, id
-		spec.Quotas = append(spec.Quotas, &manifest.Quota{Account: team.Name, Budget: team.Budget, Thresholds: budgets.DefaultThresholds()})
+		if team.Budget != "" {
+			spec.Quotas = append(spec.Quotas, &manifest.Quota{Account: team.Name, Budget: team.Budget, Thresholds: budgets.DefaultThresholds()})
+		}
 		rule := &manifest.SignInRule{Group: team.Group, Account: team.Name, Supervised: team.Supervision != SupervisionOff}
 		if team.MemberBudget != "" {
 			rule.Budgets = []string{team.MemberBudget}
@@ -108,12 +110,17 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 				return nil, t.File.ErrorAt(key+".name", "somebody has created an account with this name in the console or CLI; choose another name")
 			}
 		}
-		q := spec.Quotas[i]
+		var quota string // its name in the plan; empty without a budget
+		for _, q := range spec.Quotas {
+			if q.Account == team.Name {
+				quota = q.Account + ":" + q.Meter + "/" + q.Period
+			}
+		}
 		budget := newItem(&tenantItem{
 			name: "budget of " + team.Name, key: key + ".budget", file: team.Budget,
 			read: func(ctx context.Context) (string, error) { return t.readBudgets(ctx, id) },
 		}, func(c manifest.Change) bool {
-			return c.Resource == "quota" && c.Name == q.Account+":"+q.Meter+"/"+q.Period
+			return c.Resource == "quota" && c.Name == quota
 		})
 		// A budget with another period would not replace the old one.
 		old, err := money.ParseBudget(t.state.Applied[budget.name].File)
@@ -142,8 +149,17 @@ func (t *tenantRun) planTeams(ctx context.Context) ([]*tenantItem, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The sign-in rules come last, so that no new member runs without the policy.
-	return append(append(items, records...), rules), nil
+	// The sign-in rules come last, so that no new member runs without the policy. A budget is removed
+	// only after the team has own_login, because nothing would limit its calls in between.
+	var removed []*tenantItem
+	items = slices.DeleteFunc(items, func(item *tenantItem) bool {
+		removes := item.file == "" && strings.HasSuffix(item.key, ".budget")
+		if removes {
+			removed = append(removed, item)
+		}
+		return removes
+	})
+	return append(slices.Concat(items, records, removed), rules), nil
 }
 
 // readBudgets describes an account's own budgets, without temporary raises.
