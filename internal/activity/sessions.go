@@ -54,7 +54,7 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 		return nil, err
 	}
 	groups := slices.DeleteFunc(cost.Groups, func(g *cretov1.GroupCost) bool { return g.Values[0] == "" })
-	s.noteIf(true, "Sessions: %d. The period starts at %s.", len(groups)+int(cost.OmittedGroups), formatTime(s.From))
+	s.noteIf(true, "Sessions with measured usage: %d. The period starts at %s.", len(groups)+int(cost.OmittedGroups), formatTime(s.From))
 	s.noteIf(cost.OmittedGroups > 0 && len(groups) <= offset+s.Limit, "The list ends here. To see cheaper sessions, select a team or fewer days.")
 	s.noteIf(!cost.Exact, "The list is incomplete: %s.", cost.Why)
 	s.noteIf(slices.ContainsFunc(groups, (*cretov1.GroupCost).GetUnpriced), "Some costs exclude usage that has no price.")

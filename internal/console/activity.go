@@ -152,7 +152,7 @@ func (c *Console) activityTotals(r *request) error {
 		return activityError(err)
 	}
 	a.Totals = &activityTotals{totals, activityAmounts(totals.Cost)}
-	return c.render(r, "activity#totals", page{Data: a})
+	return c.render(r, "activity#totals", page{Section: "timeline", Data: a})
 }
 
 func (a *activity) hasSubject() bool { return !a.query.Identity.IsZero() || a.Session != "" }

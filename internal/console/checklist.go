@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"
+	approval "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -18,6 +19,7 @@ import (
 type checklist struct {
 	Admin, Dev bool
 	Gateway    bool
+	OwnLogin   bool   // the way leads to a first tool call instead
 	Prices     bool   // a price book is approved
 	Account    bool   // a team or an agent exists
 	Personal   bool   // a sign-in rule gives the person an agent
@@ -35,6 +37,14 @@ func (c *Console) readChecklist(r *request) (list *checklist, err error) {
 				l.Login += " --tenant " + r.Tenant.String()
 			}
 			l.Personal, l.LoggedIn = l.Gateway && person.Rule != "", !person.Agent.IsZero()
+		}
+		_, ownLogin := oversight.OwnLoginTeam(state.View, person.Account, meter.Ancestors)
+		if l.OwnLogin = c.noProvider(r.Tenant) || ownLogin && !l.Admin; l.OwnLogin {
+			done, err := hasToolCall(state, r, l.Admin)
+			if !done && (l.Admin || l.Personal) {
+				l.Account, list = hasRows(state.View, meter.TableAccount, nil), &l
+			}
+			return err
 		}
 		if !l.Admin {
 			if l.Personal && (!l.LoggedIn || !hasRows(state.View, meter.TableUsage, person.Account[:])) {
@@ -65,6 +75,19 @@ func (c *Console) readChecklist(r *request) (list *checklist, err error) {
 	}
 	list.Prices = slices.ContainsFunc(books.GetBooks(), func(b *cretov1.PriceBook) bool { return b.ActivatedIndex != nil })
 	return list, nil
+}
+
+// hasToolCall reports whether the person's agents, or anybody's, have made a tool call.
+func hasToolCall(state *approvalapi.State, r *request, anybody bool) (bool, error) {
+	if archive, err := state.Log().ArchiveStatus(state.Tenant().Slot); err != nil || archive.Evicted > 0 {
+		return true, err // the tenant is not new
+	}
+	q := ledger.Query{Kind: approval.Request, NewestFirst: true, Limit: 1}
+	if !anybody {
+		q.Human = r.Human
+	}
+	calls, err := state.Log().List(state.Tenant().Slot, q)
+	return err == nil && len(calls.Events) > 0, err
 }
 
 func hasRows(v ledger.View, table ledger.Table, prefix []byte) (found bool) {

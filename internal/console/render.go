@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -79,6 +80,7 @@ type page struct {
 	Notice     string
 	URL        string // path and query of this page
 	Stopped    string // whom a kill switch stops
+	Unmeasured string // whose spend the page lacks
 }
 
 // render answers with templates/NAME.html inside the layout. "NAME#BLOCK" renders one block alone.
@@ -91,6 +93,12 @@ func (c *Console) render(r *request, name string, p page) error {
 	p.Session, p.Notice, p.URL = r.session, c.takeNotice(r), r.URL.RequestURI()
 	if p.Bare = p.Bare || r.session == nil; !p.Bare {
 		p.Navigation, p.Stopped = r.navigation(p.Section), r.stopped
+	}
+	if !p.Bare && slices.Contains(costSections, p.Section) {
+		var err error
+		if p.Unmeasured, err = c.unmeasured(r); err != nil {
+			return err
+		}
 	}
 	if r.session != nil {
 		r.w.Header().Set("Creto-Time", strconv.FormatInt(r.session.NowMillis(), 10))

@@ -27,6 +27,7 @@ const (
 type team struct {
 	budgetRow
 	Managers []teamManager
+	OwnLogin bool              // its spend is not measured
 	Managed  bool              // by the signed-in person
 	Rules    *access.RulesBody // those that put people in the team
 	Members  []budgetRow       // the accounts below it; set only for the team in the path
@@ -74,6 +75,7 @@ func (c *Console) describeTeams(r *request, teams []*team) error {
 		rules := signin.Rules(state.View)
 		for _, t := range teams {
 			t.Rules = signinrule.OfAccount(rules, t.Account)
+			_, t.OwnLogin = oversight.OwnLoginTeam(state.View, t.Account, meter.Ancestors)
 			for _, id := range oversight.Managers(state.View, t.Account) {
 				t.Managers = append(t.Managers, teamManager{id, identityName(state, id)})
 			}

@@ -36,6 +36,7 @@ var (
 type teamForm struct {
 	Group, Budget, MemberBudget, Managers  string
 	Supervision, ApproverGroups, Approvers string   // only for a tenant admin; the groups are lines
+	OwnLogin                               bool     // only for a tenant admin
 	Currencies                             []string // of the price books; the first is the default
 }
 
@@ -73,6 +74,7 @@ func (c *Console) readTeamForm(r *request, t *team) (f teamForm, s teamSupervisi
 			return f, s, err
 		}
 		s.fill(&f, t.Account)
+		f.OwnLogin = s.record.OwnLogin || c.noProvider(r.Tenant)
 	}
 	if r.Can(roles.MeterRead) {
 		books, err := c.booksInForce(r)
@@ -184,11 +186,14 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		Group: field("group"), Budget: field("budget"), MemberBudget: field("member_budget"), Managers: field("managers"),
 		Supervision: cmp.Or(field("supervision"), old.Supervision), Approvers: field("approvers"),
 		ApproverGroups: strings.Join(splitLines(field("approver_groups")), "\n"), Currencies: old.Currencies,
+		OwnLogin: field("own_login") == "true" || field("own_login") == "" && old.OwnLogin,
 	}
 	switch {
 	case r.PathValue("account") != "" && field("version") != old.Version():
 		return errTeamChanged
-	case next.Group != "" && next.Budget == "":
+	case !next.OwnLogin && c.noProvider(r.Tenant):
+		return failure(http.StatusBadRequest, "This cluster has no provider, so the team must use its own logins.")
+	case next.Group != "" && next.Budget == "" && (!next.OwnLogin || next.MemberBudget != ""):
 		return failure(http.StatusBadRequest, "A team with a group needs a team budget, which caps all its members together.")
 	case next.Group == "" && next.MemberBudget != "":
 		return failure(http.StatusBadRequest, "A member budget applies to the people who sign in with the team's group. Enter the group, or clear the budget.")

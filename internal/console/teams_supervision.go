@@ -43,7 +43,9 @@ func (c *Console) readSupervision(r *request, t *team) (s teamSupervision, err e
 // fill sets the form's fields. Approvers stay empty while they are the team's own groups.
 func (s teamSupervision) fill(f *teamForm, account nhi.ID) {
 	f.Supervision = s.record.Supervision
-	if !s.record.Equal(teamplan.NewRecord(f.Supervision, nil, nil, s.OwnGroups(account)...)) {
+	byDefault := teamplan.NewRecord(f.Supervision, nil, nil, s.OwnGroups(account)...)
+	byDefault.OwnLogin = s.record.OwnLogin
+	if !s.record.Equal(byDefault) {
 		f.ApproverGroups, f.Approvers = strings.Join(s.record.Groups, "\n"), listNames(s.approvers)
 	}
 }
@@ -68,11 +70,12 @@ func splitLines(text string) (lines []string) {
 
 // planSupervision adds the team's record, and the publication of the shared rules if the team needs it.
 func (c *Console) planSupervision(r *request, p *proposal, t *team, s teamSupervision, old, next teamForm) error {
-	changed := next.Supervision != old.Supervision || next.ApproverGroups != old.ApproverGroups || next.Approvers != old.Approvers
+	changed := next.Supervision != old.Supervision || next.ApproverGroups != old.ApproverGroups || next.Approvers != old.Approvers ||
+		next.OwnLogin != s.record.OwnLogin
 	if s.active < level.Teams {
 		// The sign-in rule alone can express only off and record.
 		enforces := next.Supervision == callerteam.Enforce || old.Supervision == callerteam.Enforce
-		if changed && (enforces || next.ApproverGroups+next.Approvers != "") {
+		if changed && (enforces || next.OwnLogin || next.ApproverGroups+next.Approvers != "") {
 			return needsLevel(level.Teams)
 		}
 		return nil
@@ -117,6 +120,7 @@ func (c *Console) wantedRecord(r *request, t *team, s teamSupervision, old, next
 		own = append(own, next.Group)
 	}
 	want = teamplan.NewRecord(next.Supervision, splitLines(next.ApproverGroups), people, own...)
+	want.OwnLogin = next.OwnLogin
 	if want.Supervision == callerteam.Enforce && len(want.Groups)+len(want.People) == 0 {
 		return want, failure(http.StatusBadRequest, "Nobody could approve this team's requests. Enter its group, or name approvers.")
 	}
