@@ -15,6 +15,9 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/hook"
 )
 
+// ShortLived lets the command hook end before its first garbage collection, without idle threads.
+const ShortLived = "/usr/bin/env GOGC=400 GOMAXPROCS=1 "
+
 // Hook says how a client runs `creto hook`, which takes its other settings from the environment.
 type Hook struct {
 	Program string         // the shell words that start creto

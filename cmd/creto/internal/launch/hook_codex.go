@@ -35,8 +35,7 @@ func (c *Command) installCodexHook(ctx context.Context, h handler) error {
 	}
 	var overrides []string
 	for _, event := range hook.Codex.Events() {
-		overrides = append(overrides, "-c", fmt.Sprintf("hooks.%s=[{hooks=[{type=%s,command=%s,timeout=%d,onFailure=%s}]}]",
-			event, tomlString(h.Type), tomlString(h.Command), h.Timeout, tomlString(h.OnFailure)))
+		overrides = append(overrides, "-c", h.toml(event))
 	}
 	hooks, err := c.listCodexHooks(ctx, overrides)
 	if err != nil {
@@ -87,6 +86,12 @@ func (c *Command) checkCodexOptions() error {
 		}
 	}
 	return c.refuseFlags("codex", codexRefusedFlags)
+}
+
+// toml returns the setting that makes Codex run h for an event.
+func (h handler) toml(event string) string {
+	return fmt.Sprintf("hooks.%s=[{hooks=[{type=%s,command=%s,timeout=%d,onFailure=%s}]}]",
+		event, tomlString(h.Type), tomlString(h.Command), h.Timeout, tomlString(h.OnFailure))
 }
 
 // tomlString quotes a string. JSON's escapes are also TOML's.

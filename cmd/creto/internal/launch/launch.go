@@ -27,8 +27,11 @@ type Gateway struct {
 	Repository string
 }
 
-// BaseURL returns a gateway's URL in the form that ends in /v1.
+// BaseURL returns a gateway's URL in the form that ends in /v1, or "" for no URL.
 func BaseURL(address string) string {
+	if address == "" {
+		return ""
+	}
 	return strings.TrimSuffix(strings.TrimRight(address, "/"), "/v1") + "/v1"
 }
 
@@ -102,6 +105,18 @@ func Prepare(g Gateway, client string, args, environ []string) (*Command, error)
 		return nil, err
 	}
 	return c, nil
+}
+
+// PrepareOwnLogin returns the command that runs args with the program's own provider and credentials.
+func PrepareOwnLogin(args, environ []string) *Command {
+	c := &Command{Args: slices.Clone(args), Env: map[string]string{}}
+	for _, variable := range environ {
+		if name, value, _ := strings.Cut(variable, "="); name != "" {
+			c.Env[name] = value
+		}
+	}
+	c.bypassProxy("127.0.0.1") // for the MCP servers
+	return c
 }
 
 func parseGatewayURL(text string) (*url.URL, error) {

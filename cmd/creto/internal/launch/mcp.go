@@ -85,8 +85,8 @@ func (p *Proxy) FindMCP(ctx context.Context, clusterURL string, needsConsent fun
 	return names, nil
 }
 
-// AddMCP gives the client the servers that [Proxy.FindMCP] returned, beside its own. The command must
-// use the same proxy for its model calls. After an error, the command runs without the servers.
+// AddMCP gives the client the servers that [Proxy.FindMCP] returned, beside its own. If the command uses
+// the gateway, it must use the same proxy. After an error, the command runs without the servers.
 func (c *Command) AddMCP(client string, p *Proxy, names []string) error {
 	return c.addMCP(hook.Client(cmp.Or(client, detect(c.Args[0]))), p, names, claudeManagedDir())
 }

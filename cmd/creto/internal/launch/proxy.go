@@ -69,10 +69,12 @@ type Proxy struct {
 	server           http.Server
 }
 
-// StartProxy listens on loopback until Close. gatewayURL ends in /v1.
+// StartProxy listens on loopback until Close. gatewayURL ends in /v1, or is empty for only MCP calls.
 func StartProxy(ctx context.Context, gatewayURL string, tokens Tokens, transport *http.Transport) (*Proxy, error) {
 	target, err := parseGatewayURL(strings.TrimSuffix(gatewayURL, "/v1"))
-	if err != nil {
+	if gatewayURL == "" {
+		target = new(url.URL) // the transport refuses it
+	} else if err != nil {
 		return nil, err
 	}
 	listener, err := session.ListenLoopback(ctx)

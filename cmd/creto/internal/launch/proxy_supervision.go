@@ -13,6 +13,9 @@ func ReadSupervision(resp *http.Response) (supervised, stated bool) {
 	return header != "" && header != "false", header != ""
 }
 
+// ReadOwnLogin reports whether a gateway's response says that programs keep their own logins by default.
+func ReadOwnLogin(resp *http.Response) bool { return resp.Header.Get("Creto-Own-Login") == "true" }
+
 // RequireUnsupervised makes the proxy withhold every response that the gateway marks as a supervised
 // agent's. A program without the hook then gets no tool calls from a model.
 func (p *Proxy) RequireUnsupervised() { p.unsupervisedOnly.Store(true) }

@@ -25,7 +25,11 @@ type runOptions struct {
 	wait                  *time.Duration // nil without --approval-wait
 	hook                  string         // http or command; empty for the default
 	repository            string         // set by askGateway
+	ownLogin              bool           // the program's model calls do not go through the gateway
+	loginChosen           bool           // by a flag; otherwise lookUpSupervision sets ownLogin
 }
+
+const ownLoginHint = "to use the program's own subscription or key, pass --own-login"
 
 // NewRunCmd returns the run command.
 func NewRunCmd(env *cmdenv.Env) *cobra.Command {
@@ -56,8 +60,12 @@ neither the gateway nor the cluster answers, a coding agent starts, but its mode
 the agent turns out to be supervised.
 
 The program does not inherit your other Creto settings or your keys for model providers. It can
-still read your files and use the network.`,
+still read your files and use the network.
+
+With --own-login, as for a subscription, the program keeps its provider and its keys, and gets only
+the hook and the MCP servers. Creto does not see its model calls.`,
 		Example: `  creto run -- claude
+  creto run --own-login -- claude
   creto run --agent bot -- claude
   creto run --agent bot -- python3 app.py
   creto run --agent bot --platform bedrock -- claude
@@ -71,6 +79,10 @@ still read your files and use the network.`,
 			if c.Flag("approval-wait").Changed {
 				o.wait = &wait
 			}
+			if o.ownLogin && o.platform != "" {
+				return cmdenv.UsageError(errors.New("--platform needs the gateway, so it cannot be combined with --own-login"))
+			}
+			o.loginChosen = c.Flag("own-login").Changed || o.platform != ""
 			env.Settings.RefreshInBackground()
 			source, grant, err := env.Settings.Session(c.Context())
 			if err != nil {
@@ -89,14 +101,18 @@ still read your files and use the network.`,
 	f.StringVar(&o.url, "inference-url", "", "base URL of the inference gateway [CRETO_INFERENCE_URL]")
 	f.DurationVar(&wait, "approval-wait", 0, "how long a supervised tool call waits for approval before the model is told to repeat it (default 2m for claude, 25s for codex)")
 	f.StringVar(&o.hook, "hook", "", "how Claude Code checks tool calls: http, in this process, or command (default: http with a login or workload identity)")
+	f.BoolVar(&o.ownLogin, "own-login", false, "leave model calls to the program's own login, without a budget (default: if the cluster has no provider, or your team has own_login)")
 	cmdenv.OneOf(c, "hook", "http", "command")
 	cmdenv.OneOf(c, "client", launch.Clients()...)
 	cmdenv.OneOf(c, "platform", launch.Platforms()...)
 	return c
 }
 
-// prepare returns the command that runs args through a gateway.
+// prepare returns the command that runs args through a gateway, or with its own login.
 func (o *runOptions) prepare(gateway launch.Gateway, args, environ []string) (*launch.Command, error) {
+	if o.ownLogin {
+		return launch.PrepareOwnLogin(args, environ), nil
+	}
 	gateway.Platform, gateway.Repository = o.platform, o.repository
 	return launch.Prepare(gateway, o.client, args, environ)
 }
@@ -129,9 +145,12 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 	if err != nil {
 		return err
 	}
-	if url == "" {
+	if url == "" && !o.loginChosen {
+		o.askCluster(ctx, env) // the agent's team may need no gateway
+	}
+	if url == "" && !o.ownLogin {
 		return cmdenv.LocalError(errors.New("no inference gateway is configured"),
-			"pass --inference-url, set CRETO_INFERENCE_URL, or start one with `creto dev --upstream URL --prices FILE`")
+			"pass --inference-url, set CRETO_INFERENCE_URL, or start one with `creto dev --upstream URL --prices FILE`", ownLoginHint)
 	}
 	gateway := launch.Gateway{URL: launch.BaseURL(url), Token: token}
 	environ := cmdenv.AgentEnviron(withoutUpstreamKeys(env))
@@ -184,9 +203,9 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 		return cmdenv.UsageError(errors.New("--inference-url is not the gateway of your login"),
 			"pass that gateway's token with --token-file, or set CRETO_USE_LOGIN=always to send it your login's token")
 	}
-	if url == "" {
+	if url == "" && !o.ownLogin {
 		return cmdenv.LocalError(errors.New("the tenant names no inference gateway"),
-			"ask your administrator to set sign_in.inference_url, or set CRETO_INFERENCE_URL (and CRETO_USE_LOGIN=always for a login)")
+			"ask your administrator to set sign_in.inference_url, or set CRETO_INFERENCE_URL (and CRETO_USE_LOGIN=always for a login)", ownLoginHint)
 	}
 	transport, err := session.NewTransport(env.Getenv)
 	if err != nil {

@@ -38,9 +38,6 @@ const (
 	supervisionOn
 )
 
-// shortLived lets the command hook end before its first garbage collection, without idle threads.
-const shortLived = "/usr/bin/env GOGC=400 GOMAXPROCS=1 "
-
 // installHook makes a supervised agent's program check its tool calls.
 func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *launch.Command) error {
 	if !env.Settings.HasCluster() {
@@ -57,7 +54,7 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 	}
 	program, err := os.Executable()
 	if err == nil {
-		h := launch.Hook{Program: shortLived + cmdenv.ShellQuote(program), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
+		h := launch.Hook{Program: launch.ShortLived + cmdenv.ShellQuote(program), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
 		err = command.InstallHook(ctx, o.client, h)
 	}
 	if err != nil {
@@ -93,13 +90,24 @@ func (o *runOptions) servedHook(ctx context.Context, env *cmdenv.Env, command *l
 // reach, and then the cluster. It fails only if ctx ends.
 func (o *runOptions) lookUpSupervision(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (supervision, error) {
 	state, stated := o.askGateway(ctx, env, gateway)
-	if env.Settings.AgentIsSupervised() {
-		return supervisionOn, ctx.Err()
-	}
 	if !stated {
-		state = cmp.Or(askCluster(ctx, env), state)
+		state = cmp.Or(o.askCluster(ctx, env), state)
+	}
+	switch {
+	case env.Settings.AgentIsSupervised():
+		state = supervisionOn
+	case o.ownLogin && state == supervisionUnknown: // no gateway would notice that the hook is missing
+		env.Infof("warning: the cluster does not answer, so the hook will block tool calls until it does")
+		state = supervisionOn
+	case o.ownLogin && state == supervisionOff:
+		env.Infof("warning: the agent is not supervised and uses its own login, so Creto checks only its calls to the MCP gateway")
 	}
 	return state, ctx.Err()
+}
+
+// suggestOwnLogin takes the cluster's default, unless a flag has chosen.
+func (o *runOptions) suggestOwnLogin(suggested bool) {
+	o.ownLogin = o.ownLogin || suggested && !o.loginChosen
 }
 
 // askGateway requests the model list. A gateway that predates supervision counts as supervisionOff,
@@ -121,6 +129,7 @@ func (o *runOptions) askGateway(ctx context.Context, env *cmdenv.Env, gateway la
 		return supervisionUnknown, false
 	}
 	defer resp.Body.Close()
+	o.suggestOwnLogin(launch.ReadOwnLogin(resp))
 	if resp.StatusCode != http.StatusOK {
 		return supervisionUnknown, false
 	}
@@ -134,7 +143,7 @@ func (o *runOptions) askGateway(ctx context.Context, env *cmdenv.Env, gateway la
 	return supervisionOff, stated
 }
 
-func askCluster(ctx context.Context, env *cmdenv.Env) supervision {
+func (o *runOptions) askCluster(ctx context.Context, env *cmdenv.Env) supervision {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	cluster, tenant, err := env.DialAsAgent(ctx)
@@ -143,6 +152,7 @@ func askCluster(ctx context.Context, env *cmdenv.Env) supervision {
 	}
 	defer cluster.Close()
 	r, err := cretov1.NewToolServiceClient(cluster).FilterOperations(ctx, &cretov1.FilterOperationsRequest{Tenant: tenant[:]})
+	o.suggestOwnLogin(r.GetOwnLogin())
 	switch {
 	case r.GetSupervised():
 		return supervisionOn

@@ -36,7 +36,6 @@ func Invoked(cmd *cobra.Command, args []string) bool {
 // command group without one prints its help and succeeds.
 func NewHookCmd(env *cmdenv.Env) *cobra.Command {
 	var h hook.Hook
-	clients := []string{string(hook.Claude), string(hook.Codex)}
 	c := &cobra.Command{
 		Use: name + " CLIENT", Short: "Check a coding agent's tool call against policy",
 		Long: `Handle one hook event of Claude Code (claude) or Codex (codex), read from standard input.
@@ -55,10 +54,11 @@ also exits with code 2. The client's timeout must be two minutes longer than --w
   creto hook codex --agent bot --wait 5m`,
 		Args: cmdenv.ExactArgs("CLIENT"), ValidArgs: clients,
 		RunE: func(c *cobra.Command, args []string) error {
-			if !slices.Contains(clients, args[0]) {
-				return cmdenv.UsageError(fmt.Errorf("unknown client %q; use %s", args[0], strings.Join(clients, " or ")))
+			client, err := parseClient(args[0])
+			if err != nil {
+				return err
 			}
-			if h.Client = hook.Client(args[0]); !c.Flag("wait").Changed {
+			if h.Client = client; !c.Flag("wait").Changed {
 				h.Wait = h.Client.DefaultWait()
 			}
 			return run(c.Context(), env, &h)
@@ -67,7 +67,17 @@ also exits with code 2. The client's timeout must be two minutes longer than --w
 	f := c.Flags()
 	f.DurationVar(&h.Wait, "wait", 0, "how long a call waits for approval before the model is told to repeat it (default 2m for claude, 25s for codex)")
 	f.StringVar(&h.StateDir, "state-dir", "", "directory that tracks pending and running calls (default creto/hook in the user's cache directory)")
+	c.AddCommand(newSettingsCmd(env))
 	return c
+}
+
+var clients = []string{string(hook.Claude), string(hook.Codex)}
+
+func parseClient(name string) (hook.Client, error) {
+	if !slices.Contains(clients, name) {
+		return "", cmdenv.UsageError(fmt.Errorf("unknown client %q; use %s", name, strings.Join(clients, " or ")))
+	}
+	return hook.Client(name), nil
 }
 
 func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {

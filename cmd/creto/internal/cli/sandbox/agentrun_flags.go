@@ -27,7 +27,7 @@ const runDir = guest.Home + "/work"
 // Flags of "creto run" that apply only with --sandbox, and only without it.
 var (
 	sandboxedRunFlags = []string{"repo", "secret", "upload", "download", "evidence", "env", "workdir", "tty"}
-	localRunFlags     = []string{"platform", "inference-url", "approval-wait", "hook"}
+	localRunFlags     = []string{"platform", "inference-url", "approval-wait", "hook", "own-login"}
 )
 
 // WithRuns adds --sandbox and its flags to the "creto run" command.
