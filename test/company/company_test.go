@@ -37,6 +37,7 @@ var chapters = []chapter{
 	{name: "a restore is tested", story: restoreIsTested},
 	{name: "every host is lost", story: everyHostIsLost},
 	{name: "routine changes", story: routineChanges},
+	{name: "a team with seats", story: teamWithSeats},
 	{name: "a self-hosted model", story: selfHostedModel},
 	{name: "a provider's outage", story: providerOutage},
 	{name: "hosted search", story: hostedSearch},
@@ -88,7 +89,7 @@ func TestCompany(t *testing.T) {
 
 func TestLargeCompany(t *testing.T) {
 	lane.Long(t)
-	runChapters(t, startCompany(t, size{people: 3000, teams: 199})) // the console adds the 200th
+	runChapters(t, startCompany(t, size{people: 3000, teams: 198})) // the console adds two more
 }
 
 func runChapters(t *testing.T, c *company) {

@@ -1,0 +1,130 @@
+//go:build linux
+
+package company
+
+import (
+	"net/http"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+const commit = "git commit --allow-empty -m Fix"
+
+// TestSeats follows a company that has subscriptions and no API key, with the real clients. Later it
+// adds providers.
+func TestSeats(t *testing.T) {
+	lane.Long(t)
+	lane.Program(t, "git")
+	for _, a := range realClients {
+		a.path(t)
+	}
+	if !lane.Offline(t) {
+		return
+	}
+	privateEtc(t)
+	var withProviders string
+	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
+		withProviders = readFile(t, c.operator.path("creto.yaml"))
+		paid := regexp.MustCompile(`(?s)prices:.*label_repositories: true\n| budget: \S+ member_budget: \S+`)
+		c.operator.write(t, "creto.yaml", paid.ReplaceAllString(withProviders, ""))
+	})
+	vendor, ada := startProvider(t, "vendor"), c.people["ada"]
+	c.evidence.start(t, c, c.invite(t, "auditor", "auditor"))
+	c.people["ben"].signIn(t)
+	ada.login(t)
+	ada.buySeats(t, vendor)
+	checkSetup(t, c, fault{})
+	checkDoctor(t, c, fault{})
+	c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").want(t, http.StatusForbidden, "no model provider")
+	wantText(t, c.admin.browser.Get(t, c.console("/overview")).Body, "Run a coding agent")
+
+	for _, a := range realClients {
+		t.Run(a.name+" with creto run", func(t *testing.T) { c.workAndPush(t, ada.startReal(t, a, vendor, c.bin, "run", "--")) })
+		t.Run(a.name+" with managed settings", func(t *testing.T) {
+			a.manage(t, c.operator.shell, "--url", c.url)
+			c.workAndPush(t, ada.startReal(t, a, vendor))
+			c.workAndPush(t, ada.startReal(t, a, vendor, c.bin, "run", "--")) // a second hook would need a second approval
+		})
+		if a.name != "codex" { // it returns to the model before the hook has given up
+			t.Run(a.name+" with a frozen cluster", func(t *testing.T) { c.pushWhileFrozen(t, a, vendor) })
+		}
+	}
+	for _, page := range []string{"/overview", "/spend", "/budgets", "/sessions", "/agents", "/models", "/teams", "/timeline"} {
+		wantText(t, c.admin.browser.Get(t, c.console(page)).Body, "Spend is not measured")
+	}
+
+	t.Log("The company adds providers. Research keeps its seats.")
+	c.operator.write(t, "creto.yaml", withProviders)
+	c.operator.edit(t, "group: research, budget: 5000USD/month, member_budget: 5USD/7d", "group: research, own_login: true")
+	c.setupOverSSH(t, func() {})
+	checkSetup(t, c, fault{})
+	eve := c.people["eve"]
+	eve.login(t)
+	c.modelsAt(c.hosts[0], eve.token).claude(t, "Hello.").want(t, http.StatusForbidden, "no budget for the gateway")
+	for i, name := range []string{"anthropic", "openai"} {
+		a, model := realClients[i], c.providers[name]
+		t.Run(a.name+" on the gateway", func(t *testing.T) {
+			c.workAndPush(t, ada.startReal(t, a, vendor, c.bin, "run", "--own-login", "--"))
+			a.manage(t, ada.shell)
+			c.workAndPush(t, ada.startReal(t, a, model))
+			c.workAndPush(t, ada.startReal(t, a, model, c.bin, "run", "--"))
+		})
+	}
+}
+
+// workAndPush has Ada's agent commit and force-push. Ben approves one push, and denies the next.
+func (c *company) workAndPush(t *testing.T, s *realSession) {
+	t.Helper()
+	ada, ben := c.people["ada"], c.people["ben"]
+	var requests []string
+	for _, choice := range []string{"approve", "deny"} {
+		wantText(t, s.run(t, commit), "] Fix")
+		want := ada.pushes(t)
+		s.propose(forcePush)
+		request := ada.awaitPendingRequest(t)
+		if ada.pushes(t) != want {
+			t.Fatal("the push ran before a decision")
+		}
+		ben.decide(t, request, choice)
+		if choice == "approve" {
+			want++
+		}
+		if result := s.result(t); ada.pushes(t) != want {
+			t.Fatalf("%s: got %d pushes, want %d: %s", choice, ada.pushes(t), want, result)
+		}
+		requests = append(requests, request)
+	}
+	s.finish(t)
+	auditor := c.evidence.auditor
+	auditor.write(t, "push.creto-approval", auditor.browser.Get(t, c.console("/approvals/"+requests[0]+"/evidence")).Body)
+	c.evidence.verify(t, "push.creto-approval", forcePush, ben.id, "executed")
+}
+
+// pushWhileFrozen stops every node in mid-session. Their connections stay open, and nothing answers.
+func (c *company) pushWhileFrozen(t *testing.T, a realClient, vendor *provider.Server) {
+	ada := c.people["ada"]
+	s := ada.startReal(t, a, vendor, c.bin, "run", "--")
+	wantText(t, s.run(t, commit), "] Fix")
+	signal := func(sig syscall.Signal) {
+		for _, h := range c.hosts {
+			expect.NoError(t, h.server.Process.Signal(sig))
+		}
+	}
+	signal(syscall.SIGSTOP)
+	before, result := ada.pushes(t), s.run(t, forcePush)
+	s.finish(t)
+	signal(syscall.SIGCONT)
+	if ada.pushes(t) != before || !strings.Contains(result, "Creto") {
+		t.Errorf("got %d pushes, want the hook's refusal: %s", ada.pushes(t)-before, result)
+	}
+	// A node can still read the request from its socket.
+	for _, request := range strings.Fields(ada.creto(t, "approval", "list", "--state", "pending", "-q")) {
+		c.people["ben"].decide(t, request, "deny")
+	}
+}
