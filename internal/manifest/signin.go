@@ -41,6 +41,8 @@ type SignInRule struct {
 	Supervised bool `json:"supervised,omitempty"`
 	// Alerts gives Budgets thresholds at 80% and 100%. It needs level.SelfService.
 	Alerts bool `json:"alerts,omitempty"`
+	// NoBudget says that Account has none. The ledger accepts that only for a team with own logins.
+	NoBudget bool `json:"no_budget,omitempty"`
 }
 
 func (spec *Manifest) checkSignIn() error {
@@ -61,15 +63,20 @@ func (spec *Manifest) checkSignIn() error {
 		if r.Account != "" && spec.Accounts[r.Account] == nil {
 			return fmt.Errorf("sign_in: group %q: account %s is not defined", r.Group, r.Account)
 		}
-		if !slices.ContainsFunc(spec.Quotas, func(q *Quota) bool {
-			_, isMoney := kind.MoneyCurrency(q.Meter)
-			return q.Account == r.Account && isMoney && (q.Mode == "" || q.Mode == kind.Block.String())
-		}) {
+		if !r.NoBudget && !spec.hasBudget(r.Account) {
 			return fmt.Errorf("sign_in: group %q: its account needs a budget that caps the whole group; add to quotas: {account: %q, budget: 1000USD/month}",
 				r.Group, r.Account)
 		}
 	}
 	return nil
+}
+
+// hasBudget reports whether an account has a money budget that blocks.
+func (spec *Manifest) hasBudget(account string) bool {
+	return slices.ContainsFunc(spec.Quotas, func(q *Quota) bool {
+		_, isMoney := kind.MoneyCurrency(q.Meter)
+		return q.Account == account && (isMoney || q.Budget != "") && (q.Mode == "" || q.Mode == kind.Block.String())
+	})
 }
 
 // checkInferenceURL refuses a gateway to which clients would send their tokens in the clear.
@@ -167,6 +174,9 @@ func (spec *Manifest) exportSignIn(ctx context.Context, conn grpc.ClientConnInte
 	case err == nil && (len(b.Rules) > 0 || b.InferenceURL != ""):
 		spec.SignIn = signInOf(b, accountPath)
 		spec.omitPersonalAccounts()
+		for _, r := range spec.SignIn.Rules {
+			r.NoBudget = !spec.hasBudget(r.Account)
+		}
 	}
 	return err
 }

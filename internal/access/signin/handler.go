@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approver"
 )
 
@@ -114,11 +115,21 @@ func setRules(v ledger.View, ev *ledger.Event, b *kind.RulesBody) ledger.Decisio
 	}
 	b.Base = nhi.Digest{}
 	for i := range b.Rules {
-		if !meter.HasBudget(v, b.Rules[i].Account) {
+		if !admitsMembers(v, b.Rules[i].Account) {
 			return refuse(verify.OutcomeInvalid, fmt.Sprintf("the account of rule %d needs a budget of its own that blocks", i+1))
 		}
 	}
 	return ledger.Decision{Writes: []ledger.Write{setRow(rulesKey, b)}}
+}
+
+// admitsMembers reports whether an account's model calls are limited: by its budget, or because it is
+// a team with own logins, whose calls are refused without one.
+func admitsMembers(v ledger.View, account nhi.ID) bool {
+	if meter.HasBudget(v, account) {
+		return true
+	}
+	team := oversight.TeamOf(v, account)
+	return team != nil && team.OwnLogin
 }
 
 const noRule = "none of your groups has a sign-in rule; ask a tenant admin to add one"
@@ -132,7 +143,7 @@ func ruleOf(v ledger.View, human nhi.ID) (*Person, *kind.Rule, *ledger.Decision)
 		return nil, nil, new(refuse(verify.OutcomeUnauthorized, inactive))
 	case rule == nil:
 		return nil, nil, new(refuse(verify.OutcomeUnauthorized, noRule))
-	case !meter.HasBudget(v, rule.Account):
+	case !admitsMembers(v, rule.Account):
 		return nil, nil, new(refuse(verify.OutcomeUnauthorized, "the account of your sign-in rule has no budget; ask a tenant admin to set one"))
 	}
 	return p, rule, nil

@@ -50,7 +50,7 @@ func ChangeGroups(m *meter.Meter, v ledger.View, ev *ledger.Event, at ledger.Sta
 	}
 	p.Rule = b.Rule
 	followed := false
-	if rule != nil && !p.Account.IsZero() && meter.HasBudget(v, rule.Account) {
+	if rule != nil && !p.Account.IsZero() && admitsMembers(v, rule.Account) {
 		nextPerson, next := *p, d
 		if followed = (handler{m}).followRule(v, ev, at, &nextPerson, rule, &next) == nil; followed {
 			*p, d = nextPerson, next

@@ -39,7 +39,7 @@ func teamManifest(f *File, tenant nhi.ID, active uint32) (*manifest.Manifest, er
 		if team.Budget != "" {
 			spec.Quotas = append(spec.Quotas, &manifest.Quota{Account: team.Name, Budget: team.Budget, Thresholds: budgets.DefaultThresholds()})
 		}
-		rule := &manifest.SignInRule{Group: team.Group, Account: team.Name, Supervised: team.Supervision != SupervisionOff}
+		rule := &manifest.SignInRule{Group: team.Group, Account: team.Name, Supervised: team.Supervision != SupervisionOff, NoBudget: team.Budget == ""}
 		if team.MemberBudget != "" {
 			rule.Budgets = []string{team.MemberBudget}
 		}
