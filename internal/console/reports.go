@@ -12,7 +12,9 @@ import (
 	"strings"
 	"sync"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/console/report"
@@ -183,7 +185,11 @@ func (c *Console) searchPage(template string, p page) handler {
 			if err != nil {
 				return new(report.Activity), err
 			}
-			return reader.Activity(r.Context(), filters, period.FromTime, period.ToTime, template == "sessions")
+			a, err := reader.Activity(r.Context(), filters, period.FromTime, period.ToTime, template == "sessions")
+			if template == "sessions" && status.Code(err) == codes.FailedPrecondition && c.noProvider(r.Tenant) {
+				return a, nil // it has no prices, and the page says that spend is not measured
+			}
+			return a, err
 		})
 	}
 }

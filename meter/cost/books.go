@@ -147,7 +147,7 @@ func chooseVersions(v ledger.View, q Question, now int64) ([]billing.BookTerm, e
 	case len(ids) == 0 && q.BookID+q.Currency != "":
 		return nil, noBook("no approved price book with this ID or currency is in force in the time range: see `creto price books`")
 	case len(ids) == 0:
-		return nil, noBook("no approved price book is in force in the time range: publish and approve one, or pass one with the query")
+		return nil, noBook("no approved price book is in force in the time range, so spend is not measured: publish and approve one, or pass one with the query")
 	case len(ids) > 1:
 		return nil, noBook("several price books are in force (%s): choose one by its ID", strings.Join(ids, ", "))
 	case len(terms) > maxVersions:

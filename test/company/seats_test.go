@@ -37,8 +37,10 @@ func TestSeats(t *testing.T) {
 	vendor, ada := startProvider(t, "vendor"), c.people["ada"]
 	c.evidence.start(t, c, c.invite(t, "auditor", "auditor"))
 	c.people["ben"].signIn(t)
-	ada.login(t)
-	ada.buySeats(t, vendor)
+	for _, p := range []*person{ada, c.people["cleo"]} {
+		p.login(t)
+		p.buySeats(t, vendor)
+	}
 	checkSetup(t, c, fault{})
 	checkDoctor(t, c, fault{})
 	c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").want(t, http.StatusForbidden, "no model provider")
@@ -108,8 +110,8 @@ func (c *company) workAndPush(t *testing.T, s *realSession) {
 
 // pushWhileFrozen stops every node in mid-session. Their connections stay open, and nothing answers.
 func (c *company) pushWhileFrozen(t *testing.T, a realClient, vendor *provider.Server) {
-	ada := c.people["ada"]
-	s := ada.startReal(t, a, vendor, c.bin, "run", "--")
+	cleo := c.people["cleo"] // a node can read her request later, and Ada must have none
+	s := cleo.startReal(t, a, vendor, c.bin, "run", "--")
 	wantText(t, s.run(t, commit), "] Fix")
 	signal := func(sig syscall.Signal) {
 		for _, h := range c.hosts {
@@ -117,14 +119,10 @@ func (c *company) pushWhileFrozen(t *testing.T, a realClient, vendor *provider.S
 		}
 	}
 	signal(syscall.SIGSTOP)
-	before, result := ada.pushes(t), s.run(t, forcePush)
+	before, result := cleo.pushes(t), s.run(t, forcePush)
 	s.finish(t)
 	signal(syscall.SIGCONT)
-	if ada.pushes(t) != before || !strings.Contains(result, "Creto") {
-		t.Errorf("got %d pushes, want the hook's refusal: %s", ada.pushes(t)-before, result)
-	}
-	// A node can still read the request from its socket.
-	for _, request := range strings.Fields(ada.creto(t, "approval", "list", "--state", "pending", "-q")) {
-		c.people["ben"].decide(t, request, "deny")
+	if cleo.pushes(t) != before || !strings.Contains(result, "Creto") {
+		t.Errorf("got %d pushes, want the hook's refusal: %s", cleo.pushes(t)-before, result)
 	}
 }
