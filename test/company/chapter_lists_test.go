@@ -37,6 +37,10 @@ func longLists(t *testing.T, c *company) {
 		wantText(t, read(c.admin, "/"+list), count, rows[0][0])
 		wantText(t, read(c.admin, "/"+list+"?page=9999"), count, rows[len(rows)-1][0])
 	}
+	// In the large company, a full page of these events exceeds the size of a message.
+	if rows := export("/events?kind=access.scim_user"); len(rows) < len(c.people) {
+		t.Fatalf("exported %d events, want one for each of %d people", len(rows), len(c.people))
+	}
 	wantText(t, read(c.admin, "/people?page=2"), "page 2 of", `rel="prev"`, `rel="next"`)
 	wantText(t, read(c.admin, "/people?q=EVE@"), ">1 person<", address("eve"))
 	wantText(t, read(c.admin, "/agents?q=EVE@"), ">1 agent<", "eve-agent")

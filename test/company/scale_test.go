@@ -80,7 +80,6 @@ var wholeCompanyTasks = []namedTask{
 	{"Spend export", exportPage("finance", "/spend?format=csv", 3000)},
 	{"People export", exportPage("admin", "/people?format=csv", 3000)},
 	{"Agents export", exportPage("admin", "/agents?format=csv", 3000)},
-	{"Events export", exportPage("admin", "/events?format=csv&kind=delegation.assign", 3000)},
 }
 
 // BenchmarkScale compares the nodes' CPU time for pages and commands in two companies, of which one

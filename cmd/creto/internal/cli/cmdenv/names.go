@@ -164,6 +164,9 @@ func (env *Env) resolve(ctx context.Context, kind names.Kind, text string) (nhi.
 	if ambiguous, ok := errors.AsType[*names.AmbiguousError](err); ok {
 		return id, LocalError(err, Map(ambiguous.Candidates, func(e names.Entry) string { return "candidate: " + e.String() })...)
 	}
+	if err != nil && d.Partial && len(env.Settings.shortLived.roles) > 0 {
+		return id, LocalError(err, "write the name as the console shows it, or use the ID if your role cannot read names")
+	}
 	if err != nil && d.Partial && env.Settings.shortLived.own != nil {
 		return id, LocalError(err, "a login can name only its own agent, account and team; `creto budget get` shows them")
 	}
