@@ -65,7 +65,7 @@ func CallerTeam(v ledger.View, chain *registry.Chain, account nhi.ID, ancestors 
 	}.OfChain(chain, account)
 }
 
-// OwnLoginTeam returns the nearest team from an account upwards, if that team has OwnLogin.
+// OwnLoginTeam returns the nearest team from an account upwards, and whether it has OwnLogin.
 func OwnLoginTeam(v ledger.View, account nhi.ID, ancestors func(ledger.View, nhi.ID) []nhi.ID) (nhi.ID, bool) {
 	team := CallerTeam(v, nil, account, ancestors).Account
 	return team, !team.IsZero() && TeamOf(v, team).OwnLogin

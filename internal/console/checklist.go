@@ -38,7 +38,7 @@ func (c *Console) readChecklist(r *request) (list *checklist, err error) {
 			}
 			l.Personal, l.LoggedIn = l.Gateway && person.Rule != "", !person.Agent.IsZero()
 		}
-		_, ownLogin := oversight.OwnLoginTeam(state.View, person.Account, meter.Ancestors)
+		_, ownLogin := ownTeam(state.View, r.Human)
 		if l.OwnLogin = c.noProvider(r.Tenant) || ownLogin && !l.Admin; l.OwnLogin {
 			done, err := hasToolCall(state, r, l.Admin)
 			if !done && (l.Admin || l.Personal) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -46,13 +47,25 @@ func (c *Console) unmeasured(r *request) (who string, err error) {
 	return who, err
 }
 
+// ownTeam returns the team of a person's sign-in rule, and whether it has own logins.
+func ownTeam(v ledger.View, human nhi.ID) (_ nhi.ID, ownLogin bool) {
+	person := signin.GetPerson(v, human)
+	account := person.Account
+	if account.IsZero() { // their first creto login creates it
+		if rule := signin.Rules(v).Find(person.Rule); rule != nil {
+			account = rule.Account
+		}
+	}
+	return oversight.OwnLoginTeam(v, account, meter.Ancestors)
+}
+
 // ownLoginTeams returns all such teams to a reader of all spend, and to others their own and those they manage.
 func ownLoginTeams(r *request, state *approvalapi.State) (teams []nhi.ID) {
 	v := state.View
 	if r.Can(roles.MeterRead) {
 		teams = oversight.TeamAccounts(v)
 	} else {
-		own, _ := oversight.OwnLoginTeam(v, signin.GetPerson(v, r.Human).Account, meter.Ancestors)
+		own, _ := ownTeam(v, r.Human)
 		teams = []nhi.ID{own}
 		for _, managed := range r.teams {
 			if managed.ID != own {

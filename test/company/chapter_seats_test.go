@@ -43,6 +43,10 @@ func teamWithSeats(t *testing.T, c *company) {
 		}
 	}
 
+	for _, command := range []string{"usage cost", "budget get", "activity --sessions"} {
+		wantText(t, uma.creto(t, strings.Fields(command)...), "spend is not measured")
+	}
+
 	gateway := c.modelsAt(c.hosts[0], uma.token)
 	gateway.claude(t, "Hello.").want(t, http.StatusForbidden, "no budget for the gateway")
 	seat := c.modelsAt(c.hosts[0], "her-subscription")

@@ -47,6 +47,7 @@ Standard error says what was not searched.`,
 			return env.LongCall(c.Context(), func(ctx context.Context, client *creto.Client, tenant []byte, progress func(done, total uint64)) error {
 				s.Conn, s.Tenant = client, tenant
 				if sessions {
+					env.Settings.SayUnmeasured(ctx, env.Err, client, tenant)
 					return printSessions(ctx, env, &s, func(ctx context.Context, req *cretov1.QueryCostRequest) (*cretov1.QueryCostResponse, error) {
 						return creto.Answer(ctx, client, cretov1.NewCostServiceClient(client).StreamCost, req, progress)
 					})

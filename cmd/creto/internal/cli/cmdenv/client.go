@@ -193,6 +193,18 @@ func (s *Settings) SayOwnOnly(stderr io.Writer, records string) {
 	}
 }
 
+// SayUnmeasured says beside a table of costs that a login's team uses its own logins.
+func (s *Settings) SayUnmeasured(ctx context.Context, stderr io.Writer, cluster *creto.Client, tenant []byte) {
+	if s.From["token"] != FromLogin || s.Output != "table" || s.Quiet {
+		return
+	}
+	// The command's own request reports a failure.
+	r, _ := cretov1.NewToolServiceClient(cluster).FilterOperations(ctx, &cretov1.FilterOperationsRequest{Tenant: tenant})
+	if r.GetOwnLogin() {
+		fmt.Fprintln(stderr, "your team's coding agents use their own logins, so their spend is not measured")
+	}
+}
+
 func Consistency(stale bool) cretov1.Consistency {
 	if stale {
 		return cretov1.Consistency_CONSISTENCY_STALE

@@ -240,6 +240,7 @@ decimal strings.`,
 					return err
 				}
 				env.SayRead(r.GetRead())
+				env.Settings.SayUnmeasured(ctx, env.Err, cl, tenant)
 				if account.IsZero() && len(r.GetBudgets()) == 0 {
 					env.Infof("the root account has no budget; name an account, or pass --agent NAME")
 				}

@@ -208,6 +208,7 @@ was in force. A file or a hash prices the whole range.
 			}
 			var r *cretov1.QueryCostResponse
 			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
+				env.Settings.SayUnmeasured(ctx, env.Err, cl, tenant)
 				req.Tenant = tenant
 				r, err = creto.Answer(ctx, cl, cretov1.NewCostServiceClient(cl).StreamCost, req, progress)
 				return err
