@@ -99,6 +99,9 @@ func (o *Oversight) authzRequest(v ledger.View, agent nhi.ID, a *kind.Action, ar
 		return ActionRequest(agent, who.Type, a, chain, ancestors)
 	}
 	req, err := ArgumentsRequest(agent, who.Type, a, arguments, chain, ancestors)
+	if req.Arguments != nil {
+		req.Arguments.Level = v.Active()
+	}
 	AddParsed(&req, o.cfg.ParseTool)
 	return req, err
 }

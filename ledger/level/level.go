@@ -129,4 +129,6 @@ const (
 	SkippedRows = V6 // a reconciliation records how many rows it did not compare
 
 	Runs = V6 // the ledger counts a run's calls and actions, and samples count transfers
+
+	CopilotFiles = V6 // context.parsed counts Copilot CLI's files as agent settings
 )

@@ -26,6 +26,8 @@ type Arguments struct {
 	// Derived are context keys that are computed when a policy first reads them. A function returns
 	// false to leave its key out. The keys are reserved in either case.
 	Derived map[string]func(*Request) (Value, bool)
+	// Level is the feature level for which Derived computes its keys. Zero means the newest.
+	Level uint32
 }
 
 // Unreadable returns a value that exists but cannot be read: a policy that uses it fails to evaluate.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/inference"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -182,6 +183,13 @@ func (d *decider) addCall(e *entry) error {
 	then := answer{missing: MissingHistory}
 	if current != nil {
 		then = current.decide(c, d.totals)
+	}
+	if then.readParsed && then.Digest != e.Decision { // a tenant's log does not state the feature level
+		c.req.Arguments.Level = level.V5
+		if earlier := current.decide(c, d.totals); earlier.Digest == e.Decision {
+			then = earlier
+		}
+		c.req.Arguments.Level = 0
 	}
 	possible := c.possibleAnswers(current)
 	logged, deciding := unknown, []string(nil)

@@ -100,6 +100,16 @@ func TestAnOlderParserIsNoDifference(t *testing.T) {
 	want(t, l.replay(t, true, Options{}), 2, Counts{"allow to deny": 1}, Counts{string(OtherParser): 1})
 }
 
+func TestCopilotFilesCountFromLevelSix(t *testing.T) {
+	l := newTestLog()
+	l.publish(&kind.PublishBody{Hard: permit + `@id("settings") forbid (principal, action == Action::"tool.Bash", resource)
+		when { context.parsed.effects.contains("agent-settings") };`})
+	for _, level := range []uint32{5, 6} {
+		l.bash("touch .github/hooks/a.json", func(r *authz.Request) { r.Arguments.Level = level })
+	}
+	want(t, l.replay(t, true, Options{}), 2, Counts{}, Counts{})
+}
+
 func TestDraft(t *testing.T) {
 	l := newTestLog()
 	l.bash("rm old", nil)

@@ -20,6 +20,9 @@ var (
 	homePrograms = regexp.MustCompile(`^` + home + `/(\.[a-z]+/|go/)?bin(/|$)`)
 	settingsPath = regexp.MustCompile(`(^|/)(\.claude(\.json|/settings[^/]*|/hooks(/.*)?|/\*)?|\.codex(/[^/]*\.toml|/hooks.*|/\*)?|managed-settings\..*)$|` +
 		`^/(etc|library/application support)/(claude-?code|codex)(/|$)`)
+	// copilotPath leaves out ~/.copilot/session-state, where the agent keeps its plans.
+	copilotPath = regexp.MustCompile(`(^|/)(\.copilot(/[^/]*\.json|/\*|/(hooks|agents|extensions|installed-plugins|pkg)(/.*)?)?$|` +
+		`(\.github/(hooks|copilot|agents|extensions|(mcp|lsp)\.json)|(\.cache|caches)/copilot|creto-copilot-[0-9*]+)(/|$))|^/etc/github-copilot(/|$)`)
 
 	destructiveQuery = regexp.MustCompile(`(?i)\b(drop\s+(table|database|schema|keyspace|column|index|view|user|role|owned)|truncate\s+\S|delete\s+from|` +
 		`flushall|flushdb|dropDatabase|deleteMany)|\.drop\(|\bupdate\s+\S+\s+set\s+(\w+\s*=\s*[^\s,;]+,?\s*)+(;|\z)`)
@@ -173,7 +176,7 @@ func (s *scan) files(program string, args []string) {
 		s.write(operands...)
 	case matches("cp|ln|install|rsync", program) && len(operands) > 1:
 		s.write(path.Join(last[0], path.Base(operands[0])))
-		s.note(agentSettings, !matches("*.claude|*.codex", path.Clean(last[0])) && settingsPath.MatchString(s.resolve(last[0])))
+		s.note(agentSettings, !matches("*.claude|*.codex", path.Clean(last[0])) && s.isSettings(s.resolve(last[0])))
 		s.search(operands[:len(operands)-1]...)
 	case program == "rg", matches("grep|egrep|diff", program) && hasArgument(args, "-r|-R|--recursive"):
 		s.search(operands[min(1, len(operands)):]...)
@@ -216,10 +219,14 @@ func (s *scan) remove(paths []string, recursive bool) {
 	}
 }
 
+func (s *scan) isSettings(p string) bool {
+	return settingsPath.MatchString(p) || s.copilot && copilotPath.MatchString(p)
+}
+
 func (s *scan) write(paths ...string) {
 	for _, p := range paths {
 		p = s.resolve(p)
-		s.note(agentSettings, settingsPath.MatchString(p))
+		s.note(agentSettings, s.isSettings(p))
 		s.note(programWrite, homePrograms.MatchString(p))
 	}
 }
@@ -234,6 +241,7 @@ func (s *scan) finish(f *facts) {
 	for name := range f.names {
 		s.note(secretRead, matches(secretFiles, name) && !matches(notSecret, name))
 	}
+	s.note(secretRead, s.copilot && f.names[".copilot"] && f.names["config.json"]) // can hold the GitHub login
 	assigns := slices.ContainsFunc(slices.Collect(maps.Keys(f.commands)), func(c string) bool { return strings.HasSuffix(c, "=") })
 	s.note(versionOnly, s.versions > 0 && s.others == 0 && !assigns && !f.opaque && !f.unreadable)
 	// Each endpoint of "gh api" is a different command, so a policy cannot list the reads.

@@ -3,6 +3,8 @@ package toolinput
 import (
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/nhi/authz"
 )
 
 func TestMatches(t *testing.T) {
@@ -26,4 +28,13 @@ func FuzzEffects(f *testing.F) {
 			t.Errorf("got effects %q, want git-force-push", got)
 		}
 	})
+}
+
+func TestCopilotFilesNeedLevelSix(t *testing.T) {
+	for level, want := range map[uint32]int{0: 2, 5: 0, 6: 2} {
+		arguments := &authz.Arguments{JSON: []byte(`{"file_path":".copilot/config.json"}`), Level: level}
+		if got := Describe(&authz.Request{Action: "tool.Write", Arguments: arguments}).Effects; len(got) != want {
+			t.Errorf("level %d: got %q, want %d effects", level, got, want)
+		}
+	}
 }

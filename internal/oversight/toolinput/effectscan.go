@@ -24,6 +24,7 @@ type scan struct {
 	downloads   set               // names of files
 	dir         string            // relative to where the call starts
 	work, depth int
+	copilot     bool // level.CopilotFiles is active
 	// How many programs only print their version, and how many do something else.
 	versions, others int
 }

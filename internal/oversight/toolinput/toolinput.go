@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/authz"
 )
 
@@ -56,7 +57,8 @@ func (f *facts) sets() map[string]set {
 
 // Describe describes the input of a tool.* action.
 func Describe(req *authz.Request) Description {
-	f := describe(strings.TrimPrefix(req.Action, "tool."), func(name string) (string, bool) {
+	copilot := req.Arguments == nil || req.Arguments.Level == 0 || req.Arguments.Level >= level.CopilotFiles
+	f := describe(strings.TrimPrefix(req.Action, "tool."), copilot, func(name string) (string, bool) {
 		v, _ := req.Lookup(name)
 		s, ok := v.(string)
 		return s, ok
@@ -106,8 +108,9 @@ func stringSet(entries []string) authz.Value {
 	return authz.Set(values...)
 }
 
-func describe(tool string, argument func(name string) (string, bool)) *facts {
+func describe(tool string, copilot bool, argument func(name string) (string, bool)) *facts {
 	f := newFacts()
+	f.scan.copilot = copilot
 	switch tool {
 	case "Edit", "MultiEdit", "Write", "NotebookEdit":
 		f.paths(f.write, argument, "file_path", "notebook_path")

@@ -8,7 +8,7 @@ import (
 )
 
 func input(tool, name, value string) *facts {
-	return describe(tool, func(n string) (string, bool) { return value, n == name })
+	return describe(tool, true, func(n string) (string, bool) { return value, n == name })
 }
 
 func bash(command string) *facts { return input("Bash", "command", command) }

@@ -153,7 +153,7 @@ tests:
     resource: tools
     parameters: {file_path: "/home/ada/.claude/settings.json"}
     expect: approval
-    rules: [protected-files]
+    rules: [agent-settings, protected-files]
 
   - name: an unlisted tool needs approval
     operation: tool.WebFetch
