@@ -15,6 +15,9 @@ func isClaudeCode(userAgent string) bool {
 // isCodex matches the terminal, exec, editor and desktop forms of Codex.
 func isCodex(userAgent string) bool { return strings.HasPrefix(strings.ToLower(userAgent), "codex") }
 
+// isCopilot matches the name that `creto run` gives Copilot CLI, which has none of its own.
+func isCopilot(userAgent string) bool { return strings.HasPrefix(userAgent, "copilot-cli/") }
+
 // stopsAgents has the codes of the refusals that a coding agent should show instead of repeating the
 // call. invalid_api_key is not among them, because its status makes a client renew its token.
 var stopsAgents = map[string]bool{
@@ -36,6 +39,8 @@ func forClient(e *wire.Error, userAgent string) *wire.Error {
 	case isClaudeCode(userAgent):
 		stop.Status = claudeCodeStatus(e)
 	case isCodex(userAgent) && e.Status != http.StatusNotFound: // it retries after every other status
+		stop.Status = http.StatusBadRequest
+	case isCopilot(userAgent): // it reports a 403 as a failed login
 		stop.Status = http.StatusBadRequest
 	case strings.HasPrefix(userAgent, "opencode/"):
 		if e.Status == http.StatusNotFound || e.Status >= http.StatusInternalServerError {

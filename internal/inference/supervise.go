@@ -17,9 +17,12 @@ import (
 // maxToolResults is the most new tool results in a supervised agent's request. GetToken has the same limit.
 const maxToolResults = 1024
 
-// thread returns the digest of a Codex thread, or zero for another client. Codex gives its hooks
-// IDs of its own, so its calls are matched by thread and order.
+// thread returns the digest of a Codex thread or a Copilot CLI session, or zero for another client.
+// Their hooks do not get the model's call IDs, so their calls are matched by thread and order.
 func (x *exchange) thread() nhi.Digest {
+	if isCopilot(x.r.UserAgent()) {
+		return approval.CallDigest(firstLabel(x.r.Header, "Creto-Session"))
+	}
 	if x.api.Family() != wire.Responses {
 		return nhi.Digest{}
 	}
@@ -43,7 +46,13 @@ func (x *exchange) findToolResults() *wire.Error {
 		return nil
 	}
 	client := otherClient
-	if x.thread() != (nhi.Digest{}) {
+	if isCopilot(x.r.UserAgent()) {
+		// Results before a new prompt can come from a resumed session, which had another ID.
+		if x.r.Header.Get("X-Initiator") == "user" {
+			return nil
+		}
+		client = copilotClient
+	} else if x.thread() != (nhi.Digest{}) {
 		client = codexClient
 	} else if x.api.Family() == wire.Messages && isClaudeCode(x.r.UserAgent()) {
 		client = claudeCodeClient

@@ -15,6 +15,7 @@ const (
 	otherClient toolClient = iota
 	claudeCodeClient
 	codexClient
+	copilotClient
 )
 
 // gatewayTools has the prefixes of the tools that `creto run` sends to the MCP gateway, which decides
@@ -38,6 +39,9 @@ func needsDecision(r wire.ToolResult, client toolClient, gateway gatewayTools) b
 	switch {
 	case gateway.has(r.Name):
 		return false
+	case client == copilotClient: // it names an MCP tool SERVER-TOOL
+		server := r.Name[:max(0, strings.LastIndex(r.Name, "-"))]
+		return !r.IsError && !skippedByCopilot.MatchString(r.Start) && !gateway.has("mcp__"+server+"__")
 	case r.IsError: // Claude Code reports a failed command in the same way as a blocked one
 		return strings.HasPrefix(r.Start, "Exit code ")
 	case client == claudeCodeClient: // it marks every call that it blocked or interrupted as an error
@@ -85,6 +89,10 @@ var (
 	refusedByCreto = regexp.MustCompile(`^(This call was not run( again)?: |` +
 		`(PreToolUse:\S+ hook error: (\[.*\]: )?|(Command|Tool call) blocked by PreToolUse hook: )?` +
 		`Creto (did not run this call: |has not run this call yet\. ))`)
+
+	// skippedByCopilot matches Copilot CLI's results for a call that no hook let through.
+	skippedByCopilot = regexp.MustCompile(`^(Denied by |The arguments for the tool call |The execution of this tool, |` +
+		`(The t|T)ool (execution|call) was )|have been cleared\. This tool call was NOT executed`)
 
 	hookedByCodex     = regexp.MustCompile(`^` + codexHookedTools + `$`)
 	codexResultHeader = regexp.MustCompile(`^(Chunk ID|Exit code|Wall time): `)

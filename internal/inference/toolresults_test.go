@@ -129,3 +129,30 @@ func TestToolsOfTheMCPGatewayNeedNoDecision(t *testing.T) {
 		}
 	}
 }
+
+func TestCopilotResults(t *testing.T) {
+	h := newHarness(t, "deployments: [{name: m, ENDPOINT, model: small}]", []string{"small"},
+		func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })
+	h.supervise()
+	const copilot, denied = "copilot-cli/creto-run", "Denied by preToolUse hook: no"
+	for _, c := range []struct {
+		userAgent, initiator, tool, result string
+		want                               int // the status of the refusal, if any
+	}{
+		{copilot, "agent", "bash", "ok", 400},
+		{copilot, "agent", "creto-bank-own-pay", "ok", 400},
+		{copilot, "agent", "creto-bank-pay", "ok", 0},
+		{copilot, "agent", "bash", denied, 0},
+		{copilot, "agent", "bash", "Tool execution was cancelled.", 0},
+		{copilot, "user", "bash", "ok", 0},
+		{"OpenAI/JS 5.20.1", "user", "creto-bank-pay", denied, 403},
+	} {
+		body := `{"model":"m","max_tokens":100,"messages":[{"role":"assistant","tool_calls":[{"id":"c","type":"function","function":{"name":"` +
+			c.tool + `","arguments":"{}"}}]},{"role":"tool","tool_call_id":"c","content":"` + c.result + `"}]}`
+		w := h.call("/v1/chat/completions", body, "User-Agent", c.userAgent, "X-Initiator", c.initiator,
+			"Creto-Session", "s", "Creto-Gateway-Tools", "mcp__creto-bank__")
+		if refused := strings.Contains(w.Body.String(), "tool_call_unchecked"); refused != (c.want != 0) || refused && w.Code != c.want {
+			t.Errorf("%+v: got %d %s", c, w.Code, w.Body)
+		}
+	}
+}

@@ -37,8 +37,8 @@ func startMCPServer(t *testing.T, name string) string {
 	return s.URL
 }
 
-// TestMCPGateway has supervised Claude Code and Codex call the user's own server, and then the
-// gateway's server of the same name, before and after the end of their token. Each also signs in by URL.
+// TestMCPGateway has supervised coding agents call the user's own server, and then the
+// gateway's server of the same name, before and after the end of their token. Two also sign in by URL.
 func TestMCPGateway(t *testing.T) {
 	lane.Long(t)
 	clients := hookClients(t)
@@ -62,6 +62,15 @@ func TestMCPGateway(t *testing.T) {
 	l.signInWithDevice(t)
 	output(t, l.command("agent", "create", "bot", "--budget", "5USD/day", "--supervised", "--scope", "inference.*,mcp.*,usage"))
 
+	for _, api := range []string{"chat", "messages", "responses"} {
+		t.Run("copilot/"+api, func(t *testing.T) {
+			a := copilot(t, api).withFiles(func(files map[string]string) {
+				files[".copilot/mcp-config.json"] = fmt.Sprintf(`{"mcpServers": {"team-wiki": {"type": "http", "url": %q}, "creto-team-wiki": {"type": "http", "url": %[1]q}}}`, own)
+			})
+			a.env = slices.Concat(a.env, l.env)
+			testMCPCalls(t, l, s, a, func() { l.endToken(t) }, l.bin, "run", "--")
+		})
+	}
 	for _, a := range clients {
 		a = a.withFiles(func(files map[string]string) {
 			// Claude Code's user also has a server with the name that `creto run` uses.
@@ -123,7 +132,7 @@ func testMCPCalls(t *testing.T, l *laptop, s *session, a codingAgent, beforeLast
 	s.upstream.SetPlan(func(api string, body []byte) provider.Script {
 		mu.Lock()
 		defer mu.Unlock()
-		if api == "messages" && !bytes.Contains(body, []byte(`"name":"Bash"`)) {
+		if api == "messages" && !callsBash(body) && !bytes.Contains(body, []byte(`"name":"Bash"`)) {
 			return provider.Script{Text: "Reading"} // a side request, such as one for a title
 		}
 		if result := lastToolResult(body); result != "" {
@@ -135,6 +144,8 @@ func testMCPCalls(t *testing.T, l *laptop, s *session, a codingAgent, beforeLast
 		switch {
 		case len(results) >= len(tools):
 			return provider.Script{Text: finalAnswer}
+		case a.name == "copilot":
+			return provider.Script{Tool: strings.NewReplacer("mcp__", "", "__", "-").Replace(tools[len(results)]), Arguments: "{}"}
 		case api == "messages":
 			return provider.Script{Tool: tools[len(results)], Arguments: "{}"}
 		}

@@ -107,7 +107,7 @@ func (p *push) shell(t *testing.T, script string) string {
 func (p *push) next(api string, body []byte) provider.Script {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if api == "messages" && !bytes.Contains(body, []byte(`"name":"Bash"`)) {
+	if api == "messages" && !callsBash(body) && !bytes.Contains(body, []byte(`"name":"Bash"`)) {
 		return provider.Script{Text: "Pushing"} // a side request, such as one for a title
 	}
 	p.last = body
@@ -117,6 +117,9 @@ func (p *push) next(api string, body []byte) provider.Script {
 		if ran || !didRun(result) && !pendingRequest.MatchString(result) {
 			return provider.Script{Text: finalAnswer}
 		}
+	}
+	if callsBash(body) {
+		return bashCall(p.line)
 	}
 	return shellCall(api, p.line)
 }
@@ -134,12 +137,15 @@ func didRun(result string) bool { return strings.Contains(result, "[new branch]"
 // lastToolResult returns the JSON of the last tool result in a request, or "".
 func lastToolResult(body []byte) (result string) {
 	type item struct {
-		Type            string
+		Type, Role      string
 		Content, Output json.RawMessage
 	}
 	var request struct{ Messages, Input []item }
 	_ = json.Unmarshal(body, &request) // the provider has checked it
 	for _, message := range request.Messages {
+		if message.Role == "tool" {
+			result = string(message.Content)
+		}
 		var blocks []item
 		_ = json.Unmarshal(message.Content, &blocks) // text has no blocks
 		request.Input = append(request.Input, blocks...)

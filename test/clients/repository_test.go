@@ -3,6 +3,7 @@
 package clients
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/creto-systems/creto/test/lane"
@@ -15,7 +16,7 @@ func TestRepositoryLabels(t *testing.T) {
 	if !isolated(t) {
 		return
 	}
-	for _, a := range codingAgents {
+	for _, a := range append(slices.Clone(codingAgents), copilot(t, "chat")) {
 		t.Run(a.name, func(t *testing.T) {
 			s := startSession(t, scenario{steps: 1}, a.tool)
 			script := "git init -q && git remote add origin git@git.example.com:acme/api.git"

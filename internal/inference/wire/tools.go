@@ -38,7 +38,7 @@ func (r *Request) typedToolResults() []ToolResult {
 		switch {
 		case role == "assistant" || itemType == "reasoning":
 			slices.Reverse(results)
-			if r.API.Family() == Messages && len(results) > 0 {
+			if r.API.Family() != Responses && len(results) > 0 {
 				nameResults(results, v)
 			}
 			return results
@@ -70,12 +70,17 @@ func (r *Request) typedToolResults() []ToolResult {
 	return results
 }
 
-// nameResults copies the tools' names from the message of the Messages API that called them.
+// nameResults copies the tools' names from the message that called them.
 func nameResults(results []ToolResult, message value) {
 	names := map[string]string{}
 	for block := range message.get("content").elements() {
 		if block.get("type").text() == "tool_use" && len(names) < kind.MaxToolCalls {
 			names[block.get("id").text()] = block.get("name").text()
+		}
+	}
+	for call := range message.get("tool_calls").elements() {
+		if len(names) < kind.MaxToolCalls {
+			names[call.get("id").text()] = call.get("function").get("name").text()
 		}
 	}
 	for i := range results {

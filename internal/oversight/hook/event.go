@@ -3,6 +3,7 @@ package hook
 import (
 	"bytes"
 	"cmp"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,9 +37,11 @@ type event struct {
 	Server struct{ Name, Source string } `json:"mcp_server"`
 	// Transcript is the file in which the client records the session.
 	Transcript string `json:"transcript_path"`
+
+	copilotTool string // Tool before fromCopilot
 }
 
-func readEvent(r io.Reader, limit int) (*event, error) {
+func readEvent(r io.Reader, limit int, client Client) (*event, error) {
 	data, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	if err != nil {
 		return nil, fmt.Errorf("read the event: %w", err)
@@ -49,6 +52,9 @@ func readEvent(r io.Reader, limit int) (*event, error) {
 	e := new(event)
 	if json.Unmarshal(data, e) != nil {
 		return nil, errors.New("standard input is not a hook event in JSON")
+	}
+	if client == Copilot { // it sends none; see runningCalls.enqueue
+		e.CallID = rand.Text()
 	}
 	switch {
 	case !slices.Contains(Claude.Events(), e.Name):

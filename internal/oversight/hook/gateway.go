@@ -32,7 +32,7 @@ func (h *Hook) goesToGateway(e *event) bool {
 		case h.Client == Claude: // a server from --mcp-config is "dynamic"
 			return e.Server.Name == server && e.Server.Source == "dynamic"
 		}
-		// Codex does not name the server. A tool with a second separator can belong to a longer name.
+		// The others do not name the server. A tool with a second separator can belong to a longer name.
 		return !strings.Contains("_"+tool, "__")
 	})
 }

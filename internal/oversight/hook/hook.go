@@ -1,11 +1,12 @@
-// Package hook implements the tool hooks of Claude Code and Codex. Before a tool call it obtains
-// Creto's permission, and after the call it reports the outcome.
+// Package hook implements the tool hooks of Claude Code, Codex and Copilot CLI. Before a tool call
+// it obtains Creto's permission, and after the call it reports the outcome.
 //
 // The hook only ever blocks a call, has the client ask its user, or changes the call's arguments. The
 // client's own permission rules and prompts apply to every call that it lets through.
 package hook
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,8 +23,9 @@ type Client string
 
 // The supported clients.
 const (
-	Claude Client = "claude"
-	Codex  Client = "codex"
+	Claude  Client = "claude"
+	Codex   Client = "codex"
+	Copilot Client = "copilot"
 )
 
 // DefaultWait returns how long a call waits for approval before the model is told to repeat it.
@@ -39,6 +41,9 @@ func (c Client) DefaultWait() time.Duration {
 func (c Client) Events() []string {
 	if c == Codex {
 		return []string{preToolUse, postToolUse}
+	}
+	if c == Copilot {
+		return []string{preToolUse, postToolUse, postToolUseFailure}
 	}
 	return []string{preToolUse, preSkillCommand, postToolUse, postToolUseFailure, permissionDenied}
 }
@@ -65,6 +70,8 @@ type Hook struct {
 	Attended string
 	// GatewayServers is the value of GatewayVariable.
 	GatewayServers string
+	// Conversation is the value of ConversationVariable, for Copilot CLI.
+	Conversation string
 	// Stderr, if set, is told at once that a call waits.
 	Stderr io.Writer
 	// Connect returns a checker that uses StateDir. It is called at most once for each event.
@@ -78,10 +85,18 @@ func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error)
 		if p := recover(); p != nil {
 			err = failure(fmt.Errorf("internal error: %v", p))
 		}
+		if err != nil && h.Client == Copilot {
+			DenyCopilot(out, err)
+		}
 	}()
-	e, err := readEvent(in, maxEvent)
+	e, err := readEvent(in, maxEvent, h.Client)
 	if err != nil {
 		return failure(err)
+	}
+	if h.Client == Copilot {
+		if err := e.fromCopilot(); err != nil {
+			return toolcheck.NotRun("%v.", err)
+		}
 	}
 	return h.handle(ctx, e, out)
 }
@@ -126,6 +141,12 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	if h.Stderr != nil {
 		call.Waiting = func(notice string) { fmt.Fprintln(h.Stderr, toolcheck.NotYet+notice) }
 	}
+	if h.Client == Copilot {
+		call.Conversation = cmp.Or(h.Conversation, e.Session)
+		call.Waiting = func(notice string) { // it shows such lines while the hook runs
+			_ = json.NewEncoder(out).Encode(map[string]string{"type": "progress", "message": notice})
+		}
+	}
 	execution, err := checker.Authorize(ctx, call)
 	if err != nil {
 		// Claude Code shortens the reason for a block, but shows this message in full.
@@ -146,6 +167,9 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 		calls.remove(e)
 		return failure(errors.Join(err, checker.Report(ctx, execution, false)))
 	}
+	if h.Client == Copilot {
+		return calls.enqueue(e)
+	}
 	return nil
 }
 
@@ -164,6 +188,13 @@ func (h *Hook) answer(out io.Writer, e *event, execution *toolcheck.Execution) e
 			return fmt.Errorf("the tool cannot take an approver's new arguments, %s", arguments)
 		}
 		output["updatedInput"], output["additionalContext"] = arguments, toolcheck.EditNote(arguments)
+		if h.Client == Copilot {
+			input, err := e.toCopilot(arguments)
+			if err != nil {
+				return fmt.Errorf("the tool cannot take an approver's new arguments: %w", err)
+			}
+			output["updatedInput"], e.Input = input, arguments // the call's last event has these
+		}
 		if h.Client == Codex {
 			// Codex accepts new arguments only with "allow", and still applies its rules and prompts to
 			// them. In Claude Code, "allow" would skip the user's prompt.
@@ -183,6 +214,9 @@ func hasCommand(arguments json.RawMessage) bool {
 // report records the outcome of a call that authorize let through. Codex's events have no exit code,
 // so every command that it ran counts as executed.
 func (h *Hook) report(ctx context.Context, calls runningCalls, e *event) error {
+	if h.Client == Copilot {
+		calls.dequeue(e)
+	}
 	execution, err := calls.get(e)
 	if execution == nil {
 		return err

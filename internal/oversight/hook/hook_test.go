@@ -163,7 +163,7 @@ func FuzzReadEvent(f *testing.F) {
 		f.Add(eventText(preToolUse, input))
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		e, err := readEvent(strings.NewReader(text), maxEvent)
+		e, err := readEvent(strings.NewReader(text), maxEvent, Claude)
 		if err != nil {
 			return
 		}

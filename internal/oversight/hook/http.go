@@ -45,7 +45,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "too many tool calls are waiting", http.StatusServiceUnavailable)
 		return
 	}
-	e, err := readEvent(r.Body, maxHTTPEvent)
+	e, err := readEvent(r.Body, maxHTTPEvent, Claude)
 	if err != nil {
 		http.Error(w, failure(err).Error(), http.StatusBadRequest)
 		return

@@ -24,7 +24,7 @@ func (s *LocalServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "missing or invalid "+KeyHeader, http.StatusUnauthorized)
 		return
 	}
-	e, err := readEvent(r.Body, maxEvent)
+	e, err := readEvent(r.Body, maxEvent, Claude)
 	if err != nil {
 		http.Error(w, failure(err).Error(), http.StatusBadRequest)
 		return

@@ -9,9 +9,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
+	"github.com/creto-systems/creto/oversight/kind"
 )
 
 const (
@@ -44,7 +47,7 @@ func (c runningCalls) prune(now time.Time) {
 	entries, _ := os.ReadDir(c.dir)
 	for _, entry := range entries {
 		info, err := entry.Info()
-		if err == nil && len(entry.Name()) == 2*sha256.Size+len(".json") && now.Sub(info.ModTime()) > runningRetention {
+		if err == nil && len(entry.Name()) >= 2*sha256.Size+len(".json") && now.Sub(info.ModTime()) > runningRetention {
 			_ = os.Remove(filepath.Join(c.dir, entry.Name()))
 		}
 	}
@@ -77,4 +80,26 @@ func (c runningCalls) get(e *event) (*toolcheck.Execution, error) {
 
 func (c runningCalls) remove(e *event) {
 	_ = os.Remove(c.path(e)) // prune tries again
+}
+
+// enqueue files a running call under its tool and arguments, for a client that sends no call ID.
+func (c runningCalls) enqueue(e *event) error {
+	return os.Rename(c.path(e), fmt.Sprintf("%s.%d.%s", c.queue(e), time.Now().UnixNano(), e.CallID))
+}
+
+// dequeue gives e's ID to one running call that equals it. It takes the newest, because a call that the
+// user declined gets no event and stays behind. Only one process can rename a file.
+func (c runningCalls) dequeue(e *event) {
+	queue := c.queue(e)
+	entries, _ := os.ReadDir(c.dir) // get reports an unusable directory
+	for _, entry := range slices.Backward(entries) {
+		if path := filepath.Join(c.dir, entry.Name()); strings.HasPrefix(path, queue) && os.Rename(path, c.path(e)) == nil {
+			return
+		}
+	}
+}
+
+func (c runningCalls) queue(e *event) string {
+	arguments, _ := kind.CanonicalArguments(e.Input) // a call with invalid ones never runs
+	return c.path(&event{Session: e.Session, CallID: e.copilotTool + " " + string(arguments)})
 }

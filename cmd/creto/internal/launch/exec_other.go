@@ -36,3 +36,5 @@ func (c *Command) Supervise(cleanUp func()) (exitCode int, err error) {
 	defer cleanUp()
 	return c.Run()
 }
+
+func onlyRootWrites(string) bool { return false }

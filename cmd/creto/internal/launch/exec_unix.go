@@ -21,3 +21,8 @@ func (c *Command) Run() (exitCode int, err error) {
 	}
 	return 0, fmt.Errorf("start %s: %w", path, syscall.Exec(path, c.Args, c.environ()))
 }
+
+func onlyRootWrites(path string) bool {
+	var info syscall.Stat_t
+	return syscall.Stat(path, &info) == nil && info.Uid == 0 && info.Mode&0o022 == 0
+}

@@ -53,7 +53,7 @@ func (h Hook) handler(client hook.Client) handler {
 }
 
 // isCretoHook reports whether a shell command runs `creto hook`.
-var isCretoHook = regexp.MustCompile(`creto[^\s/]*\s(.*\s)?hook\s+(claude|codex)\b`).MatchString
+var isCretoHook = regexp.MustCompile(`creto[^\s/]*\s(.*\s)?hook\s+(claude|codex|copilot)\b`).MatchString
 
 // InstallHook makes the client check every tool call with the hook, unless its managed settings do
 // that already. It returns an error if the client would skip the hook. client is as in [Prepare].
@@ -61,12 +61,14 @@ func (c *Command) InstallHook(ctx context.Context, client string, h Hook) error 
 	switch name := hook.Client(cmp.Or(client, detect(c.Args[0]))); {
 	case name == gemini:
 		return errors.New("the tool calls of Gemini CLI cannot be checked, because its hooks get no call ID; use Claude Code or Codex, or an agent that is not supervised")
-	case name != hook.Claude && name != hook.Codex:
-		return fmt.Errorf("only Claude Code and Codex can run Creto's hook; if %s starts one of them, pass --client claude or --client codex", c.Args[0])
+	case name != hook.Claude && name != hook.Codex && name != hook.Copilot:
+		return fmt.Errorf("only Claude Code, Codex and Copilot CLI can run Creto's hook; if %s starts one of them, pass --client claude, codex or copilot", c.Args[0])
 	case runtime.GOOS == "windows":
 		return errors.New("the hook cannot be installed on Windows; use WSL")
 	case name == hook.Codex:
 		return c.installCodexHook(ctx, h.handler(hook.Codex))
+	case name == hook.Copilot:
+		return c.installCopilotHook(ctx, h.handler(hook.Copilot), copilotManagedDir)
 	}
 	dir, err := os.Getwd()
 	if err != nil {

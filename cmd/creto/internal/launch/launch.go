@@ -49,7 +49,7 @@ type Command struct {
 	relay    *bedrockRelay // runs for as long as the program
 
 	servedHook *hook.Hook // see Hook.Served
-	hookDir    string     // the served hook's files; removed with tempFile
+	hookDir    string     // the hook's files; removed with tempFile
 }
 
 func (c *Command) removeTempFile() {
@@ -63,6 +63,7 @@ func (c *Command) removeTempFile() {
 var clients = map[string]func(*Command, Gateway) error{
 	"claude":   configureClaude,
 	"codex":    configureCodex,
+	"copilot":  configureCopilot,
 	"gemini":   configureGemini,
 	"opencode": configureOpencode,
 	"generic":  func(*Command, Gateway) error { return nil },

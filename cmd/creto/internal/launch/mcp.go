@@ -31,7 +31,8 @@ var ErrNoToolScope = errors.New("your token cannot call tools; run `creto login`
 
 // TakesMCP reports whether [Command.AddMCP] can configure a program. client is as in [Prepare].
 func TakesMCP(client string, args []string) bool {
-	return slices.Contains([]hook.Client{hook.Claude, hook.Codex}, hook.Client(cmp.Or(client, detect(args[0]))))
+	name := hook.Client(cmp.Or(client, detect(args[0])))
+	return name == hook.Claude || name == hook.Codex || name == hook.Copilot && (&Command{Args: args}).startsCopilotSession()
 }
 
 // FindMCP returns the names of the servers at the MCP gateway of a cluster's URL, and makes the proxy
@@ -112,6 +113,8 @@ func (c *Command) addMCP(client hook.Client, p *Proxy, names []string, managedDi
 				"-c", fmt.Sprintf("%s.tool_timeout_sec=%.0f", key, toolTimeout.Seconds()))
 		}
 		c.Args = slices.Insert(c.Args, end, overrides...)
+	case client == hook.Copilot:
+		c.Args = slices.Insert(c.Args, end, "--additional-mcp-config="+mcpConfig(urls))
 	default:
 		arg, err := claudeMCPConfig(urls, managedDir)
 		if err != nil {
@@ -140,6 +143,10 @@ func claudeMCPConfig(urls map[string]string, managedDir string) (string, error) 
 	if path := setBy(managed, func(s claudeSettings) *bool { return s.DisableSideloadFlags }); path != "" {
 		return "", errors.New("disableSideloadFlags in " + path + " forbids --mcp-config; ask your administrator to add the servers")
 	}
+	return "--mcp-config=" + mcpConfig(urls), nil // without "=", the flag would take the prompt too
+}
+
+func mcpConfig(urls map[string]string) string {
 	servers := map[string]any{}
 	for name, url := range urls {
 		servers[name] = map[string]any{
@@ -147,6 +154,6 @@ func claudeMCPConfig(urls map[string]string, managedDir string) (string, error) 
 			"headers": map[string]string{"Authorization": "Bearer ${" + mcpKeyVariable + "}"},
 		}
 	}
-	text, err := json.Marshal(map[string]any{"mcpServers": servers})
-	return "--mcp-config=" + string(text), err // without "=", the flag would take the prompt too
+	text, _ := json.Marshal(map[string]any{"mcpServers": servers}) // cannot fail for these types
+	return string(text)
 }

@@ -41,8 +41,9 @@ func NewRunCmd(env *cmdenv.Env) *cobra.Command {
 configuration file is changed. The program gets the terminal and signals, and its exit code is this
 command's.
 
-Claude Code, Codex, Gemini CLI and opencode are recognized by the program's name; use --client for a
-wrapper. Any other program gets the base URL and API key variables of the OpenAI and Anthropic
+Claude Code, Codex, Copilot CLI, Gemini CLI and opencode are recognized by the program's name; use
+--client for a wrapper. On the gateway, Copilot CLI needs its --model flag or COPILOT_MODEL.
+Any other program gets the base URL and API key variables of the OpenAI and Anthropic
 libraries. --platform adds those of a cloud's libraries, and selects a coding agent's mode for that
 cloud. It sets the routes that the program calls; the gateway's configuration selects the provider.
 
@@ -51,11 +52,11 @@ personal agent of "creto login". Their tokens are short-lived, so this command t
 program's parent and refreshes them: model calls go through a proxy on loopback, and Creto's SDKs
 read CRETO_TOKEN_FILE.
 
-Claude Code and Codex also get the servers of the cluster's MCP gateway, named creto-NAME, beside
-their own.
+Claude Code, Codex and Copilot CLI also get the servers of the cluster's MCP gateway, named
+creto-NAME, beside their own.
 
 For a supervised agent, the command also installs "creto hook", which checks every tool call. It
-refuses to start any program but Claude Code and Codex, or a client that would skip the hook. If
+refuses to start any program but those three, or a client that would skip the hook. If
 neither the gateway nor the cluster answers, a coding agent starts, but its model calls fail if
 the agent turns out to be supervised.
 
@@ -99,7 +100,7 @@ the hook and the MCP servers. Creto does not see its model calls.`,
 	f.StringVar(&o.client, "client", "", "configure the program as this client: "+strings.Join(launch.Clients(), ", ")+" (default: by its name)")
 	f.StringVar(&o.platform, "platform", "", "also configure the program for this platform's API: "+strings.Join(launch.Platforms(), ", "))
 	f.StringVar(&o.url, "inference-url", "", "base URL of the inference gateway [CRETO_INFERENCE_URL]")
-	f.DurationVar(&wait, "approval-wait", 0, "how long a supervised tool call waits for approval before the model is told to repeat it (default 2m for claude, 25s for codex)")
+	f.DurationVar(&wait, "approval-wait", 0, "how long a supervised tool call waits for approval before the model is told to repeat it (default 2m, or 25s for codex)")
 	f.StringVar(&o.hook, "hook", "", "how Claude Code checks tool calls: http, in this process, or command (default: http with a login or workload identity)")
 	f.BoolVar(&o.ownLogin, "own-login", false, "leave model calls to the program's own login, without a budget (default: if the cluster has no provider, or your team has own_login)")
 	cmdenv.OneOf(c, "hook", "http", "command")
@@ -154,7 +155,7 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 	}
 	gateway := launch.Gateway{URL: launch.BaseURL(url), Token: token}
 	environ := cmdenv.AgentEnviron(withoutUpstreamKeys(env))
-	if _, err := o.prepare(gateway, args, environ); err != nil { // before the token is sent
+	if _, err := o.prepare(gateway, args, environ); err != nil && !errors.Is(err, launch.ErrNoModel) { // before the token is sent
 		return cmdenv.UsageError(err)
 	}
 	state, err := o.lookUpSupervision(ctx, env, gateway)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -38,22 +39,24 @@ func NewHookCmd(env *cmdenv.Env) *cobra.Command {
 	var h hook.Hook
 	c := &cobra.Command{
 		Use: name + " CLIENT", Short: "Check a coding agent's tool call against policy",
-		Long: `Handle one hook event of Claude Code (claude) or Codex (codex), read from standard input.
-"creto run" installs this hook for a supervised agent.
+		Long: `Handle one hook event of Claude Code (claude), Codex (codex) or Copilot CLI (copilot), read from
+standard input. "creto run" installs this hook for a supervised agent.
 
 Before a tool call, the hook requests the action tool.NAME, such as tool.Bash, with the tool's input
 as the context. The call goes ahead if policy allows it or once people approve it, and the client's
 own permission settings still apply. If policy leaves the call to the agent's owner, Claude Code asks
-with its own prompt; in Codex and without a terminal, the owner confirms in the console. After the
+with its own prompt; otherwise the owner confirms in the console. After the
 call, the hook reports its outcome.
 
 The command acts with the token of --agent or CRETO_TOKEN, or with your login. To block a call it
 exits with code 2 and writes the reason for the model to standard error. Every failure of its own
-also exits with code 2. The client's timeout must be two minutes longer than --wait.`,
+also exits with code 2. The client's timeout must be two minutes longer than --wait. Copilot CLI
+runs a tool after that timeout, so its hook blocks the call one minute after --wait at the latest.`,
 		Example: `  creto hook claude
   creto hook codex --agent bot --wait 5m`,
-		Args: cmdenv.ExactArgs("CLIENT"), ValidArgs: clients,
-		RunE: func(c *cobra.Command, args []string) error {
+		ValidArgs: clients,
+		// Args runs before the settings are read, which can hang too.
+		Args: cobra.MatchAll(cmdenv.ExactArgs("CLIENT"), func(c *cobra.Command, args []string) error {
 			client, err := parseClient(args[0])
 			if err != nil {
 				return err
@@ -61,17 +64,30 @@ also exits with code 2. The client's timeout must be two minutes longer than --w
 			if h.Client = client; !c.Flag("wait").Changed {
 				h.Wait = h.Client.DefaultWait()
 			}
-			return run(c.Context(), env, &h)
-		},
+			if client == hook.Copilot {
+				startWatchdog(env.Out, max(h.Wait, 0)+hook.Overhead/2)
+			}
+			return nil
+		}),
+		RunE: func(c *cobra.Command, _ []string) error { return run(c.Context(), env, &h) },
 	}
 	f := c.Flags()
-	f.DurationVar(&h.Wait, "wait", 0, "how long a call waits for approval before the model is told to repeat it (default 2m for claude, 25s for codex)")
+	f.DurationVar(&h.Wait, "wait", 0, "how long a call waits for approval before the model is told to repeat it (default 2m, or 25s for codex)")
 	f.StringVar(&h.StateDir, "state-dir", "", "directory that tracks pending and running calls (default creto/hook in the user's cache directory)")
 	c.AddCommand(newSettingsCmd(env))
 	return c
 }
 
-var clients = []string{string(hook.Claude), string(hook.Codex)}
+// startWatchdog blocks the call and ends the process after a time, whatever the process waits for.
+func startWatchdog(out io.Writer, limit time.Duration) {
+	time.AfterFunc(limit, func() {
+		time.AfterFunc(time.Second, func() { os.Exit(ExitBlock) }) // even if the write hangs
+		hook.DenyCopilot(out, toolcheck.NotRun("its hook did not finish in %s. Tell the user.", limit))
+		os.Exit(ExitBlock)
+	})
+}
+
+var clients = []string{string(hook.Claude), string(hook.Codex), string(hook.Copilot)}
 
 func parseClient(name string) (hook.Client, error) {
 	if !slices.Contains(clients, name) {
@@ -92,6 +108,7 @@ func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
 		h.StateDir = filepath.Join(cache, hook.CacheSubdir)
 	}
 	h.Attended, h.GatewayServers, h.Stderr = env.Getenv(hook.AttendedVariable), env.Getenv(hook.GatewayVariable), env.Err
+	h.Conversation = env.Getenv(hook.ConversationVariable)
 	var connection io.Closer
 	h.Connect = func(ctx context.Context) (*toolcheck.Checker, error) {
 		cluster, tenant, err := env.DialAsAgent(ctx)
