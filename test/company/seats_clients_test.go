@@ -47,6 +47,13 @@ var realClients = []realClient{
 			return provider.Script{Tool: "exec", Code: fmt.Sprintf(`text(await tools.exec_command({cmd: %q, yield_time_ms: 30000}))`, command)}
 		},
 	},
+	{
+		name: "copilot", binary: "@github/copilot-linux-*/copilot", managedFile: "/etc/github-copilot/policy.d/creto.json",
+		args: []string{"-p", "Go.", "--model", provider.GPT, "--allow-all-tools"},
+		shellTool: func(command string) provider.Script {
+			return provider.Script{Tool: "bash", Arguments: fmt.Sprintf(`{"command": %q, "description": "Run"}`, command)}
+		},
+	},
 }
 
 func (a realClient) path(t *testing.T) string {
@@ -60,6 +67,7 @@ func (a realClient) path(t *testing.T) string {
 // buySeats signs a person's clients in at a vendor, and gives them a repository whose remote counts pushes.
 func (p *person) buySeats(t *testing.T, vendor *provider.Server) {
 	p.shell = p.with("PATH=/usr/bin:/bin", "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC=1",
+		"COPILOT_OFFLINE=true", "COPILOT_PROVIDER_BASE_URL="+vendor.URL, "COPILOT_PROVIDER_API_KEY="+seatLogin,
 		"ANTHROPIC_BASE_URL="+strings.TrimSuffix(vendor.URL, "/v1"))
 	const script = `mkdir .claude .codex && git config --global user.name Test && git config --global user.email test@example.com &&
 		git init -q --bare remote && git init -q -b main project && git -C project remote add origin ../remote && touch pushes &&
@@ -162,7 +170,7 @@ func (s *realSession) finish(t *testing.T) {
 // privateEtc lets the test change /etc in its own mount namespace, which lane.Offline has created.
 func privateEtc(t *testing.T) {
 	dir := t.TempDir()
-	expect.NoError(t, unix.Mount("tmpfs", dir, "tmpfs", 0, ""))
+	expect.NoError(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=755"))
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })          // the removal of dir reports a failure
 	_ = exec.CommandContext(t.Context(), "cp", "-r", "/etc/.", dir).Run() // it may not read every file
 	expect.NoError(t, unix.Mount(dir, "/etc", "", unix.MS_BIND, ""))

@@ -49,7 +49,9 @@ func TestSeats(t *testing.T) {
 	for _, a := range realClients {
 		t.Run(a.name+" with creto run", func(t *testing.T) { c.workAndPush(t, ada.startReal(t, a, vendor, c.bin, "run", "--")) })
 		t.Run(a.name+" with managed settings", func(t *testing.T) {
-			a.manage(t, c.operator.shell, "--url", c.url)
+			for _, each := range realClients { // no client may load another's hook
+				each.manage(t, c.operator.shell, "--url", c.url)
+			}
 			c.workAndPush(t, ada.startReal(t, a, vendor))
 			c.workAndPush(t, ada.startReal(t, a, vendor, c.bin, "run", "--")) // a second hook would need a second approval
 		})
@@ -69,12 +71,14 @@ func TestSeats(t *testing.T) {
 	eve := c.people["eve"]
 	eve.login(t)
 	c.modelsAt(c.hosts[0], eve.token).claude(t, "Hello.").want(t, http.StatusForbidden, "no budget for the gateway")
-	for i, name := range []string{"anthropic", "openai"} {
+	for i, name := range []string{"anthropic", "openai", "openai"} {
 		a, model := realClients[i], c.providers[name]
 		t.Run(a.name+" on the gateway", func(t *testing.T) {
 			c.workAndPush(t, ada.startReal(t, a, vendor, c.bin, "run", "--own-login", "--"))
 			a.manage(t, ada.shell)
-			c.workAndPush(t, ada.startReal(t, a, model))
+			if a.name != "copilot" { // its managed settings cannot name the gateway
+				c.workAndPush(t, ada.startReal(t, a, model))
+			}
 			c.workAndPush(t, ada.startReal(t, a, model, c.bin, "run", "--"))
 		})
 	}

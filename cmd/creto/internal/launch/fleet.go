@@ -44,6 +44,10 @@ func (f Fleet) ManagedSettings(client hook.Client) (text, place string, err erro
 	if client == hook.Codex {
 		return f.codexRequirements(), "/etc/codex/requirements.toml", nil
 	}
+	if client == hook.Copilot {
+		text, err = f.Hook.handler(client).copilotFile()
+		return text, copilotManagedDir + "/policy.d/creto.json, owned by root and with mode 644", err
+	}
 	text, err = indentJSON(f.claudeSettings())
 	return text, "/etc/claude-code/managed-settings.json, or on macOS in /Library/Application Support/ClaudeCode", err
 }

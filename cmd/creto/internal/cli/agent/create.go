@@ -46,7 +46,7 @@ To request approval for an operation such as pay, the agent needs that operation
 Naming one also allows the agent to request, claim, report, cancel and comment on approvals.
 
 --supervised adds tool.* to the scope, and marks the agent and its sub-agents as supervised.
-"creto run" then checks each tool call of Claude Code or Codex against policy, and the gateway
+"creto run" then checks each tool call of a coding agent against policy, and the gateway
 refuses the result of a call that was not checked.
 
 The command is safe to repeat. It finishes an interrupted run, applies changed budgets and quotas,

@@ -32,7 +32,8 @@ editor extensions need no "creto run". Standard error says where the file belong
 each person runs "creto login" once, and until then the hook blocks their tool calls.
 
 If the cluster has a provider, the settings also send the model calls of Claude Code and Codex through
-the gateway. Pass --own-login for the machines of people with seats.`,
+the gateway. Pass --own-login for the machines of people with seats. Copilot CLI on the gateway
+needs "creto run".`,
 		Example: `  creto hook settings claude >managed-settings.json
   creto hook settings codex --url https://creto.example.com --own-login >requirements.toml`,
 		Args: cmdenv.ExactArgs("CLIENT"), ValidArgs: clients,
@@ -66,7 +67,7 @@ func (o *settingsOptions) print(ctx context.Context, env *cmdenv.Env, client hoo
 	if err != nil {
 		return err
 	}
-	if !o.ownLogin {
+	if !o.ownLogin && client != hook.Copilot {
 		if o.ownLogin, err = launch.LacksProvider(ctx, web, gateway); err != nil {
 			return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: err, Hints: []string{"try again, or pass --own-login to leave out the gateway"}}
 		}
@@ -74,7 +75,9 @@ func (o *settingsOptions) print(ctx context.Context, env *cmdenv.Env, client hoo
 	quoted, calls := cmdenv.ShellQuote(o.program), "Model calls use the client's own login, without a budget."
 	// With the tenant, neither a development cluster nor another company's login can answer the hook.
 	fleet := launch.Fleet{Program: o.program, QuotedProgram: quoted, Hook: launch.Hook{Program: launch.ShortLived + "CRETO_TENANT=" + tenant + " " + quoted}}
-	if !o.ownLogin {
+	if client == hook.Copilot {
+		calls += " Copilot CLI on the gateway needs `creto run`."
+	} else if !o.ownLogin {
 		fleet.GatewayURL, calls = gateway, "Model calls go through the gateway. For people with seats, pass --own-login."
 	}
 	text, place, err := fleet.ManagedSettings(client)
