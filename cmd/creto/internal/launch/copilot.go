@@ -18,7 +18,6 @@ var ErrNoModel = errors.New("no model is chosen for Copilot CLI; pass it --model
 	"or keep its GitHub login with `creto run --own-login`")
 
 var (
-	copilotSessionID = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f-]{27}$`)
 	copilotOwnHeader = regexp.MustCompile(`(?im)^\s*(user-agent|creto-session)\s*:.*\n?`)
 	needsResponses   = regexp.MustCompile(`gpt-[5-9]|codex`)
 )
@@ -49,10 +48,7 @@ func configureCopilot(c *Command, g Gateway) error {
 
 // labelCopilot names the client and the session, because Copilot CLI's requests state neither.
 func (c *Command) labelCopilot(repository string) {
-	session := cmp.Or(c.copilotFlag("--session-id", ""), c.copilotFlag("--resume", "-r"))
-	if !copilotSessionID.MatchString(session) {
-		session = rand.Text()
-	}
+	session := cmp.Or(c.copilotFlag("--session-id", ""), rand.Text())
 	headers := strings.ReplaceAll(c.Env["COPILOT_PROVIDER_HEADERS"], `\n`, "\n")
 	headers = copilotOwnHeader.ReplaceAllString(credentialHeader.ReplaceAllString(headers, ""), "")
 	if repository != "" && !strings.Contains(strings.ToLower(headers), "creto-repository:") {

@@ -16,10 +16,10 @@ func TestCopilotProvider(t *testing.T) {
 	const id = "0cb916db-26aa-40f2-86b5-1ba81b225fd2"
 	g := Gateway{URL: "https://g.test/v1", Token: "token", Repository: "git.test/a"}
 	for line, want := range map[string]string{
-		"copilot --model claude-opus-5-5":  "COPILOT_PROVIDER_BASE_URL=https://g.test\n",
-		"copilot --model=gpt-5.4":          "COPILOT_PROVIDER_WIRE_API=responses\n",
-		"copilot --model m --resume=" + id: "Creto-Session: " + id + "\nCreto-Repository: git.test/a\nX-Team: a\n",
-		"copilot svc deploy":               "OPENAI_API_KEY=token\n",
+		"copilot --model claude-opus-5-5":      "COPILOT_PROVIDER_BASE_URL=https://g.test\n",
+		"copilot --model=gpt-5.4":              "COPILOT_PROVIDER_WIRE_API=responses\n",
+		"copilot --model m --session-id=" + id: "Creto-Session: " + id + "\nCreto-Repository: git.test/a\nX-Team: a\n",
+		"copilot svc deploy":                   "OPENAI_API_KEY=token\n",
 	} {
 		c, err := Prepare(g, "", strings.Fields(line), []string{
 			"COPILOT_PROVIDER_API_KEY_COMMAND=secret", `COPILOT_PROVIDER_HEADERS=X-Team: a\nAuthorization: secret`,
@@ -41,7 +41,7 @@ func TestCopilotProvider(t *testing.T) {
 
 func TestCopilotHook(t *testing.T) {
 	h := Hook{Program: "creto"}.handler(hook.Copilot)
-	policy, _ := h.copilotFile()
+	policy := h.copilotFile()
 	const off, plugin, skipped = `{"disableAllHooks": true}`, "copilot --plugin-dir=", "may be skipped"
 	managed := skipped
 	if os.Geteuid() == 0 {

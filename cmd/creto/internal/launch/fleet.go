@@ -45,8 +45,7 @@ func (f Fleet) ManagedSettings(client hook.Client) (text, place string, err erro
 		return f.codexRequirements(), "/etc/codex/requirements.toml", nil
 	}
 	if client == hook.Copilot {
-		text, err = f.Hook.handler(client).copilotFile()
-		return text, copilotManagedDir + "/policy.d/creto.json, owned by root and with mode 644", err
+		return f.Hook.handler(client).copilotFile(), copilotManagedDir + "/policy.d/creto.json, owned by root and with mode 644", nil
 	}
 	text, err = indentJSON(f.claudeSettings())
 	return text, "/etc/claude-code/managed-settings.json, or on macOS in /Library/Application Support/ClaudeCode", err

@@ -18,9 +18,8 @@ import (
 )
 
 const (
-	copilotManagedDir  = "/etc/github-copilot"
-	maxCopilotSettings = 16 << 20
-	servesSessions     = "serves the sessions of other programs, which may not load the hook; remove it"
+	copilotManagedDir = "/etc/github-copilot"
+	servesSessions    = "serves the sessions of other programs, which may not load the hook; remove it"
 )
 
 var copilotRefusedFlags = map[string]string{
@@ -47,16 +46,17 @@ type copilotHandler struct {
 	Timeout int64  `json:"timeoutSec"`
 }
 
-func (h handler) copilotFile() (string, error) {
+func (h handler) copilotFile() string {
 	file := copilotHooks{Version: 1, Hooks: map[string][]copilotHandler{}}
 	for _, event := range hook.Copilot.Events() {
 		file.Hooks[event] = []copilotHandler{{h.Type, h.Command, h.Timeout}}
 	}
-	return indentJSON(file)
+	text, _ := indentJSON(file) // cannot fail for these types
+	return text
 }
 
 // installCopilotHook adds the hook as a plugin for this run.
-func (c *Command) installCopilotHook(ctx context.Context, h handler, managedDir string) error {
+func (c *Command) installCopilotHook(ctx context.Context, h handler, managedDir string) (err error) {
 	if err := c.refuseFlags("copilot", copilotRefusedFlags); err != nil {
 		return err
 	}
@@ -72,15 +72,11 @@ func (c *Command) installCopilotHook(ctx context.Context, h handler, managedDir 
 	if err := c.checkCopilotSettings(ctx, managedDir); err != nil {
 		return err
 	}
-	hooks, err := h.copilotFile()
-	if err != nil {
-		return err
-	}
 	// Package toolinput protects directories with this name.
 	if c.hookDir, err = os.MkdirTemp("", "creto-copilot-"); err != nil {
 		return err
 	}
-	for name, text := range map[string]string{"plugin.json": `{"name": "creto-run"}`, "hooks.json": hooks} {
+	for name, text := range map[string]string{"plugin.json": `{"name": "creto-run"}`, "hooks.json": h.copilotFile()} {
 		if err := os.WriteFile(filepath.Join(c.hookDir, name), []byte(text), 0o400); err != nil {
 			c.removeTempFile()
 			return err
@@ -97,7 +93,7 @@ func (c *Command) installCopilotHook(ctx context.Context, h handler, managedDir 
 // isCopilotPolicyHook reports whether a policy file certainly runs the hook for all tools. Copilot CLI
 // silently skips a file that has an unknown key, or that anybody but root can write.
 func isCopilotPolicyHook(path string) bool {
-	data, err := textfile.Read(path, maxCopilotSettings)
+	data, err := textfile.Read(path, maxClaudeSettings)
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
 	var file copilotHooks
@@ -122,7 +118,7 @@ func (c *Command) checkCopilotSettings(ctx context.Context, managedDir string) e
 		hooks = append(hooks, glob(root+"/.github/hooks/*.json")...)
 	}
 	for _, path := range slices.Concat(policies, settings, hooks) {
-		data, err := textfile.Read(path, maxCopilotSettings)
+		data, err := textfile.Read(path, maxClaudeSettings)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("read Copilot CLI's settings: %w", err)
 		}
