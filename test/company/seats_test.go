@@ -126,6 +126,7 @@ func (c *company) pushWhileFrozen(t *testing.T, a realClient, vendor *provider.S
 	before, result := cleo.pushes(t), s.run(t, forcePush)
 	s.finish(t)
 	signal(syscall.SIGCONT)
+	expect.Until(t, "the cluster has a leader again", func() bool { return cleo.try(t, "approval", "list").code == 0 })
 	if cleo.pushes(t) != before || !strings.Contains(result, "Creto") {
 		t.Errorf("got %d pushes, want the hook's refusal: %s", cleo.pushes(t)-before, result)
 	}
