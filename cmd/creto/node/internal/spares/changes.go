@@ -123,6 +123,7 @@ func (c *Changes) addTarget(leaf *verify.Leaf, payload []byte, after verify.Epoc
 	if c.targets == nil {
 		c.targets = newTargets(c.view)
 	}
+	c.targets.index = leaf.Index
 	return add(c.targets, body) && leaf.Epochs.Policy == after.Policy
 }
 
@@ -136,7 +137,7 @@ func (c *Changes) Affect(id uint64, call *inference.Call) bool {
 	if call.Reservation.Spare == 0 || call.Unresolved {
 		return false
 	}
-	if id < c.before || slices.Contains(c.signedIn, call.Account) || c.targets != nil && c.targets.affect(call, c.now) {
+	if id < c.before || slices.Contains(c.signedIn, call.Account) || c.targets != nil && c.targets.affect(id, call, c.now) {
 		return true
 	}
 	return slices.ContainsFunc(c.refusals, func(r *kind.Refusal) bool {

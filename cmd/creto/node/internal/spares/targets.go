@@ -47,26 +47,27 @@ func target[Body any](idOf func(*Body) nhi.ID) func(*targets, []byte) bool {
 
 // targets are the identities and accounts that some events have changed.
 type targets struct {
-	view ledger.View
-	ids  map[nhi.ID]bool
+	view  ledger.View
+	ids   map[nhi.ID]uint64 // to the index of the last change
+	index uint64            // of the event whose target is being added
 }
 
-func newTargets(v ledger.View) *targets { return &targets{v, map[nhi.ID]bool{}} }
+func newTargets(v ledger.View) *targets { return &targets{view: v, ids: map[nhi.ID]uint64{}} }
 
 // add also adds a person's other identities and personal accounts. It reports false for the authority.
 func (t *targets) add(changed nhi.ID) bool {
 	for _, id := range append(registry.Joined(ledger.RegistryView(t.view), changed), changed) {
-		t.ids[id] = true
+		t.ids[id] = t.index
 		if account := signin.GetPerson(t.view, id).Account; !account.IsZero() {
-			t.ids[account] = true
+			t.ids[account] = t.index
 		}
 	}
-	return !t.ids[ledger.RegistryEnv(t.view, 0).AuthorityID]
+	return t.ids[ledger.RegistryEnv(t.view, 0).AuthorityID] != t.index
 }
 
 // affect reports whether a call's token has ended, or a target is its gateway, its agent, an issuer
-// in its delegation chain, or an account that it charges.
-func (t *targets) affect(call *inference.Call, now int64) bool {
+// in its delegation chain, or an account that it charges. A reservation has seen the changes before it.
+func (t *targets) affect(reservation uint64, call *inference.Call, now int64) bool {
 	rows, index := ledger.RegistryView(t.view), t.view.NextIndex()
 	token, err := registry.ResolveToken(rows, call.Token, index)
 	if err != nil || token.Live(now) != nil {
@@ -82,5 +83,5 @@ func (t *targets) affect(call *inference.Call, now int64) bool {
 			involved = append(involved, link.Issuer)
 		}
 	}
-	return slices.ContainsFunc(involved, func(id nhi.ID) bool { return t.ids[id] })
+	return slices.ContainsFunc(involved, func(id nhi.ID) bool { return t.ids[id] > reservation })
 }
