@@ -24,7 +24,7 @@ const publishedNotice = "The policy was published."
 // starterSummaries describe policy.Starters.
 var starterSummaries = map[string]string{
 	"coding-agents": "Unattended coding agents can read, edit, build and commit. The rest needs approval.",
-	"engineering":   "Claude Code and Codex work locally. The engineer confirms other calls, and a second person approves dangerous ones.",
+	"engineering":   "Coding agents work locally. The engineer confirms other calls, and a second person approves dangerous ones.",
 	"mcp":           "Calls to MCP tools need approval, except for listed read-only tools.",
 	"payments":      "Small payments are allowed. Larger ones need a manager or finance.",
 	"production":    "Production changes need two people, with break-glass for emergencies.",

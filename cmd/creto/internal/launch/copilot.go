@@ -25,7 +25,7 @@ var (
 // configureCopilot makes the gateway Copilot CLI's custom provider. It sets only variables, which
 // AWS's program of the same name ignores.
 func configureCopilot(c *Command, g Gateway) error {
-	model := cmp.Or(c.Env["COPILOT_PROVIDER_MODEL_ID"], c.copilotFlag("--model", ""), c.Env["COPILOT_MODEL"])
+	model := c.copilotModel()
 	if model == "" && c.startsCopilotSession() {
 		return ErrNoModel
 	}
@@ -44,6 +44,16 @@ func configureCopilot(c *Command, g Gateway) error {
 	delete(c.Env, "COPILOT_PROVIDER_TRANSPORT")    // the gateway has no WebSocket
 	c.labelCopilot(g.Repository)
 	return nil
+}
+
+// LacksModel reports whether args start a session of Copilot CLI that cannot use the gateway.
+func LacksModel(args, environ []string) bool {
+	c := &Command{Args: args, Env: inherit(environ)}
+	return detect(args[0]) == "copilot" && c.copilotModel() == "" && c.startsCopilotSession()
+}
+
+func (c *Command) copilotModel() string {
+	return cmp.Or(c.Env["COPILOT_PROVIDER_MODEL_ID"], c.copilotFlag("--model", ""), c.Env["COPILOT_MODEL"])
 }
 
 // labelCopilot names the client and the session, because Copilot CLI's requests state neither.

@@ -60,7 +60,7 @@ var isCretoHook = regexp.MustCompile(`creto[^\s/]*\s(.*\s)?hook\s+(claude|codex|
 func (c *Command) InstallHook(ctx context.Context, client string, h Hook) error {
 	switch name := hook.Client(cmp.Or(client, detect(c.Args[0]))); {
 	case name == gemini:
-		return errors.New("the tool calls of Gemini CLI cannot be checked, because its hooks get no call ID; use Claude Code or Codex, or an agent that is not supervised")
+		return errors.New("the tool calls of Gemini CLI cannot be checked; use Claude Code, Codex or Copilot CLI, or an agent that is not supervised")
 	case name != hook.Claude && name != hook.Codex && name != hook.Copilot:
 		return fmt.Errorf("only Claude Code, Codex and Copilot CLI can run Creto's hook; if %s starts one of them, pass --client claude, codex or copilot", c.Args[0])
 	case runtime.GOOS == "windows":

@@ -118,6 +118,15 @@ func (o *runOptions) prepare(gateway launch.Gateway, args, environ []string) (*l
 	return launch.Prepare(gateway, o.client, args, environ)
 }
 
+// keepCopilotModels starts an unsupervised Copilot CLI without a model like any unknown program, as
+// release 0.5 does. It then calls GitHub's models.
+func (o *runOptions) keepCopilotModels(env *cmdenv.Env, state supervision, args []string) {
+	if !o.ownLogin && o.client == "" && state == supervisionOff && launch.LacksModel(args, env.Environ()) {
+		env.Infof("warning: Copilot CLI will use GitHub's models, without a budget; to use the gateway, pass it --model NAME")
+		o.client = "generic"
+	}
+}
+
 // withoutUpstreamKeys returns the environment without the variables that development clusters read
 // their providers' keys from, and without any that repeats such a key. It includes every running
 // cluster, because a shell that was set up by `creto env` names no ready file.
@@ -162,6 +171,7 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 	if err != nil {
 		return err
 	}
+	o.keepCopilotModels(env, state, args)
 	// The program keeps the real URL unless it needs the proxy, because it may reach a gateway that
 	// this process cannot, as from a container.
 	proxy, servers, err := o.startProxyIfNeeded(ctx, env, gateway, state, args)
@@ -226,6 +236,7 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	if err != nil {
 		return err
 	}
+	o.keepCopilotModels(env, state, args)
 	command, err := o.prepare(proxy.Gateway, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
 	if err != nil {
 		return cmdenv.UsageError(err)

@@ -22,7 +22,7 @@ func newInitCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "init NAME", Short: "Write a starter policy with chains and tests",
 		Long: `Write a starter policy to a new directory. Each works in "creto dev" without changes.
 
-  engineering     Claude Code and Codex work locally; the engineer confirms other calls, and a
+  engineering     coding agents work locally; the engineer confirms other calls, and a
                   second person approves dangerous ones
   coding-agents   unattended coding agents can read, edit, build and commit; the rest needs approval
   payments        small payments are allowed; larger ones need a manager or finance
