@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/console/budgetindex"
+	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
@@ -169,6 +170,9 @@ func (c budgetPages) newTeamPage(r *request) error {
 	form, err := c.teamForm(r, newTeam())
 	if err != nil {
 		return err
+	}
+	if form.OwnLogin { // without supervision, Creto would see nothing of the team
+		form.Supervision = callerteam.Enforce
 	}
 	return c.render(r, "team", page{Title: "New team", Section: "teams", Data: teamPage{Form: form}})
 }

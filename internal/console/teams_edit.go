@@ -200,6 +200,9 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 	case !callerteam.ValidSupervision(next.Supervision):
 		return failure(http.StatusBadRequest, "Supervision must be off, record or enforce.")
 	}
+	if next.OwnLogin && !next.supervised() {
+		p.Result["notice"] += " It uses its own logins without supervision, so Creto sees none of its model or tool calls."
+	}
 	p.Result["account"] = t.Account.String()
 	replaced := t.mainBudget()
 	if next.Budget == old.Budget {

@@ -65,6 +65,9 @@ type TokenDetails struct {
 	Addrs        []string `json:"addrs"`         // for [Options.Addrs]
 	CA           string   `json:"ca"`            // for [Options.CAPEM]
 	Trust        string   `json:"trust"`         // the text of the trust file
+
+	// OwnLogin is set for a person whose team's coding agents do not use the gateway by default.
+	OwnLogin bool `json:"own_login,omitempty"`
 }
 
 // ExchangeError is a refusal of a token exchange. Repeating the request does not help. Any other

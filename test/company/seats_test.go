@@ -76,6 +76,7 @@ func TestSeats(t *testing.T) {
 		t.Run(a.name+" on the gateway", func(t *testing.T) {
 			c.workAndPush(t, ada.startReal(t, a, vendor, c.bin, "run", "--own-login", "--"))
 			a.manage(t, ada.shell)
+			wantText(t, eve.try(t, "run", "--", a.path(t), "--version").stderr, a.managedFile+" sends model calls through the gateway")
 			if a.name != "copilot" { // its managed settings cannot name the gateway
 				c.workAndPush(t, ada.startReal(t, a, model))
 			}
@@ -125,6 +126,7 @@ func (c *company) pushWhileFrozen(t *testing.T, a realClient, vendor *provider.S
 	signal(syscall.SIGSTOP)
 	before, result := cleo.pushes(t), s.run(t, forcePush)
 	s.finish(t)
+	cleo.startReal(t, a, vendor, c.bin, "run", "--").finish(t) // a new session still uses her seat
 	signal(syscall.SIGCONT)
 	expect.Until(t, "the cluster has a leader again", func() bool { return cleo.try(t, "approval", "list").code == 0 })
 	if cleo.pushes(t) != before || !strings.Contains(result, "Creto") {

@@ -65,6 +65,7 @@ type Grant struct {
 	Link                           nhi.LinkID
 	PersonName, AgentName          string
 	InferenceURL                   string
+	OwnLogin                       bool // of the account's team
 
 	// Roles is set for a role token, which has no agent, account or delegation.
 	Roles roles.Set

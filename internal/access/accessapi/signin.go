@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -217,7 +218,11 @@ func (s *Service) ensureAgent(ctx context.Context, tenant, human nhi.ID, p Perso
 	err := s.cfg.Read(ctx, tenant, func(state State) error {
 		person := signin.GetPerson(state.View, human)
 		g.Agent, g.Account, create = person.Agent, person.Account, person.NeedsAgent(state.View)
-		g.PersonName, g.AgentName, g.InferenceURL = state.Name(human), state.Name(person.Agent), signin.Rules(state.View).InferenceURL
+		rules := signin.Rules(state.View)
+		g.PersonName, g.AgentName, g.InferenceURL = state.Name(human), state.Name(person.Agent), rules.InferenceURL
+		if rule := rules.Find(person.Rule); rule != nil {
+			_, g.OwnLogin = oversight.OwnLoginTeam(state.View, rule.Account, meter.Ancestors)
+		}
 		if !p.Agent.IsZero() && (create || p.Agent != person.Agent) {
 			return &Refusal{"the personal agent of this sign-in is revoked; run `creto login` again"}
 		}

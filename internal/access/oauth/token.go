@@ -44,6 +44,7 @@ type profile struct {
 	Account      string `json:"account,omitempty"`
 	Link         string `json:"link,omitempty"`
 	InferenceURL string `json:"inference_url,omitempty"`
+	OwnLogin     bool   `json:"own_login,omitempty"`
 	Cluster
 	Roles   []string `json:"roles,omitempty"`   // of a role token, which has no agent
 	Warning string   `json:"warning,omitempty"` // for the person to read
@@ -210,6 +211,7 @@ func (s *Server) newTokenResponse(g *accessapi.Grant) (*tokenResponse, error) {
 		Creto: profile{
 			Tenant: g.Tenant.String(), Person: optionalID(g.Person), PersonName: g.PersonName, Agent: optionalID(g.Agent), AgentName: g.AgentName,
 			Account: optionalID(g.Account), Link: optionalID(g.Link), InferenceURL: g.InferenceURL, Cluster: cluster, Roles: granted,
+			OwnLogin: g.OwnLogin,
 		},
 	}, nil
 }

@@ -130,12 +130,11 @@ func Explain(operation string, err error) error {
 		return NotRun("an identical call already used its approval. %s", checkEffect)
 	case st.Code() == codes.Unauthenticated, st.Code() == codes.NotFound && (reason == "" || reason == "not_found"):
 		return NotRun("the agent's token is invalid, expired or revoked. Ask the user to run `creto agent renew` and restart the agent.")
+	case reason == kind.ReasonScope && strings.HasPrefix(operation, "mcp."):
+		return NotRun("%s. Ask the user to check that the agent's scope includes mcp.* or this server, as in mcp.NAME.*.", st.Message())
 	case reason == kind.ReasonScope:
-		scope := "tool.*"
-		if strings.HasPrefix(operation, "mcp.") {
-			scope = "mcp.* or this server, as in mcp.NAME.*"
-		}
-		return NotRun("%s. Ask the user to check that the agent's scope includes %s.", st.Message(), scope)
+		return NotRun("the agent may not request %s. If the user's team is not supervised, an admin must turn that on, "+
+			"and the user must run `creto login` again. Otherwise check that the agent's scope includes tool.*.", operation)
 	}
 	return NotRun("%s.", strings.TrimSuffix(st.Message(), "."))
 }

@@ -64,7 +64,7 @@ func TestCopilotHook(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(c.file), 0o700), os.WriteFile(c.file, []byte(c.text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		command := PrepareOwnLogin([]string{"copilot", c.flag}, []string{"COPILOT_HOME=home"})
+		command := &Command{Args: []string{"copilot", c.flag}, Env: map[string]string{"COPILOT_HOME": "home"}}
 		err := command.installCopilotHook(t.Context(), h, "etc")
 		command.removeTempFile()
 		got := strings.Join(command.Args, " ")

@@ -10,6 +10,8 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/hook"
 )
 
+const codexManagedFile = "/etc/codex/requirements.toml"
+
 // Fleet describes machines whose clients are configured by an administrator instead of `creto run`.
 type Fleet struct {
 	Hook Hook
@@ -42,7 +44,7 @@ func (f Fleet) ManagedSettings(client hook.Client) (text, place string, err erro
 		return "", "", err
 	}
 	if client == hook.Codex {
-		return f.codexRequirements(), "/etc/codex/requirements.toml", nil
+		return f.codexRequirements(), codexManagedFile, nil
 	}
 	if client == hook.Copilot {
 		return f.Hook.handler(client).copilotFile(), copilotManagedDir + "/policy.d/creto.json, owned by root and with mode 644", nil

@@ -108,18 +108,6 @@ func Prepare(g Gateway, client string, args, environ []string) (*Command, error)
 	return c, nil
 }
 
-// PrepareOwnLogin returns the command that runs args with the program's own provider and credentials.
-func PrepareOwnLogin(args, environ []string) *Command {
-	c := &Command{Args: slices.Clone(args), Env: map[string]string{}}
-	for _, variable := range environ {
-		if name, value, _ := strings.Cut(variable, "="); name != "" {
-			c.Env[name] = value
-		}
-	}
-	c.bypassProxy("127.0.0.1") // for the MCP servers
-	return c
-}
-
 func parseGatewayURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.ContainsAny(text, "?#") {

@@ -35,7 +35,11 @@ func (c *Command) managedClaudeSettings(ctx context.Context, dir string) ([]clau
 }
 
 func readManagedFiles(dir string) ([]claudeSettings, error) {
-	return readClaudeSettings(append([]string{filepath.Join(dir, "managed-settings.json")}, glob(filepath.Join(dir, "managed-settings.d", "*.json"))...)...)
+	return readClaudeSettings(claudeManagedFiles(dir)...)
+}
+
+func claudeManagedFiles(dir string) []string {
+	return append([]string{filepath.Join(dir, "managed-settings.json")}, glob(filepath.Join(dir, "managed-settings.d", "*.json"))...)
 }
 
 // checksSkills reports whether the settings keep the shell commands in skills from running unchecked.

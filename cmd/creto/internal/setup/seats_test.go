@@ -21,7 +21,7 @@ func TestTeamsWithSeatsInTheFile(t *testing.T) {
 	}{
 		{team: "supervision: enforce", ownLogin: true},
 		{team: "supervision: record, budget: 5USD/day", ownLogin: true, warning: "spend is not measured"},
-		{team: "group: g", ownLogin: true, warning: "add supervision"},
+		{team: "group: g", ownLogin: true, warning: "without supervision"},
 		{team: "budget: lots", problem: "write an amount"},
 		{providers: provider, team: "budget: 5USD/day", budget: "5USD/day"},
 		{providers: provider, team: "supervision: enforce, own_login: true", ownLogin: true},

@@ -66,7 +66,7 @@ func (f *File) validateTeams() error {
 		t.Supervision = cmp.Or(t.Supervision, SupervisionOff)
 		t.OwnLogin = t.OwnLogin || len(f.Providers) == 0
 		if t.OwnLogin && t.Supervision == SupervisionOff {
-			f.warnAt(key+"name", "the team uses its own logins without supervision, so Creto sees none of its model or tool calls; add supervision: enforce")
+			f.warnAt(key+"supervision", "the team uses its own logins without supervision, so Creto sees none of its model or tool calls; write record or enforce")
 		}
 		errs = append(errs,
 			f.require(t.Name != "" && !slices.ContainsFunc(f.Teams[:i], func(o Team) bool { return o.Name == t.Name }), key+"name", "give each team a different name"),

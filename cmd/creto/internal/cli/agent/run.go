@@ -27,6 +27,7 @@ type runOptions struct {
 	repository            string         // set by askGateway
 	ownLogin              bool           // the program's model calls do not go through the gateway
 	loginChosen           bool           // by a flag; otherwise lookUpSupervision sets ownLogin
+	hadOwnLogin           bool           // the team's default when the login was last refreshed
 }
 
 const ownLoginHint = "to use the program's own subscription or key, pass --own-login"
@@ -90,6 +91,7 @@ the hook and the MCP servers. Creto does not see its model calls.`,
 				return err
 			}
 			if source != nil {
+				o.hadOwnLogin = grant.Details.OwnLogin
 				return o.runRefreshing(c.Context(), env, source, grant, args)
 			}
 			return o.run(c.Context(), env, args)
@@ -112,7 +114,7 @@ the hook and the MCP servers. Creto does not see its model calls.`,
 // prepare returns the command that runs args through a gateway, or with its own login.
 func (o *runOptions) prepare(gateway launch.Gateway, args, environ []string) (*launch.Command, error) {
 	if o.ownLogin {
-		return launch.PrepareOwnLogin(args, environ), nil
+		return launch.PrepareOwnLogin(o.client, args, environ)
 	}
 	gateway.Platform, gateway.Repository = o.platform, o.repository
 	return launch.Prepare(gateway, o.client, args, environ)

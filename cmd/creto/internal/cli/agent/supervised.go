@@ -93,6 +93,9 @@ func (o *runOptions) lookUpSupervision(ctx context.Context, env *cmdenv.Env, gat
 	if !stated {
 		state = cmp.Or(o.askCluster(ctx, env), state)
 	}
+	if state == supervisionUnknown {
+		o.suggestOwnLogin(o.hadOwnLogin)
+	}
 	switch {
 	case env.Settings.AgentIsSupervised():
 		state = supervisionOn

@@ -47,6 +47,19 @@ func (s *Settings) AgentToken() (string, nhi.ID, error) {
 	return token, tenant, nil
 }
 
+// NeedsLogin returns the error for a person who has no token and no usable login, or else err.
+func (s *Settings) NeedsLogin(err error) error {
+	switch l := &s.shortLived; {
+	case !errors.Is(err, errNoAgentToken) || s.DiscoveryOff() || s.Ready != nil:
+		return err
+	case l.problem != nil:
+		return l.problem
+	case l.unused != "":
+		return LocalError(errors.New("your Creto login is not used because "+l.unused), "run `creto login URL` with your company's address")
+	}
+	return LocalError(errors.New("you are not signed in to Creto"), "run `creto login URL` with your company's address, or set CRETO_TOKEN")
+}
+
 // AgentIsSupervised reports whether the stored profile of --agent says that it is supervised.
 func (s *Settings) AgentIsSupervised() bool { return s.agent != nil && s.agent.Supervised }
 

@@ -193,9 +193,16 @@ func (s *Settings) SayOwnOnly(stderr io.Writer, records string) {
 	}
 }
 
-// SayUnmeasured says beside a table of costs that a login's team uses its own logins.
+// SayUnmeasured says beside a table of costs that a login's team uses its own logins. A role
+// cannot read which teams do, so it gets a general note.
 func (s *Settings) SayUnmeasured(ctx context.Context, stderr io.Writer, cluster *creto.Client, tenant []byte) {
-	if s.From["token"] != FromLogin || s.Output != "table" || s.Quiet {
+	if s.Output != "table" || s.Quiet {
+		return
+	}
+	if s.From["token"] == FromRoleLogin {
+		fmt.Fprintln(stderr, "the spend of coding agents that use their own logins, as on a seat, is not measured")
+	}
+	if s.From["token"] != FromLogin {
 		return
 	}
 	// The command's own request reports a failure.

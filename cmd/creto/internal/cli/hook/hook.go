@@ -113,7 +113,7 @@ func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
 	h.Connect = func(ctx context.Context) (*toolcheck.Checker, error) {
 		cluster, tenant, err := env.DialAsAgent(ctx)
 		if err != nil {
-			f := cmdenv.Explain(err)
+			f := cmdenv.Explain(env.Settings.NeedsLogin(err))
 			return nil, errors.New(strings.Join(append([]string{f.Text()}, f.Hints...), "; "))
 		}
 		connection = cluster
