@@ -76,8 +76,8 @@ func TestSeats(t *testing.T) {
 		t.Run(a.name+" on the gateway", func(t *testing.T) {
 			c.workAndPush(t, ada.startReal(t, a, vendor, c.bin, "run", "--own-login", "--"))
 			a.manage(t, ada.shell)
-			wantText(t, eve.try(t, "run", "--", a.path(t), "--version").stderr, a.managedFile+" sends model calls through the gateway")
 			if a.name != "copilot" { // its managed settings cannot name the gateway
+				wantText(t, eve.try(t, "run", "--", a.path(t), "--version").stderr, a.managedFile+" sends model calls through the gateway")
 				c.workAndPush(t, ada.startReal(t, a, model))
 			}
 			c.workAndPush(t, ada.startReal(t, a, model, c.bin, "run", "--"))

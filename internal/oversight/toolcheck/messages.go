@@ -133,8 +133,9 @@ func Explain(operation string, err error) error {
 	case reason == kind.ReasonScope && strings.HasPrefix(operation, "mcp."):
 		return NotRun("%s. Ask the user to check that the agent's scope includes mcp.* or this server, as in mcp.NAME.*.", st.Message())
 	case reason == kind.ReasonScope:
-		return NotRun("the agent may not request %s. If the user's team is not supervised, an admin must turn that on, "+
-			"and the user must run `creto login` again. Otherwise check that the agent's scope includes tool.*.", operation)
+		return NotRun("the agent may not request %s. If the user's team is not supervised, the client must restart without the hook, "+
+			"or an admin must turn on supervision and the user run `creto login` again. "+
+			"Otherwise check that the agent's scope includes tool.*.", operation)
 	}
 	return NotRun("%s.", strings.TrimSuffix(st.Message(), "."))
 }

@@ -17,11 +17,13 @@ var selectsGateway = regexp.MustCompile(`(?m)"apiKeyHelper"\s*:.*creto\S* auth t
 // PrepareOwnLogin returns the command that runs args with the program's own provider and credentials.
 // client is as in [Prepare].
 func PrepareOwnLogin(client string, args, environ []string) (*Command, error) {
-	for _, path := range managedFiles(hook.Client(cmp.Or(client, detect(args[0])))) {
+	client = cmp.Or(client, detect(args[0]))
+	for _, path := range managedFiles(hook.Client(client)) {
 		text, _ := textfile.Read(path, maxClaudeSettings) // the client cannot use an unreadable file either
 		if selectsGateway.MatchString(string(text)) {
 			return nil, fmt.Errorf("%s sends model calls through the gateway instead of your own login; "+
-				"ask your administrator for the file of `creto hook settings --own-login`, or pass --own-login=false", path)
+				"ask your administrator to install the output of `creto hook settings %s --own-login`, "+
+				"or pass --own-login=false if your team has a budget", path, client)
 		}
 	}
 	c := &Command{Args: slices.Clone(args), Env: map[string]string{}}

@@ -100,10 +100,11 @@ func (o *runOptions) lookUpSupervision(ctx context.Context, env *cmdenv.Env, gat
 	case env.Settings.AgentIsSupervised():
 		state = supervisionOn
 	case o.ownLogin && state == supervisionUnknown: // no gateway would notice that the hook is missing
-		env.Infof("warning: the cluster does not answer, so the hook will block tool calls until it does")
+		env.Infof("warning: the cluster does not answer, so the hook will block tool calls until it does; " +
+			"if your team is not supervised, start again then")
 		state = supervisionOn
 	case o.ownLogin && state == supervisionOff:
-		env.Infof("warning: the agent is not supervised and uses its own login, so Creto checks only its calls to the MCP gateway")
+		env.Infof("warning: the agent is not supervised and uses its own login, so this command installs no hook and no budget applies")
 	}
 	return state, ctx.Err()
 }
