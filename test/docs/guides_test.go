@@ -16,7 +16,7 @@ import (
 // testedSeparately lists the guides that TestGuides leaves to other tests.
 var testedSeparately = []string{
 	billingGuide, callTokensGuide, cloudsGuide, codingAgentsGuide, frameworksGuide, grpcGuide, guardrailsGuide, inferenceGuide, reconcileGuide, sandboxGuide, signInGuide, supervisedGuide,
-	teamsGuide,
+	seatsGuide, teamsGuide,
 	"docs/guides/deploy.md",                // test/deploy
 	"docs/guides/kubernetes.md",            // test/helm
 	"docs/guides/mcp-oauth.md",             // TestMCPWithKeycloak

@@ -15,7 +15,10 @@ import (
 	"github.com/creto-systems/creto/test/ports"
 )
 
-const teamsGuide = "docs/guides/teams.md"
+const (
+	teamsGuide = "docs/guides/teams.md"
+	seatsGuide = "docs/guides/seats.md"
+)
 
 // TestTeamsGuide checks that setup accepts the guide's team. test/company runs teams like it.
 func TestTeamsGuide(t *testing.T) {
@@ -24,6 +27,23 @@ func TestTeamsGuide(t *testing.T) {
 	if !strings.HasPrefix(team, "teams:") {
 		t.Fatalf("%s has no teams in a yaml fence", teamsGuide)
 	}
+	wantSetupAccepts(t, team, true)
+}
+
+// TestSeatsGuide checks that setup accepts the guide's teams, first without a provider. TestSeats in
+// test/company runs its commands.
+func TestSeatsGuide(t *testing.T) {
+	lane.E2E(t)
+	parts := strings.Split(FencedScript(read(t, seatsGuide), "yaml"), "teams:")
+	if len(parts) != 3 {
+		t.Fatalf("%s has %d lists of teams, want 2", seatsGuide, len(parts)-1)
+	}
+	wantSetupAccepts(t, "teams:"+parts[1], false)
+	wantSetupAccepts(t, "teams:"+parts[2], true)
+}
+
+func wantSetupAccepts(t *testing.T, teams string, withProvider bool) {
+	t.Helper()
 	identity, err := mockoidc.Run()
 	if err != nil {
 		t.Fatal(err)
@@ -34,6 +54,10 @@ func TestTeamsGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(models.Close)
+	var providers string
+	if withProvider {
+		providers = fmt.Sprintf("prices: prices.json\nproviders: [{name: provider, url: %q}]\n", models.URL)
+	}
 	port := ports.Block(t)
 	script := signInPrices + fmt.Sprintf(`
 (umask 077 && echo a long passphrase | tee passphrase >oidc.secret)
@@ -42,12 +66,10 @@ url: http://localhost:%d
 hosts: ["127.0.0.1:%d"]
 sign_in: {issuer: %q, client_id: creto, client_secret_file: oidc.secret}
 admins: [ada]
-prices: prices.json
-providers: [{name: provider, url: %q}]
 %sYAML
 CRETO_PASSPHRASE_FILE=passphrase creto setup creto.yaml --yes
 test -d cluster/node1
-`, port, port+5, identity.Issuer(), models.URL, team)
+`, port, port+5, identity.Issuer(), providers+teams)
 	if out, err := runScript(t, script, binaryDir(t)+":"+os.Getenv("PATH")); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
