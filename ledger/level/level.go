@@ -13,10 +13,11 @@ const (
 	V3 = 3 // released
 	V4 = 4 // released
 	V5 = 5 // released
-	V6 = 6 // unreleased
+	V6 = 6 // released
+	V7 = 7 // unreleased
 
 	// Supported is the highest level that this binary can apply. New clusters start at it.
-	Supported = V6
+	Supported = V7
 )
 
 // Features of level 2.

@@ -19,7 +19,7 @@ NOT_ASKED = "not-what-was-asked"
 TAMPERING = "tampering"
 
 # The highest feature level whose content this verifier can interpret.
-MAX_FEATURE_LEVEL = 6
+MAX_FEATURE_LEVEL = 7
 
 
 class CretoError(Exception):
