@@ -127,7 +127,7 @@ func knownMetric(docs map[string]documented, name string) bool {
 
 var drilled = regexp.MustCompile("`([a-z0-9/]+): (Test[A-Za-z0-9]+)`")
 
-// Every alert has a severity, metrics that exist, and a page that names it and a test which has gone through it; every page
+// Every alert has a severity, metrics that exist, and a page that names it; every page
 // of an alert has its alert, and the index lists them all.
 func TestRunbooks(t *testing.T) {
 	docs := nodeAndGatewayMetrics(t)
@@ -152,21 +152,10 @@ func TestRunbooks(t *testing.T) {
 		if !strings.Contains(text, "`"+r.Alert+"`") {
 			t.Errorf("%s does not name %s", page, r.Alert)
 		}
-		_, by, ok := strings.Cut(text, "\nDrilled by ")
-		// The index has the alert, its severity, its page, and one of the page's drills.
-		_, row, listed := strings.Cut(index, "\n| `"+r.Alert+"` | "+r.Labels["severity"]+" | [")
+		_, row, _ := strings.Cut(index, "\n| `"+r.Alert+"` | "+r.Labels["severity"]+" | [")
 		row, _, _ = strings.Cut(row, "\n")
-		if m := drilled.FindString(row); !listed || !strings.Contains(row, "]("+filepath.Base(page)+") | ") || m == "" || !strings.Contains(by, m) {
-			t.Errorf("docs/runbooks/README.md does not list %s, its severity, %s and one of its drills", r.Alert, filepath.Base(page))
-		}
-		shown := drilled.FindAllStringSubmatch(by, -1)
-		if !ok || len(shown) == 0 {
-			t.Errorf("%s names no drill", page)
-		}
-		for _, d := range shown {
-			if !hasTest(t, d[1], d[2]) {
-				t.Errorf("%s: %s has no %s", page, d[1], d[2])
-			}
+		if !strings.HasSuffix(row, "]("+filepath.Base(page)+") |") {
+			t.Errorf("docs/runbooks/README.md does not list %s with its severity and %s", r.Alert, filepath.Base(page))
 		}
 		for _, name := range metricName.FindAllString(text, -1) {
 			if !knownMetric(docs, name) {
@@ -186,16 +175,8 @@ func TestRunbooks(t *testing.T) {
 		if pages[n] || n == "README.md" {
 			continue
 		}
-		// What an operator does without an alert is drilled too.
-		_, by, _ := strings.Cut(read(t, "docs/runbooks/"+n), "\nDrilled by ")
-		shown := drilled.FindAllStringSubmatch(by, -1)
-		if len(shown) == 0 || !strings.Contains(index, "("+n+")") {
-			t.Errorf("docs/runbooks/%s names no drill, or is not in the index", n)
-		}
-		for _, d := range shown {
-			if !hasTest(t, d[1], d[2]) {
-				t.Errorf("docs/runbooks/%s: %s has no %s", n, d[1], d[2])
-			}
+		if !strings.Contains(index, "("+n+")") {
+			t.Errorf("docs/runbooks/%s is not in the index", n)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func TestRunbooksUnderSystemd(t *testing.T) {
 	}
 	slices.Sort(did)
 	if diff := gocmp.Diff(drilledBy(t, "TestRunbooksUnderSystemd"), did); diff != "" {
-		t.Errorf("alerts that fired and ended (-docs/runbooks/README.md +here):\n%s", diff)
+		t.Errorf("alerts that fired and ended (-%s +here):\n%s", drillsFile, diff)
 	}
 	t.Logf("%d commands of pages, %d things held", n, strings.Count(transcript, "\n  ok  "))
 }
@@ -100,17 +100,6 @@ var (
 	codeSpan = regexp.MustCompile("`([^`]+)`")
 	runnable = regexp.MustCompile(`^(creto|systemctl|journalctl|df|du) `)
 )
-
-// drilledBy are the alerts that the table of docs/runbooks/README.md gives a test of this package as drill, sorted.
-func drilledBy(t *testing.T, test string) []string {
-	t.Helper()
-	var out []string
-	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\|.*\\| `test/ops: "+test+"` \\|$").FindAllStringSubmatch(read(t, "docs/runbooks/README.md"), -1) {
-		out = append(out, m[1])
-	}
-	slices.Sort(out)
-	return out
-}
 
 // binary is the program, built once.
 var binary = sync.OnceValues(func() (string, error) { return cluster.Binary(scratch) })

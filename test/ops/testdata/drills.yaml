@@ -1,0 +1,257 @@
+# The tests that exercise each alert and runbook, as DIRECTORY.TEST. TestDrillCoverage requires an
+# entry for every alert and every page of docs/runbooks.
+
+# The test that causes each alert's fault. It must also be listed under the alert's runbook. Tests
+# outside test/ops check the metrics without Prometheus.
+alerts:
+  CretoNoLeader: test/ops.TestRunbooksUnderSystemd
+  CretoNodeDown: test/ops.TestRunbooksUnderSystemd
+  CretoNodeNotReady: test/ops.TestRunbooksUnderSystemd
+  CretoNoNodeToSpare: test/ops.TestRunbooksUnderSystemd
+  CretoLeaderChanges: test/ops.TestRunbooksUnderSystemd
+  CretoNodeBehind: test/ops.TestAlertDrills
+  CretoStateUnproven: test/ops.TestAlertDrills
+  CretoPublishingStalled: test/ops.TestAlertDrills
+  CretoWitnessFails: test/ops.TestAlertDrills
+  CretoTimeNotCertified: test/ops.TestAlertDrills
+  CretoClockDisagrees: test/ops.TestRunbooksUnderSystemd
+  CretoTimeTainted: test/ops.TestAlertDrills
+  CretoAnchorsFail: test/ops.TestAlertDrills
+  CretoDiskFull: test/ops.TestRunbooksUnderSystemd
+  CretoDiskFilling: test/ops.TestRunbooksUnderSystemd
+  CretoDiskSlow: test/ops.TestAlertDrills
+  CretoDiskReadErrors: test/ops.TestAlertDrills
+  CretoLogDamaged: test/ops.TestAlertDrills
+  CretoCertificateExpires: test/ops.TestRunbooksUnderSystemd
+  CretoCertificateExpiresToday: test/ops.TestRunbooksUnderSystemd
+  CretoPushback: test/ops.TestAlertDrills
+  CretoSubmitSlow: test/ops.TestAlertDrills
+  CretoInternalErrors: test/ops.TestAlertDrills
+  CretoPeersRefused: test/ops.TestRunbooksUnderSystemd
+  CretoLogRecordsDropped: test/ops.TestAlertDrills
+  CretoFilesRunOut: test/ops.TestAlertDrills
+  CretoEquivocation: test/ops.TestAlertDrills
+  CretoBadSignature: test/ops.TestAlertDrills
+  CretoAuditBehind: cmd/creto/node.TestAuditLagLimit
+  CretoPublishingHeld: test/ops.TestAlertDrills
+  CretoErasureOverdue: test/ops.TestAlertDrills
+  CretoRemoteBackupOld: cmd/creto/node.TestRemoteBackupRestores
+  CretoBackupOld: test/ops.TestAlertDrills
+  CretoPruningStuck: test/ops.TestAlertDrills
+  CretoArchiveFailing: cmd/creto/node.TestFailingArchiveIsReported
+  CretoArchiveBehind: cmd/creto/node.TestFailingArchiveIsReported
+  CretoHoldOld: test/ops.TestAlertDrills
+  CretoAccessExpires: cmd/creto/node.TestExpiryIsAnnounced
+  CretoAccessExpiresToday: cmd/creto/node.TestExpiryIsAnnounced
+  CretoVaultTokenExpires: cmd/creto/node.TestEndingVaultTokenIsReported
+  CretoVaultTokenExpired: cmd/creto/node.TestEndingVaultTokenIsReported
+  CretoStripeBehind: test/ops.TestAlertDrills
+  CretoStripeGraceEnding: test/ops.TestAlertDrills
+  CretoStripeProblems: test/ops.TestAlertDrills
+  CretoGatewayDown: test/inference.TestGateway
+  CretoGatewayNotReady: test/inference.TestGateway
+  CretoGatewayTokenExpires: test/inference.TestGateway
+  CretoGatewayReloadFailed: test/inference.TestGateway
+  CretoGatewayFallbackPrice: internal/inference.TestFallbackPriceOnEachPlatform
+  CretoGatewayUncheckedToolCall: test/inference.TestGateway
+  CretoGatewayUnresolvedCalls: test/inference.TestGateway
+
+runbooks:
+  access-expires.md:
+    - cmd/creto/node.TestExpiryIsAnnounced
+    - cmd/creto.TestScripts # testdata/connection_expiry.txt
+  archive.md:
+    - cmd/creto/node.TestFailingArchiveIsReported
+    - internal/ops/archive.TestEventsStayUntilTheArchiveIsVerified
+  audit-behind.md:
+    - cmd/creto/node.TestAuditLagLimit
+  backup-old.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestRemoteBackupRestores
+    - cmd/creto/node.TestScheduledBackupRestores
+    - internal/ops/backups.TestFailedBackupKeepsOlderOnes
+  backup.md:
+    - test/cluster.TestRaft33
+    - cmd/creto.TestScripts # testdata/backup.txt
+    - cmd/creto/node.TestRemoteBackupRestores
+    - test/bucket.TestSeaweedFS
+    - cmd/creto/node.TestScheduledBackupRestores
+    - ledger/backup.TestBackupDamage
+    - cmd/creto/node.TestAddendaAreCiphertextEverywhere
+  bad-signature.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestLeaderThatLiesIsDisputed
+    - ledger/audit.TestBadSignatureIsDisputed
+    - ledger.TestDispute
+  certificate-expires.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - test/ops.TestDrillCertificate
+    - cmd/creto/node.TestRenewSandboxSVID
+    - test/cluster.TestCertificatesUnderLoad
+  clock-disagrees.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - cmd/creto/node.TestRaft26LeaderClockAhead
+    - cmd/creto/node.TestSteppedClock
+  command-stops-all.md:
+    - cmd/creto/node.TestSkipCommandThatStopsEveryNode
+    - ledger.TestSkip
+  disk-filling.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - consensus.TestReserve
+    - consensus.TestRaft08NearlyFullDisk
+  disk-full.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - consensus.TestImpairedLeaderGivesWay
+    - consensus.TestRaft08NearlyFullDisk
+    - consensus.TestFault05NoSpaceOnExt4
+    - cmd/creto/node.TestPushbackOverGRPC
+  disk-slow.md:
+    - test/ops.TestAlertDrills
+    - consensus.TestRaft06HungDiskOfLeader
+    - consensus.TestSlowDiskOfLeaderMovesLeadershipOnly
+    - consensus.TestHungDiskOfFollowerStops
+    - consensus.TestImpairedLeaderGivesWay
+    - consensus.TestReadErrorIsNoDamage
+  equivocation.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestEquivocationIsPackaged
+    - ledger/verify.TestTlog08ForkEvidence
+  erasure-overdue.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestErasureAndRotationOfACluster
+    - cmd/creto/node.TestErasedBytesLeaveEveryStore
+  files-run-out.md:
+    - test/ops.TestAlertDrills
+    - test/ops.TestDrillPushbackAndFiles
+    - cmd/creto/node.TestListenerYields
+    - consensus.TestListenerBoundsConnections
+  gateway.md:
+    - test/inference.TestGateway
+    - internal/inference.TestFallbackPriceOnEachPlatform
+  hold-old.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestRetentionOfACluster
+  internal-errors.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestInternalErrorsAreCounted
+  leader-changes.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - test/ops.TestDrillLeaderChanges
+    - consensus.TestRaft06HungDiskOfLeader
+    - consensus.TestPartitionsInVirtualTime
+  log-damaged.md:
+    - test/ops.TestAlertDrills
+    - consensus.TestRaft09BitFlipInLog
+    - consensus.TestBitFlipIsNotReplayed
+    - consensus.TestNodeThatForgetsDoesNotStart
+    - consensus.TestDamageInFlightIsReported
+    - consensus.TestDamageInFlightIsRemembered
+  log-records-dropped.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestFault23BlockedLogHoldsUpNothing
+    - consensus.TestFault23BlockedLogSink
+  lost-passphrase.md:
+    - test/deploy.TestDeployGuide # replaces a provider's key; no test moves to a new cluster
+  lost-quorum.md:
+    - test/cluster.TestRaft34
+    - test/cluster.TestRestoreStopsAgentsAndAsksAgain
+    - cmd/creto/node.TestRecoveryRefusesALogBelowTheMark
+    - consensus.TestOfflineLogRefuses
+  no-leader.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - test/ops.TestDrillMajorityDown
+    - test/cluster.TestRaft01KillLeaderThenAll
+  no-node-to-spare.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - test/ops.TestDrillMajorityDown
+  node-behind.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestJoinAndReplace
+    - cmd/creto/node.TestStateTransfer
+    - test/cluster.TestPartition
+  node-down.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - test/ops.TestDrillMajorityDown
+    - test/cluster.TestRaft16ReplaceNode
+    - consensus.TestRaft07FsyncErrorStopsFollower
+    - test/cluster.TestRaft14DifferingStateHalts
+  node-not-ready.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - cmd/creto/node.TestMixedLeapModes
+    - test/ops.TestDrillMajorityDown
+    - test/cluster.TestPartition
+  peers-refused.md:
+    - test/ops.TestRunbooksUnderSystemd
+    - consensus.TestRaft31PeersAreBoundToTheirIdentity
+    - cmd/creto/node.TestFault24GarbageOnPorts
+  pruning-stuck.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestRetentionOfACluster
+    - ledger.TestRetentionPrunesAPrefix
+  publishing-held.md:
+    - test/ops.TestAlertDrills
+    - ledger/witness.TestTlog18WitnessIsAhead
+    - ledger/publish.TestHold
+  publishing-stalled.md:
+    - test/ops.TestAlertDrills
+    - ledger/publish.TestTlog07PublishMinority
+    - ledger/publish.TestLyingVoter
+    - ledger/publish.TestForkBeyondMark
+  pushback.md:
+    - test/ops.TestAlertDrills
+    - test/ops.TestDrillPushbackAndFiles
+    - cmd/creto/node.TestPushbackOverGRPC
+    - ledger/edge.TestFloodDelaysOthersByOneCommand
+    - ledger/edge.TestRefusalsAreBounded
+    - ledger/edge.TestOverloadIsRefusedAndNotQueued
+  replace-a-node.md:
+    - test/company.TestCompany
+    - test/deploy.TestRecoveryRunbooks
+    - test/ops.TestRunbooksUnderSystemd
+    - test/cluster.TestRaft16ReplaceNode
+    - cmd/creto/node.TestJoinAndReplace
+    - cmd/creto/node.TestAddressOfAMemberIsRefused
+  restore.md:
+    - test/company.TestCompany
+    - test/deploy.TestRecoveryRunbooks
+    - test/cluster.TestRaft33
+    - test/cluster.TestRestoreDoesNotRepeatAPayment
+    - test/cluster.TestRestoreKeepsErasuresAndTotals
+    - test/cluster.TestRestoreStopsAgentsAndAsksAgain
+    - cmd/creto/node.TestRestoreWithVault
+    - cmd/creto/node.TestRestoreRefuses
+    - cmd/creto/node.TestRestoredStateIsNotForTheOldLog
+  retake-state.md:
+    - cmd/creto/node.TestRetakeInPlace
+  rotate-recovery.md:
+    - test/company.TestCompany
+    - test/deploy.TestChangesUnderLoad
+    - cmd/creto/internal/setup.TestRotateAndRestore
+  state-unproven.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestStateTransfer
+  stripe.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestStripeOverAChangeOfLeader
+    - cmd/creto/node.TestStripeWithoutKey
+  submit-slow.md:
+    - test/ops.TestAlertDrills
+    - consensus.TestSlowDiskOfLeaderMovesLeadershipOnly
+    - test/ops.TestDrillLeaderChanges
+  time-not-certified.md:
+    - test/ops.TestAlertDrills
+    - ledger.TestFault12Clocks
+    - ledger.TestFault12MajorityStep
+    - cmd/creto/node.TestUnsureClocks
+  time-tainted.md:
+    - test/ops.TestAlertDrills
+    - cmd/creto/node.TestRaft27MajorityOfClocksWrong
+    - cmd/creto/node.TestFault21AuthoritiesHang
+    - ledger.TestAnchors
+  vault-token.md:
+    - cmd/creto/node.TestEndingVaultTokenIsReported
+    - ledger/vault.TestRealServer
+  witness-fails.md:
+    - test/ops.TestAlertDrills
+    - ledger/witness.TestTlog18WitnessRefuses
+    - test/witness.TestLitewitness
