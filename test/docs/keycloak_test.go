@@ -54,7 +54,7 @@ func TestKeycloak(t *testing.T) {
 		}
 
 		const registration = "| tee redirect-uri.txt\n"
-		guide, _, cut := strings.Cut(manualSignIn(t), "\n## Let a service account in\n")
+		guide, _, cut := strings.Cut(manualSignIn(t), "\n## Sign in a service account\n")
 		before, after, registers := strings.Cut(FencedScript(guide, "sh"), registration)
 		if !cut || !registers {
 			t.Fatalf("the guide lacks the section on service accounts, or %q", registration)
