@@ -37,7 +37,7 @@ The tenant's policy sets the approvers and the deadline. If the policy allows th
 approval, no request is created and the exit code is 7.
 
 The parameters can be any JSON object up to 1 MiB. The log keeps only their salted digest, so they
-can be erased. Below feature level 4, they are logged and limited to 16 KiB.
+can be erased.
 
 --wait waits for the decision indefinitely unless you pass --timeout. After a timeout the exit
 code is 6 and the request stays open.`,
@@ -149,8 +149,8 @@ func jsonParams(env *cmdenv.Env, text string) (any, error) {
 func newApprovalCancelCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "cancel REQUEST", Short: "Cancel a request",
-		Long: `Cancel a pending or approved request. The agent, those it acts for and the tenant's authority can
-cancel it. From feature level 4, so can a tenant admin. An approver denies the request instead.`,
+		Long: `Cancel a pending or approved request. The agent, those it acts for, tenant admins and the tenant's
+authority can cancel it. An approver denies the request instead.`,
 		Example: "  creto approval cancel 120 --agent bot\n  creto approval cancel 120 --as admin",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {

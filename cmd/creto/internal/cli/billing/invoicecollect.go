@@ -44,7 +44,7 @@ paid, has nothing due or is processing, with 2 if a payment was refused, and wit
 pending. The cluster continues a pending payment after the command exits.
 
 The tenant's authority signs, unless --as names a human with the billing role or a service whose
-delegation allows invoice.collect on the root account. Requires feature level 4.`,
+delegation allows invoice.collect on the root account.`,
 		Example: "  creto invoice collect INV-000007 --as ada\n  creto invoice collect INV-000007 --payment-method pm_123 --as ada",
 		Args: func(c *cobra.Command, args []string) error {
 			return cmdenv.ExactArgs("NUMBER")(c, args[:min(len(args), 1)])

@@ -260,8 +260,7 @@ are reported. FILE can also be an https URL. --from selects the format:
 Each meter's highest price becomes its ceiling, which applies to usage that the list omits.
 
 With --fallback-prices, gateways also serve later versions of the list's Claude, GPT and Gemini
-models, at twice the price of the newest one in each family. Such a book needs feature level 5, and
-older gateways and verifiers refuse it.`,
+models, at twice the price of the newest one in each family.`,
 		Example: "  creto price import model_prices.json --from litellm > prices.yaml\n  creto price import list.csv --from csv --currency EUR --effective 2026-07-01",
 		Args:    cmdenv.ExactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {

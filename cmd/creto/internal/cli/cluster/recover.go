@@ -31,7 +31,7 @@ const maxStatement = 256 << 10
 // maxChecklistLines bounds the part of a restore's checklist that is printed.
 const maxChecklistLines = 100
 
-const stopAgentsUsage = "set every tenant's kill switch, until a tenant admin clears it (feature level 4)"
+const stopAgentsUsage = "set every tenant's kill switch, until a tenant admin clears it"
 
 // statementView is what admins sign, for people.
 type statementView struct {

@@ -21,7 +21,7 @@ func newTenantSetCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "set", Short: "Change a tenant's access settings",
 		Long: `--strict turns a tenant's least-privilege defaults on or off. Sign as the tenant's authority or a
-tenant-admin (--as). Requires feature level 3.
+tenant-admin (--as).
 
 In a strict tenant, identities default to the agent role instead of developer. Agents and services
 then read only their own data, with an SVID or an agent token. New read tokens need --role.
@@ -29,11 +29,11 @@ Explicitly granted roles, existing read tokens and the --strict-time setting do 
 
 --member-default gives only the member role to people whose roles were never set, including existing
 ones. They can then no longer charge other people's accounts or read their requests. Sign as the
-authority or a tenant-admin. Requires feature level 5.
+authority or a tenant-admin.
 
 --delegated-admin lets tenant admins sign in place of the authority. They can then do what a
 registrar can, confirm and invite people, set groups, accounts and budgets, and run "creto apply".
-Check who has the tenant-admin role first. Sign as the authority. Requires feature level 4.`,
+Check who has the tenant-admin role first. Sign as the authority.`,
 		Example: "  creto tenant set --strict\n  creto tenant set --strict=false --as acme/authority.key\n  creto tenant set --delegated-admin",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

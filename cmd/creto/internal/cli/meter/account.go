@@ -117,7 +117,7 @@ func newAccountMoveCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "move ACCOUNT", Short: "Move an account and its subaccounts to a new parent",
 		Long: `Move an account and its subaccounts to a new parent. Past usage and existing leases stay charged
 to the old parents. New requests are checked against the quotas of the new parents.
-From feature level 6, the account's raises and pending budget requests end.
+The account's raises and pending budget requests end.
 
 Sign as the tenant authority or a tenant admin (--as), or use a delegation that allows
 quota.account.move on both parents.`,

@@ -147,7 +147,7 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 	f.StringVar(&given.Image, "image", "", "registry reference, oci:DIR, docker-archive:FILE or host")
 	f.StringVar(&given.Digest, "digest", "", "digest of the image as sha256:HEX, if this machine cannot read the image")
 	f.Uint32Var(&given.Warm, "warm", 0, "number of idle sandboxes to keep ready, across all nodes")
-	f.BoolVar(&given.Writable, "writable", false, "let sandboxes change the image's files (default true for a new template, from feature level 4)")
+	f.BoolVar(&given.Writable, "writable", false, "let sandboxes change the image's files (default true for a new template)")
 	limitFlags(c, &given, func(value string) string { return " (default " + value + ")" })
 	f.StringVar(&given.ProvenanceBuilder, "provenance-builder", "", "require SLSA provenance from the builder with this ID")
 	f.StringVar(&given.ProvenanceKey, "provenance-key", "", "PEM file with the public key that signs the provenance")
