@@ -41,8 +41,11 @@ type Info struct {
 
 	index     uint64 // of its registration
 	suspended bool   // the identity itself
+	dropped   bool   // its newest token was revoked or replaced
 }
 
+// infoOf returns what an identity alone says. An agent that the authority registered without a key
+// looks personal until addDelegation has read its account.
 func infoOf(identity *cretov1.Identity) Info {
 	info := Info{
 		Status: identity.GetStatus(), Revoked: identity.GetStatus() == registry.Revoked.String(),
@@ -159,6 +162,7 @@ func (m *Manager) addDelegation(ctx context.Context, info *Info, held *cretov1.L
 	if tokens := info.Tokens; len(tokens) > 0 {
 		newest := slices.MaxFunc(tokens, func(a, b *cretov1.Token) int { return cmp.Compare(a.GetCreatedIndex(), b.GetCreatedIndex()) })
 		link, info.DataClass = newest.GetLinkId(), kind.TokenDataClass(newest.GetActions())
+		info.dropped = newest.GetEndedIndex() != 0
 		copy(info.Account[:], newest.GetAccount())
 	}
 	if len(link) == 0 {
@@ -175,12 +179,24 @@ func (m *Manager) addDelegation(ctx context.Context, info *Info, held *cretov1.L
 	if !info.Personal {
 		return nil
 	}
-	// Sign-in limits all scopes to the agent's account.
 	last, err := registry.DecodeLink(info.Chain[len(info.Chain)-1].GetBody())
-	if err == nil && len(last.Scopes) > 0 {
+	if err != nil {
+		return err
+	}
+	if !last.Origin.SignIn() && !info.Account.IsZero() {
+		// An administrator can also delegate to a personal agent, so the account decides.
+		accounts, err := names.Describe(ctx, m.conn(), m.Tenant, names.Account, []nhi.ID{info.Account}, names.MaxEntries)
+		if err != nil {
+			return fmt.Errorf("read the account of agent %s: %w", info.ID, err)
+		}
+		account, _ := accounts.Get(info.Account)
+		info.Personal = account.Type != AccountType
+	}
+	// Sign-in limits all scopes to the agent's account.
+	if info.Personal && len(last.Scopes) > 0 {
 		info.Account, _ = nhi.ParseID(strings.TrimPrefix(last.Scopes[0].Resource, "account:"))
 	}
-	return err
+	return nil
 }
 
 // Quotas returns the quotas of an account, without those of its ancestors.

@@ -126,6 +126,23 @@ func (m *Manager) Extend(ctx context.Context, to change.Submitter, info Info, tt
 	return &Issued{Agent: p.ID, Link: link}, revokeToken(ctx, to, issued.Token)
 }
 
+// DueForRenewal returns an agent, and whether its delegation has expired or expires within a time by
+// the ledger's clock. An agent that was suspended or revoked, or whose delegation was, is never due.
+func (m *Manager) DueForRenewal(ctx context.Context, id nhi.ID, within time.Duration) (info Info, due bool, err error) {
+	if info, err = m.Get(ctx, id); err != nil {
+		return info, false, err
+	}
+	lapsing := info.Status == registry.Active.String() || info.Status == registry.CodeExpired.String()
+	if !lapsing || info.CheckRenewable() != nil {
+		return info, false, nil
+	}
+	now, err := m.now(ctx)
+	if err != nil {
+		return info, false, err
+	}
+	return info, info.Chain[0].GetExpiresMs() <= time.Unix(0, now).Add(within).UnixMilli(), nil
+}
+
 // CheckReplaceable returns why the agent cannot get another token under its current delegation.
 func (info Info) CheckReplaceable() error {
 	switch {

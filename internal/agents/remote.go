@@ -64,10 +64,8 @@ func (m *Manager) remoteProfile(ctx context.Context, info Info, dataClass string
 	}
 	p := &Profile{Name: info.Name, ID: id, Account: token.Account, Link: token.Link, remote: true}
 	// An agent whose static tokens were dropped for token exchange gets no new one.
-	if token.EndedBy != 0 {
-		if p.NoToken, err = m.isBound(ctx, id); err != nil {
-			return nil, err
-		}
+	if p.NoToken, err = m.ExchangesTokens(ctx, info); err != nil {
+		return nil, err
 	}
 	if dataClass == "" {
 		p.DataClass, p.actions = kind.TokenDataClass(token.Actions).String(), token.Actions

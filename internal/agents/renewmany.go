@@ -64,6 +64,8 @@ type task struct {
 	parent *task // nil unless the parent is selected too
 	owner  Signer
 	remote bool
+
+	noSecrets bool // it has neither a key nor a static token, so no machine has files to update
 }
 
 // RenewMany renews agents, parents before sub-agents, and continues after a failure. It returns an
@@ -82,7 +84,14 @@ func (m *Manager) RenewMany(ctx context.Context, b Bulk) ([]Outcome, error) {
 	if err != nil {
 		return nil, err
 	}
+	bound, err := m.boundAgents(readCtx)
+	if err != nil {
+		return nil, err
+	}
 	tasks := b.plan(list, time.Unix(0, now), m.Store)
+	for _, t := range tasks {
+		t.noSecrets = !t.info.HasKey && t.info.dropped && bound[t.ID]
+	}
 	owners := make(map[nhi.ID]ownerKey)
 	for depth := 0; depth <= registry.MaxLinks; depth++ {
 		var g errgroup.Group
@@ -192,7 +201,7 @@ func (m *Manager) prepare(ctx context.Context, b *Bulk, t *task, owners map[nhi.
 	switch p := m.Store.Find(t.ID, t.Name); {
 	case p != nil && !p.Link.IsZero() && m.Store.HasKey(p.Name):
 		t.Name = p.Name
-	case p == nil && !b.IncludeRemote && len(b.Names) == 0 && len(t.info.Chain) == 1:
+	case p == nil && !t.noSecrets && !b.IncludeRemote && len(b.Names) == 0 && len(t.info.Chain) == 1:
 		t.Err = fmt.Errorf("%w in %s", ErrRemote, m.Store.Dir)
 	default:
 		t.remote, t.Err = true, m.checkRemote(t.info)

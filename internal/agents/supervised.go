@@ -70,6 +70,12 @@ func withSupervision(scopes, previous []registry.Scope, account nhi.ID, want *bo
 
 // ListSupervised returns the active supervised agents, other than the personal agents of sign-in.
 func (m *Manager) ListSupervised(ctx context.Context) ([]Info, error) {
+	// Reading thousands of personal agents is slow. The others without a key or a registrar are
+	// workloads from setup, which act only through a binding.
+	bound, err := m.boundAgents(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var ids []nhi.ID
 	list := cretov1.NewIdentityServiceClient(m.conn()).ListIdentities
 	req := &cretov1.ListIdentitiesRequest{Tenant: m.Tenant[:], Type: registry.Agent.String(), PageSize: 1000}
@@ -77,7 +83,7 @@ func (m *Manager) ListSupervised(ctx context.Context) ([]Info, error) {
 		if err != nil {
 			return nil, err
 		}
-		if info := infoOf(identity); !info.Personal && info.Status == registry.Active.String() {
+		if info := infoOf(identity); (!info.Personal || bound[info.ID]) && info.Status == registry.Active.String() {
 			ids = append(ids, info.ID)
 		}
 	}
@@ -90,6 +96,6 @@ func (m *Manager) ListSupervised(ctx context.Context) ([]Info, error) {
 		return err == nil && isSupervised(link.Scopes)
 	}
 	return slices.DeleteFunc(infos, func(info Info) bool {
-		return info.Status != registry.Active.String() || !slices.ContainsFunc(info.Chain, marked)
+		return info.Personal || info.Status != registry.Active.String() || !slices.ContainsFunc(info.Chain, marked)
 	}), nil
 }

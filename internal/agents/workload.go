@@ -43,21 +43,31 @@ func (m *Manager) NewestToken(ctx context.Context, id nhi.ID) (*registry.Token, 
 	return token, nil
 }
 
-// isBound reports whether an agent has a workload binding.
-func (m *Manager) isBound(ctx context.Context, id nhi.ID) (bool, error) {
+// boundAgents returns the agents that have a workload binding.
+func (m *Manager) boundAgents(ctx context.Context) (map[nhi.ID]bool, error) {
+	bound := make(map[nhi.ID]bool)
 	req := &cretov1.ListWorkloadBindingsRequest{Tenant: m.Tenant[:], PageSize: 1000}
 	for r, err := range paging.Pages(ctx, cretov1.NewWorkloadServiceClient(m.conn()).ListWorkloadBindings, req) {
 		if status.Code(err) == codes.Unimplemented {
-			return false, nil
+			break
 		}
 		if err != nil {
-			return false, fmt.Errorf("list workload bindings: %w", err)
+			return nil, fmt.Errorf("list workload bindings: %w", err)
 		}
-		if slices.ContainsFunc(r.GetBindings(), func(b *cretov1.WorkloadBinding) bool { return names.ToID(b.GetAgent()) == id }) {
-			return true, nil
+		for _, b := range r.GetBindings() {
+			bound[names.ToID(b.GetAgent())] = true
 		}
 	}
-	return false, nil
+	return bound, nil
+}
+
+// ExchangesTokens reports whether an agent's static tokens were dropped for token exchange.
+func (m *Manager) ExchangesTokens(ctx context.Context, info Info) (bool, error) {
+	if !info.dropped {
+		return false, nil
+	}
+	bound, err := m.boundAgents(ctx)
+	return bound[info.ID], err
 }
 
 // DropTokens revokes an agent's static tokens. If the store has the agent, DropTokens also deletes the

@@ -42,6 +42,8 @@ type agentView struct {
 	MoreSubagents bool
 	Recent        []activityRow // the newest first
 	StoppedBy     string        // who set the kill switch, if the person may know
+	// ExchangesTokens means that it has no API key. It is set only for somebody who can manage it.
+	ExchangesTokens bool
 
 	CanManage, CanEditBudget, CanStop, CanResume bool
 }
@@ -68,7 +70,7 @@ func (v agentView) Renewable() bool {
 }
 
 // Replaceable reports whether the agent can get another API key.
-func (v agentView) Replaceable() bool { return v.CheckReplaceable() == nil }
+func (v agentView) Replaceable() bool { return !v.ExchangesTokens && v.CheckReplaceable() == nil }
 
 // managesAgents reports whether roles let a person create, renew and revoke agents.
 func managesAgents(v ledger.View, held roles.Set) bool {
@@ -114,6 +116,12 @@ func (c *Console) agentPage(r *request, v *agentView) error {
 	}
 	if err := c.addSubagents(r, v); err != nil {
 		return err
+	}
+	if v.CanManage {
+		var err error
+		if v.ExchangesTokens, err = c.agentManager(r).ExchangesTokens(r.Context(), v.Info); err != nil {
+			return err
+		}
 	}
 	if r.Opens("timeline") {
 		reader := &timeline.Reader{Conn: c.cfg.Conn, Tenant: r.Tenant, OmitLarge: true}

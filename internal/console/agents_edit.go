@@ -184,7 +184,10 @@ func (c *Console) renewAgent(r *request, v *agentView) error {
 	if err != nil {
 		return err
 	}
-	key.Summary = "The agent " + v.Label() + " was renewed. Its earlier API keys keep their expiry."
+	key.Summary = "The agent " + v.Label() + " was renewed."
+	if key.Token != "" {
+		key.Summary += " Its earlier API keys keep their expiry."
+	}
 	return c.render(r, "agent#agent-key", page{Data: key})
 }
 
