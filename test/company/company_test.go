@@ -3,6 +3,7 @@
 package company
 
 import (
+	"cmp"
 	"flag"
 	"testing"
 
@@ -41,6 +42,7 @@ var chapters = []chapter{
 	{name: "a self-hosted model", story: selfHostedModel},
 	{name: "a provider's outage", story: providerOutage},
 	{name: "hosted search", story: hostedSearch},
+	{name: "a workload is renewed", story: workloadIsRenewed},
 	{name: "the platform lead leaves", story: platformLeadLeaves},
 }
 
@@ -84,27 +86,45 @@ var (
 
 func TestCompany(t *testing.T) {
 	lane.E2E(t)
-	runChapters(t, startCompany(t, size{people: *peopleFlag, teams: *teamsFlag}))
+	runChapters(t, startCompany(t, size{people: *peopleFlag, teams: *teamsFlag}, trustJobs(t)))
 }
 
 func TestLargeCompany(t *testing.T) {
 	lane.Long(t)
-	runChapters(t, startCompany(t, size{people: 3000, teams: 198})) // the console adds two more
+	runChapters(t, startCompany(t, size{people: 3000, teams: 198}, trustJobs(t))) // the console adds two more
 }
 
+// runChapters continues after a failure for as long as the hosts serve calls, which is the first check.
+// A check that has failed is skipped from then on, because it would report the same fault again.
 func runChapters(t *testing.T, c *company) {
+	failedIn := map[string]string{} // the chapter in which a check failed
+	runChecks := func(t *testing.T, ch chapter) {
+		for _, check := range checks {
+			passed := t.Run(check.name, func(t *testing.T) {
+				if name := cmp.Or(failedIn[checks[0].name], failedIn[check.name]); name != "" {
+					t.Skipf("did not run, because of a failed check in the chapter %q", name)
+				}
+				check.run(t, c, ch.leaves)
+			})
+			if !passed {
+				failedIn[check.name] = ch.name
+			}
+		}
+	}
+	var firstFailure string
 	for _, ch := range chapters {
 		passed := t.Run(ch.name, func(t *testing.T) {
-			ch.story(t, c)
-			for _, check := range checks {
-				if t.Failed() {
-					return
-				}
-				t.Run(check.name, func(t *testing.T) { check.run(t, c, ch.leaves) })
+			if name := failedIn[checks[0].name]; name != "" {
+				t.Skipf("did not run, because the chapter %q left a host that serves no calls", name)
 			}
+			if firstFailure != "" {
+				t.Logf("a failure here may follow from that of the chapter %q", firstFailure)
+			}
+			defer runChecks(t, ch) // also after t.Fatal, and before the story's cleanup
+			ch.story(t, c)
 		})
 		if !passed {
-			t.Fatalf("the chapter %q failed, so the later ones did not run", ch.name)
+			firstFailure = cmp.Or(firstFailure, ch.name)
 		}
 	}
 }

@@ -1,0 +1,72 @@
+//go:build linux
+
+package company
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/creto-systems/creto/test/internal/expect"
+)
+
+// trustJobs makes the nodes accept the JWTs that startJob signs in the name of GitHub Actions.
+func trustJobs(t *testing.T) func(*company) {
+	return func(c *company) {
+		keys, err := c.directory.oidc.Keypair.JWKS()
+		expect.NoError(t, err)
+		c.operator.write(t, "jobs.jwks", string(keys))
+		c.operator.edit(t, "node:\n", fmt.Sprintf("node:\n  workload_issuers: [{issuer: %q, jwks_file: %q}]\n", githubIssuer, c.operator.path("jobs.jwks")))
+	}
+}
+
+// workloadIsRenewed: Ben's nightly job gets an agent from the set-up file. The admin renews it in the
+// console while a job runs, and later the operator renews it with the CLI. It never has a static token.
+func workloadIsRenewed(t *testing.T, c *company) {
+	o := c.operator
+	c.people["ben"].login(t)
+	o.edit(t, "{name: engineering,", "{name: engineering, workloads: [{name: nightly, owner: ben@example.com, claims: {repository_id: 7, event_name: schedule}}],")
+	o.creto(t, "setup", "creto.yaml", "--yes")
+	running := c.startJob(t)
+	running.gpt(t, "Hello.").wantAnswer(t)
+
+	due := o.authority.creto(t, "agent", "renew", "--expiring-within", "400d", "--owner", address("ben"), "--dry-run", "-q")
+	agent := c.console("/agents/" + find(t, due, `(?m)^\w{26}$`))
+	page := c.admin.browser.Get(t, agent).Body
+	wantText(t, page, "Renew agent", "Running jobs continue")
+	if strings.Contains(page, "Replace API key") {
+		t.Errorf("the page offers an API key to a workload:\n%s", page)
+	}
+	wantText(t, c.admin.browser.Confirm(t, agent+"/renew", url.Values{"days": {"180"}}).Body, "was renewed", "it has no API key")
+	running.gpt(t, "Hello.").wantAnswer(t)
+
+	// The filter finds the agent only because its new delegation is shorter than the first.
+	renewed := o.authority.creto(t, "agent", "renew", "--expiring-within", "200d", "--owner", address("ben"))
+	find(t, renewed, `(?m)^nightly +\w+ +renewed `)
+	running.gpt(t, "Hello.").wantAnswer(t)
+
+	// Without the earlier delegations, a job can only use the newest.
+	if printed := o.authority.creto(t, "agent", "renew", "nightly", "--revoke-old"); strings.Contains(printed, "creto-api-") {
+		t.Errorf("the workload got a static token:\n%s", printed)
+	}
+	expect.Until(t, "the earlier job's token ends", func() bool { return running.gpt(t, "Hello.").status != http.StatusOK })
+	c.startJob(t).gpt(t, "Hello.").wantAnswer(t)
+}
+
+// startJob exchanges a CI job's JWT, and returns a client with the resulting token.
+func (c *company) startJob(t *testing.T) modelClient {
+	t.Helper()
+	identity, err := c.directory.oidc.Keypair.SignJWT(jwt.MapClaims{
+		"iss": githubIssuer, "aud": c.url, "sub": "repo:acme/app:ref:refs/heads/main",
+		"exp": time.Now().Add(time.Hour).Unix(), "repository_id": "7", "event_name": "schedule",
+	})
+	expect.NoError(t, err)
+	job := c.newShell("job", "CRETO_API_URL="+c.url, "CRETO_TENANT="+c.tenant, "CRETO_IDENTITY_TOKEN_FILE=jwt")
+	job.write(t, "jwt", identity)
+	return c.modelsAt(c.hosts[0], strings.TrimSpace(job.creto(t, "auth", "token")))
+}
