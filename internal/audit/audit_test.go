@@ -441,12 +441,13 @@ func TestFormatsAreFrozen(t *testing.T) {
 		check(t, os.WriteFile(filepath.Join("testdata/v2", logFile), must(os.ReadFile(f.export())), 0o644))
 		check(t, os.WriteFile("testdata/v2/trust.txt", f.ledger.Trust(), 0o644))
 	}
-	checkFrozen(t, "testdata/v1", true, "all")
-	checkFrozen(t, "testdata/v2", false, listCalls)
+	checkFrozen(t, "testdata/v1", &Builder{v1: true}, "all")
+	checkFrozen(t, "testdata/v2", new(Builder), listCalls)
 }
 
-func checkFrozen(t *testing.T, fixtures string, v1 bool, list string) {
-	b := &Builder{v1: v1, Trust: must(evidence.ReadTrust(filepath.Join(fixtures, "trust.txt"))).Trust, Export: filepath.Join(fixtures, logFile)}
+func checkFrozen(t *testing.T, fixtures string, b *Builder, list string) {
+	b.Trust = must(evidence.ReadTrust(filepath.Join(fixtures, "trust.txt"))).Trust
+	b.Export = filepath.Join(fixtures, logFile)
 	out := func(name string) string { return filepath.Join(t.TempDir(), name) }
 	dirs := []string{out("pack"), out("population"), out("sample")}
 	must(b.Build(t.Context(), packOfAll(), dirs[0]))
@@ -456,7 +457,7 @@ func checkFrozen(t *testing.T, fixtures string, v1 bool, list string) {
 	for _, dir := range dirs {
 		got += fmt.Sprintln(must(Verify(t.Context(), dir, b.Trust, evidence.Options{HashAll: true})).SHA256, filepath.Base(dir))
 	}
-	if *update && !v1 {
+	if *update && fixtures == "testdata/v2" {
 		check(t, os.WriteFile(filepath.Join(fixtures, "digests.txt"), []byte(got), 0o644))
 	}
 	if want := readText(fixtures, "digests.txt"); got != want {

@@ -182,12 +182,30 @@ func amounts(v value) string {
 }
 
 // roleList formats roles, which are stored as a byte string with one byte each.
-func roleList(v value) string {
+func roleList(v value) string { return joinRoles(v, role) }
+
+func joinRoles(v value, name format) string {
 	var parts []string
 	for _, n := range v.bytes() {
-		parts = append(parts, role(value{uint64(n)}))
+		parts = append(parts, name(value{uint64(n)}))
 	}
 	return strings.Join(parts, ", ")
+}
+
+func rulesFields(roles format) []field {
+	return []field{
+		{"rules", 1, each(group(member(plain, labeled("account", identity), labeled("scope", each(plain)), labeled("roles", roles), labeled("data class", plain))))},
+		{"budgets", 3, each(group(member(plain, labeled("per", period), labeled("last", plain), labeled("limit", billionths), labeled("for", plain))))},
+		{"gateway", 2, plain},
+	}
+}
+
+func roleSetFields(roles format) []field {
+	return []field{identityField, {"roles", 2, or(roles, "none")}}
+}
+
+func readTokenFields(roles format) []field {
+	return []field{{"roles", 3, or(roles, "unrestricted read access")}, {"expires", 2, or(instant, "never")}, tokenField}
 }
 
 // finding says where to read the review of a request. The log has only the digest of its text.
@@ -266,11 +284,8 @@ var detailFields = map[string][]field{
 	"identity.confirm":          {identityField},
 	"delegation.register":       linkFields,
 	"delegation.assign":         linkFields,
-	"access.rules": {
-		{"rules", 1, each(group(member(plain, labeled("account", identity), labeled("scope", each(plain)), labeled("roles", roleList), labeled("data class", plain))))},
-		{"budgets", 3, each(group(member(plain, labeled("per", period), labeled("last", plain), labeled("limit", billionths), labeled("for", plain))))},
-		{"gateway", 2, plain},
-	},
+
+	"access.rules":  rulesFields(roleList),
 	"access.person": {identityField, {"rule", 3, or(plain, "none")}, {"groups", 4, each(plain)}},
 	"access.agent":  {{"owner", 1, identity}, {"agent", 2, identity}},
 	"access.token":  {{"person", 1, identity}, {"for", 2, identity}, {"provider", 4, plain}, {"device code", 5, plain}, {"refresh", 6, plain}},
@@ -306,8 +321,8 @@ var detailFields = map[string][]field{
 	"approver.passkey.revoke": {identityField, {"enrollment", 2, plain}},
 	"delegation.revoke":       {{"delegation", 1, plain}},
 	"token.create":            {{"for", 2, identity}, {"expires", 6, or(instant, "never")}, tokenField, {"kinds", 5, each(plain)}},
-	"admin.role.set":          {identityField, {"roles", 2, or(roleList, "none")}},
-	"admin.read_token.add":    {{"roles", 3, or(roleList, "unrestricted read access")}, {"expires", 2, or(instant, "never")}, tokenField},
+	"admin.role.set":          roleSetFields(roleList),
+	"admin.read_token.add":    readTokenFields(roleList),
 	"admin.tenant.strict":     {{"strict", 1, plain}},
 	"admin.retention.set":     {{"days", 1, each(member(class, plain))}},
 	"admin.hold.set":          {{"hold", 1, identity}, {"reason", 3, plain}},

@@ -35,7 +35,7 @@ type Builder struct {
 	Progress evidence.Progress // in bytes of the log; may be nil
 	Warn     func(message string)
 
-	v1 bool // for tests of the released format
+	v1, release05 bool // for tests of the released formats
 }
 
 // Build creates a population or pack at out. A zero From or To in m means the start or the end of
@@ -88,6 +88,10 @@ func (b *Builder) Sample(ctx context.Context, population string, size int, seed,
 		from := b.source(dir)
 		if _, err := from.verify(ctx); err != nil {
 			return fmt.Errorf("%s: %w", population, err)
+		}
+		s.release05 = from.release05 // the sample must be drawn from the same rows
+		if len(from.omitted) > 0 {
+			b.Warn(fmt.Sprintf("%s is from release 0.5, which omits %d rows; export it again to sample those too", population, len(from.omitted)))
 		}
 		m := *from.manifest
 		if m.Type == TypePack {
@@ -142,6 +146,7 @@ func (b *Builder) stage(ctx context.Context, out string, writeInputs func(*sourc
 	}
 	defer dir.root.Close()
 	s, w := b.source(dir), &writer{root: dir.root}
+	s.release05 = b.release05
 	if err := writeInputs(s, w); err != nil {
 		return nil, err
 	}

@@ -26,6 +26,8 @@ type source struct {
 	trust    *verify.Trust
 	options  evidence.Options
 
+	release05 bool // derive the files as release 0.5 does
+
 	// fetchEvidence is set while a sample is being built.
 	fetchEvidence func(context.Context, *item) error
 
@@ -38,6 +40,7 @@ type source struct {
 	missingPayloads uint64
 	refusedSpares   uint64
 	restores        []*restore
+	omitted         []evidence.AuditRow // because of release05
 }
 
 // load reads every input except the leaves.
@@ -118,6 +121,7 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 		return err
 	}
 	s.entries, s.missingPayloads, s.refusedSpares = 0, 0, 0
+	s.omitted = nil
 	from, to := s.manifest.From.UnixNano(), s.manifest.To.UnixNano()
 	// The period is pinned to the header that load checked.
 	start, end := time.Unix(0, s.header.From), time.Unix(0, s.header.To)
@@ -125,13 +129,13 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 	o.Expect.From, o.Expect.To = &start, &end
 	restores := s.newRestores()
 	visitOutside := func(leaf *verify.Leaf, raw, payload []byte) {
-		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1(), outside: true}
+		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1(), release05: s.release05, outside: true}
 		restores.add(e)
 		visit(e)
 	}
 	o.VisitOutside = visitOutside
 	o.Visit = func(leaf *verify.Leaf, raw, payload []byte) error {
-		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1()}
+		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1(), release05: s.release05}
 		if e.accepted() && e.is("delegation.register", "delegation.assign") {
 			s.people.addLink(e.body().at(1).bytes())
 		}
@@ -141,6 +145,9 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 				s.missingPayloads++
 			} else if e.refusedSpare() {
 				s.refusedSpares++
+			}
+			if e.unlisted() {
+				s.noteOmitted(*e)
 			}
 		}
 		restores.add(e)
@@ -183,6 +190,8 @@ func (s *source) derive(ctx context.Context, out output) (*Summary, error) {
 		err = s.derivePack(ctx, out, summary)
 	}
 	summary.Entries, summary.MissingPayloads = s.entries, s.missingPayloads
+	summary.Release05 = s.release05
+	summary.Omitted = s.omitted
 	if m.Type == TypePack || m.Population == "refusals" {
 		summary.RefusedSpares = s.refusedSpares
 	}

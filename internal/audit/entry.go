@@ -29,6 +29,7 @@ type entry struct {
 	people       *people
 	owners       *owners // nil before format v3
 	v1           bool    // the format being derived
+	release05    bool    // derive what release 0.5 does
 	outside      bool    // the period
 
 	decoded *value
@@ -185,6 +186,9 @@ func (e *entry) details() string {
 		parts = append(parts, fmt.Sprintf("confirmed with a passkey in entry: %d", index))
 	}
 	fields, limit := detailFields[e.Kind], maxDetailsBytes
+	if old, differs := detailFields05[e.Kind]; differs && e.release05 {
+		fields = old
+	}
 	if e.Kind == "approval.request" && !e.v1 && e.body().at(1, actionArguments).v != nil {
 		fields = erasableFields
 	}

@@ -59,7 +59,8 @@ func accepted(kinds ...string) func(*entry) bool {
 
 // acceptedPopulation returns the population of the accepted entries of some kinds.
 func acceptedPopulation(name, title string, kinds ...string) *list {
-	return &list{name: name, title: title, population: true, kinds: kinds, match: accepted(kinds...)}
+	match := func(e *entry) bool { return e.accepted() && e.is(kinds...) && !e.unlisted() }
+	return &list{name: name, title: title, population: true, kinds: kinds, match: match}
 }
 
 // refusedAsSelf matches the kinds when they were refused because another person must act.
@@ -93,6 +94,7 @@ func hasCarriedTime(e *entry) bool {
 	return e.Quality.Code == verify.QualityCarried && len(e.Quality.Cert) > 0
 }
 
+// lists are part of the released formats. A new list, or a new kind in one, needs a new format.
 var lists = []*list{
 	{name: "all", title: "All entries", population: true, match: func(*entry) bool { return true }},
 	{name: listApprovals, title: "Approval requests", population: true, kinds: []string{"approval.request", "budget.request"},

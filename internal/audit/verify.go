@@ -91,6 +91,36 @@ func (s *source) verify(ctx context.Context) (*Summary, error) {
 	if other != nil {
 		return nil, failure(verify.StepAsked, verify.ClassMismatch, verify.ExitInclusion, other, "check what you requested")
 	}
+	inputs := maps.Clone(s.dir.used)
+	summary, err := s.compare(ctx)
+	current := asMismatch(err)
+	if current == nil {
+		return summary, err
+	}
+	s.release05 = true
+	s.dir.used = inputs
+	summary, err = s.compare(ctx)
+	old := asMismatch(err)
+	if old == nil {
+		return summary, err
+	}
+	if old.Detail != current.Detail {
+		current.Detail += "; if release 0.5 wrote the directory, " + old.Detail
+	}
+	return nil, current
+}
+
+// asMismatch returns err if it says that a file is missing or differs from what the log yields.
+func asMismatch(err error) *verify.Failure {
+	if f, ok := errors.AsType[*verify.Failure](err); ok && f.Advice == adviceOriginal {
+		return f
+	}
+	return nil
+}
+
+// compare derives the files, and compares them with those of the directory.
+func (s *source) compare(ctx context.Context) (*Summary, error) {
+	m := s.manifest
 	files := &comparer{dir: s.dir}
 	summary, err := s.derive(ctx, files)
 	if err != nil {
@@ -139,6 +169,10 @@ func conclude(r *verify.Report, s *Summary) {
 			}
 		}
 		r.NotProved = slices.Insert(r.NotProved, 0, "that the period is complete: a restore may have lost entries")
+	}
+	if s.Release05 {
+		complete += " by the lists of release 0.5"
+		concludeRelease05(r, s)
 	}
 	for i, restore := range s.Restores {
 		r.Statement = slices.Insert(r.Statement, i, restore.Type+": "+restore.Text)

@@ -26,6 +26,20 @@ type AuditSummary struct {
 	// The spare reservations that the lists of calls and refusals leave out.
 	UnusedSpares  uint64 `json:"unused_spares,omitempty,string"`
 	RefusedSpares uint64 `json:"refused_spares,omitempty,string"`
+
+	// Release05 is set if the files match only what release 0.5 derives. Omitted has the rows that
+	// they lack, or show without details.
+	Release05 bool       `json:"release_0_5,omitempty"`
+	Omitted   []AuditRow `json:"omitted,omitempty"`
+}
+
+// AuditRow is an entry of the log, as a directory's rows describe it.
+type AuditRow struct {
+	Index       uint64 `json:"index,string"`
+	Time        string `json:"time"`
+	Kind        string `json:"kind"`
+	Accountable string `json:"accountable"`
+	Details     string `json:"details"`
 }
 
 // AuditRestore is a restore from a backup, or a recovery from the loss of a quorum.
