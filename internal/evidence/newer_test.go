@@ -64,8 +64,8 @@ func TestNewerFileFormats(t *testing.T) {
 	wantNewer(t, "section of a disclosure", slices.Concat([]byte(message.Magic), section), trust, true)
 }
 
-func TestEventsOfNewerCluster(t *testing.T) {
-	for _, at := range []uint64{verify.MaxFeatureLevel, verify.MaxFeatureLevel + 1} {
+func TestUnknownEventsAtEveryLevel(t *testing.T) {
+	for _, at := range []uint64{1, verify.MaxFeatureLevel, verify.MaxFeatureLevel + 1} {
 		l, err := verifytest.New("newer", 1)
 		check(t, err)
 		l.Level = at
@@ -95,11 +95,11 @@ func TestEventsOfNewerCluster(t *testing.T) {
 			check(t, err)
 			return file
 		}
-		newer, field := at > verify.MaxFeatureLevel, map[int]int{99: 1}
+		field := map[int]int{99: 1}
 		name := func(s string) string { return fmt.Sprintf("%s at level %d", s, at) }
-		wantNewer(t, name("field of a request"), inApproval(approval.Entry{Proof: prove("approval.request", field, nil)}), trust, newer)
-		wantNewer(t, name("event kind"), inApproval(approval.Entry{Proof: prove("approval.future", field, nil)}), trust, newer)
-		wantNewer(t, name("field of a receipt"), prove("sandbox.bind", field, nil), trust, newer)
+		wantNewer(t, name("field of a request"), inApproval(approval.Entry{Proof: prove("approval.request", field, nil)}), trust, true)
+		wantNewer(t, name("event kind"), inApproval(approval.Entry{Proof: prove("approval.future", field, nil)}), trust, true)
+		wantNewer(t, name("field of a receipt"), prove("sandbox.bind", field, nil), trust, true)
 
 		forged := prove("approval.request", field, func(p *verify.EventProof) { p.Head[len(p.Head)-sha256.Size] ^= 1 })
 		wantNewer(t, name("request outside the log"), inApproval(approval.Entry{Proof: forged}), trust, false)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -85,6 +86,9 @@ func (v Verified) Headlines() (lines []string) {
 	for _, restore := range v.Restores {
 		lines = append(lines, restore.Headline())
 	}
+	if v.OK && v.Audit != nil && len(v.Audit.Omitted) > 0 {
+		lines = append(lines, fmt.Sprintf("the files follow release 0.5, which omits changes of access or configuration; rows listed below: %d", len(v.Audit.Omitted)))
+	}
 	if v.OK && v.Approval != nil {
 		lines = append(lines, v.Approval.Headline())
 	}
@@ -151,6 +155,8 @@ func ClassText(c verify.FailureClass) string {
 	switch c {
 	case ClassExtraFile:
 		return "the directory's own files are intact, but it also has a file that is not evidence"
+	case container.ClassIncomplete:
+		return "the file lacks proofs that an earlier release does not export, so nothing is proved"
 	case ClassMissingObject:
 		return "this copy of the archive is incomplete"
 	case verify.ClassDamaged:

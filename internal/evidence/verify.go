@@ -103,7 +103,8 @@ func verifyPass(ctx context.Context, r io.Reader, size int64, t *verify.Trust, o
 	var event *nhi.Event
 	o.Content = func(e *nhi.Event, key *nhi.PublicKey) (string, error) {
 		event = e
-		return checkStatement(ctx, e, key)
+		checked, err := checkStatement(ctx, e, key)
+		return checked, sandbox.ExplainStatement(err)
 	}
 	var restores []Restore
 	o.Visit = collectRestores(&restores, o.Visit)

@@ -2,6 +2,8 @@
 package pricebook
 
 import (
+	"crypto/sha256"
+
 	"github.com/creto-systems/creto/internal/lib/gzipbytes"
 	"github.com/creto-systems/creto/meter/price"
 )
@@ -19,4 +21,10 @@ func UnpackBook(packed []byte) (*price.Book, error) {
 		return nil, err
 	}
 	return price.ParseBook(text)
+}
+
+// HasHash reports whether a packed book's text has a hash, even if it cannot be parsed.
+func HasHash(packed []byte, hash [sha256.Size]byte) bool {
+	text, err := gzipbytes.Decompress(packed, maxUnpacked)
+	return err == nil && sha256.Sum256(text) == hash
 }

@@ -107,7 +107,7 @@ func (r *run) checkChain(p *parsedEvent) error {
 		l, err := parseLink(body)
 		if err != nil {
 			if linkID(body) == want {
-				err = contentError{err}
+				err = unknownError{err}
 			}
 			return bad(fmt.Errorf("link %d: %w", i, err))
 		}

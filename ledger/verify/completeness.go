@@ -223,7 +223,7 @@ func (c *completeness) verify() error {
 				f.Class, f.Advice = ClassDamaged, hints[ClassDamaged]
 			}
 		}
-		if c.rep.FromNewerCluster() && !c.damaged && isContentError(err) {
+		if !c.damaged && needsNewerVersion(err, c.rep.FeatureLevel) {
 			f.MarkNewer()
 		}
 		return err
@@ -428,7 +428,7 @@ func (c *completeness) checkKeys() error {
 		c.skip(StepKeys, "the file has no event payloads, which are needed to check the keys")
 		return nil
 	case c.keyErr != nil:
-		return c.fail(StepKeys, ClassMalformed, ExitMalformed, contentError{c.keyErr})
+		return c.fail(StepKeys, ClassMalformed, ExitMalformed, levelError{c.keyErr})
 	}
 	if err := c.keys.Check(c.trust); err != nil {
 		return c.fail(StepKeys, ClassTrust, ExitUntrusted, fmt.Errorf("as of epoch %d: %w", c.end.spine.leaf.Epoch, err))
@@ -493,8 +493,8 @@ func (c *completeness) addLeaf(leaf *Leaf, raw []byte) error {
 		return bad(fmt.Errorf("the end head has only %d leaves", c.head.B))
 	}
 	if err := leaf.Decode(raw); err != nil {
-		if c.rep.FromNewerCluster() && c.provesLeaves(raw) {
-			err = contentError{err}
+		if c.provesLeaves(raw) {
+			err = unknownError{err}
 		}
 		return bad(err)
 	}

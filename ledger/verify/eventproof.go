@@ -35,8 +35,8 @@ func (r *run) eventProof(file []byte) error {
 	if err != nil {
 		return err
 	}
-	if err = r.checkEvent(p); isContentError(err) && r.provesNewerCluster(p) {
-		r.rep.Failure.MarkNewer()
+	if err = r.checkEvent(p); !r.damaged && needsNewerVersion(err, p.spine.leaf.ActiveVersion) {
+		r.explainContent(p)
 	}
 	return err
 }
@@ -243,7 +243,7 @@ func (r *run) checkSignature(p *parsedEvent) error {
 	}
 	bad := func(err error) error {
 		if p.Key.hasNewerSuite() || errors.Is(err, nhi.ErrVersion) {
-			err = contentError{err}
+			err = levelError{err}
 		}
 		return r.fail(StepSignature, ClassTampering, ExitSignature, err)
 	}
@@ -305,8 +305,10 @@ func (r *run) checkContent(p *parsedEvent) error {
 		return r.fail(StepContent, ClassTampering, ExitSignature, err)
 	}
 	checked, err := r.opt.Content(e, pk)
-	if err != nil {
-		return r.fail(StepContent, ClassTampering, ExitSignature, contentError{err})
+	if IsNewerFormat(err) {
+		return r.fail(StepContent, ClassTampering, ExitSignature, unknownError{err})
+	} else if err != nil {
+		return r.fail(StepContent, ClassTampering, ExitSignature, levelError{err})
 	}
 	if checked != "" {
 		r.ok(StepContent, "%s", checked)
@@ -333,7 +335,7 @@ func (r *run) checkRegistration(p *parsedEvent) error {
 	bad := func(err error) error { return r.fail(StepRegistration, ClassTampering, ExitInclusion, err) }
 	leaf, err := DecodeLeaf(g.Leaf)
 	if IsNewerFormat(err) {
-		return bad(contentError{err})
+		return bad(levelError{err}) // without its index, its inclusion cannot be checked
 	} else if err != nil {
 		return bad(err)
 	}
@@ -351,15 +353,15 @@ func (r *run) checkRegistration(p *parsedEvent) error {
 		}
 	}
 	excluded := VerifyInclusion(leaf.Index, head.Size, LeafHash(g.Leaf), g.Path, head.Root)
-	badContent := func(err error) error {
+	badContent := func(err, ifProved error) error {
 		if excluded == nil && nhi.PayloadDigest(g.Payload) == leaf.Payload {
-			err = contentError{err}
+			err = ifProved
 		}
 		return bad(err)
 	}
 	event, err := nhi.DecodeEvent(g.Payload)
 	if err != nil {
-		return badContent(err)
+		return badContent(err, unknownError{err})
 	}
 	switch {
 	case p.Key == nil:
@@ -376,12 +378,12 @@ func (r *run) checkRegistration(p *parsedEvent) error {
 	key, err := registeredKey(event)
 	switch {
 	case err != nil:
-		return badContent(err)
+		return badContent(err, unknownError{err})
 	case key.Suite != p.Key.Suite || !bytes.Equal(key.Public, p.Key.Public):
 		return bad(errors.New("the registration is for another key"))
 	}
 	if err := checkKeyOwner(p.leaf, &key, tenant.IsZero()); err != nil {
-		return badContent(err)
+		return badContent(err, levelError{err})
 	}
 	if excluded != nil {
 		return bad(excluded)

@@ -50,15 +50,22 @@ type newerError struct{ error }
 
 func (e newerError) Unwrap() []error { return []error{e.error, ErrNewerVersion} }
 
-// contentError marks content that matches its digest but cannot be interpreted. From a newer cluster
-// it needs a newer version. From any other it is invalid.
-type contentError struct{ error }
+// unknownError marks content that matches its digest but cannot be decoded. If its leaf is in the
+// log, it needs a newer version at every feature level. It hides its cause, which must not match
+// ErrNewerVersion before then.
+type unknownError struct{ error }
 
-func (e contentError) Unwrap() error { return e.error }
+// levelError marks a failure that only a newer cluster can explain: a broken rule, or an unknown
+// value that no digest covers.
+type levelError struct{ error }
 
-func isContentError(err error) bool {
-	_, ok := errors.AsType[contentError](err)
-	return ok
+func (e levelError) Unwrap() error { return e.error }
+
+// needsNewerVersion reports whether err, about a leaf in a log of this level, needs a newer version.
+func needsNewerVersion(err error, level uint64) bool {
+	_, unknown := errors.AsType[unknownError](err)
+	_, ifNewer := errors.AsType[levelError](err)
+	return unknown || ifNewer && level > MaxFeatureLevel
 }
 
 // hasNewerSuite reports whether neither the key's suite nor its size is known. A key of a known size
@@ -75,15 +82,19 @@ func (r *run) failNodeKey(k *KeyRecord, err error) error {
 	return r.fail(StepReceipt, ClassTampering, ExitSignature, err)
 }
 
-// provesNewerCluster reports whether the leaf is in the log of a cluster above MaxFeatureLevel.
-func (r *run) provesNewerCluster(p *parsedEvent) bool {
+// explainContent reclassifies the report's failure as needing a newer version if the leaf is in the
+// log. If the checkpoint is not trusted, that becomes the failure.
+func (r *run) explainContent(p *parsedEvent) {
 	s := newRun(KindEvent, r.trust, r.opt) // keeps these steps out of the report
-	if r.damaged || p.spine.leaf.ActiveVersion <= MaxFeatureLevel ||
-		s.checkTenantTree(p) != nil || s.checkHead(p.head, p.Head, p.HeadPath, p.spine, p.Tenant) != nil || s.checkSpine(p.spine) != nil {
-		return false
+	if s.checkTenantTree(p) != nil || s.checkHead(p.head, p.Head, p.HeadPath, p.spine, p.Tenant) != nil || s.checkSpine(p.spine) != nil {
+		return
 	}
-	_, err := s.checkNote(p.spine.note, p.spine.leaf.Time)
-	return err == nil
+	if _, err := s.checkNote(p.spine.note, p.spine.leaf.Time); err != nil {
+		*r.rep.Failure = *s.rep.Failure
+		r.rep.Steps[len(r.rep.Steps)-1] = s.rep.Steps[len(s.rep.Steps)-1]
+		return
+	}
+	r.rep.Failure.MarkNewer()
 }
 
 // provesLeaves hashes a leaf that cannot be decoded and all later ones, and reports whether they

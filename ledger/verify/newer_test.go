@@ -71,9 +71,10 @@ func TestNewerFormats(t *testing.T) {
 	f.wantClass(t, "suite at a known level", encode(t, &newerKey), verify.Options{}, verify.ClassTampering)
 }
 
-// Unknown content needs a newer version only above MaxFeatureLevel, and only if it is unaltered.
+// Proved content that is unknown needs a newer version at every level. A broken rule, or an unknown
+// value that no digest covers, needs one only above MaxFeatureLevel.
 func TestContentOfNewerCluster(t *testing.T) {
-	for level, unknown := range map[uint64]verify.FailureClass{verify.MaxFeatureLevel: verify.ClassTampering, verify.MaxFeatureLevel + 1: ""} {
+	for level, ifNewer := range map[uint64]verify.FailureClass{verify.MaxFeatureLevel: verify.ClassTampering, verify.MaxFeatureLevel + 1: ""} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			f := newFixture(t, 1)
 			f.Level = level
@@ -91,21 +92,23 @@ func TestContentOfNewerCluster(t *testing.T) {
 				return encode(t, p)
 			}
 			var plain verify.Options
-			strict := verify.Options{Content: func(*nhi.Event, *nhi.PublicKey) (string, error) { return "", errors.New("unknown statement") }}
+			strict := verify.Options{Content: func(*nhi.Event, *nhi.PublicKey) (string, error) { return "", errors.New("invalid statement") }}
+			undecoded := verify.Options{Content: func(*nhi.Event, *nhi.PublicKey) (string, error) { return "", canon.UnknownField }}
 			unchanged := edited(10, func(*verify.EventProof) {})
-			if r, err := verify.VerifyEventProof(unchanged, f.trust, plain); err != nil || r.FromNewerCluster() != (unknown == "") {
+			if r, err := verify.VerifyEventProof(unchanged, f.trust, plain); err != nil || r.FromNewerCluster() != (ifNewer == "") {
 				t.Fatalf("got %v at level %d, want a valid proof at level %d", err, r.FeatureLevel, level)
 			}
 			registration := f.proof(t, f.one, 11)
 			export := func() []byte { return must[[]byte](t)(f.Completeness(f.two, 0, f.Time, 0, 3)) }
 
-			f.wantClass(t, "statement", unchanged, strict, unknown)
-			f.wantClass(t, "link", edited(10, func(p *verify.EventProof) { p.Links = [][]byte{link} }), plain, unknown)
-			f.wantClass(t, "suite", edited(10, func(p *verify.EventProof) { p.Key = &verify.KeyRecord{Suite: 9, Public: []byte{1}} }), plain, unknown)
+			f.wantClass(t, "statement", unchanged, strict, ifNewer)
+			f.wantClass(t, "field of a statement", unchanged, undecoded, "")
+			f.wantClass(t, "link", edited(10, func(p *verify.EventProof) { p.Links = [][]byte{link} }), plain, "")
+			f.wantClass(t, "suite", edited(10, func(p *verify.EventProof) { p.Key = &verify.KeyRecord{Suite: 9, Public: []byte{1}} }), plain, ifNewer)
 			f.wantClass(t, "registration", edited(12, func(p *verify.EventProof) {
 				p.Register = &verify.Registration{Payload: registration.Payload, Leaf: registration.Leaf, Path: registration.Path}
-			}), plain, unknown)
-			f.wantClass(t, "leaf of an export", export(), plain, unknown)
+			}), plain, "")
+			f.wantClass(t, "leaf of an export", export(), plain, "")
 
 			for name, edit := range map[string]func(*verify.EventProof){
 				"other link":      func(p *verify.EventProof) { p.Links = [][]byte{emptyBody} },
@@ -115,6 +118,7 @@ func TestContentOfNewerCluster(t *testing.T) {
 				f.wantClass(t, name, edited(10, edit), plain, verify.ClassTampering)
 			}
 			f.wantClass(t, "other path", edited(10, func(p *verify.EventProof) { p.Path = p.Path[1:] }), strict, verify.ClassTampering)
+			f.wantClass(t, "field outside the log", edited(10, func(p *verify.EventProof) { p.Path = p.Path[1:] }), undecoded, verify.ClassTampering)
 			f.wantClass(t, "claimed level", edited(10, func(p *verify.EventProof) {
 				spine := must[*verify.SpineLeaf](t)(verify.DecodeSpineLeaf(p.Spine))
 				spine.ActiveVersion = 99

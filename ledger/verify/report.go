@@ -172,6 +172,7 @@ type Options struct {
 	VisitOutside func(leaf *Leaf, raw []byte, payload []byte)
 	// Content looks into the event of an event proof, whose signature by the key holds, for what this package does not know:
 	// statements of others that it carries. It returns what it has checked, in a sentence, or "" for an event without such.
+	// An error for which IsNewerFormat holds needs a newer version if the event is in the log.
 	Content func(e *nhi.Event, key *nhi.PublicKey) (checked string, err error)
 }
 

@@ -187,7 +187,7 @@ func (p *Proof) Verify(r io.Reader, trust *verify.Trust, o verify.Options) (*ver
 		rep.Steps = append([]verify.Step{{Name: StepBook, OK: true, Detail: fmt.Sprintf("the file holds price book %s, SHA-256 %s, as the figure says", f.Book.ID+f.Book.Note(), f.Book.SHA256)}}, rep.Steps...)
 	}
 	if err != nil {
-		if rep.Failure.Class == verify.ClassStopped && rep.FromNewerCluster() {
+		if rep.Failure.Class == verify.ClassStopped && (verify.IsNewerFormat(err) || rep.FromNewerCluster()) {
 			rep.Failure.MarkNewer()
 		}
 		return rep, err

@@ -47,6 +47,9 @@ func decodeRecord(e Entry) (r *record, err error) {
 	if r.body, err = decodeBody(r.Kind, body); err != nil {
 		return nil, container.Uninterpreted(fmt.Errorf("%s: %w", r, err))
 	}
+	if err := r.checkKnown(); err != nil {
+		return nil, container.Uninterpreted(fmt.Errorf("%s: %w", r, err))
+	}
 	r.chain = []nhi.ID{r.Agent}
 	if b, ok := r.body.(*kind.BudgetRequestBody); ok {
 		r.chain[0] = b.Human

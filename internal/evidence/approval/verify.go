@@ -51,6 +51,7 @@ func Verify(r io.Reader, t *verify.Trust, o verify.Options) (*verify.Report, *Su
 		err = container.Run(v.report, v.remainingSteps())
 	}
 	if err != nil {
+		v.explainOlderClient()
 		return v.report, nil, err
 	}
 	v.conclude()
@@ -154,7 +155,7 @@ func (v *verifier) checkProofs() (string, error) {
 	for i, entry := range v.file.Entries {
 		r, err := decodeRecord(entry)
 		if err != nil {
-			return "", container.ExplainEntry(v.report, entry.Proof, v.trust, err)
+			return "", container.ExplainEntry(entry.Proof, v.trust, err)
 		}
 		if i > 0 && r.Index <= v.records[i-1].Index {
 			return "", fmt.Errorf("%s is repeated or out of order", r)

@@ -13,7 +13,7 @@ type Step struct {
 	Name string
 	// Check returns a description of what it verified, or an error. A *verify.Failure keeps its
 	// class, exit code and advice. Any other error, except that of Skip, is reported as tampering.
-	// From a newer cluster, content that cannot be decoded needs a newer version instead.
+	// Content that cannot be decoded needs a newer version instead, so prove it before decoding it.
 	Check func() (detail string, err error)
 }
 
@@ -24,12 +24,15 @@ func (e skipError) Error() string { return string(e) }
 // Skip returns the error with which a step reports that it has nothing to check.
 func Skip(reason string) error { return skipError(reason) }
 
+// ClassIncomplete is the failure of a file that an earlier release could not assemble completely.
+const ClassIncomplete verify.FailureClass = "incomplete"
+
 type uninterpretedError struct{ error }
 
-func (e uninterpretedError) Unwrap() error { return e.error }
+func (e uninterpretedError) Unwrap() []error { return []error{e.error, verify.ErrNewerVersion} }
 
-// Uninterpreted marks an error about content that is proven to be what the cluster recorded. From a
-// newer cluster, such content needs a newer version. Uninterpreted returns nil for nil.
+// Uninterpreted marks an error about content that is proven to be what the cluster recorded, but
+// cannot be decoded. It needs a newer version at every feature level. Uninterpreted returns nil for nil.
 func Uninterpreted(err error) error {
 	if err == nil {
 		return nil
@@ -37,28 +40,41 @@ func Uninterpreted(err error) error {
 	return uninterpretedError{err}
 }
 
+type ruleError struct{ error }
+
+func (e ruleError) Unwrap() error { return e.error }
+
+// BrokenRule marks an error that only the rules of a newer cluster can explain, such as a cost that
+// does not follow from the price book. BrokenRule returns nil for nil.
+func BrokenRule(err error) error {
+	if err == nil {
+		return nil
+	}
+	return ruleError{err}
+}
+
 // ExplainEntry returns the error for an entry that failed to decode before its proof was verified.
-// It verifies the proof, so that Run can tell an entry of a newer cluster from an altered one.
-func ExplainEntry(report *verify.Report, proof []byte, t *verify.Trust, err error) error {
-	proven, failure := verify.VerifyEventProof(proof, t, verify.Options{})
-	if errors.Is(failure, verify.ErrNewerVersion) {
+// It verifies the proof, so that Run can tell an entry of a newer release from an altered one.
+func ExplainEntry(proof []byte, t *verify.Trust, err error) error {
+	_, failure := verify.VerifyEventProof(proof, t, verify.Options{})
+	switch {
+	case failure == nil:
+		return err
+	case errors.Is(failure, verify.ErrNewerVersion), errors.Is(err, verify.ErrNewerVersion):
 		return failure
 	}
-	if report.FeatureLevel = 0; failure == nil {
-		report.FeatureLevel = proven.FeatureLevel
-	}
-	return err
+	return errors.New(err.Error()) // the content is not proven, so its decoder's error says nothing
 }
 
 // needsNewerVersion reports whether a step failed on something that only a newer release knows.
 func needsNewerVersion(report *verify.Report, f *verify.Failure) bool {
-	_, uninterpreted := errors.AsType[uninterpretedError](f)
 	_, undecoded := errors.AsType[*canon.Error](f)
+	_, brokenRule := errors.AsType[ruleError](f)
 	if f.Class == verify.ClassMalformed {
-		return verify.IsNewerFormat(f) || uninterpreted && report.FromNewerCluster()
+		return verify.IsNewerFormat(f) || brokenRule && report.FromNewerCluster()
 	}
 	// A failure that has a step comes from an event proof, which has classified it.
-	return f.Step == "" && (uninterpreted || undecoded) && report.FromNewerCluster()
+	return f.Step == "" && (undecoded || errors.Is(f, verify.ErrNewerVersion) || brokenRule && report.FromNewerCluster())
 }
 
 // Fail returns the error with which a step reports a failure of a specific class.

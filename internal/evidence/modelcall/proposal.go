@@ -67,7 +67,7 @@ func VerifyProposal(proof []byte, t *verify.Trust, o verify.Options, a Action) (
 	}
 	body, err := kind.ReadCallUsage(p.Leaf, p.proof.Payload)
 	if err != nil {
-		return nil, nil, format.Malformed(err)
+		return nil, nil, container.Uninterpreted(err)
 	}
 	matches, exact := a.proposedBy(body)
 	if !matches {

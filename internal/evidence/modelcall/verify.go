@@ -68,7 +68,7 @@ func (b Books) Verify(r io.Reader, t *verify.Trust, o verify.Options, bodies Bod
 		{Name: StepSettlement, Check: v.checkSettlement},
 		{Name: StepCost, Check: func() (string, error) {
 			detail, err := v.checkCost() // reads only what the earlier steps have proved
-			return detail, container.Uninterpreted(err)
+			return detail, container.BrokenRule(err)
 		}},
 	}
 	if bodies.Request != (nhi.Digest{}) {
@@ -171,8 +171,10 @@ func (v *verifier) checkReservation() (string, error) {
 func (v *verifier) checkBook() (string, error) {
 	if v.books[v.reserved.Book] == nil {
 		book, err := pricebook.UnpackBook(v.file.Book)
-		if err != nil {
-			return "", format.Malformed(container.Uninterpreted(fmt.Errorf("the price book is damaged: %w", err)))
+		if err != nil && pricebook.HasHash(v.file.Book, v.reserved.Book) {
+			return "", container.Uninterpreted(fmt.Errorf("the price book cannot be read: %w", err))
+		} else if err != nil {
+			return "", format.Malformed(fmt.Errorf("the price book is damaged: %w", err))
 		}
 		if book.Hash() != v.reserved.Book {
 			return "", fmt.Errorf("the price book has SHA-256 %x, but the reservation names %x", book.Hash(), v.reserved.Book)

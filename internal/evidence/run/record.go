@@ -14,6 +14,9 @@ import (
 
 var errForeign = errors.New("it does not belong to this run")
 
+// errUnknownKind is errForeign for a kind that a newer release may record in a run.
+var errUnknownKind = fmt.Errorf("its kind is unknown, so %w", errForeign)
+
 // event is a leaf with its content.
 type event struct {
 	*verify.Leaf
@@ -72,7 +75,7 @@ func (r *record) add(e *event) error {
 	case approvalkind.Denied, approvalkind.Expired:
 		return r.addResolution(e)
 	}
-	return errForeign
+	return errUnknownKind
 }
 
 func (r *record) addReservation(e *event) error {

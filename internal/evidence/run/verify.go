@@ -172,6 +172,8 @@ func (v *verifier) checkLeaves(ctx context.Context) (string, error) {
 		last = e.Index
 		counted := v.record.counts
 		switch err := v.record.add(e); {
+		case errors.Is(err, errForeign) && !errors.Is(err, errUnknownKind):
+			return "", container.BrokenRule(fmt.Errorf("%s: %w", e, err))
 		case err != nil:
 			return "", container.Uninterpreted(fmt.Errorf("%s: %w", e, err))
 		case e.Index > v.endIndex && v.record.counts != counted:

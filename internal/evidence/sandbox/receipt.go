@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -27,6 +28,16 @@ func OpenReceipt(ctx context.Context, bind *nhi.Event, key *nhi.PublicKey) (*kin
 		return nil, errors.New("the receipt names another ledger, tenant or account than its event")
 	}
 	return r, nil
+}
+
+// ExplainStatement marks the error of a node's statement that cannot be decoded. It leaves a bad
+// signature or a mismatch as it is.
+func ExplainStatement(err error) error {
+	_, undecoded := errors.AsType[*canon.Error](err)
+	if _, invalid := errors.AsType[*kind.InvalidError](err); invalid || undecoded {
+		return container.Uninterpreted(err)
+	}
+	return err
 }
 
 // Request is what a receipt must answer.
@@ -64,5 +75,5 @@ func (q Request) Check(r *kind.Receipt, node nhi.ID) (*kind.Attestation, error) 
 		return nil, err
 	}
 	attestation, err := r.Attestation(template)
-	return attestation, container.Uninterpreted(err)
+	return attestation, container.BrokenRule(ExplainStatement(err))
 }

@@ -79,7 +79,7 @@ func (v *verifier) readFile() (detail string, err error) {
 func (v *verifier) prove(e *Entry, kindName string) (*record, error) {
 	r, err := decodeEntry(e, kindName)
 	if err != nil {
-		return nil, container.ExplainEntry(v.report, e.Proof, v.trust, err)
+		return nil, container.ExplainEntry(e.Proof, v.trust, err)
 	}
 	o := verify.Options{Now: v.options.Now, Expect: v.options.Expect}
 	if v.create != nil {
@@ -161,7 +161,7 @@ func (v *verifier) checkReceipt(ctx context.Context) (_ string, err error) {
 	}
 	s := &v.summary
 	if s.Receipt, err = OpenReceipt(ctx, v.bind.event, key); err != nil {
-		return "", container.Uninterpreted(err)
+		return "", container.BrokenRule(ExplainStatement(err))
 	}
 	request := Request{Template: v.template.event, Create: v.create.event, Leaf: v.create.Leaf}
 	if s.Attestation, err = request.Check(s.Receipt, v.bind.Agent); err != nil {
@@ -192,7 +192,7 @@ func (v *verifier) checkSamples(ctx context.Context) (string, error) {
 		case b.Sequence != 0 && b.Sequence != s.Samples+1:
 			return "", fmt.Errorf("sample %d is missing", s.Samples+1)
 		case !slices.Equal(r.Quantities, b.Used.Quantities()):
-			return "", container.Uninterpreted(fmt.Errorf("the ledger counted other usage than %s reports", r))
+			return "", container.BrokenRule(fmt.Errorf("the ledger counted other usage than %s reports", r))
 		}
 		v.totals.add(b, meterkind.ReadUsageDetail(r.Kind, entry.Detail))
 		v.last, s.Samples = r, max(s.Samples, b.Sequence)

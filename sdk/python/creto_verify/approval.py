@@ -11,7 +11,7 @@ from . import approval_outcome, approval_texts, approval_votes, bodies
 from .approval_request import Request
 from .approval_votes import Vote
 from .asked import Asked
-from .errors import DecodeError
+from .errors import INCOMPLETE, DecodeError, StepError
 from .evidence import Entry, Evidence, Mismatch, require
 from .report import Report
 from .text import time_text
@@ -20,6 +20,7 @@ from .trust import Trust
 MAGIC = b"creto-approval/v1\n"
 MAX_FILE = 64 << 20
 _MAX_ENTRIES = 2048
+_ANY_MEMBER_LEVEL = 6
 _CHOICES = dict(enumerate(("approve", "deny", "abstain", "edit", "respond", "break_glass", "withdraw"), 1))
 _ASSURANCES = dict(enumerate(("webhook", "email", "slack", "session", "passkey", "key"), 1))
 _DECIDERS = {
@@ -31,10 +32,11 @@ _DECIDERS = {
 }
 
 
-def check(report: Report, data: bytes, trust: Trust, asked: Asked) -> None:
-    """Run every step. Raises StepError, or DecodeError for the step file."""
+def check(report: Report, data: bytes, trust: Trust, asked: Asked, *, any_member: bool = False) -> None:
+    """Run every step. Raises StepError, or DecodeError for the step file. any_member sets that field of the file."""
     evidence = Evidence(report, data, trust, asked)
     file, step = evidence.content, evidence.step
+    file.any_member |= any_member
     if len(file.entries) > _MAX_ENTRIES:
         raise DecodeError(f"approval evidence has at most {_MAX_ENTRIES} entries")
     report.passed("file", f"the evidence of an approval, {len(data)} bytes; the checksum matches")
@@ -65,20 +67,41 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked) -> None:
             call = request.check_proposal(evidence)
     with step("passkeys", "every assertion verifies against its enrollment"):
         approval_votes.check_passkeys(request)
-    if not request.allowed:
-        with step("votes", "every vote cites this action, request and revision, or matches as a standing grant"):
-            votes = approval_votes.check_votes(request)
-        with step("eligibility", "every voter is a human whom the request asks, with enough assurance"):
-            approval_votes.check_eligibility(request, votes)
-        with step("quorum", "the votes support every decision in the file"):
-            approval_outcome.check_quorum(request, votes)
-    with step("outcome", "the claim, the report and the end follow from the decision"):
-        outcome, decided_by = approval_outcome.check_outcome(request, votes)
-    with step("content", "every leaf belongs to this request"):
-        if unused := [entry for entry in entries if not entry.used]:
-            raise Mismatch(f"{unused[0]} does not belong to request {file.request}")
+    try:
+        if not request.allowed:
+            with step("votes", "every vote cites this action, request and revision, or matches as a standing grant"):
+                votes = approval_votes.check_votes(request)
+            with step("eligibility", "every voter is a human whom the request asks, with enough assurance"):
+                approval_votes.check_eligibility(request, votes)
+            with step("quorum", "the votes support every decision in the file"):
+                approval_outcome.check_quorum(request, votes)
+        with step("outcome", "the claim, the report and the end follow from the decision"):
+            outcome, decided_by = approval_outcome.check_outcome(request, votes)
+        with step("content", "every leaf belongs to this request"):
+            if unused := [entry for entry in entries if not entry.used]:
+                raise Mismatch(f"{unused[0]} does not belong to request {file.request}")
+    except StepError as err:
+        if votes and err.step != "outcome" and _is_from_older_client(evidence, request, data):
+            err.failure_class = INCOMPLETE
+        raise
     _summarize(report, request, votes, outcome, decided_by, gone, call)
     evidence.conclude(request.entry, entries[-1])
+
+
+def _is_from_older_client(evidence: Evidence, request: Request, data: bytes) -> bool:
+    """Report whether the file is what release 0.5 writes for a request that any member of a group could decide.
+
+    That release sets no any_member and adds no team record.
+    """
+    if evidence.level < _ANY_MEMBER_LEVEL or request.file.any_member or request.file.provider_data or request.of("team.set"):
+        return False
+    if request.team_steps():
+        return True
+    try:
+        check(Report("", kind="approval"), data, evidence.trust, evidence.asked, any_member=True)
+    except StepError:
+        return False
+    return True
 
 
 def _prove(evidence: Evidence, item: Any, *, last: bool) -> Entry:

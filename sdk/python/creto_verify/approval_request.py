@@ -125,10 +125,13 @@ class Request:
         digest = hashlib.sha256(b"creto/approval/request/v1\0" + cbor.encode(statement)).digest()
         require(digest == entry.detail.digest, "the policy, rules or approvers do not match the request's digest")
 
+    def team_steps(self) -> list[Record]:
+        return [s for chain in self.chains for s in chain.steps if s.groups == [_TEAM_GROUP] and not s.humans]
+
     def _read_team(self) -> None:
         """Put the team's approvers in the steps that ask the requester's team."""
         records = [e for e in self.of("team.set") if e.index < self.entry.index]
-        for step in (s for chain in self.chains for s in chain.steps if s.groups == [_TEAM_GROUP] and not s.humans):
+        for step in self.team_steps():
             team = self.need("the record of the team that the request asks", records[:1]).body
             step.groups, step.humans = team.groups, team.humans
 

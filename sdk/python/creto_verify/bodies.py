@@ -1,12 +1,13 @@
 """The CBOR maps in evidence files (docs/formats.md, 8 and 11), and a strict reader for them.
 
 A layout lists fields as `KEY name:type`, with `?` after the key if the field is omitted when zero.
-A type is a scalar, another layout, `[type]` for an array, or `{type}` for a map with text keys.
+A type is a scalar, an enum, another layout, `[type]` for an array, or `{type}` for a map with text keys.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from functools import cache
 from types import SimpleNamespace
 from typing import Any
@@ -21,16 +22,16 @@ _SETTLEMENT = """1 call:uint 2? quantities:{uint} 3? dimensions:{text} 4? cost:u
     11? hold_cost:uint 12? hold_bounds:{uint} 13? output_limit:uint 14? reserved:int
     15? tool_calls:[digest] 16? conversation:digest 17? items:[item] 18? reported:{uint}
     19? sent:int 20? unused:bool"""
-_RESOLUTION = "1 request:uint 2 action_digest:digest 3 state:uint 4? chain:text 5? step:uint 6 time:int"
+_RESOLUTION = "1 request:uint 2 action_digest:digest 3 state:state 4? chain:text 5? step:uint 6 time:int"
 _TEXT = "1 request:uint 2 text:digest 20? actor:actor"
-_RESULT = "1 request:uint 2 counted:bool 3 state:uint"
+_RESULT = "1 request:uint 2 counted:bool 3 state:state"
 
 LAYOUTS = {
     "call file": """1 reservation:bytes 2? settlement:bytes 3? resolution:bytes 4 book:bytes
         5? names:[name] 6? holds:[bytes] 7? families:bool 8? one_person:bool""",
     "name": "1 id:id 2 name:text",
     "inference.reserve": """1 deployment:text 2 revision:any 3? provider:text 4 model:text
-        5? region:text 6? local:bool 7 data_class:uint 8 book:digest 9 currency:text 10? max_cost:uint
+        5? region:text 6? local:bool 7 data_class:data_class 8 book:digest 9 currency:text 10? max_cost:uint
         11? bounds:{uint} 12? estimated:bool 13 timeout:int 14 replica:any 15? estimate_reason:text
         16? session:text 17? subagent:text 18? spare:uint 19? hosted_tools:[text]""",
     "inference.settle": _SETTLEMENT,
@@ -41,10 +42,10 @@ LAYOUTS = {
     "asked": "1 name:text 2 steps:[[id]]",
     "entry": "1 proof:bytes 2? payload:bytes 3? detail:bytes 4? addenda:[addendum]",
     "addendum": "1 salt:id 2 data:bytes",
-    "identity.register": "1 id:id 2 type:uint 3 suite:uint 4 key:bytes 5 possession:bytes",
+    "identity.register": "1 id:id 2 type:identity_type 3 suite:uint 4 key:bytes 5 possession:bytes",
     "identity.join": "1 human:id 2 other:id 3? different:bool",
     "identity.erase": "1 index:uint",
-    "access.person": "1 human:id 2 subject:digest 3? group:text 4? groups:[text] 5? matches:[id]",
+    "access.person": "1 human:id 2 subject:digest 3? group:text 4? groups:[text] 5? matches:[id] 6? approves:id",
     "access.agent": "1 human:id 2 id:id 3 account:id",
     "access.scim_user": """1 human:id 2 user:digest 3? external:digest 4? active:bool
         5? registers:bool 6? deleted:bool 7? size:uint""",
@@ -55,18 +56,18 @@ LAYOUTS = {
     "admin.retention.set": "1 classes:[retention]",
     "retention": "1 kind:uint 2 days:uint",
     "policy.publish": "1 hard:text 2 soft:text 3? chains:bytes 4? totals:bytes",
-    "chain": """1 name:text 2 steps:[step] 4? hold:int 5? assurance:uint 6? channels:[text]
+    "chain": """1 name:text 2 steps:[step] 4? hold:int 5? assurance:assurance 6? channels:[text]
         7? break_glass:[id] 8? max_standing:int""",
     "step": "1 humans:[id] 2 approve:uint 3 deny:uint 4 timeout:int 5? groups:[text] 6? remind:int",
-    "team.set": "1 account:id 2 supervision:text 3? groups:[text] 4? humans:[id]",
+    "team.set": "1 account:id 2 supervision:supervision 3? groups:[text] 4? humans:[id] 5? own_login:bool",
     "approval.request": """1 action:action 2 shown:digest 3? reason:digest 4? reservations:any
         5? ttl:int 6? key:digest 7? memory:digest 8? checkpoint:digest 9? supersedes:uint
         10? execution:digest 11? tool_call:digest 12? conversation:digest""",
     "action": "1 operation:text 2 resource:text 3 parameters:bytes 4 agent:id 5 run:text 6? arguments:digest",
     "budget.request": "1 human:id 2? login:bool 3 increase:increase 4? reason:digest 5? admins:[id]",
     "increase": "1 account:id 2 meter:text 3 period:text 4 by:int 5 until:int",
-    "approval.vote": "1 request:uint 2 choice:uint 3 action_digest:digest 4 request_digest:digest 5? reason:digest",
-    "approval.decide": """1 ballots:[ballot] 2 choice:uint 3? reason:digest 4? parameters:bytes
+    "approval.vote": "1 request:uint 2 choice:vote 3 action_digest:digest 4 request_digest:digest 5? reason:digest",
+    "approval.decide": """1 ballots:[ballot] 2 choice:choice 3? reason:digest 4? parameters:bytes
         5? atomic:bool 6? arguments:digest 20? actor:actor""",
     "ballot": "1 request:uint 2 action_digest:digest 3 request_digest:digest 4? revision:digest",
     "approval.withdraw": "1 request:uint",
@@ -76,7 +77,7 @@ LAYOUTS = {
     "approval.standing": """1 agent:id 2 operation:text 3 resource:text 4? required:bytes
         5? limits:bytes 6 uses:uint 7 duration:int 8? always:bool 9? command:text 20? actor:actor""",
     "approval.claim": "1 request:uint 2 action_digest:digest 3? tool_call:digest 4? conversation:digest 5? prompted:bool",
-    "approval.report": "1 request:uint 2 token:bytes 3 result:uint 4? digest:digest",
+    "approval.report": "1 request:uint 2 token:bytes 3 result:outcome 4? digest:digest",
     "system.approval.granted": """1 request:uint 2 action_digest:digest 3 agent:id 4 key:digest
         5 link:digest 6 epoch:uint 7 policy:digest 8 not_before:int 9 not_after:int 10 uses:uint
         11 request_digest:digest 12 votes:[uint] 13? break_glass:bool""",
@@ -86,10 +87,10 @@ LAYOUTS = {
     "approver.enroll": "1 human:id 2? invitation:bytes 3? passkey:passkey 4? subject:digest 20? actor:actor",
     "approver.session": "1 human:id 2 token:digest 3 duration:int 4 method:text 5? groups:[text] 6? challenge:any",
     "approver.away": "1 human:id 2? until:int 3? substitute:id 20? actor:actor",
-    "actor": """1 human:id 2 assurance:uint 3? channel:text 4? previous:uint 5? not_after:int
+    "actor": """1 human:id 2 assurance:assurance 3? channel:text 4? previous:uint 5? not_after:int
         6? nonce:bytes 7? assertion:assertion""",
     "assertion": "1 credential:bytes 2 authenticator_data:bytes 3 client_data:bytes 4 signature:bytes",
-    "passkey": "1 credential:bytes 2 algorithm:int 3 key:bytes 4 origin:text",
+    "passkey": "1 credential:bytes 2 algorithm:algorithm 3 key:bytes 4 origin:text",
     "outbox.sent": "1 channel:text 2 take:uint 3 results:[delivery] 4? connection:any",
     "delivery": """1 message:bytes 2? request:uint 3? provider_id:text 4? skipped:bool 5? error:text
         6? permanent:bool 7? retry:int 8? reached:any 9? limited:bool 10? next:bool 11? disable:bool""",
@@ -97,18 +98,30 @@ LAYOUTS = {
     "system.tenant.restored": """1 how:uint 2 cutoff:int 3 committed:int 4 created:int
         5 statement:digest 6 index:uint 7 resumed:int 8? stopped:bool""",
     "approval.request detail": "1 request:uint 2 code:text 3 deadline:int 4 digest:digest 5 end:int 6? claim:claimed",
-    "budget.request detail": "1 request:uint 2 code:text 3 deadline:int 4 digest:digest 5 end:int",
     "claimed": "1 token:bytes 2 start_by:int 3 leases:[uint] 4 report_by:int",
     "approval.vote detail": _RESULT,
     "approval.withdraw detail": _RESULT,
     "approval.report detail": _RESULT,
-    "approval.cancel detail": "1 request:uint 2 state:uint",
+    "approval.cancel detail": "1 request:uint 2 state:state",
     "approval.decide detail": "1 results:[result]",
-    "result": "1? counted:bool 2? state:uint 3? refused:text",
+    "result": "1? counted:bool 2? state:state 3? refused:text",
 }
+LAYOUTS["budget.request detail"] = LAYOUTS["approval.request detail"]
 LAYOUTS["approval.claim detail"] = LAYOUTS["claimed"]
 
+ENUMS: dict[str, Sequence[Any]] = {
+    "algorithm": (-257, -8, -7),
+    "assurance": range(7),
+    "choice": range(1, 8),
+    "data_class": range(1, 5),
+    "identity_type": range(1, 7),
+    "outcome": (1, 2),
+    "state": range(12),
+    "supervision": ("off", "record", "enforce"),
+    "vote": range(1, 4),
+}
 _SCALARS: dict[str, type] = {"uint": int, "int": int, "bool": bool, "text": str, "bytes": bytes, "id": bytes, "digest": bytes}
+_SCALARS |= {name: type(values[0]) for name, values in ENUMS.items()}
 _SIZES = {"id": 16, "digest": 32}
 
 
@@ -145,6 +158,8 @@ def read(value: Any, kind: str, what: str = "") -> Any:
     fits = kind == "any" or type(value) is _SCALARS.get(kind)
     if not fits or (kind == "uint" and value < 0) or (kind in _SIZES and len(value) != _SIZES[kind]):
         raise DecodeError(f"{what} is not of type {kind}")
+    if kind in ENUMS and value not in ENUMS[kind]:
+        raise NewerFormatError(f"{what} has the unknown value {value!r:.40}")
     return value
 
 

@@ -57,7 +57,7 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked) -> None:
     if end is None or end.body.unresolved:
         report.skipped("cost", "the usage is unknown")
     else:
-        with evidence.step("cost", "the amount charged follows from the price book or the hold"):
+        with evidence.step("cost", "the amount charged follows from the price book or the hold", recomputes=True):
             _check_cost(call.body, end, book, hold)
     for name, digest in (("request", asked.request), ("response", asked.response)):
         if digest is not None:

@@ -18,7 +18,6 @@ from .errors import (
     EXIT_MALFORMED,
     EXIT_SIGNATURE,
     MALFORMED,
-    MAX_FEATURE_LEVEL,
     DecodeError,
     StepError,
 )
@@ -277,7 +276,7 @@ def _check_leaves(report: Report, header: Header, file: BinaryIO, history: KeyHi
                 leaf = parse_leaf(content)
             except DecodeError as err:
                 failure = tampered("leaves", f"leaf {compact.size}: {err}")
-                failure.newer = header.last.spine.active_version > MAX_FEATURE_LEVEL and _proves_leaves(content, file, compact, header)
+                failure.newer = _proves_leaves(content, file, compact, header)
                 raise failure from None
             _check_leaf(leaf, header, compact.size, last_time, low, high)
             last_time = leaf.time

@@ -17,6 +17,7 @@ MALFORMED = "malformed"
 OUT_OF_DATE = "trust-out-of-date"
 NOT_ASKED = "not-what-was-asked"
 TAMPERING = "tampering"
+INCOMPLETE = "incomplete"
 
 # The highest feature level whose content this verifier can interpret.
 MAX_FEATURE_LEVEL = 7
@@ -45,7 +46,7 @@ class KeyFormatError(CretoError):
 class StepError(CretoError):
     """A step of a verification does not hold.
 
-    step: the step's name (docs/formats.md, 9); exit_code: one of EXIT_*; failure_class: one of the five classes; advice: what to do next, if
+    step: the step's name (docs/formats.md, 9); exit_code: one of EXIT_*; failure_class: one of the classes above; advice: what to do next, if
     that is not what goes for every failure of the class; newer: an intact file that fails this way needs a newer verifier.
     """
 
@@ -68,7 +69,11 @@ class UnsupportedError(StepError):
 
 
 class ContentError(StepError):
-    """Content matches its digest but cannot be interpreted. From a newer cluster it needs a newer verifier; from any other it is invalid."""
+    """A failure that needs a newer verifier if its leaf is in the log.
 
-    def __init__(self, step: str, exit_code: int, detail: str) -> None:
+    any_level: the content matches its digest but cannot be decoded. Without it, only a newer cluster explains the failure.
+    """
+
+    def __init__(self, step: str, exit_code: int, detail: str, *, any_level: bool = False) -> None:
         super().__init__(step, exit_code, TAMPERING, detail)
+        self.any_level = any_level

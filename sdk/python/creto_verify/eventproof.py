@@ -145,22 +145,22 @@ def check(report: Report, proof: EventProof, trust: Trust, asked) -> None:
     try:
         _check(report, proof, trust, asked)
     except ContentError as err:
-        err.newer = _proves_newer_cluster(proof, trust)
+        err.newer = (err.any_level or proof.bundle.spine.active_version > MAX_FEATURE_LEVEL) and _is_in_log(proof, trust)
         raise
 
 
-def _proves_newer_cluster(proof: EventProof, trust: Trust) -> bool:
-    """Report whether the leaf is in the log of a cluster above MAX_FEATURE_LEVEL."""
+def _is_in_log(proof: EventProof, trust: Trust) -> bool:
+    """Report whether the leaf is in the log. Raises StepError if the checkpoint is not trusted."""
     leaf, bundle, scratch = proof.leaf, proof.bundle, Report("")
-    if bundle.spine.active_version <= MAX_FEATURE_LEVEL:
+    if not merkle.included(leaf.hash, leaf.index, bundle.head.size, proof.path, bundle.head.root):
         return False
     try:
         check_head(scratch, bundle.head, bundle.heads_path, bundle, proof.tenant)
         check_spine(scratch, bundle)
-        check_checkpoint(scratch, trust, bundle.proof.checkpoint, bundle.spine.time)
     except StepError:
         return False
-    return merkle.included(leaf.hash, leaf.index, bundle.head.size, proof.path, bundle.head.root)
+    check_checkpoint(scratch, trust, bundle.proof.checkpoint, bundle.spine.time)
+    return True
 
 
 def _check(report: Report, proof: EventProof, trust: Trust, asked) -> None:
@@ -309,7 +309,7 @@ def _check_chain(report: Report, proof: EventProof) -> list[bytes]:
             link = parse_link(body)
         except DecodeError as err:
             if events.link_id(body) == want:
-                raise ContentError("chain", EXIT_SIGNATURE, f"link {i}: {err}") from None
+                raise ContentError("chain", EXIT_SIGNATURE, f"link {i}: {err}", any_level=True) from None
             raise bad(f"link {i}: {err}") from None
         if link.id != want:
             raise bad(f"link {i} does not match the referenced ID")
@@ -347,9 +347,9 @@ def _check_registration(report: Report, proof: EventProof) -> None:
         raise tampered("registration", str(err)) from None
     included = merkle.included(leaf.hash, leaf.index, head.size, reg.path, head.root)
 
-    def bad_content(detail: str) -> StepError:
+    def bad_content(detail: str, any_level: bool = False) -> StepError:
         if included and events.payload_digest(reg.payload) == leaf.payload_digest:
-            return ContentError("registration", EXIT_INCLUSION, detail)
+            return ContentError("registration", EXIT_INCLUSION, detail, any_level=any_level)
         return tampered("registration", detail)
 
     try:
@@ -357,7 +357,7 @@ def _check_registration(report: Report, proof: EventProof) -> None:
         owner, suite, public = events.registered_key(event)
         owner_type = events.registered_type(event)
     except DecodeError as err:
-        raise bad_content(str(err)) from None
+        raise bad_content(str(err), any_level=True) from None
     if reg.head is not None:
         check_head(report, head, reg.heads_path, proof.bundle, SYSTEM_TENANT)
     _check_registration_leaf(proof, leaf, head, event, tenant)

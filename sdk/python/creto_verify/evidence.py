@@ -89,9 +89,17 @@ class Evidence:
             raise StepError("file", EXIT_MALFORMED, DAMAGED, "the file's checksum does not match its content")
         self.content = bodies.decode(data[data.index(b"\n") + 1 : -32], f"{report.kind} file")
 
+    @property
+    def level(self) -> int:
+        """The highest feature level of the verified checkpoints."""
+        return max((e.proof.bundle.spine.active_version for e in self.proven), default=0)
+
     @contextmanager
-    def step(self, name: str, passed: str = "") -> Iterator[None]:
-        """Run one step. A DecodeError in it is about proven content that cannot be interpreted."""
+    def step(self, name: str, passed: str = "", *, recomputes: bool = False) -> Iterator[None]:
+        """Run one step. A DecodeError in it is about proven content, which needs a newer verifier.
+
+        If the step recomputes a result of the ledger, only a newer cluster explains the error.
+        """
         try:
             yield
         except StepError as err:
@@ -100,7 +108,7 @@ class Evidence:
         except Mismatch as err:
             raise StepError(name, EXIT_MALFORMED, TAMPERING, str(err)) from None
         except DecodeError as err:
-            newer = any(e.proof.bundle.spine.active_version > MAX_FEATURE_LEVEL for e in self.proven)
+            newer = not recomputes or self.level > MAX_FEATURE_LEVEL
             raise StepError(name, EXIT_MALFORMED, TAMPERING, str(err), newer=newer) from None
         if passed:
             self.report.passed(name, passed)

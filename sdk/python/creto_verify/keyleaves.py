@@ -17,6 +17,7 @@ from .errors import (
     OUT_OF_DATE,
     CretoError,
     DecodeError,
+    NewerFormatError,
     StepError,
 )
 from .note import TYPE_COSIGNATURE_ED25519, TYPE_COSIGNATURE_MLDSA44, TYPE_ED25519, VerifierKey, vkey_text
@@ -80,6 +81,7 @@ class KeyHistory:
         self._until: dict[str, int] = {}  # by vkey: the size from which the ledger was restored under another
         self._nodes: dict[bytes, Node] = {}
         self._problem: str | None = None
+        self._unknown = False  # the problem is a field or version of a newer release
         self._incomplete = False
 
     def add(self, leaf: Leaf, payload: bytes | None) -> None:
@@ -101,6 +103,7 @@ class KeyHistory:
         try:
             takers[leaf.kind](leaf, payload)
         except CretoError as err:
+            self._unknown = isinstance(err, NewerFormatError)
             self._problem = f"leaf {leaf.index} ({leaf.kind}): {err}"
 
     def _genesis(self, leaf: Leaf, payload: bytes) -> None:
@@ -229,7 +232,7 @@ class KeyHistory:
     def check(self, report: Report, trust: Trust) -> None:
         """Step keys. Raises StepError."""
         if self._problem is not None:
-            raise StepError("keys", EXIT_MALFORMED, MALFORMED, self._problem)
+            raise StepError("keys", EXIT_MALFORMED, MALFORMED, self._problem, newer=self._unknown)
         if self._incomplete:
             report.skipped("keys", "the file has no event payloads, which are needed to check the keys")
             return

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from .errors import (
     DAMAGED,
     EXIT_OK,
+    INCOMPLETE,
     MALFORMED,
     NOT_ASKED,
     OUT_OF_DATE,
@@ -21,6 +22,8 @@ _HINTS = {
     MALFORMED: "check that this is a complete Creto proof file; a newer format needs a newer verifier",
     OUT_OF_DATE: "get the latest trust file and confirm its fingerprint with the operator over a separate channel; if it "
     "still fails, the checkpoint was not endorsed by the parties you rely on",
+    INCOMPLETE: "release 0.5 omits why a team or a large group could vote; export the file again "
+    "with a current `creto approval evidence`, and tell the operator if that file fails too",
     NOT_ASKED: "check the tenant, index and period that you requested",
     TAMPERING: "keep the file, your trust file and this report as evidence, fetch the proof "
     "again through another node, and tell the auditor and the operator's witnesses",
@@ -30,6 +33,7 @@ _MEANINGS = {
     DAMAGED: "the file is damaged: it changed after it was written",
     MALFORMED: "the file cannot be read",
     OUT_OF_DATE: "the trust file does not cover this proof: it is out of date or for another cluster, too few of its keys signed, or the ledger was restored from an earlier head",
+    INCOMPLETE: "the file lacks proofs that an earlier release does not export, so nothing is proved",
     NOT_ASKED: "the file is not what was asked for",
     TAMPERING: "the file is intact but its proof is invalid, which is evidence of tampering",
 }

@@ -43,6 +43,9 @@ def verify_file(path: str | os.PathLike, trust: Trust, **asked) -> Report:
     """Verify the file at path under trust; keyword arguments are the fields of Asked. Raises OSError alone."""
     asked.setdefault("now", time.time_ns())
     report = Report(os.fspath(path))
+    if os.path.isdir(path):  # such as an audit pack, a reconciliation pack or an archive
+        report.fail(UnsupportedError("of a directory"))
+        return report
     with open(path, "rb") as file:
         verify_stream(report, file, trust, Asked(**asked))
     return report
@@ -167,7 +170,7 @@ class _Checker:
             try:
                 history.check(report, self.trust)
             except StepError as err:
-                err.newer = err.failure_class == MALFORMED and header.last.spine.active_version > MAX_FEATURE_LEVEL
+                err.newer |= err.failure_class == MALFORMED and header.last.spine.active_version > MAX_FEATURE_LEVEL
                 raise
 
     def _tlog_proof(self, data: bytes) -> None:

@@ -37,6 +37,7 @@ class Evidence(unittest.TestCase):
                 failure = got.get("failure", {})
                 verdict = (report.exit_code, failure.get("step"), failure.get("class"))
                 self.assertEqual(verdict, (case["exit_code"], case.get("step"), case.get("class")), failure.get("detail"))
+                self.assertEqual("needs a newer version" in report.advice(), case.get("needs_newer_version", False))
                 shows = case.get("shows", {})
                 self.assertEqual({member: got[report.kind].get(member) for member in shows}, shows)
 
@@ -85,6 +86,9 @@ class Evidence(unittest.TestCase):
         self.expect("settled.creto-call", ["--response", answer, "--salt", "00" * 16], 14, 'step "response"')
         self.expect("denied.creto-approval", ["--response", answer, "--salt", SALT], 14, "not the evidence of a model call")
         self.expect("settled.creto-call", ["--response", answer], 1, "need --salt")
+
+    def test_directory_is_unsupported(self):
+        self.expect(self.temp, [], 14, "UNSUPPORTED", "use `creto verify`")
 
     def test_unsupported_is_not_a_failure(self):
         file, page = self.temp / "file", self.temp / "report.html"

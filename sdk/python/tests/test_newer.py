@@ -43,7 +43,7 @@ class Newer(test_forged.Case):
 
     def test_leaf_of_an_export(self):
         ledger, note = self.log(MAX_FEATURE_LEVEL, f30=1)
-        self.fails("known level", ledger, ledger.completeness(note), "leaves", 11)
+        self.fails("known level", ledger, ledger.completeness(note), "leaves")
         ledger, note = self.log(MAX_FEATURE_LEVEL + 1, f30=1)
         self.fails("newer level", ledger, ledger.completeness(note), "leaves")
         ledger.leaves[0] = ledger.leaves[0][:-1] + b"\x02"
@@ -53,7 +53,7 @@ class Newer(test_forged.Case):
         link = encode({9: bytes(32), 10: 0, 22: {1: "future"}})
         link_id = hashlib.sha256(b"creto/dlg/v1\0" + link).digest()
         for label, level, shown, code in (
-            ("known level", MAX_FEATURE_LEVEL, link, 10),
+            ("known level", MAX_FEATURE_LEVEL, link, 0),
             ("newer level", MAX_FEATURE_LEVEL + 1, link, 0),
             ("altered", MAX_FEATURE_LEVEL + 1, encode({}), 10),
         ):

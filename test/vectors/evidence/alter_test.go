@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/evidence/approval"
@@ -162,7 +160,7 @@ func (m *manifest) alterApprovals() {
 	}
 
 	// A file can end early, so some of these pass with an earlier outcome.
-	for n, name := range must(fs.Glob(os.DirFS("."), "*/*.creto-approval")) {
+	for n, name := range validFiles("*/*.creto-approval") {
 		// Every file has these kinds, so the first one covers them.
 		seen := map[string]bool{"identity.register": n > 0, "policy.publish": n > 0, "approval.request": n > 0}
 		e := must(approval.Decode(read(name)))

@@ -30,6 +30,7 @@ type vector struct {
 	ExitCode int    `json:"exit_code"`
 	Step     string `json:"step,omitempty"`
 	Class    string `json:"class,omitempty"`
+	Newer    bool   `json:"needs_newer_version,omitempty"`
 	// Shows has members of the JSON report's "call" or "approval".
 	Shows map[string]any `json:"shows,omitempty"`
 	Cuts  []cut          `json:"cuts,omitempty"`
@@ -94,6 +95,7 @@ func (m *manifest) add(name, what, trust string, file []byte) string {
 	res, err := evidence.VerifyStream(m.t.Context(), bytes.NewReader(file), must(verify.ParseTrust(read(trust))), evidence.Options{})
 	if f, ok := errors.AsType[*verify.Failure](err); ok {
 		v.ExitCode, v.Step, v.Class = f.ExitCode, f.Step, string(f.Class)
+		v.Newer = errors.Is(f, verify.ErrNewerVersion)
 	} else {
 		var summary any = must(res, err).Call
 		if res.Call == nil {
@@ -119,9 +121,22 @@ func (m *manifest) expect(name, what, step string, file []byte) {
 	}
 }
 
+// expectClass is expect for a failure of a class.
+func (m *manifest) expectClass(name, what, step string, class verify.FailureClass, file []byte) {
+	m.expect(name, what, step, file)
+	if got := m.cases[len(m.cases)-1]; got.Class != string(class) || got.Newer != (class == verify.ClassMalformed) {
+		m.t.Errorf("%s, %s: got the class %q and needs a newer version %t, want %q", name, what, got.Class, got.Newer, class)
+	}
+}
+
+// validFiles returns the recorded files that match a pattern, except those that only serve variants.
+func validFiles(pattern string) []string {
+	return slices.DeleteFunc(must(fs.Glob(os.DirFS("."), pattern)), func(name string) bool { return name == unknownFile })
+}
+
 func TestManifest(t *testing.T) {
 	m := &manifest{t: t}
-	for _, name := range must(fs.Glob(os.DirFS("."), "*/*.creto-*")) {
+	for _, name := range validFiles("*/*.creto-*") {
 		step := ""
 		if strings.HasPrefix(path.Base(name), "bad-") {
 			step = "cost"
@@ -131,6 +146,8 @@ func TestManifest(t *testing.T) {
 	m.alterContainers()
 	m.alterCalls()
 	m.alterApprovals()
+	m.addUnknownContent()
+	m.addRelease05()
 
 	var lines [][]byte
 	for _, v := range m.cases {
