@@ -192,16 +192,22 @@ func TestRaft18(t *testing.T) {
 // TestFault16 upgrades from the latest release.
 func TestFault16(t *testing.T) {
 	lane.E2E(t)
-	followUpgradeGuide(t, LatestRelease, 5)
+	followUpgradeGuide(t, LatestRelease, 6)
 }
 
-// TestUpgradeFromLevel4 skips a release.
+// TestUpgradeFromLevel5 skips a release.
+func TestUpgradeFromLevel5(t *testing.T) {
+	lane.Long(t)
+	followUpgradeGuide(t, Level5Release, 5)
+}
+
+// TestUpgradeFromLevel4 skips two releases.
 func TestUpgradeFromLevel4(t *testing.T) {
 	lane.Long(t)
 	followUpgradeGuide(t, Level4Release, 4)
 }
 
-// TestUpgradeFromLevel3 skips two releases.
+// TestUpgradeFromLevel3 skips three releases.
 func TestUpgradeFromLevel3(t *testing.T) {
 	lane.Long(t)
 	followUpgradeGuide(t, Level3Release, 3)

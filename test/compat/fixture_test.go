@@ -29,6 +29,7 @@ const (
 	level3 = "da41318b"
 	level4 = "bd4fdeac"
 	level5 = "7d108d7e"
+	level6 = "42ca1ae8"
 )
 
 // setupCluster is a second fixture of that release, which "creto setup" made.

@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -29,7 +28,7 @@ func TestGoAPI(t *testing.T) {
 
 func TestGoAPIDetectsBreaks(t *testing.T) {
 	const released = `package ledger
-		const SupportedLevel = 5
+		const SupportedLevel = 6
 		const MaxBatch = 10
 		type View interface{ Get() }
 		type Config struct{ Dir string }
@@ -44,9 +43,9 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 	}
 	for _, e := range []edit{
 		{"Dir string", "Dir, Name string", ""},
-		{"= 5", "= 6", ""},
-		{"= 5", "= 4", "SupportedLevel"},
-		{"= 5", "uint32 = 6", "SupportedLevel"},
+		{"= 6", "= 7", ""},
+		{"= 6", "= 5", "SupportedLevel"},
+		{"= 6", "uint32 = 7", "SupportedLevel"},
 		{"= 10", "= 11", "MaxBatch"},
 		{"Get()", "Get(); Put()", "Put"},
 		{"Dir string", "Path string", "Dir"},
@@ -59,17 +58,9 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 
 func goBreaks(released, current *apidiff.Module) (breaks []string) {
 	allowed := []string{
-		"./ledger.SupportedLevel: value changed from 5 to 6",
-		"./ledger/level.Supported: value changed from 5 to 6",
-		"./ledger/verify.MaxFeatureLevel: value changed from 5 to 6",
-	}
-	// Programs outside the module cannot import this package, so its path is not part of the API.
-	const before, after = modulePath + "/internal/segment.", modulePath + "/internal/lib/segment."
-	for _, field := range []struct{ name, typ string }{
-		{"ArchiveStep.Segment", "*%sSegment"}, {"ArchivedSegment.Segment", "%sSegment"},
-		{"SegmentDraft.Parts", "[4]%sPartWriter"}, {"SegmentDraft.Segment", "%sSegment"},
-	} {
-		allowed = append(allowed, fmt.Sprintf("./ledger.%s: changed from "+field.typ+" to "+field.typ, field.name, before, after))
+		"./ledger.SupportedLevel: value changed from 6 to 7",
+		"./ledger/level.Supported: value changed from 6 to 7",
+		"./ledger/verify.MaxFeatureLevel: value changed from 6 to 7",
 	}
 	for _, c := range apidiff.ModuleChanges(released, current).Changes {
 		if !c.Compatible && !slices.Contains(allowed, c.Message) {

@@ -94,13 +94,15 @@ var (
 			"GET /prices", "POST /prices/{hash}/approve",
 			"GET /teams", "GET /teams/new", "POST /teams", "GET /teams/{account}", "POST /teams/{account}",
 			"GET /verify", "GET /verify/trust.txt", "GET /verify/verify.html",
+			"GET /activity", "POST /activity", "GET /sessions", "GET /suggest",
+			"POST /account/agents", "POST /account/clients/end",
 		),
 	)
 	oidcRoutes = slices.Concat(
 		under("/console/oidc/{tenant}", "GET /signin", "GET /callback"),
 		under("/oauth", "GET /metadata"),
 		under("/oauth/tenants/{tenant}", "GET /metadata", "GET /authorize", "POST /device", "POST /token", "POST /revoke"),
-		under("/oauth/tenants/{tenant}", "POST /register", "POST /status"),
+		under("/oauth/tenants/{tenant}", "POST /register", "POST /status", "POST /consent"),
 	)
 	gatewayRoutes = []string{
 		"GET /healthz", "GET /v1/models", "POST /v1/chat/completions", "POST /v1/responses",
@@ -200,10 +202,10 @@ func bindings(t *testing.T, text string) map[string]string {
 // TestNodeRoutes requests every released route from a running node.
 func TestNodeRoutes(t *testing.T) {
 	lane.Integration(t)
-	dir := unpack(t, baseline)
+	dir := unpack(t, level5)
 	renew(t, dir)
 	enableStripeHook(t, dir)
-	c := start(t, dir, resumeClock(t, baseline))
+	c := start(t, dir, resumeClock(t, level5))
 	defer c.stop()
 	ready, err := c.Ready()
 	check(t, err)
@@ -223,13 +225,13 @@ func TestNodeRoutes(t *testing.T) {
 // development console's sign-in. SCIM and the MCP gateway's metadata need the provider too.
 func TestOIDCRoutes(t *testing.T) {
 	lane.Integration(t)
-	dir := unpack(t, baseline)
+	dir := unpack(t, level5)
 	renew(t, dir)
 	configure(t, dir, func(c *datadir.Config) { c.Console = sso.Console(tenantOf(t, dir)) })
 	enableSCIMAndMCP(t, dir, dir)
-	c := start(t, dir, resumeClock(t, baseline))
+	c := start(t, dir, resumeClock(t, level5))
 	defer c.stop()
-	url, vars := c.Servers()[0].APIURL(), readAbout(t, baseline).Vars
+	url, vars := c.Servers()[0].APIURL(), readAbout(t, level5).Vars
 	c.serves(url, "", oidcRoutes)
 
 	// These handlers own a whole prefix, so only the exact status shows that a route exists. The
@@ -271,9 +273,9 @@ func TestOIDCRoutes(t *testing.T) {
 // TestGatewayRoutes requests every released route from a running inference gateway.
 func TestGatewayRoutes(t *testing.T) {
 	lane.E2E(t)
-	dir := unpack(t, baseline)
+	dir := unpack(t, level5)
 	renew(t, dir)
-	u := &user{start(t, dir, resumeClock(t, baseline)), cli{currentBinary(t), dir, readAbout(t, baseline).Vars}}
+	u := &user{start(t, dir, resumeClock(t, level5)), cli{currentBinary(t), dir, readAbout(t, level5).Vars}}
 	defer u.stop()
 	g := u.startGateway()
 	defer g.stop()

@@ -75,16 +75,16 @@ func TestRecoveryRunbooks(t *testing.T) {
 		append(files, weed)...)
 }
 
-// TestChangesUnderLoad starts the latest release from a deb. While clients stream, it upgrades the
-// cluster, replaces a provider's key and the certificate, and rotates the recovery file, each with
-// the documented command. It then lets updates fail, replaces a host, and restores a backup from
-// before the rotation.
+// TestChangesUnderLoad starts release 0.5, whose nodes cannot drain, from a deb. While clients stream,
+// it upgrades the cluster, replaces a provider's key and the certificate, and rotates the recovery
+// file, each with the documented command. It then lets updates fail, replaces a host, and restores a
+// backup from before the rotation.
 func TestChangesUnderLoad(t *testing.T) {
 	lane.Long(t)
 	lane.Program(t, "nft")
 	s := newSite(t)
 	s.limit = 30 * time.Minute
-	release, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
+	release, err := cluster.ReleaseBinary(t.TempDir(), cluster.Level5Release)
 	if err != nil {
 		t.Fatal(err)
 	}
