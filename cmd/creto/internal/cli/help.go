@@ -41,7 +41,7 @@ func setHelp(root *cobra.Command, env *cmdenv.Env) {
 	cobraHelp := root.HelpFunc()
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
 		switch {
-		case c.HasSubCommands() && c.Flags().NArg() > 0:
+		case c.HasSubCommands() && !namesCommand(c, c.Flags().Args()):
 			env.NoHelp = cmdenv.NoArgs(c, c.Flags().Args())
 		case all:
 			cobraHelp(c, args)
@@ -57,6 +57,12 @@ func setHelp(root *cobra.Command, env *cmdenv.Env) {
 	help := subcommand(root, "help")
 	help.Run, help.RunE = nil, helpAbout
 	help.Flags().BoolVar(&all, "all", false, "list all commands and describe the global flags")
+}
+
+// namesCommand reports whether the words after a command's name still ask about that command. They
+// do if they begin with one of its fixed arguments, as in "hook claude".
+func namesCommand(c *cobra.Command, rest []string) bool {
+	return len(rest) == 0 || slices.Contains(c.ValidArgs, rest[0])
 }
 
 func subcommand(parent *cobra.Command, name string) *cobra.Command {
@@ -85,7 +91,7 @@ func helpAbout(c *cobra.Command, args []string) error {
 	if err != nil {
 		return cmdenv.UsageError(err)
 	}
-	if len(rest) > 0 {
+	if !namesCommand(about, rest) {
 		return cmdenv.NoArgs(about, rest)
 	}
 	about.InitDefaultHelpFlag()

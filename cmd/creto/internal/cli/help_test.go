@@ -5,7 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/hook"
 )
 
 func helpText(t *testing.T, line string) string {
@@ -55,5 +58,45 @@ func TestFullHelp(t *testing.T) {
 	}
 	if !strings.Contains(full, description) || !strings.Contains(full, "-v, --version") {
 		t.Errorf("help --all does not describe the root command's flags:\n%s", full)
+	}
+}
+
+func TestEveryCommandHasHelp(t *testing.T) {
+	var walk func(c *cobra.Command)
+	walk = func(c *cobra.Command) {
+		path := strings.TrimPrefix(c.CommandPath(), "creto ")
+		var lines []string
+		for _, arg := range append([]string{""}, c.ValidArgs...) {
+			words := path + " " + arg
+			lines = append(lines, words+" --help", words+" -h", "help "+words)
+		}
+		// Only a command with subcommands can mistake an argument for an unknown command.
+		if c.HasSubCommands() {
+			example := regexp.MustCompile(`(?m)^  creto (` + path + `(?: \w\S*)+)`)
+			for _, m := range example.FindAllStringSubmatch(c.Example, -1) {
+				if found, _, _ := c.Root().Find(strings.Fields(m[1])); found == c {
+					lines = append(lines, m[1]+" --help")
+				}
+			}
+		}
+		for _, line := range lines {
+			if text := helpText(t, line); !strings.Contains(text, "Usage:\n  "+c.CommandPath()) {
+				t.Errorf("creto %s does not show the usage of %s:\n%s", line, c.CommandPath(), text)
+			}
+		}
+		for _, sub := range c.Commands() {
+			walk(sub)
+		}
+	}
+	for _, c := range root(&cmdenv.Env{Getenv: func(string) string { return "" }}).Commands() {
+		walk(c)
+	}
+}
+
+func TestHookBlocksOnBadArguments(t *testing.T) {
+	for _, line := range []string{"hook", "hook cursor", "hook cursor --help", "hook claude extra", "hook claude --hlep", "hook claude --help=maybe"} {
+		if code, out, _ := runApp(t, nil, strings.Fields(line)...); code != hook.ExitBlock || out != "" {
+			t.Errorf("creto %s: got exit code %d and stdout %q, want %d and none", line, code, out, hook.ExitBlock)
+		}
 	}
 }
