@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -65,7 +66,7 @@ func (r *Report) checkBackupPlaces(up []Node, view *cretov1.StatusResponse) {
 	case !scheduled && slices.ContainsFunc(up, current):
 		c.warn(fixNoSchedule, "no responding node takes scheduled backups")
 	case onDataDisk && !elsewhere:
-		c.warn(fixOffHost, "backups are only on the data disks, so losing the hosts loses them too")
+		c.addedIn(level.V6).warn(fixOffHost, "backups are only on the data disks, so losing the hosts loses them too")
 	}
 }
 

@@ -1,6 +1,10 @@
 package doctor
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/creto-systems/creto/ledger/level"
+)
 
 // CheckBuckets reports how a node's buckets behaved when it last tried them with its own credentials.
 func (r *Report) CheckBuckets(n Node) {
@@ -17,7 +21,7 @@ func (c check) bucket(setting string, problem *string) {
 	case problem == nil:
 		c.skip("%s: the node is stopped, still trying the bucket, or too old to try it", setting)
 	case *problem != "":
-		c.warn("fix the cause in the message; the node tries again within an hour, and when it restarts", "%s: %s", setting, *problem)
+		c.addedIn(level.V6).warn("fix the cause in the message; the node tries again within an hour, and when it restarts", "%s: %s", setting, *problem)
 	default:
 		c.ok("%s: writes, conditional writes and reads worked at the last check", setting)
 	}

@@ -35,6 +35,8 @@ type Finding struct {
 	Fix     string `json:"fix,omitempty"`     // set unless Level is OK
 	Runbook string `json:"runbook,omitempty"` // name of a page in docs/runbooks
 	Skipped bool   `json:"skipped,omitempty"` // the check did not run; Level is OK all the same
+
+	since uint32 // the feature level of the release that added the warning; see check.addedIn
 }
 
 // Problem is an entry in the problems of `creto cluster status`.
@@ -48,6 +50,8 @@ type Report struct {
 	// CAStatus is a node's report of the CAs that the members use. It is nil if unknown.
 	CAStatus *cretov1.GetCAStatusResponse
 	Findings []Finding
+
+	foundingLevel uint32 // the feature level at which the cluster was created; 0 if unknown
 }
 
 // Count returns the number of findings of a level.

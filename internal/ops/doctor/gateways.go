@@ -50,7 +50,7 @@ func (r *Report) checkMissingGateways(n Node, up []Node, view *cretov1.StatusRes
 		for _, g := range other.Status.GetGateways() {
 			same := func(own *cretov1.GatewayStatus) bool { return own.GetName() == g.GetName() }
 			if member(view, other.ID).GetVoter() && !slices.ContainsFunc(n.Status.GetGateways(), same) {
-				r.check("gateway", "gateway", n).add(severity, fix, "has no %s gateway, but other voters do", g.GetName())
+				r.check("gateway", "gateway", n).addedIn(level.V6).add(severity, fix, "has no %s gateway, but other voters do", g.GetName())
 			}
 		}
 	}

@@ -20,6 +20,7 @@ func (r *Report) checkHost(n Node, view *cretov1.StatusResponse) {
 	r.checkCertificates(n)
 	r.checkVaultTokens(n)
 	r.checkBackup(n)
+	r.learnFoundingLevel(n.FoundingLevel)
 	r.CheckBuckets(n)
 }
 

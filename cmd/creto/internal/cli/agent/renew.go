@@ -43,6 +43,7 @@ evidence shows the origin "assigned".
 
 The agent's own key is not needed. If it is on another machine, name the agent or pass
 --include-remote; the command stores NAME.token and NAME.json for you to copy there.
+A workload from "creto setup" has no key or token to copy, so the filters always include it.
 
 --as with a NAME or with --owner hands agents to a new owner. That rotates each agent's key and
 revokes all its earlier delegations and tokens, and those of its sub-agents.`,

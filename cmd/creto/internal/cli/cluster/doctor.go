@@ -38,7 +38,7 @@ func (v doctorView) QuietID() string { return string(v.Result) }
 // NewDoctorCmd returns the `creto doctor` command.
 func NewDoctorCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
-	var strict, tenantOnly bool
+	var strict, strictAll, tenantOnly bool
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check clocks, disks, certificates and backups", Args: cmdenv.NoArgs,
 		Long: `Check the quorum, gateways, versions, clocks, disks, certificates, backups and the archive, and print
@@ -54,7 +54,8 @@ read token, or the connection of a tenant admin or registrar. Without an admin c
 --tenant-only. Otherwise the access check fails, because the cluster was not checked.
 
 The exit code is 0 if there are at most warnings, 1 if a check failed, and 6 if no node could be
-reached.`,
+reached. --strict also exits with 1 on a warning, except on advice that is newer than the release
+that created the cluster. --strict-all makes no exception.`,
 		Example: "  creto doctor\n  creto doctor -o json --strict\n  creto doctor --tenant-only --token-file acme/read-token\n  sudo -u creto creto doctor --dir /var/lib/creto",
 		RunE: func(c *cobra.Command, _ []string) error {
 			report := &doctor.Report{Now: time.Now(), Problems: func(st *cretov1.StatusResponse) []doctor.Problem {
@@ -94,7 +95,14 @@ reached.`,
 				}
 			}
 			v, err := printFindings(env, report)
-			if err == nil && (v.Failures > 0 || strict && v.Warnings > 0) {
+			ignored := 0
+			if !strictAll {
+				ignored = report.CountNewerWarnings()
+			}
+			if strict && ignored > 0 {
+				env.Infof("note: --strict ignores %d of the warnings, which are newer than this cluster; use --strict-all to count them", ignored)
+			}
+			if err == nil && (v.Failures > 0 || (strict || strictAll) && v.Warnings > ignored) {
 				return &cmdenv.Failure{Code: code, Err: errors.New("a check failed"), Silent: true}
 			}
 			return err
@@ -102,7 +110,8 @@ reached.`,
 	}
 	c.Flags().StringVar(&dir, "dir", "", "check the node in this directory instead of the cluster")
 	c.Flags().BoolVar(&tenantOnly, "tenant-only", false, "check only the tenant, which needs no admin certificate")
-	c.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
+	c.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too, except those that are newer than the cluster")
+	c.Flags().BoolVar(&strictAll, "strict-all", false, "exit with 1 on any warning")
 	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return dir != "" })
 }
 

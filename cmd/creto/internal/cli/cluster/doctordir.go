@@ -15,10 +15,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/bundle"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/consensus"
@@ -42,7 +44,9 @@ func readNodeDirectory(c *cobra.Command, env *cmdenv.Env, dir string) (doctor.Di
 		return d, nil
 	}
 	d.Node.Dir, d.Quarantine = cfg.DataDir, node.QuarantineFile(cfg)
-	d.Node.Status, d.Node.Err = askAdminSocket(c.Context(), cfg)
+	var header metadata.MD
+	d.Node.Status, d.Node.Err = askAdminSocket(c.Context(), cfg, &header)
+	d.Node.FoundingLevel = doctor.FoundingLevel(header, d.Node.Status.GetActiveLevel())
 
 	st := &cretov1.StatusResponse{SystemTimeNs: time.Now().UnixNano()}
 	d.Stored = st
@@ -85,19 +89,33 @@ func readNodeDirectory(c *cobra.Command, env *cmdenv.Env, dir string) (doctor.Di
 	return d, c.Context().Err()
 }
 
-func askAdminSocket(ctx context.Context, cfg *datadir.Config) (*cretov1.StatusResponse, error) {
-	// gRPC hides the cause of a failed connection, so try the socket directly first.
-	if path, ok := strings.CutPrefix(cfg.Listen.Admin, "unix:"); ok {
-		conn, err := net.DialTimeout("unix", cfg.Path(path), doctorTimeout)
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
-			return nil, doctor.ErrStopped
-		}
-		if err != nil {
-			return nil, err
-		}
-		defer conn.Close()
+func askAdminSocket(ctx context.Context, cfg *datadir.Config, header *metadata.MD) (*cretov1.StatusResponse, error) {
+	path, ok := strings.CutPrefix(cfg.Listen.Admin, "unix:")
+	if !ok {
+		return nil, errors.New("the admin socket is switched off (listen.admin)")
 	}
-	return bundle.AdminStatus(ctx, cfg)
+	// gRPC hides the cause of a failed connection, so connect first.
+	conn, err := net.DialTimeout("unix", cfg.Path(path), doctorTimeout)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+		return nil, doctor.ErrStopped
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	cc, err := grpc.NewClient("passthrough:///admin", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }))
+	if err != nil {
+		return nil, err
+	}
+	defer cc.Close()
+	ctx, cancel := context.WithTimeout(ctx, doctorTimeout)
+	defer cancel()
+	st, err := cretov1.NewClusterServiceClient(cc).Status(ctx, &cretov1.StatusRequest{}, grpc.Header(header))
+	if err != nil {
+		return nil, fmt.Errorf("ask the admin socket: %w", err)
+	}
+	return st, nil
 }
 
 func readNodeCertificate(cfg *datadir.Config, d *doctor.Directory) error {
