@@ -23,7 +23,7 @@ func selectChanged(tree fs.FS, tests []test, o options, log io.Writer) ([]test, 
 		return nil, err
 	}
 	c := classify(files, g)
-	selected := slices.DeleteFunc(c.affected(tests, g), func(t test) bool { return t.slow() && !c.touches(t) })
+	selected := c.selected(tests, g)
 	fmt.Fprintf(log, "%d files changed since %s; they can affect %d of %d tests\n", len(files), since, len(selected), len(tests))
 	if c.unknown != "" {
 		fmt.Fprintf(log, "any test may depend on %s\n", c.unknown)
@@ -184,6 +184,17 @@ func (c changes) affected(tests []test, g *importGraph) []test {
 		}
 		return !answers[key]
 	})
+}
+
+// selected returns the affected tests, less the slow ones that the changes reach only indirectly.
+func (c changes) selected(tests []test, g *importGraph) []test {
+	frozen := changes{programs: c.programs}
+	for _, pkg := range c.packages {
+		if matchAny(pkg, frozenCode) {
+			frozen.packages = append(frozen.packages, pkg)
+		}
+	}
+	return slices.DeleteFunc(c.affected(tests, g), func(t test) bool { return t.slow() && !c.touches(t) && !frozen.affects(t, g) })
 }
 
 // touches reports whether a test's own package changed, or a file that it reads.

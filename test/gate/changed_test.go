@@ -68,10 +68,31 @@ func TestChangesSelectTheTestsTheyCanAffect(t *testing.T) {
 	}
 }
 
+func TestFrozenCodeSelectsItsSlowTests(t *testing.T) {
+	lane.Volume(t)
+	_, tests, g := repository(t)
+	const billing, messaging = "cmd/creto TestScripts/monthend", "test/messaging TestRestartAndAudit"
+	for file, want := range map[string][]string{
+		"internal/billing/invoicing/new.go": {billing},
+		"messaging/new.go":                  {messaging},
+		"ledger/new.go":                     nil,
+	} {
+		var got []string
+		for _, test := range classify([]string{file}, g).selected(tests, g) {
+			if test.key() == billing || test.key() == messaging {
+				got = append(got, test.key())
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", file, got, want)
+		}
+	}
+}
+
 func TestTablesMatchTheTree(t *testing.T) {
 	lane.Volume(t)
 	tree, tests, _ := repository(t)
-	patterns := slices.Concat(programs, everything, coreTests, allProducts)
+	patterns := slices.Concat(programs, everything, coreTests, allProducts, frozenCode)
 	for _, p := range products {
 		patterns = slices.Concat(patterns, p.code, p.tests)
 	}

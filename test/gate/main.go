@@ -147,6 +147,7 @@ func run(o options) error {
 	}
 	r := runner{options: o, all: all, out: out, cache: cache, log: os.Stdout}
 	selected := len(tests)
+	slowLeftOut := o.countSlow(all) - o.countSlow(tests)
 	if o.resumes() {
 		if tests, err = r.resume(tests); err != nil {
 			return err
@@ -158,6 +159,7 @@ func run(o options) error {
 		return err
 	}
 	rep.passedEarlier = selected - len(tests)
+	rep.slowLeftOut = slowLeftOut
 	fmt.Print(rep.costs.summary(), rep.summary())
 	if err := os.WriteFile(filepath.Join(out, "costs.txt"), []byte(rep.costs.table()), 0o644); err != nil {
 		return err

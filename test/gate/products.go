@@ -112,6 +112,10 @@ var products = map[string]product{
 	},
 }
 
+// frozenCode gets only fixes: billing, messaging and batch runs. Most of its tests that start a
+// cluster are in slow.txt, so a change to it selects every slow test that it can affect.
+var frozenCode = slices.Concat(products["billing"].code, products["messaging"].code, []string{"sandbox/{backend,bubblewrap,node,oci}"})
+
 // coreTests exercise no product, except where a product or allProducts names them. A test of the
 // whole program that no table names is selected by every product.
 var coreTests = []string{

@@ -104,6 +104,7 @@ type report struct {
 	costs                          costs
 	stopped                        bool // before the tests, by a failed check or compilation
 	passedEarlier                  int  // tests left out because they passed at this commit
+	slowLeftOut                    int  // slow tests of these lanes that were not selected
 }
 
 // totals counts the results of a lane, or of all lanes if lane is empty.
@@ -144,6 +145,9 @@ func (r *report) summary() string {
 	}
 	if r.passedEarlier > 0 {
 		fmt.Fprintf(&b, "  %d more tests passed in earlier runs at this commit, and did not run again\n", r.passedEarlier)
+	}
+	if r.slowLeftOut > 0 {
+		fmt.Fprintf(&b, "  %d slow tests of these lanes did not run; `make test-long` runs them\n", r.slowLeftOut)
 	}
 	text, _ := r.totals("")
 	fmt.Fprintf(&b, "total: %s\n", text)

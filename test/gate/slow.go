@@ -118,3 +118,13 @@ func (o options) selects(t test) bool {
 	narrowed := o.changed || len(o.dirs) > 0 || o.pattern.String() != ""
 	return long || narrowed && ownLane
 }
+
+// countSlow returns how many of the tests are slow ones of the lanes in the arguments.
+func (o options) countSlow(tests []test) (n int) {
+	for _, t := range tests {
+		if t.slow() && (slices.Contains(o.lanes, t.lane) || slices.Contains(o.lanes, "long")) {
+			n++
+		}
+	}
+	return n
+}

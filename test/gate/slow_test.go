@@ -67,6 +67,17 @@ func TestSelectionOfSlowTests(t *testing.T) {
 	}
 }
 
+func TestSummaryCountsSlowTestsThatDidNotRun(t *testing.T) {
+	defer func(saved slowTable) { slowTests = saved }(slowTests)
+	slowTests = slowTable{"p TestSlow": 30, "p TestOtherLane": 30}
+	p := target{".", "p", false}
+	all := []test{{target: p, name: "TestQuick", lane: "e2e"}, {target: p, name: "TestSlow", lane: "e2e"}, {target: p, name: "TestOtherLane", lane: "cli"}}
+	rep := report{slowLeftOut: options{lanes: []string{"e2e"}}.countSlow(all)}
+	if got, want := rep.summary(), "1 slow tests of these lanes did not run"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestInvalidShardIsRefused(t *testing.T) {
 	for _, text := range []string{"", "3", "0/8", "9/8", "1/0", "-1/8", "1/8/2", "a/8"} {
 		if err := new(shard).Set(text); err == nil {
