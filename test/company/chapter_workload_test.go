@@ -29,7 +29,8 @@ func trustJobs(t *testing.T) func(*company) {
 // console while a job runs, and later the operator renews it with the CLI. It never has a static token.
 func workloadIsRenewed(t *testing.T, c *company) {
 	o := c.operator
-	c.people["ben"].login(t)
+	ben := c.people["ben"]
+	ben.login(t)
 	o.edit(t, "{name: engineering,", "{name: engineering, workloads: [{name: nightly, owner: ben@example.com, claims: {repository_id: 7, event_name: schedule}}],")
 	o.creto(t, "setup", "creto.yaml", "--yes")
 	running := c.startJob(t)
@@ -37,6 +38,8 @@ func workloadIsRenewed(t *testing.T, c *company) {
 
 	due := o.authority.creto(t, "agent", "renew", "--expiring-within", "400d", "--owner", address("ben"), "--dry-run", "-q")
 	agent := c.console("/agents/" + find(t, due, `(?m)^\w{26}$`))
+	ben.signIn(t)
+	wantText(t, ben.browser.Get(t, agent).Body, "nightly", "A tenant admin or a registrar can renew")
 	page := c.admin.browser.Get(t, agent).Body
 	wantText(t, page, "Renew agent", "Running jobs continue")
 	if strings.Contains(page, "Replace API key") {
