@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/console/budgetindex"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	teamplan "github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -19,12 +20,11 @@ import (
 )
 
 const (
-	teamType       = "team" // of an account
-	maxTeamMembers = 500    // on a team's page
+	maxTeamMembers = 500 // on a team's page
 	teamsPerPage   = 25
 )
 
-// team is an account of teamType. Only readTeams sets its budgets.
+// team is a team's account. Only readTeams sets its budgets.
 type team struct {
 	budgetRow
 	Managers []teamManager
@@ -56,7 +56,7 @@ func (c *Console) listTeams(r *request) (teams []*team, err error) {
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		managed, all := oversight.ManagedBy(state.View, r.Human), r.Can(roles.MeterRead)
 		for _, a := range roster.Accounts {
-			if a.Type != teamType {
+			if a.Type != teamplan.AccountType {
 				continue
 			}
 			account, _ := meter.LookupAccount(state.View, a.ID)

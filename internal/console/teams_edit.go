@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -19,8 +19,8 @@ import (
 	"github.com/creto-systems/creto/internal/console/budgetindex"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/metering/budgets"
-	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	teamplan "github.com/creto-systems/creto/internal/team"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -102,20 +102,23 @@ func (c *Console) readTeamForm(r *request, t *team) (f teamForm, s teamSupervisi
 	return f, s, nil
 }
 
-// parseBudget reads an amount with an optional currency and period.
-func (f teamForm) parseBudget(label, text string) (meterkind.QuotaBody, error) {
+// parseBudget reads an amount with an optional currency and period. It returns nil for an empty text.
+func (f teamForm) parseBudget(label, text string) (*meterkind.QuotaBody, error) {
+	if text == "" {
+		return nil, nil
+	}
 	amount, period, _ := strings.Cut(text, "/")
 	if !strings.ContainsFunc(amount, unicode.IsLetter) {
 		amount = strings.TrimSpace(amount) + f.Currency()
 	}
 	b, err := money.ParseBudget(amount + "/" + cmp.Or(period, "month"))
 	if err != nil {
-		return b, fmt.Errorf("%s: %w", label, err)
+		return nil, fmt.Errorf("%s: %w", label, err)
 	}
 	if currency, _ := money.Currency(b.Meter); len(f.Currencies) > 0 && !slices.Contains(f.Currencies, currency) {
-		return b, fmt.Errorf("%s: no price book is in %s, so it would refuse every model call; write it in %s", label, currency, f.Currency())
+		return nil, fmt.Errorf("%s: no price book is in %s, so it would refuse every model call; write it in %s", label, currency, f.Currency())
 	}
-	return b, nil
+	return &b, nil
 }
 
 func (c *Console) signInRules(r *request) (rules *access.RulesBody, err error) {
@@ -140,7 +143,8 @@ func (c budgetPages) saveTeam(r *request) error {
 		if r.PathValue("account") != "" {
 			return nil
 		}
-		return asInputError(c.checkTeamName(r, p.Result["account"]))
+		account, _ := nhi.ParseID(p.Result["account"]) // planTeam wrote it
+		return asInputError(c.checkTeamName(r, account))
 	})
 	if err != nil {
 		return err
@@ -149,25 +153,22 @@ func (c budgetPages) saveTeam(r *request) error {
 }
 
 // checkTeamName refuses a name that an account other than self has, or that looks like a team's.
-func (c *Console) checkTeamName(r *request, self string) error {
+func (c *Console) checkTeamName(r *request, self nhi.ID) error {
 	name := strings.TrimSpace(r.PostForm.Get("name"))
 	if err := agents.CheckName(name); err != nil {
 		return err
 	}
-	same, err := names.Lookup(r.Context(), c.cfg.Conn, r.Tenant, names.Account, name)
+	teams, err := c.listTeams(r)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(same.Matches(name), func(e names.Entry) bool { return e.ID.String() != self }) {
-		return fmt.Errorf("an account named %q exists; choose another name", name)
-	}
-	teams, err := c.listTeams(r)
+	others := teamplan.Names{}
 	for _, t := range teams {
-		if t.Account.String() != self && names.Similar(t.Name, name) {
-			return fmt.Errorf("the name %+q can be mistaken for that of team %+q; choose another name", name, t.Name)
+		if t.Account != self {
+			_ = others.Add(t.Name) // existing teams can look alike
 		}
 	}
-	return err
+	return teamplan.CheckNewName(r.Context(), c.policyCluster(r), name, self, others)
 }
 
 // planTeam adds an event for each changed setting. The sign-in rule comes after the budget, the
@@ -193,35 +194,23 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		return errTeamChanged
 	case !next.OwnLogin && c.noProvider(r.Tenant):
 		return failure(http.StatusBadRequest, "This cluster has no provider, so the team must use its own logins.")
-	case next.Group != "" && next.Budget == "" && (!next.OwnLogin || next.MemberBudget != ""):
-		return failure(http.StatusBadRequest, "A team with a group needs a team budget, which caps all its members together.")
-	case next.Group == "" && next.MemberBudget != "":
-		return failure(http.StatusBadRequest, "A member budget applies to the people who sign in with the team's group. Enter the group, or clear the budget.")
-	case !callerteam.ValidSupervision(next.Supervision):
-		return failure(http.StatusBadRequest, "Supervision must be off, record or enforce.")
 	}
-	if next.OwnLogin && !next.supervised() {
+	settings := teamplan.Settings{
+		Group: next.Group, Budget: next.Budget, MemberBudget: next.MemberBudget, Supervision: next.Supervision, OwnLogin: next.OwnLogin,
+	}
+	if problems := settings.Check(); len(problems) > 0 {
+		return errors.New(problems[0].Text)
+	}
+	if settings.Unobserved() {
 		p.Result["notice"] += " It uses its own logins without supervision, so Creto sees none of its model or tool calls."
 	}
 	p.Result["account"] = t.Account.String()
-	replaced := t.mainBudget()
-	if next.Budget == old.Budget {
-		replaced = nil
-	} else if next.Budget != "" {
-		b, err := next.parseBudget("team budget", next.Budget)
-		if err != nil {
-			return err
-		}
-		b.Account, b.Thresholds = t.Account, budgets.DefaultThresholds()
-		for i, have := range t.Budgets {
-			if last := b.Last; have.Meter == b.Meter && have.Quota.Period == b.Period && !have.FromAbove {
-				b = budgets.WithLimit(&have.Counter, b.Limit)
-				if b.Last = last; replaced == &t.Budgets[i] {
-					replaced = nil
-				}
-			}
-		}
-		if err := budgets.Set(r.Context(), p, b); err != nil {
+	budget, err := c.planTeamBudget(r, t, old, next)
+	if err != nil {
+		return err
+	}
+	if budget.Set != nil {
+		if err := budgets.Set(r.Context(), p, *budget.Set); err != nil {
 			return err
 		}
 	}
@@ -238,10 +227,25 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 			return err
 		}
 	}
-	if replaced == nil {
+	if budget.Remove == nil {
 		return nil
 	}
-	return budgets.Remove(r.Context(), p, t.Account, replaced.Currency, replaced.Quota.Period.Span(replaced.Quota.Last), "")
+	return budgets.Set(r.Context(), p, *budget.Remove)
+}
+
+func (c budgetPages) planTeamBudget(r *request, t *team, old, next teamForm) (plan teamplan.BudgetPlan, err error) {
+	if next.Budget == old.Budget {
+		return plan, nil
+	}
+	edit := teamplan.BudgetEdit{Account: t.Account, KeepOptions: true}
+	if b := t.mainBudget(); b != nil {
+		edit.Old = &meterkind.QuotaBody{Meter: b.Meter, Period: b.Quota.Period}
+	}
+	if edit.New, err = next.parseBudget("team budget", next.Budget); err != nil {
+		return plan, err
+	}
+	stored, err := teamplan.ReadBudgets(r.Context(), c.policyCluster(r), t.Account)
+	return edit.Plan(stored), err
 }
 
 // editedTeam returns the team in the path, or plans the account of a new one.
@@ -254,16 +258,14 @@ func (c budgetPages) editedTeam(r *request, p *proposal) (t *team, err error) {
 		p.Result["notice"] = "The team was saved."
 		return teams[0], nil
 	}
-	if err := c.checkTeamName(r, ""); err != nil {
+	if err := c.checkTeamName(r, nhi.ID{}); err != nil {
 		return nil, err
 	}
 	t, p.Result["notice"] = newTeam(), "The team was created."
 	if t.Account, err = nhi.NewID(rand.Reader); err != nil {
 		return nil, err
 	}
-	personal, _ := json.Marshal(names.Personal{Name: strings.TrimSpace(r.PostForm.Get("name"))}) // strings always have an encoding
-	name, _ := approvalapi.NewAddendum(personal)
-	return t, change.Submit(r.Context(), p, meterkind.Account, nhi.ID{}, meterkind.AccountBody{ID: t.Account, Type: teamType}, name)
+	return t, teamplan.CreateAccount(r.Context(), p, t.Account, nhi.ID{}, strings.TrimSpace(r.PostForm.Get("name")))
 }
 
 func (c *Console) planManagers(r *request, p *proposal, t *team, s teamSupervision, list string) error {
@@ -287,40 +289,22 @@ func (c *Console) planRule(r *request, p *proposal, t *team, active uint32, old,
 	if digestOf(signinrule.OfAccount(rules, t.Account)) != digestOf(t.Rules) && len(t.Rules.Rules) > 0 {
 		return errTeamChanged
 	}
-	if next.Group != old.Group && rules.Find(next.Group) != nil {
-		return fmt.Errorf("the group %q already belongs to another sign-in rule; remove it from that team first", next.Group)
-	}
 	p.Result["rules"] = digestOf(rules)
 	rules.SetBase(rules, active)
-	own, at := rules.BudgetsOf(old.Group), slices.IndexFunc(rules.Rules, func(r access.Rule) bool { return r.Group == old.Group })
-	rules.Budgets = slices.DeleteFunc(rules.Budgets, func(b access.Budget) bool { return b.Group == old.Group })
-	if next.Group == "" {
-		rules.Rules = slices.Delete(rules.Rules, at, at+1)
-	} else {
-		if at < 0 {
-			var scope []string
-			if r.Tenant == c.cfg.MCPTenant {
-				scope = signinrule.MCPScope(active)
-			}
-			at, rules.Rules = len(rules.Rules), append(rules.Rules, signinrule.New(next.Group, t.Account, scope, false))
+	edit := teamplan.RuleEdit{
+		Account: t.Account, OldGroup: old.Group, Group: next.Group, Supervised: next.supervised(),
+		KeepBudget: next.MemberBudget == old.MemberBudget, Alerts: true,
+	}
+	if r.Tenant == c.cfg.MCPTenant {
+		edit.Scope = signinrule.MCPScope(active)
+	}
+	if !edit.KeepBudget {
+		if edit.MemberBudget, err = next.parseBudget("member budget", next.MemberBudget); err != nil {
+			return err
 		}
-		rule := &rules.Rules[at]
-		if rule.Group = next.Group; next.supervised() != signinrule.Supervised(rule) {
-			rule.Actions = signinrule.WithImplied(signinrule.New(rule.Group, t.Account, signinrule.UnsupervisedScope(rule), next.supervised()).Actions)
-		}
-		if next.MemberBudget != old.MemberBudget {
-			if own = own[min(1, len(own)):]; next.MemberBudget != "" {
-				b, err := next.parseBudget("member budget", next.MemberBudget)
-				if err != nil {
-					return err
-				}
-				own = slices.Insert(own, 0, access.Budget{Meter: b.Meter, Period: b.Period, Last: b.Last, Limit: b.Limit, Alert: true})
-			}
-		}
-		for _, b := range own {
-			b.Group = next.Group
-			rules.Budgets = append(rules.Budgets, b)
-		}
+	}
+	if err := edit.Apply(rules); err != nil {
+		return err
 	}
 	body, err := access.Encode(rules)
 	if err != nil {

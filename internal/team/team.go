@@ -1,5 +1,6 @@
-// Package team reads a tenant's teams, and plans changes to their supervision, approvers and managers
-// and to the policy that they share. Setup and the console both submit its plans.
+// Package team checks a team's settings, and plans changes to its account, budget, sign-in rule,
+// supervision, approvers and managers, and to the policy that the teams share. Setup and the console
+// both submit its plans.
 package team
 
 import (
