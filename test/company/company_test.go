@@ -38,6 +38,7 @@ var chapters = []chapter{
 	{name: "a restore is tested", story: restoreIsTested},
 	{name: "every host is lost", story: everyHostIsLost},
 	{name: "routine changes", story: routineChanges},
+	{name: "a drain is forgotten", story: drainIsForgotten},
 	{name: "a team with seats", story: teamWithSeats},
 	{name: "a self-hosted model", story: selfHostedModel},
 	{name: "a provider's outage", story: providerOutage},

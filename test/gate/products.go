@@ -152,7 +152,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{guides + "sign-in.md", "docs/operations/manual-deployment.md"}, []string{"test/docs/{keycloak,signin_guide}_test.go"}},
 	{[]string{guides + "mcp-oauth.md"}, []string{"test/docs/mcp_oauth_test.go"}},
 	{[]string{guides + "install.md"}, []string{"test/packages"}},
-	{[]string{guides + "kubernetes.md", "deploy/helm"}, []string{"test/helm", "cmd/creto/internal/setup/kubernetes_test.go"}},
+	{[]string{guides + "kubernetes.md", "deploy/helm"}, []string{"test/helm", "cmd/creto/internal/setup/spec/file_test.go"}},
 	{[]string{guides + "messaging-sdks.md"}, []string{"test/typescript"}},
 	{[]string{guides + "sandbox*.md"}, []string{"test/docs/sandbox_guide_test.go", "test/{sandbox/egress,sandbox/secrets,sandboxsdk}", "deploy/kubernetes"}},
 	{[]string{"deploy/{grafana,packages,prometheus,systemd}", ".goreleaser.yaml"}, []string{"test/{deploy,ops,packages}"}},

@@ -12,18 +12,22 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/internal/lib/durable"
-	"github.com/creto-systems/creto/internal/ops/backups"
+	remote "github.com/creto-systems/creto/internal/ops/backups"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
+// backups makes sure that each change is in a backup.
+type backups struct{ *cluster }
+
 // checkNewBucket refuses a bucket that the nodes would refuse only after their restart.
-func (s *Setup) checkNewBucket(ctx context.Context, current *cretov1.RemoteBackupStatus) error {
+func (s backups) checkNewBucket(ctx context.Context, current *cretov1.RemoteBackupStatus) error {
 	if s.File.Backups == "" || current != nil && strings.HasPrefix(s.File.Backups, current.GetUrl()) {
 		return nil
 	}
-	err := backups.CheckRemote(ctx, s.File.Backups)
-	if errors.Is(err, backups.ErrLocked) {
+	err := remote.CheckRemote(ctx, s.File.Backups)
+	if errors.Is(err, remote.ErrLocked) {
 		return s.File.ErrorAt("backups", "%v", err)
 	}
 	if err != nil {
@@ -32,24 +36,24 @@ func (s *Setup) checkNewBucket(ctx context.Context, current *cretov1.RemoteBacku
 	return nil
 }
 
-// backUp has the leader write a backup if this run has changed something, or an earlier one got none.
-func (s *Setup) backUp(ctx context.Context, st *cretov1.RemoteBackupStatus, o *outcome) error {
+// write has the leader write a backup if this run has changed something, or an earlier one got none.
+func (s backups) write(ctx context.Context, st *cretov1.RemoteBackupStatus) error {
 	if s.File.Backups == "" && s.File.Node.Backup.Dir == "" {
 		s.Print("Backups stay on the hosts' data disks, and are lost with them. To store them elsewhere, add `backups` to %s.", s.File.Path)
 	}
-	owed := s.pendingBackup()
-	if st == nil || o.changes == 0 && st.GetError() == "" && !exists(owed) {
+	owed := s.pendingFile()
+	if st == nil || s.changes == 0 && st.GetError() == "" && !hosts.Exists(owed) {
 		return nil
 	}
-	if err := s.oweBackup(); err != nil {
+	if err := s.owe(); err != nil {
 		return err
 	}
-	limited, cancel := context.WithTimeout(ctx, waitTimeout)
+	limited, cancel := context.WithTimeout(ctx, hosts.WaitTimeout)
 	defer cancel()
 	var r *cretov1.WriteRemoteBackupResponse
 	err := s.atLeader(limited, "a leader to write a backup", func(l *leaderConn) (err error) {
 		r, err = cretov1.NewRemoteBackupServiceClient(l.client).WriteRemoteBackup(limited, &cretov1.WriteRemoteBackupRequest{})
-		if now := s.probeAll(ctx, l.addr)[0]; err != nil && now.leads() && now.status.GetTerm() == l.status.GetTerm() {
+		if now := s.hosts.Probe(ctx, l.Addr)[0]; err != nil && now.Leads() && now.Status.GetTerm() == l.Status.GetTerm() {
 			return errors.New(status.Convert(err).Message()) // no election explains it, so do not repeat it
 		}
 		return err
@@ -62,20 +66,19 @@ func (s *Setup) backUp(ctx context.Context, st *cretov1.RemoteBackupStatus, o *o
 		s.Log("The backup to %s has not finished yet. `creto doctor` shows its result.", st.GetUrl())
 		return os.Remove(owed)
 	}
-	o.incomplete = true
 	return fmt.Errorf("the changes are applied, but no backup has them yet: %s; fix that, and run setup again", status.Convert(err).Message())
 }
 
-// pendingBackup marks a change that no backup has yet.
-func (s *Setup) pendingBackup() string { return filepath.Join(s.dir, "backup-pending") }
+// pendingFile marks a change that no backup has yet.
+func (s backups) pendingFile() string { return filepath.Join(s.dir, "backup-pending") }
 
-func (s *Setup) oweBackup() error { return os.WriteFile(s.pendingBackup(), nil, 0o600) }
+func (s backups) owe() error { return os.WriteFile(s.pendingFile(), nil, 0o600) }
 
-// backUpAfterRotation makes sure of a backup that an old recovery file cannot restore. Without a
+// writeAfterRotation makes sure of a backup that an old recovery file cannot restore. Without a
 // bucket, it comes to this machine.
-func (s *Setup) backUpAfterRotation(ctx context.Context) error {
+func (s backups) writeAfterRotation(ctx context.Context) error {
 	if s.File.Backups != "" {
-		return s.oweBackup()
+		return s.owe()
 	}
 	name := filepath.Join(s.dir, time.Now().UTC().Format("20060102T150405Z"))
 	err := s.atLeader(ctx, "a backup", func(l *leaderConn) error {

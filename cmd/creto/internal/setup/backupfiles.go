@@ -12,10 +12,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/internal/evidence"
-	"github.com/creto-systems/creto/internal/ops/backups"
+	remote "github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/internal/ops/lineage"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
@@ -40,7 +42,7 @@ type verifiedBackup struct {
 }
 
 // openBackup finds or downloads a backup and its keyring, and verifies both.
-func (s *Setup) openBackup(ctx context.Context, source, scratch string) (*verifiedBackup, error) {
+func (s restorer) openBackup(ctx context.Context, source, scratch string) (*verifiedBackup, error) {
 	saved, err := verify.ParseTrust([]byte(s.recovery.Trust))
 	if err != nil {
 		return nil, err
@@ -52,9 +54,9 @@ func (s *Setup) openBackup(ctx context.Context, source, scratch string) (*verifi
 	err = verifyWithAny(ctx, b.state, saved)
 	if f, ok := errors.AsType[*verify.Failure](err); ok && f.Class == verify.ClassTrust && f.Step != "ledger" {
 		b.doubt = fmt.Sprintf("The nodes that signed %s are not those in %s, so one of the two is older. The backup's own log leads to "+
-			"their keys from the ledger's first keys. Only somebody with the key of a former node or admin could forge that.", b.name, s.recoveryPath)
+			"their keys from the ledger's first keys. Only somebody with the key of a former node or admin could forge that.", b.name, s.recovery.Path)
 	} else if err != nil {
-		return nil, fmt.Errorf("verify %s with %s: %w", b.name, s.recoveryPath, err)
+		return nil, fmt.Errorf("verify %s with %s: %w", b.name, s.recovery.Path, err)
 	}
 	b.trust, err = trustInBackup(b.state, saved.LedgerID, filepath.Join(scratch, "lineage"))
 	if err == nil && b.doubt != "" {
@@ -67,18 +69,18 @@ func (s *Setup) openBackup(ctx context.Context, source, scratch string) (*verifi
 		b.trust = saved
 	}
 	if err := verifyWithAny(ctx, b.keyring, saved, b.trust); err != nil {
-		return nil, fmt.Errorf("verify the keyring %s with %s: %w", filepath.Base(b.keyring), s.recoveryPath, err)
+		return nil, fmt.Errorf("verify the keyring %s with %s: %w", filepath.Base(b.keyring), s.recovery.Path, err)
 	}
 	if extends(saved, b.trust) {
 		b.trust = saved
 	}
-	if s.File.ownsKEK() {
+	if s.File.OwnsKEK() {
 		b.retiredKEKs, err = s.retiredKEKsOf(b.keyring)
 	}
 	return b, err
 }
 
-func (s *Setup) retiredKEKsOf(keyringFile string) (keks [][]byte, _ error) {
+func (s restorer) retiredKEKsOf(keyringFile string) (keks [][]byte, _ error) {
 	f, err := os.Open(keyringFile)
 	if err != nil {
 		return nil, err
@@ -89,7 +91,7 @@ func (s *Setup) retiredKEKsOf(keyringFile string) (keks [][]byte, _ error) {
 		return nil, err
 	}
 	for _, use := range uses {
-		i := slices.IndexFunc(s.recovery.Retired, func(old RetiredKeys) bool {
+		i := slices.IndexFunc(s.recovery.Retired, func(old recovery.RetiredKeys) bool {
 			kek, err := keyring.NewFileKEK(old.KEK, rand.Reader)
 			return err == nil && kek.ID() == use.KEK
 		})
@@ -100,11 +102,11 @@ func (s *Setup) retiredKEKsOf(keyringFile string) (keks [][]byte, _ error) {
 	return keks, nil
 }
 
-func (s *Setup) locateBackup(ctx context.Context, source string, id nhi.Digest, scratch string) (*verifiedBackup, error) {
-	if source != Newest || exists(source) {
+func (s restorer) locateBackup(ctx context.Context, source string, id nhi.Digest, scratch string) (*verifiedBackup, error) {
+	if source != Newest || hosts.Exists(source) {
 		dir, name := filepath.Dir(source), strings.TrimSuffix(filepath.Base(source), ".creto-backup")+".creto-keyring"
 		places := []string{filepath.Join(dir, name), filepath.Join(dir, "..", "keyrings", name)}
-		at := slices.IndexFunc(places, exists)
+		at := slices.IndexFunc(places, hosts.Exists)
 		if at < 0 {
 			return nil, fmt.Errorf("the backup's keyring is missing; copy it, or any later one, to %s", places[0])
 		}
@@ -113,7 +115,7 @@ func (s *Setup) locateBackup(ctx context.Context, source string, id nhi.Digest, 
 	if s.File.Backups == "" {
 		return nil, fmt.Errorf("%s has no `backups`, so setup cannot find the newest backup; name a file with --restore FILE", s.File.Path)
 	}
-	state, keyring, err := backups.FetchNewest(ctx, s.File.Backups, id, scratch)
+	state, keyring, err := remote.FetchNewest(ctx, s.File.Backups, id, scratch)
 	if err != nil {
 		return nil, err
 	}

@@ -5,228 +5,215 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
-	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 )
 
-// outcome is what a run has found and done.
-type outcome struct {
-	changes    int  // that it has made
-	kept       int  // changes from the console or CLI that differ from the file
-	incomplete bool // a part of the file is not in effect yet
-
-	sandboxesWait bool     // a sandbox host has not started its new directory
-	sandboxesDown []string // sandbox hosts
-
-	restartsConfirmed bool            // as part of a rotation
-	printed           map[string]bool // about the tenant, which a run can apply twice
-}
-
-// converge changes a running cluster.
-func (s *Setup) converge(ctx context.Context, probes []probe) error {
-	o := &outcome{printed: map[string]bool{}}
-	leader, err := s.awaitReady(ctx, probes, o)
+// converge observes a running cluster, plans, asks, applies and reports.
+func (s *Setup) converge(ctx context.Context) error {
+	leader, err := s.awaitReady(ctx)
 	if err != nil {
 		return err
 	}
-	members, err := s.planMembers(probes, leader)
+	members, err := planMembers(s.cluster, leader)
 	if err != nil {
 		return err
 	}
-	if _, err := s.settings(0); err != nil { // before any change
+	if err := s.prepare(ctx, leader); err != nil {
 		return err
 	}
-	if err := s.checkNewBucket(ctx, leader.status.GetRemoteBackup()); err != nil {
+	p, err := s.newPlan(ctx, leader, members)
+	if err != nil {
 		return err
 	}
-	if s.Finalize && s.Package == "" { // first, because the file can need the new level
-		if _, err := s.finalize(ctx, probes, o); err != nil {
-			return err
-		}
-	}
-	if err := s.applyKeysAndTenant(ctx, probes, leader, o); err != nil {
+	defer p.tenant.Close(ctx)
+	if err := s.confirmPlan(p); err != nil {
 		return err
 	}
-	if members, err = s.changeMembers(ctx, probes, members, o); err != nil {
+	if err := s.applyToLedger(ctx, p); err != nil {
 		return err
 	}
 
 	// What has changed so far needs its backup, also if a host fails.
-	hostsErr := s.changeHosts(ctx, probes, o)
+	hostsErr := s.applyToHosts(ctx, p)
 	if s.recovery.Rotation != nil && !errors.Is(hostsErr, errRotationWaits) {
 		s.Log("warning: %v. Run setup again, with the new passphrase.", errRotationWaits)
 	}
 	if ctx.Err() != nil {
-		return errors.Join(cmp.Or(hostsErr, ctx.Err()), s.oweBackup())
+		return errors.Join(cmp.Or(hostsErr, ctx.Err()), backups{s.cluster}.owe())
 	}
-	o.incomplete = o.incomplete || hostsErr != nil
-	if leader, err = s.awaitLeader(ctx, probes); err != nil {
-		return errors.Join(hostsErr, err)
+	if hostsErr != nil {
+		s.findings = append(s.findings, finding{kind: pending})
 	}
-	if err := s.saveTrust(ctx, leader); err != nil {
-		return errors.Join(hostsErr, err)
-	}
-	s.reportBuckets(ctx, probes, o)
-	s.reportArchive(leader.status.GetArchive(), o)
-	backupErr := s.backUp(ctx, leader.status.GetRemoteBackup(), o)
-	return errors.Join(hostsErr, s.report(ctx, probes, members, o), backupErr)
+	return errors.Join(hostsErr, s.finish(ctx, p.members))
 }
 
-// awaitReady returns the leader. With --ssh, it starts and updates the nodes of a cluster that is not ready.
-func (s *Setup) awaitReady(ctx context.Context, probes []probe, o *outcome) (probe, error) {
-	leader, err := s.awaitLeader(ctx, probes)
-	if err != nil && s.SSH {
-		if err := s.updateHosts(ctx, probes, o); err != nil {
-			return probe{}, err
+// awaitReady returns the leader. It has the driver start and update the nodes of a cluster that is not ready.
+func (s *Setup) awaitReady(ctx context.Context) (hosts.Probe, error) {
+	leader, cause := s.awaitLeader(ctx)
+	if cause != nil {
+		before := s.changes
+		if err := s.updateHosts(ctx); err != nil {
+			return leader, err
 		}
-		if o.changes > 0 {
-			leader, err = s.awaitLeader(ctx, probes)
+		if s.changes > before {
+			leader, cause = s.awaitLeader(ctx)
 		}
 	}
-	if err != nil {
-		return probe{}, s.explainNotReady(probes, err)
+	if cause != nil {
+		return leader, s.explainNotReady(cause)
 	}
 	return leader, nil
 }
 
-// applyKeysAndTenant applies the tenant, and takes the first step of a rotation.
-func (s *Setup) applyKeysAndTenant(ctx context.Context, probes []probe, leader probe, o *outcome) error {
-	if s.recovery.Rotation != nil {
-		if err := s.resumeRotation(ctx, probes); err != nil {
-			return err
-		}
-		return s.applyTenant(ctx, leader, o)
-	}
-	if err := s.applyTenant(ctx, leader, o); err != nil || !s.Rotate {
-		return err
-	}
-	if err := s.beginRotation(probes, o); err != nil {
-		return err
-	}
-	return s.rotateSigningKeys(ctx)
-}
-
-// changeMembers applies a plan. With --ssh, it also starts the new nodes, and returns the plan that
-// has then given them their votes.
-func (s *Setup) changeMembers(ctx context.Context, probes []probe, m *membership, o *outcome) (*membership, error) {
-	unwritten := slices.DeleteFunc(slices.Clone(m.added), func(i int) bool { return exists(s.nodeDir(i)) })
-	if err := s.checkEmptyHosts(ctx, unwritten); err != nil {
-		return nil, err
-	}
-	if err := s.applyMembers(ctx, m, o); err != nil || !s.SSH {
-		return m, err
-	}
-	leader, err := s.awaitLeader(ctx, probes)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.removeCopies(probes); err != nil {
-		return nil, err
-	}
-	if started, err := s.startJoined(ctx, probes, leader, o); err != nil || !started {
-		return m, err
-	}
-	if leader, err = s.awaitLeader(ctx, probes); err != nil {
-		return nil, err
-	}
-	s.Replace = "" // that host now has its new node
-	if m, err = s.planMembers(probes, leader); err != nil {
-		return nil, err
-	}
-	return m, s.applyMembers(ctx, m, o)
-}
-
-// changeHosts updates the hosts, and takes the steps that need all of them updated.
-func (s *Setup) changeHosts(ctx context.Context, probes []probe, o *outcome) error {
-	if err := s.changeSandboxHosts(ctx, o); err != nil { // first, because a rotation waits for every sandbox node
-		return err
-	}
-	if s.SSH { // a gateway that is still starting needs no new files
-		if err := s.awaitGateways(ctx, probes, o); err != nil {
-			return err
-		}
-	}
-	if err := s.updateHosts(ctx, probes, o); err != nil {
-		return err
-	}
-	if s.recovery.Rotation != nil {
-		if err := s.finishRotation(ctx, probes, o); err != nil {
-			return err
-		}
-	}
-	if raised, err := s.finalize(ctx, probes, o); err != nil || !raised {
-		return err
-	}
-	leader, err := s.awaitLeader(ctx, probes)
-	if err != nil {
-		return err
-	}
-	return s.applyTenant(ctx, leader, o) // parts of the file may have waited for the new level
-}
-
 // explainNotReady is for a cluster without a leader or certified time. A new setting may be what it needs.
-func (s *Setup) explainNotReady(probes []probe, cause error) error {
-	s.explainSilence(probes)
-	stale, err := s.updateNodes(probes)
-	if stale && !s.SSH {
+func (s *Setup) explainNotReady(cause error) error {
+	s.hosts.ExplainSilence()
+	needs, err := s.hosts.Needs()
+	if err != nil {
+		return errors.Join(cause, err)
+	}
+	userUpdates, err := s.hosts.Finish(needs)
+	if userUpdates {
 		cause = errors.New("the cluster is not ready; update the nodes as shown above, and run setup again")
 	}
-	if slices.ContainsFunc(probes, probe.silent) {
-		cause = fmt.Errorf("%w, and %w", ErrHostDown, cause)
+	if slices.ContainsFunc(needs, func(n hosts.Need) bool { return n.Action == hosts.Start }) {
+		cause = fmt.Errorf("%w, and %w", hosts.ErrDown, cause)
 	}
 	return errors.Join(cause, err)
 }
 
-func (s *Setup) confirm(changes []string, o *outcome) error {
-	for _, change := range changes {
-		s.Log("  %s", change)
-	}
-	if err := s.Confirm(); err != nil {
+// prepare checks the file against the cluster, and takes the steps without which there can be no plan:
+// the file can need a new feature level, and the tenant the keys of an interrupted rotation.
+func (s *Setup) prepare(ctx context.Context, leader hosts.Probe) error {
+	if err := s.hosts.CheckSettings(); err != nil {
 		return err
 	}
-	o.changes += len(changes)
+	if err := (backups{s.cluster}).checkNewBucket(ctx, leader.Status.GetRemoteBackup()); err != nil {
+		return err
+	}
+	if s.Finalize && s.Package == "" {
+		if _, err := s.finalize(ctx); err != nil {
+			return err
+		}
+	}
+	if s.recovery.Rotation != nil {
+		return rotation{s.cluster}.resume(ctx)
+	}
 	return nil
 }
 
-func (s *Setup) applyTenant(ctx context.Context, leader probe, o *outcome) error {
-	o.kept, o.incomplete = 0, false
-	printOnce := func(line string) {
-		if !o.printed[line] {
-			o.printed[line] = true
-			s.Print("%s", line)
+// applyToLedger changes the tenant, begins a rotation and changes the members.
+func (s *Setup) applyToLedger(ctx context.Context, p *plan) (err error) {
+	var passphrase string
+	if p.rotation != nil { // before any change
+		if passphrase, err = (rotation{s.cluster}).askPassphrase(); err != nil {
+			return err
 		}
 	}
-	return ApplyTenant(ctx, TenantConfig{
-		File: s.File, Recovery: s.recovery, Prices: s.prices, Cluster: s.clientOptions(leader.addr),
-		Confirm: func(changes []string) error { return s.confirm(changes, o) },
-		Print:   printOnce,
-		Kept: func(line string) {
-			o.kept++
-			printOnce(line)
-		},
-		Incomplete: func(line string) {
-			o.incomplete = true
-			printOnce(line)
-		},
-	})
-}
-
-func (s *Setup) applyMembers(ctx context.Context, m *membership, o *outcome) error {
-	if len(m.steps) == 0 {
-		return nil
-	}
-	var changes []string
-	for _, step := range m.steps {
-		changes = append(changes, step.text)
-	}
-	if err := s.confirm(changes, o); err != nil {
+	if err := s.applyTenant(ctx, p.tenant); err != nil {
 		return err
 	}
-	for _, step := range m.steps {
-		if err := step.do(ctx); err != nil {
-			what, _, _ := strings.Cut(step.text, ";")
-			return fmt.Errorf("%s: %w", what, err)
+	if p.rotation != nil {
+		if err := s.confirm(p.rotation...); err != nil {
+			return err
+		}
+		if err := (rotation{s.cluster}).begin(ctx, passphrase); err != nil {
+			return err
 		}
 	}
-	return nil
+	p.members, err = p.members.apply(ctx)
+	return err
+}
+
+func (s *Setup) applyTenant(ctx context.Context, p *tenant.Plan) error {
+	defer p.Close(ctx) // while the authority's key is still the one that opened it
+	if err := s.confirm(p.Changes...); err != nil {
+		return err
+	}
+	return p.Apply(ctx)
+}
+
+// applyToHosts updates the hosts, and takes the steps that need all of them updated.
+func (s *Setup) applyToHosts(ctx context.Context, p *plan) error {
+	if p.sandboxes != nil { // first, because a rotation waits for every sandbox node
+		found, err := p.sandboxes.apply(ctx)
+		s.findings = append(s.findings, found...)
+		if err != nil {
+			return err
+		}
+	}
+	if p.hostsErr != nil {
+		return p.hostsErr
+	}
+	if s.changes > 0 || len(p.hosts) > 0 {
+		s.hosts.Observe(ctx)
+		if err := s.hosts.AwaitGateways(ctx, false); err != nil { // one that is still starting needs no new files
+			return err
+		}
+		if err := s.updateHosts(ctx); err != nil {
+			return err
+		}
+	}
+	if s.recovery.Rotation != nil {
+		if err := (rotation{s.cluster}).finish(ctx); err != nil {
+			return err
+		}
+	}
+	if raised, err := s.finalize(ctx); err != nil || !raised {
+		return err
+	}
+	leader, err := s.awaitLeader(ctx)
+	if err != nil {
+		return err
+	}
+	rest, err := s.planTenant(ctx, leader) // parts of the file may have waited for the new level
+	if err != nil {
+		return err
+	}
+	return s.applyTenant(ctx, rest)
+}
+
+// finish observes the cluster again, stores what later runs need, and reports.
+func (s *Setup) finish(ctx context.Context, members *membership) error {
+	leader, err := s.awaitLeader(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.saveTrust(ctx, leader); err != nil {
+		return err
+	}
+	s.findings = slices.Concat(s.findings, s.tenantFindings, s.checkBuckets(ctx), s.checkArchive(leader.Status.GetArchive()))
+	backupErr := backups{s.cluster}.write(ctx, leader.Status.GetRemoteBackup())
+	if backupErr != nil {
+		s.findings = append(s.findings, finding{kind: pending})
+	}
+	needs, err := s.handOver(ctx)
+	if err == nil {
+		err = s.report(needs, members)
+	}
+	return errors.Join(err, backupErr)
+}
+
+// handOver returns what the hosts still need, and leaves that to the user.
+func (s *Setup) handOver(ctx context.Context) ([]hosts.Need, error) {
+	// Prices that wait for an admin do not come by waiting.
+	if err := s.hosts.AwaitGateways(ctx, worst(s.findings) < pending); err != nil {
+		return nil, err
+	}
+	needs, err := s.hosts.Needs()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.hosts.Finish(needs); err != nil {
+		return nil, err
+	}
+	known, err := s.hosts.Remember()
+	if err != nil || reflect.DeepEqual(known, s.hosts.Known) {
+		return needs, err
+	}
+	return needs, s.editState(func(state *tenant.State) { state.NodeSettings = known })
 }

@@ -13,6 +13,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/ops/doctor"
@@ -24,64 +26,65 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// A new or restored cluster is built in a staging directory, and saving the recovery file commits it.
+// staging builds a new or restored cluster in a directory of its own. Saving the recovery file commits it.
 // Before that, no node has had its keys, and the next run starts over. After it, that run publishes it.
-func (s *Setup) staging() string { return s.dir + ".new" }
+type staging struct{ *cluster }
 
-func (s *Setup) clearStaging() error {
+func (s staging) path() string { return s.dir + ".new" }
+
+func (s staging) clear() error {
 	if entries, _ := os.ReadDir(s.dir); len(entries) > 0 {
-		return fmt.Errorf("%s is not empty; to keep using its cluster, it needs %s; to write a new one, move it away", s.dir, s.recoveryPath)
+		return fmt.Errorf("%s is not empty; to keep using its cluster, it needs %s; to write a new one, move it away", s.dir, s.recovery.Path)
 	}
-	return os.RemoveAll(s.staging())
+	return os.RemoveAll(s.path())
 }
 
 // found makes a new cluster, unless its hosts already run one.
-func (s *Setup) found(ctx context.Context) error {
-	if err := s.clearStaging(); err != nil {
+func (s staging) found(ctx context.Context) error {
+	if err := s.clear(); err != nil {
 		return err
 	}
 	if err := s.checkHostsUnused(ctx); err != nil {
 		return err
 	}
-	if err := s.checkEmptyHosts(ctx, s.File.allHosts()); err != nil {
+	if err := s.hosts.Driver.CheckEmpty(ctx, s.File.AllHosts()); err != nil {
 		return err
 	}
-	if err := s.create(); err != nil {
-		return err
-	}
-	return s.loadKeys()
+	return s.create()
 }
 
 // checkHostsUnused refuses a host that presents the certificate of a Creto node.
-func (s *Setup) checkHostsUnused(ctx context.Context) error {
-	if s.release.name != "" { // only a port forward reaches a pod
+func (s staging) checkHostsUnused(ctx context.Context) error {
+	if !s.hosts.Driver.Direct() { // only a port forward reaches a pod
 		return nil
 	}
 	noCredentials := func(context.Context, string, ...grpc.CallOption) (*cretov1.StatusResponse, error) {
 		return nil, doctor.ErrCredentials
 	}
-	addrs := s.File.grpcAddrs()
-	for _, n := range doctor.Survey(ctx, addrs, probeTimeout, noCredentials) {
+	addrs := s.File.GRPCAddrs()
+	for _, n := range doctor.Survey(ctx, addrs, hosts.ProbeTimeout, noCredentials) {
 		if n.Certificate != nil && slices.ContainsFunc(n.Certificate.URIs, func(u *url.URL) bool { return strings.HasPrefix(u.Path, "/system/node/") }) {
 			return s.File.ErrorAt(fmt.Sprintf("hosts[%d]", slices.Index(addrs, n.Addr)),
-				"this host already runs a cluster; if setup made it, put its recovery file at %s; setup cannot take over a cluster that was deployed by hand", s.recoveryPath)
+				"this host already runs a cluster; if setup made it, put its recovery file at %s; setup cannot take over a cluster that was deployed by hand", s.recovery.Path)
 		}
 	}
 	return nil
 }
 
 // create makes a cluster's keys, node directories and recovery file.
-func (s *Setup) create() (err error) {
-	if s.recovery, err = NewRecovery(rand.Reader); err != nil {
+func (s staging) create() error {
+	data, err := recovery.NewData(rand.Reader)
+	if err != nil {
 		return err
 	}
-	if _, err := s.settings(0); err != nil { // before the prompt
+	s.recovery.Data = *data
+	if err := s.hosts.CheckSettings(); err != nil { // before the prompt
 		return err
 	}
-	if s.passphrase, err = s.Passphrase("new passphrase for "+s.recoveryPath, true); err != nil {
+	if s.recovery.Passphrase, err = s.Passphrase("new passphrase for "+s.recovery.Path, true); err != nil {
 		return err
 	}
-	made, err := datadir.Init(datadir.InitConfig{Dir: s.staging(), Nodes: s.File.nodes(), CAOnNodes: true, Admins: 2})
+	made, err := datadir.Init(datadir.InitConfig{Dir: s.path(), Nodes: s.File.Nodes(), CAOnNodes: true, Admins: 2})
 	if err != nil {
 		return err
 	}
@@ -99,74 +102,46 @@ func (s *Setup) create() (err error) {
 	r.Trust = string(history.Trust().Format())
 	r.KEK, err = os.ReadFile(filepath.Join(made.NodeDirs[0], datadir.KEKFile))
 	if err = errors.Join(err1, err2, err, s.adopt(made.NodeIDs)); err == nil {
-		err = r.Create(s.recoveryPath, s.passphrase)
+		err = r.Create()
 	}
-	if err != nil && !exists(s.recoveryPath) {
-		return errors.Join(err, os.RemoveAll(s.staging()))
+	if err != nil && !hosts.Exists(s.recovery.Path) {
+		return errors.Join(err, os.RemoveAll(s.path()))
 	} else if err != nil {
 		return err
 	}
-	s.Log("Wrote %s. Store a copy away from the hosts and the backups; nothing can replace it or its passphrase if you lose them.", s.recoveryPath)
+	s.Log("Wrote %s. Store a copy away from the hosts and the backups; nothing can replace it or its passphrase if you lose them.", s.recovery.Path)
 	return nil
 }
 
 // adopt copies the staged CA and the nodes' IDs to the recovery data, and completes the nodes.
-func (s *Setup) adopt(ids []nhi.ID) error {
+func (s staging) adopt(ids []nhi.ID) error {
 	r := s.recovery
-	ca, err := spiffe.LoadCA(filepath.Join(s.staging(), datadir.CADir), rand.Reader)
+	ca, err := spiffe.LoadCA(filepath.Join(s.path(), datadir.CADir), rand.Reader)
 	if err == nil {
 		r.CACert, r.CAKey, err = ca.PEM()
 	}
 	r.Founders, r.Voters = nil, nil
-	for i, n := range s.File.nodes() {
+	for i, n := range s.File.Nodes() {
 		r.Founders = append(r.Founders, datadir.PeerConfig{ID: ids[i], Peer: n.Peer, GRPC: n.GRPC})
 	}
 	for i := 0; i < len(ids) && err == nil; i++ {
-		err = s.completeNode(i, filepath.Join(s.staging(), nodeName(i)))
+		err = s.hosts.CompleteNode(i, filepath.Join(s.path(), hosts.NodeName(i)))
 	}
 	return err
 }
 
-// updateFiles returns the settings of host i with the gateway's key.
-func (s *Setup) updateFiles(i int) (settings, error) {
-	files, err := s.settings(i)
-	if err != nil {
-		return nil, err
-	}
-	files[datadir.GatewayKeyFile], err = keyfile.EncodePlain(s.recovery.Gateway)
-	return files, err
-}
-
-// completeNode writes updateFiles to a node's directory, or to an update.
-func (s *Setup) completeNode(i int, dir string) error {
-	files, err := s.updateFiles(i)
-	if err != nil {
-		return err
-	}
-	return files.write(dir)
-}
-
 // publish moves a committed staging directory into place, without the keys that are in the recovery
 // file. It reports whether there was one.
-func (s *Setup) publish() (bool, error) {
-	ca, err := spiffe.LoadCA(filepath.Join(s.staging(), nodeName(0), datadir.CADir), rand.Reader)
-	if err != nil || !ca.Certificate().Equal(s.ca.Certificate()) {
+func (s staging) publish() (bool, error) {
+	ca, err := spiffe.LoadCA(filepath.Join(s.path(), hosts.NodeName(0), datadir.CADir), rand.Reader)
+	if err != nil || !ca.Certificate().Equal(s.recovery.CA.Certificate()) {
 		return false, nil
 	}
 	for _, name := range []string{datadir.CADir, "admin", "admin2"} {
-		if err := os.RemoveAll(filepath.Join(s.staging(), name)); err != nil {
+		if err := os.RemoveAll(filepath.Join(s.path(), name)); err != nil {
 			return false, err
 		}
 	}
 	_ = os.Remove(s.dir) // only if it is empty
-	return true, durable.Rename(s.staging(), s.dir)
-}
-
-// saveRecovery replaces the recovery file with one that still has all its keys.
-func (s *Setup) saveRecovery() error {
-	if err := s.recovery.replace(s.recoveryPath, s.passphrase); err != nil {
-		return err
-	}
-	s.Log("Updated %s for the new nodes. Replace your stored copy.", s.recoveryPath)
-	return nil
+	return true, durable.Rename(s.path(), s.dir)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/nhi"
@@ -19,7 +20,7 @@ import (
 // Export creates dir with a directory for each admin and for the authority. Each has the key under
 // the recovery file's passphrase, a certificate for one day and a config.yaml for the CLI.
 func (s *Setup) Export(dir string) error {
-	if err := s.open(); err != nil {
+	if err := s.openRecovery(); err != nil {
 		return err
 	}
 	if err := makeNewDir(dir); err != nil {
@@ -31,7 +32,7 @@ func (s *Setup) Export(dir string) error {
 
 func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
 	dir, err1 := filepath.Abs(filepath.Join(parent, name))
-	svid, err2 := s.ca.NewSVID(spiffe.Order{Principal: s.principal(key), TTL: spiffe.DefaultTTL}, time.Now())
+	svid, err2 := s.recovery.Certify(key)
 	if err := errors.Join(err1, err2, os.Mkdir(dir, 0o700)); err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
 		config["tenant"] = key.Tenant.String()
 	}
 	text, err := yamlfile.MarshalConfig(config)
-	err = errors.Join(err, keyfile.Write(keyPath, s.passphrase, key), datadir.SaveSVID(files, svid, s.source.Bundle()),
+	err = errors.Join(err, keyfile.Write(keyPath, s.recovery.Passphrase, key), datadir.SaveSVID(files, svid, s.recovery.Source.Bundle()),
 		datadir.WriteSecret(trust, []byte(s.recovery.Trust)), datadir.WriteSecret(filepath.Join(dir, "config.yaml"), text))
 	if err == nil {
 		s.Print("export CRETO_CONFIG=%s", s.Quote(filepath.Join(dir, "config.yaml")))
@@ -51,7 +52,7 @@ func (s *Setup) exportKey(parent, name string, key keyfile.Key) error {
 }
 
 func makeNewDir(dir string) error {
-	if exists(dir) {
+	if hosts.Exists(dir) {
 		return fmt.Errorf("%s already exists; delete it, or name a new directory", dir)
 	}
 	return os.Mkdir(dir, 0o700)
@@ -59,13 +60,13 @@ func makeNewDir(dir string) error {
 
 // clientConfig returns the settings with which the CLI reaches the hosts.
 func (s *Setup) clientConfig(files spiffe.Files) map[string]string {
-	return map[string]string{"addr": strings.Join(s.File.grpcAddrs(), ","), "ca": files.Bundle, "cert": files.Cert, "key": files.Key}
+	return map[string]string{"addr": strings.Join(s.File.GRPCAddrs(), ","), "ca": files.Bundle, "cert": files.Cert, "key": files.Key}
 }
 
 // ExportMonitor creates dir with a lasting certificate that only reads the nodes' metrics and status,
 // and a config.yaml for `creto doctor`.
 func (s *Setup) ExportMonitor(dir string) error {
-	if err := s.open(); err != nil {
+	if err := s.openRecovery(); err != nil {
 		return err
 	}
 	dir, err1 := filepath.Abs(dir)
@@ -73,8 +74,8 @@ func (s *Setup) ExportMonitor(dir string) error {
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
-	principal := spiffe.SystemPrincipal(s.ca.TrustDomain(), spiffe.RoleMonitor, id)
-	svid, err := s.ca.NewSVID(spiffe.Order{Principal: principal, TTL: spiffe.MonitorTTL}, time.Now())
+	principal := spiffe.SystemPrincipal(s.recovery.CA.TrustDomain(), spiffe.RoleMonitor, id)
+	svid, err := s.recovery.CA.NewSVID(spiffe.Order{Principal: principal, TTL: spiffe.MonitorTTL}, time.Now())
 	if err != nil {
 		return err
 	}
@@ -83,7 +84,7 @@ func (s *Setup) ExportMonitor(dir string) error {
 	if err := errors.Join(err, makeNewDir(dir)); err != nil {
 		return err
 	}
-	if err := errors.Join(datadir.SaveSVID(files, svid, s.source.Bundle()), datadir.WriteSecret(config, text)); err != nil {
+	if err := errors.Join(datadir.SaveSVID(files, svid, s.recovery.Source.Bundle()), datadir.WriteSecret(config, text)); err != nil {
 		return err
 	}
 	s.Log("The certificate is valid until %s. To revoke it, add `node: {revoked_monitors: [%s]}` to %s.",

@@ -12,11 +12,11 @@ import (
 
 // finalize raises the feature level if every host supports a higher one and the user agrees. It
 // reports whether it did.
-func (s *Setup) finalize(ctx context.Context, probes []probe, o *outcome) (bool, error) {
+func (s *Setup) finalize(ctx context.Context) (bool, error) {
 	var active uint32
 	var supported []uint32
-	for _, p := range probes {
-		active, supported = max(active, p.status.GetActiveLevel()), append(supported, p.status.GetSupportedLevel())
+	for _, p := range s.hosts.Probes {
+		active, supported = max(active, p.Status.GetActiveLevel()), append(supported, p.Status.GetSupportedLevel())
 	}
 	target := slices.Min(supported)
 	if target <= active {
@@ -28,26 +28,26 @@ func (s *Setup) finalize(ctx context.Context, probes []probe, o *outcome) (bool,
 	s.Log("Every host supports feature level %d, and the cluster is at level %d. Finalizing turns on the new features.", target, active)
 	s.Log("It cannot be undone: the previous version can then no longer run a node, or restore a later backup.")
 	if s.Finalize {
-		if err := s.confirm([]string{fmt.Sprintf("finalize feature level %d", target)}, o); err != nil {
+		if err := s.confirm(fmt.Sprintf("finalize feature level %d", target)); err != nil {
 			return false, err
 		}
 	} else if s.Package == "" || !s.Offer("Finalize the upgrade now?") {
 		s.Print("The upgrade is not finalized. When you no longer need to roll back, run `creto setup %s --finalize`.", s.Quote(s.File.Path))
 		return false, nil
 	}
-	o.changes++
+	s.changes++
 	for next := active + 1; next <= target; next++ {
 		if err := s.atLeader(ctx, "a leader", func(l *leaderConn) error { return l.raiseLevel(ctx, next) }); err != nil {
 			return false, fmt.Errorf("finalize feature level %d: %w", next, err)
 		}
 	}
-	copy(probes, s.probe(ctx))
+	s.hosts.Observe(ctx)
 	s.Log("The cluster is at feature level %d.", target)
 	return true, nil
 }
 
 func (l *leaderConn) raiseLevel(ctx context.Context, level uint32) error {
-	if l.status.GetActiveLevel() >= level {
+	if l.Status.GetActiveLevel() >= level {
 		return nil
 	}
 	body, err := (&ledger.FinalizeBody{Level: level}).Encode()

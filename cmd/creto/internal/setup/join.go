@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/durable"
@@ -20,17 +21,17 @@ import (
 )
 
 // add makes a node for host i, and adds it to the cluster without a vote.
-func (s *Setup) add(ctx context.Context, i int) error {
-	return s.atLeader(ctx, "a leader", func(l *leaderConn) error {
-		if err := s.join(ctx, l, i); err != nil {
-			return fmt.Errorf("write %s: %w", s.nodeDir(i), err)
+func (m *membership) add(ctx context.Context, i int) error {
+	return m.atLeader(ctx, "a leader", func(l *leaderConn) error {
+		if err := m.join(ctx, l, i); err != nil {
+			return fmt.Errorf("write %s: %w", m.hosts.NodeDir(i), err)
 		}
-		key, _, err := keyfile.Read(filepath.Join(s.nodeDir(i), datadir.NodeKeyFile), nil)
+		key, _, err := keyfile.Read(filepath.Join(m.hosts.NodeDir(i), datadir.NodeKeyFile), nil)
 		if err != nil || l.member(key.ID) != nil {
 			return err
 		}
-		if err := l.changeMember(ctx, &ledger.MemberBody{Op: ledger.MemberAdd, Node: key.ID, Address: s.File.nodes()[i].Peer}, false); err != nil {
-			return fmt.Errorf("add the node in %s (move that directory away if it is of a removed node): %w", s.nodeDir(i), err)
+		if err := l.changeMember(ctx, &ledger.MemberBody{Op: ledger.MemberAdd, Node: key.ID, Address: m.File.Nodes()[i].Peer}, false); err != nil {
+			return fmt.Errorf("add the node in %s (move that directory away if it is of a removed node): %w", m.hosts.NodeDir(i), err)
 		}
 		return nil
 	})
@@ -48,20 +49,20 @@ func (l *leaderConn) joinToken(ctx context.Context, role registry.Role) (string,
 }
 
 // join registers a node for host i and writes its directory, unless an interrupted run has.
-func (s *Setup) join(ctx context.Context, l *leaderConn, i int) error {
-	if exists(s.nodeDir(i)) {
+func (m *membership) join(ctx context.Context, l *leaderConn, i int) error {
+	if hosts.Exists(m.hosts.NodeDir(i)) {
 		return nil
 	}
 	token, err := l.joinToken(ctx, registry.RoleVoter)
 	if err != nil {
 		return err
 	}
-	n, dir := s.File.nodes()[i], s.nodeDir(i)+".new"
+	n, dir := m.File.Nodes()[i], m.hosts.NodeDir(i)+".new"
 	if err := os.RemoveAll(dir); err != nil { // its node never became a member
 		return err
 	}
 	listen := datadir.ListenConfig{Peer: n.Peer, GRPC: n.GRPC}
-	if _, err := node.JoinCluster(ctx, node.JoinConfig{Addr: s.release.reach(l.addr), Token: token, Bundle: s.recovery.trustedCAs(), Dir: dir, Node: datadir.Config{Listen: listen}}); err != nil {
+	if _, err := node.JoinCluster(ctx, node.JoinConfig{Addr: m.hosts.Driver.Address(l.Addr), Token: token, Bundle: m.recovery.TrustedCAs(), Dir: dir, Node: datadir.Config{Listen: listen}}); err != nil {
 		return err
 	}
 	// node.yaml will list only the founders, so the other members go to the address book.
@@ -74,8 +75,8 @@ func (s *Setup) join(ctx context.Context, l *leaderConn, i int) error {
 		addresses[p.ID] = p.GRPC
 	}
 	book, err := json.Marshal(addresses)
-	if err := errors.Join(err, durable.Replace(filepath.Join(dir, datadir.BookFile), book, 0o600), s.completeNode(i, dir)); err != nil {
+	if err := errors.Join(err, durable.Replace(filepath.Join(dir, datadir.BookFile), book, 0o600), m.hosts.CompleteNode(i, dir)); err != nil {
 		return err
 	}
-	return durable.Rename(dir, s.nodeDir(i))
+	return durable.Rename(dir, m.hosts.NodeDir(i))
 }

@@ -3,10 +3,8 @@
 package setup
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 )
@@ -36,17 +34,4 @@ func TestKubernetesSecrets(t *testing.T) {
 	s.must(os.WriteFile(forwarder, []byte("#!/bin/sh\necho 'Forwarding from 127.0.0.1:"+strings.Split(s.host(0), ":")[1]+" -> 7401'\n"), 0o700))
 	s.run("no node answers")
 	manifests("kubernetes/a-settings.json")
-}
-
-// The file is also the chart's values, whose schema refuses unknown keys.
-func TestChartAcceptsEveryKey(t *testing.T) {
-	var schema struct{ Properties map[string]any }
-	if err := json.Unmarshal(orPanic(os.ReadFile("../../../../deploy/helm/creto/values.schema.json")), &schema); err != nil {
-		t.Fatal(err)
-	}
-	for field := range reflect.TypeFor[File]().Fields() {
-		if key := field.Tag.Get("yaml"); key != "" && key != "-" && schema.Properties[key] == nil {
-			t.Errorf("the chart's schema lacks %s", key)
-		}
-	}
 }

@@ -4,14 +4,15 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -19,71 +20,145 @@ import (
 // membership is the work that makes the file's hosts the cluster's voters. A voter is removed only
 // after its successor has a vote, so a mistake in hosts costs no node.
 type membership struct {
-	*Setup
-	steps []plannedStep
-	added []int // the hosts that get a new node in this run
+	*cluster
+	steps     steps
+	later     steps // once every new node runs
+	added     []int // the hosts that get a new node in this run
+	unstarted []int // those, and the hosts whose new node from an earlier run is still here
+	stopped   bool  // a host has its new node, which does not run
 	// leaving are the voters that the file does not list, and that stay until a later run.
 	leaving []*cretov1.Member
 }
 
-func (m *membership) plan(do func(context.Context) error, format string, args ...any) {
-	m.steps = append(m.steps, plannedStep{fmt.Sprintf(format, args...), do})
-}
-
-func (s *Setup) planMembers(probes []probe, leader probe) (*membership, error) {
-	m, byHost := &membership{Setup: s}, make([]*cretov1.Member, len(probes))
+func planMembers(c *cluster, leader hosts.Probe) (*membership, error) {
+	m := &membership{cluster: c}
+	probes := c.hosts.Probes
+	byHost := make([]*cretov1.Member, len(probes))
 	voters := 0
-	for _, member := range leader.status.GetMembers() {
+	for _, member := range leader.Status.GetMembers() {
 		if member.GetVoter() {
 			voters++
 		}
-		switch i := s.File.hostAt(member.GetRaftAddr()); {
+		switch i := c.File.HostAt(member.GetRaftAddr()); {
 		case i >= 0:
 			byHost[i] = member
 		case member.GetVoter():
 			m.leaving = append(m.leaving, member)
 		default:
-			m.planRemoval(member)
+			m.planRemoval(&m.steps, member)
 		}
 	}
 	if voters > len(probes)+1 { // an interrupted replacement leaves one more
-		return nil, s.File.ErrorAt("hosts", "the node at %s is missing, and setup does not shrink a cluster; list it again, or run `creto cluster remove %s` with the keys from --export",
+		return nil, c.File.ErrorAt("hosts", "the node at %s is missing, and setup does not shrink a cluster; list it again, or run `creto cluster remove %s` with the keys from --export",
 			m.leaving[0].GetRaftAddr(), m.leaving[0].GetNodeId())
 	}
-	if err := m.planWiped(probes, byHost); err != nil {
+	if err := m.planWiped(byHost); err != nil {
 		return nil, err
 	}
 	var learners []int
 	for i, member := range byHost {
 		if member == nil {
 			m.added = append(m.added, i)
-			m.plan(func(ctx context.Context) error { return m.add(ctx, i) }, "add %s at %s", s.dirs.names[i], s.File.Hosts[i])
-		} else if !member.GetVoter() {
+			m.steps.add(func(ctx context.Context) error { return m.add(ctx, i) }, "add %s at %s", filepath.Base(c.hosts.NodeDir(i)), c.File.Hosts[i])
+		}
+		if !member.GetVoter() {
 			learners = append(learners, i)
+		}
+		switch waits := !member.GetVoter() && !probes[i].Answered(); {
+		case member == nil, waits && c.hosts.HasDir(i):
+			m.unstarted = append(m.unstarted, i)
+		case waits:
+			m.stopped = true
 		}
 	}
 	// Two voters tolerate no failure and have two nodes that can fail, so all new nodes must run first.
-	if len(m.added) > 0 || slices.ContainsFunc(learners, func(i int) bool { return !probes[i].answered() }) {
+	if len(m.added) > 0 || slices.ContainsFunc(learners, func(i int) bool { return !probes[i].Answered() }) {
+		m.later, _ = m.planVotes(learners, byHost, voters)
 		return m, nil
 	}
+	votes, staying := m.planVotes(learners, byHost, voters)
+	m.steps = append(m.steps, votes...)
+	m.leaving = staying
+	return m, nil
+}
+
+// planVotes promotes each learner, and removes a leaving voter whenever there is one too many. It also
+// returns the leaving voters that stay.
+func (m *membership) planVotes(learners []int, byHost []*cretov1.Member, voters int) (list steps, staying []*cretov1.Member) {
+	staying = m.leaving
 	removeSurplus := func() {
-		if voters > len(probes) {
-			m.planRemoval(m.leaving[0])
-			m.leaving, voters = m.leaving[1:], voters-1
+		if voters > len(byHost) {
+			m.planRemoval(&list, staying[0])
+			staying = staying[1:]
+			voters--
 		}
 	}
 	removeSurplus()
 	for _, i := range learners {
-		m.plan(func(ctx context.Context) error { return m.promote(ctx, byHost[i]) }, "promote %s to a voter", s.dirs.names[i])
+		list.add(func(ctx context.Context) error { return m.promote(ctx, byHost[i]) }, "promote %s to a voter", filepath.Base(m.hosts.NodeDir(i)))
 		voters++
 		removeSurplus()
 	}
-	return m, nil
+	return list, staying
 }
 
-func (m *membership) planRemoval(member *cretov1.Member) {
+// lines returns the lines of the plan. They include the later steps if the driver starts the new nodes.
+func (m *membership) lines() []string {
+	start := m.hosts.Driver.PlanStart(m.unstarted)
+	if start.Apply == nil {
+		return m.steps.texts()
+	}
+	return slices.Concat(m.steps.texts(), start.Changes, m.later.texts())
+}
+
+// apply takes the steps. If the driver then starts the new nodes, it returns the plan that has given
+// them their votes, and otherwise m.
+func (m *membership) apply(ctx context.Context) (*membership, error) {
+	// This comes before keys are made for these hosts, so that a mistake leaves nothing behind.
+	if err := m.hosts.Driver.CheckEmpty(ctx, slices.DeleteFunc(slices.Clone(m.added), m.hosts.HasDir)); err != nil {
+		return nil, err
+	}
+	if err := m.take(ctx, m.steps); err != nil || len(m.later) == 0 {
+		return m, err
+	}
+	if started, err := m.startJoined(ctx); err != nil || !started {
+		return m, err
+	}
+	leader, err := m.awaitLeader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m.Replace = "" // that host now has its new node
+	next, err := planMembers(m.cluster, leader)
+	if err != nil {
+		return nil, err
+	}
+	return next, m.take(ctx, next.steps)
+}
+
+// startJoined has the driver start the members that have no vote yet, and reports whether it did.
+func (m *membership) startJoined(ctx context.Context) (bool, error) {
+	before := m.changes
+	if start := m.hosts.Driver.PlanStart(m.unstarted); start.Apply != nil {
+		if err := m.confirm(start.Changes...); err != nil {
+			return false, err
+		}
+		if err := start.Apply(ctx); err != nil {
+			return false, err
+		}
+	}
+	if m.stopped { // an earlier run has copied a node that then did not start
+		m.hosts.Observe(ctx)
+		if err := m.updateHosts(ctx); err != nil {
+			return false, err
+		}
+	}
+	return m.changes > before, nil
+}
+
+func (m *membership) planRemoval(list *steps, member *cretov1.Member) {
 	// A node refuses to leave fewer than three voters without force.
-	m.plan(func(ctx context.Context) error {
+	list.add(func(ctx context.Context) error {
 		if err := m.drain(ctx, member); err != nil {
 			return err
 		}
@@ -98,14 +173,14 @@ func (m *membership) planRemoval(member *cretov1.Member) {
 // drain lets the calls of a node finish before its removal, if it serves any.
 func (m *membership) drain(ctx context.Context, member *cretov1.Member) error {
 	addr := member.GetGrpcAddr()
-	if p := m.probeAll(ctx, addr)[0]; p.status.GetNodeId() != member.GetNodeId() || p.status.GetLeaderId() == "" {
+	if p := m.hosts.Probe(ctx, addr)[0]; p.Status.GetNodeId() != member.GetNodeId() || p.Status.GetLeaderId() == "" {
 		return nil
 	}
-	wait, delay := m.File.Drain.wait(), m.File.Drain.delay()
+	wait, delay := m.File.Drain.Times()
 	m.Log("Draining the node at %s. Its running calls have %v to finish.", member.GetRaftAddr(), wait)
-	ctx, cancel := context.WithTimeout(ctx, delay+wait+waitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, delay+wait+hosts.WaitTimeout)
 	defer cancel()
-	client, err := creto.Dial(ctx, m.clientOptions(addr))
+	client, err := creto.Dial(ctx, m.hosts.ClientOptions(addr))
 	if err != nil {
 		return err
 	}
@@ -121,7 +196,7 @@ func (m *membership) drain(ctx context.Context, member *cretov1.Member) error {
 }
 
 // planWiped removes the node of the host in Config.Replace, so that a new one can have its address.
-func (m *membership) planWiped(probes []probe, byHost []*cretov1.Member) error {
+func (m *membership) planWiped(byHost []*cretov1.Member) error {
 	if m.Replace == "" {
 		return nil
 	}
@@ -131,16 +206,16 @@ func (m *membership) planWiped(probes []probe, byHost []*cretov1.Member) error {
 		return nil
 	case i < 0:
 		return m.File.ErrorAt("hosts", "--replace names %s, which is not in this list; to replace a host with another, edit the list and omit the flag", m.Replace)
-	case probes[i].answered():
+	case m.hosts.Probes[i].Answered():
 		return fmt.Errorf("the node at %s runs; --replace is for a host that has lost its node's directory", m.Replace)
 	case byHost[i] == nil:
 		return nil // an interrupted run has removed it
 	}
 	old := byHost[i]
 	byHost[i] = nil
-	m.plan(func(ctx context.Context) error {
+	m.steps.add(func(ctx context.Context) error {
 		// The directory goes first, or a run after an interruption would take it for the new node's.
-		if dir := m.nodeDir(i); exists(dir) {
+		if dir := m.hosts.NodeDir(i); hosts.Exists(dir) {
 			if err := os.Rename(dir, dir+".removed-"+old.GetNodeId()); err != nil {
 				return err
 			}
@@ -172,7 +247,7 @@ func (m *membership) remove(ctx context.Context, member *cretov1.Member, force b
 		switch {
 		case l.member(id) == nil:
 			return nil
-		case l.status.GetNodeId() != member.GetNodeId():
+		case l.Status.GetNodeId() != member.GetNodeId():
 			return l.changeMember(ctx, &ledger.MemberBody{Op: ledger.MemberRemove, Node: id}, force)
 		}
 		if _, err := cretov1.NewClusterServiceClient(l.client).TransferLeadership(ctx, &cretov1.TransferLeadershipRequest{}); err != nil {
@@ -187,72 +262,4 @@ func (m *membership) remove(ctx context.Context, member *cretov1.Member, force b
 		return fmt.Errorf("it has no vote, but its keys are not revoked; run `creto cluster remove %s` with the keys from --export: %w", id, err)
 	}
 	return nil
-}
-
-// revokeNode ends the identity of a node that is no member. Until then, the nodes accept it as a peer.
-func (s *Setup) revokeNode(ctx context.Context, id nhi.ID) error {
-	return s.atLeader(ctx, "a leader", func(l *leaderConn) error {
-		r, err := cretov1.NewIdentityServiceClient(l.client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: make([]byte, len(id)), Id: id[:]})
-		if err != nil || r.GetIdentity().GetStatus() == registry.Revoked.String() {
-			return err
-		}
-		return l.submit(ctx, s.recovery.Admins[0], ledger.KindNodeRemove, &ledger.NodeRemoveBody{ID: id})
-	})
-}
-
-// leaderConn is a connection to the leader as the first admin.
-type leaderConn struct {
-	probe
-	client *creto.Client
-	admin  *creto.Agent
-}
-
-// atLeader calls do with the current leader, and repeats that while the cluster is unavailable.
-func (s *Setup) atLeader(ctx context.Context, what string, do func(*leaderConn) error) error {
-	return s.await(ctx, what, creto.Unavailable, func() error {
-		leader, ok := s.findLeader(ctx, s.probe(ctx))
-		if !ok {
-			return status.Error(codes.Unavailable, errNoLeader.Error())
-		}
-		client, err := creto.Dial(ctx, s.clientOptions(leader.addr))
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		admin, err := creto.Connect(ctx, creto.AgentConfig{Client: client, Signer: s.adminKey, ID: s.recovery.Admins[0].ID})
-		if err != nil {
-			return err
-		}
-		return do(&leaderConn{leader, client, admin})
-	})
-}
-
-// member returns nil for a node that is none.
-func (l *leaderConn) member(id nhi.ID) *cretov1.Member {
-	for _, m := range l.status.GetMembers() {
-		if m.GetNodeId() == id.String() {
-			return m
-		}
-	}
-	return nil
-}
-
-func (l *leaderConn) changeMember(ctx context.Context, change *ledger.MemberBody, force bool) error {
-	body, err := change.Encode()
-	if err != nil {
-		return err
-	}
-	signed, err := l.admin.Sign(ledger.KindMember, body)
-	if err != nil {
-		return err
-	}
-	answer, err := cretov1.NewClusterServiceClient(l.client).ChangeMember(ctx, &cretov1.ChangeMemberRequest{Envelope: signed.Message(), Force: force})
-	if err != nil {
-		return err
-	}
-	result, err := creto.ResultOf(answer.GetResult(), "")
-	if err != nil {
-		return err
-	}
-	return result.Err()
 }

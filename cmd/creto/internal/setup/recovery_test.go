@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -44,7 +45,7 @@ func TestReplaceWipedHost(t *testing.T) {
 	s.run(succeeds)
 	var stop func()
 	for i := range 3 {
-		stop = s.start(nodeName(i), i)
+		stop = s.start(hosts.NodeName(i), i)
 	}
 	s.run(succeeds)
 	replace := func(setup *Setup, ctx context.Context) error {
@@ -63,7 +64,7 @@ func TestReplaceWipedHost(t *testing.T) {
 	s.must(os.Remove(s.path("cluster/elsewhere/keys/gateway.key")))
 	s.start("elsewhere", 2)
 	s.run("serves no calls: .*gateway.key", "error: a host is down: "+s.host(2))
-	if !exists(s.path("cluster/update/node3/keys/gateway.key")) {
+	if !hosts.Exists(s.path("cluster/update/node3/keys/gateway.key")) {
 		t.Error("the update lacks the gateway's key")
 	}
 

@@ -1,108 +1,113 @@
 package setup
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"google.golang.org/grpc/status"
-
-	"github.com/creto-systems/creto/internal/lib/ctxtime"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 )
 
-// gatewayTimeout is how long a gateway may take to start after its node or its tenant.
-const gatewayTimeout = 20 * time.Second
-
-func (s *Setup) reportArchive(st *cretov1.ArchiveStatus, o *outcome) {
-	switch {
-	case st.GetMissingObjects() > 0:
-		s.Print("Objects missing from the archive: %d. See `creto doctor`.", st.GetMissingObjects())
-	case st.GetError() != "":
-		s.Print("The archive fails: %s", st.GetError())
-	default:
-		return
-	}
-	o.incomplete = true
+// A finding is a way in which the cluster is not known to match the file. The check that makes one
+// also explains it to the user.
+type finding struct {
+	kind findingKind
+	host string // that is down
 }
 
-// report says how the hosts differ from the file. It fails if one that should serve calls does not.
-func (s *Setup) report(ctx context.Context, probes []probe, m *membership, o *outcome) error {
-	if err := s.awaitGateways(ctx, probes, o); err != nil {
-		return err
+// findingKind is ordered by severity.
+type findingKind int
+
+const (
+	matches   findingKind = iota
+	kept                  // a change from the console or CLI, which stays
+	unchecked             // setup could not look
+	pending               // a part of the file is not in effect yet
+	down                  // a host that should serve calls does not
+)
+
+func worst(findings []finding) (kind findingKind) {
+	for _, f := range findings {
+		kind = max(kind, f.kind)
 	}
-	stale, err := s.updateNodes(probes)
-	if err != nil {
-		return err
+	return kind
+}
+
+// findingOf returns what a host's need means for the result of the run.
+func findingOf(n hosts.Need, host string) finding {
+	switch {
+	case n.Health == hosts.Down:
+		return finding{down, host}
+	case n.Action != hosts.None || n.Health == hosts.Unpriced:
+		return finding{kind: pending}
+	case n.Health == hosts.Unchecked:
+		return finding{kind: unchecked}
 	}
+	return finding{kind: matches}
+}
+
+// report prints the result, and changes nothing. It fails if a host that should serve calls does not.
+func (s *Setup) report(needs []hosts.Need, m *membership) error {
+	findings := slices.Clone(s.findings)
 	var silent []int
-	var copies []string
-	down := o.sandboxesDown
-	for i, p := range probes {
-		host := s.File.Hosts[i]
-		if p.silent() {
-			silent = append(silent, i)
-		} else if exists(s.firstStart(i)) { // it runs from a copy
-			copies = append(copies, s.Quote(s.nodeDir(i)))
+	for _, n := range needs {
+		if n.Action == hosts.Start {
+			silent = append(silent, n.Host)
 		}
-		switch problem := p.gatewayProblem(); {
-		case slices.Contains(m.added, i):
-		case p.silent():
-			down = append(down, host)
-			s.Log("%s does not answer: %s", host, status.Convert(p.err).Message())
-		case problem != "":
-			down = append(down, host)
-			s.Log("%s serves no calls: %s", host, problem)
-		case slices.ContainsFunc(p.status.GetGateways(), lacksPrices):
-			o.incomplete = true
-			s.Log("The gateway on %s has no prices yet.", host)
-		case !p.reportsGateways():
-			s.Log("The gateways on %s were not checked, because it runs an older version.", host)
+		if slices.Contains(m.added, n.Host) { // it cannot run yet
+			findings = append(findings, finding{kind: pending})
+			continue
 		}
-	}
-	if len(copies) > 0 {
-		s.Log("The hosts have their nodes' keys. Delete the unencrypted copies here: rm -r %s", strings.Join(copies, " "))
+		if n.Why != "" {
+			s.Log("%s", n.Why)
+		}
+		findings = append(findings, findingOf(n, s.File.Hosts[n.Host]))
 	}
 	for _, member := range m.leaving {
 		s.Log("The node at %s stays a voter until its replacement runs.", member.GetRaftAddr())
+		findings = append(findings, finding{kind: pending})
 	}
-	if len(silent) > 0 && !s.SSH {
-		s.printStart(silent)
+	if len(silent) > 0 {
+		s.hosts.Driver.ExplainStart(silent)
 	}
 	if len(silent) > len(m.added) {
 		s.Print("If a host is lost, write another in its place in `hosts`. If only its disk is, run setup with --replace HOST.")
 	}
-	if o.changes == 0 && !o.incomplete && !o.sandboxesWait && !stale && len(down) == 0 && len(m.leaving) == 0 {
-		s.explainMatch(o.kept)
+	if s.changes == 0 {
+		s.explainNoChange(worst(findings))
 	}
 	s.printURLs()
-	if len(down) > 0 {
-		return fmt.Errorf("%w: %s", ErrHostDown, strings.Join(down, ", "))
+	var downHosts []string
+	for _, f := range findings {
+		if f.kind == down {
+			downHosts = append(downHosts, f.host)
+		}
+	}
+	if len(downHosts) > 0 {
+		return fmt.Errorf("%w: %s", hosts.ErrDown, strings.Join(downHosts, ", "))
 	}
 	return nil
 }
 
-func (s *Setup) explainMatch(kept int) {
-	if kept == 0 {
+func (s *Setup) explainNoChange(kind findingKind) {
+	switch kind {
+	case matches:
 		s.Log("Nothing to do: the cluster matches %s.", s.File.Path)
-		return
+	case kept:
+		s.Log("Nothing to do. The cluster differs from %s in the changes above, which setup keeps.", s.File.Path)
+	case unchecked:
+		s.Log("Nothing to do. Parts of %s were not checked, as shown above.", s.File.Path)
 	}
-	s.Log("Nothing to do. The cluster differs from %s in the changes above, which setup keeps.", s.File.Path)
 }
 
-// awaitGateways gives the gateways of the running nodes time to start, and updates their probes.
-func (s *Setup) awaitGateways(ctx context.Context, probes []probe, o *outcome) error {
-	for i, start := 0, time.Now(); i < len(probes) && time.Since(start) < gatewayTimeout; {
-		if p := probes[i]; p.gatewayProblem() == "" && (o.incomplete || !slices.ContainsFunc(p.status.GetGateways(), lacksPrices)) {
-			i++
-			continue
-		}
-		if err := ctxtime.Sleep(ctx, 250*time.Millisecond); err != nil {
-			return err
-		}
-		probes[i] = s.probeAll(ctx, probes[i].addr)[0]
+// printURLs lists what people and their clients connect to.
+func (s *Setup) printURLs() {
+	if len(s.File.Providers) == 0 {
+		s.Print("The cluster has no provider: coding agents keep their own logins, and spend is not measured.")
+	} else {
+		s.Print("Inference gateway: %s/inference/v1", s.File.URL)
 	}
-	return nil
+	for _, server := range s.File.MCPServers {
+		s.Print("MCP gateway: %s/mcp/%s", s.File.URL, server.Name)
+	}
 }

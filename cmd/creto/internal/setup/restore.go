@@ -2,7 +2,6 @@ package setup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/internal/lib/durable"
@@ -22,37 +23,30 @@ import (
 // Restore writes the directories of a new cluster that has a backup's state, with all agents stopped.
 // source is a file or [Newest]. A keyring with the file's name must be beside it, or in ../keyrings.
 func (s *Setup) Restore(ctx context.Context, source string) error {
-	return s.withHosts(ctx, func() error { return s.restore(ctx, source) })
-}
-
-func (s *Setup) restore(ctx context.Context, source string) error {
-	if err := cmp.Or(s.open(), s.loadPrices(ctx)); err != nil {
-		return err
-	}
-	resumed, err := s.publish()
-	if err != nil {
-		return err
-	}
-	if !resumed {
-		if err := s.writeRestored(ctx, source); err != nil {
+	return s.withHosts(ctx, func(ctx context.Context) error {
+		if err := s.openRecovery(); err != nil {
 			return err
 		}
-	}
-	if err := s.findNodeDirs(); err != nil {
-		return err
-	}
-	if s.SSH {
-		return s.reach(ctx)
-	}
-	s.explainStart()
-	return nil
+		resumed, err := staging{s.cluster}.publish()
+		if err == nil && !resumed {
+			err = restorer{s.cluster}.write(ctx, source)
+		}
+		if err != nil {
+			return err
+		}
+		return s.start(ctx, true)
+	})
 }
 
-func (s *Setup) writeRestored(ctx context.Context, source string) error {
+// restorer turns a backup into the directories of new nodes.
+type restorer struct{ *cluster }
+
+func (s restorer) write(ctx context.Context, source string) error {
+	staged := staging(s)
 	if entries, _ := os.ReadDir(s.dir); len(entries) > 0 {
 		return fmt.Errorf("%s has the old cluster's files; stop its nodes, and move it away; to continue a restore that has written it, run setup without --restore", s.dir)
 	}
-	if err := s.checkEmptyHosts(ctx, s.File.allHosts()); err != nil {
+	if err := s.hosts.Driver.CheckEmpty(ctx, s.File.AllHosts()); err != nil {
 		return err
 	}
 	scratch, err := os.MkdirTemp(filepath.Dir(s.dir), ".creto-restore-")
@@ -66,29 +60,29 @@ func (s *Setup) writeRestored(ctx context.Context, source string) error {
 	}
 	if b.doubt != "" {
 		s.Log("%s", b.doubt)
-		if err := s.confirm([]string{"restore " + b.name}, new(outcome)); err != nil {
+		if err := s.confirm("restore " + b.name); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(s.clearStaging(), s.keepRecoveryIfRunning(ctx)); err != nil {
+	if err := errors.Join(staged.clear(), s.keepRecoveryIfRunning(ctx)); err != nil {
 		return err
 	}
-	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: s.staging(), Nodes: s.File.nodes(), Archive: s.File.Archive, Trust: b.trust}, scratch)
+	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: staged.path(), Nodes: s.File.Nodes(), Archive: s.File.Archive, Trust: b.trust}, scratch)
 	if err == nil {
 		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
 		s.recovery.Restored = true
 		if len(s.recovery.Retired) > 0 { // the backup can have any of those keys
-			s.recovery.Rotation = &Rotation{KEKs: b.retiredKEKs}
+			s.recovery.Rotation = &recovery.Rotation{KEKs: b.retiredKEKs}
 		}
-		err = s.adopt(made.NodeIDs)
+		err = staged.adopt(made.NodeIDs)
 	}
 	if err != nil {
-		return errors.Join(err, os.RemoveAll(s.staging()))
+		return errors.Join(err, os.RemoveAll(staged.path()))
 	}
-	if err := errors.Join(s.saveRecovery(), s.loadKeys()); err != nil {
+	if err := s.saveRecovery(); err != nil {
 		return err
 	}
-	if _, err := s.publish(); err != nil {
+	if _, err := staged.publish(); err != nil {
 		return err
 	}
 	s.Log("Restored %s, %s. Later events are lost. Agents stay stopped until you have worked through %s.",
@@ -101,28 +95,28 @@ func (s *Setup) writeRestored(ctx context.Context, source string) error {
 
 // keepRecoveryIfRunning copies the recovery file if the old cluster still works, because the restore
 // replaces the CA by which setup reaches it.
-func (s *Setup) keepRecoveryIfRunning(ctx context.Context) error {
-	if s.release.name != "" { // only a port forward reaches a pod
+func (s restorer) keepRecoveryIfRunning(ctx context.Context) error {
+	if !s.hosts.Driver.Direct() { // only a port forward reaches a pod
 		return nil
 	}
-	leader, runs := s.findLeader(ctx, nil)
+	leader, runs := s.hosts.FindLeader(ctx, nil)
 	if !runs {
 		return nil
 	}
-	data, err := datadir.ReadFile(s.recoveryPath, passphrase.MaxFileBytes)
+	data, err := datadir.ReadFile(s.recovery.Path, passphrase.MaxFileBytes)
 	if err != nil {
 		return err
 	}
-	kept := s.recoveryPath + "." + time.Now().UTC().Format("20060102T150405Z")
+	kept := s.recovery.Path + "." + time.Now().UTC().Format("20060102T150405Z")
 	s.Log("warning: the old cluster still runs at %s. Stop it before you start the new nodes, which use the same buckets and send mail. "+
-		"To keep it instead, replace %s with %s. To test a backup, use --test-restore.", leader.addr, s.recoveryPath, kept)
+		"To keep it instead, replace %s with %s. To test a backup, use --test-restore.", leader.Addr, s.recovery.Path, kept)
 	return durable.ReplaceAndSync(kept, data, 0o600)
 }
 
 // TestRestore restores a backup into a temporary directory, reports its age and deletes it. It starts
 // no node, and reads nothing but the backup and the key-encryption keys.
 func (s *Setup) TestRestore(ctx context.Context, source string) error {
-	if err := s.open(); err != nil {
+	if err := s.openRecovery(); err != nil {
 		return err
 	}
 	scratch, err := os.MkdirTemp("", "creto-test-restore-")
@@ -130,14 +124,15 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 		return err
 	}
 	defer os.RemoveAll(scratch)
-	b, err := s.openBackup(ctx, source, scratch)
+	r := restorer{s.cluster}
+	b, err := r.openBackup(ctx, source, scratch)
 	if err != nil {
 		return err
 	}
 	if b.doubt != "" {
 		s.Log("note: %s", b.doubt)
 	}
-	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: filepath.Join(scratch, "cluster"), Nodes: s.File.nodes()[:1]}, scratch)
+	made, err := r.restoreInto(b, offline.RestoreConfig{Dir: filepath.Join(scratch, "cluster"), Nodes: s.File.Nodes()[:1]}, scratch)
 	if err != nil {
 		return err
 	}
@@ -153,19 +148,19 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 }
 
 // restoreInto writes nodes that are ready to start. c names their directory and addresses.
-func (s *Setup) restoreInto(b *verifiedBackup, c offline.RestoreConfig, scratch string) (*offline.RestoreResult, error) {
+func (s restorer) restoreInto(b *verifiedBackup, c offline.RestoreConfig, scratch string) (*offline.RestoreResult, error) {
 	// The restore reads the key-encryption keys from files laid out as in a node.
 	r, keys := s.recovery, filepath.Join(scratch, "keys")
-	files := settings{}
-	list, err := (&datadir.Config{KEKs: append(files.addKEKs(r.KEK, b.retiredKEKs), s.File.Node.KEKs...)}).YAML()
+	files := hosts.Settings{}
+	list, err := (&datadir.Config{KEKs: append(files.AddKEKs(r.KEK, b.retiredKEKs), s.File.Node.KEKs...)}).YAML()
 	files[datadir.ConfigFile] = list
-	if err := errors.Join(err, files.write(keys)); err != nil {
+	if err := errors.Join(err, files.Write(keys)); err != nil {
 		return nil, err
 	}
 	c.Backup, c.Keyring, c.KEKs, c.CAOnNodes, c.StopAgents = b.state, b.keyring, filepath.Join(keys, datadir.ConfigFile), true, true
 	made, err := offline.PrepareRestore(c)
-	if errors.Is(err, keyring.ErrNoKEK) && s.File.ownsKEK() {
-		return nil, fmt.Errorf("%s lacks the key-encryption key of %s; use a copy from after the last rotation", s.recoveryPath, b.name)
+	if errors.Is(err, keyring.ErrNoKEK) && s.File.OwnsKEK() {
+		return nil, fmt.Errorf("%s lacks the key-encryption key of %s; use a copy from after the last rotation", s.recovery.Path, b.name)
 	} else if err != nil {
 		return nil, err
 	}
@@ -174,12 +169,12 @@ func (s *Setup) restoreInto(b *verifiedBackup, c offline.RestoreConfig, scratch 
 		return nil, err
 	}
 	// Only the key from the backup's time counts. Any other is refused before anything is written.
-	for _, key := range r.keysOf(r.Admins[0]) {
+	for _, key := range r.KeysOf(r.Admins[0]) {
 		if err = finishRestore(c.Dir, statement, key); !errors.Is(err, ledger.ErrContinuation) {
 			return made, err
 		}
 	}
-	return nil, fmt.Errorf("%s accepts no admin key in %s; use a copy from after the last rotation: %w", b.name, s.recoveryPath, err)
+	return nil, fmt.Errorf("%s accepts no admin key in %s; use a copy from after the last rotation: %w", b.name, s.recovery.Path, err)
 }
 
 func finishRestore(dir string, statement []byte, admin keyfile.Key) error {

@@ -2,17 +2,17 @@ package setup
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
-	"github.com/creto-systems/creto/nhi/keyfile"
-	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 )
 
-// A rotation first writes all new keys to the recovery file, so no interruption can lose one. Every
+// rotation replaces the recovery file's keys.
+//
+// It first writes all new keys to the recovery file, so no interruption can lose one. Every
 // later run then moves the cluster to the file's keys, as does the first run after a restore:
 //
 //  1. The ledger gets the new signing keys. Only the gateway's old key stays valid.
@@ -21,99 +21,49 @@ import (
 //  4. The nodes trust the new CA. After a question, they get their certificates from it.
 //  5. The nodes restart without the old key-encryption key, which also renews their connections.
 //  6. The old CA is retired. That closes the connections that use it, and none is left.
+type rotation struct{ *cluster }
 
-// RetiredKeys are those that one rotation replaced. Backups from before it need them.
-type RetiredKeys struct {
-	Signing []keyfile.Key `json:"signing"`
-	KEK     []byte        `json:"kek,omitempty"`
-}
-
-// Rotation is what the cluster still needs of the old keys.
-type Rotation struct {
-	KEKs [][]byte `json:"keks,omitempty"`
-	// The old CA. There is none after a restore, which makes a new one.
-	CACert []byte `json:"ca_cert,omitempty"`
-	CAKey  []byte `json:"ca_key,omitempty"`
-	// These say that every node trusts the new CA, and that it has a certificate from it.
-	CAAdded  bool `json:"ca_added,omitempty"`
-	CAActive bool `json:"ca_active,omitempty"`
-}
-
-// keysOf returns all keys that an identity has had, newest first.
-func (r *Recovery) keysOf(current keyfile.Key) []keyfile.Key {
-	keys := []keyfile.Key{current}
-	for _, retired := range slices.Backward(r.Retired) {
-		for _, key := range retired.Signing {
-			if key.ID == current.ID {
-				keys = append(keys, key)
-			}
-		}
-	}
-	return keys
-}
-
-// replaceKeys retires the keys in r, and makes new ones.
-func (r *Recovery) replaceKeys(trustDomain string, withKEK bool) error {
-	var retired RetiredKeys
-	for _, key := range []*keyfile.Key{&r.Authority, &r.Admins[0], &r.Admins[1], &r.Gateway} {
-		next, err := key.Suite.GenerateKey(rand.Reader)
-		if err != nil {
-			return err
-		}
-		retired.Signing = append(retired.Signing, *key)
-		key.Seed = next.Seed()
-	}
-	r.Rotation = &Rotation{CACert: r.CACert, CAKey: r.CAKey}
-	if withKEK {
-		retired.KEK, r.Rotation.KEKs = r.KEK, [][]byte{r.KEK}
-		r.KEK = make([]byte, len(r.KEK))
-		rand.Read(r.KEK) // never fails
-	}
-	r.Version, r.Retired = rotatedVersion, append(r.Retired, retired)
-	ca, err := spiffe.NewCA(rand.Reader, trustDomain, time.Now())
-	if err != nil {
-		return err
-	}
-	r.CACert, r.CAKey, err = ca.PEM()
-	return err
-}
-
-// beginRotation asks for a new passphrase, and saves the new keys under it.
-func (s *Setup) beginRotation(probes []probe, o *outcome) error {
-	if i := slices.IndexFunc(probes, probe.runsRelease5); i >= 0 {
-		return fmt.Errorf("%s runs an older version; upgrade the hosts before you rotate", s.File.Hosts[i])
+// plan returns the lines for a new rotation.
+func (s rotation) plan() ([]string, error) {
+	if i := slices.IndexFunc(s.hosts.Probes, hosts.Probe.RunsRelease5); i >= 0 {
+		return nil, fmt.Errorf("%s runs an older version; upgrade the hosts before you rotate", s.File.Hosts[i])
 	}
 	plan := []string{"set a new passphrase", "replace the keys of the authority, both cluster admins and the gateway", "replace the CA"}
-	if s.File.ownsKEK() {
-		plan = append(plan, "replace the key-encryption key", "restart each node twice, one at a time")
-	} else {
-		plan = append(plan, "restart each node, one at a time")
+	if s.File.OwnsKEK() {
+		return append(plan, "replace the key-encryption key", "restart each node twice, one at a time"), nil
 	}
-	if err := s.confirm(plan, o); err != nil {
-		return err
-	}
-	passphrase, err := s.NewPassphrase("new passphrase for " + s.recoveryPath)
-	if err != nil {
-		return err
-	}
-	if passphrase == s.passphrase {
-		return errors.New("the new passphrase is the current one; choose another")
-	}
-	if err := s.recovery.replaceKeys(s.ca.TrustDomain(), s.File.ownsKEK()); err != nil {
-		return err
-	}
-	if err := s.recovery.replace(s.recoveryPath, passphrase); err != nil {
-		return err
-	}
-	s.passphrase, o.restartsConfirmed = passphrase, true
-	s.Log("%s now has the new keys and the new passphrase. Store a copy now. If this run stops, run setup again with that passphrase.", s.recoveryPath)
-	return s.loadKeys()
+	return append(plan, "restart each node, one at a time"), nil
 }
 
-// resumeRotation does what must come before any other change.
-func (s *Setup) resumeRotation(ctx context.Context, probes []probe) error {
-	s.Log("Continuing the rotation to the keys in %s.", s.recoveryPath)
-	if err := s.rotateSigningKeys(ctx); err != nil || s.requireUpdated(probes) != nil {
+func (s rotation) askPassphrase() (string, error) {
+	passphrase, err := s.NewPassphrase("new passphrase for " + s.recovery.Path)
+	if err == nil && passphrase == s.recovery.Passphrase {
+		err = errors.New("the new passphrase is the current one; choose another")
+	}
+	return passphrase, err
+}
+
+// begin saves new keys under the new passphrase, and takes step 1.
+func (s rotation) begin(ctx context.Context, passphrase string) error {
+	next := *s.recovery // so that a failure leaves the run with the keys that the file has
+	next.Admins = slices.Clone(next.Admins)
+	next.Passphrase = passphrase
+	if err := next.ReplaceKeys(s.recovery.CA.TrustDomain(), s.File.OwnsKEK()); err != nil {
+		return err
+	}
+	if err := next.Save(); err != nil {
+		return err
+	}
+	*s.recovery = next
+	s.restartsConfirmed = true
+	s.Log("%s now has the new keys and the new passphrase. Store a copy now. If this run stops, run setup again with that passphrase.", s.recovery.Path)
+	return s.rotateSigningKeys(ctx)
+}
+
+// resume does what must come before any other change.
+func (s rotation) resume(ctx context.Context) error {
+	s.Log("Continuing the rotation to the keys in %s.", s.recovery.Path)
+	if err := s.rotateSigningKeys(ctx); err != nil || s.requireUpdated() != nil {
 		return err
 	}
 	return s.rewrap(ctx) // after a restore with a later keyring, the nodes lack the backup's current key
@@ -122,29 +72,30 @@ func (s *Setup) resumeRotation(ctx context.Context, probes []probe) error {
 // errRotationWaits means that the user must do something before the next run.
 var errRotationWaits = errors.New("the rotation is not finished, so an old copy of the recovery file still has access")
 
-// finishRotation takes steps 3 to 6.
-func (s *Setup) finishRotation(ctx context.Context, probes []probe, o *outcome) error {
+// finish takes steps 3 to 6.
+func (s rotation) finish(ctx context.Context) error {
 	r := s.recovery.Rotation
-	copy(probes, s.probe(ctx))
-	if err := s.requireUpdated(probes); err != nil {
+	s.hosts.Observe(ctx)
+	if err := s.requireUpdated(); err != nil {
 		return err
 	}
 	if err := errors.Join(s.revokeGatewayKeys(ctx), s.rewrap(ctx)); err != nil {
 		return err
 	}
 	if r.CACert != nil && !r.CAActive {
-		if err := s.activateCA(ctx, o); err != nil {
+		if err := s.activateCA(ctx); err != nil {
 			return err
 		}
 	}
 	r.KEKs, r.CAActive = nil, true
-	if err := s.saveProgress(); err != nil {
+	if err := s.recovery.Save(); err != nil {
 		return err
 	}
-	if err := s.updateHosts(ctx, probes, o); err != nil {
+	s.hosts.Observe(ctx)
+	if err := s.updateHosts(ctx); err != nil {
 		return err
 	}
-	if err := s.requireUpdated(probes); err != nil {
+	if err := s.requireUpdated(); err != nil {
 		return err
 	}
 	var err error
@@ -156,42 +107,56 @@ func (s *Setup) finishRotation(ctx context.Context, probes []probe, o *outcome) 
 	if err != nil {
 		return err
 	}
-	if err := s.backUpAfterRotation(ctx); err != nil {
+	if err := backups(s).writeAfterRotation(ctx); err != nil {
 		return err
 	}
 	s.recovery.Rotation = nil
-	o.changes++
-	if err := s.saveProgress(); err != nil {
+	s.changes++
+	if err := s.recovery.Save(); err != nil {
 		return err
 	}
 	s.explainRotated()
 	return nil
 }
 
-// saveProgress writes the recovery file, and connects as the rotation's state requires.
-func (s *Setup) saveProgress() error {
-	return errors.Join(s.recovery.replace(s.recoveryPath, s.passphrase), s.loadKeys())
-}
-
 // requireUpdated returns nil if the hosts are the cluster's only members, and run with their settings.
-func (s *Setup) requireUpdated(probes []probe) error {
-	for i, p := range probes {
-		files, err := s.settings(i)
-		if err != nil {
-			return err
-		}
-		if p.configSum != files.sum() || p.leads() && len(p.status.GetMembers()) != len(probes) {
+func (s rotation) requireUpdated() error {
+	needs, err := s.hosts.Needs()
+	if err != nil {
+		return err
+	}
+	for i, p := range s.hosts.Probes {
+		if action := needs[i].Action; action == hosts.Start || action == hosts.Update || p.Leads() && len(p.Status.GetMembers()) != len(needs) {
 			return fmt.Errorf("%w; once every node runs and is updated, run setup again", errRotationWaits)
 		}
 	}
 	return nil
 }
 
-func (s *Setup) explainRotated() {
-	s.Print("The rotation is finished: the cluster refuses the old signing keys and the old CA. Replace your stored copy of %s.", s.recoveryPath)
+func (s rotation) explainRotated() {
+	s.Print("The rotation is finished: the cluster refuses the old signing keys and the old CA. Replace your stored copy of %s.", s.recovery.Path)
 	s.Print("An old copy can still read and restore the backups from before the rotation, with their names, tool arguments and secrets.")
 	s.Print("End its holder's access to the hosts and the buckets, and replace the keys and passwords that %s names.", s.File.Path)
-	if !s.File.ownsKEK() {
+	if !s.File.OwnsKEK() {
 		s.Print("The key-encryption keys in node.keks were not replaced. See `creto kek --help`.")
 	}
+}
+
+// printLeftovers also returns the names of the tenant's services.
+func (s rotation) printLeftovers(ctx context.Context) (services []string, _ error) {
+	var lines []string
+	err := s.atLeader(ctx, "a leader", func(l *leaderConn) (err error) {
+		lines, services, err = tenant.Leftovers(ctx, tenant.Config{Recovery: &s.recovery.Data, Cluster: s.hosts.ClientOptions(l.Addr)})
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list what the old keys created: %w", err)
+	}
+	s.Print("These admins and tokens come from the old keys, and stay valid. Remove those that you do not know:")
+	for _, line := range lines {
+		s.Print("  %s", line)
+	}
+	s.Print("For those commands, run setup with `--export keys`, and set CRETO_CONFIG=keys/authority/config.yaml.")
+	s.Print("For all that the authority has signed, including invitations, run `creto event list --agent %s`.", s.recovery.Authority.ID)
+	return services, nil
 }

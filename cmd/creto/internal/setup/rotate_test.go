@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -47,7 +48,7 @@ func TestRotateAndRestore(t *testing.T) {
 	hidden := s.cli("first/admin", "admin", "create", "--ca-dir", "cluster/node1/ca", "--out", "hidden", "--plain", "-q")
 
 	s.write("join.token", s.cli("first/admin", "cluster", "token", "--role", "voter", "-q"))
-	stray := orPanic(ParseHost(s.host(2)))
+	stray := orPanic(spec.ParseHost(s.host(2)))
 	s.cli("first/admin", "cluster", "join", "--join-token-file", "join.token", "--dir", "stray", "--listen-peer", stray.Peer, "--listen-grpc", stray.GRPC)
 
 	const unfinished = "error: the rotation is not finished"

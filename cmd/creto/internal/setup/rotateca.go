@@ -18,19 +18,19 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-func (s *Setup) bundleFile() string { return filepath.Join(s.dir, "bundle.pem") }
+func (s rotation) bundleFile() string { return filepath.Join(s.dir, "bundle.pem") }
 
 // activateCA moves the nodes' certificates to the new CA. It stops first, because a client that has
 // only the old bundle then cannot connect.
-func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
+func (s rotation) activateCA(ctx context.Context) error {
 	r := s.recovery.Rotation
-	if err := s.revokeStrayNodes(ctx, o); err != nil {
+	if err := s.revokeStrayNodes(ctx); err != nil {
 		return err
 	}
 	if err := s.changeCA(ctx, certs.Add); err != nil {
 		return err
 	}
-	if err := durable.Replace(s.bundleFile(), s.recovery.trustedCAs(), 0o644); err != nil {
+	if err := durable.Replace(s.bundleFile(), s.recovery.TrustedCAs(), 0o644); err != nil {
 		return err
 	}
 	services, err := s.printLeftovers(ctx)
@@ -39,7 +39,7 @@ func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
 	}
 
 	// Behind a proxy, every call depends on the bundle, so --yes must not skip this stop.
-	behindProxy := s.File.TLS == nil && !s.File.plainHTTP() && !s.File.Node.PlainAPI && s.File.Node.APITLS.Cert == ""
+	behindProxy := s.File.TLS == nil && !s.File.PlainHTTP() && !s.File.Node.PlainAPI && s.File.Node.APITLS.Cert == ""
 	s.Print("These need the new bundle, %s, before the old CA is retired. The cluster does not track its clients, so there can be more:", s.bundleFile())
 	if behindProxy {
 		s.Print("  the proxy or load balancer at %s; without it, every call fails", s.File.URL)
@@ -52,14 +52,14 @@ func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
 	s.Print("  other programs with the old bundle, such as SDK clients, enforcers and log monitors; logins at %s need nothing", s.File.URL)
 	if !r.CAAdded {
 		r.CAAdded = true
-		if err := s.saveProgress(); err != nil {
+		if err := s.recovery.Save(); err != nil {
 			return err
 		}
 		if behindProxy {
 			return fmt.Errorf("%w; give the proxy the new bundle, and run setup again", errRotationWaits)
 		}
 	}
-	if err := s.confirm([]string{"move the nodes to the new CA, and retire the old one"}, o); err != nil {
+	if err := s.confirm("move the nodes to the new CA, and retire the old one"); err != nil {
 		return err
 	}
 	return s.changeCA(ctx, certs.Activate)
@@ -67,8 +67,8 @@ func (s *Setup) activateCA(ctx context.Context, o *outcome) error {
 
 // revokeStrayNodes revokes the nodes that have joined as voters, but are no members. One that runs would
 // get the new CA's key, and any other would hold up the replacement.
-func (s *Setup) revokeStrayNodes(ctx context.Context, o *outcome) error {
-	stray := &membership{Setup: s}
+func (s rotation) revokeStrayNodes(ctx context.Context) error {
+	var stray steps
 	err := s.atLeader(ctx, "a leader", func(l *leaderConn) error {
 		r, err := cretov1.NewCertificateServiceClient(l.client).GetCAStatus(ctx, &cretov1.GetCAStatusRequest{})
 		for _, m := range r.GetMembers() {
@@ -76,7 +76,7 @@ func (s *Setup) revokeStrayNodes(ctx context.Context, o *outcome) error {
 			case m.GetSandbox():
 				s.Print("The sandbox node %s keeps its access, and gets the new bundle by itself.", id)
 			case l.member(id) == nil:
-				stray.plan(func(ctx context.Context) error { return s.revokeNode(ctx, id) }, "revoke the node %s, which is no member", id)
+				stray.add(func(ctx context.Context) error { return s.revokeNode(ctx, id) }, "revoke the node %s, which is no member", id)
 			}
 		}
 		return err
@@ -84,10 +84,10 @@ func (s *Setup) revokeStrayNodes(ctx context.Context, o *outcome) error {
 	if err != nil {
 		return err
 	}
-	return s.applyMembers(ctx, stray, o)
+	return s.take(ctx, stray)
 }
 
-func (s *Setup) retireCA(ctx context.Context) error {
+func (s rotation) retireCA(ctx context.Context) error {
 	if err := s.changeCA(ctx, certs.Retire); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (s *Setup) retireCA(ctx context.Context) error {
 }
 
 // changeCA takes one step of a CA replacement, and waits until every node has completed it.
-func (s *Setup) changeCA(ctx context.Context, step certs.Step) error {
+func (s rotation) changeCA(ctx context.Context, step certs.Step) error {
 	r := s.recovery
 	ca, err := spiffe.ParseCA(r.CACert, r.CAKey, rand.Reader)
 	if err != nil {
@@ -106,7 +106,7 @@ func (s *Setup) changeCA(ctx context.Context, step certs.Step) error {
 	err = s.atLeader(ctx, "the nodes to change their CA", func(l *leaderConn) (err error) {
 		rpc := cretov1.NewCertificateServiceClient(l.client)
 		if !sent {
-			req, admin := new(cretov1.ChangeCARequest), certs.Admin{ID: r.Admins[0].ID, Key: s.adminKey, LedgerID: l.admin.LedgerID()}
+			req, admin := new(cretov1.ChangeCARequest), certs.Admin{ID: r.Admins[0].ID, Key: s.recovery.AdminKey, LedgerID: l.admin.LedgerID()}
 			if req.Envelope, err = admin.Sign(string(step), r.CACert, time.Now()); err != nil {
 				return err
 			}

@@ -24,7 +24,7 @@ import (
 const gatewayOverlap = 29 * 24 * time.Hour
 
 // rotateSigningKeys gives the ledger the recovery file's keys, where it has retired ones.
-func (s *Setup) rotateSigningKeys(ctx context.Context) error {
+func (s rotation) rotateSigningKeys(ctx context.Context) error {
 	r := s.recovery
 	for _, key := range []keyfile.Key{r.Authority, r.Admins[0], r.Admins[1], r.Gateway} {
 		if err := s.atLeader(ctx, "a leader", func(l *leaderConn) error { return s.rotateKey(ctx, l, key) }); err != nil {
@@ -34,14 +34,14 @@ func (s *Setup) rotateSigningKeys(ctx context.Context) error {
 	return nil
 }
 
-func (s *Setup) rotateKey(ctx context.Context, l *leaderConn, key keyfile.Key) error {
+func (s rotation) rotateKey(ctx context.Context, l *leaderConn, key keyfile.Key) error {
 	got, err := cretov1.NewIdentityServiceClient(l.client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: key.Tenant[:], Id: key.ID[:]})
 	if creto.NotFound(err) { // in a backup from before the tenant
 		return nil
 	} else if err != nil {
 		return err
 	}
-	who, known := got.GetIdentity(), s.recovery.keysOf(key)
+	who, known := got.GetIdentity(), s.recovery.KeysOf(key)
 	at := slices.IndexFunc(known, func(k keyfile.Key) bool { return bytes.Equal(keyID(k), who.GetKeyId()) })
 	if at == 0 || who.GetStatus() == registry.Revoked.String() {
 		return nil
@@ -54,7 +54,7 @@ func (s *Setup) rotateKey(ctx context.Context, l *leaderConn, key keyfile.Key) e
 	case key.ID == s.recovery.Admins[1].ID: // also if its holder has rotated it since an export
 		signer = s.recovery.Admins[0]
 	case at < 0:
-		return fmt.Errorf("somebody else has replaced it with the key %x, which %s does not have", who.GetKeyId(), s.recoveryPath)
+		return fmt.Errorf("somebody else has replaced it with the key %x, which %s does not have", who.GetKeyId(), s.recovery.Path)
 	default:
 		signer = known[at]
 	}
@@ -98,10 +98,10 @@ func (l *leaderConn) submit(ctx context.Context, key keyfile.Key, kind string, b
 }
 
 // revokeGatewayKeys ends the overlap of the gateway's retired keys. What they have signed stays valid.
-func (s *Setup) revokeGatewayKeys(ctx context.Context) error {
+func (s rotation) revokeGatewayKeys(ctx context.Context) error {
 	r := s.recovery
 	return s.atLeader(ctx, "a leader", func(l *leaderConn) error {
-		for _, old := range r.keysOf(r.Gateway)[1:] {
+		for _, old := range r.KeysOf(r.Gateway)[1:] {
 			key, err := cretov1.NewIdentityServiceClient(l.client).GetKey(ctx, &cretov1.GetKeyRequest{Tenant: r.Tenant[:], KeyId: keyID(old)})
 			if creto.NotFound(err) || key.GetRevokedIndex() != 0 {
 				continue
@@ -119,8 +119,8 @@ func (s *Setup) revokeGatewayKeys(ctx context.Context) error {
 
 // rewrap makes the file's key-encryption key current, and waits until it wraps every record key. Every
 // node must hold it.
-func (s *Setup) rewrap(ctx context.Context) error {
-	if !s.File.ownsKEK() {
+func (s rotation) rewrap(ctx context.Context) error {
+	if !s.File.OwnsKEK() {
 		return nil
 	}
 	kek, err := keyring.NewFileKEK(s.recovery.KEK, rand.Reader)

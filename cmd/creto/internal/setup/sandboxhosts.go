@@ -2,8 +2,6 @@ package setup
 
 import (
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/durable"
@@ -25,67 +25,68 @@ import (
 
 // installSandboxNode unpacks a directory from standard input where the packages' unit expects it.
 const installSandboxNode = `sudo sh -ec "systemctl stop creto-sandbox-node; mkdir -p /etc/creto /var/lib/creto-sandbox; ` +
-	`cd /var/lib/creto-sandbox; rm -rf ` + sandboxFilesDir + `; tar -xo; ln -sfr sandbox.* /etc/creto; systemctl enable --now creto-sandbox-node"`
+	`cd /var/lib/creto-sandbox; rm -rf ` + hosts.SandboxFilesDir + `; tar -xo; ln -sfr sandbox.* /etc/creto; systemctl enable --now creto-sandbox-node"`
 
-// sandboxNode is an identity that setup has made for a sandbox host. The state file keeps revoked
-// ones too, because a restore can bring them back.
-type sandboxNode struct {
-	Host     string `json:"host"`
-	ID       nhi.ID `json:"id"`
-	Revision string `json:"revision"` // of its settings
-}
-
-// sandboxHosts is one run's view of the sandbox hosts.
+// sandboxHosts is the plan for the sandbox hosts.
 type sandboxHosts struct {
-	*Setup
-	state    tenantState
-	files    settings
+	*cluster
+	steps    steps
+	replace  string // Config.Replace, as it was for the plan
+	nodes    []tenant.SandboxNode
+	files    hosts.Settings
 	revision string
 	running  map[nhi.ID]bool // has every sandbox node that is not revoked
 }
 
-func (s *Setup) sandboxDir(host string) string { return filepath.Join(s.dir, "sandbox", host) }
+func (h *sandboxHosts) sandboxDir(host string) string { return filepath.Join(h.dir, "sandbox", host) }
 
-// changeSandboxHosts writes a directory for each sandbox host that lacks the file's settings, and
-// revokes the identities that no host needs.
-func (s *Setup) changeSandboxHosts(ctx context.Context, o *outcome) error {
-	h := &sandboxHosts{Setup: s, running: map[nhi.ID]bool{}}
-	if err := h.state.load(s.File, s.recovery.Tenant); err != nil || len(s.File.Sandboxes.Hosts)+len(h.state.Sandboxes) == 0 {
-		return err
+// planSandboxHosts plans a directory for each sandbox host that lacks the file's settings, and revokes
+// the identities that no host needs. restore identifies the ledger's last restore.
+func planSandboxHosts(ctx context.Context, c *cluster, restore string) (*sandboxHosts, error) {
+	state, err := tenant.LoadState(c.File, c.recovery.Tenant)
+	if err != nil {
+		return nil, err
 	}
-	if err := h.read(ctx); err != nil {
-		return fmt.Errorf("read the sandbox hosts: %w", err)
+	h := &sandboxHosts{cluster: c, replace: c.Replace, nodes: state.Sandboxes, running: map[nhi.ID]bool{}}
+	if len(c.File.Sandboxes.Hosts)+len(h.nodes) == 0 {
+		return h, nil
 	}
-	plan := &membership{Setup: s}
-	for _, n := range h.state.Sandboxes {
+	if err := h.read(ctx, restore); err != nil {
+		return nil, fmt.Errorf("read the sandbox hosts: %w", err)
+	}
+	for _, n := range h.nodes {
 		running, registered := h.running[n.ID]
-		current, listed := h.current(n.Host), slices.Contains(s.File.Sandboxes.Hosts, n.Host)
+		current, listed := h.current(n.Host), slices.Contains(c.File.Sandboxes.Hosts, n.Host)
 		// An outdated node serves until its successor runs.
-		if !registered || listed && (n.ID == current || running && !h.running[current] && n.Host != s.Replace) {
+		if !registered || listed && (n.ID == current || running && !h.running[current] && n.Host != h.replace) {
 			continue
 		}
-		plan.plan(func(ctx context.Context) error { return s.revokeNode(ctx, n.ID) }, "revoke the sandbox node %s of %s", n.ID, n.Host)
+		h.steps.add(func(ctx context.Context) error { return c.revokeNode(ctx, n.ID) }, "revoke the sandbox node %s of %s", n.ID, n.Host)
 	}
-	for _, host := range s.File.Sandboxes.Hosts {
+	for _, host := range c.File.Sandboxes.Hosts {
 		if h.current(host).IsZero() {
-			plan.plan(func(ctx context.Context) error { return h.write(ctx, host) }, "write a new directory for the sandbox host %s", host)
+			h.steps.add(func(ctx context.Context) error { return h.write(ctx, host) }, "write a new directory for the sandbox host %s", host)
 		}
 	}
-	if err := s.applyMembers(ctx, plan, o); err != nil {
-		return err
-	}
-	return h.report(o)
+	return h, nil
 }
 
-func (h *sandboxHosts) read(ctx context.Context) (err error) {
-	if h.files, err = sandboxSettings(h.File, h.recovery.Tenant); err != nil {
+// apply takes the steps, and returns the hosts that do not run with the file's settings.
+func (h *sandboxHosts) apply(ctx context.Context) ([]finding, error) {
+	if err := h.take(ctx, h.steps); err != nil {
+		return nil, err
+	}
+	if err := h.removeUsedDirs(); err != nil {
+		return nil, err
+	}
+	return h.explain(), nil
+}
+
+func (h *sandboxHosts) read(ctx context.Context, restore string) (err error) {
+	if h.files, err = hosts.SandboxSettings(h.File, h.recovery.Tenant); err != nil {
 		return err
 	}
-	// The key keeps a reader of the state file from testing guesses of a secret. It outlasts rotations.
-	keys := h.recovery.keysOf(h.recovery.Gateway)
-	sum := hmac.New(sha256.New, keys[len(keys)-1].Seed)
-	fmt.Fprintf(sum, "creto/setup/sandbox/v1 %q %q", h.state.Restore, h.files) // a restore replaces the CA
-	h.revision = fmt.Sprintf("%.8x", sum.Sum(nil))
+	h.revision = h.recovery.Digest(fmt.Sprintf("creto/setup/sandbox/v1 %q %q", restore, h.files)) // a restore replaces the CA
 
 	// A server that has just started has no reports yet.
 	for start := time.Now(); ; {
@@ -104,7 +105,7 @@ func (h *sandboxHosts) read(ctx context.Context) (err error) {
 // isDown reports whether a host has got its directory, and does not report.
 func (h *sandboxHosts) isDown(host string) bool {
 	id := h.current(host)
-	return !id.IsZero() && !h.running[id] && !exists(h.sandboxDir(host))
+	return !id.IsZero() && !h.running[id] && !hosts.Exists(h.sandboxDir(host))
 }
 
 func (h *sandboxHosts) readReports(ctx context.Context) error {
@@ -121,11 +122,11 @@ func (h *sandboxHosts) readReports(ctx context.Context) error {
 
 // current returns a host's newest identity if that has the file's settings, and otherwise zero.
 func (h *sandboxHosts) current(host string) nhi.ID {
-	for _, n := range slices.Backward(h.state.Sandboxes) {
+	for _, n := range slices.Backward(h.nodes) {
 		if n.Host != host {
 			continue
 		}
-		if _, registered := h.running[n.ID]; registered && n.Revision == h.revision && host != h.Replace {
+		if _, registered := h.running[n.ID]; registered && n.Revision == h.revision && host != h.replace {
 			return n.ID
 		}
 		break
@@ -134,7 +135,7 @@ func (h *sandboxHosts) current(host string) nhi.ID {
 }
 
 // usedInPlace reports whether a node has run in the directory itself, instead of in a copy.
-func usedInPlace(dir string) bool { return exists(filepath.Join(dir, "local", "images")) }
+func usedInPlace(dir string) bool { return hosts.Exists(filepath.Join(dir, "local", "images")) }
 
 func (h *sandboxHosts) write(ctx context.Context, host string) error {
 	dir := h.sandboxDir(host)
@@ -147,15 +148,15 @@ func (h *sandboxHosts) write(ctx context.Context, host string) error {
 		if err := errors.Join(err, os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {
 			return err
 		}
-		joined, err = node.JoinCluster(ctx, node.JoinConfig{Addr: l.addr, Token: token, Bundle: h.recovery.trustedCAs(), Role: "sandbox", Dir: dir})
+		joined, err = node.JoinCluster(ctx, node.JoinConfig{Addr: l.Addr, Token: token, Bundle: h.recovery.TrustedCAs(), Role: "sandbox", Dir: dir})
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	// Without a revision, the next run revokes the identity of a directory that stays incomplete.
-	h.state.Sandboxes = append(h.state.Sandboxes, sandboxNode{Host: host, ID: joined.NodeID})
-	if err := errors.Join(h.state.write(h.File), os.Mkdir(filepath.Join(dir, sandboxFilesDir), 0o700)); err != nil {
+	h.nodes = append(h.nodes, tenant.SandboxNode{Host: host, ID: joined.NodeID})
+	if err := errors.Join(h.saveNodes(), os.Mkdir(filepath.Join(dir, hosts.SandboxFilesDir), 0o700)); err != nil {
 		return err
 	}
 	for name, data := range h.files {
@@ -163,13 +164,17 @@ func (h *sandboxHosts) write(ctx context.Context, host string) error {
 			return err
 		}
 	}
-	h.state.Sandboxes[len(h.state.Sandboxes)-1].Revision = h.revision
-	return h.state.write(h.File)
+	h.nodes[len(h.nodes)-1].Revision = h.revision
+	return h.saveNodes()
 }
 
-// report deletes the directories that no host waits for, and says how to start the others.
-func (h *sandboxHosts) report(o *outcome) error {
-	for _, n := range h.state.Sandboxes {
+func (h *sandboxHosts) saveNodes() error {
+	return h.editState(func(state *tenant.State) { state.Sandboxes = h.nodes })
+}
+
+// removeUsedDirs deletes the directories that no host waits for.
+func (h *sandboxHosts) removeUsedDirs() error {
+	for _, n := range h.nodes {
 		waits := slices.Contains(h.File.Sandboxes.Hosts, n.Host) && !h.running[h.current(n.Host)]
 		if dir := h.sandboxDir(n.Host); !waits && filepath.IsLocal(n.Host) && !usedInPlace(dir) {
 			if err := os.RemoveAll(dir); err != nil {
@@ -177,18 +182,23 @@ func (h *sandboxHosts) report(o *outcome) error {
 			}
 		}
 	}
+	return nil
+}
+
+// explain says how to start each host that does not run with the file's settings.
+func (h *sandboxHosts) explain() (findings []finding) {
 	for _, host := range h.File.Sandboxes.Hosts {
 		switch dir := h.sandboxDir(host); {
 		case h.running[h.current(host)]:
-		case exists(dir):
-			o.sandboxesWait = true
+		case hosts.Exists(dir):
+			findings = append(findings, finding{kind: pending})
 			h.Print("Start the sandbox host %s, which ends any sandboxes on it. Then run setup again, to delete the unencrypted keys here:", host)
 			h.Print("  tar -c -C %s . | ssh %s '%s'", h.Quote(dir), host, installSandboxNode)
 			h.Log("If the certificate in that directory has expired, run setup with --replace %s.", host)
 		default:
-			o.sandboxesDown = append(o.sandboxesDown, host)
+			findings = append(findings, finding{down, host})
 			h.Log("The sandbox host %s does not report. If it lost its disk or its certificate expired, run setup with --replace %[1]s.", host)
 		}
 	}
-	return nil
+	return findings
 }

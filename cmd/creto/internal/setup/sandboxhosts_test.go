@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/sandboxnode"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -50,7 +51,7 @@ func TestSandboxHostsConverge(t *testing.T) {
 	}
 	stopHost := s.startSandboxHost()
 	awaitOutput("Nothing to do")
-	if exists(s.path("cluster/sandbox/box")) {
+	if hosts.Exists(s.path("cluster/sandbox/box")) {
 		t.Error("the host's keys are still here")
 	}
 	s.do(func(setup *Setup, _ context.Context) error { return setup.Export(s.path("keys")) }, succeeds)

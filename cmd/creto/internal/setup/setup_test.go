@@ -24,12 +24,24 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/ports"
 )
+
+func init() { recovery.WorkFactor = 4 }
+
+func orPanic[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
 
 // site is a directory with a description, and the node processes that run from it.
 type site struct {
@@ -96,7 +108,7 @@ func (s *site) edit(from, to string) {
 // do runs setup, and fails unless its output, with its error, matches each pattern.
 func (s *site) do(action func(*Setup, context.Context) error, want ...string) string {
 	s.t.Helper()
-	file, err := Load(s.path("creto.yaml"))
+	file, err := spec.Load(s.path("creto.yaml"))
 	s.must(err)
 	var out strings.Builder
 	printf := func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }
@@ -142,7 +154,7 @@ func (s *site) start(name string, host int) (stop func()) {
 			s.t.Logf("%s:\n%s", name, &log)
 		}
 	})
-	addrs, _ := ParseHost(s.host(host))
+	addrs, _ := spec.ParseHost(s.host(host))
 	s.await(name, func() bool {
 		conn, err := net.Dial("tcp", addrs.GRPC)
 		return err == nil && conn.Close() == nil
@@ -170,7 +182,9 @@ func TestSetupConverges(t *testing.T) {
 
 	// The first run is interrupted before it writes the recovery file, and the second after.
 	s.must(os.MkdirAll(s.path("cluster.new/node1"), 0o700))
-	s.do((*Setup).found, succeeds)
+	s.do(func(setup *Setup, ctx context.Context) error {
+		return setup.withHosts(ctx, staging{setup.cluster}.found)
+	}, succeeds)
 	recovery := s.read("creto.recovery")
 	s.run("creto server --dir .*cluster/node1", succeeds)
 	s.must(filepath.WalkDir(s.dir, func(path string, d fs.DirEntry, err error) error {
@@ -227,8 +241,9 @@ func (s *site) cli(keys string, args ...string) string {
 
 // expireCertificate replaces a node's certificate with one that has just expired.
 func (s *site) expireCertificate(name string) {
-	recovery := orPanic(ReadRecovery(s.path("creto.recovery"), "secret"))
-	ca := orPanic(tls.X509KeyPair(recovery.CACert, recovery.CAKey))
+	keys := &recovery.File{Path: s.path("creto.recovery"), Passphrase: "secret"}
+	s.must(keys.Open())
+	ca := orPanic(tls.X509KeyPair(keys.CACert, keys.CAKey))
 	files := datadir.SVIDFiles(s.path("cluster/" + name + "/" + datadir.SVIDDir))
 	leaf := orPanic(tls.LoadX509KeyPair(files.Cert, files.Key)).Leaf
 	leaf.NotAfter, leaf.ExtraExtensions = time.Now().Add(-time.Second), leaf.Extensions
@@ -277,10 +292,10 @@ func TestGrowAndRestore(t *testing.T) {
 	// Certificates follow the machine's clock, so these are made to expire while the nodes are down.
 	for i, stop := range stops {
 		stop()
-		s.expireCertificate(nodeName(i))
+		s.expireCertificate(hosts.NodeName(i))
 	}
 	for i := range stops {
-		stops[i] = s.start(nodeName(i), i)
+		stops[i] = s.start(hosts.NodeName(i), i)
 	}
 	s.run("Nothing to do", succeeds)
 

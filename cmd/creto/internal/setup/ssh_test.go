@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -31,18 +32,10 @@ func overSSH(setup *Setup, ctx context.Context) error {
 	return setup.Run(ctx)
 }
 
-func TestHostCannotBeAnOptionOrACommand(t *testing.T) {
-	for _, host := range []string{"-oProxyCommand=x", "-F:7400", "a;b", "$(a)", "`a`", "a b", "a\nb", "root@a", "[fe80::1%a;b]:7400", "[a'b]:7400"} {
-		if _, err := ParseHost(host); err == nil {
-			t.Errorf("%q was accepted", host)
-		}
-	}
-}
-
 func TestUnreachableHostLeavesNothing(t *testing.T) {
 	s := newOfflineSite(t, "echo 'Host key verification failed.' >&2; exit 255")
 	s.do(overSSH, "error: .*`ssh 127.0.0.1` failed: Host key verification failed")
-	if exists(s.path("creto.recovery")) || exists(s.path("cluster")) {
+	if hosts.Exists(s.path("creto.recovery")) || hosts.Exists(s.path("cluster")) {
 		t.Error("setup has made keys")
 	}
 }
@@ -72,8 +65,9 @@ func TestPackageIsVerified(t *testing.T) {
 	load := func(want ...string) {
 		t.Helper()
 		s.do(func(setup *Setup, ctx context.Context) error {
+			setup.SSH = true
 			setup.Package = s.path(name)
-			return setup.loadPackage(ctx)
+			return setup.withHosts(ctx, func(context.Context) error { return nil })
 		}, want...)
 	}
 	s.write(name, "<html>")

@@ -113,6 +113,10 @@ func (r *transcript) awaitGateway() {
 	r.await("the gateway", func() bool { return r.call(r.port, "unknown") == http.StatusUnauthorized })
 }
 
+func (r *transcript) drain() {
+	r.mustRun("rm -rf keys; creto setup creto.yaml --export keys && CRETO_CONFIG=keys/admin/config.yaml creto cluster drain")
+}
+
 // listFiles records the files that setup has written for the hosts.
 func (r *transcript) listFiles() {
 	r.text.WriteString("# Files\n")
@@ -177,6 +181,11 @@ func TestPrintedTranscript(t *testing.T) {
 	r.follow(r.setup("A setting needs a restart", ""))
 	r.awaitGateway()
 	r.setup("Nothing changes", "")
+
+	r.drain()
+	r.follow(r.setup("The node is drained", ""))
+	r.awaitGateway()
+	r.setup("The node serves again", "")
 	r.listFiles()
 	r.showState()
 	r.compare("printed")
@@ -199,6 +208,13 @@ func TestSSHTranscript(t *testing.T) {
 	r.edit("  raft:", "  limits: {connections: 2000}\n  raft:")
 	r.setup("A setting needs a restart", "--ssh --yes")
 	r.setup("Nothing changes", "--ssh")
+
+	r.drain()
+	r.setup("The node is drained, and nobody confirms", "--ssh")
+	r.mustRun("touch $HOST_HOME/stuck")
+	r.setup("The drained node cannot restart", "--ssh --yes")
+	r.mustRun("rm $HOST_HOME/stuck")
+	r.setup("The drained node restarts", "--ssh --yes")
 	r.listFiles()
 	r.showState()
 	r.compare("ssh")

@@ -12,6 +12,8 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 )
 
 // NewSetupCmd returns the "creto setup" command.
@@ -81,7 +83,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		if newPassphraseFile != "" && !cfg.Rotate {
 			return cmdenv.UsageError(errors.New("--new-passphrase-file needs --rotate"))
 		}
-		file, err := setup.Load(args[0])
+		file, err := spec.Load(args[0])
 		if err != nil {
 			return setupError(env, err)
 		}
@@ -148,7 +150,7 @@ func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool, question strin
 
 // setupError prints several problems on a line each.
 func setupError(env *cmdenv.Env, err error) error {
-	if errors.Is(err, setup.ErrNotRunning) || errors.Is(err, setup.ErrHostDown) {
+	if errors.Is(err, hosts.ErrNotRunning) || errors.Is(err, hosts.ErrDown) {
 		err = &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: err}
 	}
 	if err == nil || !strings.Contains(err.Error(), "\n") {

@@ -1,0 +1,119 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/nodeupdate"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+)
+
+// updateCommand runs on a host, with an archive of its settings as input.
+func (s *Set) updateCommand() string {
+	command := "creto cluster update-node --dir " + hostDir
+	wait, delay := s.File.Drain.Times()
+	if wait != nodeupdate.DefaultWait {
+		command += " --wait " + wait.String()
+	}
+	if delay != nodeupdate.DefaultDelay {
+		command += " --delay " + delay.String()
+	}
+	return command
+}
+
+func (d *sshDriver) PlanUpdates(ctx context.Context, needs []Need) (plan Plan, _ error) {
+	var hosts []int
+	for _, n := range d.updateOrder(needs, None, Start, Update, Restart, Repair) { // any host can lack the package
+		step, err := d.planUpdate(ctx, n)
+		if err != nil {
+			return Plan{}, err
+		}
+		if step != "" {
+			hosts = append(hosts, n.Host)
+			plan.Changes = append(plan.Changes, step)
+			plan.Apply = func(ctx context.Context) error { return d.updateHosts(ctx, hosts) }
+		}
+	}
+	if len(hosts) > 0 && !d.warned {
+		d.warned = true
+		d.warnIfOneHostServes(ctx)
+	}
+	return plan, nil
+}
+
+// planUpdate returns the line of the plan for a host, or "" if there is nothing to do there.
+func (d *sshDriver) planUpdate(ctx context.Context, n Need) (string, error) {
+	if n.Action == Start {
+		if _, err := d.ssh(ctx, n.Host, "true", nil); errors.Is(err, ErrDown) {
+			return "", nil // the other hosts can still reload, and the report names this one
+		}
+	}
+	if err := d.checkPackageOn(ctx, n.Host); err != nil {
+		return "", err
+	}
+	switch host, p := d.File.Hosts[n.Host], d.Probes[n.Host]; {
+	case d.pkg != nil && !d.pkg.runsOn(n.Host, p):
+		return fmt.Sprintf("install %s on %s, and restart its node", d.pkg.name, host), nil
+	case n.Action == Start:
+		return "start the node on " + host, nil
+	case n.Action == Update:
+		return n.change.describe(host), nil
+	case n.Action == Restart:
+		return "restart the drained node on " + host, nil
+	case n.Action == Repair:
+		return fmt.Sprintf("replace the files on %s, because %s", host, p.gatewayProblem()), nil
+	}
+	return "", nil
+}
+
+// updateHosts gives one host after the other its package and settings, and stops at the first that fails.
+func (d *sshDriver) updateHosts(ctx context.Context, hosts []int) error {
+	defer d.Observe(ctx)
+	for n, i := range hosts {
+		if err := d.updateHost(ctx, i); err != nil {
+			if ctx.Err() != nil {
+				d.Log("If %s has begun to drain, it finishes its update by itself.", d.File.Hosts[i])
+			}
+			d.Log("Stopped after %d of %d hosts. The next run continues here.", n, len(hosts))
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *sshDriver) updateHost(ctx context.Context, i int) error {
+	files, err := d.updateFiles(i)
+	if err != nil {
+		return err
+	}
+	archive, err := nodeupdate.Files(files).Archive()
+	if err != nil {
+		return err
+	}
+	if err := d.installPackageOn(ctx, i); err != nil {
+		return err
+	}
+	const hasCommand = `creto cluster --help | grep -q update-node || fail "its version of Creto is too old for --ssh; upgrade it with --package FILE"`
+	_, err = d.ssh(ctx, i, d.asRoot(hasCommand, "exec "+d.updateCommand()), archive)
+	return err
+}
+
+// warnIfOneHostServes looks for a URL whose clients cannot move to another node.
+func (d *sshDriver) warnIfOneHostServes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	defer cancel()
+	u, _ := url.Parse(d.File.URL) // Load has checked it
+	public, _ := net.DefaultResolver.LookupHost(ctx, u.Hostname())
+	serving := d.File.HostsWhere(func(i int) bool {
+		own, _ := net.DefaultResolver.LookupHost(ctx, spec.HostOf(d.File.Nodes()[i]))
+		return slices.ContainsFunc(own, func(addr string) bool { return slices.Contains(public, addr) })
+	})
+	if len(serving) == 1 && len(d.File.Hosts) > 1 && d.File.TLS != nil {
+		d.Log("warning: %s leads only to %s, so new calls fail while that node drains and restarts. Give the name every host's address.",
+			u.Hostname(), d.File.Hosts[serving[0]])
+	}
+}

@@ -1,0 +1,46 @@
+package spec
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestLoadRefusesOversizedInput(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	if err := os.Truncate(write("huge", ""), 2*MaxListSize); err != nil {
+		t.Fatal(err)
+	}
+	teams := func(n int) string {
+		var text strings.Builder
+		for i := range n {
+			fmt.Fprintf(&text, "\n- {name: t%d, group: g%d, budget: 1USD/day}", i, i)
+		}
+		return "teams:" + text.String()
+	}
+	for text, want := range map[string]string{
+		"prices: huge":                           "huge is larger than 33554432 bytes",
+		"providers: [{name: p, key_file: huge}]": "huge is larger than 1048576 bytes",
+		`teams: [{name: "a\e[2J"}]`:              `teams[0].name is "a\x1b[2J": remove the control character`,
+		`teams: [{name: a, group: "a\nb"}]`:      `teams[0].group is "a\nb": remove the control character`,
+		`teams: [{name: a, managers: ["\e"]}]`:   `teams[0].managers[0] is "\x1b": remove the control character`,
+		`admins: ["\e"]`:                         `admins[0] is "\x1b": remove the control character`,
+		teams(3000):                              "teams: list at most 200 teams, not 3000",
+	} {
+		if _, err := Load(write("creto.yaml", text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.50s: got %.900v, want %q", text, err, want)
+		}
+	}
+	if _, err := Load(write("creto.yaml", teams(200))); strings.Contains(err.Error(), "teams") {
+		t.Errorf("got %v, want no error about 200 teams", err)
+	}
+}

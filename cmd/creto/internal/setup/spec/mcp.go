@@ -1,0 +1,70 @@
+package spec
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
+	"github.com/creto-systems/creto/internal/oversight/mcpgateway"
+)
+
+// MCPConfig returns mcp.yaml, with only the keys that the description has.
+func (f *File) MCPConfig(include Include) ([]byte, error) {
+	var written struct {
+		Servers []map[string]any `yaml:"mcp_servers"`
+	}
+	if err := yaml.Unmarshal(textfile.DecodeOrKeep(f.text), &written); err != nil {
+		return nil, err
+	}
+	servers := slices.DeleteFunc(written.Servers, func(s map[string]any) bool { return s == nil })
+	for i, s := range f.MCPServers {
+		prefix := "keys/mcp-" + s.Name
+		if s.KeyFile != "" {
+			servers[i]["key_file"] = include(prefix+".key", s.KeyFile)
+		}
+		if oauth, ok := servers[i]["oauth"].(map[string]any); ok {
+			oauth["client_id"] = s.OAuth.ID // as text, because some look like numbers
+			oauth["client_secret_file"] = include(prefix+".secret", s.OAuth.SecretFile)
+			if len(s.OAuth.Parameters) > 0 {
+				oauth["parameters"] = s.OAuth.Parameters // also as text
+			}
+		}
+	}
+	return yamlfile.MarshalConfig(map[string]any{"servers": servers})
+}
+
+// serverProblem matches the gateway's error about one of its servers.
+var serverProblem = regexp.MustCompile(`servers(\[\d+\])(?:: |\.)(.*)`)
+
+// validateMCP loads mcp.yaml as a node would, and reports a problem at its place in the description.
+func (f *File) validateMCP() error {
+	if len(f.MCPServers) == 0 {
+		return nil
+	}
+	if f.Node.MCP.Enabled() {
+		return f.ErrorAt("node.mcp", "setup sets this from mcp_servers; remove it")
+	}
+	text, err := f.MCPConfig(func(_, source string) string { return source })
+	if err != nil {
+		return f.ErrorAt("mcp_servers", "%v", err)
+	}
+	file, err := os.CreateTemp("", "creto-mcp-*.yaml")
+	if err != nil {
+		return fmt.Errorf("check mcp_servers: %w", err)
+	}
+	defer os.Remove(file.Name())
+	_, err = file.Write(text)
+	if err = errors.Join(err, file.Close()); err == nil {
+		_, err = mcpgateway.LoadNodeConfig(file.Name())
+	}
+	if m := serverProblem.FindStringSubmatch(fmt.Sprint(err)); m != nil {
+		return f.ErrorAt("mcp_servers"+m[1], "%s", m[2])
+	}
+	return f.Require(err == nil, "mcp_servers", "%v", err)
+}

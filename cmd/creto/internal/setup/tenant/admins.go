@@ -1,0 +1,154 @@
+package tenant
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/approvers"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// adminItem starts the name of an admin's item. Its file value is the person's ID, or empty once the
+// file no longer lists them.
+const adminItem = "admin "
+
+func (t *run) planAdmins(ctx context.Context) (items []*planItem, _ error) {
+	editor, listed := approvers.SignedBy(t.conn, t.authority), map[string]bool{}
+	for i, name := range t.File.Admins {
+		more, err := t.planAdmin(ctx, editor, fmt.Sprintf("admins[%d]", i), name)
+		if err != nil {
+			return nil, err
+		}
+		items, listed[more[0].file] = append(items, more...), true
+	}
+	if t.restored {
+		unlisted, err := t.planUnlistedAdmins(ctx, editor, listed)
+		return append(items, unlisted...), err
+	}
+	for _, key := range slices.Sorted(maps.Keys(t.state.Applied)) {
+		name, isAdmin := strings.CutPrefix(key, adminItem)
+		id, err := nhi.ParseID(t.state.Applied[key].File)
+		if !isAdmin || err != nil || slices.Contains(t.File.Admins, name) {
+			continue
+		}
+		item := &planItem{name: key}
+		held, active, err := t.rolesOf(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if held.Has(roles.TenantAdmin) && active != registry.Revoked.String() && !listed[id.String()] {
+			item.add(func(ctx context.Context) error {
+				return editor.SetRoles(ctx, id, (held &^ roles.SetOf(roles.TenantAdmin)).Roles())
+			}, "remove the tenant-admin role of %s", name)
+		}
+		items = append(items, item)
+	}
+	return items, nil
+}
+
+func (t *run) rolesOf(ctx context.Context, id nhi.ID) (_ roles.Set, status string, _ error) {
+	who, err := t.identity(ctx, t.conn, id)
+	if err != nil {
+		return 0, "", err
+	}
+	held, err := approvers.ParseRoles(who.GetRoles())
+	return roles.SetOf(held...), who.GetStatus(), err
+}
+
+// findAdmin returns the person whom an entry of admins means, or zero for a new one.
+func (t *run) findAdmin(ctx context.Context, key, name string) (nhi.ID, error) {
+	if id, err := nhi.ParseID(name); err == nil {
+		return id, nil
+	}
+	if id, err := nhi.ParseID(t.state.Applied[adminItem+name].File); err == nil {
+		if who, err := t.identity(ctx, t.conn, id); who != nil || err != nil { // a restored backup may lack them
+			return id, err
+		}
+	}
+	directory, err := names.Lookup(ctx, t.conn, t.id, names.Identity, name)
+	if err != nil {
+		return nhi.ID{}, err
+	}
+	switch same := directory.Matches(name); {
+	case len(same) == 0 || same[0].Revoked():
+		return nhi.ID{}, nil
+	case len(same) > 1 || same[0].Type != registry.Human.String():
+		return nhi.ID{}, t.File.ErrorAt(key, "an agent, a service or several people have this name; write another name, or the person's ID")
+	default:
+		return same[0].ID, nil
+	}
+}
+
+// planAdmin returns the admin's item, and then that of their invitation if they need one.
+func (t *run) planAdmin(ctx context.Context, editor approvers.Editor, key, name string) ([]*planItem, error) {
+	item := &planItem{name: adminItem + name, key: key}
+	invited := func(inv approvers.Invitation, err error) error {
+		if err == nil {
+			t.printf("Send %s this invitation, which is valid once and for %.0f hours: %s", name, approvers.DefaultTTL.Hours(), inv.Link)
+		}
+		return err
+	}
+	id, err := t.findAdmin(ctx, key, name)
+	if err != nil {
+		return nil, err
+	}
+	if id.IsZero() {
+		item.file = name // until the person has an ID
+		item.add(func(ctx context.Context) error {
+			inv, err := editor.Add(ctx, approvers.Newcomer{Name: name, Roles: roles.SetOf(roles.Member, roles.TenantAdmin).Roles()}, approvers.DefaultTTL)
+			item.file = inv.Human.String()
+			return invited(inv, err)
+		}, "invite %s as a tenant admin", name)
+		return []*planItem{item}, nil
+	}
+	person, err := approvers.Get(ctx, t.conn, t.id, id)
+	if t.restored && creto.NotFound(err) { // this must not keep the file's other values out
+		t.waiting = append(t.waiting, t.File.ErrorAt(key, "the backup lacks this person; write their new ID after they have signed in"))
+		return []*planItem{item}, nil
+	}
+	if err != nil {
+		return nil, t.File.ErrorAt(key, "cannot read this person: %v; check the ID", err)
+	}
+	held, status, err := t.rolesOf(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	item.file = id.String()
+	last := t.state.Applied[item.name]
+	granted := last.File == item.file
+	if !held.Has(roles.TenantAdmin) {
+		// People choose their own names at the identity provider, which must not make them admins.
+		interrupted := last.Started && !person.GetSso() && len(person.GetPasskeys()) == 0
+		if name != item.file && !granted && !interrupted {
+			return nil, t.File.ErrorAt(key, "a person with this name exists, but a name proves nothing; check who they are, and write their ID instead: %s", id)
+		}
+		item.add(func(ctx context.Context) error {
+			return editor.SetRoles(ctx, id, (held | roles.SetOf(roles.TenantAdmin)).Roles())
+		}, "make %s a tenant admin", person.GetName())
+	}
+	demoted := granted && !held.Has(roles.TenantAdmin) && !t.restored
+	if status != registry.Active.String() {
+		t.Kept(fmt.Sprintf("%s is listed in admins, but is %s. To invite a revoked person again, run setup once without their entry.", name, status))
+	}
+	if demoted || status != registry.Active.String() || len(person.GetPasskeys()) > 0 {
+		return []*planItem{item}, nil
+	}
+	if end := time.Unix(0, person.GetInvitationEndsAtNs()).UTC(); granted && !last.Started && end.After(t.now()) {
+		t.printf("%s has not accepted the invitation, which is valid until %s. If the link is lost, run `creto approver invite %s` with the authority's key from --export.",
+			name, end.Format("2006-01-02 15:04 UTC"), id)
+		return []*planItem{item}, nil
+	}
+	invitation := &planItem{name: "invitation of " + name, always: true}
+	invitation.add(func(ctx context.Context) error {
+		return invited(editor.Invite(ctx, id.String(), approvers.Change{}, approvers.DefaultTTL))
+	}, "invite %s, who has no passkey yet; this ends any earlier invitation", name)
+	return []*planItem{item, invitation}, nil
+}

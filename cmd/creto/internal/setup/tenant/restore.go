@@ -1,0 +1,96 @@
+package tenant
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/approvers"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// A restore undoes what earlier runs applied, so the state file no longer tells setup's values from
+// the console's. The first run after a restore therefore lets the file win.
+
+const neverRestored = "none"
+
+// lastRestore identifies the ledger's last restore and its last recovery from quorum loss, which can
+// lose changes too. It returns neverRestored if there was neither.
+func lastRestore(ctx context.Context, admin *creto.Client) (id string, _ error) {
+	for _, kind := range []string{ledger.KindRestored, ledger.KindRecovered} {
+		r, err := cretov1.NewEventServiceClient(admin).ListEvents(ctx, &cretov1.ListEventsRequest{
+			Tenant: make([]byte, len(nhi.ID{})), Filter: &cretov1.EventFilter{Kind: kind}, NewestFirst: true, PageSize: 1,
+		})
+		if err != nil {
+			return "", fmt.Errorf("read the system log: %w", err)
+		}
+		for _, e := range r.GetEvents() {
+			id += fmt.Sprintf("%.8x", sha256.Sum256(e.GetLeaf()))
+		}
+	}
+	return cmp.Or(id, neverRestored), nil
+}
+
+// followsRestore reports whether this is the first run after a restore. Release 0.5 recorded no
+// restores, so one of its time may be long past, with changes from the console that must stay.
+func (t *run) followsRestore(last string) bool {
+	return last != neverRestored && last != t.state.Restore && (t.state.Restore != "" || t.Recovery.Restored)
+}
+
+// planUnlistedAdmins removes the role from every person whom the file does not list, because any of
+// them may have lost it after the backup.
+func (t *run) planUnlistedAdmins(ctx context.Context, editor approvers.Editor, listed map[string]bool) (items []*planItem, _ error) {
+	req := &cretov1.ListIdentitiesRequest{Tenant: t.id[:], Type: registry.Human.String(), PageSize: 1000}
+	for who, err := range paging.Items(ctx, cretov1.NewIdentityServiceClient(t.conn).ListIdentities, req, (*cretov1.ListIdentitiesResponse).GetIdentities) {
+		if err != nil {
+			return nil, fmt.Errorf("list the people: %w", err)
+		}
+		id := nhi.ID(who.GetId())
+		if listed[id.String()] || who.GetStatus() == registry.Revoked.String() || !slices.Contains(who.GetRoles(), roles.TenantAdmin.String()) {
+			continue
+		}
+		held, err := approvers.ParseRoles(who.GetRoles())
+		if err != nil {
+			return nil, err
+		}
+		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
+		if err != nil {
+			return nil, err
+		}
+		item := &planItem{name: "roles of " + directory.Label(id), always: true}
+		item.add(func(ctx context.Context) error {
+			return editor.SetRoles(ctx, id, (roles.SetOf(held...) &^ roles.SetOf(roles.TenantAdmin)).Roles())
+		}, "remove the tenant-admin role of %s, whom the file does not list", directory.Label(id))
+		items = append(items, item)
+	}
+	return items, nil
+}
+
+// teamsOfSetup returns the accounts of the rules that setup created, as opposed to the console.
+func (t *run) teamsOfSetup(ctx context.Context, rules *access.RulesBody) (map[nhi.ID]bool, error) {
+	var accounts []nhi.ID
+	for _, r := range rules.Rules {
+		accounts = append(accounts, r.Account)
+	}
+	directory, err := names.Describe(ctx, t.conn, t.id, names.Account, accounts, len(accounts))
+	if err != nil {
+		return nil, fmt.Errorf("read the teams' names: %w", err)
+	}
+	own := map[nhi.ID]bool{}
+	for _, id := range accounts {
+		entry, _ := directory.Get(id)
+		own[id] = spec.TeamAccount(t.id, entry.Name) == id
+	}
+	return own, nil
+}

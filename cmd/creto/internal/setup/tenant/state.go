@@ -1,0 +1,189 @@
+package tenant
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// StatePath returns the file that records what was last applied: creto.state for creto.yaml.
+// It holds no secret.
+func StatePath(description string) string {
+	return strings.TrimSuffix(description, filepath.Ext(description)) + ".state"
+}
+
+// State is the content of creto.state. Released versions drop the fields that they do not know.
+type State struct {
+	Tenant  nhi.ID                 `json:"tenant"`
+	Applied map[string]lastApplied `json:"applied"`           // by planItem.name
+	Restore string                 `json:"restore,omitempty"` // the last restore after which the file was applied
+
+	Sandboxes    []SandboxNode      `json:"sandbox_nodes,omitempty"` // oldest first
+	NodeSettings hosts.Fingerprints `json:"node_settings,omitempty"`
+
+	path string
+}
+
+// SandboxNode is an identity that setup has made for a sandbox host. The state file keeps revoked
+// ones too, because a restore can bring them back.
+type SandboxNode struct {
+	Host     string `json:"host"`
+	ID       nhi.ID `json:"id"`
+	Revision string `json:"revision"` // of its settings
+}
+
+// lastApplied is an item as it was when the file and the cluster last agreed.
+type lastApplied struct {
+	File    string `json:"file,omitempty"`
+	Cluster string `json:"cluster,omitempty"`
+	// Started means that a run was interrupted, so the cluster's value may be setup's own.
+	Started bool `json:"started,omitempty"`
+}
+
+// planItem is a thing that both the file and other people can change.
+type planItem struct {
+	name    string
+	key     string // its place in the file
+	file    string // what the file says
+	cluster string // what the cluster has; empty if nothing
+	// read, if set, returns a new value for cluster.
+	read   func(context.Context) (string, error)
+	always bool // the steps do not depend on what was last applied
+	steps  []plannedStep
+}
+
+type plannedStep struct {
+	text string
+	do   func(context.Context) error
+}
+
+func (i *planItem) add(do func(context.Context) error, format string, args ...any) {
+	i.steps = append(i.steps, plannedStep{fmt.Sprintf(format, args...), do})
+}
+
+func (i *planItem) refresh(ctx context.Context) (err error) {
+	if i.read != nil {
+		i.cluster, err = i.read(ctx)
+	}
+	return err
+}
+
+// LoadState reads a description's state. It is empty if the file is missing or of another tenant.
+func LoadState(f *spec.File, tenant nhi.ID) (*State, error) {
+	s := &State{path: StatePath(f.Path)}
+	text, err := textfile.Read(s.path, 1<<20)
+	if err == nil {
+		err = json.Unmarshal(text, s)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read %s: %w; restore the file, or delete it", s.path, err)
+	}
+	if s.Tenant != tenant || s.Applied == nil {
+		s = &State{Tenant: tenant, Applied: map[string]lastApplied{}, path: s.path}
+	}
+	return s, nil
+}
+
+func (t *run) saveState(name string, a lastApplied) error {
+	if last, ok := t.state.Applied[name]; ok && last == a {
+		return nil
+	}
+	t.state.Applied[name] = a
+	return t.state.Write()
+}
+
+// Write replaces the file.
+func (s *State) Write() error {
+	text, err := json.MarshalIndent(s, "", "  ")
+	if err != nil {
+		return err
+	}
+	return durable.Replace(s.path, append(text, '\n'), 0o644)
+}
+
+// removedItems returns the names of the items with a prefix that the file had, and no longer lists.
+func (t *run) removedItems(prefix string, listed []string) (names []string) {
+	for _, item := range slices.Sorted(maps.Keys(t.state.Applied)) {
+		name, ok := strings.CutPrefix(item, prefix)
+		if ok && !slices.Contains(listed, name) && (t.state.Applied[item] != lastApplied{} || t.restored) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// reconcile drops the items that only the cluster has changed, and fails for those that both the
+// file and the cluster have. It returns the others, and their changes.
+func (t *run) reconcile(items []*planItem) (kept []*planItem, changes []string, _ error) {
+	var conflicts []error
+	for _, item := range items {
+		switch last, known := t.state.Applied[item.name]; {
+		case len(item.steps) == 0 || item.always || last.Started || t.restored:
+		case known && item.file == last.File:
+			t.keep(item.name)
+			continue
+		case item.cluster != last.Cluster:
+			conflicts = append(conflicts, t.File.ErrorAt(item.key,
+				"both this file and the console or CLI changed the %s, which is now %q; undo one of the changes, or, to let the file win, set \"cluster\" of %q to that value in %s",
+				item.name, item.cluster, item.name, StatePath(t.File.Path)))
+		}
+		kept = append(kept, item)
+		for _, step := range item.steps {
+			changes = append(changes, step.text)
+		}
+	}
+	return kept, changes, errors.Join(conflicts...)
+}
+
+func (t *run) apply(ctx context.Context, items []*planItem) error {
+	for _, item := range items {
+		if err := t.applyItem(ctx, item); err != nil {
+			return fmt.Errorf("%s: %w", item.name, err)
+		}
+	}
+	return nil
+}
+
+func (t *run) applyItem(ctx context.Context, item *planItem) error {
+	ctx, cancel := context.WithTimeout(ctx, stepLimit)
+	defer cancel()
+	if len(item.steps) > 0 && !item.always {
+		planned, last := item.cluster, t.state.Applied[item.name]
+		if err := item.refresh(ctx); err != nil {
+			return err
+		}
+		if item.cluster != planned {
+			return errors.New("somebody changed it during this run; run setup again")
+		}
+		last.Started = true
+		if err := t.saveState(item.name, last); err != nil {
+			return err
+		}
+	}
+	for _, step := range item.steps {
+		if err := step.do(ctx); err != nil {
+			return err
+		}
+	}
+	if item.always {
+		return nil
+	}
+	if len(item.steps) > 0 {
+		if err := item.refresh(ctx); err != nil {
+			return err
+		}
+	}
+	return t.saveState(item.name, lastApplied{File: item.file, Cluster: item.cluster})
+}

@@ -1,0 +1,57 @@
+package tenant
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+func TestTeamNamesAndBudgets(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	describe := func(names ...string) {
+		var teams []string
+		for _, name := range names {
+			teams = append(teams, "{name: "+name+", group: "+name+", budget: 5USD/7d}")
+		}
+		r.describe("ada", strings.Join(teams, ", "))
+	}
+	describe("payments", "payments/cards")
+	r.apply("create the tenant")
+	r.apply()
+
+	read := r.reader()
+	orPanic(0, team.CreateAccount(t.Context(), change.SignedBy(read.authority), nhi.ID{7}, nhi.ID{}, "research"))
+	describe("payments", "Payments")
+	r.wantRefusal(`teams[1].name is "Payments": the name "Payments" can be mistaken for that of team "payments"`)
+	describe("payments", "Research")
+	r.wantRefusal(`can be mistaken for that of team "research"`)
+	describe("payments", "research")
+	r.wantRefusal(`an account named "research" exists`)
+
+	// Release 0.6 created such teams.
+	orPanic(0, read.createTeam(t.Context(), "Payments"))
+	describe("payments", "payments/cards", "Payments")
+	r.apply("create quota Payments:cost_usd/7d: 5.00 USD", "set the supervision of Payments", "create sign-in rule Payments")
+	if want := `warning: ` + r.cfg.File.Path + `: line 7: teams[2].name`; !strings.Contains(r.printed, want) {
+		t.Errorf("got %q, want %q", r.printed, want)
+	}
+
+	// A budget that no longer blocks differs from the file, although its amount is the same.
+	weak := *parseBudget("5USD/7d")
+	weak.Account = spec.TeamAccount(read.id, "payments")
+	weak.Mode = kind.Observe
+	weak.Thresholds = budgets.DefaultThresholds()
+	orPanic(0, budgets.Set(t.Context(), change.SignedBy(read.authority), weak))
+	r.apply()
+	if !strings.Contains(r.printed, "kept: budget of payments: changed outside") {
+		t.Errorf("got %q, want a note about the budget", r.printed)
+	}
+}

@@ -1,0 +1,41 @@
+package tenant
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+)
+
+func TestTemplatesAndWorkloadsConverge(t *testing.T) {
+	r := newTenantRig(t)
+	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day}")
+	r.apply("create the tenant")
+	path := r.cfg.File.Path
+	original := string(orPanic(os.ReadFile(path)))
+	text := original
+	edit := func(from, to string, changes ...string) {
+		t.Helper()
+		text = strings.Replace(text, from, to, 1)
+		r.cfg.File = orPanic(spec.Load(writeTestFile(r.dir, filepath.Base(path), text)))
+		r.apply(changes...)
+		r.apply()
+	}
+	edit("day}]", `day, sandboxes: [coder], workloads: [{name: ci, owner: ada, claims: {repository_id: 17, event_name: push}}]}]
+sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "registry.invalid/coder@sha256:`+strings.Repeat("a", 64)+`"}}}`,
+		"publish the policy", "change sign-in rule eng", "set the sandbox template coder", "create the workload ci")
+	edit("warm: 2", "warm: 0", "set the sandbox template coder")
+	edit("pypi.org", "example.org", "publish the policy: write the rules setup-sandbox-egress-coder as")
+	for _, days := range []time.Duration{280, 400} { // shortly before its end, and after it
+		r.advance(days * 24 * time.Hour)
+		r.apply("invite ada", "renew the workload ci for a year")
+		r.apply()
+	}
+	edit("id: 17", "id: 18", "revoke the agent ci", "unbind the workload ci", "create the workload ci")
+	edit("name: ci", "name: cd", "revoke the agent ci", "unbind the workload ci", "create the workload cd")
+	edit(text, original, "remove the sandbox template coder", "publish the policy: remove the rules", "change sign-in rule eng",
+		"revoke the agent cd", "unbind the workload cd")
+}
