@@ -24,7 +24,7 @@ func (v Violation) String() string { return v.Path + ": " + v.What }
 // Check returns every violation in the tree, sorted by path. An error means that the tree could
 // not be read or a file not parsed: then nothing is known about it.
 func Check(tree fs.FS) ([]Violation, error) {
-	c := &checker{tree: tree, packages: map[string]*pkg{}, imports: map[string][]string{}, importable: map[string]bool{}}
+	c := &checker{tree: tree, sizes: map[string]typeSize{}, packages: map[string]*pkg{}, imports: map[string][]string{}, importable: map[string]bool{}}
 	if err := fs.WalkDir(tree, ".", c.visit); err != nil {
 		return nil, fmt.Errorf("walk tree: %w", err)
 	}
@@ -50,9 +50,9 @@ type checker struct {
 	found    []Violation
 
 	// These describe the non-test files, including generated ones.
-	imports     map[string][]string // the module's packages that each package imports
-	importable  map[string]bool     // the packages that declare something and are not commands
-	server, env typeSize
+	imports    map[string][]string // the module's packages that each package imports
+	importable map[string]bool     // the packages that declare something and are not commands
+	sizes      map[string]typeSize // by package
 }
 
 // pkg is what is known of a folder with Go files, generated ones aside.
@@ -128,11 +128,10 @@ func (c *checker) visitFile(name string, src []byte) error {
 		if f.Name.Name != "main" && slices.ContainsFunc(f.Decls, isDefinition) {
 			c.importable[dir] = true
 		}
-		switch dir {
-		case serverPackage:
-			c.server.count(f, "Server")
-		case envPackage:
-			c.env.count(f, "Env")
+		if limit, ok := sizeLimits[dir]; ok {
+			size := c.sizes[dir]
+			size.count(f, limit.typeName)
+			c.sizes[dir] = size
 		}
 	}
 	if ast.IsGenerated(f) {

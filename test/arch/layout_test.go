@@ -116,49 +116,31 @@ func TestServerDependency(t *testing.T) {
 		cliRoot+"/meter: no longer depends on the server: remove it from serverGroups in test/arch/server.go")
 }
 
-func TestServerSize(t *testing.T) {
-	server := func(fields, methods int) map[string]string {
-		return map[string]string{
-			serverPackage + "/a.go": goFile(serverPackage) + "type Server struct {\nembedded\na, b int\n" + strings.Repeat("_ int\n", fields-3) + "}\n" +
-				"type other struct{ a int }\nfunc (other) m() {}\nfunc (Server) m() {}\n",
-			serverPackage + "/b.go":      "package node\n" + strings.Repeat("func (s *Server) _() {}\n", methods-1),
-			serverPackage + "/a_test.go": "package node\nfunc (s *Server) forTests() {}\n",
-		}
-	}
-	const message = "cmd/creto/node: Server has %d %s, and the limit is %d: " +
-		"give the service its own type and Config; raise the limit in test/arch/server.go only for its wiring"
-	wantViolations(t, server(maxServerFields, maxServerMethods))
-	wantViolations(t, server(maxServerFields+1, maxServerMethods), fmt.Sprintf(message, maxServerFields+1, "fields", maxServerFields))
-	wantViolations(t, server(maxServerFields, maxServerMethods+1), fmt.Sprintf(message, maxServerMethods+1, "methods", maxServerMethods))
-}
-
-func TestEnvSize(t *testing.T) {
-	env := func(methods int) map[string]string {
-		return map[string]string{envPackage + "/a.go": goFile(envPackage) + strings.Repeat("func (env *Env) _() {}\n", methods)}
-	}
-	wantViolations(t, env(maxEnvMethods))
-	wantViolations(t, env(maxEnvMethods+1), envPackage+": Env has 71 methods, and the limit is 70: move the code into the command group that uses it")
-}
-
-func TestFunctionsThatTakeServerOrEnv(t *testing.T) {
-	for _, c := range []struct {
-		pkg, name, message string
-		limit              int
-	}{
-		{serverPackage, "Server", "take a Server, and the limit is %d: " +
-			"give the service its own type and Config; raise the limit in test/arch/server.go only for its wiring", maxServerFunctions},
-		{envPackage, "Env", "take an Env, and the limit is %d: move the code into the command group that uses it", maxEnvFunctions},
-	} {
-		files := func(functions int) map[string]string {
-			counted := "func (other) _(n int, x T) {}\nfunc _(a, b *T) {}\n" + strings.Repeat("func _(x *T) {}\n", functions-2)
-			const uncounted = "func (*T) _(x *T) {}\nfunc _() *T { return nil }\nfunc _(x *other.T) {}\n"
+func TestTypeSizes(t *testing.T) {
+	const uncounted = "type other struct{ a int }\nfunc (other) m() {}\nfunc _() *T { return nil }\nfunc _(x *other.T) {}\n"
+	for pkg, limit := range sizeLimits {
+		files := func(size typeSize) map[string]string {
+			code := "type T struct {\n" + strings.Repeat("_ int\n", size.fields) + "}\n" + uncounted +
+				strings.Repeat("func (*T) _(x *T) {}\n", size.methods) + strings.Repeat("func (other) _(a, b T) {}\n", size.functions)
 			return map[string]string{
-				c.pkg + "/a.go":      goFile(c.pkg) + strings.ReplaceAll(counted+uncounted, "T", c.name),
-				c.pkg + "/a_test.go": goFile(c.pkg) + "func _(x *" + c.name + ") {}\n",
+				pkg + "/a.go":      goFile(pkg) + strings.ReplaceAll(code, "T", limit.typeName),
+				pkg + "/a_test.go": goFile(pkg) + "func (x *" + limit.typeName + ") forTests() {}\n",
 			}
 		}
-		wantViolations(t, files(c.limit))
-		wantViolations(t, files(c.limit+1), fmt.Sprintf("%s: %d functions "+c.message, c.pkg, c.limit+1, c.limit))
+		wantViolations(t, files(limit.max))
+
+		grow := func(count func(*typeSize) *int, message string) {
+			size := limit.max
+			n := count(&size)
+			if *n == 0 {
+				return
+			}
+			*n++
+			wantViolations(t, files(size), fmt.Sprintf("%[3]s: "+message+", and the limit is %[4]d: %[5]s", limit.typeName, *n, pkg, *n-1, limit.advice))
+		}
+		grow(func(s *typeSize) *int { return &s.fields }, "%[1]s has %[2]d fields")
+		grow(func(s *typeSize) *int { return &s.methods }, "%[1]s has %[2]d methods")
+		grow(func(s *typeSize) *int { return &s.functions }, "%[2]d functions take %[1]s")
 	}
 }
 
