@@ -22,8 +22,8 @@ func TestGuardrailReadsFilesOrSaysSo(t *testing.T) {
 	pdf := documentMessage("application/pdf", "%PDF-1.7"+strings.Repeat("\x00\xff", 50))
 	for _, c := range []struct{ setting, body, verdict, unchecked, message string }{
 		{"", documentMessage("application/vnd.ms-excel", "M\xfcller,"+testCard), "blocked", "", "The cause is in messages[1]."},
-		{"", pdf, "passed", "file", ""},
-		{"image", pdf, "passed", "file", ""},
+		{"", pdf, "passed_partial", "file", ""},
+		{"image", pdf, "passed_partial", "file", ""},
 		{"image, file", pdf, "blocked_unreadable", "file", `messages[1] has content of the kind \"file\"`},
 		{"file", documentMessage("application/vnd.ms-excel", "M\xfcller,1"), "passed", "", ""},
 	} {
@@ -36,21 +36,6 @@ func TestGuardrailReadsFilesOrSaysSo(t *testing.T) {
 			}
 			h.wantDims("guardrail", "dlp:"+c.verdict)
 			h.wantDims("guardrail_unchecked", c.unchecked)
-		}
-	}
-}
-
-func TestPartialVerdictIsOptIn(t *testing.T) {
-	url, _ := startGuardrail(t)
-	for setting, verdict := range map[string]string{"": "passed", ", record_partial: true": "passed_partial"} {
-		h := newHarness(t, "deployments: [{name: a, ENDPOINT, model: m, guardrail: {name: dlp, url: '"+url+"'"+setting+"}}]", []string{"m"}, serveClaude(false))
-		h.call("/messages/count_tokens", documentMessage("application/pdf", "%PDF-1.7"+strings.Repeat("\x00\xff", 50)))
-		h.wantDims("guardrail", "dlp:"+verdict)
-		h.wantDims("guardrail_unchecked", "file")
-		metrics := httptest.NewRecorder()
-		h.telemetry.Handler().ServeHTTP(metrics, httptest.NewRequest(http.MethodGet, "/metrics", nil))
-		if want := fmt.Sprintf(`guardrail="dlp",verdict=%q} 1`, verdict); !strings.Contains(metrics.Body.String(), want) {
-			t.Errorf("the metrics lack %s", want)
 		}
 	}
 }
@@ -88,12 +73,8 @@ func TestBedrockRecordsWhatItDoesNotCheck(t *testing.T) {
 	const request = `{"system":[{"text":"S"}],` + converseFields + `}`
 	h := newHarness(t, guardedBedrock, claudeModels, answer)
 	h.call("/model/b/converse", request)
-	h.wantDims("bedrock_guardrail", "abc:2:passed")
-	h.wantDims("bedrock_guardrail_unchecked", "system")
-
-	h = newHarness(t, strings.Replace(guardedBedrock, "bedrock_id", "record_partial: true, bedrock_id", 1), claudeModels, answer)
-	h.call("/model/b/converse", request)
 	h.wantDims("bedrock_guardrail", "abc:2:passed_partial")
+	h.wantDims("bedrock_guardrail_unchecked", "system")
 
 	h = newHarness(t, strings.Replace(guardedBedrock, "bedrock_id", "block_unchecked: [system], bedrock_id", 1), claudeModels, answer)
 	if w := h.call("/model/b/converse", request); !strings.Contains(w.Body.String(), "The cause is in system.") || len(h.received) > 0 {

@@ -65,7 +65,7 @@ func (g *Gateway) screen(ctx context.Context, x *exchange, t target, call uint64
 		// An error of the connection can quote a malformed response.
 		g.log.Warn("guardrail failed", "guardrail", t.guardrail.Name, "deployment", t.Name, "call", call, "verdict", r.Verdict, "cause", guardrailCause(r.Err))
 	}
-	g.telemetry.Guardrail(t.Name, t.guardrail.Name, t.Guardrail.Recorded(r.Verdict), r.Duration)
+	g.telemetry.Guardrail(t.Name, t.guardrail.Name, string(r.Verdict), r.Duration)
 	x.screened = &r
 	return r.Verdict
 }
@@ -131,14 +131,14 @@ func (t target) requireBedrockGuardrail(x *exchange) *failure {
 // the prompt.
 func (a *attempt) recordGuardrails() {
 	if a.screened != nil {
-		a.setDim(dim.Service, dim.Value(a.target.guardrail.Name, a.target.Guardrail.Recorded(a.screened.Verdict)))
+		a.setDim(dim.Service, dim.Value(a.target.guardrail.Name, string(a.screened.Verdict)))
 		a.recordGaps(dim.Service, a.screened.Gaps)
 	}
 	if c := a.target.Guardrail; c.HasBedrock() && a.posted {
 		name, verdict := c.BedrockID+":"+c.BedrockVersion, a.observed.Result.Guardrail.String()
 		gaps := a.request.BedrockGaps()
 		if a.recordGaps(dim.Bedrock, gaps); len(gaps) > 0 && a.observed.Result.Guardrail == wire.GuardrailPassed {
-			verdict = c.Recorded(guardrail.Partial)
+			verdict = string(guardrail.Partial)
 		}
 		a.setDim(dim.Bedrock, dim.Value(name, verdict))
 		a.g.telemetry.Guardrail(a.target.Name, name, verdict, 0)

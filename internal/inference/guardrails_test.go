@@ -242,11 +242,11 @@ func TestBedrockAppliesTheGuardrail(t *testing.T) {
 		action, answer, verdict string
 		cost                    uint64
 	}{
-		{"invoke", "{" + none + "," + claudeAnswer[1:], "passed", 12},
+		{"invoke", "{" + none + "," + claudeAnswer[1:], "passed_partial", 12},
 		{"invoke", claudeAnswer, "unknown", 12},
 		{"invoke", "{" + intervened + "," + claudeAnswer[1:], "intervened", 12},
 		{"invoke", `{"type":"message","content":[{"type":"text","text":"No."}],` + intervened + `}`, "intervened", 0},
-		{"invoke-with-response-stream", events + asFrames(`{"type":"message_stop",`+none+`}`), "passed", 12},
+		{"invoke-with-response-stream", events + asFrames(`{"type":"message_stop",`+none+`}`), "passed_partial", 12},
 		{"invoke-with-response-stream", events + asFrames(`{"type":"message_stop",`+none+`}`, "{"+intervened+"}"), "intervened", 12},
 		{"invoke-with-response-stream", asFrames(`{"type":"message_start","message":{}}`,
 			`{"type":"message_stop",`+intervened+`,"amazon-bedrock-invocationMetrics":{"inputTokenCount":0,"invocationLatency":80}}`), "intervened", 0},

@@ -28,6 +28,6 @@ func attachments(t *testing.T, c *company) {
 	call := attach("image", "image/png", "\x89PNG\r\n\x1a\n"+strings.Repeat("\x00", 60)).wantAnswer(t)
 	expect.Until(t, "the page names what was not checked", func() bool {
 		page := ada.browser.Get(t, c.console("/calls/"+call.callID)).Body
-		return strings.Contains(page, ">passed<") && strings.Contains(page, "not checked: <bdi>image")
+		return strings.Contains(page, ">passed_partial<") && strings.Contains(page, "not checked: <bdi>image")
 	})
 }

@@ -27,8 +27,6 @@ type Config struct {
 
 	// BlockUnchecked has the kinds of content that must not go unchecked; see [wire.Gaps].
 	BlockUnchecked []string `yaml:"block_unchecked"`
-	// RecordPartial records [Partial] as it is. Otherwise queries find it as [Passed].
-	RecordPartial bool `yaml:"record_partial"`
 
 	BedrockID      string `yaml:"bedrock_id"`
 	BedrockVersion string `yaml:"bedrock_version"`
@@ -55,14 +53,6 @@ func (c *Config) HasService() bool { return c != nil && c.URL != "" }
 
 // HasBedrock reports whether calls require a Bedrock guardrail. c can be nil.
 func (c *Config) HasBedrock() bool { return c != nil && c.BedrockID != "" }
-
-// Recorded returns a verdict as settlements and metrics name it.
-func (c *Config) Recorded(v Verdict) string {
-	if v == Partial && !c.RecordPartial {
-		return string(Passed)
-	}
-	return string(v)
-}
 
 // MaxDelay returns how long a check can delay a call. c can be nil.
 func (c *Config) MaxDelay() time.Duration {

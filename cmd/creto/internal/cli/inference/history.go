@@ -9,7 +9,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
-	"github.com/creto-systems/creto/internal/inference/guardrail"
 	"github.com/creto-systems/creto/internal/inference/guardrail/dim"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -79,9 +78,6 @@ func viewRecord(r *modelcall.Record) recordView {
 	v.Reported = viewReported(end.Reported)
 	for _, g := range r.Guardrails() {
 		unchecked := strings.FieldsFunc(g.Unchecked, func(c rune) bool { return c == ',' })
-		if len(unchecked) > 0 && g.Verdict == string(guardrail.Passed) { // the deployment lacks record_partial
-			g.Verdict = string(guardrail.Partial)
-		}
 		v.Guardrails = append(v.Guardrails, guardrailView{g, unchecked})
 	}
 	input, output := modelcall.TokenTotals(end.Quantities)

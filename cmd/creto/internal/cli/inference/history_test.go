@@ -15,7 +15,7 @@ func TestHistoryShowsGuardrailVerdicts(t *testing.T) {
 	v := viewRecord(&modelcall.Record{
 		Leaf: new(verify.Leaf), Reservation: &kind.CallReserveBody{Currency: "USD"}, Status: modelcall.Settled,
 		End: &kind.CallSettleBody{Dims: map[string]string{
-			"guardrail": "dlp:passed", "guardrail_unchecked": "file,image", "bedrock_guardrail": "abc:2:passed",
+			"guardrail": "dlp:passed_partial", "guardrail_unchecked": "file,image", "bedrock_guardrail": "abc:2:passed",
 		}},
 	})
 	if got, want := fmt.Sprint(v.Guardrails), "[dlp:passed_partial abc:2:passed]"; got != want {
