@@ -109,7 +109,7 @@ func (r *Report) CheckSupervision(s Supervision) {
 	case s.Err != nil:
 		c.notChecked("cannot try the policy on supervised agents", s.Err)
 	case len(s.Uncovered) > 0:
-		c.addedIn(level.V6).warn("for each, "+policy.CoverageFix, "no approval rule covers %s, so even a force-push runs at once", named)
+		c.warn("for each, "+policy.CoverageFix, "no approval rule covers %s, so even a force-push runs at once", named)
 	case s.Supervised == 0:
 		c.ok("the tenant has no supervised agents")
 	default:
