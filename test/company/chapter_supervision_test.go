@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/internal/expect"
 )
 
 // largeTeam: an engineer's force-push waits in a team of 150. Few colleagues get a mail, and one who
@@ -30,6 +32,7 @@ func largeTeam(t *testing.T, c *company) {
 	wantText(t, approver.browser.Get(t, c.console("/approvals")).Body, "/approvals/"+request)
 	wantText(t, approver.decide(t, request, "approve"), forcePush)
 	session.wantRuns(t, forcePush)
+	c.evidence.verifyApproval(t, request, approver.id, "executed")
 	if told := c.mailedAbout(request); len(told) > 5 {
 		t.Errorf("got mails to %q, want at most five", told)
 	}
@@ -57,4 +60,17 @@ func consoleTeam(t *testing.T, c *company) {
 	}
 	wantText(t, approver.decide(t, request, "approve"), forcePush)
 	session.wantRuns(t, forcePush)
+	c.evidence.verifyApproval(t, request, approver.id, "executed")
+
+	t.Run("an approver whose group is only in her ID token", func(t *testing.T) {
+		lead := c.newPerson("sol", "safety")
+		expect.NoError(t, c.directory.addUser(lead))
+		c.directory.claimGroups(lead, "safety")
+		lead.signIn(t)
+		request := session.wantWaits(t, forcePush)
+		lead.decide(t, request, "approve")
+		session.wantRuns(t, forcePush)
+		file := c.evidence.verifyApproval(t, request, lead.id, "executed")
+		wantText(t, file, "access.person") // her sign-in, which names the team that she approves
+	})
 }

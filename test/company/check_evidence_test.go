@@ -3,12 +3,17 @@
 package company
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // evidence is what the auditor keeps of the first chapter. Her shell has no login and no address, so
@@ -51,8 +56,51 @@ func (e *evidence) keepCheckpoint(t *testing.T, c *company) {
 // verify stops the test unless a file or directory verifies, and its report states the facts.
 func (e *evidence) verify(t *testing.T, path string, facts ...string) {
 	t.Helper()
+	e.verifyWithCLI(t, path, facts...)
+	e.auditor.verifyWithPython(t, "trust.txt", path)
+}
+
+func (e *evidence) verifyWithCLI(t *testing.T, path string, facts ...string) {
+	t.Helper()
 	report := e.auditor.creto(t, "verify", path, "--trust", "trust.txt")
 	wantText(t, report, append(facts, "PASS")...)
+}
+
+// verifyApproval verifies and returns the evidence of a request, which the auditor downloads from the console.
+func (e *evidence) verifyApproval(t *testing.T, request string, facts ...string) string {
+	t.Helper()
+	name := "request-" + request + ".creto-approval"
+	url := e.auditor.company.console("/approvals/" + request + "/evidence")
+	file := e.auditor.browser.Get(t, url).Body
+	e.auditor.write(t, name, file)
+	e.verify(t, name, facts...)
+	return file
+}
+
+// pythonReads has the extensions of the files that the Python verifier supports.
+var pythonReads = []string{".creto-approval", ".creto-call", ".creto-complete", ".creto-proof"}
+
+// verifyWithPython requires that the Python verifier passes the valid files that it supports, and
+// says that it cannot check the others.
+func (s *shell) verifyWithPython(t *testing.T, trust string, paths ...string) {
+	t.Helper()
+	sdk, err := filepath.Abs("../../sdk/python")
+	expect.NoError(t, err)
+	args := append([]string{"-B", "-m", "creto_verify", "--trust", trust, "-o", "json"}, paths...)
+	cmd := exec.CommandContext(t.Context(), lane.Python(t), args...)
+	cmd.Dir = s.home
+	cmd.Env = s.with("PYTHONPATH=" + sdk).env
+	r := runCommand(t, s.owner+"$ python "+strings.Join(args, " "), cmd)
+	var reports []struct{ OK, Unsupported bool }
+	if err := json.Unmarshal([]byte(r.stdout), &reports); err != nil || len(reports) != len(paths) {
+		t.Fatalf("want a report for each file:\n%s", r)
+	}
+	for i, got := range reports {
+		supported := slices.Contains(pythonReads, filepath.Ext(paths[i]))
+		if got.OK != supported || got.Unsupported == supported {
+			t.Fatalf("%s: got %+v, want a pass if Python supports it (%t), or else unsupported:\n%s", paths[i], got, supported, r)
+		}
+	}
 }
 
 // leafOf verifies a proof, and returns the leaf that it is about.
@@ -73,10 +121,12 @@ func checkEvidence(t *testing.T, c *company, _ fault) {
 	if len(e.files) == 0 {
 		t.Fatal("the first chapter kept no evidence")
 	}
+	var proofs []string
 	for _, file := range e.files {
-		e.verify(t, file.name, file.facts...)
+		e.verifyWithCLI(t, file.name, file.facts...)
 		proof := filepath.Join(dir, file.leaf.Index+".creto-proof")
 		log.creto(t, "ledger", "proof", file.leaf.Index, "--out", proof)
+		proofs = append(proofs, proof)
 		if now := e.leafOf(t, proof); now != file.leaf {
 			t.Errorf("%s is about %+v, but the log has %+v", file.name, file.leaf, now)
 		}
@@ -92,7 +142,8 @@ func checkEvidence(t *testing.T, c *company, _ fault) {
 	})
 	proof := filepath.Join(dir, "extends.creto-proof")
 	log.creto(t, "ledger", "consistency", first, latest, "--out", proof)
-	e.verify(t, proof)
+	e.verifyWithCLI(t, proof)
+	e.auditor.verifyWithPython(t, "trust.txt", append(proofs, proof)...)
 }
 
 func checkpointSize(t *testing.T, checkpoint string) string {

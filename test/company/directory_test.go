@@ -28,7 +28,7 @@ const userCookie = "user"
 type object = map[string]any
 
 // The directory is the company's identity provider. People sign in there with OpenID Connect, and
-// it tells Creto about users and groups with SCIM. Its ID tokens name no groups.
+// it tells Creto about users and groups with SCIM. Its ID tokens name only a person's claimedGroups.
 // User names are e-mail addresses, as in Entra ID and Okta. Creto sends a SCIM user's mail there.
 type directory struct {
 	company *company
@@ -37,13 +37,15 @@ type directory struct {
 
 	groups map[string]string // SCIM IDs by name
 
+	claimedGroups map[string][]string // by a person's name; mu guards it
+
 	mu sync.Mutex // mockoidc cannot serve two requests at once
 }
 
 func startDirectory(t testing.TB, c *company) *directory {
 	oidc, err := mockoidc.NewServer(nil)
 	expect.NoError(t, err)
-	d := &directory{company: c, oidc: oidc, token: rand.Text() + rand.Text()}
+	d := &directory{company: c, oidc: oidc, token: rand.Text() + rand.Text(), claimedGroups: map[string][]string{}}
 	expect.NoError(t, oidc.AddMiddleware(d.identify))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	expect.NoError(t, err)
@@ -65,6 +67,7 @@ func (d *directory) identify(next http.Handler) http.Handler {
 			}
 			d.oidc.QueueUser(&mockoidc.MockUser{
 				Subject: subject(user.Value), PreferredUsername: address(user.Value), Email: address(user.Value), EmailVerified: true,
+				Groups: d.claimedGroups[user.Value],
 			})
 		}
 		next.ServeHTTP(w, r)
@@ -75,6 +78,13 @@ func (d *directory) identify(next http.Handler) http.Handler {
 func (d *directory) remember(p *person) {
 	issuer, _ := url.Parse(d.oidc.Issuer()) // mockoidc made it from its address
 	p.browser.Client.Jar.SetCookies(issuer, []*http.Cookie{{Name: userCookie, Value: p.name, Path: "/"}})
+}
+
+// claimGroups makes a person's ID tokens name groups.
+func (d *directory) claimGroups(p *person, groups ...string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.claimedGroups[p.name] = groups
 }
 
 func subject(name string) string { return "subject-of-" + name }

@@ -160,6 +160,7 @@ func (c *company) verifyRun(t *testing.T, s *shell, file, prompt string) runSumm
 	t.Helper()
 	var reports []struct{ Run runSummary }
 	s.cretoJSON(t, &reports, "verify", file, "--trust", c.operator.path("cluster/trust.txt"))
+	s.verifyWithPython(t, c.operator.path("cluster/trust.txt"), file)
 	report := reports[0]
 	calls, cost := 0, int64(0)
 	for _, call := range c.bills() {
