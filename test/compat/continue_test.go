@@ -31,7 +31,7 @@ import (
 // directory finalized to the current level, and on a cluster restored from its backup.
 func TestContinue(t *testing.T) {
 	lane.E2E(t)
-	continueRelease(t, level5)
+	continueRelease(t, level6)
 }
 
 // The earlier releases have a test each, so that they can take turns in the gate.
@@ -49,6 +49,11 @@ func TestContinueLevel3(t *testing.T) {
 func TestContinueLevel4(t *testing.T) {
 	lane.E2E(t)
 	continueRelease(t, level4)
+}
+
+func TestContinueLevel5(t *testing.T) {
+	lane.E2E(t)
+	continueRelease(t, level5)
 }
 
 func continueRelease(t *testing.T, release string) {
@@ -139,7 +144,7 @@ func checkerLimit(release string, err error) bool {
 		return is("I6", "cost_usd (total, link false): stored")
 	case level4:
 		return personalAccount
-	case level5: // Nor does it know the delegation from sign-in under which frank's agent calls tools.
+	case level5, level6: // Nor does it know the delegation from sign-in under which frank's agent calls tools.
 		return personalAccount || is("I7", "(approval.request): link ")
 	}
 	return false

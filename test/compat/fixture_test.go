@@ -21,7 +21,7 @@ import (
 )
 
 // releases are those whose data today's code must read.
-var releases = []string{"v0.1.0", level2, level3, level4, level5}
+var releases = []string{"v0.1.0", level2, level3, level4, level5, level6}
 
 // The releases that introduced feature levels.
 const (
@@ -32,8 +32,11 @@ const (
 	level6 = "42ca1ae8"
 )
 
-// setupCluster is a second fixture of that release, which "creto setup" made.
-const setupCluster = level5 + "/setup"
+// These releases have a second fixture, which "creto setup" made.
+const (
+	level5Setup = level5 + "/setup"
+	level6Setup = level6 + "/setup"
+)
 
 // about is what a release's make.go noted.
 type about struct {
@@ -58,7 +61,7 @@ type about struct {
 
 // level is the feature level that a release wrote.
 func (a *about) level() uint32 {
-	return map[string]uint32{"v0.1.0": 1, level2: 2, level3: 3, level4: 4, level5: 5, setupCluster: 5}[a.Release]
+	return map[string]uint32{"v0.1.0": 1, level2: 2, level3: 3, level4: 4, level5: 5, level5Setup: 5, level6: 6, level6Setup: 6}[a.Release]
 }
 
 func fixture(release, name string) string { return filepath.Join("testdata", release, name) }

@@ -68,10 +68,11 @@ func (u *user) agentToken(name string) string {
 	return strings.TrimSpace(readText(u.t, u.files, "keys", u.Tenant.String(), name+".token"))
 }
 
+const modelRequest = `{"model": "small", "max_tokens": 100, "messages": [{"role": "user", "content": "hello"}]}`
+
 func callModel(t *testing.T, url, token string) error {
 	t.Helper()
-	const body = `{"model": "small", "max_tokens": 100, "messages": [{"role": "user", "content": "hello"}]}`
-	if code, text := request(t, "POST", url+"/chat/completions", token, body); code != http.StatusOK {
+	if code, text := request(t, "POST", url+"/chat/completions", token, modelRequest); code != http.StatusOK {
 		return fmt.Errorf("model call: got %d %s, want 200", code, text)
 	}
 	return nil

@@ -202,10 +202,10 @@ func bindings(t *testing.T, text string) map[string]string {
 // TestNodeRoutes requests every released route from a running node.
 func TestNodeRoutes(t *testing.T) {
 	lane.Integration(t)
-	dir := unpack(t, level5)
+	dir := unpack(t, baseline)
 	renew(t, dir)
 	enableStripeHook(t, dir)
-	c := start(t, dir, resumeClock(t, level5))
+	c := start(t, dir, resumeClock(t, baseline))
 	defer c.stop()
 	ready, err := c.Ready()
 	check(t, err)
@@ -225,13 +225,13 @@ func TestNodeRoutes(t *testing.T) {
 // development console's sign-in. SCIM and the MCP gateway's metadata need the provider too.
 func TestOIDCRoutes(t *testing.T) {
 	lane.Integration(t)
-	dir := unpack(t, level5)
+	dir := unpack(t, baseline)
 	renew(t, dir)
 	configure(t, dir, func(c *datadir.Config) { c.Console = sso.Console(tenantOf(t, dir)) })
 	enableSCIMAndMCP(t, dir, dir)
-	c := start(t, dir, resumeClock(t, level5))
+	c := start(t, dir, resumeClock(t, baseline))
 	defer c.stop()
-	url, vars := c.Servers()[0].APIURL(), readAbout(t, level5).Vars
+	url, vars := c.Servers()[0].APIURL(), readAbout(t, baseline).Vars
 	c.serves(url, "", oidcRoutes)
 
 	// These handlers own a whole prefix, so only the exact status shows that a route exists. The
@@ -273,9 +273,9 @@ func TestOIDCRoutes(t *testing.T) {
 // TestGatewayRoutes requests every released route from a running inference gateway.
 func TestGatewayRoutes(t *testing.T) {
 	lane.E2E(t)
-	dir := unpack(t, level5)
+	dir := unpack(t, baseline)
 	renew(t, dir)
-	u := &user{start(t, dir, resumeClock(t, level5)), cli{currentBinary(t), dir, readAbout(t, level5).Vars}}
+	u := &user{start(t, dir, resumeClock(t, baseline)), cli{currentBinary(t), dir, readAbout(t, baseline).Vars}}
 	defer u.stop()
 	g := u.startGateway()
 	defer g.stop()

@@ -5,21 +5,21 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/lib/passphrase"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
-	"github.com/creto-systems/creto/test/compat/internal/sso"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -29,7 +29,64 @@ import (
 func TestSetupCluster(t *testing.T) {
 	lane.E2E(t)
 	startMocks(t)
-	s := openSite(t)
+	s := openSite(t, level6Setup, "box/svid")
+	s.run("", "verify archive --trust cluster/trust.txt")
+	// The node adds backups, and deletes keyrings that are older than 35 days.
+	check(t, os.CopyFS(s.path("released-backups"), os.DirFS(s.path("backups"))))
+	file, state := readText(t, s.path("creto.yaml")), readText(t, s.path("creto.state"))
+	stop := s.startNode()
+	s.startSandboxHost("box")
+	s.run("", "setup creto.yaml --export keys")
+	s.run("admin", "cluster status -o json", `"active_level": 6\b`)
+	s.run("", "setup creto.yaml --yes", "renew the workload fixer") // its delegation lasted a year
+	s.operate("500", "600")
+	s.continueTeams("opened")
+
+	s.run("", "setup creto.yaml --finalize --yes")
+	s.run("admin", "cluster status -o json", fmt.Sprintf(`"active_level": %d\b`, ledger.SupportedLevel))
+	s.operate("600", "700")
+	s.continueTeams("finalized")
+	s.run("", "setup creto.yaml --test-restore")
+	s.host.stop()
+	stop()
+
+	// The release's backups are from before the edits.
+	writeText(t, s.path("creto.yaml"), file)
+	writeText(t, s.path("creto.state"), state)
+	check(t, os.RemoveAll(s.path("backups")))
+	check(t, os.Rename(s.path("released-backups"), s.path("backups")))
+	s.restore("newest")
+	s.run("", "setup creto.yaml --yes", "write a new directory for the sandbox host box")
+}
+
+// continueTeams repeats the work of the level-6 fixture with its teams, people, workload and sandbox
+// host. It writes the evidence of that work and of the release's to a directory, and verifies it.
+func (s *site) continueTeams(dir string) {
+	s.t.Helper()
+	wanted := exports{
+		"released.creto-run":      "sandbox evidence $RUN --run --out",
+		"released.creto-approval": "approval evidence $PUSH --out",
+	}
+	for _, use := range []func(*site) exports{useGroupApprover, useSeat, useRun} {
+		maps.Copy(wanted, use(s))
+	}
+	if got, want := s.person("sam").Login().Creto.Person, s.vars["SAM"]; got != want {
+		s.t.Errorf("sam signed in as %s, want %s", got, want)
+	}
+	check(s.t, os.Mkdir(s.path(dir), 0o700))
+	verify := "verify --trust cluster/trust.txt"
+	for name, line := range wanted {
+		s.run("authority", line+" "+filepath.Join(dir, name))
+		verify += " " + filepath.Join(dir, name)
+	}
+	s.run("", verify)
+}
+
+// TestSetupClusterLevel5 also has setup replace the release's copies of the rules with team records.
+func TestSetupClusterLevel5(t *testing.T) {
+	lane.E2E(t)
+	startMocks(t)
+	s := openSite(t, level5Setup)
 	file, state := readText(t, s.path("creto.yaml")), readText(t, s.path("creto.state"))
 	s.run("", "verify archive --trust cluster/trust.txt")
 	stop := s.startNode()
@@ -55,7 +112,7 @@ func TestSetupCluster(t *testing.T) {
 	// The backup is from before the edits.
 	writeText(t, s.path("creto.yaml"), file)
 	writeText(t, s.path("creto.state"), state)
-	s.restore()
+	s.restore("state.creto-backup")
 	s.run("", "setup creto.yaml", "Nothing to do")
 }
 
@@ -64,8 +121,22 @@ func TestSetupCluster(t *testing.T) {
 func TestRestoredSetupCluster(t *testing.T) {
 	lane.Long(t)
 	startMocks(t)
-	s := openSite(t)
-	s.restore()
+	s := openSite(t, level6Setup)
+	s.restore("newest")
+	s.run("", "setup creto.yaml --yes")
+	check(t, os.CopyFS(s.path("new-box"), os.DirFS(s.path("cluster/sandbox/box"))))
+	s.startSandboxHost("new-box")
+	s.run("", "setup creto.yaml --export keys")
+	s.run("authority", "kill-switch clear --all")
+	s.operate("500", "600")
+	s.continueTeams("restored")
+}
+
+func TestRestoredSetupClusterLevel5(t *testing.T) {
+	lane.Long(t)
+	startMocks(t)
+	s := openSite(t, level5Setup)
+	s.restore("state.creto-backup")
 	s.run("", "setup creto.yaml --export keys")
 	s.run("authority", "kill-switch clear --all")
 	s.operate("500", "600")
@@ -75,31 +146,37 @@ func TestRestoredSetupCluster(t *testing.T) {
 type site struct {
 	t *testing.T
 	cli
+	api, mocks string // the URLs of the node's API and of mock.Providers
+	host       *sandboxHost
+}
+
+func (s *site) config() *datadir.Config {
+	s.t.Helper()
+	config, err := datadir.LoadConfig(s.path("cluster/node1/node.yaml"))
+	check(s.t, err)
+	return config
 }
 
 func (s *site) path(name string) string { return filepath.Join(s.files, name) }
 
-// openSite unpacks the fixture, and changes only the archive's path and the dates of the certificates.
-func openSite(t *testing.T) *site {
+// openSite unpacks a fixture, and changes only the paths of its stores and the dates of its
+// certificates. svids names the directories of those other than the node's.
+func openSite(t *testing.T, release string, svids ...string) *site {
 	t.Helper()
-	s := &site{t, cli{currentBinary(t), unpack(t, setupCluster), readAbout(t, setupCluster).Vars}}
+	s := &site{t: t, cli: cli{currentBinary(t), unpack(t, release), readAbout(t, release).Vars}, api: mock.HostAPI, mocks: mock.URL}
 	for _, name := range []string{"creto.yaml", "cluster/node1/node.yaml"} {
-		edit{old: s.vars["DIR"], new: s.files}.applyToFile(t, s.path(name))
+		writeText(t, s.path(name), strings.ReplaceAll(readText(t, s.path(name)), s.vars["DIR"], s.files))
 	}
 	encodedCA := func() string {
 		return base64.StdEncoding.EncodeToString([]byte(readText(t, s.path("cluster/node1/ca/ca.pem"))))
 	}
 	old := encodedCA()
-	renewCA(t, s.path("cluster/node1/ca"), s.path("cluster/node1/svid"))
-
-	// The recovery file has the CA's certificate too. The low work factor saves a second in each run.
-	const workFactor = 10
-	secret := readText(t, s.path("passphrase"))
-	plain, err := passphrase.Decrypt([]byte(readText(t, s.path("creto.recovery"))), func() (string, error) { return secret, nil })
-	check(t, err)
-	encrypted, err := passphrase.Encrypt([]byte(edit{old: old, new: encodedCA()}.apply(t, string(plain))), secret, workFactor)
-	check(t, err)
-	writeText(t, s.path("creto.recovery"), string(encrypted))
+	renewed := []string{s.path("cluster/node1/svid")}
+	for _, dir := range svids {
+		renewed = append(renewed, s.path(dir))
+	}
+	renewCA(t, s.path("cluster/node1/ca"), renewed...)
+	s.editRecoveryFile(edit{old: old, new: encodedCA()})
 	return s
 }
 
@@ -113,8 +190,9 @@ func (s *site) command(role, line string) *exec.Cmd {
 	return cmd
 }
 
-// run runs a command that must succeed, and whose output must match each pattern.
-func (s *site) run(role, line string, patterns ...string) {
+// run runs a command that must succeed, and whose output must match each pattern. It returns
+// the output.
+func (s *site) run(role, line string, patterns ...string) string {
 	s.t.Helper()
 	out, err := s.command(role, line).CombinedOutput()
 	if err != nil {
@@ -125,10 +203,18 @@ func (s *site) run(role, line string, patterns ...string) {
 			s.t.Errorf("creto %s: want %s, got:\n%s", line, pattern, out)
 		}
 	}
+	return strings.TrimSpace(string(out))
 }
 
 // startNode runs the node until the test ends or stop is called, and waits for its gateway.
 func (s *site) startNode() (stop func()) {
+	s.t.Helper()
+	stop = s.startServer()
+	s.awaitGateway()
+	return stop
+}
+
+func (s *site) startServer() (stop func()) {
 	t := s.t
 	t.Helper()
 	server := exec.Command(s.bin, "server", "--dir", s.path("cluster/node1"), "--log-level", "warn")
@@ -139,8 +225,14 @@ func (s *site) startNode() (stop func()) {
 		check(t, server.Wait())
 	})
 	t.Cleanup(stop)
+	return stop
+}
+
+func (s *site) awaitGateway() {
+	t := s.t
+	t.Helper()
 	check(t, cluster.Eventually(t.Context(), 2*time.Minute, "the node's gateway", func(context.Context) error {
-		resp, err := http.Get(mock.HostAPI + "/inference/readyz")
+		resp, err := http.Get(s.api + "/inference/readyz")
 		if err != nil {
 			return err
 		}
@@ -150,14 +242,13 @@ func (s *site) startNode() (stop func()) {
 		}
 		return nil
 	}))
-	return stop
 }
 
 // restore replaces the stopped node with one from the release's backup, and starts it.
-func (s *site) restore() {
+func (s *site) restore(backup string) {
 	s.t.Helper()
 	check(s.t, os.RemoveAll(s.path("cluster")))
-	s.run("", "setup creto.yaml --restore state.creto-backup")
+	s.run("", "setup creto.yaml --yes --restore "+backup)
 	s.startNode()
 }
 
@@ -171,13 +262,11 @@ func (s *site) operate(budget, raised string) {
 	s.run("", "setup creto.yaml --yes")
 	s.run("authority", "budget get engineering -o json", `"limit": "`+raised+`\.00"`)
 
-	cfg, err := datadir.LoadConfig(s.path("cluster/node1/node.yaml"))
-	check(t, err)
-	login := sso.NewBrowser("eve", mock.HostAPI, cfg.Inference.Tenant, func(err error) { check(t, err) }).Login()
+	login := s.person("eve").Login()
 	if got, want := login.Creto.Person, s.vars["EVE"]; got != want {
 		t.Errorf("eve signed in as %s, want %s", got, want)
 	}
-	check(t, callModel(t, mock.HostAPI+"/inference/v1", login.Token))
+	check(t, callModel(t, s.api+"/inference/v1", login.Token))
 
 	proof := raised + ".creto-proof"
 	s.run("authority", "retention show -o json", `"removed_from_nodes": "?[1-9]`)

@@ -35,9 +35,15 @@ func (s *site) wantSupervision(chain string) {
 	released, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
 	check(t, err)
 	for _, bin := range []string{released, s.bin} {
-		if got := s.askEnforcer(bin, `{"operation": "tool.Bash"}`); !strings.Contains(got, `"needs_approval"`) || !strings.Contains(got, chain) {
-			t.Errorf("%s enforce: got %s, want it to need approval by %s", bin, got, chain)
-		}
+		s.wantEnforcerHolds(bin, chain)
+	}
+}
+
+// wantEnforcerHolds checks that a binary's sidecar leaves a shell command of the agent to a chain.
+func (s *site) wantEnforcerHolds(bin, chain string) {
+	s.t.Helper()
+	if got := s.askEnforcer(bin, `{"operation": "tool.Bash"}`); !strings.Contains(got, `"needs_approval"`) || !strings.Contains(got, chain) {
+		s.t.Errorf("%s enforce: got %s, want it to need approval by %s", bin, got, chain)
 	}
 }
 

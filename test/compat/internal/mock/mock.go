@@ -26,14 +26,15 @@ const (
 	Host    = "127.0.0.1:11910" // the node of the cluster from "creto setup"
 	HostAPI = "http://127.0.0.1:11914"
 
-	Issuer   = "http://" + address + "/provider"
-	ModelURL = "http://" + address + "/v1"
-	MCPURL   = "http://" + address + "/mcp"
+	URL      = "http://" + address
+	Issuer   = URL + "/provider"
+	ModelURL = URL + "/v1"
+	MCPURL   = URL + "/mcp"
 
 	// Code is the authorization code for which the authorization server issues "access-1".
 	Code = "consent"
 
-	authServer   = "http://" + address + "/auth"
+	authServer   = URL + "/auth"
 	clientSecret = "secret-of-the-registration"
 )
 
@@ -58,12 +59,7 @@ func Start(ctx context.Context) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, mux := new(Server), http.NewServeMux()
-	mux.Handle("/provider/", sso.Provider(Issuer))
-	mux.Handle("GET /v1/models", object{"data": []any{}})
-	mux.Handle("POST /v1/chat/completions", object{
-		"model": "small", "choices": []any{}, "usage": object{"prompt_tokens": 20, "completion_tokens": 10},
-	})
+	s, mux := new(Server), Providers(URL)
 	mux.Handle("/mcp", s.mcpServer())
 	mux.Handle("GET /.well-known/oauth-protected-resource/mcp", object{"resource": MCPURL, "authorization_servers": []string{authServer}})
 	mux.Handle("GET /.well-known/oauth-authorization-server/auth", object{
@@ -75,6 +71,19 @@ func Start(ctx context.Context) (*Server, error) {
 	s.Handler = mux
 	go func() { _ = s.Serve(listener) }() // until Close
 	return s, nil
+}
+
+// Providers returns the part of the mock that works at any URL: the identity provider at /provider,
+// the issuer of CI jobs' JWTs at /ci, and the model provider at /v1.
+func Providers(url string) *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.Handle("/provider/", sso.Provider(url+"/provider"))
+	mux.Handle("/ci/", sso.Provider(url+"/ci"))
+	mux.Handle("GET /v1/models", object{"data": []any{}})
+	mux.Handle("POST /v1/chat/completions", object{
+		"model": "small", "choices": []any{}, "usage": object{"prompt_tokens": 20, "completion_tokens": 10},
+	})
+	return mux
 }
 
 // object is a handler that answers with itself as JSON.

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/fxamacker/cbor/v2"
+	"github.com/golang-jwt/jwt/v5"
 	"golang.org/x/oauth2"
 
 	"github.com/creto-systems/creto/nhi"
@@ -99,6 +100,19 @@ func (b *Browser) Login() (l Login) {
 	return l
 }
 
+// Exchange returns the token that a CI job gets for a JWT of an issuer. The user is the JWT's subject.
+func (b *Browser) Exchange(issuer Provider) string {
+	proof, err := issuer.Sign(origin, jwt.MapClaims{"sub": b.user})
+	b.check(err)
+	var l Login
+	b.check(json.Unmarshal([]byte(b.send("/oauth/tenants/"+b.tenant+"/token", url.Values{
+		"grant_type":         {"urn:ietf:params:oauth:grant-type:token-exchange"},
+		"subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},
+		"subject_token":      {proof},
+	})), &l))
+	return l.Token
+}
+
 // SignIn starts a console session.
 func (b *Browser) SignIn() { b.authorize(b.send("/console/oidc/"+b.tenant+"/signin", nil)) }
 
@@ -142,12 +156,21 @@ var ballotField = regexp.MustCompile(`name="ballot" value="([^"]+)"`)
 
 // Approve opens a request in the console and approves it with the passkey.
 func (b *Browser) Approve(request string) {
+	b.Confirm("/approvals/"+request+"/decide", b.approvalForm(request))
+}
+
+// ApproveWithSession is Approve for a person who has no passkey.
+func (b *Browser) ApproveWithSession(request string) {
+	b.send("/console/t/"+b.tenant+"/approvals/"+request+"/decide", b.approvalForm(request))
+}
+
+func (b *Browser) approvalForm(request string) url.Values {
 	page := b.send("/console/t/"+b.tenant+"/approvals/"+request, nil)
 	ballot := ballotField.FindStringSubmatch(page)
 	if ballot == nil {
 		b.check(fmt.Errorf("request %s has no ballot:\n%s", request, page))
 	}
-	b.Confirm("/approvals/"+request+"/decide", url.Values{"choice": {"approve"}, "ballot": ballot[1:]})
+	return url.Values{"choice": {"approve"}, "ballot": ballot[1:]}
 }
 
 // Connect connects the person's account at an MCP server. code stands for the consent page.

@@ -3,9 +3,11 @@
 package sso
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"path"
@@ -51,9 +53,18 @@ func (transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// Provider is the provider with that issuer. It accepts the code "USER NONCE", and puts everybody
-// in the group engineering.
+// groups has the people who are not in the group engineering.
+var groups = map[string]string{"lee": "leads", "sam": "design", "tom": "design", "una": "audit"}
+
+// Provider is the provider with that issuer. It accepts the code "USER NONCE".
 type Provider string
+
+// Sign returns a JWT that is valid for an hour of the wall clock.
+func (p Provider) Sign(audience string, claims jwt.MapClaims) (string, error) {
+	all := jwt.MapClaims{"iss": string(p), "aud": audience, "exp": time.Now().Add(time.Hour).Unix()}
+	maps.Copy(all, claims)
+	return jwt.NewWithClaims(jwt.SigningMethodEdDSA, all).SignedString(signingKey)
+}
 
 func (p Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	issuer := string(p)
@@ -68,10 +79,8 @@ func (p Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body = map[string]any{"keys": []any{map[string]string{"kty": "OKP", "crv": "Ed25519", "x": base64URL(signingKey[ed25519.SeedSize:])}}}
 	case "token":
 		user, nonce, _ := strings.Cut(r.PostFormValue("code"), " ")
-		token, err := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{
-			"iss": issuer, "aud": clientID, "exp": time.Now().Add(time.Hour).Unix(), "nonce": nonce,
-			"sub": user, "name": user, "groups": []string{"engineering"},
-		}).SignedString(signingKey)
+		group := cmp.Or(groups[user], "engineering")
+		token, err := p.Sign(clientID, jwt.MapClaims{"nonce": nonce, "sub": user, "name": user, "groups": []string{group}})
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
