@@ -124,7 +124,7 @@ func TestRestoredSetupCluster(t *testing.T) {
 	s := openSite(t, level6Setup)
 	s.restore("newest")
 	s.run("", "setup creto.yaml --yes")
-	check(t, os.CopyFS(s.path("new-box"), os.DirFS(s.path("cluster/sandbox/box"))))
+	check(t, os.Rename(s.path("cluster/sandbox/box"), s.path("new-box")))
 	s.startSandboxHost("new-box")
 	s.run("", "setup creto.yaml --export keys")
 	s.run("authority", "kill-switch clear --all")
