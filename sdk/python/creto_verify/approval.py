@@ -13,6 +13,7 @@ from .approval_votes import Vote
 from .asked import Asked
 from .errors import INCOMPLETE, DecodeError, StepError
 from .evidence import Entry, Evidence, Mismatch, require
+from .records import ASSURANCE_GATEWAY
 from .report import Report
 from .text import time_text
 from .trust import Trust
@@ -21,6 +22,8 @@ MAGIC = b"creto-approval/v1\n"
 MAX_FILE = 64 << 20
 _MAX_ENTRIES = 2048
 _ANY_MEMBER_LEVEL = 6
+_PROVIDER_KINDS = ("approver.session", "access.person", "access.agent", "access.scim_user", "access.scim_member")
+_NODE_KINDS = (*_PROVIDER_KINDS, "approver.enroll", "budget.request", "outbox.sent")
 _CHOICES = dict(enumerate(("approve", "deny", "abstain", "edit", "respond", "break_glass", "withdraw"), 1))
 _ASSURANCES = dict(enumerate(("webhook", "email", "slack", "session", "passkey", "key"), 1))
 _DECIDERS = {
@@ -85,7 +88,22 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked, *, any_member
             err.failure_class = INCOMPLETE
         raise
     _summarize(report, request, votes, outcome, decided_by, gone, call)
+    _label_keys(request)
     evidence.conclude(request.entry, entries[-1])
+
+
+def _label_keys(request: Request) -> None:
+    """Correct the role of signers that are not agents. An event proof calls them all agents."""
+    types = {person["id"]: person["type"] for person in request.people.values()}
+    for entry in request.entries:
+        for_person = approval_votes.assurance(entry) not in (0, approval_votes.OWN_KEY)
+        by_node = entry.leaf.assurance == ASSURANCE_GATEWAY or entry.kind in _NODE_KINDS or for_person
+        for key in entry.report.keys:
+            if key.role == "agent" and by_node:
+                key.role = "node"
+                key.name = ""
+            elif key.role == "agent":
+                key.role = types.get(key.name, "signer")
 
 
 def _is_from_older_client(evidence: Evidence, request: Request, data: bytes) -> bool:
@@ -182,6 +200,7 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
     limits = {
         "that the agent itself signed: it presented a token, and only a node vouches for that": entry.leaf.token,
         "that a voter without a passkey or key acted: only a node vouches for that": any(v["assurance"] not in ("passkey", "key") for v in cast),
+        "group memberships from an identity provider's claims: only a node vouches for them": request.of(*_PROVIDER_KINDS),
         "who holds a passkey: a node recorded the enrollment, for whoever had the invitation": request.of("approver.enroll"),
         "that the agent was in the team whose record the file has, or that the record was its latest": request.of("team.set"),
         "that members whom the request does not list could vote: no digest covers that": request.file.any_member and not request.of("team.set"),

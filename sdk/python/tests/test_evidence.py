@@ -64,6 +64,11 @@ class Evidence(unittest.TestCase):
         self.expect("passkeys.creto-approval", [], 0, 'approve by "dee"', "assurance passkey")
         self.expect("erased.creto-approval", [], 0, "parameters  erased")
 
+    def test_keys_have_the_roles_that_go_reports(self):
+        text = self.expect("passkeys.creto-approval", [], 0)
+        self.assertRegex(text, r"authority .*1fa4f7")
+        self.assertRegex(text, r"node .*56f651")
+
     def test_what_was_asked(self):
         for name in ("settled.creto-call", "denied.creto-approval"):
             index = int(json.loads(self.run_main(name, "-o", "json")[1])[0]["subject"]["index"])
