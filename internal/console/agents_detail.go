@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -67,6 +68,15 @@ type agentKey struct {
 // Renewable reports whether the console can extend the agent's delegation.
 func (v agentView) Renewable() bool {
 	return v.CheckRenewable() == nil && slices.Contains([]string{"Active", "Stopped", "Expired"}, v.State())
+}
+
+// RenewalDays returns the lifetime that the form suggests, so that a renewal shortens no delegation.
+// A workload gets a year, as it does from setup.
+func (v agentView) RenewalDays(now int64) int {
+	if v.ExchangesTokens || time.Duration(v.Expires-now) > 90*24*time.Hour {
+		return 365
+	}
+	return 90
 }
 
 // Replaceable reports whether the agent can get another API key.

@@ -41,7 +41,7 @@ func workloadIsRenewed(t *testing.T, c *company) {
 	ben.signIn(t)
 	wantText(t, ben.browser.Get(t, agent).Body, "nightly", "A tenant admin or a registrar can renew")
 	page := c.admin.browser.Get(t, agent).Body
-	wantText(t, page, "Renew agent", "Running jobs continue")
+	wantText(t, page, "Renew agent", "Running jobs continue", `<option value="365" selected>`)
 	if strings.Contains(page, "Replace API key") {
 		t.Errorf("the page offers an API key to a workload:\n%s", page)
 	}
