@@ -149,7 +149,7 @@ func (s *Setup) applyToHosts(ctx context.Context, p *plan) error {
 	if p.hostsErr != nil {
 		return p.hostsErr
 	}
-	if s.changes > 0 || len(p.hosts) > 0 {
+	if s.changes > 0 || p.hosts.Apply != nil {
 		s.hosts.Observe(ctx)
 		if err := s.hosts.AwaitGateways(ctx, false); err != nil { // one that is still starting needs no new files
 			return err

@@ -14,7 +14,7 @@ type plan struct {
 	rotation  []string
 	members   *membership
 	sandboxes *sandboxHosts // nil if they could not be read
-	hosts     []string      // apply observes the hosts again, because earlier steps can take minutes
+	hosts     hosts.Plan    // only to be listed: apply observes the hosts again, because earlier steps can take minutes
 
 	// A host that cannot be planned for must not hold up the tenant or the members.
 	hostsErr error
@@ -61,16 +61,16 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 }
 
 // planHosts returns the changes of the hosts that have a node.
-func (s *Setup) planHosts(ctx context.Context, p *plan) ([]string, error) {
+func (s *Setup) planHosts(ctx context.Context, p *plan) (hosts.Plan, error) {
 	tenantChanges := len(p.tenant.Changes) > 0 // which a failing gateway can be waiting for
 	if !tenantChanges {
 		if err := s.hosts.AwaitGateways(ctx, false); err != nil {
-			return nil, err
+			return hosts.Plan{}, err
 		}
 	}
 	needs, err := s.hosts.Needs()
 	if err != nil {
-		return nil, err
+		return hosts.Plan{}, err
 	}
 	needs = slices.DeleteFunc(needs, func(n hosts.Need) bool { return slices.Contains(p.members.unstarted, n.Host) })
 	for i, n := range needs {
@@ -78,15 +78,17 @@ func (s *Setup) planHosts(ctx context.Context, p *plan) ([]string, error) {
 			needs[i].Action = hosts.None
 		}
 	}
-	updates, err := s.hosts.Driver.PlanUpdates(ctx, needs)
-	return updates.Changes, err
+	return s.hosts.Driver.PlanUpdates(ctx, needs)
 }
 
 // confirmPlan lists the whole plan, and asks once.
 func (s *Setup) confirmPlan(p *plan) error {
 	changes := slices.Concat(p.tenant.Changes, p.rotation, p.members.lines())
 	if p.sandboxes != nil {
-		changes = slices.Concat(changes, p.sandboxes.steps.texts(), p.hosts)
+		changes = slices.Concat(changes, p.sandboxes.steps.texts(), p.hosts.Changes)
+	}
+	for _, change := range p.hosts.ToDo {
+		s.Log("To do, with the commands at the end: %s.", change)
 	}
 	s.planned = slices.Clone(changes)
 	return s.ask(changes)

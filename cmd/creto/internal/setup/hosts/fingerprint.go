@@ -131,12 +131,16 @@ func (s *Set) compare(i int, p Probe) (c change, _ error) {
 	both := maps.Clone(next.Parts)
 	maps.Insert(both, maps.All(old.Parts))
 	for _, name := range slices.Sorted(maps.Keys(both)) {
-		if old.Parts[name] != next.Parts[name] {
+		// Every setting under node needs a restart. Without one, the file only spells out a default.
+		if old.Parts[name] != next.Parts[name] && (old.Startup != next.Startup || !strings.HasPrefix(name, "node.")) {
 			c.parts = append(c.parts, name)
 		}
 	}
 	return c, nil
 }
+
+// reloads reports whether the node is known to need no restart.
+func (c change) reloads() bool { return c.parts != nil && !c.restart }
 
 // describe returns the line of a plan.
 func (c change) describe(host string) string {
@@ -147,7 +151,7 @@ func (c change) describe(host string) string {
 	switch {
 	case c.restart:
 		return text + ", which restarts its node"
-	case c.parts != nil:
+	case c.reloads():
 		return text + ", which needs no restart"
 	}
 	return text + ", with a drain and restart if a reload is not enough"

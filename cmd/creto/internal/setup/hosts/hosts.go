@@ -76,6 +76,7 @@ type Driver interface {
 type Plan struct {
 	Changes []string
 	Apply   func(context.Context) error
+	ToDo    []string // changes that the driver leaves to the user
 }
 
 // Open chooses the driver, and checks that it suits the file.
@@ -104,9 +105,8 @@ func (direct) Direct() bool                  { return true }
 // manual is the part of a driver that leaves every change to the user.
 type manual struct{ *Set }
 
-func (manual) CheckEmpty(context.Context, []int) error           { return nil }
-func (manual) PlanStart([]int) Plan                              { return Plan{} }
-func (manual) PlanUpdates(context.Context, []Need) (Plan, error) { return Plan{}, nil }
+func (manual) CheckEmpty(context.Context, []int) error { return nil }
+func (manual) PlanStart([]int) Plan                    { return Plan{} }
 
 // noteCopies names the directories here that running hosts have a copy of.
 func (m manual) noteCopies() {

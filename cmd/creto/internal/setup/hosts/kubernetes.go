@@ -62,16 +62,19 @@ func (d *kubernetes) ExplainStopped() error {
 	return cmp.Or(err, ErrNotRunning)
 }
 
+func (d *kubernetes) PlanUpdates(_ context.Context, needs []Need) (plan Plan, _ error) {
+	for _, n := range d.updateOrder(needs, Update) {
+		n.change.restart = true
+		plan.ToDo = append(plan.ToDo, n.change.describe(d.pod(n.Host)))
+	}
+	return plan, nil
+}
+
 // Finish asks for no rollout to repair a gateway, because a pod gets its files again at each start.
 func (d *kubernetes) Finish(needs []Need) (bool, error) {
-	stale := d.updateOrder(needs, Update)
-	for _, n := range stale {
-		n.change.restart = true
-		d.Log("To do: %s.", n.change.describe(d.pod(n.Host)))
-	}
 	d.update = len(d.updateOrder(needs, Update, Restart)) > 0
 	d.noteCopies()
-	return len(stale) > 0, nil
+	return len(d.updateOrder(needs, Update)) > 0, nil
 }
 
 func (d *kubernetes) Close() error {

@@ -73,7 +73,7 @@ func needOf(host string, p Probe, sum string) (n Need) {
 	case !p.Answered():
 		return Need{Action: Start, Health: Down, Why: host + " " + p.silence()}
 	case p.Status.GetDraining():
-		n = Need{Action: Restart, Health: Down, Why: host + " serves no calls: it is drained"}
+		n = Need{Action: Restart, Health: Down, Why: host + " is drained, so it refuses hooks and API calls"}
 	case problem != "":
 		n = Need{Health: Down, Why: host + " serves no calls: " + problem}
 		if p.Status.GetLeaderId() != "" && !slices.ContainsFunc(p.Status.GetGateways(), lacksTenant) {

@@ -62,6 +62,7 @@ func TestPlanNamesTheChangedSettings(t *testing.T) {
 	for _, c := range []struct{ from, to, token, want string }{
 		{token: "another", want: "(git.token)" + reload},
 		{from: "models.example", to: "other.example", want: "(providers)" + reload},
+		{from: "admins:", to: "node: {plain_api: false}\nadmins:", token: "another", want: "(git.token)" + reload},
 		{from: "admins:", to: "admission: commit\nadmins:", want: "(admission)" + restart},
 		{from: "admins:", to: "backups: s3://b\narchive: s3://a\nadmins:", want: "(archive, backups)" + restart},
 		{from: "admins:", to: "mcp_servers: [{name: a, url: 'https://a.example.org'}]\nadmins:", want: "(mcp_servers)" + restart},

@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 
@@ -42,12 +43,16 @@ func (d *printed) ExplainStopped() error {
 	return cmp.Or(d.printCommands(unsure, "If a host got its node before you edited the file, run this instead:"), ErrNotRunning)
 }
 
+func (d *printed) PlanUpdates(_ context.Context, needs []Need) (plan Plan, _ error) {
+	for _, n := range d.updateOrder(needs, Update) {
+		n.change.restart = n.change.restart || d.runsHere(n.Host) || !d.canReload(n.Host)
+		plan.ToDo = append(plan.ToDo, n.change.describe(d.File.Hosts[n.Host]))
+	}
+	return plan, nil
+}
+
 func (d *printed) Finish(needs []Need) (bool, error) {
 	stale := d.updateOrder(needs, Update)
-	for _, n := range stale {
-		n.change.restart = n.change.restart || d.runsHere(n.Host) || !d.canReload(n.Host)
-		d.Log("To do: %s.", n.change.describe(d.File.Hosts[n.Host]))
-	}
 	err := errors.Join(
 		d.printCommands(d.updateOrder(needs, Restart), "These nodes are drained. Once their maintenance is over, restart one at a time:"),
 		d.printCommands(d.updateOrder(needs, Repair), "If a gateway fails for a missing or damaged file, this replaces its files:"),

@@ -27,18 +27,20 @@ func (s *Set) updateCommand() string {
 
 func (d *sshDriver) PlanUpdates(ctx context.Context, needs []Need) (plan Plan, _ error) {
 	var hosts []int
+	restarts := false
 	for _, n := range d.updateOrder(needs, None, Start, Update, Restart, Repair) { // any host can lack the package
 		step, err := d.planUpdate(ctx, n)
 		if err != nil {
 			return Plan{}, err
 		}
 		if step != "" {
+			restarts = restarts || d.pkg != nil || n.Action != Update || !n.change.reloads()
 			hosts = append(hosts, n.Host)
 			plan.Changes = append(plan.Changes, step)
 			plan.Apply = func(ctx context.Context) error { return d.updateHosts(ctx, hosts) }
 		}
 	}
-	if len(hosts) > 0 && !d.warned {
+	if restarts && !d.warned {
 		d.warned = true
 		d.warnIfOneHostServes(ctx)
 	}
