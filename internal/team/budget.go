@@ -63,7 +63,7 @@ type BudgetEdit struct {
 // limit. Either can be nil.
 type BudgetPlan struct {
 	Set, Remove *meter.QuotaBody
-	Creates     bool // Set changes no stored budget
+	Changes     *meter.QuotaBody // the stored budget that Set overwrites, or nil
 }
 
 // Plan compares the edit with the result of ReadBudgets.
@@ -78,8 +78,9 @@ func (e BudgetEdit) Plan(stored []meter.QuotaBody) (p BudgetPlan) {
 			want.Limit = e.New.Limit
 			want.Last = e.New.Last
 		}
-		if p.Creates = have == nil; p.Creates || !reflect.DeepEqual(*have, want) {
+		if have == nil || !reflect.DeepEqual(*have, want) {
 			p.Set = &want
+			p.Changes = have
 		}
 	}
 	// A budget with another currency or period does not replace the old one.

@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,6 +19,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
+const maxStateSize = 1 << 20
+
 // StatePath returns the file that records what was last applied: creto.state for creto.yaml.
 // It holds no secret.
 func StatePath(description string) string {
@@ -33,7 +36,8 @@ type State struct {
 	Sandboxes    []SandboxNode      `json:"sandbox_nodes,omitempty"` // oldest first
 	NodeSettings hosts.Fingerprints `json:"node_settings,omitempty"`
 
-	path string
+	path   string
+	loaded []byte // the file's content then
 }
 
 // SandboxNode is an identity that setup has made for a sandbox host. The state file keeps revoked
@@ -83,7 +87,7 @@ func (i *planItem) refresh(ctx context.Context) (err error) {
 // LoadState reads a description's state. It is empty if the file is missing or of another tenant.
 func LoadState(f *spec.File, tenant nhi.ID) (*State, error) {
 	s := &State{path: StatePath(f.Path)}
-	text, err := textfile.Read(s.path, 1<<20)
+	text, err := textfile.Read(s.path, maxStateSize)
 	if err == nil {
 		err = json.Unmarshal(text, s)
 	}
@@ -93,7 +97,21 @@ func LoadState(f *spec.File, tenant nhi.ID) (*State, error) {
 	if s.Tenant != tenant || s.Applied == nil {
 		s = &State{Tenant: tenant, Applied: map[string]lastApplied{}, path: s.path}
 	}
+	s.loaded = text
 	return s, nil
+}
+
+// checkUnchanged fails if another run has written the file since LoadState, as it can while this
+// one waits for confirmation. Writing would then undo what that run has recorded.
+func (s *State) checkUnchanged() error {
+	text, err := textfile.Read(s.path, maxStateSize)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if !bytes.Equal(text, s.loaded) {
+		return fmt.Errorf("another run of setup has changed %s since this plan was made; run setup again", s.path)
+	}
+	return nil
 }
 
 func (t *run) saveState(name string, a lastApplied) error {

@@ -64,6 +64,17 @@ func (t *run) planAccounts(ctx context.Context) (items []*planItem, _ error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the teams' accounts: %w", err)
 	}
+	// The ledger never compares names, and somebody can take one while setup waits for confirmation.
+	checkedAgain := false
+	create := func(ctx context.Context, name string) error {
+		if !checkedAgain {
+			checkedAgain = true
+			if _, err := t.planAccounts(ctx); err != nil {
+				return err
+			}
+		}
+		return t.createTeam(ctx, name)
+	}
 	listed := team.Names{}
 	for i, file := range t.File.Teams {
 		key := fmt.Sprintf("teams[%d].name", i)
@@ -77,7 +88,7 @@ func (t *run) planAccounts(ctx context.Context) (items []*planItem, _ error) {
 			if err := team.CheckNewName(ctx, t.policyCluster(), file.Name, account, taken); err != nil {
 				return nil, t.File.ErrorAt(key, "%v", err)
 			}
-			item.add(func(ctx context.Context) error { return t.createTeam(ctx, file.Name) }, "create account %s: %s", file.Name, team.AccountType)
+			item.add(func(ctx context.Context) error { return create(ctx, file.Name) }, "create account %s: %s", file.Name, team.AccountType)
 		}
 		if err := listed.Add(file.Name); err != nil {
 			t.Warn(t.File.ErrorAt(key, "%v", err).Error())
@@ -142,11 +153,13 @@ func (t *run) planBudget(ctx context.Context, i int) (*planItem, error) {
 		return func(ctx context.Context) error { return budgets.Set(ctx, change.SignedBy(t.authority), b) }
 	}
 	if b := plan.Set; b != nil {
-		action := "change"
-		if plan.Creates {
-			action = "create"
+		action, old := "create", ""
+		if plan.Changes != nil {
+			action = "change"
+			old = "; it was " + describeBudgets([]kind.QuotaBody{*plan.Changes})
 		}
-		item.add(submit(*b), "%s quota %s:%s/%s: %s, %s, thresholds %v", action, file.Name, b.Meter, b.Period.Span(b.Last), formatLimit(*b), b.Mode, b.Thresholds)
+		item.add(submit(*b), "%s quota %s:%s/%s: %s, %s, thresholds %v%s",
+			action, file.Name, b.Meter, b.Period.Span(b.Last), formatLimit(*b), b.Mode, b.Thresholds, old)
 	}
 	if b := plan.Remove; b != nil {
 		item.add(submit(*b), "remove the budget of %s per %s", file.Name, b.Period.Span(b.Last))
@@ -175,6 +188,10 @@ func describeBudgets(stored []kind.QuotaBody) string {
 		text := formatLimit(b) + "/" + b.Period.Span(b.Last)
 		if len(b.Thresholds) == 0 {
 			text += " without alerts"
+		}
+		// The file cannot set these, so applying it would remove them.
+		if b.Mode != kind.Block || b.Each != nil || b.Carry != nil || b.Anchor > 0 || b.Beyond > 0 {
+			text += " with options from the CLI"
 		}
 		list = append(list, text)
 	}

@@ -54,4 +54,25 @@ func TestTeamNamesAndBudgets(t *testing.T) {
 	if !strings.Contains(r.printed, "kept: budget of payments: changed outside") {
 		t.Errorf("got %q, want a note about the budget", r.printed)
 	}
+	r.describe("ada", "{name: payments, group: payments, budget: 4USD/7d}")
+	r.wantRefusal(`which is now "5.00 USD/7d with options from the CLI"`)
+	weak.Mode = kind.Block
+	orPanic(0, budgets.Set(t.Context(), change.SignedBy(read.authority), weak))
+
+	// wantStale applies a plan after something has happened while it waited for confirmation.
+	wantStale := func(want string, meanwhile func()) {
+		t.Helper()
+		plan := orPanic(NewPlan(t.Context(), r.cfg))
+		meanwhile()
+		if err := plan.Apply(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		plan.Close(t.Context())
+	}
+	describe("payments", "qa")
+	wantStale(`an account named "qa"`, func() {
+		orPanic(0, team.CreateAccount(t.Context(), change.SignedBy(read.authority), nhi.ID{8}, nhi.ID{}, "qa"))
+	})
+	describe("payments", "sales")
+	wantStale("another run of setup", func() { orPanic(0, r.run(t.Context())) })
 }

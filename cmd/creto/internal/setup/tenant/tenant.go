@@ -140,6 +140,9 @@ func (p *Plan) planItems(ctx context.Context) (changes []string, err error) {
 // continues the work.
 func (p *Plan) Apply(ctx context.Context) error {
 	t := p.run
+	if err := t.state.checkUnchanged(); err != nil {
+		return err
+	}
 	if p.isNew { // its items can be read only once it exists
 		t.state.Applied = map[string]lastApplied{}
 		if err := t.create(ctx, p.admin); err != nil {

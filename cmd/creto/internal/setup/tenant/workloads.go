@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
@@ -20,7 +21,7 @@ const (
 	workloadItem = "workload "
 	workloadTTL  = 365 * 24 * time.Hour
 	// renewalMargin is how long before its end a run renews a workload's delegation.
-	renewalMargin = 90 * 24 * time.Hour
+	renewalMargin = 30 * 24 * time.Hour
 )
 
 func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
@@ -35,7 +36,7 @@ func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
 			if len(item.steps) > 0 {
 				continue
 			}
-			renewal, err := t.planRenewal(ctx, item)
+			renewal, err := t.planRenewal(ctx, item, team)
 			if err != nil {
 				return nil, fmt.Errorf("read the %s: %w", item.name, err)
 			}
@@ -118,14 +119,17 @@ func (t *run) agents() *agents.Manager {
 }
 
 // planRenewal extends the delegation of an unchanged workload before it ends. The agent, its binding
-// and its running jobs stay.
-func (t *run) planRenewal(ctx context.Context, workload *planItem) (*planItem, error) {
+// and its running jobs stay. It reports a delegation that has other actions than the file gives.
+func (t *run) planRenewal(ctx context.Context, workload *planItem, team spec.Team) (*planItem, error) {
 	item := &planItem{name: "renewal of the " + workload.name, always: true}
 	id, missing := nhi.ParseID(workload.cluster)
 	if missing != nil || workload.cluster != t.state.Applied[workload.name].Cluster { // it is not setup's agent
 		return item, nil
 	}
 	info, due, err := t.agents().DueForRenewal(ctx, id, renewalMargin)
+	if err == nil && len(info.Chain) > 0 && !hasActionsOf(team, info.Chain[0]) {
+		t.keep("scope or supervision of the " + workload.name)
+	}
 	if due {
 		item.add(func(ctx context.Context) error {
 			_, err := t.agents().Extend(ctx, change.SignedBy(t.authority), info, workloadTTL)
@@ -133,6 +137,26 @@ func (t *run) planRenewal(ctx context.Context, workload *planItem) (*planItem, e
 		}, "renew the %s for a year", workload.name)
 	}
 	return item, err
+}
+
+// hasActionsOf reports whether a delegation allows exactly what setup gives a team's workloads.
+func hasActionsOf(team spec.Team, stored *cretov1.Link) bool {
+	link, err := registry.DecodeLink(stored.GetBody())
+	if err != nil {
+		return false
+	}
+	want := team.WithSandboxes([]string{agents.InferenceActions})
+	want = append(want, agents.ImpliedActions(want)...)
+	if team.Supervision != spec.SupervisionOff {
+		want = append(want, agents.SupervisedActions()...)
+	}
+	var have []string
+	for _, scope := range link.Scopes {
+		have = append(have, scope.Actions...)
+	}
+	slices.Sort(want)
+	slices.Sort(have)
+	return slices.Equal(slices.Compact(want), slices.Compact(have))
 }
 
 func (t *run) createWorkload(ctx context.Context, agent agents.Spec, selector workload.Selector) error {

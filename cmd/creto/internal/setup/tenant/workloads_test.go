@@ -23,19 +23,29 @@ func TestTemplatesAndWorkloadsConverge(t *testing.T) {
 		r.cfg.File = orPanic(spec.Load(writeTestFile(r.dir, filepath.Base(path), text)))
 		r.apply(changes...)
 		r.apply()
+		if strings.Contains(r.printed, "kept:") {
+			t.Errorf("got %q, want no change from outside", r.printed)
+		}
 	}
 	edit("day}]", `day, sandboxes: [coder], workloads: [{name: ci, owner: ada, claims: {repository_id: 17, event_name: push}}]}]
 sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "registry.invalid/coder@sha256:`+strings.Repeat("a", 64)+`"}}}`,
 		"publish the policy", "change sign-in rule eng", "set the sandbox template coder", "create the workload ci")
 	edit("warm: 2", "warm: 0", "set the sandbox template coder")
 	edit("pypi.org", "example.org", "publish the policy: write the rules setup-sandbox-egress-coder as")
-	for _, days := range []time.Duration{280, 400} { // shortly before its end, and after it
+	for _, days := range []time.Duration{340, 400} { // shortly before its end, and after it
 		r.advance(days * 24 * time.Hour)
 		r.apply("invite ada", "renew the workload ci for a year")
 		r.apply()
 	}
+
+	edit("5USD/day,", "5USD/day, supervision: record,", "set the supervision", "change sign-in rule eng", "revoke the agent ci", "unbind", "create the workload ci")
+	read := r.reader()
+	info := orPanic(read.agents().Get(t.Context(), orPanic(read.matchIdentities(t.Context(), "ci"))[0].ID))
+	if team := r.cfg.File.Teams[0]; !hasActionsOf(team, info.Chain[0]) || hasActionsOf(spec.Team{Sandboxes: team.Sandboxes, Supervision: spec.SupervisionOff}, info.Chain[0]) {
+		t.Error("want the delegation to match only a supervised team")
+	}
 	edit("id: 17", "id: 18", "revoke the agent ci", "unbind the workload ci", "create the workload ci")
 	edit("name: ci", "name: cd", "revoke the agent ci", "unbind the workload ci", "create the workload cd")
-	edit(text, original, "remove the sandbox template coder", "publish the policy: remove the rules", "change sign-in rule eng",
+	edit(text, original, "remove the sandbox template coder", "set the supervision", "publish the policy: remove the rules", "change sign-in rule eng",
 		"revoke the agent cd", "unbind the workload cd")
 }
