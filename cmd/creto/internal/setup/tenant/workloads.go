@@ -119,7 +119,7 @@ func (t *run) agents() *agents.Manager {
 }
 
 // planRenewal extends the delegation of an unchanged workload before it ends. The agent, its binding
-// and its running jobs stay. It reports a delegation that has other actions than the file gives.
+// and its running jobs stay. A delegation with other actions than the file gives is only reported.
 func (t *run) planRenewal(ctx context.Context, workload *planItem, team spec.Team) (*planItem, error) {
 	item := &planItem{name: "renewal of the " + workload.name, always: true}
 	id, missing := nhi.ParseID(workload.cluster)
@@ -129,6 +129,7 @@ func (t *run) planRenewal(ctx context.Context, workload *planItem, team spec.Tea
 	info, due, err := t.agents().DueForRenewal(ctx, id, renewalMargin)
 	if err == nil && len(info.Chain) > 0 && !hasActionsOf(team, info.Chain[0]) {
 		t.keep("scope or supervision of the " + workload.name)
+		return item, nil
 	}
 	if due {
 		item.add(func(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/change"
 )
 
 func TestTemplatesAndWorkloadsConverge(t *testing.T) {
@@ -41,9 +42,15 @@ sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "regis
 	edit("5USD/day,", "5USD/day, supervision: record,", "set the supervision", "change sign-in rule eng", "revoke the agent ci", "unbind", "create the workload ci")
 	read := r.reader()
 	info := orPanic(read.agents().Get(t.Context(), orPanic(read.matchIdentities(t.Context(), "ci"))[0].ID))
-	if team := r.cfg.File.Teams[0]; !hasActionsOf(team, info.Chain[0]) || hasActionsOf(spec.Team{Sandboxes: team.Sandboxes, Supervision: spec.SupervisionOff}, info.Chain[0]) {
-		t.Error("want the delegation to match only a supervised team")
+	orPanic(read.agents().Extend(t.Context(), change.SignedBy(read.authority), info, time.Hour))
+	unsupervised := r.cfg.File.Teams[0]
+	unsupervised.Supervision = spec.SupervisionOff
+	read.state = orPanic(LoadState(r.cfg.File, read.id))
+	workload := &planItem{name: "workload ci", cluster: info.ID.String()}
+	if item := orPanic(read.planRenewal(t.Context(), workload, unsupervised)); len(item.steps) > 0 || !strings.Contains(r.printed, "kept: scope or supervision") {
+		t.Errorf("got %d steps and %q, want a delegation that differs from the file to be reported, and not renewed", len(item.steps), r.printed)
 	}
+	r.apply("renew the workload ci")
 	edit("id: 17", "id: 18", "revoke the agent ci", "unbind the workload ci", "create the workload ci")
 	edit("name: ci", "name: cd", "revoke the agent ci", "unbind the workload ci", "create the workload cd")
 	edit(text, original, "remove the sandbox template coder", "set the supervision", "publish the policy: remove the rules", "change sign-in rule eng",
