@@ -34,11 +34,7 @@ func planMembers(c *cluster, leader hosts.Probe) (*membership, error) {
 	m := &membership{cluster: c}
 	probes := c.hosts.Probes
 	byHost := make([]*cretov1.Member, len(probes))
-	voters := 0
 	for _, member := range leader.Status.GetMembers() {
-		if member.GetVoter() {
-			voters++
-		}
 		switch i := c.File.HostAt(member.GetRaftAddr()); {
 		case i >= 0:
 			byHost[i] = member
@@ -48,7 +44,7 @@ func planMembers(c *cluster, leader hosts.Probe) (*membership, error) {
 			m.planRemoval(&m.steps, member)
 		}
 	}
-	if voters > len(probes)+1 { // an interrupted replacement leaves one more
+	if m.voters(byHost) > len(probes)+1 { // an interrupted replacement leaves one more
 		return nil, c.File.ErrorAt("hosts", "the node at %s is missing, and setup does not shrink a cluster; list it again, or run `creto cluster remove %s` with the keys from --export",
 			m.leaving[0].GetRaftAddr(), m.leaving[0].GetNodeId())
 	}
@@ -73,19 +69,31 @@ func planMembers(c *cluster, leader hosts.Probe) (*membership, error) {
 	}
 	// Two voters tolerate no failure and have two nodes that can fail, so all new nodes must run first.
 	if len(m.added) > 0 || slices.ContainsFunc(learners, func(i int) bool { return !probes[i].Answered() }) {
-		m.later, _ = m.planVotes(learners, byHost, voters)
+		m.later, _ = m.planVotes(learners, byHost)
 		return m, nil
 	}
-	votes, staying := m.planVotes(learners, byHost, voters)
+	votes, staying := m.planVotes(learners, byHost)
 	m.steps = append(m.steps, votes...)
 	m.leaving = staying
 	return m, nil
 }
 
+// voters counts the voters at the file's hosts, and the leaving ones.
+func (m *membership) voters(byHost []*cretov1.Member) int {
+	n := len(m.leaving)
+	for _, member := range byHost {
+		if member.GetVoter() {
+			n++
+		}
+	}
+	return n
+}
+
 // planVotes promotes each learner, and removes a leaving voter whenever there is one too many. It also
 // returns the leaving voters that stay.
-func (m *membership) planVotes(learners []int, byHost []*cretov1.Member, voters int) (list steps, staying []*cretov1.Member) {
+func (m *membership) planVotes(learners []int, byHost []*cretov1.Member) (list steps, staying []*cretov1.Member) {
 	staying = m.leaving
+	voters := m.voters(byHost)
 	removeSurplus := func() {
 		if voters > len(byHost) {
 			m.planRemoval(&list, staying[0])

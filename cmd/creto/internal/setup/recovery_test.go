@@ -39,7 +39,7 @@ func TestReplaceRunningHost(t *testing.T) {
 }
 
 func TestReplaceWipedHost(t *testing.T) {
-	lane.Long(t)
+	lane.E2E(t)
 	s := newSite(t)
 	s.edit(s.host(0), s.host(0)+", "+s.host(1)+", "+s.host(2))
 	s.run(succeeds)
