@@ -237,7 +237,7 @@ system-tools: tools usage-clients model-clients message-peer python-frameworks b
 	@tools/pinned.sh go tools github.com/stripe/stripe-mock
 	-@tools/pinned.sh npm bin/claude test/company/testdata/claude --ignore-scripts
 
-long-deps: build tools python-env model-clients coding-agents host-packages keycloak kubernetes llama seaweedfs vault vde vm-kernel
+long-deps: build python-env system-tools coding-agents keycloak llama seaweedfs vault vde vm-kernel
 	-$(MAKE) fips
 	-@tools/pinned.sh pip bin/clients/litellm internal/pricebook/litellm/testdata/requirements.txt
 	-@tools/pinned.sh pip bin/clients/presidio test/docs/testdata/presidio.txt
