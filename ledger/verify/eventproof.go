@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -377,6 +378,8 @@ func (r *run) checkRegistration(p *parsedEvent) error {
 	}
 	key, err := registeredKey(event)
 	switch {
+	case err != nil && !strings.HasPrefix(event.Kind, "identity."): // some other proved event
+		return badContent(err, levelError{err})
 	case err != nil:
 		return badContent(err, unknownError{err})
 	case key.Suite != p.Key.Suite || !bytes.Equal(key.Public, p.Key.Public):

@@ -354,6 +354,8 @@ def _check_registration(report: Report, proof: EventProof) -> None:
 
     try:
         event = parse_event(reg.payload)
+        if not event.kind.startswith("identity."):  # some other proved event
+            raise bad_content(f"an event of kind {event.kind!r} registers no key")
         owner, suite, public = events.registered_key(event)
         owner_type = events.registered_type(event)
     except DecodeError as err:
