@@ -132,7 +132,7 @@ func TestSearchToolCalls(t *testing.T) {
 }
 
 func TestManyToolCalls(t *testing.T) {
-	lane.Integration(t)
+	lane.Volume(t)
 	const workers, each = 30, 70
 	s := startToolTenant(t)
 	s.callTool(s.ada, "tool.Bash", `{"command":"needle"}`)
