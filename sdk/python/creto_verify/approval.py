@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Any
 
 from . import approval_outcome, approval_texts, approval_votes, bodies
-from .approval_request import Request
+from .approval_request import OWN_KEY, Request
 from .approval_votes import Vote
 from .asked import Asked
 from .errors import INCOMPLETE, DecodeError, StepError
@@ -96,7 +96,7 @@ def _label_keys(request: Request) -> None:
     """Correct the role of signers that are not agents. An event proof calls them all agents."""
     types = {person["id"]: person["type"] for person in request.people.values()}
     for entry in request.entries:
-        for_person = approval_votes.assurance(entry) not in (0, approval_votes.OWN_KEY)
+        for_person = approval_votes.assurance(entry) not in (0, OWN_KEY)
         by_node = entry.leaf.assurance == ASSURANCE_GATEWAY or entry.kind in _NODE_KINDS or for_person
         for key in entry.report.keys:
             if key.role == "agent" and by_node:
