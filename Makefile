@@ -147,7 +147,7 @@ vuln: ## check dependencies for known vulnerabilities (queries vuln.go.dev)
 #                 and "all" every unit test too; both need a C compiler
 #   JOBS          test processes to run at once
 #   KEEP_GOING=1  run the tests even if a static check or the compiler fails
-#   SHARD=K/10    add one part of the tests in test/gate/slow.txt; `make test-long` runs only that part
+#   SHARD=K/16    add one part of the tests in test/gate/slow.txt; `make test-long` runs only that part
 #   BASE          the commit that `make check` compares with; the default is the upstream branch
 
 JOBS :=

@@ -40,7 +40,7 @@ func (e *evidence) start(t *testing.T, c *company, auditor *person) {
 	auditor.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
 }
 
-// keep verifies a file in the auditor's home, now and after every chapter.
+// keep verifies a file in the auditor's home, now and after later chapters.
 func (e *evidence) keep(t *testing.T, name string, facts ...string) {
 	t.Helper()
 	e.verify(t, name, facts...)

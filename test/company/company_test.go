@@ -65,17 +65,18 @@ type fault struct {
 	setup string
 }
 
-// checks run after every chapter. Each is in its own file, check_*_test.go.
+// checks run between the chapters. Each is in its own file, check_*_test.go.
 var checks = []struct {
-	name string
-	run  func(*testing.T, *company, fault)
+	name  string
+	run   func(*testing.T, *company, fault)
+	every int // it follows every nth chapter, and the last
 }{
-	{"every host serves a call", checkHosts},
-	{"a force-push waits", checkSupervision},
-	{"the ledger equals the bills", checkBills},
-	{"the first evidence verifies", checkEvidence},
-	{"doctor tells the truth", checkDoctor},
-	{"setup tells the truth", checkSetup},
+	{"every host serves a call", checkHosts, 1},
+	{"a force-push waits", checkSupervision, 1},
+	{"the ledger equals the bills", checkBills, 1},
+	{"the first evidence verifies", checkEvidence, 6}, // a log that was changed stays changed
+	{"doctor tells the truth", checkDoctor, 1},
+	{"setup tells the truth", checkSetup, 1},
 }
 
 var (
@@ -99,8 +100,11 @@ func TestLargeCompany(t *testing.T) {
 // A check that has failed is skipped from then on, because it would report the same fault again.
 func runChapters(t *testing.T, c *company) {
 	failedIn := map[string]string{} // the chapter in which a check failed
-	runChecks := func(t *testing.T, ch chapter) {
+	runChecks := func(t *testing.T, number int, ch chapter) {
 		for _, check := range checks {
+			if number%check.every != 0 && number != len(chapters) {
+				continue
+			}
 			passed := t.Run(check.name, func(t *testing.T) {
 				if name := cmp.Or(failedIn[checks[0].name], failedIn[check.name]); name != "" {
 					t.Skipf("did not run, because of a failed check in the chapter %q", name)
@@ -113,7 +117,7 @@ func runChapters(t *testing.T, c *company) {
 		}
 	}
 	var firstFailure string
-	for _, ch := range chapters {
+	for i, ch := range chapters {
 		passed := t.Run(ch.name, func(t *testing.T) {
 			if name := failedIn[checks[0].name]; name != "" {
 				t.Skipf("did not run, because the chapter %q left a host that serves no calls", name)
@@ -121,7 +125,7 @@ func runChapters(t *testing.T, c *company) {
 			if firstFailure != "" {
 				t.Logf("a failure here may follow from that of the chapter %q", firstFailure)
 			}
-			defer runChecks(t, ch) // also after t.Fatal, and before the story's cleanup
+			defer runChecks(t, i+1, ch) // also after t.Fatal, and before the story's cleanup
 			ch.story(t, c)
 		})
 		if !passed {
