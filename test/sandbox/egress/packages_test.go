@@ -56,7 +56,8 @@ git -C files/example/app config http.receivepack true
 git -C files/example/app -c user.name=test -c user.email=test@example.com commit -q --allow-empty -m first
 creto sandbox exec "$ID" --agent bot -- git clone https://github.com/example/app
 creto sandbox exec "$ID" --agent bot -- git -C app push origin HEAD:refs/heads/new 2>pushed && exit 1
-grep "creto: no policy permits egress.request POST" pushed
+grep "HTTP 403" pushed # git does not print the body of a refused POST
+test -z "$(git -C files/example/app branch --list new)"
 `)
 }
 

@@ -93,8 +93,11 @@ head -c 2000000 /dev/urandom >big; git add big; git -c user.name=a -c user.email
 	// Outside a run, the egress approval has the refs.
 	s = c.Agent(t).Create(t, creto.SandboxOptions{})
 	shown = sandboxtest.Shell(t, s, "git clone -q "+strings.Replace(url, "//", "//bot:"+githost.Token+"@", 1)+"; ! git -C app push origin HEAD:other 2>&1")
-	match = regexp.MustCompile(`approval request (\d+)`).FindStringSubmatch(shown)
-	if match == nil || !strings.Contains(c.Run(t, "approval", "show", match[1]), "refs/heads/other") {
-		t.Errorf("got no request with the ref:\n%s", shown)
+	if !strings.Contains(shown, "HTTP 403") {
+		t.Errorf("got %q, want the status on which scripts can depend", shown)
+	}
+	id = c.Run(t, "approval", "list", "--state", "pending", "-q")
+	if request := c.Run(t, "approval", "show", id); !strings.Contains(request, "refs/heads/other") {
+		t.Errorf("the request lacks the ref:\n%s", request)
 	}
 }
