@@ -147,7 +147,15 @@ func testStateless(t *testing.T, d *dev) {
 		{body(stateless, "tools/call", `"name":"other",`+slow), callHeaders, `^400 .*repeats no member`},
 		{body(stateless, "tools/call", slow+`"inputResponses":{"r":{"roots":[]}},`), callHeaders, `^400 .*roots`},
 	} {
-		got, _ := g.post(t, "bank", token, c.body, c.headers...)
+		// An error sets the status only if it comes before the gateway has had to send the headers.
+		var got string
+		eventually(t, "an answer before the first keep-alive", func() error {
+			got, _ = g.post(t, "bank", token, c.body, c.headers...)
+			if strings.HasPrefix(got, "200 : keep-alive") && strings.Contains(got, `"error"`) {
+				return fmt.Errorf("got %q", got)
+			}
+			return nil
+		})
 		match(t, got, c.want)
 	}
 
