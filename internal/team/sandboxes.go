@@ -24,7 +24,7 @@ type SandboxAccess struct {
 	Template string
 	Teams    []nhi.ID
 	Reads    []Destination // other requests than reads need a second person
-	Writes   []Destination // only pushes do
+	Writes   []Destination // only requests that can move a ref do
 	Secrets  []string
 }
 
@@ -33,30 +33,62 @@ type Destination string
 
 var destinationSyntax = regexp.MustCompile(`^(\*\.)?([^/:*]+)(?::([1-9]\d*))?((?:/[\w.~@%+-]+)*)/?$`)
 
-// ParseDestination parses HOST[:PORT][/PATH]. A HOST such as *.example.com means all subdomains.
+var writeMethods = []string{"POST", "PUT", "PATCH", "DELETE"}
+
+// ParseDestination parses HOST[:PORT][/PATH], which includes everything below the path. A HOST such as
+// *.example.com means all subdomains.
 func ParseDestination(text string) (Destination, error) {
+	condition, path, err := parseURL(text)
+	if err != nil || path == "" {
+		return Destination(condition), err
+	}
+	return Destination(fmt.Sprintf("%s && (context.path == %q || context.path like %q)", condition, path, path+"/*")), nil
+}
+
+// ParseWrite parses a destination, or METHOD HOST[:PORT]/PATH for that method and exactly that path.
+func ParseWrite(text string) (Destination, error) {
+	method, url, found := strings.Cut(text, " ")
+	if !found {
+		return ParseDestination(text)
+	}
+	if !slices.Contains(writeMethods, method) {
+		return "", errors.New("write POST, PUT, PATCH or DELETE before the destination, as in POST api.github.com/repos/acme/app/pulls")
+	}
+	condition, path, err := parseURL(strings.TrimSpace(url))
+	if err != nil {
+		return "", err
+	}
+	if path == "" || strings.HasSuffix(url, "/") {
+		path += "/"
+	}
+	return Destination(fmt.Sprintf("%s && context.method == %q && context.path == %q", condition, method, path)), nil
+}
+
+// parseURL returns the condition for the host and port of HOST[:PORT][/PATH], and the path without a
+// final slash.
+func parseURL(text string) (condition, path string, _ error) {
 	m := destinationSyntax.FindStringSubmatch(text)
 	if m == nil {
-		return "", errors.New("write HOST[:PORT][/PATH] without a scheme, such as pypi.org, *.example.com or git.example.com/acme")
+		return "", "", errors.New("write HOST[:PORT][/PATH] without a scheme, such as pypi.org, *.example.com or git.example.com/acme")
 	}
 	wildcard, port, path := m[1], m[3], m[4]
 	host, err := target.Host(m[2])
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	if port == "" {
 		port = "80, 443"
 	} else if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return "", errors.New("the port must be from 1 to 65535")
+		return "", "", errors.New("the port must be from 1 to 65535")
 	}
-	condition := fmt.Sprintf("context.host like %q && [%s].contains(context.port)", wildcard+host, port)
+	condition = fmt.Sprintf("context.host like %q && [%s].contains(context.port)", wildcard+host, port)
 	if path == "" {
-		return Destination(condition), nil
+		return condition, "", nil
 	}
 	if normal, err := target.Path(path); err != nil || normal != path {
-		return "", errors.New("write the path without dot segments or needless escapes")
+		return "", "", errors.New("write the path without dot segments or needless escapes")
 	}
-	return Destination(fmt.Sprintf("%s && (context.path == %q || context.path like %q)", condition, path, path+"/*")), nil
+	return condition, path, nil
 }
 
 // The generated rules, without their IDs.
@@ -80,7 +112,8 @@ when {
   %s
 };`
 
-	// A git fetch and the audit of "npm install" only read, although they use POST.
+	// A git fetch and the audit of "npm install" only read, although they use POST. A sandbox host of
+	// release 0.6 states no effect, and is left with the end of the path until it is upgraded.
 	writesRule = `@oversight("` + Chain + `")
 @reason("The request can change something outside the sandbox.")
 forbid (principal, action == Action::"egress.request", resource)
@@ -88,13 +121,14 @@ when { context has template && context.template == %q }
 unless { ["GET", "HEAD"].contains(context.method) && !context.websocket }
 unless {
   context.method == "POST" && (context.path like "*/git-upload-pack" ||
-  context.path like "*/-/npm/v1/security/advisories/bulk" || context.path like "*/-/npm/v1/security/audits/quick")
+  context.path like "*/-/npm/v1/security/advisories/bulk" || context.path like "*/-/npm/v1/security/audits/quick") &&
+  !(context has effect && context.effect != "read")
 }%s;`
 
 	// Only a run asks git.push, so any other sandbox could otherwise push without approval.
 	allowedWrites = `
 unless {
-  !(context.path like "*git-receive-pack*") && (%s)
+  !(context.path like "*git-receive-pack*") && !(context has effect && context.effect == "move_ref") && (%s)
 }`
 )
 

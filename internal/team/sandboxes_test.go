@@ -16,7 +16,7 @@ import (
 func coder(t *testing.T) SandboxAccess {
 	parse := func(texts ...string) (list []Destination) {
 		for _, text := range texts {
-			d, err := ParseDestination(text)
+			d, err := ParseWrite(text)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -26,7 +26,8 @@ func coder(t *testing.T) SandboxAccess {
 	}
 	return SandboxAccess{
 		Template: "coder", Teams: []nhi.ID{eng.Account}, Secrets: []string{"git-token"},
-		Reads: parse("Git.test/acme/", "npm.test", "*.cdn.test:8443"), Writes: parse("api.test/pulls"),
+		Reads:  parse("Git.test/acme/", "npm.test", "*.cdn.test:8443", "git.test/api/v1"),
+		Writes: parse("api.test/pulls", "git.test/api/v1/repos/acme/app/pulls", "POST git.test/api/v1/repos/acme/app/issues", "PUT files.test/a/"),
 	}
 }
 
@@ -98,6 +99,17 @@ func TestSandboxRules(t *testing.T) {
 		{request, "npm.test", fields{"websocket": true}, policy.Approval},
 		{request, "api.test", post("/pulls"), policy.Allow},
 		{request, "api.test", post("/pulls/git-receive-pack"), policy.Approval},
+		{request, "git.test", post("/api/v1/repos/acme/app/pulls"), policy.Allow},
+		{request, "git.test", post("/api/v1/repos/acme/app/pulls/2/reviews"), policy.Allow},
+		{request, "git.test", post("/api/v1/repos/acme/app/pulls/2/merge"), policy.Approval},
+		{request, "git.test", post("/api/v1/repos/acme/app/pulls/3/update"), policy.Approval},
+		{request, "git.test", post("/api/v1/repos/acme/lib/contents/docs/git-upload-pack"), policy.Approval},
+		{request, "git.test", post("/api/v1/repos/acme/lib/contents/-/npm/v1/security/audits/quick"), policy.Approval},
+		{request, "git.test", post("/api/v1/repos/acme/app/issues"), policy.Allow},
+		{request, "git.test", post("/api/v1/repos/acme/app/issues/1/labels"), policy.Approval},
+		{request, "git.test", fields{"method": "DELETE", "path": "/api/v1/repos/acme/app/issues"}, policy.Approval},
+		{request, "files.test", fields{"method": "PUT", "path": "/a/"}, policy.Allow},
+		{request, "files.test", fields{"path": "/a/"}, policy.Deny},
 	} {
 		wantInRun(t, s, enforcing(eng.Account), c.operation, c.resource, c.parameters, c.want)
 		wantInRun(t, s, enforcing(research.Account), c.operation, c.resource, c.parameters, policy.Deny)
@@ -146,8 +158,8 @@ func TestUneditedRulesAreAdaptedToRunsOnce(t *testing.T) {
 }
 
 func TestInvalidDestinations(t *testing.T) {
-	for _, text := range []string{"", "*", "https://a.test", "10.0.0.1", "a.test:0", "a.test:70000", "a.test/*", "a.test/b/..", `a".test`, "a.test/b?c"} {
-		if d, err := ParseDestination(text); err == nil {
+	for _, text := range []string{"", "*", "https://a.test", "10.0.0.1", "a.test:0", "a.test:70000", "a.test/*", "a.test/b/..", `a".test`, "a.test/b?c", "post a.test/b", "GET a.test/b", "POST ", "POST a.test/*"} {
+		if d, err := ParseWrite(text); err == nil {
 			t.Errorf("%q: got %s, want an error", text, d)
 		}
 	}

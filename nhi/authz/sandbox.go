@@ -40,7 +40,7 @@ const (
 var egressActions = []string{ActionResolve, ActionConnect, ActionRequest}
 
 // laterKeys are the context keys that a step does not know yet.
-var laterKeys = [][]string{{"port", "scheme", "method", "path", "websocket"}, {"scheme", "method", "path", "websocket"}, nil}
+var laterKeys = [][]string{{"port", "scheme", "method", "path", "websocket", "effect"}, {"scheme", "method", "path", "websocket", "effect"}, nil}
 
 // IsSandboxAction reports whether an action is one of the four actions of a sandbox.
 func IsSandboxAction(action string) bool {

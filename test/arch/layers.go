@@ -51,6 +51,8 @@ var productImports = [][2]string{
 	{"internal/sandboxd/egress/gitwire", "internal/sandbox/runspec"},
 	// Policies name hosts in the form that the egress proxy matches.
 	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
+	// A policy's tests give a request the effect that the egress proxy would.
+	{"internal/oversight/policy", "internal/sandboxd/egress/effect"},
 	// A replay follows the agents, delegations and accounts that sign-in creates.
 	{"internal/oversight/replay", "internal/access/kind"},
 	// A person asks with their login, and only for a budget that limits their own agents.

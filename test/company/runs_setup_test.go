@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,12 +36,13 @@ const (
 const sandboxSection = `sandboxes:
   hosts: [box]
   templates:
-    coder: {image: host, memory: 1GiB, destinations: [git.example.com/acme, packages.example.com], secrets: [git-token]}
+    coder: {image: host, memory: 1GiB, destinations: [git.example.com/acme, packages.example.com], secrets: [git-token],
+      allow_writes: [api.example.com/repos/acme/app/pulls]}
     notebook: {image: host, memory: 256MiB, warm: 0}
   secrets:
     git-token: {file: %q, hosts: [git.example.com], git: true}
   egress:
-    hosts: {git.example.com: %q, packages.example.com: %q}
+    hosts: {git.example.com: %q, packages.example.com: %q, api.example.com: %q}
     ca_files: [%q, roots.pem]
 node:
   workload_issuers: [{issuer: "` + githubIssuer + `", jwks_file: %q}]
@@ -65,7 +67,8 @@ func installClaude(t *testing.T) string {
 	return "PATH=" + venv + "/bin:/usr/bin:/bin"
 }
 
-// startOutside starts a server with one Python package, and a mock of a GitHub runner's token endpoint.
+// startOutside starts a server with one Python package, and mocks of GitHub's pull requests and of a
+// runner's token endpoint.
 func (c *company) startOutside(t *testing.T) *httptest.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /"+wheel, func(w http.ResponseWriter, _ *http.Request) {
@@ -80,6 +83,12 @@ func (c *company) startOutside(t *testing.T) *httptest.Server {
 			file, _ := archive.Create(name)
 			_, _ = io.WriteString(file, text)
 		}
+	})
+	var merged atomic.Bool
+	mux.HandleFunc("POST /repos/acme/app/pulls", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusCreated) })
+	mux.HandleFunc("PUT /repos/acme/app/pulls/1/merge", func(http.ResponseWriter, *http.Request) { merged.Store(true) })
+	mux.HandleFunc("GET /repos/acme/app/pulls/1", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, "merged=%t\n", merged.Load())
 	})
 	mux.HandleFunc("GET /token", func(w http.ResponseWriter, r *http.Request) {
 		token, err := c.directory.oidc.Keypair.SignJWT(jwt.MapClaims{
@@ -106,7 +115,7 @@ func (c *company) startOutside(t *testing.T) *httptest.Server {
 // that GitHub's runner gives a job.
 func (c *company) describeSandboxes(t *testing.T, git *githost.Server) (runner []string) {
 	o, outside := c.operator, c.startOutside(t)
-	o.edit(t, "node:\n", fmt.Sprintf(sandboxSection, git.TokenFile, git.Address, outside.Listener.Addr(), git.CAFile, o.path("github.jwks")))
+	o.edit(t, "node:\n", fmt.Sprintf(sandboxSection, git.TokenFile, git.Address, outside.Listener.Addr(), outside.Listener.Addr(), git.CAFile, o.path("github.jwks")))
 	o.edit(t, "{name: engineering,", `{name: engineering, sandboxes: [coder],
      workloads: [{name: fixer, owner: ada@example.com, claims: {repository_id: 456789, event_name: push}}],`)
 	o.edit(t, "research, budget: 5000USD/month, member_budget: 5USD/7d, supervision: enforce", "research, budget: 5000USD/month, sandboxes: [notebook]")

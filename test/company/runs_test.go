@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -114,6 +115,9 @@ func TestRuns(t *testing.T) {
 	}
 	c.wantTamperingFails(t, ada.shell, "12.creto-run", "13.creto-run")
 
+	t.Log("Her run can open a pull request, but it merges that only with Ben.")
+	c.mergePullRequest(t, ada, ben, request)
+
 	t.Log("Another team cannot use the template, although it has one of its own.")
 	eve.login(t)
 	if r := eve.try(t, claude("Read ticket 13", "eve.creto-run")...); r.code == 0 || !strings.Contains(r.stderr, "setup-sandbox-teams-coder") {
@@ -146,6 +150,54 @@ func TestRuns(t *testing.T) {
 	wantText(t, c.operator.try(t, "setup", "creto.yaml", "--yes").stderr, "revoke the sandbox node")
 	ada.creto(t, "sandbox", "evidence", "--run", fmt.Sprint(s.ID), "--out", "later.creto-run")
 	c.verifyRun(t, ada.shell, "later.creto-run", "Fix ticket 12")
+}
+
+// openAndMerge repeats the merge, because a request waits only a short time for its approval.
+const openAndMerge = `
+from urllib.request import Request, urlopen, HTTPError
+def call(method, path):
+    return urlopen(Request("https://api.example.com/repos/acme/app/pulls" + path, method=method)).read().decode()
+call("POST", "")
+for attempt in range(10):
+    print(call("GET", "/1"), flush=True)
+    try:
+        call("PUT", "/1/merge")
+        break
+    except HTTPError as refusal:
+        print(refusal.read())
+print(call("GET", "/1"))
+`
+
+func (c *company) mergePullRequest(t *testing.T, owner, approver *person, lastRequest string) {
+	const file = "merge.creto-run"
+	ended := make(chan result, 1)
+	go func() {
+		ended <- owner.try(t, "run", "--sandbox", "coder", "--evidence", file, "--", "python3", "-c", openAndMerge)
+	}()
+	link := regexp.MustCompile(`/approvals/(\d+)`)
+	var request string
+	expect.Until(t, "a mail about the merge", func() bool {
+		if len(ended) > 0 {
+			t.Fatalf("the run asked nobody:\n%s", <-ended)
+		}
+		for _, mail := range c.mail.Mails() {
+			if m := link.FindStringSubmatch(mail.Body); m != nil && m[1] != lastRequest {
+				request = m[1]
+			}
+		}
+		return request != ""
+	})
+	wantText(t, approver.decide(t, request, "approve"), "/repos/acme/app/pulls/1/merge")
+	r := <-ended
+	if r.code != 0 {
+		t.Fatal(r)
+	}
+	wantText(t, r.stdout, "merged=false", "merged=true")
+	trust := c.operator.path("cluster/trust.txt")
+	wantText(t, owner.creto(t, "verify", file, "--trust", trust),
+		"POST api.example.com:443/repos/acme/app/pulls", "allowed by policy; executed",
+		"PUT api.example.com:443/repos/acme/app/pulls/1/merge", "approved by")
+	owner.verifyWithPython(t, trust, file)
 }
 
 // runSummary is the part of `creto verify -o json` that the test reads.

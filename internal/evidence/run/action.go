@@ -113,10 +113,16 @@ func (r *record) addRefusal(e *event) error {
 // maxExcerpt is how many characters of a tool call's arguments are displayed.
 const maxExcerpt = 300
 
-// Subject describes the arguments: a command line, a push's refs, or the start of the JSON.
+// Subject describes the arguments: a command line, a push's refs, a request's method and URL, or the
+// start of the JSON.
 func (a *Action) Subject() string {
 	var command runspec.Command
 	var push runspec.Push
+	var request struct {
+		Method, Host, Path string
+		Port               uint16
+		Updates            json.RawMessage // of a push that git.push did not decide
+	}
 	switch {
 	case a.Arguments == nil:
 		return "(arguments erased or left out)"
@@ -128,6 +134,8 @@ func (a *Action) Subject() string {
 			updates = append(updates, updateText(u))
 		}
 		return quote(push.Host+push.Repository) + ": " + strings.Join(updates, ", ")
+	case a.Operation == kind.ActionRequest && json.Unmarshal(a.Arguments, &request) == nil && request.Updates == nil:
+		return quote(request.Method) + " " + quote(fmt.Sprintf("%s:%d%s", request.Host, request.Port, request.Path))
 	}
 	return excerpt(string(a.Arguments))
 }

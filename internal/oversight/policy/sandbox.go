@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/creto-systems/creto/internal/sandboxd/egress/effect"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/nhi/authz"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
@@ -45,6 +46,20 @@ func sandboxAction(a Action) (Action, error) {
 			return a, err
 		}
 	}
+	if a.Operation == authz.ActionRequest && given["effect"] == nil {
+		context["effect"] = expectedEffect(context)
+	}
 	a.Parameters = context
 	return a, nil
+}
+
+// expectedEffect returns what a node would say about the request in a context.
+func expectedEffect(context map[string]any) string {
+	var req struct {
+		Method, Host, Path string
+		WebSocket          bool
+	}
+	text, _ := json.Marshal(context) // it was decoded from JSON
+	_ = json.Unmarshal(text, &req)   // the policy reports a value of the wrong type
+	return effect.Expected(req.Method, req.Host, req.Path, req.WebSocket)
 }

@@ -53,6 +53,8 @@ type Checker struct {
 // Call is one attempt to use a tool.
 type Call struct {
 	Operation string
+	// Resource is what the call acts on. Empty means the token's account.
+	Resource string
 	// Arguments is a JSON object. Empty and null mean {}.
 	Arguments json.RawMessage
 	// ID is the provider's ID of the call, and Conversation the client's session or thread. Both are
@@ -227,7 +229,7 @@ func (a *attempt) action(ctx context.Context) (*cretov1.ApprovalAction, error) {
 	if a.released {
 		return a.plainAction(ctx, arguments)
 	}
-	return &cretov1.ApprovalAction{Operation: a.Operation, Parameters: string(arguments), Erasable: true}, nil
+	return &cretov1.ApprovalAction{Operation: a.Operation, Resource: a.Resource, Parameters: string(arguments), Erasable: true}, nil
 }
 
 // request evaluates policy. It returns nil if the action may run without approval.

@@ -85,6 +85,7 @@ func (s *Session) approveConnection(ctx context.Context, r *rules, q question, n
 type grant struct {
 	rules    *rules   // that decided
 	policies []string // that permit it
+	approved bool     // people approved it or its connection, so the ledger has its request
 	// check decides it again under later rules.
 	check func(*rules) *refusal
 }
@@ -116,5 +117,8 @@ func (s *Session) authorize(ctx context.Context, q question) (*grant, *refusal) 
 		s.refuse(r, q, no)
 		return nil, no
 	}
-	return &grant{r, policies, func(r *rules) *refusal { _, no := decide(r); return no }}, nil
+	return &grant{
+		rules: r, policies: policies, approved: len(satisfied)+len(r.approvedFor(q.endpoint)) > 0,
+		check: func(r *rules) *refusal { _, no := decide(r); return no },
+	}, nil
 }

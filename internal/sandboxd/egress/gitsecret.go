@@ -7,12 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 )
-
-// apiURL matches the REST APIs of git hosts, where a file or branch can have the name of a git request.
-var apiURL = regexp.MustCompile(`(?i)^api\.|^[^/]*/(api|rest)/|/(api/v\d+|rest/api|_apis|-)/`)
 
 // gitHeaders are all that git needs. Another header could make a server route the request elsewhere.
 var gitHeaders = []string{"Accept", "Accept-Language", "Content-Encoding", "Content-Type", "Git-Protocol", "Pragma", "User-Agent"}
@@ -20,7 +16,7 @@ var gitHeaders = []string{"Accept", "Accept-Language", "Content-Encoding", "Cont
 // authenticateGit puts a placeholder into a run's git request, and returns its secret or nil. A git
 // secret replaces the sandbox's own credential. Another secret only fills in for a missing one.
 func (p *proxy) authenticateGit(out *http.Request, q question) *lease {
-	if _, service := gitwire.Classify(out, q.path); !p.session.isRun() || service == "" || apiURL.MatchString(q.host+q.path) {
+	if _, service := gitwire.Classify(out, q.path); !p.session.isRun() || service == "" || gitwire.InAPI(q.host, q.path) {
 		return nil
 	}
 	matches := func(l *lease) bool { return !l.issued && l.Matches(q.host, q.port, q.method, q.path) }

@@ -83,6 +83,7 @@ type question struct {
 	endpoint
 	scheme, method, path string
 	websocket            bool
+	effect               string
 	secret, delivery     string
 	push                 *push
 }
@@ -112,6 +113,7 @@ func (r *rules) context(q question) map[string]any {
 		c["delivery"] = q.delivery
 	case kind.ActionRequest:
 		c["scheme"], c["method"], c["path"], c["websocket"] = q.scheme, q.method, q.path, q.websocket
+		c["effect"] = q.effect
 		fallthrough
 	case kind.ActionConnect:
 		c["port"] = int64(q.port)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/outproxy"
+	"github.com/creto-systems/creto/internal/sandboxd/egress/effect"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -180,6 +181,12 @@ func (p *proxy) forward(w http.ResponseWriter, req *http.Request, q question) *r
 		out.Header.Del("Accept-Encoding") // the report must be readable
 		defer func() { s.reportPush(q, execution, !connected.Load()) }()
 	}
+	record, no := s.recordWrite(req, q, g)
+	if no != nil {
+		s.refuse(g.rules, q, no)
+		return no
+	}
+	defer record.report()
 	if s.meter.allow(req.Context(), g.rules.flow(q, kind.FlowAllowed, g.policies)) != nil {
 		return errEnded
 	}
@@ -195,6 +202,7 @@ func (p *proxy) forward(w http.ResponseWriter, req *http.Request, q question) *r
 	if req.ProtoMajor == 2 && out.URL.Scheme == "http" && p.host != InferenceHost {
 		rp.Transport = p.h2c
 	}
+	rp.Transport = record.observe(rp.Transport)
 	if p.scrubs() {
 		rp.ModifyResponse, w = values.scrubResponse, &scrubbingWriter{w, values}
 	}
@@ -225,6 +233,7 @@ func (p *proxy) parse(req *http.Request) (question, *refusal) {
 		return q, deny(ruleInference, "the inference gateway's paths start with /v1/")
 	}
 	q.websocket = strings.EqualFold(req.Header.Get("Upgrade"), "websocket")
+	q.effect = effect.Of(req, q.host, q.path)
 	if p.host == InferenceHost && p.session.isRun() {
 		return q, p.session.checkRunKey(req.Header)
 	}

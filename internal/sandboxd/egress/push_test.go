@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/internal/sandboxd/secrets"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/test/fakes/githost"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -34,11 +35,14 @@ const (
 	app        = "acme/app.git"
 )
 
-// fakeLedger allows pushes to a run's own branches, and leaves the others pending. IDs start at 1.
+// fakeLedger allows egress requests and pushes to a run's own branches, and leaves the other pushes
+// pending. IDs start at 1.
 type fakeLedger struct {
 	grpc.ClientConnInterface
 	mu           sync.Mutex
 	keys, states []string
+	actions      []*cretov1.ApprovalAction
+	failure      error // of every call
 }
 
 func (l *fakeLedger) Invoke(ctx context.Context, _ string, req, resp any, _ ...grpc.CallOption) error {
@@ -47,6 +51,9 @@ func (l *fakeLedger) Invoke(ctx context.Context, _ string, req, resp any, _ ...g
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.failure != nil {
+		return l.failure
+	}
 	detail := func(id uint64) *cretov1.ApprovalDetail {
 		return &cretov1.ApprovalDetail{Approval: &cretov1.Approval{RequestId: id}, Outcome: l.states[id-1], ShortUrl: fmt.Sprint("https://creto.test/", id)}
 	}
@@ -54,10 +61,11 @@ func (l *fakeLedger) Invoke(ctx context.Context, _ string, req, resp any, _ ...g
 	case *cretov1.RequestApprovalRequest:
 		if !slices.Contains(l.keys, req.GetIdempotencyKey()) {
 			l.keys, l.states = append(l.keys, req.GetIdempotencyKey()), append(l.states, "pending")
+			l.actions = append(l.actions, req.GetAction())
 		}
 		i, out := slices.Index(l.keys, req.GetIdempotencyKey()), resp.(*cretov1.RequestApprovalResponse)
 		var p runspec.Push
-		if json.Unmarshal([]byte(req.GetAction().GetParameters()), &p); p.OwnBranches {
+		if json.Unmarshal([]byte(req.GetAction().GetParameters()), &p); p.OwnBranches || req.GetAction().GetOperation() == kind.ActionRequest {
 			l.states[i], out.Allowed, out.Claim = "claimed", true, new(cretov1.ClaimApprovalResponse)
 		}
 		out.Detail = detail(uint64(i + 1))

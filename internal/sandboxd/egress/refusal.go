@@ -27,6 +27,7 @@ const (
 	ruleRun             = "builtin:run"
 	ruleRunToken        = "builtin:run-token"
 	rulePush            = "builtin:push"
+	ruleUnrecorded      = "builtin:unrecorded"
 	ruleStopped         = "builtin:stopped"
 )
 

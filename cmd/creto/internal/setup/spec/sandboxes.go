@@ -81,9 +81,9 @@ func (t Template) allowImage(sources *image.Sources) error {
 // SandboxAccess returns what the policy must say about each template.
 func (f *File) SandboxAccess(tenant nhi.ID) (list []team.SandboxAccess, _ error) {
 	var errs []error
-	parse := func(key string, texts []string) (destinations []team.Destination) {
+	parse := func(key string, texts []string, parseOne func(string) (team.Destination, error)) (destinations []team.Destination) {
 		for i, text := range texts {
-			d, err := team.ParseDestination(text)
+			d, err := parseOne(text)
 			destinations = append(destinations, d)
 			errs = append(errs, f.Require(err == nil, fmt.Sprintf("%s[%d]", key, i), "%v", err))
 		}
@@ -93,7 +93,8 @@ func (f *File) SandboxAccess(tenant nhi.ID) (list []team.SandboxAccess, _ error)
 		t, key := f.Sandboxes.Templates[name], "sandboxes.templates."+name
 		access := team.SandboxAccess{
 			Template: name, Secrets: t.Secrets,
-			Reads: parse(key+".destinations", t.Destinations), Writes: parse(key+".allow_writes", t.AllowWrites),
+			Reads:  parse(key+".destinations", t.Destinations, team.ParseDestination),
+			Writes: parse(key+".allow_writes", t.AllowWrites, team.ParseWrite),
 		}
 		for _, user := range f.Teams {
 			if slices.Contains(user.Sandboxes, name) {
