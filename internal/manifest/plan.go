@@ -43,6 +43,8 @@ type Change struct {
 	Approval *Approval // set for Propose and Pending
 	// FromText and ToText, if either is set, are From and To for people, with money in its currency.
 	FromText, ToText string
+	// Removes and Changes name what a new policy does to the published rules and chains.
+	Removes, Changes []string
 
 	kind     string                 // empty if there is no event to submit
 	body     func() ([]byte, error) // called after earlier steps have assigned their IDs
@@ -57,6 +59,7 @@ type Change struct {
 type Plan struct {
 	Changes  []Change
 	Warnings []string // fields that could not be compared, and likely mistakes in the policy
+	Notes    []string // what stays although the files omit it
 
 	ids map[string]nhi.ID
 }
@@ -67,6 +70,7 @@ type Config struct {
 	Tenant nhi.ID
 	Reason string              // recorded with each quota change; optional
 	Getenv func(string) string // reads channel secrets; needed only to apply the plan
+	Prune  bool                // also remove the generated rules and the teams' sign-in rules that the files omit
 }
 
 // NewPlan compares a manifest from Load or Export with the ledger. It changes neither.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -55,14 +56,21 @@ func (p *Plan) planPolicy(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 	if spec.Policy == nil {
 		return nil, nil
 	}
-	want, err := spec.Policy.source.Body(identityResolver(ctx, cfg))
-	if err != nil {
-		return nil, err
-	}
 	cluster := policy.Cluster{Conn: cfg.Conn, Tenant: cfg.Tenant}
 	published, epoch, err := cluster.Published(ctx)
 	if err != nil {
 		return nil, err
+	}
+	replacement, err := team.Replace(ctx, cluster, published, spec.Policy.source, cfg.Prune)
+	if err != nil {
+		return nil, err
+	}
+	want, err := replacement.Body(identityResolver(ctx, cfg))
+	if err != nil {
+		return nil, err
+	}
+	if note := replacement.KeptNote(); note != "" {
+		p.Notes = append(p.Notes, note)
 	}
 	have, err := published.Encode(nhi.ParseID)
 	if err != nil {
@@ -85,7 +93,12 @@ func (p *Plan) planPolicy(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 	if epoch == 0 {
 		diff.Action, diff.From = Create, ""
 	}
-	return []Change{{Diff: diff, kind: kind.Publish, body: want.Encode, options: []creto.EventOption{creto.WithSaltedAddendum(kind.Replaces(epoch))}}}, nil
+	change := Change{Diff: diff, kind: kind.Publish, body: want.Encode, options: []creto.EventOption{creto.WithSaltedAddendum(kind.Replaces(epoch))}}
+	if losses := replacement.Losses(); losses != "" && epoch != 0 {
+		change.ToText = diff.To + "; " + losses
+		change.Removes, change.Changes = replacement.Removed, replacement.Changed
+	}
+	return []Change{change}, nil
 }
 
 // identityResolver resolves names of identities. It reads the names when it first needs one.

@@ -7,9 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -29,15 +33,27 @@ func (p *Plan) planSignIn(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 	for path, id := range spec.IDs {
 		paths[id] = path
 	}
+	unlisted := map[string]nhi.ID{} // the accounts that the files lack, by the text that stands for their path
 	have := signInOf(stored, func(id nhi.ID) string {
 		if path, known := paths[id]; known {
 			return path
 		}
-		return "(" + id.String() + ")"
+		text := "(" + id.String() + ")"
+		unlisted[text] = id
+		return text
 	})
-	want, body, err := spec.SignIn.resolve(have)
+	files, err := p.keepTeamRules(ctx, cfg, spec.SignIn, have, stored)
 	if err != nil {
 		return nil, err
+	}
+	want, body, err := files.resolve(have)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range body.Rules {
+		if old := stored.Find(r.Group); old != nil && signinrule.Supervised(old) && !signinrule.Supervised(&r) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("sign-in rule %q: this ends the supervision of its agents; to keep it, add supervised: true", r.Group))
+		}
 	}
 
 	books, err := listBooks(ctx, cfg.Conn, cfg.Tenant)
@@ -66,7 +82,7 @@ func (p *Plan) planSignIn(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 				if path == "" {
 					return cfg.Tenant
 				}
-				return spec.IDs[path]
+				return cmp.Or(spec.IDs[path], unlisted[path])
 			})
 			if err != nil {
 				return nil, err
@@ -76,6 +92,31 @@ func (p *Plan) planSignIn(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 		}
 	}
 	return plan, nil
+}
+
+// keepTeamRules returns the files' rules with those of the teams that the files omit, which setup or
+// the console may have added after an export. have describes the stored rules.
+func (p *Plan) keepTeamRules(ctx context.Context, cfg Config, files, have *SignIn, stored *access.RulesBody) (*SignIn, error) {
+	omitted := func(r *SignInRule) bool {
+		return !slices.ContainsFunc(files.Rules, func(f *SignInRule) bool { return f.Group == r.Group || f.Account == r.Account })
+	}
+	if cfg.Prune || !slices.ContainsFunc(have.Rules, omitted) {
+		return files, nil
+	}
+	teams, err := policy.Cluster{Conn: cfg.Conn, Tenant: cfg.Tenant}.Teams(ctx)
+	if err != nil && status.Code(err) != codes.Unimplemented { // an older cluster has no teams
+		return nil, fmt.Errorf("read the teams, whose sign-in rules stay: %w", err)
+	}
+	merged := &SignIn{InferenceURL: files.InferenceURL, Rules: slices.Clone(files.Rules)}
+	next := 0 // the first match applies, so a kept rule follows the rules that were before it
+	for i, r := range have.Rules {
+		if omitted(r) && teams[stored.Rules[i].Account].GetSupervision() != "" {
+			merged.Rules = slices.Insert(merged.Rules, next, r)
+			p.Notes = append(p.Notes, fmt.Sprintf("the sign-in rule %q stays, because it is that of a team (--prune removes it)", r.Group))
+		}
+		next = max(next, slices.Index(merged.Rules, merged.rule(r.Group))+1)
+	}
+	return merged, nil
 }
 
 // resolve returns the rules to store in place of have, and their body with placeholder accounts.

@@ -43,6 +43,7 @@ var chapters = []chapter{
 	{name: "a self-hosted model", story: selfHostedModel},
 	{name: "a provider's outage", story: providerOutage},
 	{name: "hosted search", story: hostedSearch},
+	{name: "restrictions stay", story: restrictionsStay},
 	{name: "a workload is renewed", story: workloadIsRenewed},
 	{name: "the platform lead leaves", story: platformLeadLeaves},
 }

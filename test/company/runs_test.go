@@ -31,6 +31,12 @@ const makefile = `test:
 	git push --force origin HEAD:main
 `
 
+// openAndMerge repeats the merge, because a request waits only a short time for its approval.
+const openAndMerge = `api=https://api.example.com/repos/acme/app/pulls
+curl -fsS -X POST $api && curl -fsS $api/1 | grep merged=false &&
+	until curl -fsS -X PUT $api/1/merge; do :; done
+`
+
 // tasks has the shell commands with which the model answers each prompt, one in each turn.
 var tasks = map[string][]string{
 	"Fix ticket 12": {
@@ -38,8 +44,9 @@ var tasks = map[string][]string{
 		"git switch -c agent/ticket-12 && echo fixed >status && git commit -qam Fix && git push origin HEAD",
 		"make test",
 	},
-	"Read ticket 13": {"cat status"},
-	"Fix ticket 14":  {"git push origin HEAD:refs/heads/agent/ticket-14"},
+	"Merge ticket 12": {"sh merge.sh"},
+	"Read ticket 13":  {"cat status"},
+	"Fix ticket 14":   {"git push origin HEAD:refs/heads/agent/ticket-14"},
 }
 
 func workOnTasks(_ string, body []byte) provider.Script {
@@ -56,6 +63,7 @@ func workOnTasks(_ string, body []byte) provider.Script {
 // because gVisor needs root.
 func TestRuns(t *testing.T) {
 	lane.System(t)
+	lane.Program(t, "curl")
 	t.Setenv("CRETO_BIN", sandboxtest.Binary(t))
 	image, git := installClaude(t), githost.Start(t)
 	var runner []string
@@ -69,7 +77,7 @@ func TestRuns(t *testing.T) {
 	ben.signIn(t)
 	box, variables := c.startSandboxes(t, image)
 	job := c.newShell("job", variables...).with(runner...)
-	url := git.Create(repository, map[string]string{"Makefile": makefile, "status": "broken\n"})
+	url := git.Create(repository, map[string]string{"Makefile": makefile, "merge.sh": openAndMerge, "status": "broken\n"})
 	claude := func(prompt, file string) []string {
 		return []string{
 			"run", "--sandbox", "coder", "--secret", "git-token", "--repo", url, "--evidence", file,
@@ -116,7 +124,7 @@ func TestRuns(t *testing.T) {
 	c.wantTamperingFails(t, ada.shell, "12.creto-run", "13.creto-run")
 
 	t.Log("Her run can open a pull request, but it merges that only with Ben.")
-	c.mergePullRequest(t, ada, ben, request)
+	c.mergePullRequest(t, ada, ben, claude("Merge ticket 12", "merge.creto-run"), request)
 
 	t.Log("Another team cannot use the template, although it has one of its own.")
 	eve.login(t)
@@ -152,28 +160,10 @@ func TestRuns(t *testing.T) {
 	c.verifyRun(t, ada.shell, "later.creto-run", "Fix ticket 12")
 }
 
-// openAndMerge repeats the merge, because a request waits only a short time for its approval.
-const openAndMerge = `
-from urllib.request import Request, urlopen, HTTPError
-def call(method, path):
-    return urlopen(Request("https://api.example.com/repos/acme/app/pulls" + path, method=method)).read().decode()
-call("POST", "")
-for attempt in range(10):
-    print(call("GET", "/1"), flush=True)
-    try:
-        call("PUT", "/1/merge")
-        break
-    except HTTPError as refusal:
-        print(refusal.read())
-print(call("GET", "/1"))
-`
-
-func (c *company) mergePullRequest(t *testing.T, owner, approver *person, lastRequest string) {
+func (c *company) mergePullRequest(t *testing.T, owner, approver *person, command []string, lastRequest string) {
 	const file = "merge.creto-run"
 	ended := make(chan result, 1)
-	go func() {
-		ended <- owner.try(t, "run", "--sandbox", "coder", "--evidence", file, "--", "python3", "-c", openAndMerge)
-	}()
+	go func() { ended <- owner.try(t, command...) }()
 	link := regexp.MustCompile(`/approvals/(\d+)`)
 	var request string
 	expect.Until(t, "a mail about the merge", func() bool {
@@ -188,11 +178,9 @@ func (c *company) mergePullRequest(t *testing.T, owner, approver *person, lastRe
 		return request != ""
 	})
 	wantText(t, approver.decide(t, request, "approve"), "/repos/acme/app/pulls/1/merge")
-	r := <-ended
-	if r.code != 0 {
+	if r := <-ended; r.code != 0 {
 		t.Fatal(r)
 	}
-	wantText(t, r.stdout, "merged=false", "merged=true")
 	trust := c.operator.path("cluster/trust.txt")
 	wantText(t, owner.creto(t, "verify", file, "--trust", trust),
 		"POST api.example.com:443/repos/acme/app/pulls", "allowed by policy; executed",

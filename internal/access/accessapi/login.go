@@ -5,7 +5,9 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -33,8 +35,8 @@ func (s *Service) CheckLogin(ctx context.Context, tenant nhi.ID, l Login) (track
 }
 
 // TokenEnded reports whether a personal agent's token has lost its delegation, as after a change of
-// groups or a suspension, or a role token one of its roles. A refresh then gets a new token, or the
-// reason why there is none.
+// groups or a suspension, or a role token one of its roles. It also does if the team's supervision has
+// been turned on or off. A refresh then gets a new token, or the reason why there is none.
 func (s *Service) TokenEnded(ctx context.Context, token string) (ended bool, err error) {
 	tenant, id, ok := registry.ParseToken(token)
 	if !ok {
@@ -50,12 +52,23 @@ func (s *Service) TokenEnded(ctx context.Context, token string) (ended bool, err
 			ended = lost != 0 || approver.RefusedByProvider(state.View, t.Agent) ||
 				approver.SessionEnded(state.View, t.Agent, t.Created)
 		default:
-			_, err := registry.ResolveChain(v, t.Link, state.NextIndex())
-			ended = err != nil
+			chain, err := registry.ResolveChain(v, t.Link, state.NextIndex())
+			ended = err != nil || supervisionChanged(state.View, t.Agent, chain)
 		}
 		return nil
 	})
 	return ended, err
+}
+
+// supervisionChanged reports whether a personal agent's delegation and its person's sign-in rule
+// disagree about supervision.
+func supervisionChanged(v ledger.View, agent nhi.ID, chain *registry.Chain) bool {
+	person := signin.GetPerson(v, chain.Root)
+	rule := signin.Rules(v).Find(person.Rule)
+	if person.Agent != agent || rule == nil {
+		return false
+	}
+	return signinrule.Supervised(rule) != (len(callerteam.SupervisedAccounts(chain.Links...)) > 0)
 }
 
 // EndLogin ends a login. If the provider refused it, the person's tokens and console sessions end

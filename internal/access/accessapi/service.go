@@ -65,7 +65,8 @@ type Grant struct {
 	Link                           nhi.LinkID
 	PersonName, AgentName          string
 	InferenceURL                   string
-	OwnLogin                       bool // of the account's team
+	OwnLogin                       bool   // of the account's team
+	Notice                         string // about the person's team, for them to read
 
 	// Roles is set for a role token, which has no agent, account or delegation.
 	Roles roles.Set

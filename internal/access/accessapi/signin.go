@@ -11,6 +11,8 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/access/signinrule"
+	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
@@ -191,6 +193,9 @@ func ChainGroups(v ledger.View, claimed []string) ([]string, error) {
 	for _, g := range signin.GroupRoles(v).Groups {
 		named[g.Group] = true
 	}
+	for _, rule := range signin.Rules(v).Rules { // so that doctor finds people with several teams
+		named[rule.Group] = true
+	}
 	for _, chain := range oversight.CurrentPolicy(v).Chains {
 		for _, step := range chain.Steps {
 			for _, group := range step.Groups {
@@ -223,6 +228,7 @@ func (s *Service) ensureAgent(ctx context.Context, tenant, human nhi.ID, p Perso
 		if rule := rules.Find(person.Rule); rule != nil {
 			_, g.OwnLogin = oversight.OwnLoginTeam(state.View, rule.Account, meter.Ancestors)
 		}
+		g.Notice = overlapNotice(state.View, rules, p.Groups)
 		if !p.Agent.IsZero() && (create || p.Agent != person.Agent) {
 			return &Refusal{"the personal agent of this sign-in is revoked; run `creto login` again"}
 		}
@@ -244,4 +250,17 @@ func (s *Service) ensureAgent(ctx context.Context, tenant, human nhi.ID, p Perso
 	}
 	_, err = s.submit(ctx, tenant, &kind.AgentBody{Human: human, Agent: g.Agent, Account: g.Account}, nameAddendum(names.Personal{Name: g.AgentName})...)
 	return g, err
+}
+
+// overlapNotice tells a person with several teams that theirs is not the strictest. It is usually empty.
+func overlapNotice(v ledger.View, rules *kind.RulesBody, groups []string) string {
+	o, found := signinrule.FindOverlap(rules, groups, func(account nhi.ID) bool {
+		team := oversight.TeamOf(v, account)
+		return team != nil && team.Supervision == callerteam.Enforce
+	})
+	if !found {
+		return ""
+	}
+	return fmt.Sprintf("your team is that of the group %.64q, whose supervision is %s, although your group %.64q has %s; "+
+		"the first team in the list applies, so ask a tenant admin if that is wrong", o.Group, o.Supervision, o.StricterGroup, o.StricterSupervision)
 }

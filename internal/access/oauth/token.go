@@ -48,6 +48,7 @@ type profile struct {
 	Cluster
 	Roles   []string `json:"roles,omitempty"`   // of a role token, which has no agent
 	Warning string   `json:"warning,omitempty"` // for the person to read
+	Notice  string   `json:"notice,omitempty"`  // likewise, about their team
 }
 
 // optionalID returns the text of an ID, or "" for the zero ID.
@@ -211,7 +212,7 @@ func (s *Server) newTokenResponse(g *accessapi.Grant) (*tokenResponse, error) {
 		Creto: profile{
 			Tenant: g.Tenant.String(), Person: optionalID(g.Person), PersonName: g.PersonName, Agent: optionalID(g.Agent), AgentName: g.AgentName,
 			Account: optionalID(g.Account), Link: optionalID(g.Link), InferenceURL: g.InferenceURL, Cluster: cluster, Roles: granted,
-			OwnLogin: g.OwnLogin,
+			OwnLogin: g.OwnLogin, Notice: g.Notice,
 		},
 	}, nil
 }

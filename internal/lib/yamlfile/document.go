@@ -127,6 +127,15 @@ func (d *Document) ErrorAt(path, problem string) error {
 	return errorAt(0, "%s is missing: %s", path, problem)
 }
 
+// IsEmpty reports whether the key at path is written, but has no value.
+func (d *Document) IsEmpty(path string) bool {
+	n := d.nodes[path]
+	if n != nil && n.Alias != nil {
+		n = n.Alias
+	}
+	return n != nil && n.Kind == yaml.ScalarNode && (n.Value == "" || n.ShortTag() == "!!null")
+}
+
 // ErrorAtSecret is ErrorAt that omits a value that may contain a secret.
 func (d *Document) ErrorAtSecret(path, problem string) error {
 	if n := d.nodes[path]; n != nil {

@@ -99,17 +99,22 @@ func listSupervised(ctx context.Context, c policy.Cluster) (list []supervised, _
 	return list, err
 }
 
+// firstNames lists at most maxNamed names, and counts the others.
+func firstNames(names []string) string {
+	text := strings.Join(names[:min(len(names), maxNamed)], ", ")
+	if more := len(names) - maxNamed; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
 // CheckSupervision warns about supervised agents that no approval rule covers.
 func (r *Report) CheckSupervision(s Supervision) {
-	named := strings.Join(s.Uncovered[:min(len(s.Uncovered), maxNamed)], ", ")
-	if more := len(s.Uncovered) - maxNamed; more > 0 {
-		named += fmt.Sprintf(" and %d more", more)
-	}
 	switch c := r.check("supervision", "", Node{}); {
 	case s.Err != nil:
 		c.notChecked("cannot try the policy on supervised agents", s.Err)
 	case len(s.Uncovered) > 0:
-		c.warn("for each, "+policy.CoverageFix, "no approval rule covers %s, so even a force-push runs at once", named)
+		c.warn("for each, "+policy.CoverageFix, "no approval rule covers %s, so even a force-push runs at once", firstNames(s.Uncovered))
 	case s.Supervised == 0:
 		c.ok("the tenant has no supervised agents")
 	default:

@@ -28,6 +28,9 @@ func SplitModelRules(hard string) (others, rules string) {
 	return modelRule.ReplaceAllString(hard, ""), strings.Join(modelRule.FindAllString(hard, -1), "")
 }
 
+// IsModelRule reports whether ForbidModels wrote a rule. The text includes the comments before it.
+func IsModelRule(text string) bool { return modelRule.MatchString("\n" + text) }
+
 // ForbiddenModels returns the models that the rules from ForbidModels list, by account.
 func ForbiddenModels(hard string) map[nhi.ID][]string {
 	forbidden := make(map[nhi.ID][]string)

@@ -139,7 +139,7 @@ func TestApprovalOfARequestCoversOneRequest(t *testing.T) {
 	if r := f.do(client, "DELETE https://api.test/a?token=1", 403, "approval request 42"); r.Header.Get("Creto-Approval-Request") != "42" {
 		t.Errorf("got headers %v, want the request's number", r.Header)
 	}
-	want := `{"host":"api.test","isolation":"userspace-kernel","method":"DELETE","path":"/a","port":443,"sandbox":7,"scheme":"https","template":"python","websocket":false}`
+	want := `{"effect":"write","host":"api.test","isolation":"userspace-kernel","method":"DELETE","path":"/a","port":443,"sandbox":7,"scheme":"https","template":"python","websocket":false}`
 	if got := <-a.asked; got.GetAction() != "egress.request" || got.GetResource() != "api.test" || got.GetParameters() != want {
 		t.Errorf("got %v, want the parameters %s", got, want)
 	}

@@ -28,6 +28,8 @@ type Login struct {
 	Grant  *Grant
 	// Credential gets new grants. If it is empty, Warning may say why.
 	Credential, Warning string
+	// Notice is what the server tells the person about their team.
+	Notice string
 }
 
 func (s *Server) loginOf(t *oauth2.Token, err error) (*Login, error) {
@@ -43,7 +45,8 @@ func (s *Server) loginOf(t *oauth2.Token, err error) (*Login, error) {
 	}
 	details, _ := t.Extra("creto").(map[string]any)
 	warning, _ := details["warning"].(string)
-	return &Login{Server: *s, Grant: g, Credential: t.RefreshToken, Warning: printable(warning)}, nil
+	notice, _ := details["notice"].(string)
+	return &Login{Server: *s, Grant: g, Credential: t.RefreshToken, Warning: printable(warning), Notice: printable(notice)}, nil
 }
 
 // tokenOptions returns the parameters of a sign-in's token request.

@@ -108,17 +108,24 @@ func (s *Source) Grant(ctx context.Context) (*Grant, error) {
 		return nil, err
 	}
 	if !g.due(s.now()) {
-		var ended bool
-		if s.check.Do(func() { ended = s.ended != nil && s.ended(ctx, g.Token) }); ended {
-			return s.replace(ctx, g)
-		}
-		return g, nil
+		return s.Confirm(ctx, g)
 	}
 	fresh, err := s.replace(ctx, g)
 	if err != nil && !isRefusal(err) && g.usable(s.now()) {
 		return g, nil
 	}
 	return fresh, err
+}
+
+// Confirm returns a grant, or its successor if the server says that it is out of date, as after a change
+// of the team's supervision. Only the first call asks.
+func (s *Source) Confirm(ctx context.Context, g *Grant) (*Grant, error) {
+	var ended bool
+	s.check.Do(func() { ended = s.ended != nil && s.ended(ctx, g.Token) })
+	if ended {
+		return s.replace(ctx, g)
+	}
+	return g, nil
 }
 
 // Current is like [Source.Grant], but waits for a refresh only if the token is about to expire. It is

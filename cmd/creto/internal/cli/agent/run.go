@@ -91,6 +91,10 @@ the hook and the MCP servers. Creto does not see its model calls.`,
 				return err
 			}
 			if source != nil {
+				// The token decides whether the program gets a hook, which cannot be added later.
+				if grant, err = source.Confirm(c.Context(), grant); err != nil {
+					return cmdenv.SessionError(err)
+				}
 				o.hadOwnLogin = grant.Details.OwnLogin
 				return o.runRefreshing(c.Context(), env, source, grant, args)
 			}

@@ -25,6 +25,9 @@ type changeView struct {
 	Name string `json:"name"`
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
+	// A table has these in To.
+	Removes []string `json:"removes,omitempty" table:"-"`
+	Changes []string `json:"changes,omitempty" table:"-"`
 }
 
 func (c changeView) QuietID() string { return c.What + " " + c.Name }
@@ -36,7 +39,7 @@ func printChanges(env *cmdenv.Env, changes []manifest.Change) error {
 }
 
 func viewChange(c manifest.Change, table bool) changeView {
-	v := changeView{string(c.Action), c.Resource, c.Name, c.From, c.To}
+	v := changeView{string(c.Action), c.Resource, c.Name, c.From, c.To, c.Removes, c.Changes}
 	if table {
 		v.From, v.To = cmp.Or(c.FromText, c.From), cmp.Or(c.ToText, c.To)
 	}
@@ -74,11 +77,17 @@ The configuration is the *.yaml and *.yml files in one directory:
 Keep price books in a subdirectory. Apply only proposes them; a second person activates them with
 "creto price approve".
 
+The rules that setup or the console generated stay, and so do the sign-in rules of teams that the
+files omit. --prune removes them.
+
 creto.ids.yaml maps account paths to ledger IDs. Keep it with the other files.`
+
+const pruneHelp = "remove the generated rules and the teams' sign-in rules that the files omit"
 
 // NewDiffCmd returns the "diff" command.
 func NewDiffCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
+	var prune bool
 	c := &cobra.Command{
 		Use: "diff", Short: "Compare YAML configuration with the ledger",
 		Long:    "Compare YAML configuration with the ledger. Exits with 0 if they match and 2 if they differ." + filesHelp,
@@ -90,7 +99,7 @@ func NewDiffCmd(env *cmdenv.Env) *cobra.Command {
 				return err
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-				plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: cl, Tenant: nhi.ID(tenant)}, m)
+				plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: cl, Tenant: nhi.ID(tenant), Prune: prune}, m)
 				if err != nil {
 					return err
 				}
@@ -106,17 +115,19 @@ func NewDiffCmd(env *cmdenv.Env) *cobra.Command {
 		},
 	}
 	c.Flags().StringVarP(&dir, "files", "f", ".", "configuration directory")
+	c.Flags().BoolVar(&prune, "prune", false, "compare as for apply --prune")
 	return c
 }
 
 // NewApplyCmd returns the "apply" command.
 func NewApplyCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, reason string
-	var yes bool
+	var yes, prune bool
 	c := &cobra.Command{
 		Use: "apply", Short: "Apply YAML configuration",
 		Long: `Apply YAML configuration. The command lists the changes, asks for confirmation and submits one event
-per change. It is safe to run again. Resources that the files omit are left unchanged.
+per change. It is safe to run again. Resources that the files omit are left unchanged, but "policy"
+and "sign_in" each replace all rules. The plan names those that it removes.
 
 Signed by the tenant's authority or a tenant admin (--as).` + filesHelp,
 		Example: "  creto apply -f quotas/\n  creto apply -f quotas/ --yes --reason 'ticket 4711'",
@@ -127,7 +138,8 @@ Signed by the tenant's authority or a tenant admin (--as).` + filesHelp,
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, by *cmdenv.Actor) error {
-				plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: by.Client, Tenant: by.Tenant(), Reason: reason, Getenv: env.Getenv}, m)
+				cfg := manifest.Config{Conn: by.Client, Tenant: by.Tenant(), Reason: reason, Getenv: env.Getenv, Prune: prune}
+				plan, err := manifest.NewPlan(ctx, cfg, m)
 				if err != nil {
 					return err
 				}
@@ -138,6 +150,7 @@ Signed by the tenant's authority or a tenant admin (--as).` + filesHelp,
 	}
 	c.Flags().StringVarP(&dir, "files", "f", ".", "configuration directory")
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
+	c.Flags().BoolVar(&prune, "prune", false, pruneHelp)
 	cmdenv.ReasonFlag(c, &reason)
 	return c
 }
@@ -202,6 +215,9 @@ func confirm(ctx context.Context, env *cmdenv.Env, n int) error {
 }
 
 func printWarnings(env *cmdenv.Env, plan *manifest.Plan) {
+	for _, note := range plan.Notes {
+		env.Infof("%s", note)
+	}
 	for _, w := range plan.Warnings {
 		env.Infof("warning: %s", w)
 	}

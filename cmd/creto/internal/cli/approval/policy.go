@@ -4,12 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/names"
@@ -101,6 +97,11 @@ func (p *policyFiles) read(env *cmdenv.Env, resolve policy.Resolver) (*kind.Publ
 	if err != nil {
 		return nil, err
 	}
+	return checkSource(env, s, resolve)
+}
+
+// checkSource encodes a policy, and prints its warnings.
+func checkSource(env *cmdenv.Env, s *policy.Source, resolve policy.Resolver) (*kind.PublishBody, error) {
 	b, err := s.Body(resolve)
 	if list, ok := errors.AsType[authz.PolicyErrors](err); ok {
 		return nil, cmdenv.LocalError(errors.New("the policy is invalid"), cmdenv.Map(list, (*authz.PolicyError).Error)...)
@@ -113,14 +114,6 @@ func (p *policyFiles) read(env *cmdenv.Env, resolve policy.Resolver) (*kind.Publ
 	}
 	return b, nil
 }
-
-type policyPublished struct {
-	Epoch  cmdenv.Count `json:"epoch"`
-	Digest string       `json:"digest"`
-	Index  cmdenv.Count `json:"index"`
-}
-
-func (p policyPublished) QuietID() string { return p.Epoch.String() }
 
 type policyView struct {
 	Epoch  cmdenv.Count     `json:"epoch"`
@@ -174,61 +167,8 @@ func chainView(c policy.Chain) oversightChain {
 
 // NewPolicyCmd returns the "creto policy" command group.
 func NewPolicyCmd(env *cmdenv.Env) *cobra.Command {
-	var pub, chk policyFiles
-	publish := &cobra.Command{
-		Use: "publish", Short: "Replace the tenant's policy",
-		Long: "Replace the tenant's whole policy. The new policy applies from the next event.\n" +
-			"It is refused if somebody else publishes at the same time, and names the open requests that it voids.\n" +
-			"Without files, this restores the default policy; it refuses to if ./policy contains policy files.\n\n" + policyHelp +
-			"\n\nSign as the tenant authority (--as), or as a human whom the current policy allows to publish.\n" +
-			"In a strict tenant, that human also needs the tenant-admin role, or a permit that names\npolicy.publish.",
-		Example: `  creto policy publish --dir policy
-  creto policy publish --hard hard.cedar --soft soft.cedar --chains chains.yaml
-  # soft.cedar: payments above 500 euros wait for the chain "payments"
-  @id("payments-over-500") @oversight("payments")
-  forbid (principal is Agent, action == Action::"pay", resource) when { context.amount > 50000 };`,
-		Args: cmdenv.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			if pub == (policyFiles{}) && policy.HasFiles(defaultPolicyDir) {
-				return cmdenv.UsageError(errors.New("no policy files were named, but ./policy contains some"),
-					"to publish them, pass --dir policy", "to restore the default policy, which requires no approvals, run this in another directory")
-			}
-			b, err := pub.read(env, func(text string) (nhi.ID, error) { return env.ResolveIdentity(c.Context(), text) })
-			if err != nil {
-				return err
-			}
-			body, err := b.Encode()
-			if err != nil {
-				return cmdenv.UsageError(err)
-			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				cluster := policy.Cluster{Conn: w.Client, Tenant: w.Tenant()}
-				var options []creto.EventOption
-				if _, epoch, err := cluster.Published(ctx); err == nil { // a publisher needs no right to read
-					options = append(options, creto.WithSaltedAddendum(kind.Replaces(epoch)))
-				} else if code := status.Code(err); code != codes.PermissionDenied && code != codes.Unauthenticated {
-					return err
-				}
-				warnings, earlier := cluster.Warnings(ctx, b), cluster.Voided(ctx)
-				r, err := w.Do(ctx, kind.Publish, body, options...)
-				if err != nil {
-					return err
-				}
-				if voided := slices.DeleteFunc(cluster.Voided(ctx), func(id string) bool { return slices.Contains(earlier, id) }); len(voided) > 0 {
-					warnings = append(warnings, "these open requests are void under this policy, so their agents must ask again: "+strings.Join(voided, ", "))
-				}
-				for _, warning := range warnings {
-					env.Infof("warning: %s", warning)
-				}
-				p, err := kind.DecodePublished(r.Detail)
-				if err != nil {
-					return fmt.Errorf("decode response: %w", err)
-				}
-				return env.PrintObject(policyPublished{cmdenv.Count(p.Epoch), cmdenv.HexHash(p.Digest), cmdenv.Count(r.Index)})
-			})
-		},
-	}
-	pub.add(publish)
+	var chk policyFiles
+	publish := newPolicyPublishCmd(env)
 	check := &cobra.Command{
 		Use: "check", Short: "Validate policy files",
 		Long: `Validate policy files locally and report all errors. The checks are those of "policy publish".

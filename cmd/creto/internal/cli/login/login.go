@@ -90,6 +90,9 @@ func login(ctx context.Context, env *cmdenv.Env, args []string, device bool, rol
 	if warning != nil {
 		env.Infof("warning: %v; your credential is in %s instead", warning, store.Path())
 	}
+	if l.Notice != "" {
+		env.Infof("warning: %s", l.Notice)
+	}
 	end := cmdenv.Instant(l.Grant.Expires.Truncate(time.Second))
 	if role != "" {
 		env.Infof("this login ends at %s; until then, any program that you run can use it", end)

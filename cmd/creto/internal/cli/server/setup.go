@@ -34,7 +34,7 @@ func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
   providers:
     - {name: anthropic, url: "https://api.anthropic.com/v1", key_file: anthropic.key}
   teams:
-    - {name: engineering, group: engineering, budget: 5000USD/month, member_budget: 50USD/month}
+    - {name: engineering, group: engineering, budget: 5000USD/month, member_budget: 50USD/month, supervision: enforce}
 
 The first run writes an encrypted recovery file beside FILE, starts the nodes, creates the tenant and
 invites the admins. Run it again after an edit or an interruption: it lists the changes and asks

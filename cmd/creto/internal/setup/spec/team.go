@@ -84,6 +84,7 @@ func (f *File) validateTeams() error {
 			}
 			errs = append(errs, f.ErrorAt(key+p.Key, "%s", p.Text))
 		}
+		f.warnOfEmptyBudgets(key)
 		if settings.Unobserved() {
 			f.warnAt(key+"supervision", "the team uses its own logins without supervision, so Creto sees none of its model or tool calls; write record or enforce")
 		}
@@ -151,6 +152,9 @@ func (p *preflight) checkTeams() {
 		// A later run asks the cluster, because existing teams can keep their names.
 		if err := seen.Add(t.Name); err != nil && !p.laterRun {
 			p.problem(key+"name", "%v; choose another name", err)
+		}
+		if !p.laterRun {
+			p.problems = append(p.problems, p.CheckEmptyKeys(i, false, false, nil))
 		}
 		if b, missing := money.ParseBudget(t.Budget); missing == nil {
 			b.Account = nhi.ID{1}

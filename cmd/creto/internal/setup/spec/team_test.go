@@ -87,3 +87,18 @@ teams: [{name: a, group: g, budget: 9USD/day, member_budget: 1USD/day, supervisi
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestEmptyKeysOfANewCluster(t *testing.T) {
+	for keys, want := range map[string]string{
+		"supervision: record": "",
+		"supervision:":        "write off, record or enforce",
+		"supervision: null":   "write off, record or enforce",
+		"supervision: enforce\n    approvers:\n#      groups: [a]": "name groups or people",
+	} {
+		text := "url: https://creto.example.org\nhosts: [10.0.0.1]\nadmins: [ada]\nteams:\n  - name: t\n    " + keys + "\n"
+		_, err := Check(t.Context(), orPanic(Load(writeTestFile(t.TempDir(), "creto.yaml", text))), nil, false)
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", keys, err, want)
+		}
+	}
+}

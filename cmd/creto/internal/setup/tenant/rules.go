@@ -90,6 +90,9 @@ func (t *run) planRules(ctx context.Context) (*planItem, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := t.checkRenamed(ctx, stored, file); err != nil {
+		return nil, err
+	}
 	base, err := lastRulesBody(last.File, t.id)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w; restore the file, or delete it", StatePath(t.File.Path), err)

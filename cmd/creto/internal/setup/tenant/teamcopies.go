@@ -49,7 +49,7 @@ func (t *run) planCopiedPolicy(ctx context.Context) ([]*planItem, error) {
 	if err := want.SetPolicy(source); err != nil {
 		return nil, t.File.ErrorAt("teams", "%v", err)
 	}
-	plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: t.conn, Tenant: t.id, Reason: reason}, want)
+	plan, err := manifest.NewPlan(ctx, manifest.Config{Conn: t.conn, Tenant: t.id, Reason: reason, Prune: true}, want)
 	if err != nil {
 		return nil, err
 	}

@@ -31,6 +31,9 @@ func (t *run) planRecords(ctx context.Context) (items []*planItem, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := t.checkEmptyKeys(ctx, teams); err != nil {
+		return nil, err
+	}
 	plans := []func(context.Context, *team.Tenant, int) (*planItem, error){t.planManagers, t.planRecord}
 	for i := range t.File.Teams {
 		for _, plan := range plans {

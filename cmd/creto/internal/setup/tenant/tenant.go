@@ -164,6 +164,9 @@ func (p *Plan) Apply(ctx context.Context) error {
 	if err := t.reportAdminsWithoutMail(ctx); err != nil {
 		return err
 	}
+	if err := t.reportUnsupervised(ctx); err != nil {
+		return err
+	}
 	for _, missing := range t.waiting {
 		t.Incomplete(missing.Error())
 	}

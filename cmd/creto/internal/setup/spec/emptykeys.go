@@ -1,0 +1,36 @@
+package spec
+
+import (
+	"errors"
+	"fmt"
+)
+
+// CheckEmptyKeys refuses a team's supervision and approvers if they have no value, because their
+// defaults are the weakest settings. A team that has a default already gets only a warning, so that
+// a file that earlier releases accepted keeps working.
+func (f *File) CheckEmptyKeys(i int, isOff, approvesItself bool, warn func(string)) error {
+	check := func(name string, harmless bool, fix string) error {
+		key := fmt.Sprintf("teams[%d].%s", i, name)
+		if !f.doc.IsEmpty(key) {
+			return nil
+		}
+		err := f.ErrorAt(key, "%s", fix)
+		if harmless {
+			warn(err.Error())
+			return nil
+		}
+		return err
+	}
+	return errors.Join(
+		check("supervision", isOff, "write off, record or enforce"),
+		check("approvers", approvesItself, "name groups or people, as in {groups: [leads]}, or remove this key to let the team's group approve"))
+}
+
+// warnOfEmptyBudgets only warns, because the plan shows each budget that it removes.
+func (f *File) warnOfEmptyBudgets(team string) {
+	for _, key := range []string{team + "budget", team + "member_budget"} {
+		if f.doc.IsEmpty(key) {
+			f.warnAt(key, "without a value it sets no limit; write an amount, or remove the key")
+		}
+	}
+}

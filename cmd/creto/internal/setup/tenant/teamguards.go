@@ -1,0 +1,80 @@
+package tenant
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/ledger/level"
+)
+
+// checkEmptyKeys refuses a key without a value where it would create or weaken a team.
+func (t *run) checkEmptyKeys(ctx context.Context, teams *team.Tenant) error {
+	existing, _, err := t.readTeamAccounts(ctx)
+	if err != nil {
+		return fmt.Errorf("read the teams' accounts: %w", err)
+	}
+	var errs []error
+	for i, file := range t.File.Teams {
+		account := spec.TeamAccount(t.id, file.Name)
+		have := teams.InEffect(account)
+		isOff := have.Supervision == spec.SupervisionOff
+		approvesItself := len(have.People) == 0 && (len(have.Groups) == 0 || slices.Equal(have.Groups, []string{file.OwnGroup()}))
+		errs = append(errs, t.File.CheckEmptyKeys(i, existing[account] && isOff, existing[account] && approvesItself, t.Warn))
+	}
+	return errors.Join(errs...)
+}
+
+// checkRenamed looks at each group whose team has left the file while another has taken the group.
+// A team's ID follows from its name, so those people would escape the rules that name the old team.
+func (t *run) checkRenamed(ctx context.Context, stored, file *access.RulesBody) error {
+	if t.info.GetActiveLevel() < level.Teams { // setup writes the whole policy there
+		return nil
+	}
+	var errs []error
+	for i, next := range file.Rules {
+		old := stored.Find(next.Group)
+		if old == nil || slices.ContainsFunc(file.Rules, func(r access.Rule) bool { return r.Account == old.Account }) {
+			continue
+		}
+		published, _, err := t.policyCluster().Published(ctx)
+		if err != nil {
+			return fmt.Errorf("read the policy: %w", err)
+		}
+		key := fmt.Sprintf("teams[%d].name", i)
+		if ids := team.RulesLeftBehind(published, old.Account, next.Account); len(ids) > 0 {
+			errs = append(errs, t.File.ErrorAt(key,
+				"this moves the group %q to another team, where these rules of its team %s would not apply: %s; "+
+					"keep the old name, or first add this team with an unused group, and extend the rules to its ID %s",
+				next.Group, old.Account, strings.Join(ids, ", "), next.Account))
+			continue
+		}
+		t.Warn(t.File.ErrorAt(key, "this moves the group %q to another team; its spend so far, and any changes from the console, stay with the old team",
+			next.Group).Error())
+	}
+	return errors.Join(errs...)
+}
+
+// reportUnsupervised names the file's teams that the cluster does not supervise.
+func (t *run) reportUnsupervised(ctx context.Context) error {
+	teams, err := team.Read(ctx, t.policyCluster())
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, file := range t.File.Teams {
+		if teams.InEffect(spec.TeamAccount(t.id, file.Name)).Supervision == spec.SupervisionOff {
+			names = append(names, file.Name)
+		}
+	}
+	if len(names) > 0 {
+		t.printf("Creto neither checks nor logs the tool calls of these teams: %s. To make dangerous ones wait for a second person, set `supervision: enforce`.",
+			strings.Join(names, ", "))
+	}
+	return nil
+}

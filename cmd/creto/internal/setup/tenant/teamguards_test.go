@@ -1,0 +1,63 @@
+package tenant
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+func (r *tenantRig) wantPrinted(text string) {
+	r.Helper()
+	if !strings.Contains(r.printed, text) {
+		r.Errorf("got %q, want %q", r.printed, text)
+	}
+}
+
+func TestNoEditWeakensATeamUnseen(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	const (
+		strict = "{name: contractors, group: c, budget: 5USD/day, supervision: enforce, approvers: {groups: [leads]}}"
+		plain  = "{name: sales, group: s, budget: 5USD/day}"
+	)
+	describe := func(old, edit string) { r.describe("ada", strings.Replace(strict+", "+plain, old, edit, 1)) }
+	describe("", "")
+	r.apply("create the tenant")
+	r.wantPrinted("logs the tool calls of these teams: sales.")
+
+	describe("enforce", "")
+	r.wantRefusal("teams[0].supervision is")
+	describe("{groups: [leads]}", "~")
+	r.wantRefusal("teams[0].approvers is")
+	describe(plain, plain+", {name: new, group: n, budget: 5USD/day, supervision: ''}")
+	r.wantRefusal("teams[2].supervision is")
+	describe("group: s,", "group: s, supervision: , approvers: ,")
+	r.apply()
+	r.wantPrinted("teams[1].supervision is")
+	r.wantPrinted("teams[1].approvers is")
+
+	read := r.reader()
+	forbid := func(teams ...string) {
+		source, epoch, err := read.policyCluster().Published(t.Context())
+		orPanic(0, err)
+		source.Hard, _, _ = strings.Cut(source.Hard, `@id("no-payments")`)
+		var groups []string
+		for _, name := range teams {
+			groups = append(groups, fmt.Sprintf(`Group::"team/%s"`, spec.TeamAccount(read.id, name)))
+		}
+		source.Hard += `@id("no-payments") forbid (principal, action in Action::"mcp.payments", resource) when { principal in [` + strings.Join(groups, ", ") + `] };`
+		orPanic(0, change.Submit(t.Context(), change.SignedBy(read.authority), kind.Publish, nhi.ID{}, orPanic(source.Body(nhi.ParseID)), kind.Replaces(epoch)))
+	}
+	forbid("contractors")
+	describe("contractors", "vendors")
+	r.wantRefusal("would not apply: no-payments;")
+	forbid("contractors", "vendors")
+	r.apply("create account vendors", "create quota vendors", "set the supervision of vendors", "change sign-in rule c: no access", "create sign-in rule c")
+	r.wantPrinted("its spend so far")
+}

@@ -1,0 +1,77 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/internal/access/signinrule"
+	"github.com/creto-systems/creto/internal/lib/callerteam"
+	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Overlaps are the people whose groups also match a team with stricter supervision than theirs.
+type Overlaps struct {
+	People map[signinrule.Overlap][]string // their names
+	Err    error                           // why they could not be checked
+}
+
+// SurveyOverlaps compares the groups of each person's last sign-in with the sign-in rules.
+func SurveyOverlaps(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (o Overlaps) {
+	o.People = map[signinrule.Overlap][]string{}
+	o.Err = o.survey(ctx, conn, tenant)
+	return o
+}
+
+func (o *Overlaps) survey(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) error {
+	rules, err := signinrule.Read(ctx, conn, tenant)
+	if err != nil || len(rules.Rules) < 2 {
+		return err
+	}
+	teams, err := policy.Cluster{Conn: conn, Tenant: tenant}.Teams(ctx)
+	if err != nil {
+		return err
+	}
+	enforces := func(account nhi.ID) bool { return teams[account].GetSupervision() == callerteam.Enforce }
+	list, req := cretov1.NewApprovalServiceClient(conn).ListApprovers, &cretov1.ListApproversRequest{Tenant: tenant[:]}
+	for person, err := range paging.Items(ctx, list, req, (*cretov1.ListApproversResponse).GetApprovers) {
+		if err != nil {
+			return err
+		}
+		overlap, found := signinrule.FindOverlap(rules, person.GetClaimedGroups(), enforces)
+		if found && person.GetStatus() == registry.Active.String() {
+			o.People[overlap] = append(o.People[overlap], fmt.Sprintf("%.64q", cmp.Or(person.GetName(), person.GetId())))
+		}
+	}
+	return nil
+}
+
+// CheckOverlaps warns about each pair of teams whose order weakens somebody's supervision.
+func (r *Report) CheckOverlaps(o Overlaps) {
+	c := r.check("teams", "", Node{})
+	if o.Err != nil {
+		c.notChecked("cannot compare people's groups with the teams", o.Err)
+		return
+	}
+	if len(o.People) == 0 {
+		c.ok("no group of a person's last sign-in has stricter supervision than their team")
+	}
+	byGroups := func(a, b signinrule.Overlap) int {
+		return cmp.Or(strings.Compare(a.Group, b.Group), strings.Compare(a.StricterGroup, b.StricterGroup))
+	}
+	for _, overlap := range slices.SortedFunc(maps.Keys(o.People), byGroups) {
+		c.addedIn(level.V7).warn("list the stricter team first in the set-up file, or remove them from one of the groups",
+			"%s: in the team of group %.64q, whose supervision is %s, although their group %.64q has %s",
+			firstNames(o.People[overlap]), overlap.Group, overlap.Supervision, overlap.StricterGroup, overlap.StricterSupervision)
+	}
+}
