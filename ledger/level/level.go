@@ -133,3 +133,13 @@ const (
 
 	CopilotFiles = V6 // context.parsed counts Copilot CLI's files as agent settings
 )
+
+// Features of level 7.
+const (
+	Causes         = V7 // a request records who else caused it, and they cannot approve it
+	JobStarters    = V7 // a workload's token records who started its CI job
+	TeamChanges    = V7 // a move cancels a team's requests, and a removed approver's vote does not count
+	LateDecisions  = V7 // an agent's owner is told of a decision that the agent did not wait for
+	AccountRenames = V7 // an account can get a new name
+	ErasableAlways = V7 // the command that an owner always allows is an addendum
+)

@@ -210,6 +210,9 @@ func decideRegister(env *Env, by By, raw []byte) Result {
 		}
 	}
 	r := env.register(b)
+	if r.Code == OK && b.Type != Human {
+		r.Writes = append(r.Writes, env.madeBy(by).writes(b.ID[:], ofAgent)...)
+	}
 	if r.Code == OK && signer.Deputy() {
 		r.Writes = append(r.Writes, set(TableRegistration, b.ID[:], Registration{By: by.Identity.ID, Unconfirmed: signer == RankRegistrar}))
 		if signer == RankRegistrar {

@@ -226,6 +226,7 @@ func decideAssignLink(env *Env, by By, raw []byte) Result {
 	if err != nil {
 		return refused(err)
 	}
+	writes = append(writes, env.assignedBy(by, l, b.Continues).writes(id[:], ofLink)...)
 	return Result{Writes: writes, Detail: canon.MustMarshal(RegisteredLink{Link: id, Index: env.Index})}
 }
 

@@ -41,6 +41,10 @@ func DeleteShortToken(v View, id nhi.Digest) []Write {
 		return nil
 	}
 	writes := []Write{{Table: TableShortToken, Key: id[:], Delete: true}}
+	provenance := provenanceKey(id[:], ofToken)
+	if _, ok := v.Get(TableRegistration, provenance); ok {
+		writes = append(writes, Write{Table: TableRegistration, Key: provenance, Delete: true})
+	}
 	v.Scan(TableTokenEnd, id[:], nil, false, func(key, _ []byte) bool {
 		writes = append(writes, Write{Table: TableTokenEnd, Key: slices.Clone(key), Delete: true})
 		return true

@@ -189,7 +189,11 @@ func decideTokenCreate(env *Env, by By, raw []byte) Result {
 	if err := env.mayCreateToken(by, b); err != nil {
 		return refused(err)
 	}
-	return env.createToken(b, TableToken, MaxTokenLife, takesPart)
+	r := env.createToken(b, TableToken, MaxTokenLife, takesPart)
+	if r.Code == OK && !b.connects() {
+		r.Writes = append(r.Writes, SetTokenProvenance(b.Token, env.madeBy(by))...)
+	}
+	return r
 }
 
 func (e *Env) createToken(b *TokenCreateBody, table byte, maxLife int64, mayHold func(Type) bool) Result {

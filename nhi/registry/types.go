@@ -27,7 +27,7 @@ const (
 	// TableShortToken has the rows of TableToken for tokens that are deleted after they expire.
 	TableShortToken byte = 0x2f
 
-	TableRegistration byte = 0x94 // identity → Registration; identity ‖ "j" → its joined identities
+	TableRegistration byte = 0x94 // identity → Registration; identity ‖ "j" → its joined identities; see also Provenance
 )
 
 // Tables returns every table the registry writes.
