@@ -51,6 +51,7 @@ func (m *Meter) Kinds() []ledger.Kind {
 		{Name: kind.Set, Right: setUp, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Tokens: true, TokensSince: level.Budgets, Check: check(checkBody(kind.DecodeQuotaBody))},
 		{Name: kind.MoveAccount, Right: admin, Since: level.AccountMoves, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeMoveAccountBody))},
 		{Name: kind.CloseAccount, Right: admin, Since: level.AccountMoves, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCloseAccountBody))},
+		{Name: kind.RenameAccount, Since: level.AccountRenames, About: renamesOf, Class: ledger.Ask, Handler: m, InApply: true, Check: check(checkBody(kind.DecodeRenameAccountBody))},
 		{Name: kind.Credit, Right: viaSet, Since: level.ExtendedQuotas, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCreditBody))},
 		{Name: kind.Share, Right: viaSet, Since: level.ExtendedQuotas, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeShareBody))},
 		{Name: kind.Raise, Right: viaSet, Since: level.QuotaRaises, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeRaiseBody))},
@@ -96,6 +97,8 @@ func (m *Meter) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 		return m.decideMove(v, ev)
 	case kind.CloseAccount:
 		return m.decideCloseAccount(v, ev)
+	case kind.RenameAccount:
+		return decideRename(v, ev)
 	case kind.Credit:
 		return m.decideCredit(v, ev, at)
 	case kind.Share:

@@ -23,7 +23,7 @@ const (
 // Tables are those the meter writes.
 func Tables() []ledger.Table {
 	return []ledger.Table{TableAccount, TableChild, TableQuota, TableCounter, TableLease, TableUsage, TableZone, TableRules,
-		TableImportKey, TableImportTime, TableImportUsage}
+		TableImportKey, TableImportTime, TableImportUsage, tableRenames}
 }
 
 // Level kinds: the first byte of a counter's key keeps link budgets apart from accounts, whose ids clients choose.

@@ -9,6 +9,8 @@ const (
 	MoveAccount  = "quota.account.move"
 	CloseAccount = "quota.account.close"
 
+	RenameAccount = "quota.account.rename"
+
 	Reserve  = "quota.reserve"
 	Settle   = "quota.settle"
 	Close    = "quota.close"

@@ -56,3 +56,26 @@ func (b *CloseAccountBody) Check() error {
 	}
 	return nil
 }
+
+// RenameAccountBody is the body of `quota.account.rename`, whose addendum has the account's new name.
+// The tenant's authority signs it.
+type RenameAccountBody struct {
+	Account nhi.ID `cbor:"1,keyasint"`
+}
+
+// Encode returns the canonical body.
+func (b RenameAccountBody) Encode() ([]byte, error) { return encode(b, b.Check) }
+
+// DecodeRenameAccountBody parses and checks the body of `quota.account.rename`.
+func DecodeRenameAccountBody(body []byte) (*RenameAccountBody, error) {
+	var b RenameAccountBody
+	return &b, decode(body, &b, b.Check, "account rename")
+}
+
+// Check refuses a body without an account.
+func (b *RenameAccountBody) Check() error {
+	if b.Account.IsZero() {
+		return invalid("account", "is zero")
+	}
+	return nil
+}

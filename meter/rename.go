@@ -1,0 +1,53 @@
+package meter
+
+import (
+	"encoding/binary"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// tableRenames has a row for each rename of an account: account id ‖ index → nothing.
+const tableRenames ledger.Table = level.RenameTables
+
+func renameKey(account nhi.ID, index uint64) []byte {
+	return binary.BigEndian.AppendUint64(account[:], index)
+}
+
+func decideRename(v ledger.View, ev *ledger.Event) ledger.Decision {
+	b, err := kind.DecodeRenameAccountBody(ev.Body)
+	if err != nil {
+		return refuseBody(err)
+	}
+	a, ok := LookupAccount(v, b.Account)
+	switch {
+	case ev.Signer == nil || ev.Signer.Type != registry.Authority || ev.Chain != nil:
+		return refuse(verify.OutcomeUnauthorized, "only the authority renames accounts")
+	case !ok || a.Depth == 0:
+		return refuse(verify.OutcomeNotFound, "the account does not exist, or is the root")
+	case len(ev.Addenda) != 1:
+		return refuse(verify.OutcomeInvalid, "the event must have one addendum, with the new name")
+	}
+	return ledger.Decision{Writes: []ledger.Write{{Table: tableRenames, Key: renameKey(a.ID, v.NextIndex()), Value: []byte{rowVersion}}}}
+}
+
+// NameIndex returns the index of the event whose addendum has an account's current name.
+func NameIndex(v ledger.View, a Account) uint64 {
+	index := a.Created
+	v.Scan(tableRenames, a.ID[:], nil, true, func(key, _ []byte) bool {
+		index = binary.BigEndian.Uint64(key[len(a.ID):])
+		return false
+	})
+	return index
+}
+
+// renamesOf lists the events that renamed an account, so that its erasure covers every name.
+func renamesOf(v ledger.View, id nhi.ID, from uint64, fn func(index uint64) bool) {
+	v.Scan(tableRenames, id[:], renameKey(id, from), false, func(key, _ []byte) bool {
+		return fn(binary.BigEndian.Uint64(key[len(id):]))
+	})
+}
