@@ -35,10 +35,13 @@ func (o *Oversight) freezeChains(v ledger.View, ev *ledger.Event, r *requestRow,
 					"a tenant admin can move its account into a team, or name approvers in the chain",
 			}))
 		}
+		if v.Active() >= level.TeamChanges {
+			r.TeamSteps = teamSteps(chains)
+		}
 		r.Team, r.AnyMember, chains = account, true, kind.WithTeam(chains, team.Groups, team.People)
 	}
 	if r.AnyMember = r.AnyMember || groupsTooLarge(v, chains); !r.AnyMember {
-		r.Chains, r.Bases = freeze(v, chains, r.Members, r.Created, nil)
+		r.Chains, r.Bases = freeze(v, chains, r.barredPeople(), r.Created, nil)
 		r.AnyMember = v.Active() >= level.LargeGroups && len(r.humans()) > MaxApprovers
 	}
 	switch {
@@ -48,7 +51,7 @@ func (o *Oversight) freezeChains(v ledger.View, ev *ledger.Event, r *requestRow,
 			Hint:   fmt.Sprintf("the groups of a step have too many members; a request can ask at most %d humans", MaxApprovers),
 		}))
 	case r.AnyMember:
-		r.Chains, r.Bases = freeze(v, chains, r.Members, r.Created, r.rankedMembers)
+		r.Chains, r.Bases = freeze(v, chains, r.barredPeople(), r.Created, r.rankedMembers)
 	}
 	return nil
 }

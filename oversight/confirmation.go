@@ -45,9 +45,10 @@ func definesOwner(encoded []byte) bool {
 	return err != nil || len(chainsNamed(chains, []string{kind.OwnerChain})) > 0
 }
 
-// excludes reports whether a human cannot decide a request because the requester acts for them.
+// excludes reports whether a human cannot decide a request because the requester acts for them, or
+// because they caused it.
 func (r *requestRow) excludes(v ledger.View, human nhi.ID) bool {
-	return human != r.Owner && samePerson(v, human, r.Members...)
+	return human != r.Owner && samePerson(v, human, r.barredPeople()...)
 }
 
 // promptable reports whether a client can confirm a request with its own prompt. Only hooks send tool.*
@@ -91,7 +92,10 @@ func (o *Oversight) matchingAlways(v ledger.View, q *Question) []uint64 {
 		case g.Terms.Command == "":
 			return []uint64{g.ID}
 		default:
-			ids[g.Terms.Command], commands = g.ID, append(commands, g.Terms.Command)
+			if command := q.commandOf(g); command != "" {
+				ids[command] = g.ID
+				commands = append(commands, command)
+			}
 		}
 	}
 	if len(commands) == 0 || o.cfg.ParseToolWithout == nil || q.Request.Arguments == nil {
@@ -105,6 +109,16 @@ func (o *Oversight) matchingAlways(v ledger.View, q *Question) []uint64 {
 		return nil
 	}
 	return []uint64{ids[removed[0]]}
+}
+
+// commandOf returns the command that a grant allows, or "" if it was erased.
+func (q *Question) commandOf(g *StandingGrant) string {
+	digest, erasable := g.Terms.CommandDigest()
+	if !erasable {
+		return g.Terms.Command
+	}
+	command, _ := q.plaintext.StoredAddendum(g.ID, digest) // without it, the owner is asked
+	return string(command)
 }
 
 // applyAlways confirms a new request with the edge's result of matchingAlways.

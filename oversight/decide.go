@@ -112,10 +112,12 @@ func (o *Oversight) castBallot(v ledger.View, by *approver.Actor, b *kind.Decide
 	return o.vote(v, r, by.ID, row, at)
 }
 
-// checkBallot refuses a ballot from the requester's delegation chain, or about something else than
-// the request as it is now.
+// checkBallot refuses a ballot from a barred person, or about something else than the request as it
+// is now.
 func (r *request) checkBallot(v ledger.View, human nhi.ID, b *kind.Ballot) *ledger.Decision {
-	switch {
+	switch did := barringCause(v, r.Causes, human); {
+	case did != "" && r.excludes(v, human):
+		return new(refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "this person " + did + ", so another person must decide"}))
 	case r.excludes(v, human):
 		return new(refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "whoever stands in the requester's delegation chain cannot decide"}))
 	case b.ActionDigest != r.Digest || b.RequestDigest != r.Request:

@@ -33,13 +33,13 @@ func (b *Basis) holds(v ledger.View) bool {
 }
 
 // freeze returns the chains with only the humans who can vote: groups are expanded, absent people
-// are replaced by their substitutes, and humans who may not decide and the requester's delegation
-// chain are removed. A substitute's own substitute is not asked.
+// are replaced by their substitutes, and the excluded humans and those who may not decide are
+// removed. A substitute's own substitute is not asked.
 //
 // If ranked is not nil, a step lists only the first few members that it returns, and none whom an
 // earlier step lists.
-func freeze(v ledger.View, chains []kind.Chain, members []nhi.ID, at int64, ranked func(ledger.View, *kind.Step) []nhi.ID) ([]kind.Chain, []Basis) {
-	canVote := func(id nhi.ID) bool { return !samePerson(v, id, members...) && mayBeAsked(v, id) }
+func freeze(v ledger.View, chains []kind.Chain, excluded []nhi.ID, at int64, ranked func(ledger.View, *kind.Step) []nhi.ID) ([]kind.Chain, []Basis) {
+	canVote := func(id nhi.ID) bool { return !samePerson(v, id, excluded...) && mayBeAsked(v, id) }
 	out := slices.Clone(chains)
 	var bases []Basis
 	for i := range out {
@@ -165,7 +165,7 @@ func (r *requestRow) lostSeats(v ledger.View, human nhi.ID) (lost uint32) {
 	for i := range r.Bases {
 		switch b := &r.Bases[i]; {
 		case b.Human != human:
-		case b.holds(v) && (b.For.IsZero() || !samePerson(v, b.For, r.Members...)):
+		case b.holds(v) && (b.For.IsZero() || !samePerson(v, b.For, r.barredPeople()...)):
 			held |= 1 << b.Chain
 		default:
 			lost |= 1 << b.Chain
@@ -180,8 +180,11 @@ func (r *request) asks(v ledger.View, human nhi.ID) bool {
 	if barred(v, human) != "" || r.excludes(v, human) {
 		return false
 	}
-	lost, held := r.lostSeats(v, human), r.memberships(v, human)
+	lost, held, removed := r.lostSeats(v, human), r.memberships(v, human), r.removedFrom(v, human)
 	for i := range r.Chains {
+		if removed&(1<<i) != 0 {
+			continue
+		}
 		step := int(r.status.Steps[i].Step)
 		if r.status.State != kind.StatePending {
 			step = len(r.Chains[i].Steps) - 1

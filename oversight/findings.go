@@ -18,6 +18,8 @@ import (
 type findings struct {
 	Grants []uint64 `cbor:"1,keyasint,omitempty"` // standing grants whose bounds match, ascending
 	Totals []byte   `cbor:"2,keyasint,omitempty"` // from evaluateTotals
+
+	Suggestions []suggestion `cbor:"3,keyasint,omitempty"` // from level.Causes
 }
 
 // findingsOf returns an event's findings. Only the edge writes them, so it panics if they are malformed:
@@ -33,7 +35,7 @@ func findingsOf(ev *ledger.Event) (f findings) {
 }
 
 func (f *findings) encode() (string, error) {
-	if len(f.Grants) == 0 && len(f.Totals) == 0 {
+	if len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 {
 		return "", nil
 	}
 	b := canon.MustMarshal(f)
@@ -65,6 +67,9 @@ type Question struct {
 
 	Decide      func(*authz.Request) authz.Decision
 	KeyedDigest func([]byte) (nhi.Digest, error) // see ledger.Plaintext
+
+	plaintext  ledger.Plaintext
+	supersedes uint64 // of a request
 }
 
 // Evaluate asks policy about the action of a request or a claim. It returns the decision, whose
@@ -73,7 +78,7 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	if e.Plaintext == nil {
 		e.Plaintext = noPlaintext{}
 	}
-	q := &Question{Event: ev, Chain: chain, Engine: e.Engine, Guards: e.Guards, KeyedDigest: e.Plaintext.KeyedDigest}
+	q := &Question{Event: ev, Chain: chain, Engine: e.Engine, Guards: e.Guards, KeyedDigest: e.Plaintext.KeyedDigest, plaintext: e.Plaintext}
 	erasable, err := q.readAction(v, e.Plaintext)
 	switch {
 	case errors.Is(err, ledger.ErrErased):
@@ -116,6 +121,10 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	case erasable != nil:
 		f.Grants = matchingGrants(v, q.Action, erasable)
 	}
+	if ev.Kind == kind.Request && d.Outcome != authz.Deny && v.Active() >= level.Causes {
+		asksOthers := d.Outcome == authz.NeedsOversight && !LeftToOwner(&d, chains)
+		f.Suggestions = q.followedSuggestions(v, d.Policies, asksOthers)
+	}
 	encoded, err := f.encode()
 	return d, encoded, err
 }
@@ -142,6 +151,7 @@ func (q *Question) readAction(v ledger.View, p ledger.Plaintext) (erasable []byt
 			return nil, err
 		}
 		q.Action = &b.Action
+		q.supersedes = b.Supersedes
 	}
 	switch {
 	case !q.Action.Erasable():

@@ -82,6 +82,9 @@ func (r *request) lostQuorumHint() string {
 	if slices.ContainsFunc(r.votes, func(one vote) bool { return one.lost == allChains }) {
 		return "an approver is the same person as another approver or as a member of the delegation chain; request the action again"
 	}
+	if slices.ContainsFunc(r.votes, func(one vote) bool { return one.removed != 0 }) {
+		return "an approver is no longer one of the team's approvers; request the action again"
+	}
 	if slices.ContainsFunc(r.votes, func(one vote) bool { return len(one.held) < len(one.Memberships) }) {
 		return "an approver has left the group that the request asks; request the action again"
 	}

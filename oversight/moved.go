@@ -27,11 +27,7 @@ func (o *Oversight) EndBudgetRequests(v ledger.View, account nhi.ID, at int64) (
 		if !ok || r.Budget == nil || r.Budget.Account != account || r.status.State != kind.StatePending {
 			continue
 		}
-		r.become(kind.StateCancelled, at)
-		r.leaf(kind.Closed, kind.Resolution{State: kind.StateCancelled, Time: at})
-		r.notify(Notice{Topic: TopicBudgetDecided, To: []nhi.ID{r.Agent}})
-		d := o.accept(v, r, at, nil)
-		all.Writes, all.Timers, all.Leaves = append(all.Writes, d.Writes...), append(all.Timers, d.Timers...), append(all.Leaves, d.Leaves...)
+		o.cancelAfterMove(v, r, at, &all)
 	}
 	return all
 }

@@ -28,6 +28,8 @@ const (
 	timerRemind   = handlerName + ".remind"   // Ref = request ‖ chain ‖ step; never cancelled
 	timerStanding = handlerName + ".standing" // Ref = the grant's key in TableStandingByAgent
 	timerReopen   = handlerName + ".reopen"   // Ref = the key in TableByState to continue from
+
+	timerUnclaimed = handlerName + ".unclaimed" // Ref = request; never cancelled
 )
 
 // Reservation is what a claim reserves, whole or not at all.
@@ -295,6 +297,9 @@ func (o *Oversight) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledge
 	// A restore notifies the approvers itself, which replaces the reminders that were due by then.
 	if t.Name == timerRemind && t.Due > r.status.lastRestore().Resumed && len(t.Ref) == 10 && r.waitsAt(v, int(t.Ref[8]), int(t.Ref[9])) {
 		r.ask(v, TopicReminded, int(t.Ref[8]), at.Time, nil)
+	}
+	if t.Name == timerUnclaimed && r.status.State == kind.StateApproved {
+		r.tellOwner(v)
 	}
 	return o.accept(v, r, at.Time, nil)
 }

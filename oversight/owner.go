@@ -40,10 +40,12 @@ func OwnsAgent(v ledger.View, person, agent nhi.ID, at int64) bool {
 	})
 }
 
-// Involves reports whether a person is in the request's delegation chain, is asked in any of its
-// steps or can approve it by break-glass. Somebody who left the approvers without a vote is not asked.
+// Involves reports whether a person is in the request's delegation chain, is barred as one of its
+// causes, is asked in any of its steps or can approve it by break-glass. Somebody who left the approvers
+// without a vote is not asked.
 func (a *Approval) Involves(person nhi.ID) bool {
-	return kind.HasID(a.Members, person) || slices.ContainsFunc(a.Chains, func(c ChainStatus) bool {
+	caused := slices.ContainsFunc(a.Causes, func(c kind.Cause) bool { return c.Barred && c.Human == person })
+	return caused || kind.HasID(a.Members, person) || slices.ContainsFunc(a.Chains, func(c ChainStatus) bool {
 		return kind.HasID(c.Asked(len(c.Steps)-1), person) && !kind.HasID(a.former, person) || kind.HasID(c.BreakGlass, person)
 	})
 }
@@ -51,15 +53,18 @@ func (a *Approval) Involves(person nhi.ID) bool {
 // formerApprovers returns the people whom a request lists, who have not voted and who have lost their
 // place in every chain, as by leaving a group or a team's managers.
 func (r *request) formerApprovers(v ledger.View) (former []nhi.ID) {
-	if len(r.Bases) == 0 && r.Budget == nil {
+	if len(r.Bases) == 0 && r.Budget == nil && len(r.TeamSteps) == 0 {
 		return nil
 	}
 	for i := range r.Chains {
 		former = kind.Union(former, r.Chains[i].Asked(len(r.Chains[i].Steps)-1))
 	}
 	return slices.DeleteFunc(slices.Clone(former), func(person nhi.ID) bool {
-		lost, held := r.lostSeats(v, person), r.memberships(v, person)
+		lost, held, removed := r.lostSeats(v, person), r.memberships(v, person), r.removedFrom(v, person)
 		for i := range r.Chains {
+			if removed&(1<<i) != 0 {
+				continue
+			}
 			c, last := &r.Chains[i], len(r.Chains[i].Steps)-1
 			if lost&(1<<i) == 0 && kind.HasID(c.Asked(last), person) || admits(c, last, held) {
 				return true

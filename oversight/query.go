@@ -85,6 +85,8 @@ type Approval struct {
 
 	Login bool // a login asked for Budget, so the person's agent may have done it
 
+	Causes []kind.Cause // who else had a part in the request
+
 	former []nhi.ID // listed in a step, but they have not voted and have since lost that right; sorted
 }
 
@@ -163,7 +165,7 @@ func getApproval(v ledger.View, id uint64, groups groupMembers) (*Approval, bool
 		ReviewDue: s.ReviewDue, Review: s.Review, Reviewer: s.Reviewer, ReviewNote: s.ReviewNote, Restores: s.Restores,
 		Allowed: s.Allowed != nil, Execution: r.Execution, Call: r.call(), Conversation: r.conversation(), ArgumentsErased: r.erased(v),
 		Owner: r.Owner, Prompted: s.Prompted, Budget: r.Budget, Team: r.Team, AnyMember: r.AnyMember,
-		Login: r.Login, former: r.formerApprovers(v),
+		Login: r.Login, Causes: r.Causes, former: r.formerApprovers(v),
 	}
 	if one := r.denial(); one != nil {
 		a.Denial, a.Suggested, a.SuggestedArguments = one.Index, one.Parameters, one.Arguments
@@ -185,7 +187,7 @@ func getApproval(v ledger.View, id uint64, groups groupMembers) (*Approval, bool
 	if s.State == kind.StatePending {
 		a.Deadline = min(a.Deadline, r.End)
 		a.Eligible = slices.DeleteFunc(slices.Clone(a.Eligible), func(id nhi.ID) bool {
-			return r.hasVoted(id) || r.excludes(v, id) || len(r.rivals(v, id)) > 0 || len(r.Bases) > 0 && !r.asks(v, id)
+			return r.hasVoted(id) || r.excludes(v, id) || len(r.rivals(v, id)) > 0 || (len(r.Bases) > 0 || len(r.TeamSteps) > 0) && !r.asks(v, id)
 		})
 	}
 	for i := range r.votes {

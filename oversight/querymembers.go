@@ -36,7 +36,7 @@ func (g groupMembers) of(v ledger.View, group string) []nhi.ID {
 // index of groups, so a member who is suspended or lacks a role is included, but cannot vote.
 func (r *request) addMembers(v ledger.View, a *Approval, groups groupMembers) {
 	// Nobody votes beside their substitute, or as another identity of a requester or voter.
-	excluded := slices.Clone(r.Members)
+	excluded := slices.Clone(r.barredPeople())
 	for _, b := range r.Bases {
 		if !b.For.IsZero() {
 			excluded = append(excluded, b.For)
@@ -53,7 +53,9 @@ func (r *request) addMembers(v ledger.View, a *Approval, groups groupMembers) {
 			for _, group := range c.Steps[step].Groups {
 				members = kind.Union(members, groups.of(v, group))
 			}
-			members = slices.DeleteFunc(slices.Clone(members), func(id nhi.ID) bool { return slices.Contains(excluded, id) })
+			members = slices.DeleteFunc(slices.Clone(members), func(id nhi.ID) bool {
+				return slices.Contains(excluded, id) || r.removedFrom(v, id)&(1<<i) != 0
+			})
 			if step <= c.Step {
 				unlisted = kind.Union(unlisted, members)
 			}

@@ -31,6 +31,9 @@ func (r *request) tally(v ledger.View) tally {
 // seat reports whether a vote has a seat in a chain at a step: the human is asked by then, and voted before the step's deadline.
 // A vote from before the step began counts as well: whoever is asked later and has voted need not vote again, and could not.
 func (r *request) seat(chain int, s stepRow, one *vote) bool {
+	if one.removed&(1<<chain) != 0 {
+		return false
+	}
 	c := &r.Chains[chain]
 	listed := one.lost&(1<<chain) == 0 && kind.HasID(c.Asked(int(s.Step)), one.human)
 	return one.Time < s.Deadline && (listed || one.lost != allChains && admits(c, int(s.Step), one.held))

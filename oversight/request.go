@@ -102,7 +102,10 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonOperation, Hint: nobodyDecides(r.Action.Operation)})
 	}
 	if allowed && b.Execution != (nhi.Digest{}) {
-		return o.recordAllowed(v, ev, at, b, r, writes)
+		if refused := r.recordCauses(v, ev, false); refused != nil {
+			return *refused
+		}
+		return r.withCauses(v, o.recordAllowed(v, ev, at, b, r, writes))
 	}
 	if allowed && b.Key != (nhi.Digest{}) {
 		return ledger.Decision{Detail: canon.MustMarshal(kind.Opened{}), Writes: writes}
@@ -140,6 +143,9 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		})
 	}
 	r.Defined = chainsDigest(defined)
+	if refused := r.recordCauses(v, ev, !forOwner); refused != nil {
+		return *refused
+	}
 	if refused := o.freezeChains(v, ev, r, defined); refused != nil {
 		return *refused
 	}
@@ -149,7 +155,8 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 	if v.Active() >= level.Oversight {
 		r.PolicyIndex = index
 	}
-	return o.openRequest(v, r, append(writes, r.bindKey(v, b, v.NextIndex())...), findingsOf(ev).Grants, b.TTL, at.Time)
+	writes = append(writes, r.bindKey(v, b, v.NextIndex())...)
+	return r.withCauses(v, o.openRequest(v, r, writes, findingsOf(ev).Grants, b.TTL, at.Time))
 }
 
 // openRequest stores a request whose chains are frozen, and asks its approvers. A ttl of 0 lets the
@@ -167,6 +174,9 @@ func (o *Oversight) openRequest(v ledger.View, r *requestRow, writes []ledger.Wr
 				hint = "nobody else can approve for this team; its approvers must sign in once, or a tenant admin must name `approvers` for it"
 			} else if v.Active() >= level.Oversight {
 				hint += "; a group may be empty or an approver out of office: see creto policy explain"
+			}
+			if did := r.firstBarringCause(); did != "" {
+				hint = "the person who " + did + " cannot approve it, and " + hint
 			}
 			return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNoApprovers, Hint: hint})
 		}

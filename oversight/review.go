@@ -35,7 +35,7 @@ func (o *Oversight) decideReview(v ledger.View, by *approver.Actor, b *kind.Revi
 	switch {
 	case !r.status.ReviewDue:
 		return refuse(verify.OutcomeNotFound, kind.Refusal{Reason: kind.ReasonNotFound, Hint: "this request does not need a review"})
-	case samePerson(v, by.ID, breaker) || samePerson(v, by.ID, r.Members...) && !breaker.IsZero():
+	case samePerson(v, by.ID, breaker) || samePerson(v, by.ID, r.barredPeople()...) && !breaker.IsZero():
 		return refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "another person must review a break-glass approval"})
 	case !involved && !by.IsAdmin(v):
 		if refused := checkDecider(v, by.ID); refused != nil {

@@ -132,6 +132,9 @@ type requestRow struct {
 
 	AnyMember bool `cbor:"35,keyasint,omitzero"` // see anymember.go; from level.LargeGroups
 	Login     bool `cbor:"36,keyasint,omitzero"` // a login asked for the budget; from level.RequestFloods
+
+	Causes    []kind.Cause `cbor:"37,keyasint,omitempty"` // from level.Causes
+	TeamSteps []byte       `cbor:"38,keyasint,omitempty"` // by chain, a bit for each step that asks Team; from level.TeamChanges
 }
 
 // statusRow is where a request stands.

@@ -32,7 +32,8 @@ type vote struct {
 	void bool   // an approval of an earlier revision or from a revoked standing grant, or see voidVotes
 	lost uint32 // see lostSeats
 
-	held []membership // those of Memberships that count
+	held    []membership // those of Memberships that count
+	removed uint32       // see removedFrom
 }
 
 // load reads a request with its votes, and reopens it if the tenant was restored since.
@@ -87,6 +88,7 @@ func (r *request) voidVotes(v ledger.View) {
 			continue
 		}
 		one.lost, one.held = r.lostSeats(v, one.human), one.stillHeld(v)
+		one.removed = r.removedFrom(v, one.human)
 		if one.Standing && !one.void {
 			g, ok := GetStandingGrant(v, one.Index)
 			one.void = !ok || g.Revoked != 0
@@ -259,6 +261,7 @@ func (r *request) hasVoted(human nhi.ID) bool {
 // may be nil.
 func (o *Oversight) accept(v ledger.View, r *request, at int64, detail any) ledger.Decision {
 	o.finishBudgetRequest(v, r, at)
+	r.noteLateDecision(v, at)
 	r.writes = append(r.writes, r.refundTotals(v)...)
 	now, was := canon.MustMarshal(r.status), canon.MustMarshal(r.was)
 	if string(now) != string(was) {

@@ -49,7 +49,7 @@ func (o *Oversight) decideVote(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 
 // vote records a human's vote and ends the request if that decides it.
 func (o *Oversight) vote(v ledger.View, r *request, human nhi.ID, row voteRow, at int64) ledger.Decision {
-	if refused := cmp.Or(checkDecider(v, human), o.checkBudgetTeam(v, r, human)); refused != nil {
+	if refused := cmp.Or(checkDecider(v, human), o.checkBudgetTeam(v, r, human), o.checkAgentTeam(v, r)); refused != nil {
 		return *refused
 	}
 	r.settle(v, at)
@@ -68,7 +68,9 @@ func (o *Oversight) vote(v ledger.View, r *request, human nhi.ID, row voteRow, a
 	}
 	if !r.asks(v, human) {
 		hint := "the chains of this request do not ask this human"
-		if r.lostSeats(v, human) != 0 {
+		if r.removedFrom(v, human) != 0 {
+			hint = "this person is no longer one of the team's approvers"
+		} else if r.lostSeats(v, human) != 0 {
 			hint = "this person is no longer in the group that the request asks"
 		} else if len(r.chainsOf(v, human)) > 0 {
 			hint = "this human is asked by a later step only"
@@ -89,6 +91,7 @@ func (o *Oversight) vote(v ledger.View, r *request, human nhi.ID, row voteRow, a
 	r.setVote(human, row)
 	one, _ := r.voteOf(human)
 	one.lost = r.lostSeats(v, human)
+	one.removed = r.removedFrom(v, human)
 	counted := r.counts(one)
 	if counted {
 		r.resolve(v, at)

@@ -1,6 +1,7 @@
 package kind
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -69,6 +70,26 @@ func (b *StandingBody) check() error {
 		}
 	}
 	return err
+}
+
+// erasableCommand starts a Command that is the digest of an addendum. A new field would keep released
+// verifiers from decoding the grant.
+const erasableCommand = "addendum:"
+
+// SetCommandDigest makes an addendum of the event hold the command, so that it can be erased. Nodes
+// match such a grant from feature level 7.
+func (b *StandingBody) SetCommandDigest(d nhi.Digest) {
+	b.Command = erasableCommand + hex.EncodeToString(d[:])
+}
+
+// CommandDigest returns the digest of the addendum that has the command, if there is one.
+func (b *StandingBody) CommandDigest() (d nhi.Digest, ok bool) {
+	text, found := strings.CutPrefix(b.Command, erasableCommand)
+	raw, err := hex.DecodeString(text)
+	if !found || err != nil || len(raw) != len(d) {
+		return d, false
+	}
+	return nhi.Digest(raw), true
 }
 
 func (b *StandingBody) checkAlways() error {

@@ -29,7 +29,7 @@ func accessReader(s *Server) func(context.Context, nhi.ID, func(accessapi.State)
 	return func(ctx context.Context, tenant nhi.ID, fn func(accessapi.State) error) error {
 		return reader.Current(ctx, tenant, func(state *approvalapi.State) error {
 			return fn(accessapi.State{
-				View: state.View, Info: state.Info,
+				View: state.View, Info: state.Info, Addendum: state.Addendum,
 				Name: func(id nhi.ID) string { return state.Personal(id).Name },
 				Email: func(id nhi.ID) string {
 					person, _ := state.Approver(id)

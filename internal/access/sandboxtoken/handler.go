@@ -56,7 +56,7 @@ type handler struct{ sandboxes *sandbox.Sandbox }
 func (handler) Name() string { return "sandboxtoken" }
 
 func (handler) Tables() []ledger.Table {
-	return []ledger.Table{ledger.Table(registry.TableShortToken), sandbox.TableRun, sandbox.TableRunToken}
+	return []ledger.Table{ledger.Table(registry.TableShortToken), ledger.Table(registry.TableRegistration), sandbox.TableRun, sandbox.TableRunToken}
 }
 
 // Expire has no timers: package signin deletes expired tokens.
@@ -87,6 +87,10 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	d := signin.IssueToken(v, at, &registry.TokenCreateBody{
 		Token: b.Token, Agent: s.Agent, Link: s.Link, Account: s.Account, Expires: at.Time + int64(kind.TokenLifetime), Actions: scope,
 	})
+	if b.Actions { // whoever could act with the creator's token is also behind the sandbox's requests
+		creator := registry.TokenProvenance(ledger.RegistryView(v), s.Session.Token)
+		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.SetTokenProvenance(b.Token, creator)...)...)
+	}
 	if !s.Session.Run || !d.Outcome.Accepted() {
 		return d
 	}

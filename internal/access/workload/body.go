@@ -16,6 +16,7 @@ const (
 	KindBind     = "workload.bind"
 	KindUnbind   = "workload.unbind"
 	KindExchange = "workload.exchange"
+	KindStarters = "workload.starters"
 )
 
 // Limits of bindings.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
@@ -12,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approver"
 )
 
 // prunedPerExchange is how many rows of expired tokens one exchange deletes.
@@ -27,6 +29,8 @@ func Kinds() []ledger.Kind {
 		{Name: KindBind, Since: level.Access, Handler: handler{}, Check: check, InApply: true},
 		{Name: KindUnbind, Since: level.Access, Handler: handler{}, Check: check, InApply: true},
 		{Name: KindExchange, Since: level.Access, Handler: handler{}, Check: check, Nodes: true},
+		{Name: KindStarters, Since: level.JobStarters, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true},
+		{Name: access.Job, Since: level.JobStarters, Handler: handler{}, Check: check, Nodes: true, DiscardRefused: true},
 	}
 }
 
@@ -39,6 +43,10 @@ func decodeBody(ev *nhi.Event) (body, error) {
 		b = new(UnbindBody)
 	case KindExchange:
 		b = new(ExchangeBody)
+	case KindStarters:
+		b = new(StartersBody)
+	case access.Job:
+		b = new(jobBody)
 	default:
 		return nil, fmt.Errorf("unknown kind %q", ev.Kind)
 	}
@@ -50,7 +58,10 @@ type handler struct{}
 func (handler) Name() string { return "workload" }
 
 func (handler) Tables() []ledger.Table {
-	return []ledger.Table{tableWorkloads, ledger.Table(registry.TableShortToken), ledger.Table(registry.TableTokenEnd)}
+	return []ledger.Table{
+		tableWorkloads, approver.TableAddenda,
+		ledger.Table(registry.TableShortToken), ledger.Table(registry.TableTokenEnd), ledger.Table(registry.TableRegistration),
+	}
 }
 
 func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
@@ -62,18 +73,28 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	if err != nil {
 		return ledger.Decision{Outcome: verify.OutcomeInvalid}
 	}
-	if b, ok := decoded.(*ExchangeBody); ok {
+	if ev.Kind == KindExchange || ev.Kind == access.Job {
 		if !ev.SignerSystem || ev.Signer.Type != registry.Node || ev.Signer.Role != registry.RoleVoter {
 			return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
 		}
-		return exchange(v, b, at)
+		if b, ok := decoded.(*jobBody); ok {
+			return recordJob(v, ev, b)
+		}
+		return exchange(v, decoded.(*ExchangeBody), at)
 	}
 	rank := signerRank(v, ev)
 	if rank < registry.RankRegistrar {
 		return refusedSigner.decision()
 	}
-	if b, ok := decoded.(*BindBody); ok {
-		return bind(v, &Binding{Body: *b, Index: v.NextIndex(), By: ev.Signer.ID, Rank: rank}, at)
+	switch b := decoded.(type) {
+	case *BindBody:
+		byPerson := v.Active() >= level.Causes && ev.Signer.Type == registry.Human
+		return bind(v, &Binding{Body: *b, Index: v.NextIndex(), By: ev.Signer.ID, Rank: rank, ByPerson: byPerson}, at)
+	case *StartersBody:
+		if rank < registry.RankTenantAdmin { // a registrar could map their own CI user to a colleague
+			return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
+		}
+		return setStarters(v, ev, b)
 	}
 	return unbind(v, decoded.(*UnbindBody).Name, rank, at)
 }
@@ -166,6 +187,10 @@ func exchange(v ledger.View, body *ExchangeBody, at ledger.Stamp) ledger.Decisio
 	key := binary.BigEndian.AppendUint64(hashedKey(prefixToken, body.Name), uint64(issued.Expires))
 	d.Writes = append(append(d.Writes, pruned...),
 		set(append(key, body.Token[:]...), []byte{}), set(hashedKey(prefixCount, body.Name), canon.MustMarshal(count+1)))
+	if b.ByPerson {
+		maker := registry.Provenance{Maker: b.By, Made: b.Index, Binding: true}
+		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.SetTokenProvenance(body.Token, maker)...)...)
+	}
 	d.Detail = canon.MustMarshal(issued)
 	return d
 }

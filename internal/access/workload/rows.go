@@ -22,6 +22,9 @@ const (
 	prefixSubject  = 's' // H(issuer), H(subject), name → nothing
 	prefixCount    = 'n' // H(name) → number of prefixToken rows
 	prefixToken    = 't' // H(name), expiry, token hash → nothing
+
+	prefixStarters     = 'u' // H(name) → Starters
+	prefixUnidentified = 'j' // H(name) → index of a job
 )
 
 // Binding is a stored binding.
@@ -30,6 +33,8 @@ type Binding struct {
 	Index uint64        `cbor:"2,keyasint"` // of its workload.bind event
 	By    nhi.ID        `cbor:"3,keyasint"` // who signed that event
 	Rank  registry.Rank `cbor:"4,keyasint"` // with which they signed
+
+	ByPerson bool `cbor:"5,keyasint,omitzero"` // By is a human; from level.Causes
 }
 
 // claimSet is a set of claim names and the number of an issuer's bindings that use it.

@@ -32,6 +32,8 @@ type Config struct {
 	Read    func(ctx context.Context, tenant nhi.ID, fn func(accessapi.State) error) error
 	Submit  func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
 	Now     func() int64 // the ledger's clock, in Unix nanoseconds
+	// People returns those who are not revoked, and whose name or address matches a CI user.
+	People func(ctx context.Context, tenant nhi.ID, user string) ([]nhi.ID, error)
 }
 
 // Service exchanges tokens and lists bindings. It is safe for concurrent use.
@@ -53,6 +55,7 @@ func (s *Service) Exchange(ctx context.Context, tenant nhi.ID, jwt string) (*acc
 	}
 	g := &accessapi.Grant{Tenant: tenant}
 	var b *workload.Binding
+	var started *job
 	err = s.cfg.Read(ctx, tenant, func(state accessapi.State) (err error) {
 		if state.Active() < level.Access {
 			return refuse("token exchange requires feature level %d; ask an operator to run `creto cluster finalize`", level.Access)
@@ -65,6 +68,7 @@ func (s *Service) Exchange(ctx context.Context, tenant nhi.ID, jwt string) (*acc
 		}
 		g.Agent, g.Account, g.AgentName = b.Body.Agent, b.Body.Account, state.Name(b.Body.Agent)
 		g.InferenceURL = signin.Rules(state.View).InferenceURL
+		started = jobOf(state, b.Body.Name, identity)
 		return nil
 	})
 	if err != nil {
@@ -74,18 +78,19 @@ func (s *Service) Exchange(ctx context.Context, tenant nhi.ID, jwt string) (*acc
 	if g.Token, err = registry.NewToken(rand.Reader, tenant); err != nil {
 		return nil, err
 	}
-	body, err := (&workload.ExchangeBody{Name: b.Body.Name, Index: b.Index, Token: sha256.Sum256([]byte(g.Token))}).Encode()
+	token := sha256.Sum256([]byte(g.Token))
+	body, err := (&workload.ExchangeBody{Name: b.Body.Name, Index: b.Index, Token: token}).Encode()
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.cfg.Submit(ctx, tenant, workload.KindExchange, body, nil)
-	switch {
-	case err != nil:
+	r, err := s.submit(ctx, tenant, b, workload.KindExchange, body)
+	if err != nil {
 		return nil, err
-	case r.State != ledger.Sequenced && r.State != ledger.Duplicate:
-		return nil, errors.Join(fmt.Errorf("%s was not recorded: %s", workload.KindExchange, r.State), r.Err)
-	case !r.Outcome.Accepted():
-		return nil, refuse("binding %q: %s", b.Body.Name, refusal.Decode(workload.KindExchange, r.Outcome, r.Detail).Text())
+	}
+	if started != nil {
+		if err := s.recordJob(ctx, tenant, b, token, started); err != nil {
+			return nil, err
+		}
 	}
 	var issued workload.Issued
 	if err := canon.Unmarshal(r.Detail, &issued); err != nil {
@@ -95,24 +100,57 @@ func (s *Service) Exchange(ctx context.Context, tenant nhi.ID, jwt string) (*acc
 	return g, nil
 }
 
+// submit commits an event about a binding, and returns an error unless it was accepted.
+func (s *Service) submit(ctx context.Context, tenant nhi.ID, b *workload.Binding, kind string, body []byte, addenda ...nhi.Addendum) (edge.Result, error) {
+	r, err := s.cfg.Submit(ctx, tenant, kind, body, addenda)
+	switch {
+	case err != nil:
+		return r, err
+	case r.State != ledger.Sequenced && r.State != ledger.Duplicate:
+		return r, errors.Join(fmt.Errorf("%s was not recorded: %s", kind, r.State), r.Err)
+	case !r.Outcome.Accepted():
+		return r, refuse("binding %q: %s", b.Body.Name, refusal.Decode(kind, r.Outcome, r.Detail).Text())
+	}
+	return r, nil
+}
+
 // now is not the state's time alone, which stands still while the ledger is idle.
 func (s *Service) now(state accessapi.State) int64 { return max(state.Info.GetTimeNs(), s.cfg.Now()) }
 
 // ListWorkloadBindings implements cretov1.WorkloadServiceServer.
 func (s *Service) ListWorkloadBindings(ctx context.Context, req *cretov1.ListWorkloadBindingsRequest) (*cretov1.ListWorkloadBindingsResponse, error) {
 	resp, size := new(cretov1.ListWorkloadBindingsResponse), cmp.Or(int(req.GetPageSize()), defaultPageSize)
-	err := s.cfg.Read(ctx, nhi.ID(req.GetTenant()), func(state accessapi.State) error {
+	tenant := nhi.ID(req.GetTenant())
+	unidentified := map[*cretov1.WorkloadBinding]*job{}
+	err := s.cfg.Read(ctx, tenant, func(state accessapi.State) error {
 		page := workload.List(state.View, req.GetCursor(), size+1)
 		if len(page) > size {
 			page, resp.NextCursor = page[:size], page[size].Body.Name
 		}
 		for _, b := range page {
-			resp.Bindings = append(resp.Bindings, s.describe(state, b))
+			out := s.describe(state, b)
+			if j, index := lastUnidentified(state, b); j != nil {
+				out.UnidentifiedJobIndex = index
+				unidentified[out] = j
+			}
+			resp.Bindings = append(resp.Bindings, out)
 		}
 		resp.Read = state.Info
 		return nil
 	})
-	return resp, err
+	if err != nil {
+		return nil, err
+	}
+	for out, j := range unidentified { // the person may have signed in, or been mapped, since
+		starters, err := s.starters(ctx, tenant, j)
+		if err != nil {
+			return nil, err
+		}
+		if len(starters) > 0 {
+			out.UnidentifiedJobIndex = 0
+		}
+	}
+	return resp, nil
 }
 
 func (s *Service) describe(state accessapi.State, b *workload.Binding) *cretov1.WorkloadBinding {
@@ -120,6 +158,7 @@ func (s *Service) describe(state accessapi.State, b *workload.Binding) *cretov1.
 	out := &cretov1.WorkloadBinding{
 		Name: b.Body.Name, Issuer: selector.Issuer, Audience: selector.Audience, Subject: selector.Subject, Claims: make(map[string]string),
 		Agent: b.Body.Agent[:], LinkId: b.Body.Link[:], Actions: b.Body.Actions, Index: b.Index, CreatedBy: b.By[:],
+		StartersIndex: workload.GetStarters(state.View, b.Body.Name).Index,
 	}
 	if !b.Body.Account.IsZero() {
 		out.Account = b.Body.Account[:]

@@ -28,7 +28,7 @@ var erasureKinds = []string{registry.KindErase, ledger.KindErased, ledger.KindEr
 
 // createsNames reports whether events of a kind can create a named object.
 func createsNames(name string) bool {
-	return name == kind.Account || name == kind.CustomerSet || strings.HasPrefix(name, "identity.") || strings.HasPrefix(name, signInPrefix)
+	return name == kind.Account || name == kind.RenameAccount || name == kind.CustomerSet || strings.HasPrefix(name, "identity.") || strings.HasPrefix(name, signInPrefix)
 }
 
 type object struct {
@@ -106,7 +106,7 @@ func (s *state) objects() (pending []source) {
 	}
 	accounts, _ := meter.ListAccounts(s.View, nhi.ID{}, math.MaxInt)
 	for _, a := range accounts[1:] { // the first is the root
-		pending = append(pending, source{object{names.Account, a.ID}, a.Created})
+		pending = append(pending, source{object{names.Account, a.ID}, meter.NameIndex(s.View, a)})
 	}
 	return pending
 }

@@ -34,7 +34,7 @@ func (s *state) entry(o object) (names.Entry, bool) {
 		return names.Entry{ID: o.id, Type: who.Type.String(), Status: who.Status.String(), Index: who.Registered}, true
 	case names.Account:
 		a, ok := meter.LookupAccount(s.View, o.id)
-		return names.Entry{ID: o.id, Type: a.Type, Parent: a.Parent, Index: a.Created}, ok
+		return names.Entry{ID: o.id, Type: a.Type, Parent: a.Parent, Index: meter.NameIndex(s.View, a)}, ok
 	}
 	_, since, ok := customer.LookupCustomer(s.View, o.id, versions.Latest)
 	return names.Entry{ID: o.id, Index: since}, ok

@@ -9,12 +9,13 @@ import (
 
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // tenantKinds can change every profile.
-var tenantKinds = []string{ledger.KindTenantStrict, ledger.KindTenantMemberDefault, "access.group_roles"}
+var tenantKinds = []string{ledger.KindTenantStrict, ledger.KindTenantMemberDefault, "access.group_roles", kind.RenameAccount}
 
 // profileKinds are prefixes. Like the kinds that create names, they change only the objects that they
 // mention and the identities joined to those.
@@ -26,6 +27,8 @@ type roster struct {
 	level   uint32
 	changed map[object]bool // since the lists were updated
 	people  names.People    // who are or were not linked to the provider
+
+	everybody names.People
 }
 
 // Roster returns a tenant's roster, which includes every acknowledged write.
@@ -45,6 +48,20 @@ func (s *Service) Namesakes(ctx context.Context, tenant nhi.ID, labels ...string
 		if q.err = q.index.updateRoster(q.state); q.err == nil {
 			ids = q.index.roster.people.Match(labels...)
 		}
+	})
+	return ids, err
+}
+
+// People returns the people who are not revoked, and whose name or address matches a label.
+func (s *Service) People(ctx context.Context, tenant nhi.ID, label string) (ids []nhi.ID, err error) {
+	err = s.query(ctx, tenant, names.Identity, Access{}, func(q *query) {
+		if q.err = q.index.updateRoster(q.state); q.err != nil {
+			return
+		}
+		ids = slices.DeleteFunc(q.index.roster.everybody.Match(label), func(id nhi.ID) bool {
+			e, _ := q.entry(object{names.Identity, id})
+			return e.Revoked()
+		})
 	})
 	return ids, err
 }
@@ -103,6 +120,9 @@ func (x *index) readProfile(s *state, o object) (*names.Profile, error) {
 		return p, nil
 	}
 	err = s.cfg.Describe(s.snap, s.View, p)
+	if p.Person != nil {
+		x.roster.everybody.Add(p.ID, p.Person.GetName(), p.Person.GetEmail())
+	}
 	if p.Person != nil && !p.Person.GetSso() {
 		x.roster.people.Add(p.ID, p.Person.GetName(), p.Person.GetEmail())
 	}
@@ -110,7 +130,7 @@ func (x *index) readProfile(s *state, o object) (*names.Profile, error) {
 }
 
 // replace returns a copy of a sorted list with fresh profiles. A profile keeps its place, because only
-// an erasure changes a name, and that discards the lists.
+// an erasure or a rename changes a name, and those discard the lists.
 func replace(list, fresh []*names.Profile, order func(a, b *names.Profile) int) []*names.Profile {
 	list = slices.Clone(list)
 	slices.SortFunc(fresh, order) // so that the first build only appends

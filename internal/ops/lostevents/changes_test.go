@@ -49,7 +49,8 @@ system.pruned system.quota.threshold system.recovered system.restored system.san
 system.sandbox.expired system.sandbox.gap system.sandbox.node_lost system.sandbox.run system.skipped
 system.skipped.signed system.tenant.restored system.time system.time.tainted system.update.accepted
 system.update.enrolled system.version time.anchor time.clear time.dissent token.create usage
-usage.external usage.import workload.bind workload.exchange
+usage.external usage.import workload.bind workload.exchange workload.job
+quota.account.rename system.approval.causes
 `
 
 func TestEveryKindIsClassified(t *testing.T) {

@@ -142,7 +142,8 @@ var rules = map[string]func(*event) rule{
 	access.SCIMMember: toggle("member {human} {group}", without("member"),
 		say("SCIM removed {human:identity} from the group {group}", resend),
 		say("SCIM added {human:identity} to the group {group}", resend)),
-	workload.KindUnbind: always("Unbound the workload {name}", "creto workload unbind {name}"),
+	workload.KindStarters: always("Set how the workload {name} identifies who starts its jobs", "creto setup FILE"),
+	workload.KindUnbind:   always("Unbound the workload {name}", "creto workload unbind {name}"),
 
 	meter.Set: quotaRule,
 	meter.Share: always("Changed the share of {for:account} in the {meter} quota of {account:account}[ to {amount}]",

@@ -96,6 +96,7 @@ func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, 
 	_, d.Stopped = oversight.Stopped(s.View, a.Members)
 	d.Voided = s.Voided(a)
 	s.addDelegation(d, a)
+	s.addCauses(d, a)
 	s.addApprovers(d, a)
 	s.addThread(d, a)
 	for _, rule := range s.rules(a) {

@@ -1,6 +1,7 @@
 package approvalapi
 
 import (
+	"cmp"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -31,12 +32,20 @@ func (s *State) AlwaysOffer(a *oversight.Approval) (grants []*kind.StandingBody)
 	for _, command := range needed {
 		if !slices.ContainsFunc(held, func(g *oversight.StandingGrant) bool {
 			_, suspended := g.SuspendedBy(s.View)
-			return g.Terms.Always && !suspended && g.Terms.Operation == a.Action.Operation && g.Terms.Command == command
+			return g.Terms.Always && !suspended && g.Terms.Operation == a.Action.Operation && s.commandOf(g) == command
 		}) {
 			grants = append(grants, &kind.StandingBody{Agent: a.Owner, Operation: a.Action.Operation, Always: true, Command: command})
 		}
 	}
 	return grants
+}
+
+// commandOf returns the command that a grant always allows. It is empty only for a whole tool.
+func (s *State) commandOf(g *oversight.StandingGrant) string {
+	if digest, erasable := g.Terms.CommandDigest(); erasable {
+		return cmp.Or(s.text(g.ID, digest), "(erased)")
+	}
+	return g.Terms.Command
 }
 
 // neededCommands returns the commands without which the policy in force allows a call, if there are any.

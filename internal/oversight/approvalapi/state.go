@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -128,6 +129,11 @@ func (s *State) PersonalAt(index uint64) (p names.Personal) {
 		}
 	}
 	return p
+}
+
+// AccountName returns the current name of an account, or "".
+func (s *State) AccountName(a meter.Account) string {
+	return s.PersonalAt(meter.NameIndex(s.View, a)).Name
 }
 
 // mention returns an ID as text, or "" for the zero ID, and adds its name to s.names.

@@ -24,7 +24,7 @@ func (s *State) Displayed(a *oversight.Approval) display.Request {
 		if id, err := nhi.ParseID(text); err == nil {
 			r.OwnAccount = id == a.Account
 			if account, ok := meter.LookupAccount(s.View, id); ok && id != s.Tenant().ID {
-				r.Account = s.PersonalAt(account.Created).Name
+				r.Account = s.AccountName(account)
 			}
 		}
 	}

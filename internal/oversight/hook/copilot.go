@@ -49,20 +49,6 @@ func (e *event) fromCopilot() (err error) {
 	return err
 }
 
-// toCopilot reverses fromCopilot for an approver's arguments.
-func (e *event) toCopilot(arguments json.RawMessage) (json.RawMessage, error) {
-	if e.Tool == "apply_patch" {
-		var members map[string]json.RawMessage
-		err := json.Unmarshal(arguments, &members)
-		return members["command"], err
-	}
-	names := map[string]string{}
-	for own, common := range copilotArguments[e.copilotTool] {
-		names[common] = own
-	}
-	return renameArguments(arguments, names)
-}
-
 // renameArguments refuses input that already has a new name, because policy and the tool could then
 // read different values. The exception is the "path" of a search, which Copilot CLI also accepts.
 func renameArguments(input json.RawMessage, names map[string]string) (json.RawMessage, error) {

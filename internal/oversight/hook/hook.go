@@ -1,8 +1,8 @@
 // Package hook implements the tool hooks of Claude Code, Codex and Copilot CLI. Before a tool call
 // it obtains Creto's permission, and after the call it reports the outcome.
 //
-// The hook only ever blocks a call, has the client ask its user, or changes the call's arguments. The
-// client's own permission rules and prompts apply to every call that it lets through.
+// The hook only ever blocks a call, or has the client ask its user, who then sees any arguments from an
+// approver. The client's own permission rules and prompts apply to every call that it lets through.
 package hook
 
 import (
@@ -136,7 +136,7 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	call := toolcheck.Call{
 		Operation: toolcheck.Operation("tool.", e.Tool), Arguments: e.arguments(),
 		ID: e.CallID, Conversation: e.conversation(h.Client), Wait: h.Wait,
-		Announce: h.watched(e), CanPrompt: h.canPrompt(e),
+		Announce: h.watched(e), CanPrompt: h.canPrompt(e), ConfirmEdits: true,
 	}
 	if h.Stderr != nil {
 		call.Waiting = func(notice string) { fmt.Fprintln(h.Stderr, toolcheck.NotYet+notice) }
@@ -161,7 +161,7 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 		err = calls.add(e, *execution)
 	}
 	if err == nil {
-		err = h.answer(out, e, execution)
+		err = answer(out, e, execution)
 	}
 	if err != nil {
 		calls.remove(e)
@@ -173,33 +173,19 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	return nil
 }
 
-// answer tells the client to ask its user, or to use an approver's arguments. Otherwise it is silent.
-func (h *Hook) answer(out io.Writer, e *event, execution *toolcheck.Execution) error {
-	if execution.Prompt == "" && execution.Edited == nil {
+// answer tells the client to ask its user, about an approver's arguments if there are any. Otherwise
+// it is silent.
+func answer(out io.Writer, e *event, execution *toolcheck.Execution) error {
+	if execution.Prompt == "" {
 		return nil
 	}
-	output := map[string]any{"hookEventName": preToolUse}
-	if execution.Prompt != "" {
-		output["permissionDecision"], output["permissionDecisionReason"] = "ask", execution.Prompt
-	}
+	output := map[string]any{"hookEventName": preToolUse, "permissionDecision": "ask", "permissionDecisionReason": execution.Prompt}
 	if arguments := execution.Edited; arguments != nil {
 		// A client may run the original call if it cannot use the new arguments.
-		if e.Name == preSkillCommand || !e.hasObjectInput() || hasCommand(e.Input) && !hasCommand(arguments) {
+		if !e.hasObjectInput() || hasCommand(e.Input) && !hasCommand(arguments) {
 			return fmt.Errorf("the tool cannot take an approver's new arguments, %s", arguments)
 		}
 		output["updatedInput"], output["additionalContext"] = arguments, toolcheck.EditNote(arguments)
-		if h.Client == Copilot {
-			input, err := e.toCopilot(arguments)
-			if err != nil {
-				return fmt.Errorf("the tool cannot take an approver's new arguments: %w", err)
-			}
-			output["updatedInput"], e.Input = input, arguments // the call's last event has these
-		}
-		if h.Client == Codex {
-			// Codex accepts new arguments only with "allow", and still applies its rules and prompts to
-			// them. In Claude Code, "allow" would skip the user's prompt.
-			output["permissionDecision"] = "allow"
-		}
 	}
 	return json.NewEncoder(out).Encode(map[string]any{"hookSpecificOutput": output})
 }

@@ -42,7 +42,7 @@ func readBudget(state *approvalapi.State, account nhi.ID, name string, period me
 	}
 	a, _ := meter.LookupAccount(state.View, account)
 	if account != state.Tenant().ID {
-		b.account = display.Line(cmp.Or(state.PersonalAt(a.Created).Name, account.String()))
+		b.account = display.Line(cmp.Or(state.AccountName(a), account.String()))
 	}
 	counters, _ := m.QueryQuota(state.View, account, name, nhi.LinkID{}, now) // the message is useful without them
 	if i := slices.IndexFunc(counters, func(c meter.Counter) bool { return c.Account == account && c.Quota.Period == period }); i >= 0 {

@@ -16,7 +16,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/channel"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -152,7 +151,7 @@ func (s *Service) compose(e *endpoint, n *notice, to recipient) (*mail.Msg, erro
 			fmt.Fprintf(&body, "\nTo decide without signing in, open\n%s%s/%d/%s\nand enter the code %s. Do not forward this mail.\n",
 				s.cfg.Origin, channel.CallbackPath(channel.Email, e.tenant, e.name), r.ID, to.id, e.decisionCode(r, to))
 		}
-		if n.Message.Topic != oversight.TopicBudgetDecided {
+		if !forRequester(n.Message.Topic) {
 			body.WriteString("\nOpening a link or replying to this mail decides nothing.\n")
 		}
 	}

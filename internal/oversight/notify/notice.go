@@ -98,6 +98,9 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 		if n.request.Budget != nil {
 			n.describeBudgetRequest()
 		}
+		if m.Topic == oversight.TopicDecidedLate {
+			n.describeLateDecision()
+		}
 		if cutoff := n.request.RestoredTo(); cutoff != 0 && asksForVotes(m.Topic) {
 			n.summary += " " + kind.RestoreNotice(cutoff)
 		}
@@ -106,7 +109,7 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 		if slices.Contains(m.Reached, id) || asksForVotes(m.Topic) && !slices.Contains(n.request.Eligible, id) {
 			continue
 		}
-		if p, ok := activePerson(state, id); ok && (p.address != "" || m.Topic != oversight.TopicBudgetDecided) {
+		if p, ok := activePerson(state, id); ok && (p.address != "" || !forRequester(m.Topic)) {
 			n.people = append(n.people, p)
 		}
 	}
@@ -119,6 +122,18 @@ var summaries = map[string]string{
 	oversight.TopicReminded:   "Reminder: this request still needs your approval.",
 	oversight.TopicAnswered:   "The agent added a comment. Earlier approvals must be given again.",
 	oversight.TopicBreakGlass: "This request was approved by break-glass, without its quorum. It needs a review.",
+}
+
+// describeLateDecision tells an agent's owner what was decided, and what they can do.
+func (n *notice) describeLateDecision() {
+	r := n.request
+	result := map[kind.State]string{kind.StateApproved: "was approved", kind.StateDenied: "was denied", kind.StateExpired: "has expired"}
+	n.subject = fmt.Sprintf("The request of %s to run %s %s", r.brief.Agent, r.Action.Operation, cmp.Or(result[r.State], "was decided"))
+	n.summary = r.outcome()
+	if r.State == kind.StateApproved {
+		until := time.Unix(0, r.NotAfter).UTC().Format("2006-01-02 15:04 MST")
+		n.summary += " The agent has not used the approval. To run the call, tell the agent to repeat it, in the same session and before " + until + "."
+	}
 }
 
 // obsolete reports whether the notice asks for votes that none of its recipients can still cast.
@@ -240,6 +255,7 @@ func (r *request) facts() []fact {
 		{"Agent", r.name(r.Agent.String())}, {"Operation", r.Action.Operation}, {"Resource", r.brief.Resource},
 		{"Delegation", strings.Join(delegation, " > ")}, {"Why", strings.ReplaceAll(strings.Join(why, " "), "`", `"`)}, {"Reserves", strings.Join(reserved, ", ")},
 	}
+	facts = append(facts, fact{"Caused by", strings.Join(approvalapi.CauseSentences(r.detail), " ")})
 	if r.erased() && r.pending() {
 		facts = append(facts, fact{"Parameters", "erased, so the request cannot be approved"})
 	} else if r.erased() {

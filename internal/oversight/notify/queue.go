@@ -30,6 +30,11 @@ func asksForVotes(topic string) bool {
 	return slices.Contains([]string{oversight.TopicRequested, oversight.TopicEscalated, oversight.TopicReminded, oversight.TopicAnswered}, topic)
 }
 
+// forRequester reports whether a topic tells the person behind a request of its result.
+func forRequester(topic string) bool {
+	return topic == oversight.TopicBudgetDecided || topic == oversight.TopicDecidedLate
+}
+
 // Notifier queues oversight's notices in the outbox.
 type Notifier struct{}
 
@@ -46,7 +51,7 @@ func (Notifier) Notify(v ledger.View, at int64, n oversight.Notice) ([]ledger.Wr
 		Last: isState && state.Final(), Required: len(n.To) > 0 && (n.Topic == oversight.TopicRequested || n.Topic == oversight.TopicEscalated),
 	}
 	return outbox.Queue(v, at, m, outbox.Routing{Channels: n.Channels, Failover: n.Failover, Accepts: func(channelType string) bool {
-		if n.Topic == oversight.TopicBudgetDecided { // the other channels have announced the new state
+		if forRequester(n.Topic) { // the other channels have announced the new state
 			return channelType == channel.Email
 		}
 		return forPeople || channelType == channel.Webhook || channelType == channel.Slack && isState && state != kind.StateClaimed

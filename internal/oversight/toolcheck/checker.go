@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -76,6 +77,9 @@ type Call struct {
 	Announce bool
 	// CanPrompt is true if the client can ask its user before it runs the call.
 	CanPrompt bool
+	// ConfirmEdits runs an approver's arguments only after a prompt, and never without CanPrompt. It is
+	// for calls that run on the user's own machine.
+	ConfirmEdits bool
 	// WithToken asks for Execution.Token. With SeparateAudience, no identity token has its audience.
 	WithToken, SeparateAudience bool
 }
@@ -128,6 +132,9 @@ func (c *Checker) Authorize(ctx context.Context, call Call) (*Execution, error) 
 		return nil, Explain(call.Operation, err)
 	}
 	if err = a.obtain(ctx); err == nil {
+		if a.ConfirmEdits && a.Edited != nil {
+			a.Prompt = strings.TrimSpace(editPrompt + " " + strings.TrimPrefix(a.Prompt, promptPrefix))
+		}
 		return &a.Execution, nil
 	}
 	// Once the model has a final answer, an identical call is a new request.
@@ -177,9 +184,14 @@ func (a *attempt) obtain(ctx context.Context) error {
 			return decidedError(d)
 		}
 		if d.GetOutcome() == "edited" {
-			if a.Edited, err = suggestedArguments(d, a.arguments); err != nil {
+			suggested, err := suggestedArguments(d, a.arguments)
+			if err != nil {
 				return invalidArguments(err)
 			}
+			if a.ConfirmEdits && !a.CanPrompt {
+				return unconfirmedEdit(suggested)
+			}
+			a.Edited = suggested
 			supersedes, isNew = d.GetApproval().GetRequestId(), waited
 			continue
 		}

@@ -28,6 +28,11 @@ func EditNote(arguments json.RawMessage) string {
 	return fmt.Sprintf("An approver replaced the arguments of this call. This result is for the new arguments: %s", arguments)
 }
 
+func unconfirmedEdit(arguments json.RawMessage) error {
+	return NotRun("an approver suggests other arguments, and this session cannot ask its user to confirm them. "+
+		"Do not run them yourself; show them to the user: %s", arguments)
+}
+
 func invalidArguments(err error) error {
 	return NotRun("policy cannot check its arguments: %v. They must be a JSON object of up to %d bytes.", err, kind.MaxArguments)
 }

@@ -98,7 +98,7 @@ func promptText(d *cretov1.ApprovalDetail) string {
 	if len(unexplained) > 0 {
 		reasons = append(reasons, "Confirmation is required by "+strings.Join(unexplained, ", ")+".")
 	}
-	return "Creto: " + printable(strings.Join(reasons, " "))
+	return promptPrefix + printable(strings.Join(reasons, " "))
 }
 
 // printable removes the characters that could control a terminal.
@@ -110,3 +110,8 @@ func printable(text string) string {
 		return ' '
 	}, text)
 }
+
+const (
+	promptPrefix = "Creto: "
+	editPrompt   = promptPrefix + "An approver wrote these arguments in place of the agent's. Read them before you allow the call."
+)

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
@@ -211,7 +212,18 @@ func (c *caller) running(st *state, claim uint64) (*sandbox.Info, error) {
 	if end := c.cfg.Sandbox.MustEnd(st, claim, c.cfg.Now()); end != "" {
 		return nil, cmp.Or(errCreatorExpired(st, i, end, c.cfg.Now()), errEnded(claim, end, i.Reason))
 	}
-	return i, nil
+	return i, c.checkStarter(st, i)
+}
+
+// checkStarter keeps a CI job out of the sandbox of a job that somebody else started. The sandbox's
+// requests bar only the starter of the job that created it.
+func (c *caller) checkStarter(st *state, i *sandbox.Info) error {
+	identities := ledger.RegistryView(st)
+	own := registry.TokenProvenance(identities, c.token.ID)
+	if own.Job == 0 || slices.Equal(own.Starters, registry.TokenProvenance(identities, i.Session.Token).Starters) {
+		return nil
+	}
+	return failure(codes.PermissionDenied, "denied", "sandbox %d belongs to a CI job that another person started; create a new sandbox", i.Claim)
 }
 
 // readable is like running, but also returns an ended session whose node may still have its output.
@@ -223,7 +235,7 @@ func (c *caller) readable(st *state, claim uint64) (*sandbox.Info, error) {
 	if end := c.cfg.Sandbox.MustEnd(st, claim, c.cfg.Now()); i.Session.Receipt == 0 || end == kind.EndRevoked || end == kind.EndNodeLost {
 		return c.running(st, claim)
 	}
-	return i, nil
+	return i, c.checkStarter(st, i)
 }
 
 // ListRunningSandboxes returns the caller's sessions, of which there are at most

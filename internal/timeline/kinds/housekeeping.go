@@ -18,6 +18,7 @@ import (
 var housekeeping = []string{
 	outbox.KindTake, outbox.KindSent, outbox.KindCallback, expiry.KindDigest, ledger.KindPruned, ledger.KindArchived,
 	oversight.Session, oversight.SignOut, oversight.Confirm, access.Person, access.Token, access.SignOut, workload.KindExchange,
+	access.Job, oversight.Causes,
 	meter.CallProgress, meter.LeaseExpired, meter.BookStore, meter.StripeBatch, meter.StripeSent, meter.StripeRefresh,
 	access.RotateTokens, message.Prekeys, sandbox.Offer, sandbox.Allocated, sandbox.Sample, sandbox.Token,
 }

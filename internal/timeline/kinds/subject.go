@@ -6,7 +6,7 @@ import "strings"
 var subjects = map[string]string{
 	"access.rules": "the sign-in rules", "access.person": "a person's groups at sign-in", "access.agent": "a new personal agent",
 	"access.token": "a token for a personal agent", "access": "the end of a login",
-	"workload": "a change to a workload's binding", "workload.exchange": "a token for a workload",
+	"workload": "a change to a workload's binding", "workload.exchange": "a token for a workload", "workload.job": "who started a CI job",
 	"outbox": "a step of a notification's delivery", "channel": "a test of a channel", "expiry": "a reminder of expiring credentials",
 	"admin": "a change to the tenant's settings", "admin.act": "an administrator's call", "admin.erase": "an erasure", "system.erased": "an erasure",
 	"system.archived": "the archiving of events",

@@ -483,7 +483,9 @@ type ApprovalDetail struct {
 	// True if the request is open, but a policy change would refuse its claim. Request the action again.
 	Voided bool `protobuf:"varint,32,opt,name=voided,proto3" json:"voided,omitempty"`
 	// A short link to console_url.
-	ShortUrl      string `protobuf:"bytes,33,opt,name=short_url,json=shortUrl,proto3" json:"short_url,omitempty"`
+	ShortUrl string `protobuf:"bytes,33,opt,name=short_url,json=shortUrl,proto3" json:"short_url,omitempty"`
+	// The people outside the delegation chain who had a part in the request.
+	Causes        []*RequestCause `protobuf:"bytes,34,rep,name=causes,proto3" json:"causes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -749,6 +751,111 @@ func (x *ApprovalDetail) GetShortUrl() string {
 	return ""
 }
 
+func (x *ApprovalDetail) GetCauses() []*RequestCause {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
+// A person who had a part in a request.
+type RequestCause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of suggestion, starter, agent, delegation, token and binding.
+	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	// The person's ID. Empty for the starter of a CI job who matches nobody.
+	Person string `protobuf:"bytes,2,opt,name=person,proto3" json:"person,omitempty"`
+	// Index of the event in which they had that part.
+	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	// True if they cannot decide the request.
+	Barred bool `protobuf:"varint,4,opt,name=barred,proto3" json:"barred,omitempty"`
+	// For a starter: the claims of the job's JWT. Empty once they are erased.
+	CiUser        string `protobuf:"bytes,5,opt,name=ci_user,json=ciUser,proto3" json:"ci_user,omitempty"`
+	CiRepository  string `protobuf:"bytes,6,opt,name=ci_repository,json=ciRepository,proto3" json:"ci_repository,omitempty"`
+	CiRun         string `protobuf:"bytes,7,opt,name=ci_run,json=ciRun,proto3" json:"ci_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestCause) Reset() {
+	*x = RequestCause{}
+	mi := &file_creto_v1_approval_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestCause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestCause) ProtoMessage() {}
+
+func (x *RequestCause) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_approval_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestCause.ProtoReflect.Descriptor instead.
+func (*RequestCause) Descriptor() ([]byte, []int) {
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RequestCause) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *RequestCause) GetPerson() string {
+	if x != nil {
+		return x.Person
+	}
+	return ""
+}
+
+func (x *RequestCause) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *RequestCause) GetBarred() bool {
+	if x != nil {
+		return x.Barred
+	}
+	return false
+}
+
+func (x *RequestCause) GetCiUser() string {
+	if x != nil {
+		return x.CiUser
+	}
+	return ""
+}
+
+func (x *RequestCause) GetCiRepository() string {
+	if x != nil {
+		return x.CiRepository
+	}
+	return ""
+}
+
+func (x *RequestCause) GetCiRun() string {
+	if x != nil {
+		return x.CiRun
+	}
+	return ""
+}
+
 // A step that ended before its timeout because no channel delivered its notification.
 type EarlyEscalation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -764,7 +871,7 @@ type EarlyEscalation struct {
 
 func (x *EarlyEscalation) Reset() {
 	*x = EarlyEscalation{}
-	mi := &file_creto_v1_approval_proto_msgTypes[5]
+	mi := &file_creto_v1_approval_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +883,7 @@ func (x *EarlyEscalation) String() string {
 func (*EarlyEscalation) ProtoMessage() {}
 
 func (x *EarlyEscalation) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[5]
+	mi := &file_creto_v1_approval_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +896,7 @@ func (x *EarlyEscalation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyEscalation.ProtoReflect.Descriptor instead.
 func (*EarlyEscalation) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EarlyEscalation) GetChain() string {
@@ -837,7 +944,7 @@ type ApprovalRestore struct {
 
 func (x *ApprovalRestore) Reset() {
 	*x = ApprovalRestore{}
-	mi := &file_creto_v1_approval_proto_msgTypes[6]
+	mi := &file_creto_v1_approval_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +956,7 @@ func (x *ApprovalRestore) String() string {
 func (*ApprovalRestore) ProtoMessage() {}
 
 func (x *ApprovalRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[6]
+	mi := &file_creto_v1_approval_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +969,7 @@ func (x *ApprovalRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApprovalRestore.ProtoReflect.Descriptor instead.
 func (*ApprovalRestore) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ApprovalRestore) GetIndex() uint64 {
@@ -906,7 +1013,7 @@ type PolicyRule struct {
 
 func (x *PolicyRule) Reset() {
 	*x = PolicyRule{}
-	mi := &file_creto_v1_approval_proto_msgTypes[7]
+	mi := &file_creto_v1_approval_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1025,7 @@ func (x *PolicyRule) String() string {
 func (*PolicyRule) ProtoMessage() {}
 
 func (x *PolicyRule) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[7]
+	mi := &file_creto_v1_approval_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1038,7 @@ func (x *PolicyRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyRule.ProtoReflect.Descriptor instead.
 func (*PolicyRule) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PolicyRule) GetId() string {
@@ -978,7 +1085,7 @@ type VoteDetail struct {
 
 func (x *VoteDetail) Reset() {
 	*x = VoteDetail{}
-	mi := &file_creto_v1_approval_proto_msgTypes[8]
+	mi := &file_creto_v1_approval_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1097,7 @@ func (x *VoteDetail) String() string {
 func (*VoteDetail) ProtoMessage() {}
 
 func (x *VoteDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[8]
+	mi := &file_creto_v1_approval_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1110,7 @@ func (x *VoteDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteDetail.ProtoReflect.Descriptor instead.
 func (*VoteDetail) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *VoteDetail) GetApprover() string {
@@ -1090,7 +1197,7 @@ type ApprovalComment struct {
 
 func (x *ApprovalComment) Reset() {
 	*x = ApprovalComment{}
-	mi := &file_creto_v1_approval_proto_msgTypes[9]
+	mi := &file_creto_v1_approval_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1209,7 @@ func (x *ApprovalComment) String() string {
 func (*ApprovalComment) ProtoMessage() {}
 
 func (x *ApprovalComment) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[9]
+	mi := &file_creto_v1_approval_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1222,7 @@ func (x *ApprovalComment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApprovalComment.ProtoReflect.Descriptor instead.
 func (*ApprovalComment) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ApprovalComment) GetAuthor() string {
@@ -1169,7 +1276,7 @@ type ApproverBasis struct {
 
 func (x *ApproverBasis) Reset() {
 	*x = ApproverBasis{}
-	mi := &file_creto_v1_approval_proto_msgTypes[10]
+	mi := &file_creto_v1_approval_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1288,7 @@ func (x *ApproverBasis) String() string {
 func (*ApproverBasis) ProtoMessage() {}
 
 func (x *ApproverBasis) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[10]
+	mi := &file_creto_v1_approval_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1301,7 @@ func (x *ApproverBasis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApproverBasis.ProtoReflect.Descriptor instead.
 func (*ApproverBasis) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ApproverBasis) GetChain() string {
@@ -1254,7 +1361,7 @@ type DescribeApprovalRequest struct {
 
 func (x *DescribeApprovalRequest) Reset() {
 	*x = DescribeApprovalRequest{}
-	mi := &file_creto_v1_approval_proto_msgTypes[11]
+	mi := &file_creto_v1_approval_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1373,7 @@ func (x *DescribeApprovalRequest) String() string {
 func (*DescribeApprovalRequest) ProtoMessage() {}
 
 func (x *DescribeApprovalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[11]
+	mi := &file_creto_v1_approval_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1386,7 @@ func (x *DescribeApprovalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeApprovalRequest.ProtoReflect.Descriptor instead.
 func (*DescribeApprovalRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DescribeApprovalRequest) GetTenant() []byte {
@@ -1327,7 +1434,7 @@ type DescribeApprovalResponse struct {
 
 func (x *DescribeApprovalResponse) Reset() {
 	*x = DescribeApprovalResponse{}
-	mi := &file_creto_v1_approval_proto_msgTypes[12]
+	mi := &file_creto_v1_approval_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1446,7 @@ func (x *DescribeApprovalResponse) String() string {
 func (*DescribeApprovalResponse) ProtoMessage() {}
 
 func (x *DescribeApprovalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[12]
+	mi := &file_creto_v1_approval_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1459,7 @@ func (x *DescribeApprovalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeApprovalResponse.ProtoReflect.Descriptor instead.
 func (*DescribeApprovalResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DescribeApprovalResponse) GetDetail() *ApprovalDetail {
@@ -1397,7 +1504,7 @@ type ClaimApprovalRequest struct {
 
 func (x *ClaimApprovalRequest) Reset() {
 	*x = ClaimApprovalRequest{}
-	mi := &file_creto_v1_approval_proto_msgTypes[13]
+	mi := &file_creto_v1_approval_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1516,7 @@ func (x *ClaimApprovalRequest) String() string {
 func (*ClaimApprovalRequest) ProtoMessage() {}
 
 func (x *ClaimApprovalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[13]
+	mi := &file_creto_v1_approval_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1529,7 @@ func (x *ClaimApprovalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimApprovalRequest.ProtoReflect.Descriptor instead.
 func (*ClaimApprovalRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ClaimApprovalRequest) GetTenant() []byte {
@@ -1514,7 +1621,7 @@ type ClaimApprovalResponse struct {
 
 func (x *ClaimApprovalResponse) Reset() {
 	*x = ClaimApprovalResponse{}
-	mi := &file_creto_v1_approval_proto_msgTypes[14]
+	mi := &file_creto_v1_approval_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1633,7 @@ func (x *ClaimApprovalResponse) String() string {
 func (*ClaimApprovalResponse) ProtoMessage() {}
 
 func (x *ClaimApprovalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[14]
+	mi := &file_creto_v1_approval_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1646,7 @@ func (x *ClaimApprovalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimApprovalResponse.ProtoReflect.Descriptor instead.
 func (*ClaimApprovalResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ClaimApprovalResponse) GetFencingToken() string {
@@ -1592,7 +1699,7 @@ type ReportApprovalRequest struct {
 
 func (x *ReportApprovalRequest) Reset() {
 	*x = ReportApprovalRequest{}
-	mi := &file_creto_v1_approval_proto_msgTypes[15]
+	mi := &file_creto_v1_approval_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1711,7 @@ func (x *ReportApprovalRequest) String() string {
 func (*ReportApprovalRequest) ProtoMessage() {}
 
 func (x *ReportApprovalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[15]
+	mi := &file_creto_v1_approval_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1724,7 @@ func (x *ReportApprovalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportApprovalRequest.ProtoReflect.Descriptor instead.
 func (*ReportApprovalRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportApprovalRequest) GetTenant() []byte {
@@ -1665,7 +1772,7 @@ type ReportApprovalResponse struct {
 
 func (x *ReportApprovalResponse) Reset() {
 	*x = ReportApprovalResponse{}
-	mi := &file_creto_v1_approval_proto_msgTypes[16]
+	mi := &file_creto_v1_approval_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1677,7 +1784,7 @@ func (x *ReportApprovalResponse) String() string {
 func (*ReportApprovalResponse) ProtoMessage() {}
 
 func (x *ReportApprovalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[16]
+	mi := &file_creto_v1_approval_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1690,7 +1797,7 @@ func (x *ReportApprovalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportApprovalResponse.ProtoReflect.Descriptor instead.
 func (*ReportApprovalResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportApprovalResponse) GetState() string {
@@ -1712,7 +1819,7 @@ type CancelApprovalRequest struct {
 
 func (x *CancelApprovalRequest) Reset() {
 	*x = CancelApprovalRequest{}
-	mi := &file_creto_v1_approval_proto_msgTypes[17]
+	mi := &file_creto_v1_approval_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1831,7 @@ func (x *CancelApprovalRequest) String() string {
 func (*CancelApprovalRequest) ProtoMessage() {}
 
 func (x *CancelApprovalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[17]
+	mi := &file_creto_v1_approval_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1844,7 @@ func (x *CancelApprovalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelApprovalRequest.ProtoReflect.Descriptor instead.
 func (*CancelApprovalRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelApprovalRequest) GetTenant() []byte {
@@ -1769,7 +1876,7 @@ type CancelApprovalResponse struct {
 
 func (x *CancelApprovalResponse) Reset() {
 	*x = CancelApprovalResponse{}
-	mi := &file_creto_v1_approval_proto_msgTypes[18]
+	mi := &file_creto_v1_approval_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1888,7 @@ func (x *CancelApprovalResponse) String() string {
 func (*CancelApprovalResponse) ProtoMessage() {}
 
 func (x *CancelApprovalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[18]
+	mi := &file_creto_v1_approval_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1901,7 @@ func (x *CancelApprovalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelApprovalResponse.ProtoReflect.Descriptor instead.
 func (*CancelApprovalResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{19}
 }
 
 type CommentOnApprovalRequest struct {
@@ -1812,7 +1919,7 @@ type CommentOnApprovalRequest struct {
 
 func (x *CommentOnApprovalRequest) Reset() {
 	*x = CommentOnApprovalRequest{}
-	mi := &file_creto_v1_approval_proto_msgTypes[19]
+	mi := &file_creto_v1_approval_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1931,7 @@ func (x *CommentOnApprovalRequest) String() string {
 func (*CommentOnApprovalRequest) ProtoMessage() {}
 
 func (x *CommentOnApprovalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[19]
+	mi := &file_creto_v1_approval_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +1944,7 @@ func (x *CommentOnApprovalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommentOnApprovalRequest.ProtoReflect.Descriptor instead.
 func (*CommentOnApprovalRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CommentOnApprovalRequest) GetTenant() []byte {
@@ -1885,7 +1992,7 @@ type CommentOnApprovalResponse struct {
 
 func (x *CommentOnApprovalResponse) Reset() {
 	*x = CommentOnApprovalResponse{}
-	mi := &file_creto_v1_approval_proto_msgTypes[20]
+	mi := &file_creto_v1_approval_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1897,7 +2004,7 @@ func (x *CommentOnApprovalResponse) String() string {
 func (*CommentOnApprovalResponse) ProtoMessage() {}
 
 func (x *CommentOnApprovalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[20]
+	mi := &file_creto_v1_approval_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1910,7 +2017,7 @@ func (x *CommentOnApprovalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommentOnApprovalResponse.ProtoReflect.Descriptor instead.
 func (*CommentOnApprovalResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CommentOnApprovalResponse) GetIndex() uint64 {
@@ -1931,7 +2038,7 @@ type GetControlsRequest struct {
 
 func (x *GetControlsRequest) Reset() {
 	*x = GetControlsRequest{}
-	mi := &file_creto_v1_approval_proto_msgTypes[21]
+	mi := &file_creto_v1_approval_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2050,7 @@ func (x *GetControlsRequest) String() string {
 func (*GetControlsRequest) ProtoMessage() {}
 
 func (x *GetControlsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[21]
+	mi := &file_creto_v1_approval_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2063,7 @@ func (x *GetControlsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetControlsRequest.ProtoReflect.Descriptor instead.
 func (*GetControlsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetControlsRequest) GetTenant() []byte {
@@ -1988,7 +2095,7 @@ type GetControlsResponse struct {
 
 func (x *GetControlsResponse) Reset() {
 	*x = GetControlsResponse{}
-	mi := &file_creto_v1_approval_proto_msgTypes[22]
+	mi := &file_creto_v1_approval_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2107,7 @@ func (x *GetControlsResponse) String() string {
 func (*GetControlsResponse) ProtoMessage() {}
 
 func (x *GetControlsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[22]
+	mi := &file_creto_v1_approval_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2120,7 @@ func (x *GetControlsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetControlsResponse.ProtoReflect.Descriptor instead.
 func (*GetControlsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetControlsResponse) GetKillSwitches() []*KillSwitch {
@@ -2065,7 +2172,7 @@ type KillSwitch struct {
 
 func (x *KillSwitch) Reset() {
 	*x = KillSwitch{}
-	mi := &file_creto_v1_approval_proto_msgTypes[23]
+	mi := &file_creto_v1_approval_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2184,7 @@ func (x *KillSwitch) String() string {
 func (*KillSwitch) ProtoMessage() {}
 
 func (x *KillSwitch) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[23]
+	mi := &file_creto_v1_approval_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2197,7 @@ func (x *KillSwitch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillSwitch.ProtoReflect.Descriptor instead.
 func (*KillSwitch) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *KillSwitch) GetAgent() string {
@@ -2156,7 +2263,7 @@ type StandingGrant struct {
 
 func (x *StandingGrant) Reset() {
 	*x = StandingGrant{}
-	mi := &file_creto_v1_approval_proto_msgTypes[24]
+	mi := &file_creto_v1_approval_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2275,7 @@ func (x *StandingGrant) String() string {
 func (*StandingGrant) ProtoMessage() {}
 
 func (x *StandingGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[24]
+	mi := &file_creto_v1_approval_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2288,7 @@ func (x *StandingGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandingGrant.ProtoReflect.Descriptor instead.
 func (*StandingGrant) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StandingGrant) GetId() uint64 {
@@ -2298,7 +2405,7 @@ type ListApproversRequest struct {
 
 func (x *ListApproversRequest) Reset() {
 	*x = ListApproversRequest{}
-	mi := &file_creto_v1_approval_proto_msgTypes[25]
+	mi := &file_creto_v1_approval_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2417,7 @@ func (x *ListApproversRequest) String() string {
 func (*ListApproversRequest) ProtoMessage() {}
 
 func (x *ListApproversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[25]
+	mi := &file_creto_v1_approval_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2430,7 @@ func (x *ListApproversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListApproversRequest.ProtoReflect.Descriptor instead.
 func (*ListApproversRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListApproversRequest) GetTenant() []byte {
@@ -2375,7 +2482,7 @@ type ListApproversResponse struct {
 
 func (x *ListApproversResponse) Reset() {
 	*x = ListApproversResponse{}
-	mi := &file_creto_v1_approval_proto_msgTypes[26]
+	mi := &file_creto_v1_approval_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2494,7 @@ func (x *ListApproversResponse) String() string {
 func (*ListApproversResponse) ProtoMessage() {}
 
 func (x *ListApproversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[26]
+	mi := &file_creto_v1_approval_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2507,7 @@ func (x *ListApproversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListApproversResponse.ProtoReflect.Descriptor instead.
 func (*ListApproversResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListApproversResponse) GetApprovers() []*Approver {
@@ -2466,7 +2573,7 @@ type Approver struct {
 
 func (x *Approver) Reset() {
 	*x = Approver{}
-	mi := &file_creto_v1_approval_proto_msgTypes[27]
+	mi := &file_creto_v1_approval_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2585,7 @@ func (x *Approver) String() string {
 func (*Approver) ProtoMessage() {}
 
 func (x *Approver) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[27]
+	mi := &file_creto_v1_approval_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2598,7 @@ func (x *Approver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Approver.ProtoReflect.Descriptor instead.
 func (*Approver) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{27}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Approver) GetId() string {
@@ -2619,7 +2726,7 @@ type PasskeyInfo struct {
 
 func (x *PasskeyInfo) Reset() {
 	*x = PasskeyInfo{}
-	mi := &file_creto_v1_approval_proto_msgTypes[28]
+	mi := &file_creto_v1_approval_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2738,7 @@ func (x *PasskeyInfo) String() string {
 func (*PasskeyInfo) ProtoMessage() {}
 
 func (x *PasskeyInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[28]
+	mi := &file_creto_v1_approval_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2751,7 @@ func (x *PasskeyInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PasskeyInfo.ProtoReflect.Descriptor instead.
 func (*PasskeyInfo) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{28}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PasskeyInfo) GetIndex() uint64 {
@@ -2724,7 +2831,7 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x17RequestApprovalResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x120\n" +
 	"\x06detail\x18\x02 \x01(\v2\x18.creto.v1.ApprovalDetailR\x06detail\x125\n" +
-	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xaf\n" +
+	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xdf\n" +
 	"\n" +
 	"\x0eApprovalDetail\x12.\n" +
 	"\bapproval\x18\x01 \x01(\v2\x12.creto.v1.ApprovalR\bapproval\x12\x18\n" +
@@ -2769,11 +2876,20 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x0earguments_salt\x18\x1e \x01(\fR\rargumentsSalt\x12)\n" +
 	"\x10arguments_erased\x18\x1f \x01(\bR\x0fargumentsErased\x12\x16\n" +
 	"\x06voided\x18  \x01(\bR\x06voided\x12\x1b\n" +
-	"\tshort_url\x18! \x01(\tR\bshortUrl\x1a8\n" +
+	"\tshort_url\x18! \x01(\tR\bshortUrl\x12.\n" +
+	"\x06causes\x18\" \x03(\v2\x16.creto.v1.RequestCauseR\x06causes\x1a8\n" +
 	"\n" +
 	"NamesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbd\x01\n" +
+	"\fRequestCause\x12\x12\n" +
+	"\x04role\x18\x01 \x01(\tR\x04role\x12\x16\n" +
+	"\x06person\x18\x02 \x01(\tR\x06person\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x16\n" +
+	"\x06barred\x18\x04 \x01(\bR\x06barred\x12\x17\n" +
+	"\aci_user\x18\x05 \x01(\tR\x06ciUser\x12#\n" +
+	"\rci_repository\x18\x06 \x01(\tR\fciRepository\x12\x15\n" +
+	"\x06ci_run\x18\a \x01(\tR\x05ciRun\"w\n" +
 	"\x0fEarlyEscalation\x12\x14\n" +
 	"\x05chain\x18\x01 \x01(\tR\x05chain\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x17\n" +
@@ -2980,88 +3096,90 @@ func file_creto_v1_approval_proto_rawDescGZIP() []byte {
 	return file_creto_v1_approval_proto_rawDescData
 }
 
-var file_creto_v1_approval_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_creto_v1_approval_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_creto_v1_approval_proto_goTypes = []any{
 	(*ApprovalAction)(nil),            // 0: creto.v1.ApprovalAction
 	(*ApprovalReservation)(nil),       // 1: creto.v1.ApprovalReservation
 	(*RequestApprovalRequest)(nil),    // 2: creto.v1.RequestApprovalRequest
 	(*RequestApprovalResponse)(nil),   // 3: creto.v1.RequestApprovalResponse
 	(*ApprovalDetail)(nil),            // 4: creto.v1.ApprovalDetail
-	(*EarlyEscalation)(nil),           // 5: creto.v1.EarlyEscalation
-	(*ApprovalRestore)(nil),           // 6: creto.v1.ApprovalRestore
-	(*PolicyRule)(nil),                // 7: creto.v1.PolicyRule
-	(*VoteDetail)(nil),                // 8: creto.v1.VoteDetail
-	(*ApprovalComment)(nil),           // 9: creto.v1.ApprovalComment
-	(*ApproverBasis)(nil),             // 10: creto.v1.ApproverBasis
-	(*DescribeApprovalRequest)(nil),   // 11: creto.v1.DescribeApprovalRequest
-	(*DescribeApprovalResponse)(nil),  // 12: creto.v1.DescribeApprovalResponse
-	(*ClaimApprovalRequest)(nil),      // 13: creto.v1.ClaimApprovalRequest
-	(*ClaimApprovalResponse)(nil),     // 14: creto.v1.ClaimApprovalResponse
-	(*ReportApprovalRequest)(nil),     // 15: creto.v1.ReportApprovalRequest
-	(*ReportApprovalResponse)(nil),    // 16: creto.v1.ReportApprovalResponse
-	(*CancelApprovalRequest)(nil),     // 17: creto.v1.CancelApprovalRequest
-	(*CancelApprovalResponse)(nil),    // 18: creto.v1.CancelApprovalResponse
-	(*CommentOnApprovalRequest)(nil),  // 19: creto.v1.CommentOnApprovalRequest
-	(*CommentOnApprovalResponse)(nil), // 20: creto.v1.CommentOnApprovalResponse
-	(*GetControlsRequest)(nil),        // 21: creto.v1.GetControlsRequest
-	(*GetControlsResponse)(nil),       // 22: creto.v1.GetControlsResponse
-	(*KillSwitch)(nil),                // 23: creto.v1.KillSwitch
-	(*StandingGrant)(nil),             // 24: creto.v1.StandingGrant
-	(*ListApproversRequest)(nil),      // 25: creto.v1.ListApproversRequest
-	(*ListApproversResponse)(nil),     // 26: creto.v1.ListApproversResponse
-	(*Approver)(nil),                  // 27: creto.v1.Approver
-	(*PasskeyInfo)(nil),               // 28: creto.v1.PasskeyInfo
-	nil,                               // 29: creto.v1.ApprovalDetail.NamesEntry
-	nil,                               // 30: creto.v1.GetControlsResponse.NamesEntry
-	(*Approval)(nil),                  // 31: creto.v1.Approval
-	(*ReadInfo)(nil),                  // 32: creto.v1.ReadInfo
+	(*RequestCause)(nil),              // 5: creto.v1.RequestCause
+	(*EarlyEscalation)(nil),           // 6: creto.v1.EarlyEscalation
+	(*ApprovalRestore)(nil),           // 7: creto.v1.ApprovalRestore
+	(*PolicyRule)(nil),                // 8: creto.v1.PolicyRule
+	(*VoteDetail)(nil),                // 9: creto.v1.VoteDetail
+	(*ApprovalComment)(nil),           // 10: creto.v1.ApprovalComment
+	(*ApproverBasis)(nil),             // 11: creto.v1.ApproverBasis
+	(*DescribeApprovalRequest)(nil),   // 12: creto.v1.DescribeApprovalRequest
+	(*DescribeApprovalResponse)(nil),  // 13: creto.v1.DescribeApprovalResponse
+	(*ClaimApprovalRequest)(nil),      // 14: creto.v1.ClaimApprovalRequest
+	(*ClaimApprovalResponse)(nil),     // 15: creto.v1.ClaimApprovalResponse
+	(*ReportApprovalRequest)(nil),     // 16: creto.v1.ReportApprovalRequest
+	(*ReportApprovalResponse)(nil),    // 17: creto.v1.ReportApprovalResponse
+	(*CancelApprovalRequest)(nil),     // 18: creto.v1.CancelApprovalRequest
+	(*CancelApprovalResponse)(nil),    // 19: creto.v1.CancelApprovalResponse
+	(*CommentOnApprovalRequest)(nil),  // 20: creto.v1.CommentOnApprovalRequest
+	(*CommentOnApprovalResponse)(nil), // 21: creto.v1.CommentOnApprovalResponse
+	(*GetControlsRequest)(nil),        // 22: creto.v1.GetControlsRequest
+	(*GetControlsResponse)(nil),       // 23: creto.v1.GetControlsResponse
+	(*KillSwitch)(nil),                // 24: creto.v1.KillSwitch
+	(*StandingGrant)(nil),             // 25: creto.v1.StandingGrant
+	(*ListApproversRequest)(nil),      // 26: creto.v1.ListApproversRequest
+	(*ListApproversResponse)(nil),     // 27: creto.v1.ListApproversResponse
+	(*Approver)(nil),                  // 28: creto.v1.Approver
+	(*PasskeyInfo)(nil),               // 29: creto.v1.PasskeyInfo
+	nil,                               // 30: creto.v1.ApprovalDetail.NamesEntry
+	nil,                               // 31: creto.v1.GetControlsResponse.NamesEntry
+	(*Approval)(nil),                  // 32: creto.v1.Approval
+	(*ReadInfo)(nil),                  // 33: creto.v1.ReadInfo
 }
 var file_creto_v1_approval_proto_depIdxs = []int32{
 	0,  // 0: creto.v1.RequestApprovalRequest.action:type_name -> creto.v1.ApprovalAction
 	1,  // 1: creto.v1.RequestApprovalRequest.reserve:type_name -> creto.v1.ApprovalReservation
 	4,  // 2: creto.v1.RequestApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
-	14, // 3: creto.v1.RequestApprovalResponse.claim:type_name -> creto.v1.ClaimApprovalResponse
-	31, // 4: creto.v1.ApprovalDetail.approval:type_name -> creto.v1.Approval
+	15, // 3: creto.v1.RequestApprovalResponse.claim:type_name -> creto.v1.ClaimApprovalResponse
+	32, // 4: creto.v1.ApprovalDetail.approval:type_name -> creto.v1.Approval
 	0,  // 5: creto.v1.ApprovalDetail.action:type_name -> creto.v1.ApprovalAction
-	29, // 6: creto.v1.ApprovalDetail.names:type_name -> creto.v1.ApprovalDetail.NamesEntry
-	7,  // 7: creto.v1.ApprovalDetail.rules:type_name -> creto.v1.PolicyRule
-	8,  // 8: creto.v1.ApprovalDetail.votes:type_name -> creto.v1.VoteDetail
-	9,  // 9: creto.v1.ApprovalDetail.comments:type_name -> creto.v1.ApprovalComment
-	10, // 10: creto.v1.ApprovalDetail.bases:type_name -> creto.v1.ApproverBasis
-	9,  // 11: creto.v1.ApprovalDetail.review:type_name -> creto.v1.ApprovalComment
-	6,  // 12: creto.v1.ApprovalDetail.restores:type_name -> creto.v1.ApprovalRestore
-	5,  // 13: creto.v1.ApprovalDetail.early_escalations:type_name -> creto.v1.EarlyEscalation
-	4,  // 14: creto.v1.DescribeApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
-	32, // 15: creto.v1.DescribeApprovalResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 16: creto.v1.ClaimApprovalRequest.action:type_name -> creto.v1.ApprovalAction
-	23, // 17: creto.v1.GetControlsResponse.kill_switches:type_name -> creto.v1.KillSwitch
-	24, // 18: creto.v1.GetControlsResponse.standing_grants:type_name -> creto.v1.StandingGrant
-	30, // 19: creto.v1.GetControlsResponse.names:type_name -> creto.v1.GetControlsResponse.NamesEntry
-	32, // 20: creto.v1.GetControlsResponse.read:type_name -> creto.v1.ReadInfo
-	27, // 21: creto.v1.ListApproversResponse.approvers:type_name -> creto.v1.Approver
-	32, // 22: creto.v1.ListApproversResponse.read:type_name -> creto.v1.ReadInfo
-	28, // 23: creto.v1.Approver.passkeys:type_name -> creto.v1.PasskeyInfo
-	2,  // 24: creto.v1.ApprovalService.RequestApproval:input_type -> creto.v1.RequestApprovalRequest
-	11, // 25: creto.v1.ApprovalService.DescribeApproval:input_type -> creto.v1.DescribeApprovalRequest
-	13, // 26: creto.v1.ApprovalService.ClaimApproval:input_type -> creto.v1.ClaimApprovalRequest
-	15, // 27: creto.v1.ApprovalService.ReportApproval:input_type -> creto.v1.ReportApprovalRequest
-	17, // 28: creto.v1.ApprovalService.CancelApproval:input_type -> creto.v1.CancelApprovalRequest
-	19, // 29: creto.v1.ApprovalService.CommentOnApproval:input_type -> creto.v1.CommentOnApprovalRequest
-	21, // 30: creto.v1.ApprovalService.GetControls:input_type -> creto.v1.GetControlsRequest
-	25, // 31: creto.v1.ApprovalService.ListApprovers:input_type -> creto.v1.ListApproversRequest
-	3,  // 32: creto.v1.ApprovalService.RequestApproval:output_type -> creto.v1.RequestApprovalResponse
-	12, // 33: creto.v1.ApprovalService.DescribeApproval:output_type -> creto.v1.DescribeApprovalResponse
-	14, // 34: creto.v1.ApprovalService.ClaimApproval:output_type -> creto.v1.ClaimApprovalResponse
-	16, // 35: creto.v1.ApprovalService.ReportApproval:output_type -> creto.v1.ReportApprovalResponse
-	18, // 36: creto.v1.ApprovalService.CancelApproval:output_type -> creto.v1.CancelApprovalResponse
-	20, // 37: creto.v1.ApprovalService.CommentOnApproval:output_type -> creto.v1.CommentOnApprovalResponse
-	22, // 38: creto.v1.ApprovalService.GetControls:output_type -> creto.v1.GetControlsResponse
-	26, // 39: creto.v1.ApprovalService.ListApprovers:output_type -> creto.v1.ListApproversResponse
-	32, // [32:40] is the sub-list for method output_type
-	24, // [24:32] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	30, // 6: creto.v1.ApprovalDetail.names:type_name -> creto.v1.ApprovalDetail.NamesEntry
+	8,  // 7: creto.v1.ApprovalDetail.rules:type_name -> creto.v1.PolicyRule
+	9,  // 8: creto.v1.ApprovalDetail.votes:type_name -> creto.v1.VoteDetail
+	10, // 9: creto.v1.ApprovalDetail.comments:type_name -> creto.v1.ApprovalComment
+	11, // 10: creto.v1.ApprovalDetail.bases:type_name -> creto.v1.ApproverBasis
+	10, // 11: creto.v1.ApprovalDetail.review:type_name -> creto.v1.ApprovalComment
+	7,  // 12: creto.v1.ApprovalDetail.restores:type_name -> creto.v1.ApprovalRestore
+	6,  // 13: creto.v1.ApprovalDetail.early_escalations:type_name -> creto.v1.EarlyEscalation
+	5,  // 14: creto.v1.ApprovalDetail.causes:type_name -> creto.v1.RequestCause
+	4,  // 15: creto.v1.DescribeApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
+	33, // 16: creto.v1.DescribeApprovalResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 17: creto.v1.ClaimApprovalRequest.action:type_name -> creto.v1.ApprovalAction
+	24, // 18: creto.v1.GetControlsResponse.kill_switches:type_name -> creto.v1.KillSwitch
+	25, // 19: creto.v1.GetControlsResponse.standing_grants:type_name -> creto.v1.StandingGrant
+	31, // 20: creto.v1.GetControlsResponse.names:type_name -> creto.v1.GetControlsResponse.NamesEntry
+	33, // 21: creto.v1.GetControlsResponse.read:type_name -> creto.v1.ReadInfo
+	28, // 22: creto.v1.ListApproversResponse.approvers:type_name -> creto.v1.Approver
+	33, // 23: creto.v1.ListApproversResponse.read:type_name -> creto.v1.ReadInfo
+	29, // 24: creto.v1.Approver.passkeys:type_name -> creto.v1.PasskeyInfo
+	2,  // 25: creto.v1.ApprovalService.RequestApproval:input_type -> creto.v1.RequestApprovalRequest
+	12, // 26: creto.v1.ApprovalService.DescribeApproval:input_type -> creto.v1.DescribeApprovalRequest
+	14, // 27: creto.v1.ApprovalService.ClaimApproval:input_type -> creto.v1.ClaimApprovalRequest
+	16, // 28: creto.v1.ApprovalService.ReportApproval:input_type -> creto.v1.ReportApprovalRequest
+	18, // 29: creto.v1.ApprovalService.CancelApproval:input_type -> creto.v1.CancelApprovalRequest
+	20, // 30: creto.v1.ApprovalService.CommentOnApproval:input_type -> creto.v1.CommentOnApprovalRequest
+	22, // 31: creto.v1.ApprovalService.GetControls:input_type -> creto.v1.GetControlsRequest
+	26, // 32: creto.v1.ApprovalService.ListApprovers:input_type -> creto.v1.ListApproversRequest
+	3,  // 33: creto.v1.ApprovalService.RequestApproval:output_type -> creto.v1.RequestApprovalResponse
+	13, // 34: creto.v1.ApprovalService.DescribeApproval:output_type -> creto.v1.DescribeApprovalResponse
+	15, // 35: creto.v1.ApprovalService.ClaimApproval:output_type -> creto.v1.ClaimApprovalResponse
+	17, // 36: creto.v1.ApprovalService.ReportApproval:output_type -> creto.v1.ReportApprovalResponse
+	19, // 37: creto.v1.ApprovalService.CancelApproval:output_type -> creto.v1.CancelApprovalResponse
+	21, // 38: creto.v1.ApprovalService.CommentOnApproval:output_type -> creto.v1.CommentOnApprovalResponse
+	23, // 39: creto.v1.ApprovalService.GetControls:output_type -> creto.v1.GetControlsResponse
+	27, // 40: creto.v1.ApprovalService.ListApprovers:output_type -> creto.v1.ListApproversResponse
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_approval_proto_init() }
@@ -3077,7 +3195,7 @@ func file_creto_v1_approval_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_approval_proto_rawDesc), len(file_creto_v1_approval_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -162,9 +162,13 @@ type WorkloadBinding struct {
 	Index     uint64 `protobuf:"varint,10,opt,name=index,proto3" json:"index,omitempty"`
 	CreatedBy []byte `protobuf:"bytes,11,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	// Why the node that answered would refuse an exchange, and the fix. Empty if it would not.
-	Problem       string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Problem string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Log index of the workload.starters event in force; 0 means none.
+	StartersIndex uint64 `protobuf:"varint,13,opt,name=starters_index,json=startersIndex,proto3" json:"starters_index,omitempty"`
+	// Log index of the last workload.job whose starter matched no person, if they still match none.
+	UnidentifiedJobIndex uint64 `protobuf:"varint,14,opt,name=unidentified_job_index,json=unidentifiedJobIndex,proto3" json:"unidentified_job_index,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *WorkloadBinding) Reset() {
@@ -281,6 +285,20 @@ func (x *WorkloadBinding) GetProblem() string {
 	return ""
 }
 
+func (x *WorkloadBinding) GetStartersIndex() uint64 {
+	if x != nil {
+		return x.StartersIndex
+	}
+	return 0
+}
+
+func (x *WorkloadBinding) GetUnidentifiedJobIndex() uint64 {
+	if x != nil {
+		return x.UnidentifiedJobIndex
+	}
+	return 0
+}
+
 var File_creto_v1_workload_proto protoreflect.FileDescriptor
 
 const file_creto_v1_workload_proto_rawDesc = "" +
@@ -294,7 +312,7 @@ const file_creto_v1_workload_proto_rawDesc = "" +
 	"\bbindings\x18\x01 \x03(\v2\x19.creto.v1.WorkloadBindingR\bbindings\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
 	"nextCursor\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x9f\x03\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xfc\x03\n" +
 	"\x0fWorkloadBinding\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x1a\n" +
@@ -309,7 +327,9 @@ const file_creto_v1_workload_proto_rawDesc = "" +
 	" \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\v \x01(\fR\tcreatedBy\x12\x18\n" +
-	"\aproblem\x18\f \x01(\tR\aproblem\x1a9\n" +
+	"\aproblem\x18\f \x01(\tR\aproblem\x12%\n" +
+	"\x0estarters_index\x18\r \x01(\x04R\rstartersIndex\x124\n" +
+	"\x16unidentified_job_index\x18\x0e \x01(\x04R\x14unidentifiedJobIndex\x1a9\n" +
 	"\vClaimsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012x\n" +

@@ -8,9 +8,9 @@ import (
 	"github.com/creto-systems/creto/oversight"
 )
 
-// endingBudgetRequests makes an event that moves an account also end the account's budget requests.
+// endingRequests makes an event that moves an account also end the requests to its old team.
 // The result must be wrapped by the outbox, which counts the notices.
-func (d *Domains) endingBudgetRequests(kinds []ledger.Kind) []ledger.Kind {
+func (d *Domains) endingRequests(kinds []ledger.Kind) []ledger.Kind {
 	for i := range kinds {
 		kinds[i].Handler = mover{kinds[i].Handler, d.Oversight}
 	}
@@ -30,10 +30,14 @@ func (h mover) Tables() []ledger.Table {
 func (h mover) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	d := h.Handler.Decide(v, ev, at)
 	if account, moved := meter.MovedAccount(d.Writes); moved && d.Outcome.Accepted() {
-		ended := h.oversight.EndBudgetRequests(v, account, at.Time)
-		d.Writes = append(d.Writes, ended.Writes...)
-		d.Timers = append(d.Timers, ended.Timers...)
-		d.Leaves = append(d.Leaves, ended.Leaves...)
+		for _, ended := range []ledger.Decision{
+			h.oversight.EndBudgetRequests(v, account, at.Time),
+			h.oversight.EndTeamRequests(v, meter.Ahead(v, d.Writes), account, at.Time),
+		} {
+			d.Writes = append(d.Writes, ended.Writes...)
+			d.Timers = append(d.Timers, ended.Timers...)
+			d.Leaves = append(d.Leaves, ended.Leaves...)
+		}
 	}
 	return d
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -33,6 +34,14 @@ type detailView struct {
 
 	Steps            []stepView       `json:"steps,omitempty" table:"-"`
 	EarlyEscalations []escalationView `json:"early_escalations,omitempty" table:"-"`
+	Causes           []causeView      `json:"causes,omitempty" table:"-"`
+}
+
+type causeView struct {
+	Role   string `json:"role"`
+	Person string `json:"person,omitempty"`
+	Barred bool   `json:"barred"`
+	Text   string `json:"text"`
 }
 
 type ruleView struct {
@@ -64,6 +73,10 @@ func describe(ctx context.Context, cl *creto.Client, tenant nhi.ID, d *cretov1.A
 		Rules:     cmdenv.Map(d.GetRules(), func(r *cretov1.PolicyRule) ruleView { return ruleView{r.GetId(), r.GetText()} }),
 		ReviewDue: d.GetReviewDue(), Stopped: d.GetStopped(), Voided: d.GetVoided(), ConsoleURL: d.GetConsoleUrl(),
 		Steps: stepsOf(d.GetApproval()), EarlyEscalations: cmdenv.Map(d.GetEarlyEscalations(), escalationOf),
+	}
+	for i, text := range approvalapi.CauseSentences(d) {
+		c := d.GetCauses()[i]
+		v.Causes = append(v.Causes, causeView{c.GetRole(), c.GetPerson(), c.GetBarred(), text})
 	}
 	if suggested := []byte(d.GetSuggestedParameters()); json.Valid(suggested) {
 		v.Suggested = suggested

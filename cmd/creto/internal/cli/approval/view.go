@@ -241,6 +241,9 @@ func approvalText(v approvalView, label labeler) string {
 	if len(v.Delegation) > 1 {
 		line("acts for", "%s", strings.Join(cmdenv.Map(v.Delegation[:len(v.Delegation)-1], person), " > "))
 	}
+	for _, c := range v.Causes {
+		line("caused by", "%s", display.Line(c.Text))
+	}
 	line("delegation", "%s", v.Link)
 	line("account", "%s", label.withName(names.Account, v.Account))
 	for _, r := range v.Reserves {

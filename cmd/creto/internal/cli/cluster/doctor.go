@@ -187,6 +187,7 @@ func checkTenant(parent context.Context, env *cmdenv.Env, report *doctor.Report,
 		report.CheckPublishing(doctor.SurveyPublishing(ctx, cl, env.Settings.Tenant))
 		report.CheckSupervision(doctor.SurveySupervision(ctx, cl, env.Settings.Tenant))
 		report.CheckOverlaps(doctor.SurveyOverlaps(ctx, cl, env.Settings.Tenant))
+		report.CheckStarters(doctor.SurveyWorkloads(ctx, cl, env.Settings.Tenant))
 		report.CheckSpenders(doctor.SurveySpenders(ctx, cl, env.Settings.Tenant))
 		report.CheckNotifications(doctor.SurveyNotifications(ctx, cl, env.Settings.Tenant))
 		report.CheckRestore(doctor.SurveyRestore(ctx, cl, env.Settings.Tenant))

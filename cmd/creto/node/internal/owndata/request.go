@@ -85,7 +85,29 @@ func Allows(method string) bool {
 
 // Authorize implements [Viewer].
 func (o Owner) Authorize(s State, method string, req any) (bool, error) {
+	if rules[method] != nil && !slices.Contains(afterLogin, method) && o.loginEnded(s) {
+		return false, nil
+	}
 	return authorize(rules, o, o.ID, s, method, req)
+}
+
+// afterLogin has the methods with which a client finds out that its login has ended, and why.
+var afterLogin = []string{
+	cretov1.IdentityService_GetIdentity_FullMethodName, cretov1.IdentityService_GetChain_FullMethodName,
+	cretov1.IdentityService_GetAuthority_FullMethodName, cretov1.NameService_GetNames_FullMethodName,
+	cretov1.BudgetService_GetBudget_FullMethodName,
+}
+
+// loginEnded reports whether the token is that of a person who has lost their access. Any other agent
+// keeps its reads after a revocation, because it must settle its leases.
+func (o Owner) loginEnded(s State) bool {
+	identities := ledger.RegistryView(s.View)
+	link, err := registry.ResolveLink(identities, o.Link, s.NextIndex())
+	if err != nil || !link.Link.Origin.SignIn() {
+		return false
+	}
+	_, err = registry.ResolveChain(identities, o.Link, s.NextIndex())
+	return err != nil
 }
 
 // narrow sets an empty filter field to id and reports whether the field now selects id.

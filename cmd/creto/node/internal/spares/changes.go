@@ -23,7 +23,7 @@ const maxEvents = 20_000
 // spares, which only costs a commit.
 var harmless = []string{
 	"inference.", "usage", "usage.", "quota.reserve", "quota.settle", "quota.close", "approval.", "message.", "outbox.",
-	"budget.request", "token.create", "workload.exchange",
+	"budget.request", "token.create", "workload.exchange", access.Job,
 	access.Profile, access.SCIMGroup, access.RoleToken, access.AcceptAgent, access.Connect, access.RotateTokens, access.Disconnect,
 	"approver.session", "approver.signout", "approver.away", "approver.invite", "approver.enroll", "approver.passkey.revoke",
 	"sandbox.sample", "sandbox.usage",
