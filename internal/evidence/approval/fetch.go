@@ -60,6 +60,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, re
 	for _, index := range slices.Sorted(maps.Keys(f.records)) {
 		e.Entries = append(e.Entries, f.records[index].Entry)
 		e.ProviderData = e.ProviderData || f.records[index].hasProviderData()
+		e.Level7 = e.Level7 || f.records[index].needsLevel7(f.records[request])
 	}
 	return e.Encode()
 }
@@ -90,6 +91,16 @@ func (f *fetcher) addRequest(ctx context.Context, d *cretov1.ApprovalDetail) err
 			if b.GetApprover() == vote.GetApprover() {
 				indexes = append(indexes, b.GetGroupIndex(), b.GetAwayIndex())
 			}
+		}
+	}
+	for _, c := range d.GetCauses() {
+		if c.GetRole() == kind.CauseStarter {
+			indexes = append(indexes, c.GetIndex())
+		}
+	}
+	if len(d.GetCauses()) > 0 {
+		if _, err := f.find(ctx, d.GetApproval(), id, kind.Causes, func(any) bool { return true }); err != nil {
+			return err
 		}
 	}
 	for _, c := range d.GetComments() {
@@ -136,8 +147,9 @@ func (f *fetcher) addOutcome(ctx context.Context, d *cretov1.ApprovalDetail) err
 	if name, ok := endings[state]; ok {
 		kinds = append(kinds, name)
 	}
-	if closed := []kind.State{kind.StateExecuted, kind.StateFailed, kind.StateCancelled}; f.records[f.request].Kind == kind.BudgetRequest && slices.Contains(closed, state) {
-		// A person with a key can also cancel it with an event.
+	raised := f.records[f.request].Kind == kind.BudgetRequest && (state == kind.StateExecuted || state == kind.StateFailed)
+	if raised || state == kind.StateCancelled {
+		// The ledger closes a request when its account moves. An event can also cancel it.
 		if _, err := f.find(ctx, a, f.request, kind.Closed, func(any) bool { return true }); err == nil {
 			kinds = slices.DeleteFunc(kinds, func(name string) bool { return name == kind.Cancel })
 		} else if state != kind.StateCancelled {

@@ -47,6 +47,9 @@ type Evidence struct {
 	// ProviderData is set if a name comes with other data from the identity provider. Like Owner, it
 	// makes earlier verifiers report a newer format.
 	ProviderData bool `cbor:"8,keyasint,omitzero"`
+	// Level7 is set if the file lists the request's causes, or a move to another team cancelled it. It
+	// too makes earlier verifiers report a newer format.
+	Level7 bool `cbor:"9,keyasint,omitzero"`
 }
 
 // Chain lists whom a chain of the policy asks in each step, as fixed when the request opened.

@@ -20,6 +20,13 @@ func (r *record) checkKnown() error {
 	if b, ok := r.body.(*kind.Resolution); ok {
 		return checkState(b.State)
 	}
+	if b, ok := r.body.(*kind.CausesBody); ok {
+		for _, c := range b.Causes {
+			if kind.CausePhrase(c.Role) == "" {
+				return fmt.Errorf("the role %q is unknown", c.Role)
+			}
+		}
+	}
 	if len(r.Detail) == 0 {
 		return nil
 	}

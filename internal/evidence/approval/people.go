@@ -197,6 +197,9 @@ func (v *verifier) checkEligibility() (string, error) {
 		if one.human != v.owner && slices.Contains(v.request.chain, one.human) || !v.identities[one.human].human {
 			return "", fmt.Errorf("the voter of %s is in the requester's delegation chain or is not a human", one.record)
 		}
+		if v.barredAsCause(one) {
+			return "", fmt.Errorf("the voter of %s caused the request", one.record)
+		}
 		emergency := one.choice == kind.BreakGlass
 		for _, c := range v.chains {
 			var bases []Basis

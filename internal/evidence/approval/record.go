@@ -98,6 +98,10 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return kind.DecodeGrant(raw)
 	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown, kind.Closed:
 		return kind.DecodeResolution(raw)
+	case kind.Causes:
+		return unmarshal[kind.CausesBody](raw)
+	case access.Job:
+		return unmarshal[access.JobBody](raw)
 	case ledgerbody.KindSent:
 		return unmarshal[ledgerbody.SentBody](raw)
 	case ledgerbody.KindTenantRestored:
@@ -142,6 +146,8 @@ func isAbout(body any, request uint64) bool {
 	case *kind.Grant:
 		return b.Request == request
 	case *kind.Resolution:
+		return b.Request == request
+	case *kind.CausesBody:
 		return b.Request == request
 	}
 	return false
@@ -211,6 +217,12 @@ func (r *record) identities() []nhi.ID {
 		}
 	case *kind.BudgetRequestBody:
 		return r.chain
+	case *kind.CausesBody:
+		var people []nhi.ID
+		for _, c := range b.Causes {
+			people = append(people, c.Human)
+		}
+		return slices.DeleteFunc(people, nhi.ID.IsZero)
 	case *kind.AwayBody:
 		return []nhi.ID{actor, b.Human}
 	case *kind.JoinBody:
@@ -237,6 +249,8 @@ func (r *record) texts() (digests []nhi.Digest) {
 		digests = []nhi.Digest{b.Text}
 	case *kind.ReviewBody:
 		digests = []nhi.Digest{b.Note}
+	case *access.JobBody:
+		digests = []nhi.Digest{b.Claims}
 	}
 	return slices.DeleteFunc(digests, func(d nhi.Digest) bool { return d == nhi.Digest{} })
 }

@@ -42,6 +42,7 @@ type Summary struct {
 	Delegation []Identity   `json:"delegation"`           // from the root to the agent
 	Root       *verify.Root `json:"root,omitempty"`       // how the first of Delegation was authenticated
 	WithToken  bool         `json:"with_token,omitempty"` // a node signed the request for the agent
+	Causes     []Cause      `json:"causes,omitempty"`
 	Reason     *Text        `json:"unverified_reason,omitempty"`
 	Memory     *Text        `json:"unverified_memory,omitempty"`
 
@@ -201,7 +202,7 @@ type Standing struct {
 	Ends      string          `json:"ends"`
 	// Always marks an owner's confirmation in advance, which has no resource, uses or end.
 	Always  bool   `json:"always,omitempty"`
-	Command string `json:"command,omitempty"`
+	Command string `json:"command,omitempty"` // or "addendum:" and the digest of an erasable one
 }
 
 // Basis is one reason for which a chain asked a voter. Without a group, the chain names the voter

@@ -35,7 +35,7 @@ func (l *lines) addAction(a *Action) {
 
 // Headline says who decided which action, and whether it ran.
 func (s *Summary) Headline() string {
-	text := s.decisionText()
+	text := s.decisionText() + s.causesText()
 	if n := len(s.Restores); n > 0 {
 		text += " The cluster was restored to " + s.Restores[n-1].Cutoff + " while the request was open."
 	}
@@ -166,6 +166,9 @@ func (s *Summary) Lines() []string {
 	}
 	if s.Root != nil {
 		l.add("root", "%s", s.Root)
+	}
+	for _, c := range s.Causes {
+		l.add("caused by", "%s", c)
 	}
 	if s.Reason != nil {
 		l.add("reason", "(unverified) %s", s.Reason)
@@ -411,7 +414,9 @@ func (t *Text) String() string {
 }
 
 func (g *Standing) String() string {
-	switch {
+	switch _, erasable := (&kind.StandingBody{Command: g.Command}).CommandDigest(); {
+	case erasable:
+		return "a command of " + g.Operation + " that is not in this file, always, for the owner's agents"
 	case g.Command != "":
 		return fmt.Sprintf("%q in %s, always, for the owner's agents", g.Command, g.Operation)
 	case g.Always:

@@ -8,8 +8,10 @@ import (
 	"maps"
 	"slices"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/evidence/container"
 	"github.com/creto-systems/creto/internal/evidence/ledgerbody"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -27,6 +29,7 @@ const (
 	StepRequest     = "request"
 	StepArguments   = "arguments" // only for an erasable action
 	StepProposal    = "proposal"  // only if the file has a model call
+	StepCauses      = "causes"    // only if the file has leaves of feature level 7
 	StepPasskeys    = "passkeys"
 	StepVotes       = "votes"
 	StepEligibility = "eligibility"
@@ -69,6 +72,9 @@ func (v *verifier) remainingSteps() (steps []container.Step) {
 	}
 	if len(v.file.Proposal) > 0 {
 		add(StepProposal, v.checkProposal)
+	}
+	if v.file.Level7 || slices.ContainsFunc(v.records, func(r *record) bool { return r.Kind == kind.Causes }) {
+		add(StepCauses, v.checkCauses)
 	}
 	add(StepPasskeys, v.checkPasskeys)
 	if v.summary.Allowed {
@@ -192,7 +198,7 @@ func (v *verifier) checkProofs() (string, error) {
 func (v *verifier) addKeys(r *record, keys []verify.KeyUse) {
 	_, assurance := r.actor()
 	byNode := r.Assurance == verify.AssuranceGateway || r.Kind == kind.Enroll || r.Kind == kind.BudgetRequest || r.Kind == ledgerbody.KindSent || r.fromProvider() ||
-		assurance != 0 && assurance != kind.AssuranceKey
+		r.Kind == access.Job || assurance != 0 && assurance != kind.AssuranceKey
 	for _, k := range keys {
 		if k.Time = ""; k.Role == "agent" && byNode {
 			k.Role, k.Name = "node", ""
@@ -338,6 +344,12 @@ func (v *verifier) conclude() {
 	}
 	if v.file.AnyMember && s.Team == nil {
 		doesNotProve("that members whom the request does not list could vote: the file says so, but no digest covers that")
+	}
+	if r.FeatureLevel >= level.Causes && len(s.Causes) == 0 && !s.Allowed && s.Owner == nil && s.BudgetRequest == "" {
+		doesNotProve("that no voter suggested the action, started its job or created its agent: the ledger bars them, but a file can omit its list of them")
+	}
+	if slices.ContainsFunc(s.Causes, func(c Cause) bool { return c.Job != nil }) {
+		doesNotProve("who started the CI job: a node matched the name in the job's JWT to a person")
 	}
 	if s.Owner != nil {
 		doesNotProve("that a second person approved: the policy left the action to the agent's owner")

@@ -7,7 +7,7 @@ import json
 from decimal import Decimal
 from typing import Any
 
-from . import approval_outcome, approval_texts, approval_votes, bodies
+from . import approval_causes, approval_outcome, approval_texts, approval_votes, bodies
 from .approval_request import OWN_KEY, Request
 from .approval_votes import Vote
 from .asked import Asked
@@ -22,8 +22,9 @@ MAGIC = b"creto-approval/v1\n"
 MAX_FILE = 64 << 20
 _MAX_ENTRIES = 2048
 _ANY_MEMBER_LEVEL = 6
+_CAUSES_LEVEL = 7
 _PROVIDER_KINDS = ("approver.session", "access.person", "access.agent", "access.scim_user", "access.scim_member")
-_NODE_KINDS = (*_PROVIDER_KINDS, "approver.enroll", "budget.request", "outbox.sent")
+_NODE_KINDS = (*_PROVIDER_KINDS, "approver.enroll", "budget.request", "outbox.sent", "workload.job")
 _CHOICES = dict(enumerate(("approve", "deny", "abstain", "edit", "respond", "break_glass", "withdraw"), 1))
 _ASSURANCES = dict(enumerate(("webhook", "email", "slack", "session", "passkey", "key"), 1))
 _DECIDERS = {
@@ -68,6 +69,10 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked, *, any_member
     if file.proposal:
         with step("proposal", "the gateway recorded a model call that proposed the action"):
             call = request.check_proposal(evidence)
+    causes: list[dict[str, Any]] = []
+    if file.level7 or request.of("system.approval.causes"):
+        with step("causes", "the file has the ledger's list of who else caused the request, if it says so"):
+            causes = approval_causes.check_causes(request)
     with step("passkeys", "every assertion verifies against its enrollment"):
         approval_votes.check_passkeys(request)
     try:
@@ -88,8 +93,22 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked, *, any_member
             err.failure_class = INCOMPLETE
         raise
     _summarize(report, request, votes, outcome, decided_by, gone, call)
+    _summarize_causes(evidence, request, causes)
     _label_keys(request)
     evidence.conclude(request.entry, entries[-1])
+
+
+def _summarize_causes(evidence: Evidence, request: Request, causes: list[dict[str, Any]]) -> None:
+    report = evidence.report
+    if causes:
+        report.summary["causes"] = causes
+    elif evidence.level >= _CAUSES_LEVEL and not (request.allowed or request.owner or request.budget):
+        report.not_proved.append("that no voter suggested the action, started its job or created its agent: a file can omit the ledger's list of them")
+    for cause in causes:
+        name = _name(cause["person"]) if "person" in cause else ""
+        report.facts.append(("caused by", approval_causes.describe(cause, name)))
+    if request.of("workload.job"):
+        report.not_proved.append("who started the CI job: a node matched the name in the job's JWT to a person")
 
 
 def _label_keys(request: Request) -> None:

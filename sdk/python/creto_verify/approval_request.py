@@ -63,6 +63,7 @@ class Request:
         self.chains: list[Record] = []  # as published, each with `asked`: the humans of each step
         # A chain also has `admitted`: by a vote's index, the first step that asks one of the voter's groups.
         self.owner = b""  # set if the request is left to the owner
+        self.barred: list[bytes] = []  # who caused the request, and so cannot decide it
         self.policy_digest = bytes(32)
         self.people: dict[bytes, dict[str, Any]] = {}
 
@@ -99,6 +100,7 @@ class Request:
     def actors(self) -> list[bytes]:
         """Return every identity whose registration the file must have."""
         found = [*self.delegation, *(e.author for e in self.of("policy.publish", "team.set", *(f"approval.{act}" for act in _ACTS)))]
+        found += [cause.human for e in self.of("system.approval.causes") for cause in e.body.causes if cause.human]
         found += [who for e in self.of("approver.away") for who in (e.author, e.body.human)]
         return found + [who for e in self.of("identity.join") for who in (e.author, e.body.human, e.body.other)]
 

@@ -74,8 +74,9 @@ def _explain(request: Request, entry: Entry, *, with_request: bool = False) -> s
 
 def check_texts(request: Request) -> None:
     """Step texts, for the addenda that are missing."""
-    for e in request.of("approval.request", "budget.request", "approval.vote", "approval.decide", "approval.comment", "approval.review"):
-        for name in ("reason", "memory", "text"):
+    kinds = ("approval.request", "budget.request", "approval.vote", "approval.decide", "approval.comment", "approval.review", "workload.job")
+    for e in request.of(*kinds):
+        for name in ("reason", "memory", "text", "claims"):
             if (digest := getattr(e.body, name, b"")) and digest not in e.texts:
                 covered = e.kind in ("approval.request", "approval.comment") or (e.kind == "approval.decide" and e.body.arguments)
                 require(_explain(request, e, with_request=bool(covered)), f"a text of {e} is missing, and no erasure covers it")

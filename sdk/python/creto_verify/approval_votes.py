@@ -142,7 +142,7 @@ def check_eligibility(request: Request, votes: list[Vote]) -> None:
         e, who = vote.entry, vote.entry.author
         if vote.choice == WITHDRAW:
             continue
-        allowed = who == request.owner if request.owner else who not in request.delegation
+        allowed = who == request.owner if request.owner else who not in request.delegation + request.barred
         require(allowed and request.people[who]["type"] == "human", f"the voter of {e} is not a human who may decide for this requester")
         if request.file.any_member and vote.choice != BREAK_GLASS:
             _admit(request, e)

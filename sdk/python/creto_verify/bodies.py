@@ -38,7 +38,7 @@ LAYOUTS = {
     "system.inference.resolved": _SETTLEMENT,
     "item": "1 quantities:{uint} 2 dimensions:{text} 3? cost:uint",
     "approval file": """1 request:uint 2 chains:[asked] 3? rules:[text] 4 entries:[entry]
-        5? proposal:bytes 6? owner:id 7? any_member:bool 8? provider_data:bool""",
+        5? proposal:bytes 6? owner:id 7? any_member:bool 8? provider_data:bool 9? level7:bool""",
     "asked": "1 name:text 2 steps:[[id]]",
     "entry": "1 proof:bytes 2? payload:bytes 3? detail:bytes 4? addenda:[addendum]",
     "addendum": "1 salt:id 2 data:bytes",
@@ -82,6 +82,9 @@ LAYOUTS = {
         5 link:digest 6 epoch:uint 7 policy:digest 8 not_before:int 9 not_after:int 10 uses:uint
         11 request_digest:digest 12 votes:[uint] 13? break_glass:bool""",
     **{f"system.approval.{name}": _RESOLUTION for name in ("denied", "escalated", "expired", "lapsed", "unknown", "closed")},
+    "system.approval.causes": "1 request:uint 2 causes:[cause]",
+    "cause": "1 role:role 2? human:id 3 index:uint 4? barred:bool",
+    "workload.job": "1 name:text 2 agent:id 3 token:digest 4 claims:digest 5? starters:[id]",
     "approver.set": "1 human:id 2? groups:[text] 3? contact:digest 4? slack:digest",
     "approver.invite": "1 human:id 2 secret:digest 3 duration:int",
     "approver.enroll": "1 human:id 2? invitation:bytes 3? passkey:passkey 4? subject:digest 20? actor:actor",
@@ -116,6 +119,7 @@ ENUMS: dict[str, Sequence[Any]] = {
     "data_class": range(1, 5),
     "identity_type": range(1, 7),
     "outcome": (1, 2),
+    "role": ("suggestion", "starter", "agent", "delegation", "token", "binding"),
     "state": range(12),
     "supervision": ("off", "record", "enforce"),
     "vote": range(1, 4),
