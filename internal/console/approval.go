@@ -96,6 +96,9 @@ func (p *approvalPage) Confirmation() string {
 	return "The agent's owner confirmed this in the console."
 }
 
+// CauseSentences says who else had a part in the request.
+func (p *approvalPage) CauseSentences() []string { return approvalapi.CauseSentences(p.Detail) }
+
 // RuleText returns a rule with colors.
 func (p *approvalPage) RuleText(text string) template.HTML { return display.Code(text, display.Cedar) }
 

@@ -49,7 +49,7 @@ func (c *Console) readTrends(state *approvalapi.State, account nhi.ID) (trends [
 		b := budgetTrend{Counter: counter, Unit: budgets.UnitOf(state.View, counter.Meter), Name: "the organization", Until: budgetrequest.Until(&counter, now)}
 		since := b.Start
 		if a, ok := meter.LookupAccount(state.View, b.Account); ok && b.Account != state.Tenant().ID {
-			b.Name = cmp.Or(state.PersonalAt(a.Created).Name, "an account without a name")
+			b.Name = cmp.Or(state.AccountName(a), "an account without a name")
 			if created, ok := state.Leaf(a.Created); ok {
 				since = max(since, created.Time)
 			}

@@ -62,14 +62,15 @@ func optionsOf(v ledger.View, a *oversight.Approval, s *session) (o options) {
 	o.Withdraw = approves && (pending || a.State == kind.StateApproved) && allowed(least)
 
 	inChain := registry.SamePerson(ledger.RegistryView(v), s.Human, a.Members...)
-	listed, strictest := pending && !inChain, kind.AssurancePasskey
+	caused := a.BarredBecause(v, s.Human)
+	listed, strictest := pending && !inChain && caused == "", kind.AssurancePasskey
 	for _, c := range a.Chains {
 		listed, strictest = listed && kind.HasID(c.BreakGlass, s.Human), max(strictest, c.Minimum())
 	}
 	unreviewed := listed && approver.Unreviewed(v, s.Human) != 0
 	o.BreakGlass = listed && !unreviewed && allowed(strictest)
 
-	ownReview := registry.SamePerson(ledger.RegistryView(v), s.Human, a.BreakGlass) || inChain && !a.BreakGlass.IsZero()
+	ownReview := registry.SamePerson(ledger.RegistryView(v), s.Human, a.BreakGlass) || (inChain || caused != "") && !a.BreakGlass.IsZero()
 	o.Review = a.ReviewDue && !ownReview && (member || least != 0 || s.IsAdmin())
 
 	switch {
@@ -82,6 +83,8 @@ func optionsOf(v ledger.View, a *oversight.Approval, s *session) (o options) {
 		o.Why = "This is your request, so another person must decide."
 	case inChain:
 		o.Why = "The agent acts on your behalf, so another person must decide."
+	case caused != "":
+		o.Why = "You " + caused + ", so another person must decide."
 	case own != nil:
 		o.Why = "You have voted. The request is waiting for other approvers."
 	case unreviewed:

@@ -43,7 +43,7 @@ func newTeam() *team { return &team{Rules: new(access.RulesBody)} }
 
 func storedAccountName(state *approvalapi.State, id nhi.ID) string {
 	a, _ := meter.LookupAccount(state.View, id)
-	return cmp.Or(state.PersonalAt(a.Created).Name, id.String())
+	return cmp.Or(state.AccountName(a), id.String())
 }
 
 // listTeams returns the open teams that the person can see, by name. A manager's session cannot read

@@ -37,6 +37,7 @@ type teamForm struct {
 	Group, Budget, MemberBudget, Managers  string
 	Supervision, ApproverGroups, Approvers string   // only for a tenant admin; the groups are lines
 	OwnLogin                               bool     // only for a tenant admin
+	Models, MCPServers                     string   // only for a tenant admin; see teamplan.List
 	Currencies                             []string // of the price books; the first is the default
 }
 
@@ -188,6 +189,7 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		Supervision: cmp.Or(field("supervision"), old.Supervision), Approvers: field("approvers"),
 		ApproverGroups: strings.Join(splitLines(field("approver_groups")), "\n"), Currencies: old.Currencies,
 		OwnLogin: field("own_login") == "true" || field("own_login") == "" && old.OwnLogin,
+		Models:   postedList(r, teamplan.Models, old.Models), MCPServers: postedList(r, teamplan.MCPServers, old.MCPServers),
 	}
 	switch {
 	case r.PathValue("account") != "" && field("version") != old.Version():

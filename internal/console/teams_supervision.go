@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -43,6 +44,8 @@ func (c *Console) readSupervision(r *request, t *team) (s teamSupervision, err e
 // fill sets the form's fields. Approvers stay empty while they are the team's own groups.
 func (s teamSupervision) fill(f *teamForm, account nhi.ID) {
 	f.Supervision = s.record.Supervision
+	f.Models = s.List(teamplan.Models, account).String()
+	f.MCPServers = s.List(teamplan.MCPServers, account).String()
 	byDefault := teamplan.NewRecord(f.Supervision, nil, nil, s.OwnGroups(account)...)
 	byDefault.OwnLogin = s.record.OwnLogin
 	if !s.record.Equal(byDefault) {
@@ -68,20 +71,36 @@ func splitLines(text string) (lines []string) {
 	return lines
 }
 
-// planSupervision adds the team's record, and the publication of the shared rules if the team needs it.
+// postedList returns a list of the form. A request without the field leaves the list as it is.
+func postedList(r *request, l *teamplan.Limit, old string) string {
+	if !r.PostForm.Has(l.Key) {
+		return old
+	}
+	return teamplan.ParseList(r.PostForm.Get(l.Key)).String()
+}
+
+// planSupervision adds the team's record, and the publication of its lists and of the shared rules if
+// the team needs it.
 func (c *Console) planSupervision(r *request, p *proposal, t *team, s teamSupervision, old, next teamForm) error {
+	listsChanged := next.Models != old.Models || next.MCPServers != old.MCPServers
 	changed := next.Supervision != old.Supervision || next.ApproverGroups != old.ApproverGroups || next.Approvers != old.Approvers ||
-		next.OwnLogin != s.record.OwnLogin
+		next.OwnLogin != s.record.OwnLogin || listsChanged
 	if s.active < level.Teams {
 		// The sign-in rule alone can express only off and record.
 		enforces := next.Supervision == callerteam.Enforce || old.Supervision == callerteam.Enforce
-		if changed && (enforces || next.OwnLogin || next.ApproverGroups+next.Approvers != "") {
+		if changed && (enforces || listsChanged || next.OwnLogin || next.ApproverGroups+next.Approvers != "") {
 			return needsLevel(level.Teams)
 		}
 		return nil
 	}
 	want, err := c.wantedRecord(r, t, s, old, next)
 	if err != nil {
+		return err
+	}
+	if err := errors.Join(
+		s.PlanList(teamplan.Models, t.Account, t.Name, teamplan.ParseList(next.Models)),
+		s.PlanList(teamplan.MCPServers, t.Account, t.Name, teamplan.ParseList(next.MCPServers)),
+	); err != nil {
 		return err
 	}
 	events, kept, err := planRecordEvents(r, s, t.Account, want)
@@ -95,7 +114,7 @@ func (c *Console) planSupervision(r *request, p *proposal, t *team, s teamSuperv
 	if why := current.Obstacle(); why != "" {
 		_, stored := s.Stored(t.Account)
 		if changed || stored && !want.Equal(s.record) {
-			return failure(http.StatusForbidden, "Only a person who can publish the policy can change a team's supervision or approvers: %s.", why)
+			return failure(http.StatusForbidden, "Only a person who can publish the policy can change a team's supervision or approvers, or its models or MCP servers: %s.", why)
 		}
 		return nil // the other settings need no record
 	}

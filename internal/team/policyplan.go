@@ -21,21 +21,37 @@ type PolicyPlan struct {
 	Kept  []string // what happens to the company's edits
 }
 
-// PlanPolicy plans the one publication that teams need: when the first team enforces, or the policy
-// still has copies for each team. Call it after PlanRecord, and submit its steps after the records.
+// FileRules are the parts of the set-up file from which rules follow.
+type FileRules struct {
+	Templates []SandboxAccess
+	// SecondPerson has the MCP servers whose calls need a second person.
+	SecondPerson []string
+}
+
+// PlanPolicy plans the one publication that teams need: when the first team enforces, a list changes,
+// or the policy still has copies for each team. Call it after PlanRecord and PlanList, and submit its
+// steps after the records.
 func (t *Tenant) PlanPolicy(ctx context.Context) (*PolicyPlan, error) {
 	if isShared(t.policy) {
-		return new(PolicyPlan), nil
+		return t.planPublication(ctx, new(*t.policy), new(sharing))
 	}
-	return t.PlanSetupPolicy(ctx, nil)
+	return t.PlanSetupPolicy(ctx, FileRules{})
 }
 
 // PlanSetupPolicy is PlanPolicy for setup. It also updates unedited shared rules, and replaces the
-// rules of the sandbox templates.
-func (t *Tenant) PlanSetupPolicy(ctx context.Context, templates []SandboxAccess) (*PolicyPlan, error) {
-	next, shared, err := t.nextPolicy(templates)
+// rules that follow from the file.
+func (t *Tenant) PlanSetupPolicy(ctx context.Context, file FileRules) (*PolicyPlan, error) {
+	next, shared, err := t.nextPolicy(file)
 	if err != nil {
 		return nil, fmt.Errorf("add the teams' rules to the policy: %w", err)
+	}
+	return t.planPublication(ctx, next, shared)
+}
+
+func (t *Tenant) planPublication(ctx context.Context, next *policy.Source, shared *sharing) (*PolicyPlan, error) {
+	if len(t.listChanges) > 0 {
+		next.Hard = t.withLists(next.Hard)
+		shared.lists = t.listChanges
 	}
 	plan := &PolicyPlan{Kept: shared.kept}
 	if next.Hard == t.policy.Hard && next.Soft == t.policy.Soft && !shared.addedChain {
@@ -70,14 +86,16 @@ func (t *Tenant) PlanSetupPolicy(ctx context.Context, templates []SandboxAccess)
 	return plan, nil
 }
 
-func (t *Tenant) nextPolicy(templates []SandboxAccess) (next *policy.Source, s *sharing, err error) {
+func (t *Tenant) nextPolicy(file FileRules) (next *policy.Source, s *sharing, err error) {
+	templates := file.Templates
 	next, s = new(*t.policy), new(sharing)
-	if !isShared(next) && (len(t.copied)+len(templates) > 0 || t.anyEnforces()) {
+	if !isShared(next) && (len(t.copied)+len(templates)+len(file.SecondPerson) > 0 || t.anyEnforces()) {
 		if next, s, err = share(next, t.copied); err != nil {
 			return nil, nil, err
 		}
 	}
 	hard, soft := sandboxRules(templates)
+	soft = append(soft, serverRules(file.SecondPerson)...)
 	next.Hard = s.replaceGenerated(next.Hard, hard)
 	next.Soft = s.replaceGenerated(s.adaptToRuns(next.Soft, len(templates) > 0), soft)
 	if s.addedChain || len(s.added)+len(s.written) == 0 {
@@ -117,6 +135,7 @@ func (s *sharing) describe(voided []string) string {
 	if s.addedChain {
 		title, parts = "publish the policy for all teams that enforce: ", []string{"add the chain " + Chain}
 	}
+	parts = append(parts, s.lists...)
 	list := func(format string, ids []string) {
 		if len(ids) > 0 {
 			parts = append(parts, fmt.Sprintf(format, strings.Join(ids, ", ")))

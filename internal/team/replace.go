@@ -23,8 +23,8 @@ type Replacement struct {
 	Changed []string
 }
 
-// Replace plans the publication of files. Unless prune is set, it keeps the rules that the Models page
-// wrote, and those that the next run of setup would add again.
+// Replace plans the publication of files. Unless prune is set, it keeps the rules of the Models page
+// and of the teams' lists, and those that the next run of setup would add again.
 func Replace(ctx context.Context, c policy.Cluster, published, files *policy.Source, prune bool) (*Replacement, error) {
 	var enforcing bool
 	if !prune && isShared(published) && !isShared(files) {
@@ -79,13 +79,21 @@ func (r *Replacement) keepRules(published *policy.Source, enforcing bool) (keptS
 	hard, soft := splitRules(published.Hard), splitRules(published.Soft)
 	hasSandboxes := slices.ContainsFunc(hard, isGenerated)
 	// Files that have some of the shared rules are the company's edit of them.
-	needsShared := (enforcing || hasSandboxes) && isShared(published) && !isShared(r.Source)
+	needsShared := (enforcing || hasSandboxes || slices.ContainsFunc(soft, isGenerated)) && isShared(published) && !isShared(r.Source)
+	// An older export can have a list that a team has since lost, under another ID.
+	r.Source.Hard = slices.DeleteFunc(splitRules(r.Source.Hard), func(one rule) bool {
+		outdated := isListRule(one) && hard.index(one.id) < 0
+		if outdated {
+			r.Kept = append(r.Kept, "the removal of rule "+one.id)
+		}
+		return outdated
+	}).String()
 	files := splitRules(r.Source.Hard + "\n" + r.Source.Soft)
 	stays := func(one rule) bool {
 		switch i := files.index(one.id); {
 		case one.id == "":
 			return false
-		case isGenerated(one) || policy.IsModelRule(one.text): // its author overwrites edits, so an older export must not win
+		case isGenerated(one) || isListRule(one) || policy.IsModelRule(one.text): // its author overwrites edits, so an older export must not win
 			return i < 0 || files[i].formatted != one.formatted
 		case i >= 0:
 			return false
@@ -109,7 +117,9 @@ func (r *Replacement) keepRules(published *policy.Source, enforcing bool) (keptS
 // publishersRule is the starter's only hard rule that forbids.
 const publishersRule = "only-tenant-admins-publish"
 
-func isGenerated(r rule) bool { return strings.HasPrefix(r.id, generatedPrefix) }
+func isGenerated(r rule) bool {
+	return strings.HasPrefix(r.id, generatedPrefix) || strings.HasPrefix(r.id, serverPrefix)
+}
 
 // with returns a file's rules with others, which replace those that have the same ID.
 func (list rules) with(others rules) rules {

@@ -13,10 +13,12 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-// Each rule that follows from the set-up file has this comment, and an ID with this prefix.
+// Each rule that follows from the set-up file has this comment, and an ID with one of these prefixes.
+// Release 0.6 deletes the rules with the first prefix that it does not know.
 const (
 	generatedHeader = "// creto setup writes this rule from its file, and overwrites edits.\n"
 	generatedPrefix = "setup-sandbox-"
+	serverPrefix    = "setup-mcp-"
 )
 
 // SandboxAccess says who can use a sandbox template, and what its sandboxes can reach.
@@ -176,7 +178,7 @@ func (s *sharing) replaceGenerated(text string, want rules) string {
 	list := splitRules(text)
 	for i, r := range list {
 		j := want.index(r.id)
-		if !strings.HasPrefix(r.id, generatedPrefix) || j >= 0 && want[j].formatted == r.formatted {
+		if !isGenerated(r) || j >= 0 && want[j].formatted == r.formatted {
 			continue
 		}
 		list[i] = rule{}

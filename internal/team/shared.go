@@ -30,6 +30,7 @@ type sharing struct {
 	exempted, written, dropped []string // IDs of rules that now skip runs, and of generated rules
 	addedChain                 bool
 	kept                       []string // sentences about the company's edits
+	lists                      []string // the changes of the teams' lists
 }
 
 // isShared reports whether a policy has had the shared rules added. From then on they are the
@@ -61,8 +62,11 @@ func share(published *policy.Source, copied []Copied) (*policy.Source, *sharing,
 		next.Soft += "\n"
 	}
 	next.Soft = strings.TrimLeft(next.Soft+added, "\n")
-	if hard, models := policy.SplitModelRules(published.Hard); hard == authz.DefaultHard {
-		next.Hard = base.Hard + models
+	// Rules about models and servers are settings, so the hard rules still count as unedited.
+	hard, models := policy.SplitModelRules(published.Hard)
+	lists := slices.DeleteFunc(splitRules(hard), func(r rule) bool { return !isListRule(r) })
+	if rest := slices.DeleteFunc(splitRules(hard), isListRule); strings.TrimSpace(rest.String()) == strings.TrimSpace(authz.DefaultHard) {
+		next.Hard = splitRules(base.Hard + models).with(lists).String()
 	}
 	var err error
 	next.Chains, err = s.shareChains(next.Soft)

@@ -50,6 +50,9 @@ type Tenant struct {
 	policy  *policy.Source
 	epoch   uint64
 	copied  []Copied // the teams for which the policy has copies of the rules
+
+	lists       map[*Limit]map[nhi.ID]string // as published, with the changes of PlanList
+	listChanges []string
 }
 
 // Read reads a tenant's teams, sign-in rules and policy.
@@ -65,6 +68,8 @@ func Read(ctx context.Context, c policy.Cluster) (*Tenant, error) {
 	if t.policy, t.epoch, err = c.Published(ctx); err != nil {
 		return nil, fmt.Errorf("read the policy: %w", err)
 	}
+	hard := splitRules(t.policy.Hard)
+	t.lists = map[*Limit]map[nhi.ID]string{Models: Models.read(hard), MCPServers: MCPServers.read(hard)}
 	t.copied = findCopied(splitRules(t.policy.Soft))
 	for i := range t.copied {
 		copied := &t.copied[i]

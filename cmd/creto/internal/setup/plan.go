@@ -57,6 +57,7 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		Warn:       func(line string) { once(s.Log, "warning: "+line) },
 		Kept:       report(finding{kind: kept}),
 		Incomplete: report(finding{kind: pending}),
+		Ask:        s.Offer,
 	})
 }
 

@@ -20,7 +20,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
-	"github.com/creto-systems/creto/internal/oversight/mcpgateway"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
 )
 
@@ -32,25 +31,25 @@ const (
 
 // File describes a cluster. docs/reference/setup.md lists its keys.
 type File struct {
-	URL        string                    `yaml:"url"` // an origin, without a trailing slash
-	Hosts      []string                  `yaml:"hosts"`
-	TLS        *TLS                      `yaml:"tls"`
-	SignIn     *SignIn                   `yaml:"sign_in"`
-	Mail       *Mail                     `yaml:"mail"`
-	Admins     []string                  `yaml:"admins"`
-	Prices     string                    `yaml:"prices"` // a file or a URL
-	Providers  []Provider                `yaml:"providers"`
-	MCPServers []mcpgateway.ServerConfig `yaml:"mcp_servers"`
-	Admission  string                    `yaml:"admission"` // Load sets the default
-	Teams      []Team                    `yaml:"teams"`
-	Sandboxes  Sandboxes                 `yaml:"sandboxes"`
-	Roles      map[string][]string       `yaml:"roles"`     // the groups of each reading role
-	Retention  map[string]string         `yaml:"retention"` // the period of each class
-	Archive    string                    `yaml:"archive"`
-	Backups    string                    `yaml:"backups"`
-	KeepLocal  time.Duration             `yaml:"keep_local"`
-	Drain      Drain                     `yaml:"drain"`
-	Node       datadir.Config            `yaml:"node"`
+	URL        string              `yaml:"url"` // an origin, without a trailing slash
+	Hosts      []string            `yaml:"hosts"`
+	TLS        *TLS                `yaml:"tls"`
+	SignIn     *SignIn             `yaml:"sign_in"`
+	Mail       *Mail               `yaml:"mail"`
+	Admins     []string            `yaml:"admins"`
+	Prices     string              `yaml:"prices"` // a file or a URL
+	Providers  []Provider          `yaml:"providers"`
+	MCPServers []MCPServer         `yaml:"mcp_servers"`
+	Admission  string              `yaml:"admission"` // Load sets the default
+	Teams      []Team              `yaml:"teams"`
+	Sandboxes  Sandboxes           `yaml:"sandboxes"`
+	Roles      map[string][]string `yaml:"roles"`     // the groups of each reading role
+	Retention  map[string]string   `yaml:"retention"` // the period of each class
+	Archive    string              `yaml:"archive"`
+	Backups    string              `yaml:"backups"`
+	KeepLocal  time.Duration       `yaml:"keep_local"`
+	Drain      Drain               `yaml:"drain"`
+	Node       datadir.Config      `yaml:"node"`
 
 	LabelRepositories bool `yaml:"label_repositories"`
 

@@ -14,6 +14,25 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/mcpgateway"
 )
 
+// MCPServer is a server of the MCP gateway, with the setting that the policy holds.
+type MCPServer struct {
+	mcpgateway.ServerConfig `yaml:",inline"`
+
+	Approval string `yaml:"approval"` // secondPerson, or empty to leave it to the policy
+}
+
+const secondPerson = "second_person"
+
+// SecondPersonServers returns the names of the servers whose calls need a second person.
+func (f *File) SecondPersonServers() (names []string) {
+	for _, s := range f.MCPServers {
+		if s.Approval == secondPerson {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
 // MCPConfig returns mcp.yaml, with only the keys that the description has.
 func (f *File) MCPConfig(include Include) ([]byte, error) {
 	var written struct {
@@ -24,6 +43,7 @@ func (f *File) MCPConfig(include Include) ([]byte, error) {
 	}
 	servers := slices.DeleteFunc(written.Servers, func(s map[string]any) bool { return s == nil })
 	for i, s := range f.MCPServers {
+		delete(servers[i], "approval")
 		prefix := "keys/mcp-" + s.Name
 		if s.KeyFile != "" {
 			servers[i]["key_file"] = include(prefix+".key", s.KeyFile)
@@ -49,6 +69,11 @@ func (f *File) validateMCP() error {
 	}
 	if f.Node.MCP.Enabled() {
 		return f.ErrorAt("node.mcp", "setup sets this from mcp_servers; remove it")
+	}
+	for i, s := range f.MCPServers {
+		if key := fmt.Sprintf("mcp_servers[%d].approval", i); s.Approval != "" && s.Approval != secondPerson || f.doc.IsEmpty(key) {
+			return f.ErrorAt(key, "write %s, or remove this key", secondPerson)
+		}
 	}
 	text, err := f.MCPConfig(func(_, source string) string { return source })
 	if err != nil {

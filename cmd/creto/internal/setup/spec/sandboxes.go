@@ -79,7 +79,7 @@ func (t Template) allowImage(sources *image.Sources) error {
 }
 
 // SandboxAccess returns what the policy must say about each template.
-func (f *File) SandboxAccess(tenant nhi.ID) (list []team.SandboxAccess, _ error) {
+func (f *File) SandboxAccess(accountOf func(team string) nhi.ID) (list []team.SandboxAccess, _ error) {
 	var errs []error
 	parse := func(key string, texts []string, parseOne func(string) (team.Destination, error)) (destinations []team.Destination) {
 		for i, text := range texts {
@@ -98,7 +98,7 @@ func (f *File) SandboxAccess(tenant nhi.ID) (list []team.SandboxAccess, _ error)
 		}
 		for _, user := range f.Teams {
 			if slices.Contains(user.Sandboxes, name) {
-				access.Teams = append(access.Teams, TeamAccount(tenant, user.Name))
+				access.Teams = append(access.Teams, accountOf(user.Name))
 			}
 		}
 		list = append(list, access)
@@ -108,7 +108,7 @@ func (f *File) SandboxAccess(tenant nhi.ID) (list []team.SandboxAccess, _ error)
 
 func (f *File) validateSandboxes() error {
 	s := &f.Sandboxes
-	_, err := f.SandboxAccess(nhi.ID{})
+	_, err := f.SandboxAccess(anyAccount)
 	errs := []error{
 		err, f.validateSandboxConfig(),
 		f.Require(len(s.Templates) <= kind.MaxTemplates, "sandboxes.templates", "list at most %d templates", kind.MaxTemplates),

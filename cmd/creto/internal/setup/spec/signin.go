@@ -52,11 +52,11 @@ func (f *File) SignInRules(active uint32) *SignInRules {
 	return all
 }
 
-// Body returns the rules as the ledger stores them.
-func (s *SignInRules) Body(tenant nhi.ID) (*access.RulesBody, error) {
+// Body returns the rules as the ledger stores them. accountOf finds a team by its name.
+func (s *SignInRules) Body(accountOf func(team string) nhi.ID) (*access.RulesBody, error) {
 	body := &access.RulesBody{InferenceURL: s.InferenceURL}
 	for _, r := range s.Rules {
-		edit := team.RuleEdit{Account: TeamAccount(tenant, r.Team), Group: r.Group, Supervised: r.Supervised, Scope: r.Scope, Alerts: r.Alerts}
+		edit := team.RuleEdit{Account: accountOf(r.Team), Group: r.Group, Supervised: r.Supervised, Scope: r.Scope, Alerts: r.Alerts}
 		if len(r.Budgets) > 0 {
 			budget, err := money.ParseBudget(r.Budgets[0])
 			if err != nil {

@@ -35,6 +35,18 @@ type Team struct {
 	Managers     []string   `yaml:"managers"`    // names or IDs
 	Sandboxes    []string   `yaml:"sandboxes"`   // templates
 	Workloads    []Workload `yaml:"workloads"`
+
+	Models      team.List `yaml:"models"`      // nil means all
+	MCPServers  team.List `yaml:"mcp_servers"` // nil means all
+	RenamedFrom string    `yaml:"renamed_from"`
+}
+
+// List returns what the team is limited to.
+func (t *Team) List(l *team.Limit) team.List {
+	if l == team.Models {
+		return t.Models
+	}
+	return t.MCPServers
 }
 
 // Approvers are those who decide the requests of a team's agents.
@@ -50,11 +62,15 @@ const (
 	SupervisionEnforce = callerteam.Enforce
 )
 
-// TeamAccount derives a team's account from its name, so that no run can create it twice.
+// TeamAccount derives the account of a new team from its name, so that no run can create it twice. A
+// team that was renamed has the account of its first name.
 func TeamAccount(tenant nhi.ID, name string) nhi.ID {
 	sum := sha256.Sum256(slices.Concat([]byte("creto/setup/team/v1"), tenant[:], []byte(name)))
 	return nhi.ID(sum[:])
 }
+
+// anyAccount stands for the teams' accounts in checks that do not ask the cluster.
+func anyAccount(name string) nhi.ID { return TeamAccount(nhi.ID{1}, name) }
 
 // OwnGroup returns the group that approves by default. Without sign-in, admins assign it by name.
 func (t *Team) OwnGroup() string { return cmp.Or(t.Group, t.Name) }
@@ -94,7 +110,9 @@ func (f *File) validateTeams() error {
 			f.Require(t.Group == "" || !slices.ContainsFunc(f.Teams[:i], func(o Team) bool { return o.Group == t.Group }), key+"group", "an earlier team has this group; use another"),
 			f.validateBudgets(key, t),
 			f.requireNoControl(key+"name", t.Name), f.requireNoControl(key+"group", t.Group),
-			f.validateNames(key+"managers", t.Managers), f.validateApprovers(key+"approvers", t.Approvers))
+			f.validateNames(key+"managers", t.Managers), f.validateApprovers(key+"approvers", t.Approvers), f.validateLists(key, t),
+			f.Require(t.RenamedFrom == "" || path.Base(t.RenamedFrom) != path.Base(t.Name), key+"renamed_from",
+				"write the team's earlier name; a team within another needs this key only if the part after the slash changes"))
 	}
 	return errors.Join(errs...)
 }
@@ -117,6 +135,22 @@ func (f *File) validateBudgets(key string, t *Team) error {
 		f.warnAt(key+"member_budget", "it applies to the people who sign in with the team's group, so it has no effect without sign_in")
 	}
 	return err
+}
+
+func (f *File) validateLists(key string, t *Team) error {
+	var errs []error
+	for _, l := range team.Limits {
+		invalid := l.Check(t.List(l))
+		errs = append(errs,
+			f.Require(invalid == nil, key+l.Key, "%v", invalid),
+			f.Require(!f.doc.IsEmpty(key+l.Key), key+l.Key, "list the team's %s, write [] for none, or remove this key to allow all", l.Noun))
+	}
+	for i, name := range t.MCPServers {
+		// With node.mcp, another file defines the servers.
+		defined := f.Node.MCP.Enabled() || slices.ContainsFunc(f.MCPServers, func(s MCPServer) bool { return s.Name == name })
+		errs = append(errs, f.Require(defined, fmt.Sprintf("%smcp_servers[%d]", key, i), "define this server in mcp_servers"))
+	}
+	return errors.Join(errs...)
 }
 
 func (f *File) validateApprovers(key string, a *Approvers) error {
@@ -163,7 +197,7 @@ func (p *preflight) checkTeams() {
 			}
 		}
 	}
-	if _, err := p.SignInRules(level.Supported).Body(nhi.ID{1}); err != nil {
+	if _, err := p.SignInRules(level.Supported).Body(anyAccount); err != nil {
 		p.problem("teams", "%v", err)
 	}
 }

@@ -18,7 +18,49 @@ type Workload struct {
 	Issuer  string            `yaml:"issuer"` // Load sets the default
 	Subject string            `yaml:"subject"`
 	Claims  map[string]string `yaml:"claims"`
+
+	Starter      string            `yaml:"starter"` // StarterRequired, StarterOptional, or empty for the default
+	StarterClaim string            `yaml:"starter_claim"`
+	Starters     map[string]string `yaml:"starters"` // a person's name or ID, by CI user
 }
+
+// Values of Workload.Starter.
+const (
+	StarterRequired = "required"
+	StarterOptional = "optional"
+)
+
+// StarterClaims returns the value of workload.StartersBody.Claims. If the file requires a starter, a
+// JWT without the usual claims has an unidentified one, instead of none.
+func (w Workload) StarterClaims() []string {
+	switch {
+	case w.StarterClaim != "":
+		return []string{w.StarterClaim}
+	case w.Starter == StarterRequired:
+		return workload.UserClaims
+	}
+	return nil
+}
+
+func (f *File) validateStarters(key string, w *Workload) error {
+	_, invalid := (&workload.StartersBody{Name: "any", Claims: w.StarterClaims()}).Encode()
+	valid := slices.Contains([]string{"", StarterRequired, StarterOptional}, w.Starter) && !f.doc.IsEmpty(key+".starter")
+	errs := []error{
+		f.Require(valid, key+".starter", "write required or optional"),
+		f.Require(invalid == nil, key+".starter_claim", "%v", invalid),
+		f.Require(len(w.Starters) <= workload.MaxMappedUsers, key+".starters", "map at most %d CI users", workload.MaxMappedUsers),
+	}
+	for _, user := range slices.Sorted(maps.Keys(w.Starters)) {
+		if user == "" || len(user) > maxCIUser || w.Starters[user] == "" {
+			errs = append(errs, f.ErrorAt(key+".starters", "give the CI user %.100q at most %d bytes, and a person's name or ID", user, maxCIUser))
+			break
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// maxCIUser keeps the largest map within one addendum.
+const maxCIUser = 100
 
 // Selector returns what a job's JWT must have.
 func (w Workload) Selector(audience string) workload.Selector {
@@ -50,7 +92,7 @@ func (f *File) validateWorkloads() error {
 			w.Issuer = cmp.Or(w.Issuer, workload.GitHubIssuer)
 			selector := w.Selector(f.URL)
 			err := cmp.Or(agents.CheckName(w.Name), selector.Review())
-			errs = append(errs, f.Require(err == nil, key, "%v", err),
+			errs = append(errs, f.Require(err == nil, key, "%v", err), f.validateStarters(key, w),
 				f.Require(!taken[w.Name], key+".name", "give each workload a different name"),
 				f.Require(w.Owner != "", key+".owner", "name the person who is responsible for this agent"))
 			taken[w.Name] = true

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
@@ -90,7 +89,7 @@ func (t *run) teamsOfSetup(ctx context.Context, rules *access.RulesBody) (map[nh
 	own := map[nhi.ID]bool{}
 	for _, id := range accounts {
 		entry, _ := directory.Get(id)
-		own[id] = spec.TeamAccount(t.id, entry.Name) == id
+		own[id] = t.teams.of(entry.Name) == id
 	}
 	return own, nil
 }

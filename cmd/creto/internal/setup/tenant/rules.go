@@ -18,6 +18,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
+const rulesItem = "sign-in rules"
+
 // ruleInState matches one rule in a state file of release 0.5 or earlier.
 var ruleInState = regexp.MustCompile(`; ([^=]*)=(.*?) \[([^\]]*)\] supervised=(true|false)( mcp)?`)
 
@@ -40,12 +42,12 @@ func lastRules(text string) (*spec.SignInRules, error) {
 	return s, nil
 }
 
-func lastRulesBody(text string, tenant nhi.ID) (*access.RulesBody, error) {
+func (t *run) lastRulesBody(text string) (*access.RulesBody, error) {
 	s, err := lastRules(text)
 	if err != nil {
 		return nil, err
 	}
-	return s.Body(tenant)
+	return s.Body(t.teams.of)
 }
 
 func sameOrder(a, b *access.RulesBody) bool {
@@ -77,23 +79,23 @@ func (t *run) planRules(ctx context.Context) (*planItem, error) {
 	}
 	// The state file never has this suffix, so reconcile stops until somebody copies it there.
 	var overlap string
-	item := &planItem{name: "sign-in rules", key: "teams", file: string(text), read: func(ctx context.Context) (string, error) {
+	item := &planItem{name: rulesItem, key: "teams", file: string(text), read: func(ctx context.Context) (string, error) {
 		_, digest, err := t.readRules(ctx)
 		return digest + overlap, err
 	}}
-	last, account := t.state.Applied[item.name], func(name string) nhi.ID { return spec.TeamAccount(t.id, name) }
+	last := t.state.Applied[item.name]
 	stored, digest, err := t.readRules(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the sign-in rules: %w", err)
 	}
-	file, err := rules.Body(t.id)
+	file, err := rules.Body(t.teams.of)
 	if err != nil {
 		return nil, err
 	}
 	if err := t.checkRenamed(ctx, stored, file); err != nil {
 		return nil, err
 	}
-	base, err := lastRulesBody(last.File, t.id)
+	base, err := t.lastRulesBody(last.File)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w; restore the file, or delete it", StatePath(t.File.Path), err)
 	}
@@ -120,7 +122,7 @@ func (t *run) planRules(ctx context.Context) (*planItem, error) {
 	merged := &access.RulesBody{InferenceURL: file.InferenceURL}
 	for _, id := range ruleOrder(stored, file) {
 		have, want, was, source := teamRule(stored, id), teamRule(file, id), teamRule(base, id), stored
-		i := slices.IndexFunc(t.File.Teams, func(team spec.Team) bool { return account(team.Name) == id })
+		i := slices.IndexFunc(t.File.Teams, func(team spec.Team) bool { return t.teams.of(team.Name) == id })
 		switch {
 		case have == want && hasAlerts(signinrule.OfAccount(file, id)) && !hasAlerts(signinrule.OfAccount(stored, id)):
 			source = file

@@ -147,15 +147,12 @@ func (t *run) removedItems(prefix string, listed []string) (names []string) {
 func (t *run) reconcile(items []*planItem) (kept []*planItem, changes []string, _ error) {
 	var conflicts []error
 	for _, item := range items {
-		switch last, known := t.state.Applied[item.name]; {
-		case len(item.steps) == 0 || item.always || last.Started || t.restored:
-		case known && item.file == last.File:
-			t.keep(item.name)
-			continue
-		case item.cluster != last.Cluster:
-			conflicts = append(conflicts, t.File.ErrorAt(item.key,
-				"both this file and the console or CLI changed the %s, which is now %q; undo one of the changes, or, to let the file win, set \"cluster\" of %q to that value in %s",
-				item.name, item.cluster, item.name, StatePath(t.File.Path)))
+		if len(item.steps) > 0 && !item.always {
+			wins, conflict := t.fileWins(item)
+			conflicts = append(conflicts, conflict)
+			if !wins {
+				continue
+			}
 		}
 		kept = append(kept, item)
 		for _, step := range item.steps {
@@ -163,6 +160,21 @@ func (t *run) reconcile(items []*planItem) (kept []*planItem, changes []string, 
 		}
 	}
 	return kept, changes, errors.Join(conflicts...)
+}
+
+// fileWins decides about an item that differs between the file and the cluster.
+func (t *run) fileWins(item *planItem) (bool, error) {
+	switch last, known := t.state.Applied[item.name]; {
+	case last.Started || t.restored:
+	case known && item.file == last.File:
+		t.keep(item.name)
+		return false, nil
+	case item.cluster != last.Cluster:
+		return false, t.File.ErrorAt(item.key,
+			"both this file and the console or CLI changed the %s, which is now %q; undo one of the changes, or, to let the file win, set \"cluster\" of %q to that value in %s",
+			item.name, item.cluster, item.name, StatePath(t.File.Path))
+	}
+	return true, nil
 }
 
 func (t *run) apply(ctx context.Context, items []*planItem) error {

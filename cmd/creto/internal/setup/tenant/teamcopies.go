@@ -24,7 +24,7 @@ func (t *run) planCopiedPolicy(ctx context.Context) ([]*planItem, error) {
 	var teams []team.Copied
 	for _, file := range t.File.Teams {
 		if file.Supervision == spec.SupervisionEnforce {
-			teams = append(teams, team.Copied{Name: file.Name, Account: spec.TeamAccount(t.id, file.Name), Group: file.OwnGroup()})
+			teams = append(teams, team.Copied{Name: file.Name, Account: t.teams.of(file.Name), Group: file.OwnGroup()})
 			enforced += fmt.Sprintf(" %s=%s", file.Name, file.Group)
 		}
 	}

@@ -14,24 +14,20 @@ import (
 )
 
 // checkEmptyKeys refuses a key without a value where it would create or weaken a team.
-func (t *run) checkEmptyKeys(ctx context.Context, teams *team.Tenant) error {
-	existing, _, err := t.readTeamAccounts(ctx)
-	if err != nil {
-		return fmt.Errorf("read the teams' accounts: %w", err)
-	}
+func (t *run) checkEmptyKeys(teams *team.Tenant) error {
 	var errs []error
 	for i, file := range t.File.Teams {
-		account := spec.TeamAccount(t.id, file.Name)
+		account := t.teams.of(file.Name)
 		have := teams.InEffect(account)
 		isOff := have.Supervision == spec.SupervisionOff
 		approvesItself := len(have.People) == 0 && (len(have.Groups) == 0 || slices.Equal(have.Groups, []string{file.OwnGroup()}))
-		errs = append(errs, t.File.CheckEmptyKeys(i, existing[account] && isOff, existing[account] && approvesItself, t.Warn))
+		errs = append(errs, t.File.CheckEmptyKeys(i, t.teams.exists(account) && isOff, t.teams.exists(account) && approvesItself, t.Warn))
 	}
 	return errors.Join(errs...)
 }
 
 // checkRenamed looks at each group whose team has left the file while another has taken the group.
-// A team's ID follows from its name, so those people would escape the rules that name the old team.
+// Without renamed_from that is a new team, so those people would escape the rules of the old one.
 func (t *run) checkRenamed(ctx context.Context, stored, file *access.RulesBody) error {
 	if t.info.GetActiveLevel() < level.Teams { // setup writes the whole policy there
 		return nil
@@ -46,16 +42,19 @@ func (t *run) checkRenamed(ctx context.Context, stored, file *access.RulesBody) 
 		if err != nil {
 			return fmt.Errorf("read the policy: %w", err)
 		}
-		key := fmt.Sprintf("teams[%d].name", i)
+		key, oldName := fmt.Sprintf("teams[%d].name", i), old.Account.String()
+		if account := t.teams.byID[old.Account]; account != nil && account.name != "" {
+			oldName = account.name
+		}
 		if ids := team.RulesLeftBehind(published, old.Account, next.Account); len(ids) > 0 {
 			errs = append(errs, t.File.ErrorAt(key,
 				"this moves the group %q to another team, where these rules of its team %s would not apply: %s; "+
-					"keep the old name, or first add this team with an unused group, and extend the rules to its ID %s",
-				next.Group, old.Account, strings.Join(ids, ", "), next.Account))
+					"if it is the same team, add `renamed_from: %[2]s`; otherwise first add it with an unused group, and extend the rules to its ID %[4]s",
+				next.Group, oldName, strings.Join(ids, ", "), next.Account))
 			continue
 		}
-		t.Warn(t.File.ErrorAt(key, "this moves the group %q to another team; its spend so far, and any changes from the console, stay with the old team",
-			next.Group).Error())
+		t.Warn(t.File.ErrorAt(key, "this moves the group %q to another team; its spend so far, and any changes from the console, stay with the old team; "+
+			"if it is the same team, add `renamed_from: %s`", next.Group, oldName).Error())
 	}
 	return errors.Join(errs...)
 }
@@ -68,7 +67,7 @@ func (t *run) reportUnsupervised(ctx context.Context) error {
 	}
 	var names []string
 	for _, file := range t.File.Teams {
-		if teams.InEffect(spec.TeamAccount(t.id, file.Name)).Supervision == spec.SupervisionOff {
+		if teams.InEffect(t.teams.of(file.Name)).Supervision == spec.SupervisionOff {
 			names = append(names, file.Name)
 		}
 	}

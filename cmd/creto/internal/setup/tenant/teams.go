@@ -7,17 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/change"
-	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/metering/budgets"
-	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
-	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // planTeams puts the sign-in rules last, so that no new member runs without the policy. A team's only
@@ -27,7 +22,8 @@ func (t *run) planTeams(ctx context.Context) ([]*planItem, error) {
 	if err != nil {
 		return nil, err
 	}
-	var items, removals []*planItem
+	var removals []*planItem
+	items := slices.Clone(accounts[len(t.File.Teams):]) // renames come first, because a new team can take an old name
 	for i, file := range t.File.Teams {
 		budget, err := t.planBudget(ctx, i)
 		if err != nil {
@@ -58,86 +54,89 @@ func (t *run) planTeams(ctx context.Context) ([]*planItem, error) {
 	return append(slices.Concat(items, records, removals), rules), nil
 }
 
-// planAccounts returns an item for each team. It refuses a new team whose name is taken or misleading.
+// planAccounts returns an item for each team, and then one for each rename. It refuses a new name
+// that is taken or misleading.
 func (t *run) planAccounts(ctx context.Context) (items []*planItem, _ error) {
-	existing, taken, err := t.readTeamAccounts(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("read the teams' accounts: %w", err)
+	if err := t.checkNewNames(ctx, t.teams); err != nil {
+		return nil, err
 	}
 	// The ledger never compares names, and somebody can take one while setup waits for confirmation.
 	checkedAgain := false
-	create := func(ctx context.Context, name string) error {
-		if !checkedAgain {
-			checkedAgain = true
-			if _, err := t.planAccounts(ctx); err != nil {
-				return err
+	checkAgain := func(ctx context.Context) error {
+		if checkedAgain {
+			return nil
+		}
+		checkedAgain = true
+		now, err := t.readTeamAccounts(ctx)
+		if err != nil {
+			return err
+		}
+		for id, account := range t.teams.byID {
+			if account.was != "" {
+				now.byID[id] = account
 			}
 		}
-		return t.createTeam(ctx, name)
+		return t.checkNewNames(ctx, now)
 	}
-	listed := team.Names{}
+	var renames []*planItem
+	listed, authority := team.Names{}, change.SignedBy(t.authority)
 	for i, file := range t.File.Teams {
-		key := fmt.Sprintf("teams[%d].name", i)
-		account := spec.TeamAccount(t.id, file.Name)
-		item := &planItem{name: "team " + file.Name, always: true}
-		items = append(items, item)
-		if !existing[account] {
-			if t.restored { // the team may have existed beside a similar one before the restore
-				clear(taken)
+		id, item := t.teams.of(file.Name), &planItem{name: "team " + file.Name, always: true}
+		checked := func(submit func(context.Context) error) func(context.Context) error {
+			return func(ctx context.Context) error {
+				if err := checkAgain(ctx); err != nil {
+					return err
+				}
+				return submit(ctx)
 			}
-			if err := team.CheckNewName(ctx, t.policyCluster(), file.Name, account, taken); err != nil {
-				return nil, t.File.ErrorAt(key, "%v", err)
-			}
-			item.add(func(ctx context.Context) error { return create(ctx, file.Name) }, "create account %s: %s", file.Name, team.AccountType)
 		}
+		switch account := t.teams.byID[id]; {
+		case account == nil:
+			item.add(checked(func(ctx context.Context) error {
+				return team.CreateAccount(ctx, authority, id, t.teams.parentOf(file.Name), path.Base(file.Name))
+			}), "create account %s: %s", file.Name, team.AccountType)
+		case account.was != "":
+			item.add(checked(func(ctx context.Context) error {
+				return team.Rename(ctx, authority, id, path.Base(file.Name))
+			}), "rename the team %s to %s; it keeps its ID, spend and rules", account.was, file.Name)
+			renames = append(renames, item)
+			item = &planItem{name: item.name, always: true}
+		}
+		items = append(items, item)
 		if err := listed.Add(file.Name); err != nil {
-			t.Warn(t.File.ErrorAt(key, "%v", err).Error())
+			t.Warn(t.File.ErrorAt(fmt.Sprintf("teams[%d].name", i), "%v", err).Error())
 		}
 	}
-	return items, nil
+	return append(items, renames...), nil
 }
 
-// readTeamAccounts returns the accounts of all teams, and the names of the open ones.
-func (t *run) readTeamAccounts(ctx context.Context) (map[nhi.ID]bool, team.Names, error) {
-	existing := map[nhi.ID]bool{}
-	var open []nhi.ID
-	req := &cretov1.ListAccountsRequest{Tenant: t.id[:], PageSize: 1000}
-	for a, err := range paging.Items(ctx, cretov1.NewMeterServiceClient(t.conn).ListAccounts, req, (*cretov1.ListAccountsResponse).GetAccounts) {
-		if err != nil {
-			return nil, nil, err
-		}
-		if a.GetType() != team.AccountType {
+// checkNewNames checks the names of the teams that the plan creates or renames.
+func (t *run) checkNewNames(ctx context.Context, now *teamAccounts) error {
+	taken := now.topNames()
+	for i, file := range t.File.Teams {
+		id := t.teams.of(file.Name)
+		if account := now.byID[id]; account != nil && account.was == "" {
 			continue
 		}
-		existing[names.ToID(a.GetId())] = true
-		if a.GetClosedIndex() == 0 && names.ToID(a.GetParent()) == t.id {
-			open = append(open, names.ToID(a.GetId()))
+		if t.restored { // the team may have existed beside a similar one before the restore
+			clear(taken)
+		}
+		// The name may still be that of the team which this plan renames.
+		for other, account := range now.byID {
+			if account.was == file.Name {
+				id = other
+			}
+		}
+		if err := team.CheckNewName(ctx, t.policyCluster(), file.Name, id, taken); err != nil {
+			return t.File.ErrorAt(fmt.Sprintf("teams[%d].name", i), "%v", err)
 		}
 	}
-	directory, err := names.Describe(ctx, t.conn, t.id, names.Account, open, len(open))
-	if err != nil {
-		return nil, nil, err
-	}
-	taken := team.Names{}
-	for _, id := range open {
-		entry, _ := directory.Get(id)
-		_ = taken.Add(entry.Name) // existing teams can look alike
-	}
-	return existing, taken, nil
-}
-
-// createTeam puts the account of a team such as search/indexing below that of search.
-func (t *run) createTeam(ctx context.Context, name string) error {
-	parent := t.id
-	if dir := path.Dir(name); dir != "." {
-		parent = spec.TeamAccount(t.id, dir)
-	}
-	return team.CreateAccount(ctx, change.SignedBy(t.authority), spec.TeamAccount(t.id, name), parent, path.Base(name))
+	return nil
 }
 
 func (t *run) planBudget(ctx context.Context, i int) (*planItem, error) {
 	file := t.File.Teams[i]
-	account := spec.TeamAccount(t.id, file.Name)
+	account := t.teams.of(file.Name)
 	stored, err := team.ReadBudgets(ctx, t.policyCluster(), account)
 	if err != nil {
 		return nil, err

@@ -44,6 +44,8 @@ type Config struct {
 	Kept func(line string)
 	// Incomplete receives each part of the file that cannot be applied yet.
 	Incomplete func(line string)
+	// Ask returns the operator's answer to a question, or false if nobody can answer.
+	Ask func(question string) bool
 }
 
 // run is a connection to the tenant, and what setup has read with it.
@@ -57,6 +59,10 @@ type run struct {
 	state     *State
 	restored  bool    // this is the first run after a restore
 	waiting   []error // what the file asks for but cannot have yet
+
+	teams        *teamAccounts
+	stateRenamed bool              // state has a team's new name, and the file does not yet
+	people       map[string]string // the value of each personItem that the plan changes
 }
 
 // Plan has the changes that the tenant needs. Close it after use.
@@ -73,7 +79,7 @@ type Plan struct {
 
 // NewPlan compares the tenant with the file. It adds only a read token to the ledger.
 func NewPlan(ctx context.Context, cfg Config) (_ *Plan, err error) {
-	t := &run{Config: cfg, id: cfg.Recovery.Tenant}
+	t := &run{Config: cfg, id: cfg.Recovery.Tenant, people: map[string]string{}}
 	if t.state, err = LoadState(t.File, t.id); err != nil {
 		return nil, err
 	}
@@ -121,10 +127,13 @@ func (p *Plan) planItems(ctx context.Context) (changes []string, err error) {
 	if err := t.connect(ctx, p.admin); err != nil {
 		return nil, fmt.Errorf("connect to tenant %s: %w", t.id, err)
 	}
+	if err := t.findTeams(ctx); err != nil {
+		return nil, err
+	}
 	var items []*planItem
 	for _, plan := range []func(context.Context) ([]*planItem, error){
 		t.planSettings, t.planRetention, t.planGateway, t.planPrices, t.planMail,
-		t.planRemovedTemplates, t.planTeams, t.planTemplates, t.planRoles, t.planAdmins, t.planWorkloads,
+		t.planRemovedTemplates, t.planTeams, t.planTemplates, t.planRoles, t.planAdmins, t.planWorkloads, t.planPeople,
 	} {
 		more, err := plan(ctx)
 		if err != nil {
@@ -155,7 +164,7 @@ func (p *Plan) Apply(ctx context.Context) error {
 	if err := t.apply(ctx, p.items); err != nil {
 		return err
 	}
-	if p.Restore != t.state.Restore {
+	if p.Restore != t.state.Restore || t.stateRenamed {
 		t.state.Restore = p.Restore
 		if err := t.state.Write(); err != nil {
 			return err

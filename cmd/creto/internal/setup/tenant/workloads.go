@@ -28,9 +28,17 @@ func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
 	var listed []string
 	for i, team := range t.File.Teams {
 		for j, w := range team.Workloads {
-			item, err := t.planWorkload(ctx, fmt.Sprintf("teams[%d].workloads[%d]", i, j), team, w)
+			key := fmt.Sprintf("teams[%d].workloads[%d]", i, j)
+			item, binding, err := t.planWorkload(ctx, key, team, w)
 			if err != nil {
 				return nil, err
+			}
+			starters, err := t.planStarters(ctx, key, w, binding)
+			if err != nil {
+				return nil, err
+			}
+			if binding != nil || len(item.steps) > 0 { // otherwise it waits for its owner
+				items = append(items, starters)
 			}
 			items, listed = append(items, item), append(listed, w.Name)
 			if len(item.steps) > 0 {
@@ -83,18 +91,19 @@ func (t *run) planWorkloadRemoval(ctx context.Context, key, name string) (*planI
 }
 
 // planWorkload replaces the agent of a workload that has changed. Its successor keeps its account.
-func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w spec.Workload) (*planItem, error) {
+// It also returns the binding that the cluster has, which can be nil.
+func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w spec.Workload) (*planItem, *cretov1.WorkloadBinding, error) {
 	item, binding, err := t.planWorkloadRemoval(ctx, key, w.Name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	owners, _, err := t.findPeople(ctx, key+".owner", []string{w.Owner})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if len(owners) == 0 { // a mistyped name must not end the running jobs
 		item.file, item.steps = t.state.Applied[item.name].File, nil
-		return item, nil
+		return item, binding, nil
 	}
 	scope, supervised := team.WithSandboxes([]string{agents.InferenceActions}), team.Supervision != spec.SupervisionOff
 	selector := w.Selector(t.File.URL)
@@ -104,14 +113,14 @@ func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w sp
 			t.waiting = append(t.waiting, t.File.ErrorAt(key, "%s", binding.GetProblem()))
 		}
 		item.steps = nil
-		return item, nil
+		return item, binding, nil
 	}
-	agent := agents.Spec{Name: w.Name, ParentAccount: spec.TeamAccount(t.id, team.Name), Delegation: agents.Delegation{
+	agent := agents.Spec{Name: w.Name, ParentAccount: t.teams.of(team.Name), Delegation: agents.Delegation{
 		Owner: agents.Signer{ID: owners[0]}, Scopes: []registry.Scope{{Actions: scope}}, Supervised: &supervised, TTL: workloadTTL,
 	}}
 	item.add(func(ctx context.Context) error { return t.createWorkload(ctx, agent, selector) },
 		"create the %s in team %s, owned by %s", item.name, team.Name, w.Owner)
-	return item, nil
+	return item, binding, nil
 }
 
 func (t *run) agents() *agents.Manager {

@@ -1,0 +1,111 @@
+package tenant
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/approvers"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// personItem starts the name of the item of a name that matched nobody in some run. Its file value is
+// awaited, and then the ID of the person whom the operator accepted.
+const (
+	personItem = "person "
+	awaited    = "awaited"
+)
+
+// findPeople returns the people whom the file names. It notes those who do not exist yet, because a
+// company writes the file before anybody has signed in.
+func (t *run) findPeople(ctx context.Context, key string, list []string) (ids []nhi.ID, found []string, _ error) {
+	for _, name := range list {
+		matches, err := t.matchIdentities(ctx, name)
+		if err != nil {
+			return nil, nil, err
+		}
+		switch {
+		case len(matches) == 0 || matches[0].Revoked():
+			t.people[name] = awaited
+			t.waiting = append(t.waiting, t.File.ErrorAt(key, "no person is named %q; %s", name, t.adviceForName(ctx, name)))
+		case len(matches) > 1 || matches[0].Type != registry.Human.String():
+			return nil, nil, t.File.ErrorAt(key, "an agent, a service or several people have the name %q; write the person's ID", name)
+		default:
+			accepted, err := t.acceptPerson(ctx, key, name, matches[0].ID)
+			if err != nil {
+				return nil, nil, err
+			}
+			if accepted {
+				ids, found = append(ids, matches[0].ID), append(found, cmp.Or(matches[0].Name, name))
+			}
+		}
+	}
+	return kind.Union(ids, nil), found, nil
+}
+
+// acceptPerson reports whether a person is the one whom a name in the file means. People choose their
+// own names at the identity provider, so anybody could have taken a name that the file was waiting for.
+func (t *run) acceptPerson(ctx context.Context, key, name string, id nhi.ID) (bool, error) {
+	last := cmp.Or(t.people[name], t.state.Applied[personItem+name].File)
+	if last == "" || last == id.String() || name == id.String() {
+		return true, nil
+	}
+	person, err := approvers.Get(ctx, t.conn, t.id, id)
+	if err != nil {
+		return false, fmt.Errorf("read the person %s: %w", name, err)
+	}
+	namedByAdmin := person.GetScim() || !person.GetSso()
+	alreadyAsked := t.people[name] == awaited
+	question := fmt.Sprintf("Somebody has signed in as %q, with the ID %s. Is that the person whom %s names?", name, id, key)
+	if namedByAdmin || !alreadyAsked && t.Ask(question) {
+		t.people[name] = id.String()
+		return true, nil
+	}
+	t.people[name] = awaited
+	t.waiting = append(t.waiting, t.File.ErrorAt(key,
+		"somebody has signed in as %q, but a name proves nothing; check who they are, and then write their ID %s, or run setup without --yes", name, id))
+	return false, nil
+}
+
+// planPeople records the names that the file is waiting for, and whom they turned out to mean.
+func (t *run) planPeople(context.Context) (items []*planItem, _ error) {
+	for _, name := range slices.Sorted(maps.Keys(t.people)) {
+		items = append(items, &planItem{name: personItem + name, file: t.people[name]})
+	}
+	return items, nil
+}
+
+// adviceForName suggests the user name in an e-mail address. Setup does not choose that person itself,
+// because an address at another domain could be somebody else's.
+func (t *run) adviceForName(ctx context.Context, name string) string {
+	if user, _, isAddress := strings.Cut(name, "@"); isAddress {
+		if matches, err := t.matchIdentities(ctx, user); err == nil && len(matches) == 1 && matches[0].Type == registry.Human.String() {
+			return fmt.Sprintf("if you mean %q, write that name, as the console's People page shows it", matches[0].Name)
+		}
+	}
+	return "write the name that the console's People page shows, or run setup again after they have signed in"
+}
+
+func (t *run) matchIdentities(ctx context.Context, name string) ([]names.Entry, error) {
+	if id, notID := nhi.ParseID(name); notID == nil {
+		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
+		if err != nil {
+			return nil, err
+		}
+		if e, ok := directory.Get(id); ok {
+			return []names.Entry{e}, nil
+		}
+		return nil, nil
+	}
+	directory, err := names.Lookup(ctx, t.conn, t.id, names.Identity, name)
+	if err != nil {
+		return nil, err
+	}
+	return directory.Matches(name), nil
+}

@@ -1,0 +1,212 @@
+package tenant
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// teamAccounts finds the account of a team's name. A team keeps its account when it is renamed, so only
+// the ledger can say which that is.
+type teamAccounts struct {
+	tenant nhi.ID
+	byID   map[nhi.ID]*teamAccount
+	found  map[string]nhi.ID
+}
+
+// teamAccount is a team in the ledger.
+type teamAccount struct {
+	parent  nhi.ID
+	name    string // without its parent's
+	open    bool
+	renamed bool   // now, or by this run's plan
+	was     string // the name that this run's plan replaces
+}
+
+func (t *run) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
+	a := &teamAccounts{tenant: t.id, byID: map[nhi.ID]*teamAccount{}, found: map[string]nhi.ID{}}
+	var ids []nhi.ID
+	created := map[nhi.ID]uint64{}
+	req := &cretov1.ListAccountsRequest{Tenant: t.id[:], PageSize: 1000}
+	for account, err := range paging.Items(ctx, cretov1.NewMeterServiceClient(t.conn).ListAccounts, req, (*cretov1.ListAccountsResponse).GetAccounts) {
+		if err != nil {
+			return nil, fmt.Errorf("read the teams' accounts: %w", err)
+		}
+		if id := names.ToID(account.GetId()); account.GetType() == team.AccountType {
+			ids = append(ids, id)
+			created[id] = account.GetCreatedIndex()
+			a.byID[id] = &teamAccount{parent: names.ToID(account.GetParent()), open: account.GetClosedIndex() == 0}
+		}
+	}
+	directory, err := names.Describe(ctx, t.conn, t.id, names.Account, ids, len(ids))
+	if err != nil {
+		return nil, fmt.Errorf("read the teams' names: %w", err)
+	}
+	for _, id := range ids {
+		entry, _ := directory.Get(id)
+		a.byID[id].name = entry.Name
+		a.byID[id].renamed = entry.Index > created[id]
+	}
+	return a, nil
+}
+
+// of returns the account that a team has, or that it gets when it is created. A team from the console
+// is not found, so that the file cannot take it over by using its name.
+func (a *teamAccounts) of(name string) nhi.ID {
+	if id, ok := a.found[name]; ok {
+		return id
+	}
+	id, ok := a.child(a.parentOf(name), path.Base(name), a.moved)
+	// A name that a renamed team had before gets a new account.
+	for n := 0; !ok; n++ {
+		id = spec.TeamAccount(a.tenant, name+strings.Repeat("\x00", n))
+		ok = !a.moved(id)
+	}
+	a.found[name] = id
+	return id
+}
+
+func (a *teamAccounts) parentOf(name string) nhi.ID {
+	if dir := path.Dir(name); dir != "." && dir != name {
+		return a.of(dir)
+	}
+	return a.tenant
+}
+
+// child returns the team below a parent that has a name, and that a filter accepts.
+func (a *teamAccounts) child(parent nhi.ID, name string, accept func(nhi.ID) bool) (nhi.ID, bool) {
+	for id, account := range a.byID {
+		if account.parent == parent && account.name == name && accept(id) {
+			return id, true
+		}
+	}
+	return nhi.ID{}, false
+}
+
+// moved reports whether a team, or one above it, no longer has the name from which its ID follows.
+func (a *teamAccounts) moved(id nhi.ID) bool {
+	account := a.byID[id]
+	return account != nil && (account.renamed || a.moved(account.parent))
+}
+
+func (a *teamAccounts) exists(id nhi.ID) bool { return a.byID[id] != nil }
+
+// topNames returns the names of the open teams that are in no other.
+func (a *teamAccounts) topNames() team.Names {
+	taken := team.Names{}
+	for _, account := range a.byID {
+		if account.open && account.parent == a.tenant && account.was == "" {
+			_ = taken.Add(account.name) // existing teams can look alike
+		}
+	}
+	return taken
+}
+
+// findTeams reads the teams, and gives each that the file renames its new name for the rest of the plan.
+func (t *run) findTeams(ctx context.Context) (err error) {
+	if t.teams, err = t.readTeamAccounts(ctx); err != nil {
+		return err
+	}
+	for i, file := range t.File.Teams {
+		if file.RenamedFrom == "" {
+			continue
+		}
+		if err := t.noteRename(file); err != nil {
+			return t.File.ErrorAt(fmt.Sprintf("teams[%d].renamed_from", i), "%v", err)
+		}
+	}
+	for _, file := range t.File.Teams {
+		if err := t.renameInState(t.formerName(file.Name), file.Name); err != nil {
+			return fmt.Errorf("read %s: %w; restore the file, or delete it", StatePath(t.File.Path), err)
+		}
+	}
+	return nil
+}
+
+func (t *run) noteRename(file spec.Team) error {
+	a := t.teams
+	oldName := path.Join(path.Dir(file.Name), path.Base(file.RenamedFrom))
+	old, current := a.byID[a.of(oldName)], a.byID[a.of(file.Name)]
+	reused := slices.ContainsFunc(t.File.Teams, func(other spec.Team) bool { return other.Name == oldName })
+	switch {
+	case !slices.Contains([]string{oldName, t.formerName(file.Name)}, file.RenamedFrom):
+		return fmt.Errorf("a rename cannot move a team into or out of another; write %s", oldName)
+	case current != nil && old != nil && !(reused && current.renamed):
+		return fmt.Errorf("the teams %s and %s both exist, and cannot be merged; choose another name, or remove this key", oldName, file.Name)
+	case current != nil, old == nil && (len(t.state.Applied) == 0 && len(a.byID) == 0 || t.restored):
+		return nil // it is done, or the team is new to this cluster
+	case old == nil:
+		return fmt.Errorf("no team from this file is named %q; correct the name, or remove this key to create a new team", oldName)
+	case t.info.GetActiveLevel() < level.AccountRenames:
+		return fmt.Errorf("renaming a team needs feature level %d; upgrade every node and run setup with --finalize", level.AccountRenames)
+	}
+	old.was = oldName
+	old.name = path.Base(file.Name)
+	old.renamed = true
+	clear(a.found)
+	return nil
+}
+
+// formerName returns a team's name without the renames that the file states.
+func (t *run) formerName(name string) string {
+	base := path.Base(name)
+	if i := slices.IndexFunc(t.File.Teams, func(file spec.Team) bool { return file.Name == name }); i >= 0 && t.File.Teams[i].RenamedFrom != "" {
+		base = path.Base(t.File.Teams[i].RenamedFrom)
+	}
+	if dir := path.Dir(name); dir != "." && dir != name {
+		return t.formerName(dir) + "/" + base
+	}
+	return base
+}
+
+// teamItems start the names of the items that the state file has for each team.
+var teamItems = []string{"budget of ", "managers of ", "supervision of ", team.Models.Noun + " of ", team.MCPServers.Noun + " of "}
+
+// renameInState moves what the state file says about a team to its new name, so that the console's
+// changes stay and its workloads keep their agents. It does nothing if that was done before.
+func (t *run) renameInState(from, to string) error {
+	applied := t.state.Applied
+	_, hasOld := applied[teamItems[0]+from]
+	if _, hasNew := applied[teamItems[0]+to]; hasNew || !hasOld {
+		return nil
+	}
+	t.stateRenamed = true
+	for _, prefix := range teamItems {
+		if last, ok := applied[prefix+from]; ok {
+			applied[prefix+to] = last
+			delete(applied, prefix+from)
+		}
+	}
+	for name, last := range applied {
+		if rest, ok := strings.CutPrefix(last.File, strconv.Quote(from)); ok && strings.HasPrefix(name, workloadItem) {
+			last.File = strconv.Quote(to) + rest
+			applied[name] = last
+		}
+	}
+	last := applied[rulesItem]
+	rules, err := lastRules(last.File)
+	if err != nil || len(rules.Rules) == 0 {
+		return err
+	}
+	for i := range rules.Rules {
+		if rules.Rules[i].Team == from {
+			rules.Rules[i].Team = to
+		}
+	}
+	text, err := json.Marshal(rules)
+	last.File = string(text)
+	applied[rulesItem] = last
+	return err
+}

@@ -1,0 +1,72 @@
+package tenant
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/ledger/level"
+)
+
+// planLists adds the teams' models and MCP servers to the next plan of the policy. One publication
+// changes them all, so the items have no steps. They follow it, and only record what was applied.
+func (t *run) planLists(teams *team.Tenant) (items []*planItem, _ error) {
+	var errs []error
+	for i, file := range t.File.Teams {
+		account := t.teams.of(file.Name)
+		for _, l := range team.Limits {
+			item := &planItem{
+				name: l.Noun + " of " + file.Name, key: fmt.Sprintf("teams[%d].%s", i, l.Key),
+				file: file.List(l).String(), cluster: teams.List(l, account).String(),
+			}
+			if item.file == "" && t.state.Applied[item.name].File == "" { // the list is left to the console
+				if item.cluster != "" {
+					t.keep(item.name)
+				}
+				continue
+			}
+			if item.file != item.cluster {
+				wins, conflict := t.fileWins(item)
+				if !wins {
+					errs = append(errs, conflict)
+					continue
+				}
+				errs = append(errs, teams.PlanList(l, account, file.Name, file.List(l)))
+				item.cluster = item.file
+			}
+			items = append(items, item)
+		}
+	}
+	return append(items, t.announceServers(teams)...), errors.Join(errs...)
+}
+
+// announceServers says which teams gain an MCP server that is new in the file, without naming it.
+func (t *run) announceServers(teams *team.Tenant) (items []*planItem) {
+	var unlimited []string
+	for _, file := range t.File.Teams {
+		if teams.List(team.MCPServers, t.teams.of(file.Name)) == nil {
+			unlimited = append(unlimited, file.Name)
+		}
+	}
+	for _, server := range t.File.MCPServers {
+		item := &planItem{name: "MCP server " + server.Name, file: "listed"}
+		if _, known := t.state.Applied[item.name]; !known && len(unlimited) > 0 {
+			t.printf("These teams can use the %s, because they do not list their mcp_servers: %s.", item.name, strings.Join(unlimited, ", "))
+		}
+		items = append(items, item)
+	}
+	return items
+}
+
+// checkListsLevel refuses the keys that only the rules of level.Teams can enforce.
+func (t *run) checkListsLevel() error {
+	const upgrade = "this needs feature level %d; upgrade every node and run setup with --finalize"
+	errs := []error{t.File.Require(len(t.File.SecondPersonServers()) == 0, "mcp_servers", "approval: "+upgrade, level.Teams)}
+	for i, file := range t.File.Teams {
+		for _, l := range team.Limits {
+			errs = append(errs, t.File.Require(file.List(l) == nil, fmt.Sprintf("teams[%d].%s", i, l.Key), upgrade, level.Teams))
+		}
+	}
+	return errors.Join(errs...)
+}
