@@ -56,7 +56,7 @@ func (testSecret) KeyedDigest(b []byte) (nhi.Digest, error) {
 }
 
 // evaluate makes the edge's verdict now, and returns a function that submits the event with it.
-func (w *totalsWorld) evaluate(s ledgertest.Signed) func() ledger.EventResult {
+func (w *world) evaluate(s ledgertest.Signed) func() ledger.EventResult {
 	w.t.Helper()
 	var verdict ledger.Verdict
 	w.f.WithView(w.f.Tenant, func(v ledger.View) {

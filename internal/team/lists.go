@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -32,7 +33,7 @@ type Limit struct {
 // The limits.
 var (
 	Models = &Limit{
-		Key: "models", Noun: "models", prefix: "team-models-", example: "claude-sonnet-4-5 or gpt-5*",
+		Key: "models", Noun: "models", prefix: models.ListRulePrefix, example: "claude-sonnet-4-5 or gpt-5*",
 		syntax: regexp.MustCompile(`^[\w*][\w.:/@*+-]{0,127}$`),
 		reason: "Your team may not use this model. A tenant admin can add it to the team's models.",
 		scope:  `action == Action::"inference.reserve"`,

@@ -34,11 +34,11 @@ func coder(t *testing.T) SandboxAccess {
 // afterSetup returns the policy that setup publishes, and checks that a second run leaves it.
 func afterSetup(t *testing.T, s *policy.Source, templates ...SandboxAccess) (*policy.Source, *sharing) {
 	t.Helper()
-	next, report, err := (&Tenant{policy: s}).nextPolicy(templates)
+	next, report, err := (&Tenant{policy: s}).nextPolicy(FileRules{Templates: templates})
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, _, err := (&Tenant{policy: next}).nextPolicy(templates)
+	again, _, err := (&Tenant{policy: next}).nextPolicy(FileRules{Templates: templates})
 	if err != nil || again.Hard+again.Soft+again.Chains != next.Hard+next.Soft+next.Chains {
 		t.Fatalf("a second run changes the policy: %v\n%+v", err, again)
 	}

@@ -237,22 +237,13 @@ func testPushes(t *testing.T, m *team, start pushClient) {
 		contains(t, "tool result", p.finish(t, wait), "an approver denied request", "Open a pull request.")
 		p.wantPushes(t, 0, "")
 	})
-	t.Run("edited", func(t *testing.T) {
+	t.Run("edited", func(t *testing.T) { // none of these sessions has a user who could confirm the edit
 		p := m.newSupervisedPush(t)
 		wait := start(t, p, true)
 		request := p.awaitRequest(t)
 		m.ada.decide(t, request, url.Values{"choice": {"edit"}, "parameters": {`{"command": "git push origin main:draft"}`}})
-		var edited string
-		eventually(t, "the request with the new command", func(context.Context) error {
-			if edited = p.requests(t)[0]; edited == request {
-				return errors.New("there is only the first")
-			}
-			return nil
-		})
-		m.ada.decide(t, edited, url.Values{"choice": {"approve"}})
-		p.finish(t, wait)
-		p.wantPushes(t, 1, "draft")
-		contains(t, "the model's last request", string(p.last), "An approver replaced the arguments", "git push origin main:draft")
+		contains(t, "tool result", p.finish(t, wait), "cannot ask its user", "git push origin main:draft")
+		p.wantPushes(t, 0, "")
 	})
 	t.Run("unhooked", func(t *testing.T) {
 		p := m.newSupervisedPush(t)

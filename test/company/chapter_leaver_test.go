@@ -19,6 +19,8 @@ func leaver(t *testing.T, c *company) {
 	leo.signIn(t)
 	session := leo.runClaude(t)
 	session.wantRuns(t, "git status")
+	withToken := leo.with("CRETO_ADDR="+c.url, "CRETO_TOKEN="+leo.token)
+	wantText(t, withToken.creto(t, "activity", "git"), "git status")
 	for _, h := range c.hosts {
 		c.modelsAt(h, leo.token).claude(t, "Hello.").wantAnswer(t)
 		if !leo.hasConsoleAt(t, h) {
@@ -42,6 +44,9 @@ func leaver(t *testing.T, c *company) {
 	call := object{"id": "toolu_last", "name": "Bash", "input": object{"command": "git status"}}
 	if session.hook(t, "PreToolUse", call) == "" {
 		t.Fatal("want the hook to block his tool call")
+	}
+	if r := withToken.try(t, "activity", "git"); r.code == 0 || strings.Contains(r.stdout, "git status") {
+		t.Fatalf("want his search refused:\n%s", r)
 	}
 	if r := leo.tryLogin(t); r.code == 0 || !strings.Contains(r.stderr, "deactivated your access") {
 		t.Fatalf("want his login refused:\n%s", r)

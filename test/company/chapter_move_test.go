@@ -10,8 +10,8 @@ import (
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 
-// changeOfTeam: Ivy has a raise from her manager and asks for another. She then moves from research
-// to engineering. Both end, and the evidence names her and her manager.
+// changeOfTeam: Ivy has a raise from her manager, asks for another, and has a force-push waiting. She
+// then moves from research to engineering. All three end, and the evidence names her and her manager.
 func changeOfTeam(t *testing.T, c *company) {
 	ivy, mia, auditor := c.people["ivy"], c.people["mia"], c.evidence.auditor
 	ivy.login(t)
@@ -23,6 +23,7 @@ func changeOfTeam(t *testing.T, c *company) {
 	mia.decide(t, approved, "approve")
 	find(t, ivy.creto(t, "budget", "get"), `(?m)^ivy-agent .* 35\.00 `)
 	pending := ask("900")
+	push := c.newScript(ivy.token).wantWaits(t)
 
 	c.directory.move(t, ivy, "engineering")
 
@@ -33,6 +34,7 @@ func changeOfTeam(t *testing.T, c *company) {
 	for request, facts := range map[string][]string{
 		approved: {`"ivy@example.com"`, `approve by "mia@example.com"`, "executed"},
 		pending:  {`"ivy@example.com"`, "cancelled"},
+		push:     {forcePush, "cancelled"},
 	} {
 		name := request + ".creto-approval"
 		file := auditor.browser.Get(t, c.console("/approvals/"+request+"/evidence")).Body

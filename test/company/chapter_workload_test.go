@@ -4,6 +4,7 @@ package company
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -61,15 +62,19 @@ func workloadIsRenewed(t *testing.T, c *company) {
 	c.startJob(t).gpt(t, "Hello.").wantAnswer(t)
 }
 
-// startJob exchanges a CI job's JWT, and returns a client with the resulting token.
+// startJob returns a client with the token of a scheduled job.
 func (c *company) startJob(t *testing.T) modelClient {
 	t.Helper()
-	identity, err := c.directory.oidc.Keypair.SignJWT(jwt.MapClaims{
-		"iss": githubIssuer, "aud": c.url, "sub": "repo:acme/app:ref:refs/heads/main",
-		"exp": time.Now().Add(time.Hour).Unix(), "repository_id": "7", "event_name": "schedule",
-	})
+	return c.modelsAt(c.hosts[0], c.jobToken(t, jwt.MapClaims{"repository_id": "7", "event_name": "schedule"}))
+}
+
+// jobToken exchanges the JWT of a CI job that has these claims.
+func (c *company) jobToken(t *testing.T, claims jwt.MapClaims) string {
+	t.Helper()
+	maps.Copy(claims, jwt.MapClaims{"iss": githubIssuer, "aud": c.url, "sub": "repo:acme/app:ref:refs/heads/main", "exp": time.Now().Add(time.Hour).Unix()})
+	identity, err := c.directory.oidc.Keypair.SignJWT(claims)
 	expect.NoError(t, err)
 	job := c.newShell("job", "CRETO_API_URL="+c.url, "CRETO_TENANT="+c.tenant, "CRETO_IDENTITY_TOKEN_FILE=jwt")
 	job.write(t, "jwt", identity)
-	return c.modelsAt(c.hosts[0], strings.TrimSpace(job.creto(t, "auth", "token")))
+	return strings.TrimSpace(job.creto(t, "auth", "token"))
 }

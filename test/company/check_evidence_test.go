@@ -77,6 +77,23 @@ func (e *evidence) verifyApproval(t *testing.T, request string, facts ...string)
 	return file
 }
 
+func (s *shell) runPythonVerifier(t *testing.T, args ...string) result {
+	t.Helper()
+	sdk, err := filepath.Abs("../../sdk/python")
+	expect.NoError(t, err)
+	args = append([]string{"-B", "-m", "creto_verify"}, args...)
+	cmd := exec.CommandContext(t.Context(), lane.Python(t), args...)
+	cmd.Dir = s.home
+	cmd.Env = s.with("PYTHONPATH=" + sdk).env
+	return runCommand(t, s.owner+"$ python "+strings.Join(args, " "), cmd)
+}
+
+// wantPythonNames requires that the Python verifier's report on a file names these people.
+func (s *shell) wantPythonNames(t *testing.T, path string, names ...string) {
+	t.Helper()
+	wantText(t, s.runPythonVerifier(t, "--trust", "trust.txt", path).stdout, names...)
+}
+
 // pythonReads has the extensions of the files that the Python verifier supports.
 var pythonReads = []string{".creto-approval", ".creto-call", ".creto-complete", ".creto-proof"}
 
@@ -84,13 +101,7 @@ var pythonReads = []string{".creto-approval", ".creto-call", ".creto-complete", 
 // says that it cannot check the others.
 func (s *shell) verifyWithPython(t *testing.T, trust string, paths ...string) {
 	t.Helper()
-	sdk, err := filepath.Abs("../../sdk/python")
-	expect.NoError(t, err)
-	args := append([]string{"-B", "-m", "creto_verify", "--trust", trust, "-o", "json"}, paths...)
-	cmd := exec.CommandContext(t.Context(), lane.Python(t), args...)
-	cmd.Dir = s.home
-	cmd.Env = s.with("PYTHONPATH=" + sdk).env
-	r := runCommand(t, s.owner+"$ python "+strings.Join(args, " "), cmd)
+	r := s.runPythonVerifier(t, append([]string{"--trust", trust, "-o", "json"}, paths...)...)
 	var reports []struct{ OK, Unsupported bool }
 	if err := json.Unmarshal([]byte(r.stdout), &reports); err != nil || len(reports) != len(paths) {
 		t.Fatalf("want a report for each file:\n%s", r)

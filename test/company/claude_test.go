@@ -172,5 +172,14 @@ func (s *claudeSession) hook(t *testing.T, event string, call object) string {
 	return answer.Refusal
 }
 
+// attend makes the session one that has a user at a terminal.
+func (s *claudeSession) attend(t *testing.T) {
+	t.Helper()
+	s.env = append(s.env, "CLAUDE_CODE_SESSION_ATTENDED=1", "CLAUDE_CODE_SESSION_ID="+s.session)
+	if client, err := claudehook.New(s.args, s.env); err == nil && client.Hooks["UserPromptSubmit"] != nil {
+		s.hook(t, "UserPromptSubmit", nil) // an HTTP hook learns of the user from this event
+	}
+}
+
 // expand replaces the variables in a text of the session's configuration.
 func (s *claudeSession) expand(text string) string { return os.Expand(text, s.getenv) }

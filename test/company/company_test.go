@@ -45,6 +45,8 @@ var chapters = []chapter{
 	{name: "hosted search", story: hostedSearch},
 	{name: "restrictions stay", story: restrictionsStay},
 	{name: "a workload is renewed", story: workloadIsRenewed},
+	{name: "two people", story: twoPeople},
+	{name: "a team is renamed", story: teamIsRenamed},
 	{name: "the platform lead leaves", story: platformLeadLeaves},
 }
 

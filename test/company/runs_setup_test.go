@@ -85,7 +85,10 @@ func (c *company) startOutside(t *testing.T) *httptest.Server {
 		}
 	})
 	var merged atomic.Bool
-	mux.HandleFunc("POST /repos/acme/app/pulls", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusCreated) })
+	mux.HandleFunc("POST /repos/acme/app/pulls", func(w http.ResponseWriter, _ *http.Request) {
+		merged.Store(false)
+		w.WriteHeader(http.StatusCreated)
+	})
 	mux.HandleFunc("PUT /repos/acme/app/pulls/1/merge", func(http.ResponseWriter, *http.Request) { merged.Store(true) })
 	mux.HandleFunc("GET /repos/acme/app/pulls/1", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, "merged=%t\n", merged.Load())
@@ -93,7 +96,7 @@ func (c *company) startOutside(t *testing.T) *httptest.Server {
 	mux.HandleFunc("GET /token", func(w http.ResponseWriter, r *http.Request) {
 		token, err := c.directory.oidc.Keypair.SignJWT(jwt.MapClaims{
 			"iss": githubIssuer, "aud": r.FormValue("audience"), "sub": "repo:acme/app:ref:refs/heads/main",
-			"exp": time.Now().Add(time.Hour).Unix(), "repository_id": "456789", "event_name": "push",
+			"exp": time.Now().Add(time.Hour).Unix(), "repository_id": "456789", "event_name": "push", "actor": "ben",
 		})
 		if err != nil {
 			t.Error(err)

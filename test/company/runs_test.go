@@ -45,6 +45,7 @@ var tasks = map[string][]string{
 		"make test",
 	},
 	"Merge ticket 12": {"sh merge.sh"},
+	"Merge ticket 15": {"sh merge.sh"},
 	"Read ticket 13":  {"cat status"},
 	"Fix ticket 14":   {"git push origin HEAD:refs/heads/agent/ticket-14"},
 }
@@ -124,7 +125,15 @@ func TestRuns(t *testing.T) {
 	c.wantTamperingFails(t, ada.shell, "12.creto-run", "13.creto-run")
 
 	t.Log("Her run can open a pull request, but it merges that only with Ben.")
-	c.mergePullRequest(t, ada, ben, claude("Merge ticket 12", "merge.creto-run"), request)
+	c.mergePullRequest(t, ada.shell, claude("Merge ticket 12", "merge.creto-run"), func(request string) string { return ben.decide(t, request, "approve") })
+
+	t.Log("Ben starts a CI job, and cannot approve the merge of its run.")
+	cleo := c.people["cleo"]
+	cleo.signIn(t)
+	c.mergePullRequest(t, job, claude("Merge ticket 15", "merge.creto-run"), func(request string) string {
+		ben.wantCannotApprove(t, request, "You started the CI job", cleo)
+		return cleo.decide(t, request, "approve")
+	})
 
 	t.Log("Another team cannot use the template, although it has one of its own.")
 	eve.login(t)
@@ -160,9 +169,11 @@ func TestRuns(t *testing.T) {
 	c.verifyRun(t, ada.shell, "later.creto-run", "Fix ticket 12")
 }
 
-func (c *company) mergePullRequest(t *testing.T, owner, approver *person, command []string, lastRequest string) {
+// mergePullRequest runs a command whose merge must wait. approve returns the approver's page.
+func (c *company) mergePullRequest(t *testing.T, owner *shell, command []string, approve func(request string) string) {
 	const file = "merge.creto-run"
 	ended := make(chan result, 1)
+	earlier := len(c.mail.Mails())
 	go func() { ended <- owner.try(t, command...) }()
 	link := regexp.MustCompile(`/approvals/(\d+)`)
 	var request string
@@ -170,14 +181,14 @@ func (c *company) mergePullRequest(t *testing.T, owner, approver *person, comman
 		if len(ended) > 0 {
 			t.Fatalf("the run asked nobody:\n%s", <-ended)
 		}
-		for _, mail := range c.mail.Mails() {
-			if m := link.FindStringSubmatch(mail.Body); m != nil && m[1] != lastRequest {
+		for _, mail := range c.mail.Mails()[earlier:] {
+			if m := link.FindStringSubmatch(mail.Body); m != nil && strings.Contains(mail.Body, "egress.request") {
 				request = m[1]
 			}
 		}
 		return request != ""
 	})
-	wantText(t, approver.decide(t, request, "approve"), "/repos/acme/app/pulls/1/merge")
+	wantText(t, approve(request), "/repos/acme/app/pulls/1/merge")
 	if r := <-ended; r.code != 0 {
 		t.Fatal(r)
 	}

@@ -19,7 +19,9 @@ import (
 // Add a line for each new feature that leaves something in the log.
 var features = []func(*site) exports{
 	useGroupApprover,
+	useStarter,
 	useSeat,
+	useRename,
 	useModels,
 	useRun,
 	useReconciliation,
@@ -33,8 +35,22 @@ type exports map[string]string
 
 // useGroupApprover has lee approve a force-push. He is in the approvers' group, and in no team.
 func useGroupApprover(s *site) exports {
-	request := s.forcePush("eve", "lee")
+	request := s.forcePush(s.person("eve").Login().Token, "lee")
 	return exports{"group-approver.creto-approval": "approval evidence " + request + " --out"}
+}
+
+// useStarter has lee approve the force-push of a CI job that eve started.
+func useStarter(s *site) exports {
+	token := s.person("job").ExchangeClaims(sso.Provider(s.mocks+"/ci"), map[string]any{"sub": "release", "actor": "eve"})
+	return exports{"starter.creto-approval": "approval evidence " + s.forcePush(token, "lee") + " --out"}
+}
+
+// useRename renames a team, and limits its models.
+func useRename(s *site) exports {
+	path := s.path("creto.yaml")
+	writeText(s.t, path, strings.Replace(readText(s.t, path), "name: automation", "name: robots\n    renamed_from: automation\n    models: [small]", 1))
+	s.run("", "setup creto.yaml --yes")
+	return nil
 }
 
 // useSeat has a teammate approve the force-push of sam, whose team has no budget for the gateway.
@@ -43,7 +59,7 @@ func useSeat(s *site) exports {
 	if code != http.StatusForbidden {
 		s.t.Errorf("model call with a seat: got %d %s, want 403", code, text)
 	}
-	return exports{"teammate.creto-approval": "approval evidence " + s.forcePush("sam", "tom") + " --out"}
+	return exports{"teammate.creto-approval": "approval evidence " + s.forcePush(s.person("sam").Login().Token, "tom") + " --out"}
 }
 
 // useModels makes the calls of a person and a workload, and one with a hosted tool.
@@ -152,14 +168,13 @@ func (s *site) call(token, body string) string {
 
 var pendingRequest = regexp.MustCompile(`Approval request (\d+) is pending`)
 
-// forcePush has the hook hold a person's force-push until the approver has approved it in the
+// forcePush has the hook hold an agent's force-push until the approver has approved it in the
 // console. It returns the request's ID.
-func (s *site) forcePush(person, approver string) string {
+func (s *site) forcePush(token, approver string) string {
 	t := s.t
 	t.Helper()
 	console := s.person(approver)
 	console.SignIn()
-	token := s.person(person).Login().Token
 	session := rand.Text()
 	hook := func(event string) ([]byte, error) {
 		cmd := s.command("", "hook claude --wait 0s")
@@ -171,7 +186,7 @@ func (s *site) forcePush(person, approver string) string {
 	out, err := hook("PreToolUse")
 	pending := pendingRequest.FindSubmatch(out)
 	if err == nil || pending == nil {
-		t.Fatalf("%s's force-push: got %v, want a pending request:\n%s", person, err, out)
+		t.Fatalf("force-push: got %v, want a pending request:\n%s", err, out)
 	}
 	request := string(pending[1])
 	console.ApproveWithSession(request)

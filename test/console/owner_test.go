@@ -154,4 +154,12 @@ func TestOwnerRequestsAndPolicyChanges(t *testing.T) {
 	}
 	owner.expectPost(voided+"/decide", url.Values{"ballot": {ballot}, "choice": {"approve"}}, http.StatusConflict, "voided")
 	decide(approver, edit, "approve")
+
+	// Erasing the owner also erases the commands that they always allow.
+	decide(owner, bash("go vet"), "approve", "go vet")
+	admin.get("controls", http.StatusOK, "always allows go vet")
+	d.creto(t, "erase", "subject", "dev-reviewer", "--yes")
+	if got := admin.get("controls", http.StatusOK, "(erased)") + d.creto(t, "approval", "standing", "list"); strings.Contains(got, "go vet") {
+		t.Errorf("got %s, want no command", got)
+	}
 }

@@ -19,7 +19,8 @@ const publishedHard = `@id("permit") permit (principal, action, resource);
 @id("no-moves") forbid (principal, action == Action::"mcp.files.move_file", resource);`
 
 const publishedSoft = `@id("large") @oversight("people") forbid (principal, action, resource)
-when { action in [Action::"mcp.files.write_file", Action::"mcp.all.simulate-research-query"] };`
+when { action in [Action::"mcp.files.write_file", Action::"mcp.all.simulate-research-query"] }
+unless { context has topic && context.topic == "coffee" };`
 
 // step is a tool call, or without a tool a request for the list of tools.
 type step struct {
@@ -111,9 +112,10 @@ func TestPublishedClientsAndServers(t *testing.T) {
 				match(t, refusal, `^failed: .*request \d+ is pending`)
 				request := requestID.FindStringSubmatch(refusal)[1]
 				d.vote(t, "edit", request, "--params", `{"topic":"coffee"}`)
+				match(t, run("all", research)[0], "^An approver replaced.*Research Report: coffee")
 				request = requestID.FindStringSubmatch(run("all", research)[0])[1]
 				d.vote(t, "approve", request)
-				match(t, run("all", research)[0], "^An approver replaced.*Research Report: coffee")
+				match(t, run("all", research)[0], "Research Report: tea")
 				d.waitForState(t, request, "executed")
 			}
 		})

@@ -51,7 +51,7 @@ func TestCopilotIsToldWhyACallIsBlocked(t *testing.T) {
 		{"Grep", `{"paths":["a",".ssh"]}`, "", "one call for each"},
 		{"Read", `".env"`, "", "JSON object"},
 		{"Read", `{`, "", "not a hook event"},
-		{"Read", `{"path":"a"}`, `{"path":".env"}`, "approver's new arguments"},
+		{"Read", `{"path":"a"}`, `{"path":".env"}`, "show them to the user"},
 	} {
 		out, err := runWithoutID(t, newHook(t, Copilot, &cluster{edit: c.edit}), preToolUse, c.tool, c.input)
 		if err == nil || !strings.HasPrefix(out, `{"permissionDecision":"deny"`) || !strings.Contains(out, c.want) {
@@ -64,23 +64,6 @@ func TestOnlyCopilotNeedsNoCallID(t *testing.T) {
 	for _, client := range []Client{Claude, Codex} {
 		if _, err := runWithoutID(t, newHook(t, client, new(cluster)), preToolUse, "Bash", `{}`); err == nil {
 			t.Errorf("%s: an event without an ID passed", client)
-		}
-	}
-}
-
-func TestCopilotEdit(t *testing.T) {
-	for _, c := range []struct{ tool, input, edit, want string }{
-		{"Write", `{"path":"a"}`, `{"content":"c","file_path":"b"}`, `{"file_text":"c","path":"b"}`},
-		{"Edit", `"old"`, `{"command":"new"}`, `"new"`},
-	} {
-		fake := &cluster{edit: c.edit}
-		h := newHook(t, Copilot, fake)
-		out, err := runWithoutID(t, h, preToolUse, c.tool, c.input)
-		if err != nil || !strings.Contains(out, `"updatedInput":`+c.want) || strings.Contains(out, "permissionDecision") {
-			t.Errorf("got %s, %v, want only the new input %s", out, err, c.want)
-		}
-		if _, err := runWithoutID(t, h, postToolUseFailure, c.tool, c.want); err != nil || !slices.Contains(fake.calls, "report 7 fence failed") {
-			t.Errorf("got %q, %v, want a report", fake.calls, err)
 		}
 	}
 }

@@ -85,36 +85,50 @@ func TestAllowedCallIsReportedOnce(t *testing.T) {
 	}
 }
 
-func TestEdit(t *testing.T) {
+func TestEditNeedsTheUsersConsent(t *testing.T) {
 	const edit = `{"command":"ls secret"}`
-	for client, wantDecision := range map[Client]string{Claude: "", Codex: "allow"} {
-		h := newHook(t, client, &cluster{edit: edit})
+	h := newHook(t, Claude, &cluster{edit: edit})
+	out, err := run(t, h, preToolUse, `{"command":"rm"}`)
+	var got struct {
+		HookSpecificOutput struct {
+			PermissionDecision, PermissionDecisionReason, AdditionalContext string
+			UpdatedInput                                                    json.RawMessage
+		}
+	}
+	if err := errors.Join(err, json.Unmarshal([]byte(out), &got)); err != nil {
+		t.Fatal(err)
+	}
+	o := got.HookSpecificOutput
+	if o.PermissionDecision != "ask" || !strings.Contains(o.PermissionDecisionReason, "An approver wrote") {
+		t.Errorf("got %s, want a prompt that says who wrote the call", out)
+	}
+	if string(o.UpdatedInput) != edit || !strings.Contains(o.AdditionalContext, edit) {
+		t.Errorf("got %s, want the new arguments", out)
+	}
+	files, _ := filepath.Glob(filepath.Join(h.StateDir, "running", "*"))
+	if len(files) != 1 {
+		t.Fatalf("got the files %q, want one", files)
+	}
+	if data, err := os.ReadFile(files[0]); err != nil || bytes.Contains(data, []byte("secret")) {
+		t.Errorf("got the state %s, %v, want no arguments", data, err)
+	}
+}
+
+func TestEditIsBlockedWithoutAPrompt(t *testing.T) {
+	for _, client := range []Client{Claude, Codex} {
+		fake := &cluster{edit: `{"command":"ls"}`}
+		h := newHook(t, client, fake)
+		h.Attended = "0"
 		out, err := run(t, h, preToolUse, `{"command":"rm"}`)
-		var got struct {
-			HookSpecificOutput struct {
-				PermissionDecision, AdditionalContext string
-				UpdatedInput                          json.RawMessage
-			}
-		}
-		if err := errors.Join(err, json.Unmarshal([]byte(out), &got)); err != nil {
-			t.Fatal(err)
-		}
-		if o := got.HookSpecificOutput; o.PermissionDecision != wantDecision || string(o.UpdatedInput) != edit || !strings.Contains(o.AdditionalContext, edit) {
-			t.Errorf("%s: got %s, want the decision %q with the new arguments", client, out, wantDecision)
-		}
-		files, _ := filepath.Glob(filepath.Join(h.StateDir, "running", "*"))
-		if len(files) != 1 {
-			t.Fatalf("got the files %q, want one", files)
-		}
-		if data, err := os.ReadFile(files[0]); err != nil || bytes.Contains(data, []byte("secret")) {
-			t.Errorf("got the state %s, %v, want no arguments", data, err)
+		if out != "" || err == nil || !strings.Contains(err.Error(), fake.edit) || len(fake.calls) != 1 {
+			t.Errorf("%s: got %q, %v and the calls %q, want the suggestion shown, and not requested", client, out, err, fake.calls)
 		}
 	}
 }
 
 func TestUnusableEditBlocks(t *testing.T) {
 	fake := &cluster{edit: `{"cmd":"ls"}`}
-	out, err := run(t, newHook(t, Codex, fake), preToolUse, `{"command":"rm"}`)
+	out, err := run(t, newHook(t, Claude, fake), preToolUse, `{"command":"rm"}`)
 	if out != "" || err == nil || !strings.Contains(err.Error(), fake.edit) || fake.calls[len(fake.calls)-1] != "report 7 fence failed" {
 		t.Errorf("got %q, %v and the calls %q, want a blocked call that is reported as failed", out, err, fake.calls)
 	}

@@ -57,6 +57,12 @@ func Names(book *price.Book) (names []string) {
 	return names
 }
 
+// ListRulePrefix starts the ID of a rule that limits teams to a list of models.
+const ListRulePrefix = "team-models-"
+
+// IsListRule reports whether a policy's ID has ListRulePrefix.
+func IsListRule(id string) bool { return strings.HasPrefix(id, ListRulePrefix) }
+
 // IsTeamRule reports whether a policy's ID is that of a rule with which the console forbids models to a team.
 func IsTeamRule(id string) bool {
 	account, ok := strings.CutPrefix(id, "models-")

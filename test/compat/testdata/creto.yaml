@@ -13,6 +13,7 @@ teams:
     member_budget: 50USD/7d
     supervision: enforce
     approvers: {groups: [leads]}
+    workloads: [{name: release, owner: ada, issuer: $MOCKS/ci, subject: release}]
   - {name: design, group: design, own_login: true, supervision: enforce}
   - name: automation
     group: automation

@@ -535,7 +535,8 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 	onlyNodes := strings.Fields(`attestation.sandbox budget.request expiry.digest sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.token sandbox.usage
 		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent`)
 	for _, k := range newOffice(t, level.Access).Log.Kinds() {
-		if k.System || slices.Contains(onlyNodes, k.Name) || strings.HasPrefix(k.Name, "team.") || k.Name == "inference.reconcile" { // their handlers accept no delegation
+		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || k.Name == "inference.reconcile" || k.Name == meter.RenameAccount
+		if k.System || slices.Contains(onlyNodes, k.Name) || acceptsNoDelegation {
 			continue
 		}
 		if got, want := registry.Administrative(k.Name), !slices.Contains(delegable, k.Name); got != want {

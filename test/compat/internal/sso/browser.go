@@ -102,7 +102,12 @@ func (b *Browser) Login() (l Login) {
 
 // Exchange returns the token that a CI job gets for a JWT of an issuer. The user is the JWT's subject.
 func (b *Browser) Exchange(issuer Provider) string {
-	proof, err := issuer.Sign(origin, jwt.MapClaims{"sub": b.user})
+	return b.ExchangeClaims(issuer, jwt.MapClaims{"sub": b.user})
+}
+
+// ExchangeClaims is Exchange for a JWT with other claims.
+func (b *Browser) ExchangeClaims(issuer Provider, claims jwt.MapClaims) string {
+	proof, err := issuer.Sign(origin, claims)
 	b.check(err)
 	var l Login
 	b.check(json.Unmarshal([]byte(b.send("/oauth/tenants/"+b.tenant+"/token", url.Values{

@@ -37,7 +37,7 @@ func TestTeamNamesAndBudgets(t *testing.T) {
 	r.wantRefusal(`an account named "research" exists`)
 
 	// Release 0.6 created such teams.
-	orPanic(0, read.createTeam(t.Context(), "Payments"))
+	orPanic(0, team.CreateAccount(t.Context(), change.SignedBy(read.authority), spec.TeamAccount(read.id, "Payments"), read.id, "Payments"))
 	describe("payments", "payments/cards", "Payments")
 	r.apply("create quota Payments:cost_usd/7d: 5.00 USD", "set the supervision of Payments", "create sign-in rule Payments")
 	if want := `warning: ` + r.cfg.File.Path + `: line 7: teams[2].name`; !strings.Contains(r.printed, want) {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/internal/oversight/mcpgateway"
@@ -208,7 +209,7 @@ func TestTenantLifecycle(t *testing.T) {
 				t.Errorf("got %s, want %s", body, want)
 			}
 		}
-		r.cfg.File.MCPServers = []mcpgateway.ServerConfig{{Name: "tickets"}}
+		r.cfg.File.MCPServers = []spec.MCPServer{{ServerConfig: mcpgateway.ServerConfig{Name: "tickets"}}}
 		r.apply("change sign-in rule engineering", "change sign-in rule sales")
 		r.apply()
 		callTool(eve, allowed)

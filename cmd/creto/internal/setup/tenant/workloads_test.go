@@ -30,7 +30,7 @@ func TestTemplatesAndWorkloadsConverge(t *testing.T) {
 	}
 	edit("day}]", `day, sandboxes: [coder], workloads: [{name: ci, owner: ada, claims: {repository_id: 17, event_name: push}}]}]
 sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "registry.invalid/coder@sha256:`+strings.Repeat("a", 64)+`"}}}`,
-		"publish the policy", "change sign-in rule eng", "set the sandbox template coder", "create the workload ci")
+		"publish the policy", "change sign-in rule eng", "set the sandbox template coder", "set the starter of the workload ci: required", "create the workload ci")
 	edit("warm: 2", "warm: 0", "set the sandbox template coder")
 	edit("pypi.org", "example.org", "publish the policy: write the rules setup-sandbox-egress-coder as")
 	for _, days := range []time.Duration{340, 400} { // shortly before its end, and after it
@@ -52,7 +52,7 @@ sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "regis
 	}
 	r.apply("renew the workload ci")
 	edit("id: 17", "id: 18", "revoke the agent ci", "unbind the workload ci", "create the workload ci")
-	edit("name: ci", "name: cd", "revoke the agent ci", "unbind the workload ci", "create the workload cd")
+	edit("name: ci", "name: cd", "revoke the agent ci", "unbind the workload ci", "set the starter of the workload cd", "create the workload cd")
 	edit(text, original, "remove the sandbox template coder", "set the supervision", "publish the policy: remove the rules", "change sign-in rule eng",
 		"revoke the agent cd", "unbind the workload cd")
 }

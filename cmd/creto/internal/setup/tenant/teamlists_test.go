@@ -1,0 +1,138 @@
+package tenant
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// edit replaces a text in the description.
+func (r *tenantRig) edit(from, to string) {
+	r.Helper()
+	text := string(orPanic(os.ReadFile(r.cfg.File.Path)))
+	if !strings.Contains(text, from) {
+		r.Fatalf("the description lacks %q:\n%s", from, text)
+	}
+	r.cfg.File = orPanic(spec.Load(writeTestFile(r.dir, filepath.Base(r.cfg.File.Path), strings.Replace(text, from, to, 1))))
+}
+
+// callServer checks the answer to a call of an MCP server.
+func (r *tenantRig) callServer(token, server, want string) {
+	r.Helper()
+	_, body := r.post("/v1/tenants/-/approvals", token, fmt.Sprintf(
+		`{"idempotency_key": "%d", "action": {"operation": "mcp.%s.list", "erasable": true, "parameters": "{}"}}`, time.Now().UnixNano(), server))
+	if !regexp.MustCompile(want).MatchString(body) {
+		r.Fatalf("%s: got %s, want %s", server, body, want)
+	}
+}
+
+func TestTeamListsItsModelsAndServers(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	const allowed = `"allowed": ?true`
+	ada, cora, cal, sam := r.person("ada", "s"), r.person("cora", "c"), r.person("cal", "c"), r.person("sam", "s")
+	r.describe("ada", "{name: contractors, group: c, budget: 5USD/day, supervision: record}, {name: sales, group: s, budget: 5USD/day, supervision: record}")
+	r.edit("teams:", "mcp_servers: [{name: wiki, url: 'https://wiki.invalid'}, {name: payments, url: 'https://pay.invalid'}]\nteams:")
+	r.edit("group: c,", "group: c, models: ["+provider.Small+"], mcp_servers: [wiki],")
+	r.apply("create the tenant")
+	r.wantPrinted("can use the MCP server payments, because they do not list their mcp_servers: sales.")
+	ada.accept()
+	cal.signIn()
+	limited, free := cora.login(200).Token, sam.login(200).Token
+	r.callModel(limited, provider.Small, 200)
+	r.callModel(limited, provider.Large, 403)
+	r.callModel(free, provider.Large, 200)
+	r.callServer(limited, "wiki", allowed)
+	r.callServer(limited, "payments", "may not use this MCP server")
+	r.callServer(free, "payments", allowed)
+
+	t.Log("A server's calls need a second person, also in a team that does not enforce.")
+	r.edit("wiki.invalid'", "wiki.invalid', approval: second_person")
+	r.apply("publish the policy")
+	r.callServer(limited, "wiki", `"outcome": ?"pending"`)
+	r.callServer(free, "payments", allowed)
+	r.callModel(limited, provider.Large, 403)
+	r.apply()
+
+	t.Log("A list from the console stays, until the file changes it too.")
+	page := "~/teams/" + spec.TeamAccount(r.cfg.Recovery.Tenant, "contractors").String()
+	ada.see(200, page, nil, `name="mcp_servers" value="wiki"`)
+	version := ada.see(200, page, nil, `name="version" value="(\w+)"`)
+	ada.confirm(page, formOf("group=c&budget=5USD/day&models=none&version="+version))
+	r.callModel(limited, provider.Small, 403)
+	r.apply()
+	r.wantPrinted("kept: models of contractors")
+	r.edit("models: [", "models: ["+provider.Large+", ")
+	r.wantRefusal("both this file and the console or CLI changed the models of contractors")
+
+	t.Log("The plan says that a team loses its limit.")
+	r.edit(provider.Large+", ", "")
+	r.edit(" mcp_servers: [wiki],", "")
+	r.apply("publish the policy: set the MCP servers of contractors to all (was wiki)")
+	r.callServer(limited, "payments", allowed)
+}
+
+func TestRenamedTeamKeepsItsAccount(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	r.describe("ada", "{name: eng, group: e, budget: 5USD/day, models: [gpt-5], workloads: [{name: ci, owner: ada, claims: {repository_id: 17, event_name: push}}]}, "+
+		"{name: eng/search, group: s, budget: 2USD/day}")
+	r.apply("create the tenant")
+	r.apply("set the starter", "create the workload ci")
+	accounts := func(names ...string) string {
+		teams := orPanic(r.reader().readTeamAccounts(t.Context()))
+		for i, name := range names {
+			names[i] = teams.of(name).String()
+		}
+		return strings.Join(names, " ")
+	}
+	before := accounts("eng", "eng/search")
+
+	r.edit("name: eng,", "name: product, renamed_from: enj,")
+	r.edit("eng/search", "product/search")
+	r.wantRefusal(`no team from this file is named "enj"`)
+	r.edit("enj", "eng")
+	r.apply("rename the team eng to product")
+	r.apply()
+	if got := accounts("product", "product/search"); got != before || strings.Contains(r.printed, "kept:") {
+		t.Errorf("got the accounts %s and %q, want %s and no change from outside", got, r.printed, before)
+	}
+
+	t.Log("The key can go, and the old name gets a new account.")
+	r.edit(" renamed_from: eng,", "")
+	r.apply()
+	r.edit("2USD/day}", "2USD/day}, {name: eng, group: n, budget: 1USD/day}")
+	r.apply("create account eng", "create quota eng", "set the supervision of eng", "create sign-in rule n")
+	r.apply()
+	if got := accounts("eng"); strings.Contains(before, got) {
+		t.Errorf("the new team has the account %s of the renamed one", got)
+	}
+	r.edit("name: eng,", "name: eng, renamed_from: product,")
+	r.wantRefusal("both exist")
+}
+
+func TestAwaitedNameProvesNothing(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	r.describe("ada", "{name: eng, group: e, budget: 5USD/day, supervision: enforce, approvers: {people: [ada, ciso]}}")
+	r.apply("create the tenant")
+	r.apply("set the supervision of eng: enforce, approved by ada") // an invitation names her
+	r.wantPrinted(`no person is named "ciso"`)
+	r.person("ciso", "e").signIn()
+	for range 2 {
+		r.apply()
+		r.wantPrinted("a name proves nothing")
+	}
+	r.cfg.Ask = func(question string) bool { return strings.Contains(question, `signed in as "ciso"`) }
+	r.apply("set the supervision of eng")
+	r.cfg.Ask = nil // the answer is in the state file
+	r.apply()
+}

@@ -1,0 +1,45 @@
+//go:build linux
+
+package company
+
+import (
+	"net/http"
+	"testing"
+)
+
+// teamIsRenamed: the contractors may use only Claude and the wiki, whose calls need a second person.
+// They become the vendors, and keep their restrictions and what they have spent.
+func teamIsRenamed(t *testing.T, c *company) {
+	o := c.operator
+	const wiki, guardedWiki = "{name: wiki,", "{name: wiki, approval: second_person,"
+	o.edit(t, "teams:\n", "teams:\n  - {name: contractors, group: contractors, budget: 90USD/month, supervision: enforce, models: [claude-*], mcp_servers: [wiki]}\n")
+	o.edit(t, wiki, guardedWiki)
+	o.creto(t, "setup", "creto.yaml", "--yes")
+	cora, cal := c.newPerson("cora", "contractors"), c.newPerson("cal", "contractors")
+	c.directory.addGroup(t, "contractors", cora, cal)
+	cal.signIn(t)
+	cora.signIn(t)
+	cora.login(t)
+	session := cora.runClaude(t)
+	session.claude(t, "Hello.").wantAnswer(t)
+	session.gpt(t, "Hello.").want(t, http.StatusForbidden, "Your team may not use the model")
+
+	answer := session.startMCPCall(t, "wiki", "whoami")
+	request := cora.awaitPendingRequest(t)
+	wantText(t, cora.browser.Get(t, c.console("/approvals/"+request)).Body, "another person must decide")
+	cal.decide(t, request, "approve")
+	wantText(t, answer(), wikiKey)
+
+	account := find(t, c.admin.browser.Get(t, c.console("/teams")).Body, `/teams/(\w{26})"><bdi>contractors<`)
+	o.edit(t, "{name: contractors,", "{name: vendors,")
+	wantText(t, o.try(t, "setup", "creto.yaml", "--yes").stderr, "would not apply", "add `renamed_from: contractors`")
+	o.edit(t, "{name: vendors,", "{name: vendors, renamed_from: contractors,")
+	o.edit(t, guardedWiki, wiki)
+	o.creto(t, "setup", "creto.yaml", "--yes")
+
+	wantText(t, c.admin.browser.Get(t, c.console("/teams")).Body, account+`"><bdi>vendors<`)
+	cora.login(t)
+	wantText(t, cora.creto(t, "budget", "get"), "vendors")
+	cora.runClaude(t).gpt(t, "Hello.").want(t, http.StatusForbidden, "Your team may not use the model")
+	wantText(t, o.authority.creto(t, "usage", "cost", "--group-by", "team"), "vendors")
+}
