@@ -126,7 +126,10 @@ func testSharedSet(t *testing.T, c *chromium, stride int) {
 // testSummaries checks that the page shows each kind of evidence with the lines that the CLI prints.
 func testSummaries(t *testing.T, c *chromium) {
 	const recorded = "../../internal/evidence/testdata/"
+	const causes = "../../test/vectors/evidence/causes/" // from the company's chapter "two people"
 	for _, tt := range []struct{ file, trust string }{
+		{causes + "suggestion.creto-approval", causes + "trust.txt"},
+		{causes + "starter.creto-approval", causes + "trust.txt"},
 		{recorded + "valid.creto-call", recorded + "call-trust.txt"},
 		{recorded + "valid.creto-sandbox", recorded + "cluster-trust.txt"},
 		{recorded + "valid.creto-run", recorded + "run-trust.txt"},

@@ -41,5 +41,5 @@ func teamIsRenamed(t *testing.T, c *company) {
 	cora.login(t)
 	wantText(t, cora.creto(t, "budget", "get"), "vendors")
 	cora.runClaude(t).gpt(t, "Hello.").want(t, http.StatusForbidden, "Your team may not use the model")
-	wantText(t, o.authority.creto(t, "usage", "cost", "--group-by", "team"), "vendors")
+	wantText(t, o.authority.creto(t, "usage", "cost", "--account", "vendors"), "cora")
 }

@@ -29,6 +29,7 @@ var limitsOfLevel6 = limits{
 	// It lacks two fields of level 6. On a cluster that is still at that level, it reports tampering.
 	releasedPython: {
 		"group-approver.creto-approval": "access.person: field 6 .*" + needsNewer,
+		"starter.creto-approval":        needsNewer,
 		"teammate.creto-approval":       "team.set: field 5 .*" + needsNewer,
 	},
 }

@@ -151,6 +151,9 @@ func (m *manifest) alterApprovals() {
 		{"teams/large-group", "only listed people can vote", "eligibility", func(e *request) { e.AnyMember = false }},
 		{"teams/team", "claims provider data", "identities", func(e *request) { e.ProviderData = true }},
 		{"teams/large-group", "hides provider data", "identities", func(e *request) { e.ProviderData = false }},
+		{"causes/suggestion", "hides its level", "causes", func(e *request) { e.Level7 = false }},
+		{"causes/starter", "changed CI user", "texts", func(e *request) { replace(&last(e, "workload.job").Addenda[0].Data, "sue", "tom") }},
+		{"causes/starter", "changed cause", "proofs", func(e *request) { last(e, "system.approval.causes").Body[20] ^= 1 }},
 		{"cluster/budget", "any member can vote", "request", func(e *request) { e.AnyMember = true }},
 		{"cluster/owner", "any member can vote", "request", func(e *request) { e.AnyMember = true }},
 	} {

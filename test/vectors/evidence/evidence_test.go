@@ -36,7 +36,7 @@ type vector struct {
 	Cuts  []cut          `json:"cuts,omitempty"`
 }
 
-var shown = []string{"status", "agent", "chain", "model", "tokens", "cost", "outcome", "decided_by", "action", "delegation"}
+var shown = []string{"status", "agent", "chain", "model", "tokens", "cost", "outcome", "decided_by", "action", "delegation", "causes"}
 
 // cut replaces count bytes at a position.
 type cut struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // personItem starts the name of the item of a name that matched nobody in some run. Its file value is
@@ -37,7 +38,7 @@ func (t *run) findPeople(ctx context.Context, key string, list []string) (ids []
 		case len(matches) > 1 || matches[0].Type != registry.Human.String():
 			return nil, nil, t.File.ErrorAt(key, "an agent, a service or several people have the name %q; write the person's ID", name)
 		default:
-			accepted, err := t.acceptPerson(ctx, key, name, matches[0].ID)
+			accepted, err := t.acceptPerson(ctx, key, name, matches[0])
 			if err != nil {
 				return nil, nil, err
 			}
@@ -51,16 +52,16 @@ func (t *run) findPeople(ctx context.Context, key string, list []string) (ids []
 
 // acceptPerson reports whether a person is the one whom a name in the file means. People choose their
 // own names at the identity provider, so anybody could have taken a name that the file was waiting for.
-func (t *run) acceptPerson(ctx context.Context, key, name string, id nhi.ID) (bool, error) {
+func (t *run) acceptPerson(ctx context.Context, key, name string, match names.Entry) (bool, error) {
+	id := match.ID
 	last := cmp.Or(t.people[name], t.state.Applied[personItem+name].File)
 	if last == "" || last == id.String() || name == id.String() {
 		return true, nil
 	}
-	person, err := approvers.Get(ctx, t.conn, t.id, id)
+	namedByAdmin, err := t.namedByAdmin(ctx, match)
 	if err != nil {
 		return false, fmt.Errorf("read the person %s: %w", name, err)
 	}
-	namedByAdmin := person.GetScim() || !person.GetSso()
 	alreadyAsked := t.people[name] == awaited
 	question := fmt.Sprintf("Somebody has signed in as %q, with the ID %s. Is that the person whom %s names?", name, id, key)
 	if namedByAdmin || !alreadyAsked && t.Ask(question) {
@@ -71,6 +72,20 @@ func (t *run) acceptPerson(ctx context.Context, key, name string, id nhi.ID) (bo
 	t.waiting = append(t.waiting, t.File.ErrorAt(key,
 		"somebody has signed in as %q, but a name proves nothing; check who they are, and then write their ID %s, or run setup without --yes", name, id))
 	return false, nil
+}
+
+// namedByAdmin reports whether a person's name is from an invitation or from SCIM, and not from a sign-in.
+func (t *run) namedByAdmin(ctx context.Context, match names.Entry) (bool, error) {
+	person, err := approvers.Get(ctx, t.conn, t.id, match.ID)
+	if err != nil || person.GetScim() {
+		return err == nil, err
+	}
+	r, err := cretov1.NewEventServiceClient(t.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: t.id[:], Index: match.Index})
+	if err != nil {
+		return false, err
+	}
+	event, err := nhi.DecodeEvent(r.GetEvent().GetPayload())
+	return err == nil && event.Kind == registry.KindRegister, err
 }
 
 // planPeople records the names that the file is waiting for, and whom they turned out to mean.

@@ -124,6 +124,7 @@ func TestAwaitedNameProvesNothing(t *testing.T) {
 	r := newTenantRig(t)
 	r.describe("ada", "{name: eng, group: e, budget: 5USD/day, supervision: enforce, approvers: {people: [ada, ciso]}}")
 	r.apply("create the tenant")
+	r.person("ada", "e").accept()
 	r.apply("set the supervision of eng: enforce, approved by ada") // an invitation names her
 	r.wantPrinted(`no person is named "ciso"`)
 	r.person("ciso", "e").signIn()
