@@ -35,6 +35,9 @@ func (o *Oversight) freezeChains(v ledger.View, ev *ledger.Event, r *requestRow,
 					"a tenant admin can move its account into a team, or name approvers in the chain",
 			}))
 		}
+		if refused := o.checkOwnersTeam(v, r.Members); refused != nil {
+			return refused
+		}
 		if v.Active() >= level.TeamChanges {
 			r.TeamSteps = teamSteps(chains)
 		}

@@ -128,6 +128,36 @@ func (r *requestRow) addTokenHolders(token registry.Provenance) {
 	}
 }
 
+// checkClaimToken keeps a token from using an approval that it could not have obtained itself. Any
+// token of an agent can claim, so its maker or its job's starter may be among the approvers.
+func (r *request) checkClaimToken(v ledger.View, ev *ledger.Event) *ledger.Decision {
+	if ev.Token == nil || !r.Owner.IsZero() {
+		return nil
+	}
+	token := registry.TokenProvenance(ledger.RegistryView(v), ev.Token.ID)
+	var starters []nhi.ID // of the request's job; zero if that was not identified
+	for _, c := range r.Causes {
+		if c.Role == kind.CauseStarter {
+			starters = append(starters, c.Human)
+		}
+	}
+	otherStarter := slices.ContainsFunc(token.Starters, func(id nhi.ID) bool { return !slices.Contains(starters, id) }) ||
+		token.Job != 0 && len(token.Starters) == 0 && !slices.Contains(starters, nhi.ID{})
+	makerVoted := !token.Maker.IsZero() && slices.ContainsFunc(r.votes, func(one vote) bool { return samePerson(v, one.human, token.Maker) })
+	var hint string
+	switch {
+	case otherStarter:
+		hint = "the request is not from a CI job that the same person started"
+	case makerVoted:
+		hint = "an approver of the request created this API key or its binding"
+	default:
+		return nil
+	}
+	return new(refuse(verify.OutcomeUnauthorized, kind.Refusal{
+		Reason: kind.ReasonNotExecutor, Hint: hint + "; request the action again with a new idempotency key",
+	}))
+}
+
 // withCauses adds the leaf that names a new request's causes to its decision.
 func (r *requestRow) withCauses(v ledger.View, d ledger.Decision) ledger.Decision {
 	if len(r.Causes) == 0 || !d.Outcome.Accepted() {

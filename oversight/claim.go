@@ -75,6 +75,9 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 			Reason: kind.ReasonApproverGone, State: r.status.State, Hint: r.lostQuorumHint(),
 		})
 	}
+	if refused := r.checkClaimToken(v, ev); refused != nil {
+		return *refused
+	}
 	if refused := o.checkClaimTeam(v, ev, r); refused != nil {
 		return *refused
 	}

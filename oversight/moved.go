@@ -51,8 +51,11 @@ func (o *Oversight) checkBudgetTeam(v ledger.View, r *request, human nhi.ID) *le
 
 // checkClaimTeam refuses a claim if the agent has left the team whose approvers the request asked.
 func (o *Oversight) checkClaimTeam(v ledger.View, ev *ledger.Event, r *request) *ledger.Decision {
-	if !r.AnyMember || r.Team.IsZero() || CallerTeam(v, ev.Chain, r.Account, o.ancestors).Account == r.Team {
+	if !r.AnyMember || r.Team.IsZero() {
 		return nil
+	}
+	if CallerTeam(v, ev.Chain, r.Account, o.ancestors).Account == r.Team {
+		return o.checkOwnersTeam(v, r.Members)
 	}
 	return new(refuse(verify.OutcomeRevoked, kind.Refusal{
 		Reason: kind.ReasonApproverGone, State: r.status.State,

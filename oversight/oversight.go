@@ -83,6 +83,9 @@ type Config struct {
 	// InRun reports whether an event was made with the token of a sandbox's run. The right to create
 	// that sandbox covers the run's actions, so the delegation need not name them. It may be nil.
 	InRun func(v ledger.View, ev *nhi.Event) bool
+	// Reassigned reports whether a delegation chain starts with a personal agent whose person has left its
+	// team, although its account has not followed yet. It must be a pure function, and may be nil.
+	Reassigned func(v ledger.View, members []nhi.ID) bool
 }
 
 // Oversight decides oversight's events. It holds no state, so every Oversight with the same Config decides alike. It is safe

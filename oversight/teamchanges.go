@@ -100,6 +100,8 @@ func (o *Oversight) cancelAfterMove(v ledger.View, r *request, at int64, all *le
 	r.leaf(kind.Closed, kind.Resolution{State: kind.StateCancelled, Time: at})
 	if r.Budget != nil {
 		r.notify(Notice{Topic: TopicBudgetDecided, To: []nhi.ID{r.Agent}})
+	} else {
+		r.tellOwner(v)
 	}
 	d := o.accept(v, r, at, nil)
 	all.Writes = append(all.Writes, d.Writes...)
@@ -107,10 +109,24 @@ func (o *Oversight) cancelAfterMove(v ledger.View, r *request, at int64, all *le
 	all.Leaves = append(all.Leaves, d.Leaves...)
 }
 
+// checkOwnersTeam refuses to ask a team, or to use its votes, for a person who has signed in without
+// its group. Their agent moves only with their next login or refresh.
+func (o *Oversight) checkOwnersTeam(v ledger.View, members []nhi.ID) *ledger.Decision {
+	if v.Active() < level.TeamChanges || o.cfg.Reassigned == nil || !o.cfg.Reassigned(v, members) {
+		return nil
+	}
+	return new(refuse(verify.OutcomeUnauthorized, kind.Refusal{
+		Reason: kind.ReasonNotEligible, Hint: "the agent's owner has left this team; they must run `creto login`, and restart the agent",
+	}))
+}
+
 // checkAgentTeam refuses a vote that checkClaimTeam would make useless.
 func (o *Oversight) checkAgentTeam(v ledger.View, r *request) *ledger.Decision {
-	if r.status.State != kind.StatePending || !o.agentLeftTeam(v, r) {
+	if r.status.State != kind.StatePending || !r.AnyMember || r.Team.IsZero() {
 		return nil
+	}
+	if !o.agentLeftTeam(v, r) {
+		return o.checkOwnersTeam(v, r.Members)
 	}
 	return new(refuse(verify.OutcomeUnauthorized, kind.Refusal{
 		Reason: kind.ReasonNotEligible, Hint: "the agent has moved to another team, and must request the action again",

@@ -313,7 +313,7 @@ func (p *approvalPage) whyUncounted(state *approvalapi.State, v oversight.Vote) 
 		if grant, ok := oversight.GetStandingGrant(state.View, v.Index); !ok || grant.Revoked != 0 {
 			return "the standing grant is no longer in force"
 		}
-	case !open || !inTime || !p.Pending() && v.Time >= p.Since:
+	case !open || !inTime || !p.Pending() && v.Time > p.Since:
 		return "it arrived too late"
 	}
 	return ineligible

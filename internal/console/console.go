@@ -69,6 +69,8 @@ type Config struct {
 	Gateway func(tenant nhi.ID) *models.Status
 	// MCPTenant is the tenant that the node's MCP gateway serves, or zero. Its new teams can call tools.
 	MCPTenant nhi.ID
+	// MCPServers returns the names of that gateway's servers. It may be nil.
+	MCPServers func() []string
 	// OAuthServers lists the MCP servers that a tenant's people connect to. It may be nil.
 	OAuthServers func(tenant nhi.ID) []connection.Server
 	Connections  *connection.Service // required with OAuthServers

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/internal/pricebook/models"
+	teamplan "github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/meter/inference"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -139,6 +140,7 @@ type modelsPage struct {
 type teamAccess struct {
 	*team
 	Forbidden bool
+	Unlisted  bool // the team has a list of models that lacks this one
 }
 
 func (c *Console) readModelsPage(r *request) (*modelsPage, error) {
@@ -207,8 +209,13 @@ func (c *Console) modelPage(r *request) error {
 			return err
 		}
 		forbidden, covered := policy.ForbiddenModels(string(p.Policy.Bundle.Hard)), p.Rows[0].policyNames()
+		lists := teamplan.Models.Published(string(p.Policy.Bundle.Hard))
 		for _, t := range teams {
-			p.Teams = append(p.Teams, teamAccess{t, !slices.ContainsFunc(covered, func(name string) bool { return !listsModel(forbidden[t.Account], name) })})
+			p.Teams = append(p.Teams, teamAccess{
+				team:      t,
+				Forbidden: !slices.ContainsFunc(covered, func(name string) bool { return !listsModel(forbidden[t.Account], name) }),
+				Unlisted:  !slices.ContainsFunc(covered, lists[t.Account].Allows),
+			})
 		}
 	}
 	return c.renderModels(r, "model", name, p)

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	teamplan "github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -126,7 +127,26 @@ func (c *Console) planSupervision(r *request, p *proposal, t *team, s teamSuperv
 	for _, edit := range kept {
 		p.Result["notice"] += " " + sentence(edit)
 	}
+	if listsChanged {
+		p.Result["notice"] += c.describeUnknownNames(r, next)
+	}
 	return nil
+}
+
+// describeUnknownNames points out likely typing errors in a team's lists. They allow nothing, so they
+// are saved.
+func (c *Console) describeUnknownNames(r *request, f teamForm) (notice string) {
+	if catalog, err := c.readCatalog(r); err == nil && catalog.book != nil {
+		if unknown := teamplan.ParseList(f.Models).Unknown(models.Names(catalog.book)); len(unknown) > 0 {
+			notice += " No model in the price book matches " + strings.Join(unknown, ", ") + "."
+		}
+	}
+	if r.Tenant == c.cfg.MCPTenant && c.cfg.MCPServers != nil {
+		if unknown := teamplan.ParseList(f.MCPServers).Unknown(c.cfg.MCPServers()); len(unknown) > 0 {
+			notice += " The MCP gateway has no server " + strings.Join(unknown, ", ") + "."
+		}
+	}
+	return notice
 }
 
 func (c *Console) wantedRecord(r *request, t *team, s teamSupervision, old, next teamForm) (want teamplan.Record, err error) {

@@ -83,7 +83,7 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 			return permanent(http.StatusForbidden, "policy_denied", "Your team may not use the model %q. Choose another, or ask a tenant admin to allow it on the console's Models page.", t.model)
 		}
 		if why.Policy != nil && slices.ContainsFunc(why.Policy.Policies, models.IsListRule) {
-			return permanent(http.StatusForbidden, "policy_denied", "Your team may not use the model %q. Choose one of the team's models, or ask a tenant admin to add it to them.", t.model)
+			return permanent(http.StatusForbidden, "policy_denied", "Your team may not use the model %q. Choose one of those that `creto login` lists, or ask a tenant admin to add it.", t.model)
 		}
 		e := permanent(http.StatusForbidden, "policy_denied",
 			"The tenant's policy refused the call: %s. Call attributes: model %q, deployment %q, region %q, data class %s.",

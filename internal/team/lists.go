@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -25,7 +26,6 @@ type Limit struct {
 	prefix    string // of its rules' IDs
 	syntax    regexp.Regexp
 	example   string
-	reason    string
 	scope     string
 	condition func(name string) string
 }
@@ -35,16 +35,14 @@ var (
 	Models = &Limit{
 		Key: "models", Noun: "models", prefix: models.ListRulePrefix, example: "claude-sonnet-4-5 or gpt-5*",
 		syntax: regexp.MustCompile(`^[\w*][\w.:/@*+-]{0,127}$`),
-		reason: "Your team may not use this model. A tenant admin can add it to the team's models.",
 		scope:  `action == Action::"inference.reserve"`,
 		condition: func(name string) string { // a name covers its dated snapshots
-			return fmt.Sprintf("context.model like %q || context.model like %q", name, name+"-202*")
+			return fmt.Sprintf("context.model like %q || context.model like %q", name, name+datedSuffix)
 		},
 	}
 	MCPServers = &Limit{
 		Key: "mcp_servers", Noun: "MCP servers", prefix: "team-mcp-", example: "tickets",
 		syntax:    regexp.MustCompile(`^[\w-]{1,64}$`),
-		reason:    "Your team may not use this MCP server. A tenant admin can add it to the team's MCP servers.",
 		scope:     `action in Action::"mcp"`,
 		condition: func(name string) string { return fmt.Sprintf("action in Action::%q", "mcp."+name) },
 	}
@@ -57,6 +55,8 @@ type List []string
 const (
 	maxListed = 100
 	noEntries = "none"
+
+	datedSuffix = "-202*"
 )
 
 // Check returns an error if a name is invalid.
@@ -70,6 +70,30 @@ func (l *Limit) Check(list List) error {
 		}
 	}
 	return nil
+}
+
+// Describe completes the sentence "A team may use" for a list that is not nil.
+func (l *Limit) Describe(list List) string {
+	if len(list) == 0 {
+		return "no " + l.Noun
+	}
+	return "only these " + l.Noun + ": " + list.String()
+}
+
+// Allows reports whether a list of models covers a name, as its rule does.
+func (list List) Allows(model string) bool {
+	return list == nil || slices.ContainsFunc(list, func(name string) bool { return like(model, name) || like(model, name+datedSuffix) })
+}
+
+// like is Cedar's operator. Slashes are replaced because the asterisk of path.Match stops at them.
+func like(text, pattern string) bool {
+	matches, _ := path.Match(strings.ReplaceAll(pattern, "/", " "), strings.ReplaceAll(text, "/", " ")) // Check refuses bad patterns
+	return matches
+}
+
+// Unknown returns the entries of a list that cover none of the known names.
+func (list List) Unknown(known []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.ContainsFunc(known, List{name}.Allows) })
 }
 
 // String returns the names in order, "none" for an empty list, and "" for nil.
@@ -129,6 +153,18 @@ func (l *Limit) read(hard rules) map[nhi.ID]string {
 	return lists
 }
 
+// Published returns the list of each limited team in the hard rules of a policy.
+func (l *Limit) Published(hard string) map[nhi.ID]List {
+	if !strings.Contains(hard, l.prefix) { // which saves parsing them
+		return nil
+	}
+	lists := map[nhi.ID]List{}
+	for account, text := range l.read(splitRules(hard)) {
+		lists[account] = ParseList(text)
+	}
+	return lists
+}
+
 // rules returns one rule for each distinct list.
 func (l *Limit) rules(lists map[nhi.ID]string) (all rules) {
 	teams := map[string][]nhi.ID{}
@@ -146,7 +182,7 @@ func (l *Limit) rules(lists map[nhi.ID]string) (all rules) {
 			exception = "\nunless {\n  " + strings.Join(conditions, " ||\n  ") + "\n}"
 		}
 		id := fmt.Sprintf("%s%.4x", l.prefix, sha256.Sum256([]byte(text)))
-		all = append(all, parseRule(fmt.Sprintf(listRule, id, text, l.reason, l.scope, join(`Account::"%s"`, ", ", teams[text]), exception)))
+		all = append(all, parseRule(fmt.Sprintf(listRule, id, text, "Your team may use "+l.Describe(ParseList(text))+".", l.scope, join(`Account::"%s"`, ", ", teams[text]), exception)))
 	}
 	return all
 }

@@ -28,6 +28,7 @@ func changeOfTeam(t *testing.T, c *company) {
 	c.directory.move(t, ivy, "engineering")
 
 	wantText(t, ivy.awaitMail(t, "Your request for 900.00 USD more has ended").Body, "moved to another team")
+	ivy.awaitMail(t, "Request "+push+" .* was cancelled")
 	ivy.login(t)
 	find(t, ivy.creto(t, "budget", "get"), `(?m)^ivy-agent .* 5\.00 `)
 

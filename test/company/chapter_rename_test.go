@@ -19,7 +19,7 @@ func teamIsRenamed(t *testing.T, c *company) {
 	c.directory.addGroup(t, "contractors", cora, cal)
 	cal.signIn(t)
 	cora.signIn(t)
-	cora.login(t)
+	wantText(t, cora.tryLogin(t).stderr, "only these models: claude-*", "only these MCP servers: wiki")
 	session := cora.runClaude(t)
 	session.claude(t, "Hello.").wantAnswer(t)
 	session.gpt(t, "Hello.").want(t, http.StatusForbidden, "Your team may not use the model")

@@ -5,7 +5,11 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight"
 )
 
 // newAccessService wires sign-in to the node.
@@ -30,7 +34,8 @@ func accessReader(s *Server) func(context.Context, nhi.ID, func(accessapi.State)
 		return reader.Current(ctx, tenant, func(state *approvalapi.State) error {
 			return fn(accessapi.State{
 				View: state.View, Info: state.Info, Addendum: state.Addendum,
-				Name: func(id nhi.ID) string { return state.Personal(id).Name },
+				Name:   func(id nhi.ID) string { return state.Personal(id).Name },
+				Limits: func(account nhi.ID) []string { return teamLimits(state.View, account) },
 				Email: func(id nhi.ID) string {
 					person, _ := state.Approver(id)
 					return person.GetEmail()
@@ -38,4 +43,18 @@ func accessReader(s *Server) func(context.Context, nhi.ID, func(accessapi.State)
 			})
 		})
 	}
+}
+
+// teamLimits describes the lists that limit a team, for its members.
+func teamLimits(v ledger.View, account nhi.ID) (limits []string) {
+	hard := string(oversight.CurrentPolicy(v).Bundle.Hard)
+	for _, l := range team.Limits {
+		lists := l.Published(hard)
+		for _, id := range append([]nhi.ID{account}, meter.Ancestors(v, account)...) {
+			if list, limited := lists[id]; limited {
+				limits = append(limits, "your team may use "+l.Describe(list))
+			}
+		}
+	}
+	return limits
 }

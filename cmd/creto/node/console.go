@@ -49,6 +49,12 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface, providers map[nhi.ID]
 	cfg.Secret, cfg.Providers, cfg.Enroll = s.logKeys.Secret, providers, access.Enroll
 	cfg.BeforeSignIn = directory.BeforeSignIn
 	cfg.Connections, cfg.Access, cfg.MCPTenant = connections, access, s.cfg.MCP.Tenant
+	cfg.MCPServers = func() []string {
+		if g := (mcpHost{s}).gateway(); g != nil {
+			return g.ServerNames()
+		}
+		return nil
+	}
 	cfg.OAuthServers = func(tenant nhi.ID) []connection.Server { return oauthServers(s, tenant) }
 	cfg.Gateway = func(tenant nhi.ID) *models.Status {
 		if s.opt.Inference != nil && tenant == s.cfg.Inference.Tenant {

@@ -30,6 +30,8 @@ type State struct {
 	Name func(nhi.ID) string
 	// Email returns a human's contact address, or "".
 	Email func(nhi.ID) string
+	// Limits says what the lists of a team, and of the teams above it, let it use.
+	Limits func(team nhi.ID) []string
 	// Addendum returns the data of an event's addendum, or nil if it was erased.
 	Addendum func(index uint64, digest nhi.Digest) []byte
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/access/kind"
@@ -225,10 +226,15 @@ func (s *Service) ensureAgent(ctx context.Context, tenant, human nhi.ID, p Perso
 		g.Agent, g.Account, create = person.Agent, person.Account, person.NeedsAgent(state.View)
 		rules := signin.Rules(state.View)
 		g.PersonName, g.AgentName, g.InferenceURL = state.Name(human), state.Name(person.Agent), rules.InferenceURL
+		var notices []string
+		if overlap := overlapNotice(state.View, rules, p.Groups); overlap != "" {
+			notices = append(notices, overlap)
+		}
 		if rule := rules.Find(person.Rule); rule != nil {
 			_, g.OwnLogin = oversight.OwnLoginTeam(state.View, rule.Account, meter.Ancestors)
+			notices = append(notices, state.Limits(rule.Account)...)
 		}
-		g.Notice = overlapNotice(state.View, rules, p.Groups)
+		g.Notice = strings.Join(notices, "; ")
 		if !p.Agent.IsZero() && (create || p.Agent != person.Agent) {
 			return &Refusal{"the personal agent of this sign-in is revoked; run `creto login` again"}
 		}

@@ -8,6 +8,7 @@ package signin
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/ledger"
@@ -49,6 +50,19 @@ type Person struct {
 
 // Rules returns a tenant's sign-in rules, which are empty at first.
 func Rules(v ledger.View) *kind.RulesBody { return getRow[kind.RulesBody](v, rulesKey) }
+
+// Reassigned reports whether the members of a delegation chain include a person and their personal
+// agent, and that person last matched no rule, or the rule of another team than the agent's.
+func Reassigned(v ledger.View, members []nhi.ID) bool {
+	return slices.ContainsFunc(members, func(id nhi.ID) bool {
+		p := GetPerson(v, id)
+		if !slices.Contains(members, p.Agent) {
+			return false
+		}
+		rule := Rules(v).Find(p.Rule)
+		return p.Rule == "" || rule != nil && rule.Account != p.Parent
+	})
+}
 
 // GetPerson returns a human's record, which is empty at first.
 func GetPerson(v ledger.View, human nhi.ID) *Person { return getRow[Person](v, personKey(human)) }

@@ -59,7 +59,7 @@ func (v *verifier) checkCauses() (string, error) {
 		}
 		v.summary.Causes = append(v.summary.Causes, cause)
 	}
-	return fmt.Sprintf("the ledger recorded %d other parts in the request", len(v.summary.Causes)), nil
+	return "the file has the ledger's list of who else caused the request", nil
 }
 
 // barredAsCause reports whether the file bars a voter, who is not the owner that it asks.

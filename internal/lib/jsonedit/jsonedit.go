@@ -12,8 +12,9 @@ import (
 	"unicode"
 )
 
-// identifierWords end the names of numbers that select something, so that a lower one is not less.
-var identifierWords = []string{"id", "ids", "number", "numbers", "no", "account", "pid", "port", "version", "index", "line"}
+// amountWords end the names of numbers of which less is safer. Any other number can select something,
+// such as a payee, or do more harm when it is lower, such as a period of retention.
+var amountWords = []string{"amount", "amounts", "total", "subtotal", "price", "cost", "fee", "rate", "quantity", "qty", "cents"}
 
 // SameCall reports whether two objects are equal, or have the same command. A model rewords the other
 // arguments of a shell command, such as its description, each time.
@@ -62,7 +63,7 @@ func atMost(name string, old, edited any) bool {
 	}
 	from, wasAmount := amount(old)
 	to, isAmount := amount(edited)
-	return wasAmount && isAmount && to >= 0 && to < from && !namesIdentifier(name)
+	return wasAmount && isAmount && to >= 0 && to < from && namesAmount(name)
 }
 
 // amount reads a number, or a decimal fraction in a string. Other strings of digits are often the
@@ -78,8 +79,8 @@ func amount(value any) (float64, bool) {
 	return n, err == nil
 }
 
-// namesIdentifier looks at the last word of a name such as customer_id, pullNumber or userID.
-func namesIdentifier(name string) bool {
+// namesAmount looks at the last word of a name such as amount_cents or unitPrice.
+func namesAmount(name string) bool {
 	start, previous := 0, ' '
 	for i, r := range name {
 		if !unicode.IsLetter(previous) || unicode.IsUpper(r) && unicode.IsLower(previous) {
@@ -87,5 +88,5 @@ func namesIdentifier(name string) bool {
 		}
 		previous = r
 	}
-	return slices.Contains(identifierWords, strings.ToLower(name[start:]))
+	return slices.Contains(amountWords, strings.ToLower(name[start:]))
 }

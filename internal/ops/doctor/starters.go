@@ -26,8 +26,8 @@ func (r *Report) CheckStarters(workloads []*cretov1.WorkloadBinding, err error) 
 	}
 	for _, w := range workloads {
 		if index := w.GetUnidentifiedJobIndex(); index != 0 {
-			fix := fmt.Sprintf("event %d names the CI user; have them sign in, or map them under `starters` in the workload's entry", index)
-			c.addedIn(level.V7).warn(fix, "starter not identified for a job of the workload %s, so Creto cannot bar them from approving it", w.GetName())
+			fix := fmt.Sprintf("`creto event get %d --addenda` shows the CI user; have them sign in, or map them under `starters` in the set-up file", index)
+			c.addedIn(level.V7).warn(fix, "starter not identified for a job of the workload %s, so its requests are refused if it requires a starter, and otherwise that person can approve them", w.GetName())
 		}
 	}
 }

@@ -160,6 +160,16 @@ func (g *Gateway) apply(c *Config) error {
 	return nil
 }
 
+// ServerNames returns the names of all servers.
+func (g *Gateway) ServerNames() (names []string) {
+	if c := g.config.Load(); c != nil {
+		for _, s := range c.Servers {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
 // OAuthServers returns the servers that people connect to.
 func (g *Gateway) OAuthServers() (servers []connection.Server) {
 	if c := g.config.Load(); c != nil {

@@ -127,12 +127,19 @@ var summaries = map[string]string{
 // describeLateDecision tells an agent's owner what was decided, and what they can do.
 func (n *notice) describeLateDecision() {
 	r := n.request
-	result := map[kind.State]string{kind.StateApproved: "was approved", kind.StateDenied: "was denied", kind.StateExpired: "has expired"}
-	n.subject = fmt.Sprintf("The request of %s to run %s %s", r.brief.Agent, r.Action.Operation, cmp.Or(result[r.State], "was decided"))
+	results := map[string]string{
+		"approved": "was approved", "denied": "was denied", "edited": "got a suggestion", "responded": "got feedback", "expired": "has expired",
+		"cancelled": "was cancelled",
+	}
+	n.subject = fmt.Sprintf("Request %d of %s to run %s %s", r.ID, r.brief.Agent, r.Action.Operation, cmp.Or(results[r.Outcome()], "was decided"))
 	n.summary = r.outcome()
+	if r.State == kind.StateCancelled {
+		n.summary += " An agent's requests are cancelled when it moves to another team. It can request the action again."
+	}
 	if r.State == kind.StateApproved {
 		until := time.Unix(0, r.NotAfter).UTC().Format("2006-01-02 15:04 MST")
-		n.summary += " The agent has not used the approval. To run the call, tell the agent to repeat it, in the same session and before " + until + "."
+		n.summary += " The agent has not used the approval. To run the call, tell the agent to repeat it, in the same session and before " + until + "." +
+			" Resume that session if it has ended. Another session or CI job needs a new approval."
 	}
 }
 

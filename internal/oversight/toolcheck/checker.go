@@ -141,7 +141,10 @@ func (c *Checker) Authorize(ctx context.Context, call Call) (*Execution, error) 
 	if !IsPending(err) && !creto.Unavailable(err) && ctx.Err() == nil {
 		c.Forget(&a.Execution)
 	}
-	if err = Explain(call.Operation, err); a.Edited != nil {
+	switch err = Explain(call.Operation, err); {
+	case a.Edited != nil && IsPending(err):
+		err = fmt.Errorf("%w\n%s", err, pendingEditNote(a.Edited))
+	case a.Edited != nil:
 		err = fmt.Errorf("%w\n%s", err, EditNote(a.Edited))
 	}
 	return nil, err
@@ -189,7 +192,7 @@ func (a *attempt) obtain(ctx context.Context) error {
 				return invalidArguments(err)
 			}
 			if a.ConfirmEdits && !a.CanPrompt {
-				return unconfirmedEdit(suggested)
+				return unconfirmedEdit(d, suggested)
 			}
 			a.Edited = suggested
 			supersedes, isNew = d.GetApproval().GetRequestId(), waited

@@ -28,9 +28,15 @@ func EditNote(arguments json.RawMessage) string {
 	return fmt.Sprintf("An approver replaced the arguments of this call. This result is for the new arguments: %s", arguments)
 }
 
-func unconfirmedEdit(arguments json.RawMessage) error {
-	return NotRun("an approver suggests other arguments, and this session cannot ask its user to confirm them. "+
-		"Do not run them yourself; show them to the user: %s", arguments)
+func unconfirmedEdit(d *cretov1.ApprovalDetail, arguments json.RawMessage) error {
+	return NotRun("an approver of request %d suggests other arguments, and this session cannot ask its user to confirm them. "+
+		"Do not run them yourself; show them to the user, who can ask for them: %s\nApprover's note: %q%s",
+		d.GetApproval().GetRequestId(), arguments, cmp.Or(d.GetResponse(), "none given"), link(d))
+}
+
+// pendingEditNote follows the text about a request that waits with an approver's arguments.
+func pendingEditNote(arguments json.RawMessage) string {
+	return fmt.Sprintf("An approver replaced the arguments of this call. Repeat it with your own arguments; if it is approved, it runs with these: %s", arguments)
 }
 
 func invalidArguments(err error) error {

@@ -71,7 +71,7 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked, *, any_member
             call = request.check_proposal(evidence)
     causes: list[dict[str, Any]] = []
     if file.level7 or request.of("system.approval.causes"):
-        with step("causes", "the file has the ledger's list of who else caused the request, if it says so"):
+        with step("causes", "the file states its feature level correctly, and has the CI job of each starter"):
             causes = approval_causes.check_causes(request)
     with step("passkeys", "every assertion verifies against its enrollment"):
         approval_votes.check_passkeys(request)

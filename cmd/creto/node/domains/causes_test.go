@@ -39,7 +39,7 @@ func newMakers(t *testing.T, active uint32, role roles.Role) *makers {
 	return m
 }
 
-var paying = []string{approval.Request, "pay"}
+var paying = []string{approval.Claim, approval.Request, "pay"}
 
 // A credential is what an agent needs to make requests.
 type credential struct {
@@ -100,14 +100,24 @@ func (m *makers) recordJob(c credential, starters ...nhi.ID) ledger.EventResult 
 
 func (m *makers) ask(c credential) ledger.EventResult {
 	action := approval.Action{Operation: "pay", Resource: strings.ReplaceAll(m.name(), " ", ":"), Parameters: []byte("{}"), Agent: c.agent.ID}
-	e := m.Event(m.Node, approval.Request, &approval.RequestBody{Action: action, Rendered: someDigest})
+	m.Verdict = ledger.Verdict{Outcome: ledger.VerdictNeedsOversight, Chains: []string{"c"}, Policies: []string{"pay"}}
+	defer func() { m.Verdict = ledger.Verdict{Outcome: ledger.VerdictAllow} }()
+	return m.relay(c, approval.Request, &approval.RequestBody{Action: action, Rendered: someDigest})
+}
+
+// relay submits an event as a node does for the holder of a token.
+func (m *makers) relay(c credential, kind string, body any) ledger.EventResult {
+	e := m.Event(m.Node, kind, body)
 	e.Event.Agent = c.agent.ID
 	e.Event.Link = c.link
 	e.Event.Account = m.team
 	e.Event.Gateway = &nhi.Gateway{Token: c.token, Intent: someDigest}
-	m.Verdict = ledger.Verdict{Outcome: ledger.VerdictNeedsOversight, Chains: []string{"c"}, Policies: []string{"pay"}}
-	defer func() { m.Verdict = ledger.Verdict{Outcome: ledger.VerdictAllow} }()
 	return m.Submit(e)[0]
+}
+
+func (m *makers) get(id uint64) (request *oversight.Approval) {
+	m.WithView(m.Tenant, func(v ledger.View) { request, _ = oversight.GetApproval(v, id) })
+	return request
 }
 
 // wantCauses checks the roles of a new request's causes, and that the deputy can approve it exactly if
@@ -115,8 +125,7 @@ func (m *makers) ask(c credential) ledger.EventResult {
 func (m *makers) wantCauses(c credential, want ...string) {
 	m.T.Helper()
 	id := m.Accepted(m.ask(c)).Index
-	var request *oversight.Approval
-	m.WithView(m.Tenant, func(v ledger.View) { request, _ = oversight.GetApproval(v, id) })
+	request := m.get(id)
 	var got []string
 	for _, cause := range request.Causes {
 		got = append(got, cause.Role+map[bool]string{true: "!"}[cause.Barred])
@@ -187,4 +196,30 @@ func TestStarterCannotApprove(t *testing.T) {
 		t.Errorf("got %q, want a refusal that says how to identify the starter", got)
 	}
 	m.wantCauses(start(m.deputy.ID), "starter!")
+}
+
+func TestApproversOwnTokenCannotClaim(t *testing.T) {
+	m := newMakers(t, level.Causes, roles.Registrar)
+	c := m.create(m.Authority, m.Authority, m.Authority)
+	binding := m.bind(m.Authority, c)
+	job := func(starters ...nhi.ID) credential {
+		job := credential{c.agent, c.link, m.exchange(binding)}
+		m.Accepted(m.recordJob(job, starters...))
+		return job
+	}
+	request := m.get(m.Accepted(m.ask(job(m.colleague.ID))).Index)
+	m.Accepted(m.do(m.deputy, approval.Vote, &approval.VoteBody{
+		Request: request.ID, Choice: approval.Approve, ActionDigest: request.ActionDigest, RequestDigest: request.RequestDigest,
+	}))
+	claim := &approval.ClaimBody{Request: request.ID, ActionDigest: request.ActionDigest}
+	for name, other := range map[string]credential{
+		"the approver's job":  job(m.deputy.ID),
+		"an unidentified job": job(),
+		"the approver's key":  {c.agent, c.link, m.issue(m.deputy, c)},
+	} {
+		if got := describe(m.relay(other, approval.Claim, claim)); !strings.Contains(got, "request the action again") {
+			t.Errorf("%s: got %q, want a refusal", name, got)
+		}
+	}
+	m.Accepted(m.relay(job(m.colleague.ID), approval.Claim, claim))
 }

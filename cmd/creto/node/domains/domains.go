@@ -58,7 +58,7 @@ func New() *Domains {
 	o := oversight.New(oversight.Config{
 		PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{},
 		ParseTool: toolinput.Parse, ParseToolWithout: toolinput.ParseWithout, RaiseBudget: performer{m}.raiseBudget,
-		InRun: inRun,
+		InRun: inRun, Reassigned: signin.Reassigned,
 	})
 	return &Domains{
 		Meter:     m,

@@ -1,11 +1,13 @@
 package tenant
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/access/workload"
@@ -60,7 +62,8 @@ func (t *run) planStarters(ctx context.Context, key string, w spec.Workload, bin
 		mode = spec.StarterRequired
 	}
 	item.add(func(ctx context.Context) error { return t.setStarters(ctx, want) },
-		"set the starter of the %s%s: %s, with %d mapped CI users", workloadItem, w.Name, mode, len(want.users))
+		"set the starter of the %s%s: %s, from the claim %s, with %d mapped CI users",
+		workloadItem, w.Name, mode, cmp.Or(w.StarterClaim, strings.Join(workload.UserClaims, " or ")), len(want.users))
 	return item, nil
 }
 

@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -172,7 +173,7 @@ func (t *run) fileWins(item *planItem) (bool, error) {
 	case item.cluster != last.Cluster:
 		return false, t.File.ErrorAt(item.key,
 			"both this file and the console or CLI changed the %s, which is now %q; undo one of the changes, or, to let the file win, set \"cluster\" of %q to that value in %s",
-			item.name, item.cluster, item.name, StatePath(t.File.Path))
+			item.name, item.cluster, cmp.Or(t.stateNames[item.name], item.name), StatePath(t.File.Path))
 	}
 	return true, nil
 }

@@ -144,7 +144,7 @@ func (t *run) noteRename(file spec.Team) error {
 	case !slices.Contains([]string{oldName, t.formerName(file.Name)}, file.RenamedFrom):
 		return fmt.Errorf("a rename cannot move a team into or out of another; write %s", oldName)
 	case current != nil && old != nil && !(reused && current.renamed):
-		return fmt.Errorf("the teams %s and %s both exist, and cannot be merged; choose another name, or remove this key", oldName, file.Name)
+		return fmt.Errorf("the teams %s and %s both exist, and cannot be merged; choose another name; to swap two names, rename one team in each of three runs", oldName, file.Name)
 	case current != nil, old == nil && (len(t.state.Applied) == 0 && len(a.byID) == 0 || t.restored):
 		return nil // it is done, or the team is new to this cluster
 	case old == nil:
@@ -182,11 +182,14 @@ func (t *run) renameInState(from, to string) error {
 	if _, hasNew := applied[teamItems[0]+to]; hasNew || !hasOld {
 		return nil
 	}
-	t.stateRenamed = true
+	if t.stateNames == nil {
+		t.stateNames = map[string]string{}
+	}
 	for _, prefix := range teamItems {
 		if last, ok := applied[prefix+from]; ok {
 			applied[prefix+to] = last
 			delete(applied, prefix+from)
+			t.stateNames[prefix+to] = prefix + from
 		}
 	}
 	for name, last := range applied {

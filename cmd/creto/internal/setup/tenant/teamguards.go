@@ -26,8 +26,8 @@ func (t *run) checkEmptyKeys(teams *team.Tenant) error {
 	return errors.Join(errs...)
 }
 
-// checkRenamed looks at each group whose team has left the file while another has taken the group.
-// Without renamed_from that is a new team, so those people would escape the rules of the old one.
+// checkRenamed looks at each group that the file moves to another team, whose people would escape the
+// rules of the old one. If the old team has left the file, the operator may have meant a rename.
 func (t *run) checkRenamed(ctx context.Context, stored, file *access.RulesBody) error {
 	if t.info.GetActiveLevel() < level.Teams { // setup writes the whole policy there
 		return nil
@@ -35,7 +35,7 @@ func (t *run) checkRenamed(ctx context.Context, stored, file *access.RulesBody) 
 	var errs []error
 	for i, next := range file.Rules {
 		old := stored.Find(next.Group)
-		if old == nil || slices.ContainsFunc(file.Rules, func(r access.Rule) bool { return r.Account == old.Account }) {
+		if old == nil || old.Account == next.Account {
 			continue
 		}
 		published, _, err := t.policyCluster().Published(ctx)
@@ -46,7 +46,15 @@ func (t *run) checkRenamed(ctx context.Context, stored, file *access.RulesBody) 
 		if account := t.teams.byID[old.Account]; account != nil && account.name != "" {
 			oldName = account.name
 		}
-		if ids := team.RulesLeftBehind(published, old.Account, next.Account); len(ids) > 0 {
+		ids := team.RulesLeftBehind(published, old.Account, next.Account)
+		if slices.ContainsFunc(file.Rules, func(r access.Rule) bool { return r.Account == old.Account }) {
+			if len(ids) > 0 {
+				t.Warn(t.File.ErrorAt(key, "this moves the group %q out of the team %s, so these rules no longer apply to its people: %s",
+					next.Group, oldName, strings.Join(ids, ", ")).Error())
+			}
+			continue
+		}
+		if len(ids) > 0 {
 			errs = append(errs, t.File.ErrorAt(key,
 				"this moves the group %q to another team, where these rules of its team %s would not apply: %s; "+
 					"if it is the same team, add `renamed_from: %[2]s`; otherwise first add it with an unused group, and extend the rules to its ID %[4]s",

@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -55,9 +56,34 @@ func TestNoEditWeakensATeamUnseen(t *testing.T) {
 		orPanic(0, change.Submit(t.Context(), change.SignedBy(read.authority), kind.Publish, nhi.ID{}, orPanic(source.Body(nhi.ParseID)), kind.Replaces(epoch)))
 	}
 	forbid("contractors")
+	r.describe("ada", strings.NewReplacer("contractors", "sales", "sales", "contractors").Replace(strict+", "+plain))
+	r.printed = ""
+	orPanic(NewPlan(t.Context(), r.cfg)).Close(t.Context())
+	r.wantPrinted(`moves the group "c" out of the team contractors, so these rules no longer apply to its people: no-payments`)
 	describe("contractors", "vendors")
 	r.wantRefusal("would not apply: no-payments;")
 	forbid("contractors", "vendors")
 	r.apply("create account vendors", "create quota vendors", "set the supervision of vendors", "change sign-in rule c: no access", "create sign-in rule c")
 	r.wantPrinted("its spend so far")
+}
+
+func TestTeamDecidesNothingForAPersonWhoHasLeft(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	r.describe("ada", testTeams("5USD/day", "enforce"))
+	r.apply("create the tenant")
+	ben := r.person("ben", "engineering")
+	ben.signIn()
+	for name, group := range map[string]string{"gus": "sales", "hal": "other"} {
+		token := r.person(name, "engineering").login(200).Token
+		r.forcePush(token, `"outcome": ?"pending"`)
+		page := "~" + ben.see(200, "~/approvals", nil, `(/approvals/\d+)"`)
+		ballot := ben.see(200, page, nil, `name="ballot" value="([^"]*)"`)
+
+		moved := r.person(name, group)
+		r.idp.QueueUser(moved.user)
+		orPanic(moved.client.Get(r.url + "/console/oidc/" + r.cfg.Recovery.Tenant.String() + "/signin")).Body.Close()
+		ben.see(409, page+"/decide", url.Values{"choice": {"approve"}, "ballot": {ballot}}, "has left this team")
+		r.forcePush(token, "has left this team")
+	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger/level"
 )
@@ -34,11 +36,29 @@ func (t *run) planLists(teams *team.Tenant) (items []*planItem, _ error) {
 				}
 				errs = append(errs, teams.PlanList(l, account, file.Name, file.List(l)))
 				item.cluster = item.file
+				if l == team.Models {
+					t.warnAboutModels(item.key, &file)
+				}
 			}
 			items = append(items, item)
 		}
 	}
 	return append(items, t.announceServers(teams)...), errors.Join(errs...)
+}
+
+// warnAboutModels points out what a new list does not limit, and likely typing errors. Such a name
+// allows nothing, so it is no error.
+func (t *run) warnAboutModels(key string, file *spec.Team) {
+	if file.OwnLogin && file.Models != nil {
+		t.Warn(t.File.ErrorAt(key, "this limits only calls through the gateway, and not those with the team's own logins").Error())
+	}
+	book, err := t.File.ReadBook(t.Prices, t.now(), nil)
+	if err != nil { // planPrices reports it, if the file has prices
+		return
+	}
+	if unknown := file.Models.Unknown(models.Names(book)); len(unknown) > 0 {
+		t.Warn(t.File.ErrorAt(key, "no model in the price list matches %s", strings.Join(unknown, ", ")).Error())
+	}
 }
 
 // announceServers says which teams gain an MCP server that is new in the file, without naming it.

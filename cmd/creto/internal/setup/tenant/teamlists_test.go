@@ -51,7 +51,7 @@ func TestTeamListsItsModelsAndServers(t *testing.T) {
 	r.callModel(limited, provider.Large, 403)
 	r.callModel(free, provider.Large, 200)
 	r.callServer(limited, "wiki", allowed)
-	r.callServer(limited, "payments", "may not use this MCP server")
+	r.callServer(limited, "payments", "may use only these MCP servers: wiki")
 	r.callServer(free, "payments", allowed)
 
 	t.Log("A server's calls need a second person, also in a team that does not enforce.")
@@ -68,6 +68,7 @@ func TestTeamListsItsModelsAndServers(t *testing.T) {
 	version := ada.see(200, page, nil, `name="version" value="(\w+)"`)
 	ada.confirm(page, formOf("group=c&budget=5USD/day&models=none&version="+version))
 	r.callModel(limited, provider.Small, 403)
+	ada.see(200, "~/models/show?model="+provider.Small, nil, `contractors</bdi></a> <span class="badge danger">not in`)
 	r.apply()
 	r.wantPrinted("kept: models of contractors")
 	r.edit("models: [", "models: ["+provider.Large+", ")
@@ -75,6 +76,9 @@ func TestTeamListsItsModelsAndServers(t *testing.T) {
 
 	t.Log("The plan says that a team loses its limit.")
 	r.edit(provider.Large+", ", "")
+	r.edit("group: s,", "group: s, models: [fake-*, fakke],")
+	r.apply("publish the policy")
+	r.wantPrinted("no model in the price list matches fakke")
 	r.edit(" mcp_servers: [wiki],", "")
 	r.apply("publish the policy: set the MCP servers of contractors to all (was wiki)")
 	r.callServer(limited, "payments", allowed)

@@ -98,7 +98,7 @@ func (t *run) planAccounts(ctx context.Context) (items []*planItem, _ error) {
 		case account.was != "":
 			item.add(checked(func(ctx context.Context) error {
 				return team.Rename(ctx, authority, id, path.Base(file.Name))
-			}), "rename the team %s to %s; it keeps its ID, spend and rules", account.was, file.Name)
+			}), "rename the team %s to %s; it keeps its ID and spend, and the rules that name it", account.was, file.Name)
 			renames = append(renames, item)
 			item = &planItem{name: item.name, always: true}
 		}

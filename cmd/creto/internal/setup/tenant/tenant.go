@@ -60,9 +60,9 @@ type run struct {
 	restored  bool    // this is the first run after a restore
 	waiting   []error // what the file asks for but cannot have yet
 
-	teams        *teamAccounts
-	stateRenamed bool              // state has a team's new name, and the file does not yet
-	people       map[string]string // the value of each personItem that the plan changes
+	teams      *teamAccounts
+	stateNames map[string]string // for the items of a renamed team, their names in the state file
+	people     map[string]string // the value of each personItem that the plan changes
 }
 
 // Plan has the changes that the tenant needs. Close it after use.
@@ -164,7 +164,7 @@ func (p *Plan) Apply(ctx context.Context) error {
 	if err := t.apply(ctx, p.items); err != nil {
 		return err
 	}
-	if p.Restore != t.state.Restore || t.stateRenamed {
+	if p.Restore != t.state.Restore || len(t.stateNames) > 0 {
 		t.state.Restore = p.Restore
 		if err := t.state.Write(); err != nil {
 			return err
