@@ -301,7 +301,7 @@ func (o *Oversight) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledge
 	if t.Name == timerRemind && t.Due > r.status.lastRestore().Resumed && len(t.Ref) == 10 && r.waitsAt(v, int(t.Ref[8]), int(t.Ref[9])) {
 		r.ask(v, TopicReminded, int(t.Ref[8]), at.Time, nil)
 	}
-	if t.Name == timerUnclaimed && r.status.State == kind.StateApproved {
+	if t.Name == timerUnclaimed && r.status.State == kind.StateApproved && !o.agentLeftTeam(v, r) && o.checkOwnersTeam(v, r.Members) == nil {
 		r.tellOwner(v)
 	}
 	return o.accept(v, r, at.Time, nil)

@@ -46,6 +46,7 @@ var limitsOfLevel5 = limits{
 		"run.creto-run":                 "unknown flag: --run",
 		"run.creto-sandbox":             "decode sample: .*unknown field",
 		"sample-approvals":              unexplainedVote,
+		"starter.creto-approval":        "decode access.person: .*unknown field",
 	},
 	currentGo:     {"teammate.creto-approval": "^incomplete: .*export the file again"},
 	currentPython: {"teammate.creto-approval": "^incomplete: .*export the file again"},

@@ -133,6 +133,9 @@ func (n *notice) describeLateDecision() {
 	}
 	n.subject = fmt.Sprintf("Request %d of %s to run %s %s", r.ID, r.brief.Agent, r.Action.Operation, cmp.Or(results[r.Outcome()], "was decided"))
 	n.summary = r.outcome()
+	if r.Outcome() == "edited" {
+		n.summary += " Read the suggestion on the request's page. If you agree with it, tell the agent to run it."
+	}
 	if r.State == kind.StateCancelled {
 		n.summary += " An agent's requests are cancelled when it moves to another team. It can request the action again."
 	}

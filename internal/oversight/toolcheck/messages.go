@@ -29,9 +29,12 @@ func EditNote(arguments json.RawMessage) string {
 }
 
 func unconfirmedEdit(d *cretov1.ApprovalDetail, arguments json.RawMessage) error {
+	var note string
+	if text := d.GetResponse(); text != "" {
+		note = fmt.Sprintf("\nApprover's note: %q", text)
+	}
 	return NotRun("an approver of request %d suggests other arguments, and this session cannot ask its user to confirm them. "+
-		"Do not run them yourself; show them to the user, who can ask for them: %s\nApprover's note: %q%s",
-		d.GetApproval().GetRequestId(), arguments, cmp.Or(d.GetResponse(), "none given"), link(d))
+		"Do not run them yourself; show them to the user, who can ask for them: %s%s%s", d.GetApproval().GetRequestId(), arguments, note, link(d))
 }
 
 // pendingEditNote follows the text about a request that waits with an approver's arguments.
@@ -137,6 +140,9 @@ func Explain(operation string, err error) error {
 		return err
 	case creto.Unavailable(err):
 		return NotRun("the cluster is unavailable, so policy cannot be checked. Try again later. (%s)", st.Message())
+	case reason == kind.ReasonNotExecutor:
+		cause, _, _ := strings.Cut(st.Message(), ";") // the rest is advice for programs
+		return NotRun("%s. Call the tool again to request a new approval.", cause)
 	case reason == kind.ReasonAlreadyClaimed:
 		return NotRun("an identical call already used its approval. %s", checkEffect)
 	case st.Code() == codes.Unauthenticated, st.Code() == codes.NotFound && (reason == "" || reason == "not_found"):
