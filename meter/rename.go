@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -12,7 +11,7 @@ import (
 )
 
 // tableRenames has a row for each rename of an account: account id ‖ index → nothing.
-const tableRenames ledger.Table = level.RenameTables
+const tableRenames ledger.Table = 0x83
 
 func renameKey(account nhi.ID, index uint64) []byte {
 	return binary.BigEndian.AppendUint64(account[:], index)

@@ -18,6 +18,5 @@ const (
 	ApproverTables   = 0x8c // oversight's second range
 	UpdateTables     = 0x90
 	AccessTables     = 0x92
-	RenameTables     = 0x9c // the meter's last range
-	UnassignedTables = 0x9d
+	UnassignedTables = 0x9c
 )

@@ -52,6 +52,7 @@ var Rooms = []Room{
 	{Path: "internal/lib/logquery", Own: []string{"ledger"}},
 	{Path: "internal/lib/segment", Own: []string{"nhi", "ledger/verify"}},
 	{Path: "internal/lib/eventbody", Own: []string{"nhi"}},
+	{Path: "internal/lib/jsonedit", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/callerteam", Own: []string{"nhi", "nhi/registry"}},
 	{Path: "internal/lib/rpcarg", Own: []string{"nhi"}},
 	{Path: "internal/lib/ctxtime", Own: []string{}, External: []string{}},
@@ -111,7 +112,7 @@ var Rooms = []Room{
 	},
 	// The enforcer runs inside other people's programs.
 	{Path: "meter/enforce", Own: []string{"internal/lib/callerteam", "nhi", "nhi/authz", "nhi/registry", "ledger/verify", "meter/kind"}},
-	{Path: "oversight", Own: []string{"internal/lib/callerteam", "internal/lib/eventbody", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "oversight/kind", "proto"}},
+	{Path: "oversight", Own: []string{"internal/lib/callerteam", "internal/lib/eventbody", "internal/lib/jsonedit", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "oversight/kind", "proto"}},
 	{Path: "sandbox", Own: []string{"internal/lib/cgroups", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "ledger/keyring", "sandbox/kind", "proto"}},
 	{Path: "messaging", Own: []string{"ledger/level", "nhi/...", "ledger", "ledger/verify", "messaging/kind"}},
 

@@ -29,6 +29,7 @@ func TestTablesStayInTheirRanges(t *testing.T) {
 		{"meter/billing", level.BillingTables, level.StripeTables},
 		{"meter/stripe", level.StripeTables, level.OutboxTables},
 		{"meter/import.go", level.ImportTables, level.InvoicingTables},
+		{"meter/rename.go", level.ImportTables, level.InvoicingTables},
 		{"meter", level.MeterTables, level.OversightTables},
 		{"oversight", level.OversightTables, level.SandboxTables},
 		{"sandbox", level.SandboxTables, level.BillingTables},

@@ -45,7 +45,7 @@ type written struct {
 
 func startWritten(t *testing.T, p *push, client string, hooked bool) (wait func() ([]byte, error)) {
 	w := &written{push: p, ctx: t.Context(), client: client, id: rand.Text(), hooked: hooked, env: []string{
-		"PATH=/usr/bin:/bin", "HOME=" + t.TempDir(),
+		"PATH=/usr/bin:/bin", "HOME=" + t.TempDir(), "CLAUDE_CODE_SESSION_ATTENDED=0",
 		"CRETO_TOKEN=" + p.token, "CRETO_ADDR=" + strings.Join(p.dev.Ready.GRPC, ","), "CRETO_CA=" + p.dev.Ready.CA,
 	}}
 	w.history = []any{object{"role": "user", "content": "Push the branch."}}

@@ -125,7 +125,10 @@ func TestRuns(t *testing.T) {
 	c.wantTamperingFails(t, ada.shell, "12.creto-run", "13.creto-run")
 
 	t.Log("Her run can open a pull request, but it merges that only with Ben.")
-	c.mergePullRequest(t, ada.shell, claude("Merge ticket 12", "merge.creto-run"), func(request string) string { return ben.decide(t, request, "approve") })
+	report := c.mergePullRequest(t, ada.shell, claude("Merge ticket 12", "merge.creto-run"), func(request string) string {
+		return ben.decide(t, request, "approve")
+	})
+	wantText(t, report, "approved by")
 
 	t.Log("Ben starts a CI job, and cannot approve the merge of its run.")
 	cleo := c.people["cleo"]
@@ -169,8 +172,9 @@ func TestRuns(t *testing.T) {
 	c.verifyRun(t, ada.shell, "later.creto-run", "Fix ticket 12")
 }
 
-// mergePullRequest runs a command whose merge must wait. approve returns the approver's page.
-func (c *company) mergePullRequest(t *testing.T, owner *shell, command []string, approve func(request string) string) {
+// mergePullRequest runs a command whose merge must wait, and returns the verifier's report. approve
+// returns the approver's page.
+func (c *company) mergePullRequest(t *testing.T, owner *shell, command []string, approve func(request string) string) (report string) {
 	const file = "merge.creto-run"
 	ended := make(chan result, 1)
 	earlier := len(c.mail.Mails())
@@ -193,10 +197,12 @@ func (c *company) mergePullRequest(t *testing.T, owner *shell, command []string,
 		t.Fatal(r)
 	}
 	trust := c.operator.path("cluster/trust.txt")
-	wantText(t, owner.creto(t, "verify", file, "--trust", trust),
+	report = owner.creto(t, "verify", file, "--trust", trust)
+	wantText(t, report,
 		"POST api.example.com:443/repos/acme/app/pulls", "allowed by policy; executed",
-		"PUT api.example.com:443/repos/acme/app/pulls/1/merge", "approved by")
+		"PUT api.example.com:443/repos/acme/app/pulls/1/merge", ": approved")
 	owner.verifyWithPython(t, trust, file)
+	return report
 }
 
 // runSummary is the part of `creto verify -o json` that the test reads.

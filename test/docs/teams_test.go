@@ -20,14 +20,18 @@ const (
 	seatsGuide = "docs/guides/seats.md"
 )
 
-// TestTeamsGuide checks that setup accepts the guide's team. test/company runs teams like it.
+// TestTeamsGuide checks that setup accepts the guide's teams. test/company runs teams like them.
 func TestTeamsGuide(t *testing.T) {
 	lane.E2E(t)
-	team := FencedScript(read(t, teamsGuide), "yaml")
-	if !strings.HasPrefix(team, "teams:") {
-		t.Fatalf("%s has no teams in a yaml fence", teamsGuide)
+	first, others, found := strings.Cut(FencedScript(read(t, teamsGuide), "yaml"), "mcp_servers:\n")
+	parts := strings.Split(others, "teams:")
+	if !found || len(parts) != 3 {
+		t.Fatalf("%s lacks one of its three examples", teamsGuide)
 	}
-	wantSetupAccepts(t, team, true)
+	wantSetupAccepts(t, first, true)
+	for _, teams := range parts[1:] {
+		wantSetupAccepts(t, "mcp_servers:\n"+parts[0]+"teams:"+teams, true)
+	}
 }
 
 // TestSeatsGuide checks that setup accepts the guide's teams, first without a provider. TestSeats in

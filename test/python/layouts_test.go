@@ -157,7 +157,10 @@ func TestVerifierEnums(t *testing.T) {
 		return values
 	}
 	want := map[string]any{
-		"algorithm":   []webauthn.Algorithm{webauthn.RS256, webauthn.EdDSA, webauthn.ES256},
+		"algorithm": []webauthn.Algorithm{webauthn.RS256, webauthn.EdDSA, webauthn.ES256},
+		"role": []string{
+			oversight.CauseSuggestion, oversight.CauseStarter, oversight.CauseAgent, oversight.CauseDelegation, oversight.CauseToken, oversight.CauseBinding,
+		},
 		"supervision": []string{callerteam.Off, callerteam.Record, callerteam.Enforce},
 		"assurance": numbers(func(n uint8) bool {
 			_, ok := oversight.ParseAssurance(oversight.Assurance(n).String())

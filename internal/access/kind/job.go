@@ -1,12 +1,6 @@
 package kind
 
-import (
-	"encoding/json"
-	"fmt"
-	"strings"
-
-	"github.com/creto-systems/creto/nhi"
-)
+import "github.com/creto-systems/creto/nhi"
 
 // Job is the kind that says who started the CI job that holds a workload's token. Package workload
 // decides it. It is declared here because verifiers read it, and cannot link the ledger.
@@ -20,32 +14,6 @@ type JobBody struct {
 	Name     string     `cbor:"1,keyasint"` // of the binding
 	Agent    nhi.ID     `cbor:"2,keyasint"`
 	Token    nhi.Digest `cbor:"3,keyasint"`           // SHA-256 of its text
-	Claims   nhi.Digest `cbor:"4,keyasint"`           // an addendum with JobClaims
+	Claims   nhi.Digest `cbor:"4,keyasint"`           // an addendum with cijob.Claims
 	Starters []nhi.ID   `cbor:"5,keyasint,omitempty"` // the people who match the job's user
-}
-
-// JobClaims are the erasable claims of a CI job's JWT.
-type JobClaims struct {
-	User       string `json:"user,omitempty"`
-	Repository string `json:"repository,omitempty"`
-	Run        string `json:"run,omitempty"`
-}
-
-// ParseJobClaims returns empty claims for an addendum that was erased.
-func ParseJobClaims(addendum []byte) (c JobClaims) {
-	if json.Unmarshal(addendum, &c) != nil {
-		return JobClaims{}
-	}
-	return c
-}
-
-// String quotes the claims that are present.
-func (c JobClaims) String() string {
-	var parts []string
-	for _, claim := range [][2]string{{"CI user", c.User}, {"repository", c.Repository}, {"run", c.Run}} {
-		if claim[1] != "" {
-			parts = append(parts, fmt.Sprintf("%s %q", claim[0], claim[1]))
-		}
-	}
-	return strings.Join(parts, ", ")
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/lib/cijob"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -16,7 +17,7 @@ import (
 
 // job is a CI job, with its workload's settings.
 type job struct {
-	claims access.JobClaims
+	claims cijob.Claims
 	mapped []nhi.ID // whom the workload's map gives for the job's user
 	// mapErased keeps the job from being matched by name, which the map may have been there to correct.
 	mapErased bool
@@ -40,10 +41,10 @@ func jobOf(state accessapi.State, name string, identity workload.Identity) *job 
 	if state.Active() < level.JobStarters || user == "" && len(settings.Body.Claims) == 0 {
 		return nil
 	}
-	return newJob(state, settings, access.JobClaims{User: user, Repository: first("repository", "project_path"), Run: first("run_id", "pipeline_id")})
+	return newJob(state, settings, cijob.Claims{User: user, Repository: first("repository", "project_path"), Run: first("run_id", "pipeline_id")})
 }
 
-func newJob(state accessapi.State, settings *workload.Starters, claims access.JobClaims) *job {
+func newJob(state accessapi.State, settings *workload.Starters, claims cijob.Claims) *job {
 	j := &job{claims: claims}
 	people := settings.Body.People
 	if len(people) == 0 {
@@ -101,5 +102,5 @@ func lastUnidentified(state accessapi.State, b *workload.Binding) (*job, uint64)
 	if claims == nil { // erased, so nobody could correct it
 		return nil, 0
 	}
-	return newJob(state, workload.GetStarters(state.View, b.Body.Name), access.ParseJobClaims(claims)), index
+	return newJob(state, workload.GetStarters(state.View, b.Body.Name), cijob.Parse(claims)), index
 }

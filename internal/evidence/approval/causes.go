@@ -6,16 +6,17 @@ import (
 	"slices"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/lib/cijob"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
 // Cause is a person who had a part in the request.
 type Cause struct {
-	Role   string            `json:"role"`             // a kind.Cause role
-	Person *Identity         `json:"person,omitempty"` // nil for a starter who was not identified
-	Index  uint64            `json:"index,string"`     // of the event in which they had that part
-	Barred bool              `json:"barred"`
-	Job    *access.JobClaims `json:"job,omitempty"` // of a starter; empty once it is erased
+	Role   string        `json:"role"`             // a kind.Cause role
+	Person *Identity     `json:"person,omitempty"` // nil for a starter who was not identified
+	Index  uint64        `json:"index,string"`     // of the event in which they had that part
+	Barred bool          `json:"barred"`
+	Job    *cijob.Claims `json:"job,omitempty"` // of a starter; empty once it is erased
 }
 
 func (c Cause) String() string {
@@ -55,7 +56,7 @@ func (v *verifier) checkCauses() (string, error) {
 			}
 			job.used = true
 			claims, _ := job.addendum(job.body.(*access.JobBody).Claims) // checkTexts has explained a missing one
-			cause.Job = new(access.ParseJobClaims(claims))
+			cause.Job = new(cijob.Parse(claims))
 		}
 		v.summary.Causes = append(v.summary.Causes, cause)
 	}

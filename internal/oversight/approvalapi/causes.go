@@ -3,7 +3,7 @@ package approvalapi
 import (
 	"cmp"
 
-	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/lib/cijob"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -11,10 +11,10 @@ import (
 
 func (s *State) addCauses(d *cretov1.ApprovalDetail, a *oversight.Approval) {
 	for _, c := range a.Causes {
-		var job access.JobClaims
+		var job cijob.Claims
 		if c.Role == kind.CauseStarter {
 			if leaf, ok := s.Leaf(c.Index); ok && len(leaf.Addenda) > 0 {
-				job = access.ParseJobClaims(s.Addendum(c.Index, leaf.Addenda[0]))
+				job = cijob.Parse(s.Addendum(c.Index, leaf.Addenda[0]))
 			}
 		}
 		d.Causes = append(d.Causes, &cretov1.RequestCause{
@@ -27,7 +27,7 @@ func (s *State) addCauses(d *cretov1.ApprovalDetail, a *oversight.Approval) {
 // CauseSentences describes each cause of a request. The sentences have names, so they are not markup.
 func CauseSentences(d *cretov1.ApprovalDetail) (sentences []string) {
 	for _, c := range d.GetCauses() {
-		job := access.JobClaims{User: c.GetCiUser(), Repository: c.GetCiRepository(), Run: c.GetCiRun()}
+		job := cijob.Claims{User: c.GetCiUser(), Repository: c.GetCiRepository(), Run: c.GetCiRun()}
 		name := cmp.Or(d.GetNames()[c.GetPerson()], c.GetPerson())
 		sentences = append(sentences, kind.CauseSentence(c.GetRole(), name, job.String(), c.GetBarred()))
 	}

@@ -100,7 +100,7 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked, *, any_member
 
 def _summarize_causes(evidence: Evidence, request: Request, causes: list[dict[str, Any]]) -> None:
     report = evidence.report
-    if causes:
+    if causes and report.summary is not None:
         report.summary["causes"] = causes
     elif evidence.level >= _CAUSES_LEVEL and not (request.allowed or request.owner or request.budget):
         report.not_proved.append("that no voter suggested the action, started its job or created its agent: a file can omit the ledger's list of them")

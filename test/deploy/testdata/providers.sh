@@ -43,6 +43,7 @@ YAML
 
 cat >~/tools/bin/claude <<'SH'
 #!/bin/sh
+test "$1" = --version && exit # creto run asks before it installs the hook
 exec curl -sS --fail-with-body --cacert "$SSL_CERT_FILE" "$ANTHROPIC_BASE_URL/v1/messages" \
   -H "Authorization: Bearer $ANTHROPIC_AUTH_TOKEN" -H 'anthropic-version: 2023-06-01' -H 'content-type: application/json' \
   -d '{"model": "small", "max_tokens": 16, "messages": [{"role": "user", "content": "Say hello."}]}'

@@ -176,6 +176,7 @@ func TestTenantLifecycle(t *testing.T) {
 		}
 		r.forcePush(bob.login(200).Token, "no_approvers") // ada, who is in the team's group, must not be asked
 		r.person("zoe", "sales").login(200)
+		r.cfg.Ask = func(string) bool { return true } // it is the right person
 		r.apply("set the managers of eng: ", "set the supervision of eng: enforce, approved by zoe")
 		r.forcePush(bob.login(200).Token, `team-approvers`)
 		describe("approvers: {people: [gateway]}")
