@@ -36,6 +36,7 @@ type controlsPage struct {
 type alwaysGrant struct {
 	*oversight.StandingGrant
 	Owner     string
+	Command   string
 	Suspended bool // by a restore
 }
 
@@ -48,7 +49,7 @@ func (p *controlsPage) addAlways(state *approvalapi.State, member nhi.ID, skip i
 	}
 	for _, g := range all {
 		_, suspended := g.SuspendedBy(state.View)
-		p.Always = append(p.Always, alwaysGrant{g, state.Name(g.Human), suspended})
+		p.Always = append(p.Always, alwaysGrant{g, state.Name(g.Human), state.CommandOf(g), suspended})
 	}
 }
 

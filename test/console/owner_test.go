@@ -16,6 +16,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -158,8 +159,9 @@ func TestOwnerRequestsAndPolicyChanges(t *testing.T) {
 	// Erasing the owner also erases the commands that they always allow.
 	decide(owner, bash("go vet"), "approve", "go vet")
 	admin.get("controls", http.StatusOK, "always allows go vet")
-	d.creto(t, "erase", "subject", "dev-reviewer", "--yes")
-	if got := admin.get("controls", http.StatusOK, "(erased)") + d.creto(t, "approval", "standing", "list"); strings.Contains(got, "go vet") {
+	d.creto(t, "erase", "subject", "dev-reviewer", "--as", d.vars["CRETO_AUTHORITY"])
+	expect.Until(t, "the erasure", func() bool { return strings.Contains(admin.get("controls", http.StatusOK), "(erased)") })
+	if got := d.creto(t, "approval", "standing", "list"); strings.Contains(got, "go vet") {
 		t.Errorf("got %s, want no command", got)
 	}
 }

@@ -42,7 +42,7 @@ func (s *State) Controls(member nhi.ID) *cretov1.GetControlsResponse {
 			resp.StandingGrants = append(resp.StandingGrants, &cretov1.StandingGrant{
 				Id: g.ID, Approver: s.mention(g.Human), Assurance: g.Assurance.String(), Agent: s.mention(g.Terms.Agent),
 				Operation: g.Terms.Operation, Resource: g.Terms.Resource, Equal: string(g.Terms.Equal), AtMost: string(g.Terms.AtMost),
-				Uses: g.Terms.Uses, Used: g.Used, EndsAtNs: g.End, RestoredToNs: restore.Cutoff, Always: g.Terms.Always, Command: s.commandOf(g),
+				Uses: g.Terms.Uses, Used: g.Used, EndsAtNs: g.End, RestoredToNs: restore.Cutoff, Always: g.Terms.Always, Command: s.CommandOf(g),
 			})
 		}
 	}

@@ -32,7 +32,7 @@ func (s *State) AlwaysOffer(a *oversight.Approval) (grants []*kind.StandingBody)
 	for _, command := range needed {
 		if !slices.ContainsFunc(held, func(g *oversight.StandingGrant) bool {
 			_, suspended := g.SuspendedBy(s.View)
-			return g.Terms.Always && !suspended && g.Terms.Operation == a.Action.Operation && s.commandOf(g) == command
+			return g.Terms.Always && !suspended && g.Terms.Operation == a.Action.Operation && s.CommandOf(g) == command
 		}) {
 			grants = append(grants, &kind.StandingBody{Agent: a.Owner, Operation: a.Action.Operation, Always: true, Command: command})
 		}
@@ -40,8 +40,8 @@ func (s *State) AlwaysOffer(a *oversight.Approval) (grants []*kind.StandingBody)
 	return grants
 }
 
-// commandOf returns the command that a grant always allows. It is empty only for a whole tool.
-func (s *State) commandOf(g *oversight.StandingGrant) string {
+// CommandOf returns the command that a grant always allows. It is empty only for a whole tool.
+func (s *State) CommandOf(g *oversight.StandingGrant) string {
 	if digest, erasable := g.Terms.CommandDigest(); erasable {
 		return cmp.Or(s.text(g.ID, digest), "(erased)")
 	}
