@@ -42,7 +42,7 @@ func (r *requestRow) recordCauses(v ledger.View, ev *ledger.Event, asksOthers bo
 		if asksOthers && token.NeedsStarter && len(token.Starters) == 0 {
 			return new(refuse(verify.OutcomeUnauthorized, kind.Refusal{
 				Reason: kind.ReasonNoApprovers, Index: token.Job,
-				Hint: "whoever started this CI job matches no person in Creto, so they could approve it themselves; " +
+				Hint: "this CI job's starter matches no person in Creto, so they could approve it themselves; " +
 					"they must sign in once, or an operator must map their CI user under `starters` in the workload's entry; then start the job again",
 			}))
 		}

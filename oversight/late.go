@@ -20,20 +20,26 @@ const lateAfter = int64(20 * time.Second)
 // noteLateDecision tells the owner of a late denial or an expiry. After an approval it sets a timer,
 // because only a missing claim shows that nobody was waiting.
 func (r *request) noteLateDecision(v ledger.View, at int64) {
-	if v.Active() < level.LateDecisions || r.was.State != kind.StatePending || !r.Owner.IsZero() || !isCodingAction(r.Action.Operation) {
-		return
-	}
-	switch r.status.State {
-	case kind.StateApproved:
+	switch {
+	case r.isDecidedLate(v):
+		r.tellOwner(v)
+	case r.ownerMayBeAway(v) && r.status.State == kind.StateApproved:
 		r.timers = append(r.timers, ledger.Timer{Due: max(at, r.status.Opens) + lateAfter, Name: timerUnclaimed, Ref: requestKey(r.id)})
-	case kind.StateDenied, kind.StateExpired:
-		if r.status.Since-r.Created >= lateAfter {
-			r.tellOwner(v)
-		}
 	}
 }
 
-// tellOwner notifies the person at the root of the delegation chain, and whoever started the CI job.
+// ownerMayBeAway reports whether a coding agent's request was pending for a second person.
+func (r *request) ownerMayBeAway(v ledger.View) bool {
+	return v.Active() >= level.LateDecisions && r.was.State == kind.StatePending && r.Owner.IsZero() && isCodingAction(r.Action.Operation)
+}
+
+// isDecidedLate reports whether such a request has been denied, or has expired, after its agent's wait.
+func (r *request) isDecidedLate(v ledger.View) bool {
+	ended := r.status.State == kind.StateDenied || r.status.State == kind.StateExpired
+	return r.ownerMayBeAway(v) && ended && r.status.Since-r.Created >= lateAfter
+}
+
+// tellOwner notifies the person at the root of the delegation chain, and the CI job's starter.
 func (r *request) tellOwner(v ledger.View) {
 	var people []nhi.ID
 	if chain, err := registry.ResolveChain(ledger.RegistryView(v), r.Link, r.id); err == nil && chain.RootType == registry.Human {

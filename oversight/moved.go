@@ -27,7 +27,10 @@ func (o *Oversight) EndBudgetRequests(v ledger.View, account nhi.ID, at int64) (
 		if !ok || r.Budget == nil || r.Budget.Account != account || r.status.State != kind.StatePending {
 			continue
 		}
-		o.cancelAfterMove(v, r, at, &all)
+		r.become(kind.StateCancelled, at)
+		r.leaf(kind.Closed, kind.Resolution{State: kind.StateCancelled, Time: at})
+		r.notify(Notice{Topic: TopicBudgetDecided, To: []nhi.ID{r.Agent}})
+		o.acceptInto(&all, v, r, at)
 	}
 	return all
 }

@@ -70,9 +70,10 @@ func (o *Oversight) agentLeftTeam(v ledger.View, r *request) bool {
 	return CallerTeam(v, chain, r.Account, o.ancestors).Account != r.Team
 }
 
-// EndTeamRequests cancels the pending requests of the agents that an account's move takes out of their
-// team. moved is the view after the move. checkAgentTeam stops any request beyond maxTeamScan. The
-// result belongs in the decision of a handler that declares Tables.
+// EndTeamRequests ends the pending requests of the agents that an account's move takes out of their
+// team. They expire, because released clients expect a signed event for a cancellation. moved is the
+// view after the move. checkAgentTeam stops any request beyond maxTeamScan. The result belongs in the
+// decision of a handler that declares Tables.
 func (o *Oversight) EndTeamRequests(v, moved ledger.View, account nhi.ID, at int64) (all ledger.Decision) {
 	if v.Active() < level.TeamChanges {
 		return all
@@ -89,20 +90,18 @@ func (o *Oversight) EndTeamRequests(v, moved ledger.View, account nhi.ID, at int
 		if !ok || !o.agentLeftTeam(moved, r) {
 			continue
 		}
-		o.cancelAfterMove(v, r, at, &all)
+		r.become(kind.StateExpired, at)
+		r.leaf(kind.Expired, kind.Resolution{State: kind.StateExpired, Time: at})
+		if !r.isDecidedLate(v) { // otherwise accept tells them
+			r.tellOwner(v)
+		}
+		o.acceptInto(&all, v, r, at)
 	}
 	return all
 }
 
-// cancelAfterMove ends a pending request, and adds the changes to a decision.
-func (o *Oversight) cancelAfterMove(v ledger.View, r *request, at int64, all *ledger.Decision) {
-	r.become(kind.StateCancelled, at)
-	r.leaf(kind.Closed, kind.Resolution{State: kind.StateCancelled, Time: at})
-	if r.Budget != nil {
-		r.notify(Notice{Topic: TopicBudgetDecided, To: []nhi.ID{r.Agent}})
-	} else {
-		r.tellOwner(v)
-	}
+// acceptInto adds the changes of a request to a decision.
+func (o *Oversight) acceptInto(all *ledger.Decision, v ledger.View, r *request, at int64) {
 	d := o.accept(v, r, at, nil)
 	all.Writes = append(all.Writes, d.Writes...)
 	all.Timers = append(all.Timers, d.Timers...)

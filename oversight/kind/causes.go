@@ -57,7 +57,7 @@ func CauseSentence(role, name, job string, barred bool) string {
 	}
 	switch {
 	case name == "":
-		return fmt.Sprintf("Starter not identified%s: whoever started the CI job may be able to approve this.", job)
+		return fmt.Sprintf("Starter not identified%s: the CI job's starter may be able to approve this.", job)
 	case barred:
 		return fmt.Sprintf("%s %s%s, and cannot approve the request.", name, CausePhrase(role), job)
 	}

@@ -28,14 +28,14 @@ func changeOfTeam(t *testing.T, c *company) {
 	c.directory.move(t, ivy, "engineering")
 
 	wantText(t, ivy.awaitMail(t, "Your request for 900.00 USD more has ended").Body, "moved to another team")
-	ivy.awaitMail(t, "Request "+push+" .* was cancelled")
+	ivy.awaitMail(t, "Request "+push+" .* has expired")
 	ivy.login(t)
 	find(t, ivy.creto(t, "budget", "get"), `(?m)^ivy-agent .* 5\.00 `)
 
 	for request, facts := range map[string][]string{
 		approved: {`"ivy@example.com"`, `approve by "mia@example.com"`, "executed"},
 		pending:  {`"ivy@example.com"`, "cancelled"},
-		push:     {forcePush, "cancelled"},
+		push:     {forcePush, "expired"},
 	} {
 		name := request + ".creto-approval"
 		file := auditor.browser.Get(t, c.console("/approvals/"+request+"/evidence")).Body

@@ -21,6 +21,7 @@ var features = []func(*site) exports{
 	useGroupApprover,
 	useStarter,
 	useSeat,
+	useMove,
 	useRename,
 	useModels,
 	useRun,
@@ -60,6 +61,17 @@ func useSeat(s *site) exports {
 		s.t.Errorf("model call with a seat: got %d %s, want 403", code, text)
 	}
 	return exports{"teammate.creto-approval": "approval evidence " + s.forcePush(s.person("sam").Login().Token, "tom") + " --out"}
+}
+
+// useMove has max change teams while his force-push waits.
+func useMove(s *site) exports {
+	request, _ := s.requestPush(s.person("max").Login().Token)
+	s.person("max/design").Login()
+	wantState := regexp.MustCompile(`"state": *"expired"`)
+	if text := s.run("authority", "approval show "+request+" -o json"); !wantState.MatchString(text) {
+		s.t.Errorf("got %s, want an expired request", text)
+	}
+	return exports{"moved.creto-approval": "approval evidence " + request + " --out"}
 }
 
 // useModels makes the calls of a person and a workload, and one with a hosted tool.
@@ -175,8 +187,22 @@ func (s *site) forcePush(token, approver string) string {
 	t.Helper()
 	console := s.person(approver)
 	console.SignIn()
+	request, hook := s.requestPush(token)
+	console.ApproveWithSession(request)
+	for _, event := range []string{"PreToolUse", "PostToolUse"} {
+		if out, err := hook(event); err != nil {
+			t.Fatalf("%s of the approved force-push: %v\n%s", event, err, out)
+		}
+	}
+	return request
+}
+
+// requestPush returns the pending request of a force-push, and the hook for that call's events.
+func (s *site) requestPush(token string) (request string, hook func(event string) ([]byte, error)) {
+	t := s.t
+	t.Helper()
 	session := rand.Text()
-	hook := func(event string) ([]byte, error) {
+	hook = func(event string) ([]byte, error) {
 		cmd := s.command("", "hook claude --wait 0s")
 		cmd.Env = append(cmd.Env, "CRETO_ADDR="+s.api, "CRETO_TOKEN="+token)
 		cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"hook_event_name": %q, "session_id": %q, "tool_use_id": "toolu_1",
@@ -188,12 +214,5 @@ func (s *site) forcePush(token, approver string) string {
 	if err == nil || pending == nil {
 		t.Fatalf("force-push: got %v, want a pending request:\n%s", err, out)
 	}
-	request := string(pending[1])
-	console.ApproveWithSession(request)
-	for _, event := range []string{"PreToolUse", "PostToolUse"} {
-		if out, err := hook(event); err != nil {
-			t.Fatalf("%s of the approved force-push: %v\n%s", event, err, out)
-		}
-	}
-	return request
+	return string(pending[1]), hook
 }

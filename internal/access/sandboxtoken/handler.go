@@ -87,7 +87,7 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	d := signin.IssueToken(v, at, &registry.TokenCreateBody{
 		Token: b.Token, Agent: s.Agent, Link: s.Link, Account: s.Account, Expires: at.Time + int64(kind.TokenLifetime), Actions: scope,
 	})
-	if b.Actions { // whoever could act with the creator's token is also behind the sandbox's requests
+	if b.Actions { // the causes of the creator's requests are also causes of the sandbox's
 		creator := registry.TokenProvenance(ledger.RegistryView(v), s.Session.Token)
 		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.SetTokenProvenance(b.Token, creator)...)...)
 	}

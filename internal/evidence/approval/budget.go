@@ -47,8 +47,7 @@ func (v *verifier) checkBudgetRequest(r *record) (string, error) {
 	return fmt.Sprintf("the raise and the approvers match the digest of request %d", r.Index), nil
 }
 
-// checkClosed sets the outcome of a budget request that was approved or replaced, or of any request
-// that a move to another team cancelled.
+// checkClosed sets the outcome of a budget request that was approved or replaced.
 func (v *verifier) checkClosed() error {
 	closed := v.takeOne(kind.Closed)
 	if closed == nil {
@@ -56,7 +55,7 @@ func (v *verifier) checkClosed() error {
 	}
 	b := closed.body.(*kind.Resolution)
 	switch {
-	case v.summary.BudgetRequest == "" && (b.State != kind.StateCancelled || !v.file.Level7) || b.ActionDigest != v.action.Digest():
+	case v.summary.BudgetRequest == "" || b.ActionDigest != v.action.Digest():
 		return fmt.Errorf("%s is for another action", closed)
 	case v.grant == nil && b.State != kind.StateCancelled:
 		return errors.New("the file lacks the grant")

@@ -31,13 +31,11 @@ func (c Cause) String() string {
 }
 
 // needsLevel7 reports whether a leaf of the file is one that release 0.6 would take for tampering.
-func (r *record) needsLevel7(request *record) bool {
-	return r.Kind == kind.Causes || r.Kind == kind.Closed && request.Kind == kind.Request
-}
+func (r *record) needsLevel7() bool { return r.Kind == kind.Causes }
 
 // checkCauses summarizes the ledger's list of who else caused the request.
 func (v *verifier) checkCauses() (string, error) {
-	if v.file.Level7 != slices.ContainsFunc(v.records, func(r *record) bool { return r.needsLevel7(v.request) }) {
+	if v.file.Level7 != slices.ContainsFunc(v.records, (*record).needsLevel7) {
 		return "", errors.New("the file misstates whether it has leaves of feature level 7")
 	}
 	listed := v.takeOne(kind.Causes)
@@ -76,7 +74,7 @@ func (s *Summary) causesText() (text string) {
 	for _, c := range s.Causes {
 		switch {
 		case c.Person == nil:
-			text += " Whoever started the CI job was not identified."
+			text += " The CI job's starter was not identified."
 		case !slices.Contains(named, c.Person.ID):
 			named = append(named, c.Person.ID)
 			text += " " + c.Person.shortName() + " " + kind.CausePhrase(c.Role) + "."

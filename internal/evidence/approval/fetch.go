@@ -60,7 +60,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, re
 	for _, index := range slices.Sorted(maps.Keys(f.records)) {
 		e.Entries = append(e.Entries, f.records[index].Entry)
 		e.ProviderData = e.ProviderData || f.records[index].hasProviderData()
-		e.Level7 = e.Level7 || f.records[index].needsLevel7(f.records[request])
+		e.Level7 = e.Level7 || f.records[index].needsLevel7()
 	}
 	return e.Encode()
 }
@@ -147,9 +147,8 @@ func (f *fetcher) addOutcome(ctx context.Context, d *cretov1.ApprovalDetail) err
 	if name, ok := endings[state]; ok {
 		kinds = append(kinds, name)
 	}
-	raised := f.records[f.request].Kind == kind.BudgetRequest && (state == kind.StateExecuted || state == kind.StateFailed)
-	if raised || state == kind.StateCancelled {
-		// The ledger closes a request when its account moves. An event can also cancel it.
+	if closed := []kind.State{kind.StateExecuted, kind.StateFailed, kind.StateCancelled}; f.records[f.request].Kind == kind.BudgetRequest && slices.Contains(closed, state) {
+		// A person with a key can also cancel it with an event.
 		if _, err := f.find(ctx, a, f.request, kind.Closed, func(any) bool { return true }); err == nil {
 			kinds = slices.DeleteFunc(kinds, func(name string) bool { return name == kind.Cancel })
 		} else if state != kind.StateCancelled {

@@ -129,15 +129,14 @@ func (n *notice) describeLateDecision() {
 	r := n.request
 	results := map[string]string{
 		"approved": "was approved", "denied": "was denied", "edited": "got a suggestion", "responded": "got feedback", "expired": "has expired",
-		"cancelled": "was cancelled",
 	}
 	n.subject = fmt.Sprintf("Request %d of %s to run %s %s", r.ID, r.brief.Agent, r.Action.Operation, cmp.Or(results[r.Outcome()], "was decided"))
 	n.summary = r.outcome()
 	if r.Outcome() == "edited" {
 		n.summary += " Read the suggestion on the request's page. If you agree with it, tell the agent to run it."
 	}
-	if r.State == kind.StateCancelled {
-		n.summary += " An agent's requests are cancelled when it moves to another team. It can request the action again."
+	if r.State == kind.StateExpired {
+		n.summary += " A request expires at its deadline, or when its agent moves to another team. The agent can request the action again."
 	}
 	if r.State == kind.StateApproved {
 		until := time.Unix(0, r.NotAfter).UTC().Format("2006-01-02 15:04 MST")

@@ -22,8 +22,7 @@ _JOB_CLAIMS = {"user": "CI user", "repository": "repository", "run": "run"}
 def check_causes(request: Request) -> list[dict[str, Any]]:
     """Step causes. It sets request.barred, and returns the causes for the summary."""
     listed = request.about("system.approval.causes")[:1]
-    moved = not request.budget and request.of("system.approval.closed")
-    require(request.file.level7 == bool(listed or moved), "the file misstates whether it has leaves of feature level 7")
+    require(request.file.level7 == bool(listed), "the file misstates whether it has leaves of feature level 7")
     causes = []
     for entry in listed:
         entry.used = True
@@ -54,6 +53,6 @@ def describe(cause: dict[str, Any], name: str) -> str:
     job = ", ".join(f"{_JOB_CLAIMS[claim]} {json.dumps(value)}" for claim, value in cause.get("job", {}).items())
     job = f" ({job})" if job else ""
     if not name:
-        return f"Starter not identified{job}: whoever started the CI job may be able to approve this."
+        return f"Starter not identified{job}: the CI job's starter may be able to approve this."
     effect = "cannot approve" if cause["barred"] else "is not barred from approving"
     return f"{name} {_PHRASES[cause['role']]}{job}, and {effect} the request."

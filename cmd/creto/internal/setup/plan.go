@@ -58,6 +58,7 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		Kept:       report(finding{kind: kept}),
 		Incomplete: report(finding{kind: pending}),
 		Ask:        s.Offer,
+		TrustNames: s.TrustNames,
 	})
 }
 

@@ -29,6 +29,8 @@ type Config struct {
 	Package string
 	// Finalize raises the feature level, and Rotate replaces the recovery file's keys.
 	Finalize, Rotate bool
+	// TrustNames is as in [tenant.Config].
+	TrustNames bool
 	// NewPassphrase asks for the passphrase that a rotation sets.
 	NewPassphrase func(what string) (string, error)
 	// Offer asks about an optional step. It returns false if nobody can answer.

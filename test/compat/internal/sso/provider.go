@@ -56,7 +56,8 @@ func (transport) RoundTrip(r *http.Request) (*http.Response, error) {
 // groups has the people who are not in the group engineering.
 var groups = map[string]string{"lee": "leads", "sam": "design", "tom": "design", "una": "audit"}
 
-// Provider is the provider with that issuer. It accepts the code "USER NONCE".
+// Provider is the provider with that issuer. It accepts the code "USER NONCE". A user NAME/GROUP has
+// moved to that group.
 type Provider string
 
 // Sign returns a JWT that is valid for an hour of the wall clock.
@@ -79,7 +80,8 @@ func (p Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body = map[string]any{"keys": []any{map[string]string{"kty": "OKP", "crv": "Ed25519", "x": base64URL(signingKey[ed25519.SeedSize:])}}}
 	case "token":
 		user, nonce, _ := strings.Cut(r.PostFormValue("code"), " ")
-		group := cmp.Or(groups[user], "engineering")
+		user, group, _ := strings.Cut(user, "/")
+		group = cmp.Or(group, groups[user], "engineering")
 		token, err := p.Sign(clientID, jwt.MapClaims{"nonce": nonce, "sub": user, "name": user, "groups": []string{group}})
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)

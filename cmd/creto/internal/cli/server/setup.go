@@ -18,7 +18,7 @@ import (
 
 // NewSetupCmd returns the "creto setup" command.
 func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
-	var yes, testRestore bool
+	var yes, strictNames, testRestore bool
 	var backup, export, monitor, newPassphraseFile string
 	var cfg setup.Config
 	c := &cobra.Command{
@@ -61,6 +61,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
+	c.Flags().BoolVar(&strictNames, "strict-names", false, "with --yes, leave out a person who signed in under a name that the file was waiting for, until it has their ID")
 	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup file, or from the newest in backups")
 	c.Flags().BoolVar(&testRestore, "test-restore", false, "restore the newest backup, or the one in --restore, into a temporary directory, and delete it")
 	c.Flags().StringVar(&cfg.Replace, "replace", "", "give this host, which has lost its disk, a new node at the same address")
@@ -92,6 +93,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		}
 		cfg.File, cfg.SSH = file, cfg.SSH || cfg.Package != ""
 		cfg.NewPassphrase = func(what string) (string, error) { return newPassphrase(ctx, env, what, newPassphraseFile) }
+		cfg.TrustNames = yes && !strictNames
 		connectSetup(ctx, env, &cfg, yes)
 		s := setup.New(cfg)
 		switch {

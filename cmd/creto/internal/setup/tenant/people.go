@@ -64,7 +64,11 @@ func (t *run) acceptPerson(ctx context.Context, key, name string, match names.En
 	}
 	alreadyAsked := t.people[name] == awaited
 	question := fmt.Sprintf("Somebody has signed in as %q, with the ID %s. Is that the person whom %s names?", name, id, key)
-	if namedByAdmin || !alreadyAsked && t.Ask(question) {
+	if !namedByAdmin && t.TrustNames {
+		t.Warn(t.File.ErrorAt(key, "accepting the person who signed in as %q, with the ID %s; a name proves nothing, "+
+			"so check them on the console's People page, or pass --strict-names", name, id).Error())
+	}
+	if namedByAdmin || t.TrustNames || !alreadyAsked && t.Ask(question) {
 		t.people[name] = id.String()
 		return true, nil
 	}

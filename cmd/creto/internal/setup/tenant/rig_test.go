@@ -105,7 +105,7 @@ func newTenantRig(t *testing.T) *tenantRig {
 
 		Kept:       func(line string) { r.printed += "kept: " + line + "\n" },
 		Incomplete: func(line string) { r.printed += "incomplete: " + line + "\n" },
-		Ask:        func(string) bool { return false }, // as with --yes
+		Ask:        func(string) bool { return false }, // as with --yes --strict-names
 	}
 	return r
 }

@@ -141,3 +141,14 @@ func TestAwaitedNameProvesNothing(t *testing.T) {
 	r.cfg.Ask = nil // the answer is in the state file
 	r.apply()
 }
+
+func TestScriptAcceptsAwaitedNameWithWarning(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	r.cfg.TrustNames = true
+	r.describe("ada", "{name: eng, group: e, budget: 5USD/day, supervision: enforce, approvers: {people: [ciso]}}")
+	r.apply("create the tenant")
+	r.person("ciso", "e").signIn()
+	r.apply("set the supervision of eng: enforce, approved by ciso")
+	r.wantPrinted(`accepting the person who signed in as "ciso"`)
+}

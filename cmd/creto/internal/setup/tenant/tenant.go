@@ -46,6 +46,8 @@ type Config struct {
 	Incomplete func(line string)
 	// Ask returns the operator's answer to a question, or false if nobody can answer.
 	Ask func(question string) bool
+	// TrustNames accepts, with a warning, a person who signs in under a name that the file was waiting for.
+	TrustNames bool
 }
 
 // run is a connection to the tenant, and what setup has read with it.
