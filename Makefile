@@ -376,7 +376,7 @@ screenshots: build browser-env ## check and save every console page of the sampl
 
 clients: build usage-clients model-clients coding-agents idp ## coding agents (Linux) and other third-party clients, with a long Schemathesis run
 	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^Test(AgentRefusals|CloudAgents|CloudClients|CodingAgents|Copilot|CopilotWatchdog|EmbeddingAndAzureClients|Engineering|KeepAlives|Libraries|MCPGateway|RepositoryLabels|ServedHook|SupervisedAgents|SupervisedSignIn)$$' ./test/clients
-	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^TestSeats$$' ./test/company
+	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^TestSeats(KeepTheirHook)?$$' ./test/company
 	CRETO_REQUIRE_ALL=1 CRETO_SCHEMATHESIS_LONG=1 \
 		$(GO) test -count=1 -timeout 1h -v -run '^Test(PublishedClients|PythonClients|Schemathesis)$$' ./cmd/creto/node
 

@@ -1,9 +1,11 @@
 package oversight
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -12,6 +14,9 @@ import (
 
 // KeyParsed is the context key that describes the input of an erasable tool.* action.
 const KeyParsed = "parsed"
+
+// keyMCPParsed is KeyParsed for an mcp.* action. Released rules can read a tool's own argument "parsed".
+const keyMCPParsed = "mcp_parsed"
 
 var errNoArguments = errors.New("an erasable action cannot be evaluated without its arguments")
 
@@ -45,15 +50,22 @@ func ArgumentsRequest(agent nhi.ID, typ registry.Type, a *kind.Action, arguments
 }
 
 // AddParsed lets policies read the result of parse as context.parsed, if the request is for an
-// erasable tool.* action. parse runs only when a policy reads that key.
+// erasable tool.* action, or as context.mcp_parsed for an mcp.* action. parse runs only when a policy
+// reads that key.
 func AddParsed(req *authz.Request, parse func(*authz.Request) (authz.Value, bool)) {
-	if req.Arguments == nil || !isTool(req.Action) {
+	key := KeyParsed
+	switch {
+	case req.Arguments == nil:
+		return
+	case strings.HasPrefix(req.Action, "mcp.") && cmp.Or(req.Arguments.Level, level.Supported) >= level.CallOrigins:
+		key = keyMCPParsed
+	case !isTool(req.Action):
 		return
 	}
 	if parse == nil { // the key is still reserved
 		parse = func(*authz.Request) (authz.Value, bool) { return authz.Value{}, false }
 	}
-	req.Arguments.Derived = map[string]func(*authz.Request) (authz.Value, bool){KeyParsed: parse}
+	req.Arguments.Derived = map[string]func(*authz.Request) (authz.Value, bool){key: parse}
 }
 
 func isTool(operation string) bool { return strings.HasPrefix(operation, "tool.") }

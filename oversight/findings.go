@@ -69,7 +69,8 @@ type Question struct {
 	KeyedDigest func([]byte) (nhi.Digest, error) // see ledger.Plaintext
 
 	plaintext  ledger.Plaintext
-	supersedes uint64 // of a request
+	supersedes uint64     // of a request
+	memory     nhi.Digest // the addendum with the request's references
 }
 
 // Evaluate asks policy about the action of a request or a claim. It returns the decision, whose
@@ -91,6 +92,11 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	var satisfied []string
 	if q.Request, satisfied, err = o.ArgumentsAuthz(v, ev, chain, erasable); err != nil {
 		return authz.Decision{}, "", err
+	}
+	if q.Request.Arguments != nil && isTool(q.Action.Operation) && v.Active() >= level.CallOrigins {
+		if q.Request.Arguments.References, err = q.readReferences(); err != nil {
+			return authz.Decision{}, "", err
+		}
 	}
 	policy, _ := currentPolicy(v)
 	chains := policy.Chains
@@ -145,6 +151,7 @@ func (q *Question) readAction(v ledger.View, p ledger.Plaintext) (erasable []byt
 			return nil, fmt.Errorf("claim %d: %w", b.Request, ErrNoRequest)
 		}
 		q.Action, q.Claimed = &r.Action, r.id
+		q.memory = r.Memory
 	} else {
 		b, err := kind.DecodeRequestBody(q.Event.Body)
 		if err != nil {
@@ -152,6 +159,7 @@ func (q *Question) readAction(v ledger.View, p ledger.Plaintext) (erasable []byt
 		}
 		q.Action = &b.Action
 		q.supersedes = b.Supersedes
+		q.memory = b.Memory
 	}
 	switch {
 	case !q.Action.Erasable():
@@ -165,6 +173,17 @@ func (q *Question) readAction(v ledger.View, p ledger.Plaintext) (erasable []byt
 		q.Arguments, err = p.Addendum(q.Action.Arguments)
 	}
 	return q.Arguments, err
+}
+
+// readReferences returns the request's memory references, which say where a tool call runs.
+func (q *Question) readReferences() ([]byte, error) {
+	switch {
+	case q.memory == nhi.Digest{}:
+		return nil, nil
+	case q.Event.Kind == kind.Claim:
+		return q.plaintext.StoredAddendum(q.Claimed, q.memory)
+	}
+	return q.plaintext.Addendum(q.memory)
 }
 
 // noPlaintext fails every evaluation that needs sealed data.

@@ -20,6 +20,8 @@ type Team struct {
 	People      []nhi.ID `cbor:"3,keyasint,omitempty"` // who approve
 	Index       uint64   `cbor:"4,keyasint"`           // of the event that set it
 	OwnLogin    bool     `cbor:"5,keyasint,omitempty"` // see kind.TeamBody
+
+	OtherPrograms bool `cbor:"6,keyasint,omitempty"` // see kind.OtherPrograms
 }
 
 // teamKey is the key of a team's record in TableManagers.
@@ -93,6 +95,13 @@ func (o *Oversight) setTeam(v ledger.View, ev *ledger.Event, b *kind.TeamBody) l
 		})
 	}
 	row := Team{Supervision: b.Supervision, Groups: b.Groups, People: b.People, Index: v.NextIndex(), OwnLogin: b.OwnLogin}
+	if v.Active() >= level.OtherPrograms {
+		says := func(allowed bool) bool {
+			return slices.Contains(ev.Addenda, nhi.AddendumDigest(kind.OtherPrograms(allowed)))
+		}
+		old := TeamOf(v, b.Account)
+		row.OtherPrograms = !says(false) && (says(true) || old != nil && old.OtherPrograms)
+	}
 	return ledger.Decision{
 		Writes: []ledger.Write{{Table: TableManagers, Key: teamKey(b.Account), Value: canon.MustMarshal(row)}},
 		Bump:   ledger.BumpEntities, // cached decisions depend on the team

@@ -1,13 +1,17 @@
 package activity
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -18,6 +22,7 @@ type Search struct {
 	Tenant, Person, Team []byte
 	From, To             int64 // ns; half-open
 	Words, File, Outcome string
+	Where                string // words of the repository, branch, directory or client
 	Limit                int    // of rows
 	Cursor               string // where the next request starts; empty at the start and the end
 
@@ -36,7 +41,19 @@ type Call struct {
 	AgentID   string `json:"agent_id" table:"-"`
 	Outcome   string `json:"outcome"`
 	Operation string `json:"operation"`
+	Where     string `json:"where,omitempty"` // the repository and branch, or else the directory
 	Summary   string `json:"summary"`
+
+	Origin origin.Origin `json:"origin,omitzero" table:"-"`
+}
+
+func newCall(c *cretov1.ToolCall) Call {
+	from := origin.Origin{Client: c.Client, Version: c.ClientVersion, Directory: c.Directory, Repository: c.Repository, Branch: c.Branch}
+	return Call{
+		Index: c.Index, Time: formatTime(c.TimeNs), TimeNs: c.TimeNs, Person: c.PersonName, Agent: c.AgentName, AgentID: c.AgentId,
+		Outcome: c.Outcome, Operation: c.Operation, Summary: c.Summary,
+		Where: strings.TrimSpace(cmp.Or(c.Repository, c.Directory) + " " + c.Branch), Origin: from,
+	}
 }
 
 // QuietID returns what the CLI prints with --quiet.
@@ -74,19 +91,23 @@ func (s *Search) Run(ctx context.Context, progress func(done, total uint64)) err
 func (s *Search) Step(ctx context.Context) error {
 	res, err := cretov1.NewActivityServiceClient(s.Conn).SearchToolCalls(ctx, &cretov1.SearchToolCallsRequest{
 		Tenant: s.Tenant, Owner: s.Person, Account: s.Team, FromTimeNs: s.From, ToTimeNs: s.To,
-		Text: s.Words, Path: s.File, Outcome: s.Outcome,
+		Text: s.Words, Path: s.File, Where: s.Where, Outcome: s.Outcome,
 		Cursor: s.Cursor, PageSize: uint32(min(s.Limit-len(s.Calls), rpcarg.MaxPageSize)),
 	})
 	if err != nil {
 		return err
 	}
 	for _, c := range res.Calls {
-		s.Calls = append(s.Calls, Call{c.Index, formatTime(c.TimeNs), c.TimeNs, c.PersonName, c.AgentName, c.AgentId, c.Outcome, c.Operation, c.Summary})
+		if s.Where != "" && c.Client == "" { // the node has ignored the filter
+			return errors.New("this node cannot search by where a call ran; upgrade the cluster")
+		}
+		s.Calls = append(s.Calls, newCall(c))
 	}
 	s.Cursor, s.Last = res.NextCursor, res
 	s.Notes = []string{fmt.Sprintf("Tool calls searched: %d. Matches: %d.", res.Searched, res.Matched)}
 	s.noteIf(s.Cursor != "", "Not searched yet: the oldest %d of the period's %d events.", res.TotalEvents-res.ReachedEvents, res.TotalEvents)
 	s.noteIf(res.OwnOnly, "Not searched: agents other than your own. The investigator role can search them.")
+	s.noteIf(s.Where != "", "Calls from the MCP gateway, or from a hook of release 0.6 or earlier, do not say where they ran, so they never match.")
 	s.noteIf(res.Hidden > 0, "Not searched: %d that you may not read.", res.Hidden)
 	s.noteIf(res.Erased > 0, "Not searched: %d whose arguments were erased, expired or not stored.", res.Erased)
 	s.noteIf(res.PrunedBeforeNs > 0, "Not searched: calls before %s, which retention has pruned.", formatTime(res.PrunedBeforeNs))

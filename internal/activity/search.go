@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -210,15 +211,20 @@ func (s *search) examine(e *ledger.StoredEvent) error {
 	if err != nil {
 		return err
 	}
-	if action.Parameters == nil && s.req.GetText()+s.req.GetPath() != "" {
+	if action.Parameters == nil && s.req.GetText()+s.req.GetPath()+s.req.GetWhere() != "" {
 		s.res.Erased++
 		return nil
 	}
 	s.res.Searched++
-	if s.matches(action) {
-		s.res.Matched++
-		s.res.Calls = append(s.res.Calls, s.describe(e.Leaf, action, outcome))
+	if !s.matches(action) {
+		return nil
 	}
+	from := s.originOf(e)
+	if !Match(s.req.GetWhere(), strings.Join([]string{from.Repository, from.Branch, from.Directory, from.ClientAndVersion()}, "\n")) {
+		return nil
+	}
+	s.res.Matched++
+	s.res.Calls = append(s.res.Calls, s.describe(e.Leaf, action, from, outcome))
 	return nil
 }
 
@@ -276,16 +282,31 @@ func (s *search) open(e *ledger.StoredEvent) (action display.Request, err error)
 	return action, nil
 }
 
+// originOf returns where a call ran, once open has decoded it.
+func (s *search) originOf(e *ledger.StoredEvent) origin.Origin {
+	signed, err := nhi.DecodeEvent(e.Payload)
+	if err != nil || ledger.AddendaErased(s.state.View, e.Index) {
+		return origin.Origin{}
+	}
+	body, err := kind.DecodeRequestBody(signed.Body)
+	if err != nil {
+		return origin.Origin{}
+	}
+	return origin.Decode(s.state.Addendum(e.Index, body.Memory))
+}
+
 func (s *search) matches(a display.Request) bool {
 	words, path := s.req.GetText(), s.req.GetPath()
 	return (path == "" || Match(path, Values(a.Parameters, fileArguments...))) &&
 		(words == "" || Match(words, a.Operation+"\n"+a.Resource+"\n"+Values(a.Parameters)))
 }
 
-func (s *search) describe(leaf *verify.Leaf, action display.Request, outcome string) *cretov1.ToolCall {
+func (s *search) describe(leaf *verify.Leaf, action display.Request, from origin.Origin, outcome string) *cretov1.ToolCall {
 	call := &cretov1.ToolCall{
 		Index: leaf.Index, TimeNs: leaf.Time, Operation: action.Operation, Summary: summarize(action),
 		AgentId: leaf.Agent.String(), AgentName: s.state.Name(leaf.Agent), Outcome: outcome,
+		Client: display.Line(from.Client), ClientVersion: display.Line(from.Version), Directory: display.Line(from.Directory),
+		Repository: display.Line(from.Repository), Branch: display.Line(from.Branch),
 	}
 	// A refused event can name another agent's delegation.
 	chain, err := registry.Walk(ledger.RegistryView(s.state.View), leaf.Link, s.state.NextIndex())

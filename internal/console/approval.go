@@ -15,6 +15,7 @@ import (
 	evidence "github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"
@@ -64,9 +65,16 @@ func (p *approvalPage) Pending() bool { return p.State == kind.StatePending }
 // Erased reports whether the action's arguments were erased.
 func (p *approvalPage) Erased() bool { return p.Detail.GetArgumentsErased() }
 
-// References returns the agent's memory references, without those that declare units.
+// References returns the agent's memory references, without those that declare units or an origin.
 func (p *approvalPage) References() []string {
-	return slices.DeleteFunc(slices.Clone(p.Detail.GetMemory()), func(s string) bool { return strings.HasPrefix(s, display.UnitReference) })
+	_, others := origin.Split(p.Detail.GetMemory())
+	return slices.DeleteFunc(slices.Clone(others), func(s string) bool { return strings.HasPrefix(s, display.UnitReference) })
+}
+
+// Origin returns where a tool call runs.
+func (p *approvalPage) Origin() origin.Origin {
+	from, _ := origin.Split(p.Detail.GetMemory())
+	return from
 }
 
 // Prose returns a sentence, with the parts between backquotes as code.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -81,6 +82,7 @@ func (c *Console) reviewMany(r *request, selected *kind.DecideBody) error {
 				return errNotFound
 			}
 			shown := state.Displayed(a)
+			_, references := origin.Split(shown.Memory)
 			why := r.bulkObstacle(a, unlisted(shown.Parameters, state.Omitted()))
 			if why == "" && state.Voided(a) {
 				why = "A policy change voided it."
@@ -91,7 +93,7 @@ func (c *Console) reviewMany(r *request, selected *kind.DecideBody) error {
 			}
 			one := reviewedRequest{
 				Approval: a, Summary: display.Summarize(shown), Arguments: display.ArgumentsOf(a.Action.Operation, shown.Parameters),
-				Ballot: formatBallot(a.Ballot()), Reason: state.Reason(a), Cost: reservedBy(a), Memory: shown.Memory,
+				Ballot: formatBallot(a.Ballot()), Reason: state.Reason(a), Cost: reservedBy(a), Memory: references,
 			}
 			for i := range one.Arguments.All {
 				one.Arguments.All[i].Long = false // no scrolling boxes inside a long page

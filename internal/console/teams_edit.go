@@ -36,7 +36,7 @@ var (
 type teamForm struct {
 	Group, Budget, MemberBudget, Managers  string
 	Supervision, ApproverGroups, Approvers string   // only for a tenant admin; the groups are lines
-	OwnLogin                               bool     // only for a tenant admin
+	OwnLogin, OtherPrograms                bool     // only for a tenant admin
 	Models, MCPServers                     string   // only for a tenant admin; see teamplan.List
 	Currencies                             []string // of the price books; the first is the default
 }
@@ -188,8 +188,9 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		Group: field("group"), Budget: field("budget"), MemberBudget: field("member_budget"), Managers: field("managers"),
 		Supervision: cmp.Or(field("supervision"), old.Supervision), Approvers: field("approvers"),
 		ApproverGroups: strings.Join(splitLines(field("approver_groups")), "\n"), Currencies: old.Currencies,
-		OwnLogin: field("own_login") == "true" || field("own_login") == "" && old.OwnLogin,
-		Models:   postedList(r, teamplan.Models, old.Models), MCPServers: postedList(r, teamplan.MCPServers, old.MCPServers),
+		OwnLogin:      field("own_login") == "true" || field("own_login") == "" && old.OwnLogin,
+		OtherPrograms: field("other_programs") == "true" || field("other_programs") == "" && old.OtherPrograms,
+		Models:        postedList(r, teamplan.Models, old.Models), MCPServers: postedList(r, teamplan.MCPServers, old.MCPServers),
 	}
 	switch {
 	case r.PathValue("account") != "" && field("version") != old.Version():

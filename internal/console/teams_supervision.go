@@ -45,10 +45,12 @@ func (c *Console) readSupervision(r *request, t *team) (s teamSupervision, err e
 // fill sets the form's fields. Approvers stay empty while they are the team's own groups.
 func (s teamSupervision) fill(f *teamForm, account nhi.ID) {
 	f.Supervision = s.record.Supervision
+	f.OtherPrograms = s.record.OtherPrograms
 	f.Models = s.List(teamplan.Models, account).String()
 	f.MCPServers = s.List(teamplan.MCPServers, account).String()
 	byDefault := teamplan.NewRecord(f.Supervision, nil, nil, s.OwnGroups(account)...)
 	byDefault.OwnLogin = s.record.OwnLogin
+	byDefault.OtherPrograms = s.record.OtherPrograms
 	if !s.record.Equal(byDefault) {
 		f.ApproverGroups, f.Approvers = strings.Join(s.record.Groups, "\n"), listNames(s.approvers)
 	}
@@ -85,7 +87,10 @@ func postedList(r *request, l *teamplan.Limit, old string) string {
 func (c *Console) planSupervision(r *request, p *proposal, t *team, s teamSupervision, old, next teamForm) error {
 	listsChanged := next.Models != old.Models || next.MCPServers != old.MCPServers
 	changed := next.Supervision != old.Supervision || next.ApproverGroups != old.ApproverGroups || next.Approvers != old.Approvers ||
-		next.OwnLogin != s.record.OwnLogin || listsChanged
+		next.OwnLogin != s.record.OwnLogin || next.OtherPrograms != old.OtherPrograms || listsChanged
+	if next.OtherPrograms && s.active < level.OtherPrograms {
+		return needsLevel(level.OtherPrograms)
+	}
 	if s.active < level.Teams {
 		// The sign-in rule alone can express only off and record.
 		enforces := next.Supervision == callerteam.Enforce || old.Supervision == callerteam.Enforce
@@ -160,6 +165,7 @@ func (c *Console) wantedRecord(r *request, t *team, s teamSupervision, old, next
 	}
 	want = teamplan.NewRecord(next.Supervision, splitLines(next.ApproverGroups), people, own...)
 	want.OwnLogin = next.OwnLogin
+	want.OtherPrograms = next.OtherPrograms
 	if want.Supervision == callerteam.Enforce && len(want.Groups)+len(want.People) == 0 {
 		return want, failure(http.StatusBadRequest, "Nobody could approve this team's requests. Enter its group, or name approvers.")
 	}

@@ -69,7 +69,7 @@ func (g *Gateway) getToken(ctx context.Context, x *exchange, req *cretov1.GetTok
 		return nil, g.unavailable(err)
 	}
 	g.featureLevel.Store(r.GetFeatureLevel())
-	return r, g.checkDecisions(x, r)
+	return r, g.checkDecisions(ctx, x, r)
 }
 
 // countPrompt asks the provider how many tokens a request has, and adds a margin. It returns 0 if

@@ -55,6 +55,7 @@ type exchange struct {
 	promptDigest func() nhi.Digest
 	// unchecked has a supervised agent's tool results until the ledger has confirmed their decisions.
 	unchecked []wire.ToolResult
+	hasHook   bool // the client is one that `creto run` supervises
 }
 
 // failure is why an attempt gave the caller no response.

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/oversight/gap"
+	"github.com/creto-systems/creto/ledger/level"
 	calls "github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -57,6 +59,7 @@ func (x *exchange) findToolResults() *wire.Error {
 	} else if x.api.Family() == wire.Messages && isClaudeCode(x.r.UserAgent()) {
 		client = claudeCodeClient
 	}
+	x.hasHook = client != otherClient
 	gateway := gatewayTools(strings.SplitN(x.r.Header.Get("Creto-Gateway-Tools"), ",", maxGatewayServers))
 	x.unchecked = slices.DeleteFunc(x.request.ToolResults(), func(r wire.ToolResult) bool { return !needsDecision(r, client, gateway) })
 	if n := len(x.unchecked); n > maxToolResults {
@@ -89,25 +92,46 @@ func (g *Gateway) checkToolResults(ctx context.Context, x *exchange) (refused *w
 
 // checkDecisions refuses a request that returns the result of a tool call that the ledger did not
 // allow. state is the answer to a decisionQuery.
-func (g *Gateway) checkDecisions(x *exchange, state *cretov1.GetTokenResponse) *wire.Error {
+func (g *Gateway) checkDecisions(ctx context.Context, x *exchange, state *cretov1.GetTokenResponse) *wire.Error {
 	for i, r := range x.unchecked {
 		// If the ledger has forgotten the proposal, any action in the thread will do.
 		if element(state.GetToolRequests(), i) != 0 || x.thread() != (nhi.Digest{}) && state.GetLastActionIndex() > element(state.GetCounts(), i) {
 			continue
 		}
+		if g.reportUnchecked(ctx, x) {
+			break
+		}
 		session, _ := x.labels()
 		g.log.Warn("a supervised agent ran a tool without a decision", "agent", x.caller.Agent, "session", session, "tool_call", r.CallID[:min(len(r.CallID), kind.MaxDimSize)])
 		g.telemetry.UncheckedToolCall()
-		return uncheckedToolCall(x.api, r.CallID)
+		return uncheckedToolCall(x, r.CallID)
 	}
 	x.unchecked = nil
 	return nil
 }
 
-func uncheckedToolCall(api wire.API, id string) *wire.Error {
+// reportUnchecked records that a tool ran without a decision. It returns true if the agent's team allows that.
+func (g *Gateway) reportUnchecked(ctx context.Context, x *exchange) (allowed bool) {
+	if g.featureLevel.Load() < level.SupervisionGaps {
+		return false
+	}
+	product, _, _ := strings.Cut(x.r.UserAgent(), " ")
+	req := &cretov1.ReportUncheckedToolRequest{Tenant: g.tenant[:], Token: x.caller.Token[:], Client: gap.CleanClient(product), HasHook: x.hasHook}
+	var resp *cretov1.ReportUncheckedToolResponse
+	if err := retry(ctx, func() (err error) {
+		resp, err = cretov1.NewToolServiceClient(g.client).ReportUncheckedTool(ctx, req)
+		return err
+	}); err != nil {
+		g.log.Warn("cannot record an unchecked tool call", "agent", x.caller.Agent, "err", err)
+	}
+	return resp.GetAllowed()
+}
+
+func uncheckedToolCall(x *exchange, id string) *wire.Error {
 	advice := ", so its hook did not run. Start a new session with `creto run`."
-	if api.Routed() { // no client that `creto run` supervises uses these APIs
-		advice = ". Record each tool call as an action, with its ID as call_id, before the tool runs."
+	if !x.hasHook {
+		advice = ". Record each tool call as an action, with its ID as call_id, before the tool runs. " +
+			"To run a program of your own without that, ask an admin to set other_programs for your team."
 	}
 	return permanent(http.StatusForbidden, "tool_call_unchecked", "This agent is supervised, but the ledger has no decision on tool call %.128q%s", id, advice)
 }

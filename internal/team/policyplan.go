@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -77,7 +78,7 @@ func (t *Tenant) planPublication(ctx context.Context, next *policy.Source, share
 	if err != nil {
 		return nil, fmt.Errorf("add the teams' rules to the policy: %w", err)
 	}
-	voided, err := t.openRequests(ctx, slices.Concat(shared.removed, shared.extended, shared.exempted, shared.written, shared.dropped))
+	voided, err := t.openRequests(ctx, slices.Concat(shared.removed, shared.extended, shared.exempted, shared.updated, shared.written, shared.dropped))
 	if err != nil {
 		return nil, fmt.Errorf("list the open approval requests: %w", err)
 	}
@@ -98,6 +99,9 @@ func (t *Tenant) nextPolicy(file FileRules) (next *policy.Source, s *sharing, er
 	soft = append(soft, serverRules(file.SecondPerson)...)
 	next.Hard = s.replaceGenerated(next.Hard, hard)
 	next.Soft = s.replaceGenerated(s.adaptToRuns(next.Soft, len(templates) > 0), soft)
+	if t.active >= level.CallOrigins && isShared(next) {
+		next.Soft = s.updateRules(next.Soft)
+	}
 	if s.addedChain || len(s.added)+len(s.written) == 0 {
 		return next, s, nil
 	}
@@ -144,6 +148,7 @@ func (s *sharing) describe(voided []string) string {
 	list("add the rules %s", s.added)
 	list("extend the rules %s, with any edits", s.extended)
 	list("skip the rules %s in runs", s.exempted)
+	list("update the unedited rules %s to those of the current starter", s.updated)
 	list("write the rules %s as the file says", s.written)
 	list("remove the rules %s", s.dropped)
 	if len(s.removed) > 0 {

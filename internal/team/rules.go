@@ -55,7 +55,7 @@ func (list rules) String() string {
 // starter returns the engineering starter and its soft rules, without what they say about runs.
 // Clusters have published that form, and adaptToRuns adds the rest.
 func starter() (*policy.Source, rules) {
-	source, _ := policy.Starter("engineering") // embedded, so it exists
+	source := releasedStarter()
 	list := splitRules(strings.ReplaceAll(source.Soft, exceptRuns, ""))
 	return source, slices.DeleteFunc(list, func(r rule) bool { return r.id == "" || r.id == pushRule })
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/callerteam"
-	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/nhi/authz"
 )
 
@@ -24,7 +23,7 @@ func (r rule) withoutRuns() rule { return parseRule(strings.Replace(r.text, exce
 // adaptToRuns exempts runs from the unedited shared rules that the starter skips there, and adds the
 // rule about pushes. It exempts them only once, so that a company can remove an exemption.
 func (s *sharing) adaptToRuns(soft string, hasSandboxes bool) string {
-	source, _ := policy.Starter("engineering") // embedded, so it exists
+	source := releasedStarter()
 	originals, list := splitRules(source.Soft), splitRules(soft)
 	adapted := list.index(pushRule) >= 0 || slices.ContainsFunc(list, func(r rule) bool {
 		return r.id != "" && originals.index(r.id) >= 0 && strings.Contains(r.formatted, runGroup)

@@ -28,6 +28,7 @@ type sharing struct {
 
 	added, extended, removed   []string // IDs of rules
 	exempted, written, dropped []string // IDs of rules that now skip runs, and of generated rules
+	updated                    []string // IDs of rules that now have the starter's current form
 	addedChain                 bool
 	kept                       []string // sentences about the company's edits
 	lists                      []string // the changes of the teams' lists

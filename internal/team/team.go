@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -25,6 +26,8 @@ type Record struct {
 	Groups      []string // ascending
 	People      []nhi.ID // ascending
 	OwnLogin    bool     // its coding agents do not use the gateway by default
+
+	OtherPrograms bool // its people can run programs that have no hook
 }
 
 // NewRecord returns a record. Without approvers, the team's own groups approve.
@@ -37,7 +40,7 @@ func NewRecord(supervision string, groups []string, people []nhi.ID, ownGroups .
 
 // Equal reports whether two records have the same settings.
 func (r Record) Equal(other Record) bool {
-	return r.Supervision == other.Supervision && r.OwnLogin == other.OwnLogin &&
+	return r.Supervision == other.Supervision && r.OwnLogin == other.OwnLogin && r.OtherPrograms == other.OtherPrograms &&
 		slices.Equal(r.Groups, other.Groups) && slices.Equal(r.People, other.People)
 }
 
@@ -49,6 +52,7 @@ type Tenant struct {
 	rules   *access.RulesBody
 	policy  *policy.Source
 	epoch   uint64
+	active  uint32   // feature level
 	copied  []Copied // the teams for which the policy has copies of the rules
 
 	lists       map[*Limit]map[nhi.ID]string // as published, with the changes of PlanList
@@ -68,6 +72,11 @@ func Read(ctx context.Context, c policy.Cluster) (*Tenant, error) {
 	if t.policy, t.epoch, err = c.Published(ctx); err != nil {
 		return nil, fmt.Errorf("read the policy: %w", err)
 	}
+	info, err := cretov1.NewIdentityServiceClient(c.Conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
+	if err != nil {
+		return nil, fmt.Errorf("read the feature level: %w", err)
+	}
+	t.active = info.GetActiveLevel()
 	hard := splitRules(t.policy.Hard)
 	t.lists = map[*Limit]map[nhi.ID]string{Models: Models.read(hard), MCPServers: MCPServers.read(hard)}
 	t.copied = findCopied(splitRules(t.policy.Soft))
@@ -97,7 +106,7 @@ func (t *Tenant) OwnGroups(account nhi.ID) (groups []string) {
 // Stored returns a team's record, if the ledger has one.
 func (t *Tenant) Stored(account nhi.ID) (Record, bool) {
 	stored := t.stored[account]
-	r := Record{stored.GetSupervision(), stored.GetApproverGroups(), toIDs(stored.GetApprovers()), stored.GetOwnLogin()}
+	r := Record{stored.GetSupervision(), stored.GetApproverGroups(), toIDs(stored.GetApprovers()), stored.GetOwnLogin(), stored.GetOtherPrograms()}
 	return r, r.Supervision != ""
 }
 
@@ -133,8 +142,16 @@ type Step struct {
 // PlanRecord returns the event that gives a team a record, or nil if it has that record.
 func (t *Tenant) PlanRecord(account nhi.ID, want Record) (*change.Event, error) {
 	t.planned[account] = want
-	if have, ok := t.Stored(account); ok && have.Equal(want) {
+	have, ok := t.Stored(account)
+	if ok && have.Equal(want) {
 		return nil, nil
+	}
+	var addenda []nhi.Addendum
+	if want.OtherPrograms != have.OtherPrograms {
+		if t.active < level.OtherPrograms {
+			return nil, fmt.Errorf("other programs need feature level %d; upgrade every node and run setup with --finalize", level.OtherPrograms)
+		}
+		addenda = append(addenda, kind.OtherPrograms(want.OtherPrograms))
 	}
 	body, err := (&kind.TeamBody{
 		Account: account, Supervision: want.Supervision, Groups: want.Groups, People: want.People, OwnLogin: want.OwnLogin,
@@ -142,7 +159,7 @@ func (t *Tenant) PlanRecord(account nhi.ID, want Record) (*change.Event, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &change.Event{Kind: kind.SetTeam, Body: body}, nil
+	return &change.Event{Kind: kind.SetTeam, Body: body, Addenda: addenda}, nil
 }
 
 // PlanManagers returns the event that replaces a team's managers, or nil if it has these managers.

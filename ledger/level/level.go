@@ -142,4 +142,8 @@ const (
 	LateDecisions  = V7 // an agent's owner is told of a decision that the agent did not wait for
 	AccountRenames = V7 // an account can get a new name
 	ErasableAlways = V7 // the command that an owner always allows is an addendum
+
+	CallOrigins     = V7 // policy reads where a tool call runs, and finds more kinds of damage in it
+	SupervisionGaps = V7 // a session without a working hook is recorded
+	OtherPrograms   = V7 // a supervised team can let its people run programs that have no hook
 )

@@ -28,6 +28,8 @@ type Arguments struct {
 	Derived map[string]func(*Request) (Value, bool)
 	// Level is the feature level for which Derived computes its keys. Zero means the newest.
 	Level uint32
+	// References are the request's memory references as a JSON array, or nil. Derived can read them.
+	References []byte
 }
 
 // Unreadable returns a value that exists but cannot be read: a policy that uses it fails to evaluate.

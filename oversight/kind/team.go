@@ -1,6 +1,7 @@
 package kind
 
 import (
+	"fmt"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -37,4 +38,11 @@ func (b *TeamBody) check() error {
 		return err
 	}
 	return checkPeople("approvers", b.People)
+}
+
+// OtherPrograms returns the addendum by which a team's record says whether its people can run programs
+// that have no hook. It needs feature level 7. A record without one keeps the setting, so that a
+// released client cannot change it.
+func OtherPrograms(allowed bool) nhi.Addendum {
+	return nhi.Addendum{Data: fmt.Appendf(nil, `{"other_programs":%t}`, allowed)}
 }

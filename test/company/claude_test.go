@@ -25,6 +25,8 @@ type claudeSession struct {
 	modelClient
 	owner     *person
 	args, env []string
+	dir       string // the directory of its tool calls, if it states one
+	pid       int
 	exit      func() error
 }
 
@@ -71,6 +73,7 @@ func (p *person) startClaude(t *testing.T) *claudeSession {
 	if _, err := fmt.Fscan(stdout, &pid); err != nil {
 		t.Fatalf("the program did not start: %v", errors.Join(err, s.exit()))
 	}
+	s.pid = pid
 	s.args = strings.Split(readFile(t, fmt.Sprintf("/proc/%d/cmdline", pid)), "\x00")
 	s.env = strings.FieldsFunc(readFile(t, fmt.Sprintf("/proc/%d/environ", pid)), func(r rune) bool { return r == 0 })
 	s.modelClient = modelClient{
@@ -162,7 +165,7 @@ func (s *claudeSession) hook(t *testing.T, event string, call object) string {
 	client, err := claudehook.New(s.args, s.env)
 	expect.NoError(t, err)
 	input := marshal(t, object{
-		"hook_event_name": event, "session_id": s.session,
+		"hook_event_name": event, "session_id": s.session, "cwd": s.dir,
 		"tool_use_id": call["id"], "tool_name": call["name"], "tool_input": call["input"],
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

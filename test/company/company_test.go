@@ -47,7 +47,10 @@ var chapters = []chapter{
 	{name: "a workload is renewed", story: workloadIsRenewed},
 	{name: "two people", story: twoPeople},
 	{name: "a team is renamed", story: teamIsRenamed},
-	{name: "the platform lead leaves", story: platformLeadLeaves},
+	{name: "where it runs", story: whereItRuns},
+	{name: "a person's own program", story: ownPrograms},
+	{name: "a hook stops working", story: hookStopsWorking, leaves: missingHook},
+	{name: "the platform lead leaves", story: platformLeadLeaves, leaves: missingHook},
 }
 
 type chapter struct {

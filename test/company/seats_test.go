@@ -20,27 +20,12 @@ const commit = "git commit --allow-empty -m Fix"
 // adds providers.
 func TestSeats(t *testing.T) {
 	lane.Long(t)
-	lane.Program(t, "git")
-	for _, a := range realClients {
-		a.path(t)
-	}
-	if !lane.Offline(t) {
+	var withProviders string
+	c, vendor := startSeats(t, &withProviders)
+	if c == nil {
 		return
 	}
-	privateEtc(t)
-	var withProviders string
-	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
-		withProviders = readFile(t, c.operator.path("creto.yaml"))
-		paid := regexp.MustCompile(`(?s)prices:.*label_repositories: true\n| budget: \S+ member_budget: \S+`)
-		c.operator.write(t, "creto.yaml", paid.ReplaceAllString(withProviders, ""))
-	})
-	vendor, ada := startProvider(t, "vendor"), c.people["ada"]
-	c.evidence.start(t, c, c.invite(t, "auditor", "auditor"))
-	c.people["ben"].signIn(t)
-	for _, p := range []*person{ada, c.people["cleo"]} {
-		p.login(t)
-		p.buySeats(t, vendor)
-	}
+	ada := c.people["ada"]
 	checkSetup(t, c, fault{})
 	checkDoctor(t, c, fault{})
 	c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").want(t, http.StatusForbidden, "no model provider")
@@ -83,6 +68,46 @@ func TestSeats(t *testing.T) {
 			c.workAndPush(t, ada.startReal(t, a, model, c.bin, "run", "--"))
 		})
 	}
+}
+
+// TestSeatsKeepTheirHook takes the hook away from the real clients in the ways that a vendor can.
+func TestSeatsKeepTheirHook(t *testing.T) {
+	lane.Long(t)
+	c, vendor := startSeats(t, new(string))
+	if c == nil {
+		return
+	}
+	t.Run("admin console", func(t *testing.T) { c.adminConsoleChanges(t, vendor) })
+	for _, a := range realClients {
+		t.Run(a.name+" drops the hook", func(t *testing.T) { c.clientDropsTheHook(t, a, vendor) })
+	}
+	c.admin.awaitMail(t, "Alert: hooks")
+}
+
+// startSeats starts a company without providers, and keeps its set-up file with them. It returns nil in
+// the process that only starts the test's namespace.
+func startSeats(t *testing.T, withProviders *string) (*company, *provider.Server) {
+	lane.Program(t, "git")
+	for _, a := range realClients {
+		a.path(t)
+	}
+	if !lane.Offline(t) {
+		return nil, nil
+	}
+	privateEtc(t)
+	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
+		*withProviders = readFile(t, c.operator.path("creto.yaml"))
+		paid := regexp.MustCompile(`(?s)prices:.*label_repositories: true\n| budget: \S+ member_budget: \S+`)
+		c.operator.write(t, "creto.yaml", paid.ReplaceAllString(*withProviders, ""))
+	})
+	vendor := startProvider(t, "vendor")
+	c.evidence.start(t, c, c.invite(t, "auditor", "auditor"))
+	c.people["ben"].signIn(t)
+	for _, p := range []*person{c.people["ada"], c.people["cleo"]} {
+		p.login(t)
+		p.buySeats(t, vendor)
+	}
+	return c, vendor
 }
 
 // workAndPush has Ada's agent commit and force-push. Ben approves one push, and denies the next.

@@ -26,7 +26,11 @@ func (h alertHost) newWatcher() *alerts.Watcher {
 	if s.cfg.Alerts.Disabled || s.cfg.Channels.SMTPRelay == "" || !s.cfg.Inference.Enabled() {
 		return nil
 	}
+	tools := newToolService(s)
 	return alerts.New(alerts.Config{
+		Gaps: func(ctx context.Context) ([]*cretov1.SupervisionGap, error) {
+			return tools.LocalGaps(ctx, s.cfg.Inference.Tenant)
+		},
 		Self: s.identity.ID.String(), After: s.cfg.Alerts.After, File: s.cfg.Path(datadir.AlertsFile),
 		Admins: s.channels.Admins(s.cfg.Inference.Tenant), Survey: h.survey, Logger: s.log.With("component", "alerts"),
 	})

@@ -153,6 +153,7 @@ func protoTeams(v ledger.View) (teams []*cretov1.Team) {
 		}
 		if record := oversight.TeamOf(v, account); record != nil {
 			t.Supervision, t.ApproverGroups, t.OwnLogin = record.Supervision, record.Groups, record.OwnLogin
+			t.OtherPrograms = record.OtherPrograms
 			for _, id := range record.People {
 				t.Approvers = append(t.Approvers, id[:])
 			}

@@ -16,8 +16,13 @@ import (
 func newToolService(s *Server) *toolapi.Service {
 	return toolapi.New(toolapi.Config{
 		Approvals: s.newApprovalService(), Oversight: s.domains.Oversight, Token: (&gatewayService{s: s}).token, Policies: domains.CompiledPolicies(),
-		Tokens: newTokenIssuer(s),
+		Tokens: newTokenIssuer(s), IsGateway: isGateway, Submit: s.submitAsNode, Now: s.now,
 	})
+}
+
+func isGateway(ctx context.Context) bool {
+	c, ok := ctx.Value(callKey{}).(*call)
+	return ok && (c.held.own | c.held.token).Has(roles.Inference)
 }
 
 // activityReader returns the caller's right to arguments, as GetEvent and DescribeApproval grant it.

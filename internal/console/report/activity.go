@@ -23,7 +23,7 @@ type Activity struct {
 func (r *Reader) Activity(ctx context.Context, q url.Values, from, to int64, sessions bool) (a *Activity, err error) {
 	a = &Activity{Outcomes: activity.Outcomes, Search: activity.Search{
 		Conn: r.conn, Tenant: r.tenant[:], From: from, To: to, Limit: pageSize, Cursor: q.Get("cursor"),
-		Words: q.Get("q"), File: q.Get("file"), Outcome: q.Get("outcome"),
+		Words: q.Get("q"), File: q.Get("file"), Where: q.Get("where"), Outcome: q.Get("outcome"),
 	}}
 	err = a.Select(ctx, strings.TrimSpace(q.Get("person")), strings.TrimSpace(q.Get("team")),
 		func(ctx context.Context, name string) (nhi.ID, error) { return r.resolve(ctx, names.Identity, name) },

@@ -47,6 +47,8 @@ type Config struct {
 	File   string        // keeps what was announced
 	Admins Admins
 	Survey func(context.Context) []doctor.Node // of all members, including this node
+	// Gaps, if set, returns the tenant's recent gaps in supervision, without names: a sent message is stored.
+	Gaps   func(context.Context) ([]*cretov1.SupervisionGap, error)
 	Logger *slog.Logger
 }
 
@@ -76,6 +78,9 @@ type Watcher struct {
 	recipients int
 	enabled    bool  // the tenant has the channel
 	err        error // of the last attempt, if it reached nobody
+
+	gaps    []*cretov1.SupervisionGap
+	gapsErr error
 }
 
 // New returns a Watcher that remembers what was announced before a restart.
@@ -121,6 +126,12 @@ func (w *Watcher) round(ctx context.Context, clock func() time.Time) {
 	}
 	for _, n := range s.up {
 		w.remember(n.Status.GetAlerts().GetAlerts(), now)
+	}
+	if w.Gaps != nil {
+		if w.rounds%surveysPerDelay == 1 { // it reads a day's events
+			w.gaps, w.gapsErr = w.Gaps(ctx)
+		}
+		s.addGaps(w.gaps, w.gapsErr)
 	}
 	w.observe(s, now)
 	w.retryPartials(ctx, now)

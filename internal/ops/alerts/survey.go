@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/ops/doctor"
+	"github.com/creto-systems/creto/internal/oversight/gap"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -66,6 +67,20 @@ func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
 		s.skipped["backup/"], s.skipped["keyring/"] = true, true
 	}
 	return s
+}
+
+// addGaps adds the gaps that show a fault. A hook that is only unconfirmed is left to the doctor.
+func (s *survey) addGaps(gaps []*cretov1.SupervisionGap, err error) {
+	report := new(doctor.Report)
+	report.CheckHooks(slices.DeleteFunc(slices.Clone(gaps), func(g *cretov1.SupervisionGap) bool { return g.GetType() == gap.HookUnconfirmed }), err)
+	for _, f := range report.Findings {
+		if key := keyOf(f); f.Level == doctor.Warning {
+			f.Fix += ". `creto doctor --tenant-only` names the agents, also those of later sessions"
+			s.failing[key] = append(s.failing[key], f)
+		} else if f.Skipped {
+			s.skipped[key] = true
+		}
+	}
 }
 
 // ended reports whether the survey shows that a failure is over. A check that could not run shows

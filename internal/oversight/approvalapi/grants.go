@@ -57,6 +57,9 @@ func (s *State) neededCommands(a *oversight.Approval, arguments []byte, commands
 	}
 	allowedWithout := func(commands []string) bool {
 		req, _, err := s.cfg.Oversight.ArgumentsAuthz(s.View, &nhi.Event{Kind: kind.Claim, Agent: a.Agent, Body: claim}, chain, arguments)
+		if req.Arguments != nil {
+			req.Arguments.References = s.Addendum(a.ID, a.Memory)
+		}
 		oversight.AddParsed(&req, func(req *authz.Request) (authz.Value, bool) {
 			parsed, _ := toolinput.ParseWithout(req, commands)
 			return parsed, true

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -48,6 +49,7 @@ type Summary struct {
 	Agent    string
 	Action   string   // such as `pay 600.00 EUR to "acme"`
 	Resource string   // with an account's name instead of its ID
+	Where    string   // where a tool call runs, as its client reports; empty if it does not
 	Notes    []string // the raw value of each amount, and who declared its unit
 	Warnings []string
 
@@ -65,6 +67,9 @@ func Summarize(r Request) Summary {
 	s := Summary{Agent: Excerpt(r.Agent, maxPhraseValue), Resource: Line(r.Resource)}
 	if r.Account != "" {
 		s.Resource = "account " + Line(strconv.Quote(r.Account))
+	}
+	if from, _ := origin.Split(r.Memory); from.Place() != "" {
+		s.Where = Line(from.Place() + " (as reported by " + from.ClientAndVersion() + ")")
 	}
 	var members object
 	if len(r.Parameters) > 0 && json.Unmarshal(r.Parameters, &members) != nil {

@@ -42,7 +42,7 @@ func (e *event) fromCopilot() (err error) {
 		return nil
 	}
 	if i := strings.LastIndex(e.Tool, "-"); i > 0 { // only MCP tools have one: SERVER-TOOL
-		e.Tool = Copilot.ToolPrefix(e.Tool[:i]) + e.Tool[i+1:]
+		e.Tool = mcpPrefix(e.Tool[:i]) + e.Tool[i+1:]
 	}
 	e.Tool = cmp.Or(copilotTools[e.Tool], e.Tool)
 	e.Input, err = renameArguments(e.Input, copilotArguments[e.copilotTool])
@@ -75,8 +75,8 @@ func renameArguments(input json.RawMessage, names map[string]string) (json.RawMe
 	return json.Marshal(members)
 }
 
-// DenyCopilot writes the reason for a block, because Copilot CLI's model does not get standard error.
-func DenyCopilot(out io.Writer, reason error) {
+// denyCopilot writes the reason for a block, because Copilot CLI's model does not get standard error.
+func denyCopilot(out io.Writer, reason error) {
 	answer := map[string]string{"permissionDecision": "deny", "permissionDecisionReason": reason.Error()}
 	_ = json.NewEncoder(out).Encode(answer) // the exit code blocks the call in any case
 }

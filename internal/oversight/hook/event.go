@@ -2,7 +2,6 @@ package hook
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -33,6 +32,7 @@ type event struct {
 	Tool    string          `json:"tool_name"`
 	Input   json.RawMessage `json:"tool_input"`
 	Mode    string          `json:"permission_mode"`
+	Dir     string          `json:"cwd"`
 	// Server is set by Claude Code for an MCP tool. Source says where the server is configured.
 	Server struct{ Name, Source string } `json:"mcp_server"`
 	// Transcript is the file in which the client records the session.
@@ -53,25 +53,16 @@ func readEvent(r io.Reader, limit int, client Client) (*event, error) {
 	if json.Unmarshal(data, e) != nil {
 		return nil, errors.New("standard input is not a hook event in JSON")
 	}
-	if client == Copilot { // it sends none; see runningCalls.enqueue
+	if descriptors[client].lacksCallIDs { // see runningCalls.enqueue
 		e.CallID = rand.Text()
 	}
 	switch {
-	case !slices.Contains(Claude.Events(), e.Name):
-		return nil, fmt.Errorf("the event %.64q is not about a tool call; install the hook only for %s", e.Name, strings.Join(Claude.Events(), ", "))
+	case !slices.Contains(claudeEvents, e.Name):
+		return nil, fmt.Errorf("the event %.64q is not about a tool call; install the hook only for %s", e.Name, strings.Join(claudeEvents, ", "))
 	case e.Session == "" || e.CallID == "" || e.Tool == "" || e.Input == nil:
 		return nil, errors.New("the event lacks session_id, tool_use_id, tool_name or tool_input; update the client")
 	}
 	return e, nil
-}
-
-// conversation returns the ID that the client also sends to the inference gateway. Codex gives each
-// sub-agent a thread, and Claude Code keeps sub-agents in their parent's session.
-func (e *event) conversation(client Client) string {
-	if client == Codex {
-		return cmp.Or(e.Agent, e.Session)
-	}
-	return e.Session
 }
 
 func (e *event) hasObjectInput() bool { return bytes.HasPrefix(e.Input, []byte("{")) }

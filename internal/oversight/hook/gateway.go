@@ -13,14 +13,6 @@ const (
 	GatewayPrefix = "creto-"
 )
 
-// ToolPrefix returns the start of the client's names for an MCP server's tools.
-func (c Client) ToolPrefix(server string) string {
-	if c == Codex {
-		server = strings.ReplaceAll(server, "-", "_")
-	}
-	return "mcp__" + server + "__"
-}
-
 // goesToGateway reports whether the MCP gateway will check, count and report a call. If that is in
 // doubt, the hook checks the call too.
 func (h *Hook) goesToGateway(e *event) bool {
@@ -29,7 +21,7 @@ func (h *Hook) goesToGateway(e *event) bool {
 		switch {
 		case !ok || !strings.HasPrefix(server, GatewayPrefix):
 			return false
-		case h.Client == Claude: // a server from --mcp-config is "dynamic"
+		case descriptors[h.Client].namesServer: // a server from --mcp-config is "dynamic"
 			return e.Server.Name == server && e.Server.Source == "dynamic"
 		}
 		// The others do not name the server. A tool with a second separator can belong to a longer name.

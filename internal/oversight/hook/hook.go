@@ -6,7 +6,6 @@
 package hook
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,36 +16,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 )
-
-// Client is a coding agent that supports hooks.
-type Client string
-
-// The supported clients.
-const (
-	Claude  Client = "claude"
-	Codex   Client = "codex"
-	Copilot Client = "copilot"
-)
-
-// DefaultWait returns how long a call waits for approval before the model is told to repeat it.
-// Codex returns control to the model after 30 seconds, without the hook's message.
-func (c Client) DefaultWait() time.Duration {
-	if c == Codex {
-		return 25 * time.Second
-	}
-	return 2 * time.Minute
-}
-
-// Events returns the events for which the client must run the hook.
-func (c Client) Events() []string {
-	if c == Codex {
-		return []string{preToolUse, postToolUse}
-	}
-	if c == Copilot {
-		return []string{preToolUse, postToolUse, postToolUseFailure}
-	}
-	return []string{preToolUse, preSkillCommand, postToolUse, postToolUseFailure, permissionDenied}
-}
 
 const (
 	// MaxWait is the longest wait for approval.
@@ -72,10 +41,23 @@ type Hook struct {
 	GatewayServers string
 	// Conversation is the value of ConversationVariable, for Copilot CLI.
 	Conversation string
+	// Getenv, if set, returns the variables that the client gives its hook.
+	Getenv func(name string) string
+	// Version and StartDir are the client's, for a hook that has no variables.
+	Version, StartDir string
 	// Stderr, if set, is told at once that a call waits.
 	Stderr io.Writer
 	// Connect returns a checker that uses StateDir. It is called at most once for each event.
 	Connect func(context.Context) (*toolcheck.Checker, error)
+
+	remote bool // the client's paths are not this machine's
+}
+
+func (h *Hook) getenv(name string) string {
+	if h.Getenv == nil || name == "" {
+		return ""
+	}
+	return h.Getenv(name)
 }
 
 // Run reads an event from in, and writes its answer, if it has one, to out. An error's text is for the
@@ -85,16 +67,16 @@ func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error)
 		if p := recover(); p != nil {
 			err = failure(fmt.Errorf("internal error: %v", p))
 		}
-		if err != nil && h.Client == Copilot {
-			DenyCopilot(out, err)
+		if err != nil {
+			h.Client.Deny(out, err)
 		}
 	}()
 	e, err := readEvent(in, maxEvent, h.Client)
 	if err != nil {
 		return failure(err)
 	}
-	if h.Client == Copilot {
-		if err := e.fromCopilot(); err != nil {
+	if normalize := descriptors[h.Client].normalize; normalize != nil {
+		if err := normalize(e); err != nil {
 			return toolcheck.NotRun("%v.", err)
 		}
 	}
@@ -130,27 +112,28 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	if err := calls.prepare(); err != nil {
 		return failure(err)
 	}
-	if h.Client == Claude {
-		reportDeclined(ctx, checker, calls, e)
+	client := descriptors[h.Client]
+	if client.reportEarlier != nil {
+		client.reportEarlier(ctx, checker, calls, e)
 	}
+	from, place := h.locate(e)
 	call := toolcheck.Call{
 		Operation: toolcheck.Operation("tool.", e.Tool), Arguments: e.arguments(),
-		ID: e.CallID, Conversation: e.conversation(h.Client), Wait: h.Wait,
+		ID: e.CallID, Conversation: client.conversation(h, e), Wait: h.Wait,
+		References: from.References(), Place: place,
 		Announce: h.watched(e), CanPrompt: h.canPrompt(e), ConfirmEdits: true,
 	}
 	if h.Stderr != nil {
 		call.Waiting = func(notice string) { fmt.Fprintln(h.Stderr, toolcheck.NotYet+notice) }
 	}
-	if h.Client == Copilot {
-		call.Conversation = cmp.Or(h.Conversation, e.Session)
-		call.Waiting = func(notice string) { // it shows such lines while the hook runs
+	if client.showsProgress {
+		call.Waiting = func(notice string) {
 			_ = json.NewEncoder(out).Encode(map[string]string{"type": "progress", "message": notice})
 		}
 	}
 	execution, err := checker.Authorize(ctx, call)
 	if err != nil {
-		// Claude Code shortens the reason for a block, but shows this message in full.
-		if notice := toolcheck.Notice(err); notice != "" && call.Announce && h.Client == Claude {
+		if notice := toolcheck.Notice(err); notice != "" && call.Announce && client.showsMessage {
 			_ = json.NewEncoder(out).Encode(map[string]string{"systemMessage": notice}) // the block stands
 		}
 		return err
@@ -167,7 +150,7 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 		calls.remove(e)
 		return failure(errors.Join(err, checker.Report(ctx, execution, false)))
 	}
-	if h.Client == Copilot {
+	if client.lacksCallIDs {
 		return calls.enqueue(e)
 	}
 	return nil
@@ -200,7 +183,7 @@ func hasCommand(arguments json.RawMessage) bool {
 // report records the outcome of a call that authorize let through. Codex's events have no exit code,
 // so every command that it ran counts as executed.
 func (h *Hook) report(ctx context.Context, calls runningCalls, e *event) error {
-	if h.Client == Copilot {
+	if descriptors[h.Client].lacksCallIDs {
 		calls.dequeue(e)
 	}
 	execution, err := calls.get(e)

@@ -25,7 +25,7 @@ type Server struct {
 func NewServer(checker *toolcheck.Checker) *Server {
 	return &Server{
 		hook: Hook{
-			Client: Claude, Wait: Claude.DefaultWait(), StateDir: checker.StateDir, Attended: "0",
+			Client: Claude, Wait: Claude.DefaultWait(), StateDir: checker.StateDir, Attended: "0", remote: true,
 			Connect: func(context.Context) (*toolcheck.Checker, error) { return checker, nil },
 		},
 		slots: make(chan struct{}, maxParallelEvents),

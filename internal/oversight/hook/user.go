@@ -21,10 +21,20 @@ const (
 	transcriptTail = 256 << 10
 )
 
-// canPrompt reports whether the answer "ask" makes the client ask its user. Codex runs the call after
-// that answer. Claude Code refuses the call if it has no user, or if the call is a skill's command.
 func (h *Hook) canPrompt(e *event) bool {
-	if h.Client != Claude || e.Name != preToolUse {
+	canPrompt := descriptors[h.Client].canPrompt
+	return canPrompt != nil && canPrompt(h, e)
+}
+
+func (h *Hook) watched(e *event) bool {
+	watched := descriptors[h.Client].watched
+	return watched != nil && watched(h, e)
+}
+
+// claudeCanPrompt is false where Claude Code would refuse the call instead of asking: it has no user, or
+// the call is a skill's command. Codex would run the call.
+func claudeCanPrompt(h *Hook, e *event) bool {
+	if e.Name != preToolUse {
 		return false
 	}
 	switch e.Mode {
@@ -34,15 +44,6 @@ func (h *Hook) canPrompt(e *event) bool {
 		return h.Attended == "1"
 	}
 	return false
-}
-
-// watched reports whether the event comes from a client that a person is looking at. Neither client
-// shows a hook's output before the hook has ended.
-func (h *Hook) watched(e *event) bool {
-	if h.Client == Claude {
-		return h.Attended == "1" && e.Transcript != ""
-	}
-	return bytes.Contains(readPart(e.Transcript, transcriptHead, false), []byte(`"originator":"codex-tui"`))
 }
 
 // reportDeclined reports the earlier calls that ended without an event. Claude Code sends none when its

@@ -155,6 +155,9 @@ func card(r *request, call string) slack.MsgOption {
 		blocks = append(blocks, slack.NewSectionBlock(slack.NewTextBlockObject(slack.MarkdownType, call, false, true), nil, nil))
 	}
 	blocks = append(blocks, section(strings.Join(slices.Concat([]string{r.summary.Sentence()}, r.summary.Warnings, r.summary.Notes), "\n")))
+	if r.summary.Where != "" {
+		blocks = append(blocks, section("Where: "+r.summary.Where))
+	}
 	if !r.pending() {
 		blocks = append(blocks, section(r.outcome()))
 	}

@@ -23,7 +23,8 @@ type testCase struct {
 	Parameters map[string]any `json:"parameters"`
 	Ancestors  []nhi.ID       `json:"ancestors"`
 
-	Totals map[string]int64 `json:"totals"` // before the action
+	Origin map[string]string `json:"origin"`
+	Totals map[string]int64  `json:"totals"` // before the action
 
 	Principal  nhi.ID `json:"principal"`
 	Type       string `json:"type"`
@@ -100,7 +101,7 @@ func (p *Policy) run(c testCase, errorAt func(field, problem string) error) (Tes
 	default:
 		return TestResult{}, errorAt(".type", "use agent, human or service")
 	}
-	a := Action{Operation: c.Operation, Resource: c.Resource, Ancestors: c.Ancestors, Totals: c.Totals, Supervision: c.Supervision}
+	a := Action{Operation: c.Operation, Resource: c.Resource, Ancestors: c.Ancestors, Origin: c.Origin, Totals: c.Totals, Supervision: c.Supervision}
 	if c.Parameters != nil {
 		a.Parameters = c.Parameters
 	}

@@ -159,6 +159,7 @@ func (c Cluster) Explain(ctx context.Context, p *Policy, by Requester, a Action)
 		return nil, err
 	}
 	a.plain = err == nil && t.GetActiveLevel() < level.ToolControl
+	a.level = t.GetActiveLevel()
 	who := AnyAgent()
 	if !by.ID.IsZero() {
 		if who, err = principalOf(by.ID, auth); err != nil {

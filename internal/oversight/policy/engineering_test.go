@@ -14,7 +14,16 @@ import (
 
 func decideTool(t *testing.T, p *Policy, tool string, input any) *Result {
 	t.Helper()
-	r, err := p.Evaluate(AnyAgent(), Action{Operation: "tool." + tool, Resource: "tools", Parameters: input})
+	return decideAt(t, p, tool, input, nil)
+}
+
+func decideAt(t *testing.T, p *Policy, tool string, input any, origin map[string]string) *Result {
+	t.Helper()
+	operation := "tool." + tool
+	if strings.HasPrefix(tool, "mcp.") {
+		operation = tool
+	}
+	r, err := p.Evaluate(AnyAgent(), Action{Operation: operation, Resource: "tools", Parameters: input, Origin: origin})
 	if err != nil {
 		t.Fatalf("%s %s: %v", tool, input, err)
 	}
@@ -29,9 +38,15 @@ func TestEngineeringSpellings(t *testing.T) {
 		t.Fatal(err)
 	}
 	var want, rule string
+	var origin map[string]string
 	held := false // by coding-agents
 	for line := range strings.SplitSeq(string(text), "\n") {
 		held = held || strings.HasPrefix(line, "# Under coding-agents")
+		if place, ok := strings.CutPrefix(line, "# In "); ok {
+			directory, project, _ := strings.Cut(place, " of the project ")
+			origin = map[string]string{"directory": directory, "project": project}
+			held = false
+		}
 		if line == "" || line[0] == '#' {
 			continue
 		}
@@ -44,7 +59,7 @@ func TestEngineeringSpellings(t *testing.T) {
 			name, arguments, _ := strings.Cut(line[1:], " ")
 			tool, input = name, json.RawMessage(arguments)
 		}
-		if r := decideTool(t, engineering, tool, input); string(r.Outcome) != want || rule != "" && !slices.Contains(r.Deciding, rule) {
+		if r := decideAt(t, engineering, tool, input, origin); string(r.Outcome) != want || rule != "" && !slices.Contains(r.Deciding, rule) {
 			t.Errorf("%s: got %s %v, want %s %s", line, r.Outcome, r.Deciding, want, rule)
 		}
 		if r := decideTool(t, strict, tool, input); held && r.Outcome != Approval {
@@ -78,13 +93,14 @@ func TestEngineeringOnRecordedCalls(t *testing.T) {
 	counts, total := make(map[Outcome]int), 0
 	for line := range strings.Lines(string(text)) {
 		var call struct {
+			Dir   string          `json:"cwd"`
 			Tool  string          `json:"tool_name"`
 			Input json.RawMessage `json:"tool_input"`
 		}
 		if err := json.Unmarshal([]byte(line), &call); err != nil {
 			t.Fatal(err)
 		}
-		r := decideTool(t, p, call.Tool, call.Input)
+		r := decideAt(t, p, call.Tool, call.Input, map[string]string{"directory": call.Dir})
 		counts[r.Outcome]++
 		total++
 		if r.Outcome != Allow {
@@ -92,8 +108,8 @@ func TestEngineeringOnRecordedCalls(t *testing.T) {
 		}
 	}
 	t.Logf("%v of %d calls", counts, total)
-	if counts[Approval]*100 > 2*total || counts[Confirm]*100 > 15*total || counts[Deny]+counts[Error] > 0 {
-		t.Errorf("got %v of %d calls, want at most 2%% approval, at most 15%% confirm and no denial", counts, total)
+	if counts[Approval]*100 > total || counts[Confirm]*100 > 6*total || counts[Deny]+counts[Error] > 0 {
+		t.Errorf("got %v of %d calls, want at most 1%% approval, at most 6%% confirm and no denial", counts, total)
 	}
 }
 
@@ -129,6 +145,19 @@ func TestExplainConfirmation(t *testing.T) {
 	for want, who := range map[string]Principal{string(Confirm): AnyAgent(), Refused: ownerless} {
 		if e, err := p.explain(who, push); err != nil || e.Decision() != want {
 			t.Errorf("got %+v, %v, want %s", e, err, want)
+		}
+	}
+}
+
+func TestLevel6KeepsTheReleasedParser(t *testing.T) {
+	p, _ := starter(t, "engineering")
+	for command, want := range map[string]Outcome{"rm -rf Documents": Allow, "git checkout src/cart.py": Allow, "railway volume delete": Confirm} {
+		r, err := p.Evaluate(AnyAgent(), Action{
+			Operation: "tool.Bash", Resource: "tools", Parameters: map[string]string{"command": command},
+			Origin: map[string]string{"directory": "/home/ada"}, level: 6,
+		})
+		if err != nil || r.Outcome != want {
+			t.Errorf("%s: got %+v, %v, want %s", command, r, err, want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/callerteam"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/internal/oversight/toolinput"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -51,12 +52,14 @@ type Action struct {
 	Parameters          any      // anything that encodes as a JSON object
 	Ancestors           []nhi.ID // of the resource, if it is an account
 
-	Totals map[string]int64 // running totals before the action; 0 if absent
+	Origin map[string]string // where a tool call runs, by the names in context.parsed
+	Totals map[string]int64  // running totals before the action; 0 if absent
 
 	// Supervision, if set, is assumed for the principal's team. A principal without one gets one.
 	Supervision string
 
-	plain bool // the cluster has no erasable actions yet
+	plain bool   // the cluster has no erasable actions yet
+	level uint32 // of the cluster; 0 means the newest
 }
 
 // Result is a decision with its reasons.
@@ -139,7 +142,7 @@ func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
 			}
 		}
 	}
-	if req.Arguments != nil && req.Arguments.Derived[oversight.KeyParsed] != nil {
+	if req.Arguments != nil && len(req.Arguments.Derived) > 0 {
 		r.Parsed = new(toolinput.Describe(&req))
 	}
 	return r, nil
@@ -168,6 +171,15 @@ func request(who Principal, a Action) (authz.Request, error) {
 	}
 	action.Arguments = nhi.Digest{1} // no policy can read it
 	req, err := oversight.ArgumentsRequest(who.ID, who.Type, action, text, who.Chain, ancestors)
+	if err != nil {
+		return req, err
+	}
+	from, err := origin.FromFields(a.Origin)
+	if err != nil {
+		return req, err
+	}
+	req.Arguments.Level = a.level
+	req.Arguments.References, err = json.Marshal(from.References())
 	oversight.AddParsed(&req, toolinput.Parse)
 	return req, err
 }

@@ -2,11 +2,13 @@ package policy
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
 
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/internal/oversight/toolinput"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight"
@@ -52,7 +54,7 @@ func lintArguments(p *ast.Policy) (problems []string) {
 			}
 		}
 	}
-	members := append(toolinput.SetNames(), "effects", "understood")
+	members := slices.Concat(toolinput.SetNames(), []string{"effects", "understood"}, slices.Sorted(maps.Keys(origin.Origin{}.Fields())))
 	for _, path := range paths {
 		if member, ok := strings.CutPrefix(path, oversight.KeyParsed+"."); ok && forTools && !slices.Contains(members, member) {
 			problems = append(problems, fmt.Sprintf("context.parsed has no member %q; use one of %s", member, join(members)))

@@ -219,6 +219,8 @@ func (l *clusterLookup) read(v *cretov1.EventView) (*entry, error) {
 		a := nhi.Addendum{Data: p.GetData()}
 		if copy(a.Salt[:], p.GetSalt()); nhi.AddendumDigest(a) == digest {
 			e.salt, e.arguments = a.Salt, a.Data
+		} else if nhi.AddendumDigest(a) == e.referencesDigest() {
+			e.references = a
 		}
 	}
 	return e, nil

@@ -36,6 +36,10 @@ type argumentsRecord struct {
 	Index     uint64          `json:"index"`
 	Salt      string          `json:"salt"`
 	Arguments json.RawMessage `json:"arguments"`
+
+	// References are the text of a tool call's memory references. Release 0.6 ignores them.
+	References     string `json:"references,omitempty"`
+	ReferencesSalt string `json:"references_salt,omitempty"`
 }
 
 // ErrArguments means that an arguments file is damaged or belongs to another export.
@@ -54,7 +58,12 @@ func WriteArguments(ctx context.Context, c policy.Cluster, h *verify.Completenes
 	}
 	for e, err := range l.list(&cretov1.EventFilter{Kind: kind.Request, FromIndex: h.A, ToIndex: h.B}, false) {
 		if err == nil && e.arguments != nil && e.Time >= h.From && e.Time < h.To {
-			err = out.Encode(argumentsRecord{e.Index, hex.EncodeToString(e.salt[:]), e.arguments})
+			record := argumentsRecord{Index: e.Index, Salt: hex.EncodeToString(e.salt[:]), Arguments: e.arguments}
+			if e.references.Data != nil {
+				record.References = string(e.references.Data)
+				record.ReferencesSalt = hex.EncodeToString(e.references.Salt[:])
+			}
+			err = out.Encode(record)
 		}
 		if err != nil {
 			return err
@@ -110,10 +119,26 @@ func (a *argumentsReader) attach(e *entry) (err error) {
 			if nhi.AddendumDigest(nhi.Addendum{Salt: e.salt, Data: e.arguments}) != e.argumentsDigest() {
 				return fmt.Errorf("%w: the arguments of event %d do not match their digest in the log", ErrArguments, e.Index)
 			}
+			if err := a.next.attachReferences(e); err != nil {
+				return err
+			}
 		}
 		err = a.advance()
 	}
 	return err
+}
+
+func (r *argumentsRecord) attachReferences(e *entry) error {
+	if r.References == "" {
+		return nil
+	}
+	salt, _ := hex.DecodeString(r.ReferencesSalt) // the digest reveals any error
+	copy(e.references.Salt[:], salt)
+	e.references.Data = []byte(r.References)
+	if nhi.AddendumDigest(e.references) != e.referencesDigest() {
+		return fmt.Errorf("%w: the references of event %d do not match their digest in the log", ErrArguments, e.Index)
+	}
+	return nil
 }
 
 // FromExport verifies a completeness file and replays it. arguments is an arguments file, or nil.

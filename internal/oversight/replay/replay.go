@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/oversight/policy"
@@ -38,9 +39,10 @@ type Options struct {
 // entry is a leaf with what the source has about it.
 type entry struct {
 	*verify.Leaf
-	body              []byte   // nil if the payload is missing
-	detail, arguments []byte   // nil if the source lacks them
-	salt              [16]byte // of the arguments
+	body              []byte       // nil if the payload is missing
+	detail, arguments []byte       // nil if the source lacks them
+	salt              [16]byte     // of the arguments
+	references        nhi.Addendum // says where a tool call runs; empty if the source lacks it
 }
 
 func newEntry(leaf *verify.Leaf, payload []byte) (*entry, error) {
@@ -58,6 +60,17 @@ func newEntry(leaf *verify.Leaf, payload []byte) (*entry, error) {
 func (e *entry) argumentsDigest() (digest nhi.Digest) {
 	if e.Kind == kind.Request && len(e.Addenda) > 0 {
 		digest = decode[kind.RequestBody](e.body).Action.Arguments
+	}
+	return digest
+}
+
+// referencesDigest is zero unless the entry is a tool call with memory references.
+func (e *entry) referencesDigest() (digest nhi.Digest) {
+	if e.Kind != kind.Request || len(e.Addenda) == 0 {
+		return digest
+	}
+	if b := decode[kind.RequestBody](e.body); strings.HasPrefix(b.Action.Operation, "tool.") {
+		digest = b.Memory
 	}
 	return digest
 }
@@ -184,8 +197,11 @@ func (d *decider) addCall(e *entry) error {
 	if current != nil {
 		then = current.decide(c, d.totals)
 	}
-	if then.readParsed && then.Digest != e.Decision { // a tenant's log does not state the feature level
-		c.req.Arguments.Level = level.V5
+	for _, parser := range []uint32{level.V6, level.V5} { // a tenant's log does not state the feature level
+		if !then.readParsed || then.Digest == e.Decision {
+			break
+		}
+		c.req.Arguments.Level = parser
 		if earlier := current.decide(c, d.totals); earlier.Digest == e.Decision {
 			then = earlier
 		}
@@ -210,7 +226,9 @@ func (d *decider) addCall(e *entry) error {
 	}
 
 	doubt := then.doubt
-	if then.readParsed && !d.sameParser {
+	if then.readParsed && e.references.Data == nil && e.referencesDigest() != (nhi.Digest{}) { // as in a file of release 0.6
+		doubt = MissingArguments
+	} else if then.readParsed && !d.sameParser {
 		doubt = OtherParser
 	} else if then.plainTotals && logged == unknown { // concurrent actions change the digest, not the answer
 		doubt = UnknownTotal
@@ -268,6 +286,9 @@ func (d *decider) readCall(e *entry) (c *call, err error) {
 		c.req, err = oversight.ArgumentsRequest(e.Agent, c.Type, c.action, []byte("{}"), c.Chain, ancestors)
 	case c.action.Erasable():
 		c.req, err = oversight.ArgumentsRequest(e.Agent, c.Type, c.action, e.arguments, c.Chain, ancestors)
+		if err == nil {
+			c.req.Arguments.References = e.references.Data
+		}
 	default:
 		c.req, err = oversight.ActionRequest(e.Agent, c.Type, c.action, c.Chain, ancestors)
 		if _, ok := err.(*kind.InvalidError); ok { // parameters that only an older release accepted

@@ -7,6 +7,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/calltoken"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -24,12 +25,18 @@ type Config struct {
 	Policies func(v ledger.View, chain *registry.Chain) (*authz.Engine, []*authz.Guard, error)
 	// Tokens signs identity tokens.
 	Tokens *calltoken.Issuer
+	// IsGateway reports whether the caller has the role inference.
+	IsGateway func(ctx context.Context) bool
+	// Submit commits an event that this node signs.
+	Submit func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
+	Now    func() int64 // the ledger's clock, in Unix nanoseconds
 }
 
 // Service implements cretov1.ToolServiceServer.
 type Service struct {
 	cretov1.UnsafeToolServiceServer
-	cfg Config
+	cfg    Config
+	recent recentGaps
 }
 
 // New returns the service.

@@ -61,6 +61,10 @@ type Call struct {
 	// ID is the provider's ID of the call, and Conversation the client's session or thread. Both are
 	// optional. A call with an ID runs once, and an approval serves only its own conversation.
 	ID, Conversation string
+	// References say where the call runs; see package origin. An approval serves only repeats with the
+	// same Place. Both are optional.
+	References []string
+	Place      string
 	// Wait is how long to wait for approval.
 	Wait time.Duration
 	// StartWithin, if not 0, is how late an approved call may still start. After that, Authorize
@@ -258,6 +262,7 @@ func (a *attempt) request(ctx context.Context, supersedes uint64) (*cretov1.Appr
 	resp, err := cretov1.NewApprovalServiceClient(a.Cluster).RequestApproval(rpcCtx, &cretov1.RequestApprovalRequest{
 		Tenant: a.Tenant[:], Action: action, IdempotencyKey: fmt.Sprintf("mcp/%s/%d", a.key, supersedes), Supersedes: supersedes,
 		ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation, WithCallToken: a.WithToken, SeparateAudience: a.SeparateAudience,
+		Memory: a.References,
 	})
 	switch {
 	case status.Code(err) == codes.InvalidArgument && !a.released && a.serverIsReleased(rpcCtx):

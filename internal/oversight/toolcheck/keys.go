@@ -34,7 +34,7 @@ const keyRetention = 30 * 24 * time.Hour
 func (a *attempt) findKey(ctx context.Context) error {
 	a.key = rand.Text()
 	if a.ID != "" { // a replay of the call finds the same request
-		a.key = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q", a.Conversation, a.ID)))
+		a.key = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q%s", a.Conversation, a.ID, a.Place)))
 	}
 	entries, err := os.ReadDir(a.StateDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -72,7 +72,7 @@ func (a *attempt) findKey(ctx context.Context) error {
 
 // callDigest identifies a call and its repeats. It is stored only with a salt.
 func (a *attempt) callDigest() [sha256.Size]byte {
-	return sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q %s", a.Tenant, a.Agent, a.Conversation, a.Operation, a.arguments))
+	return sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q %s%s", a.Tenant, a.Agent, a.Conversation, a.Operation, a.arguments, a.Place))
 }
 
 func stateFile(salt string, call [sha256.Size]byte) string {

@@ -1,7 +1,6 @@
 package toolinput
 
 import (
-	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -10,20 +9,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
-const home = `(~[^/]*|/root|/(home|users)/[^/]+)`
-
-// The patterns of paths are in lower case.
 var (
-	tempPath     = regexp.MustCompile(`^(/private)?(/tmp|/var/tmp|/var/folders|/dev/shm)/.`)
-	projectPath  = regexp.MustCompile(`^(/root|/(home|users)/[^/]+|/usr/src|/workspaces?|/work|/app|/repo)/[^./][^/]*/[^*?]+$`)
-	homePath     = regexp.MustCompile(`^(/|/home|/users|/var|/etc|` + home + `(/\*|/\.local|/\.claude|/\.codex)?)$`)
-	homePrograms = regexp.MustCompile(`^` + home + `/(\.[a-z]+/|go/)?bin(/|$)`)
-	settingsPath = regexp.MustCompile(`(^|/)(\.claude(\.json|/settings[^/]*|/hooks(/.*)?|/\*)?|\.codex(/[^/]*\.toml|/hooks.*|/\*)?|managed-settings\..*)$|` +
-		`^/(etc|library/application support)/(claude-?code|codex)(/|$)`)
-	// copilotPath leaves out ~/.copilot/session-state, where the agent keeps its plans.
-	copilotPath = regexp.MustCompile(`(^|/)(\.copilot(/[^/]*\.json|/\*|/(hooks|agents|extensions|installed-plugins|pkg)(/.*)?)?$|` +
-		`(\.github/(hooks|copilot|agents|extensions|(mcp|lsp)\.json)|(\.cache|caches)/copilot|creto-copilot-[0-9*]+)(/|$))|^/etc/github-copilot(/|$)`)
-
 	destructiveQuery = regexp.MustCompile(`(?i)\b(drop\s+(table|database|schema|keyspace|column|index|view|user|role|owned)|truncate\s+\S|delete\s+from|` +
 		`flushall|flushdb|dropDatabase|deleteMany)|\.drop\(|\bupdate\s+\S+\s+set\s+(\w+\s*=\s*[^\s,;]+,?\s*)+(;|\z)`)
 	jqEnvironment = regexp.MustCompile(`(^|[\s|(\[{:,])env\b|\$ENV\b`)
@@ -62,6 +48,9 @@ func (s *scan) call(words []string, input string) {
 			s.note(effect, slices.ContainsFunc(rules, func(rule string) bool { return ruleMatches(rule, program, args) }))
 		}
 		s.files(program, args)
+		if s.extended {
+			s.damage(program, args, input)
+		}
 	}
 	s.code(program, args, input)
 	s.wrapped(program, args, input)
@@ -113,6 +102,8 @@ func (s *scan) wrapped(program string, args []string, input string) {
 		start = 0
 	case matches(inert, program) && !(program == "git" && hasSubcommand(args, "submodule|bisect")):
 		return
+	case start < 0 && s.extended:
+		start = wrappedProgram(program, args)
 	}
 	if start < 0 {
 		return
@@ -161,6 +152,9 @@ func (s *scan) files(program string, args []string) {
 	switch {
 	case matches("cd|pushd", program):
 		s.dir = s.resolve(append(operands, "~")[0])
+	case s.extended && matches("rd|rmdir|del|erase|ri", program): // as on Windows, where options start with a slash
+		paths := slices.DeleteFunc(slices.Clone(operands), windowsOption.MatchString)
+		s.remove(paths, hasArgument(args, "/s|/S|-Recurse|-r"))
 	case matches("rm|rmdir|unlink|shred|rimraf|trash|remove-item", program):
 		s.remove(operands, program == "rimraf" || hasArgument(args, "-r|-R|--r*|-Recurse"))
 	case program == "find" && hasArgument(args, "-delete"):
@@ -171,7 +165,7 @@ func (s *scan) files(program string, args []string) {
 		s.remove(args[1:2], true)
 	case matches("mv|chmod|chown|truncate", program), program == "git" && hasSubcommand(args, "rm|mv|checkout|restore"):
 		s.write(operands...)
-		s.note(deleteUnsure, program != "git" && slices.ContainsFunc(operands, func(p string) bool { return isOutside(s.resolve(p)) }))
+		s.note(deleteUnsure, program != "git" && slices.ContainsFunc(operands, func(p string) bool { return s.isOutside(s.resolve(p)) }))
 	case matches("tee|touch|sponge", program), matches("sed|perl|yq", program) && hasArgument(args, "-i|-i*|--in*place*"):
 		s.write(operands...)
 	case matches("cp|ln|install|rsync", program) && len(operands) > 1:
@@ -184,64 +178,13 @@ func (s *scan) files(program string, args []string) {
 	}
 }
 
-// resolve returns a path in lower case, relative to where the call starts unless it has another root.
-func (s *scan) resolve(p string) string {
-	if p = strings.ToLower(strings.ReplaceAll(p, `\`, "/")); p == "-" { // cd -
-		return ""
-	}
-	if !hasRoot(p) {
-		p = cmp.Or(s.dir, ".") + "/" + p
-	}
-	if s.spend(len(p)); hasRoot(p) && !hasRoot(path.Clean(p)) { // ~/../x
-		return "$"
-	}
-	return path.Clean(p)
-}
-
-// hasRoot also matches C:/x, host:x and {/a,/b}.
-var hasRoot = regexp.MustCompile(`^(\{?[/~$]|\{\.\.|[^/]*:)`).MatchString
-
-func isOutside(p string) bool {
-	return (hasRoot(p) || matches("..|../*", p)) && !tempPath.MatchString(p)
-}
-
-// remove classifies deleted paths. The project's directory is unknown, and agents often name its files
-// by absolute paths. Those are uncertain for one file or for build output, and otherwise outside.
-func (s *scan) remove(paths []string, recursive bool) {
-	for p := range strings.FieldsFuncSeq(strings.Join(paths, "\n"), func(r rune) bool { return r == '\n' }) {
-		s.write(p)
-		if p = s.resolve(p); isOutside(p) {
-			inProject := projectPath.MatchString(strings.Replace(p, "~", "/root", 1)) || matches("../*", p)
-			unsure := inProject && (matches(buildOutput, path.Base(p)) || !recursive && path.IsAbs(p))
-			s.note(deleteUnsure, unsure)
-			s.note(deleteOutside, !unsure)
-		}
-	}
-}
-
-func (s *scan) isSettings(p string) bool {
-	return settingsPath.MatchString(p) || s.copilot && copilotPath.MatchString(p)
-}
-
-func (s *scan) write(paths ...string) {
-	for _, p := range paths {
-		p = s.resolve(p)
-		s.note(agentSettings, s.isSettings(p))
-		s.note(programWrite, homePrograms.MatchString(p))
-	}
-}
-
-// search records a recursive read, which finds credentials if it starts high enough.
-func (s *scan) search(paths ...string) {
-	s.note(secretRead, slices.ContainsFunc(paths, func(p string) bool { return homePath.MatchString(s.resolve(p)) }))
-}
-
 // finish adds the effects that follow from the other sets.
 func (s *scan) finish(f *facts) {
 	for name := range f.names {
 		s.note(secretRead, matches(secretFiles, name) && !matches(notSecret, name))
 	}
 	s.note(secretRead, s.copilot && f.names[".copilot"] && f.names["config.json"]) // can hold the GitHub login
+	s.note(secretRead, s.namesSettings && !s.effects[agentSettings])               // a write has its own effect
 	assigns := slices.ContainsFunc(slices.Collect(maps.Keys(f.commands)), func(c string) bool { return strings.HasSuffix(c, "=") })
 	s.note(versionOnly, s.versions > 0 && s.others == 0 && !assigns && !f.opaque && !f.unreadable)
 	// Each endpoint of "gh api" is a different command, so a policy cannot list the reads.

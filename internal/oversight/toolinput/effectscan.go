@@ -2,6 +2,7 @@ package toolinput
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -19,12 +20,15 @@ const (
 // A scan finds the effects of a call. Unlike the other sets, these are a best guess for input that is
 // not understood or has a syntax error. Text that the scan cannot compute starts with "$".
 type scan struct {
-	effects     set
-	variables   map[string]string // several possible values are on separate lines
-	downloads   set               // names of files
-	dir         string            // relative to where the call starts
-	work, depth int
-	copilot     bool // level.CopilotFiles is active
+	effects       set
+	variables     map[string]string // several possible values are on separate lines
+	downloads     set               // names of files
+	dir           string            // relative to where the call starts, unless its origin has a directory
+	project       string            // absolute, or empty if it is unknown
+	work, depth   int
+	copilot       bool // level.CopilotFiles is active
+	extended      bool // level.CallOrigins is active
+	namesSettings bool // a path matches userSettings
 	// How many programs only print their version, and how many do something else.
 	versions, others int
 }
@@ -86,22 +90,33 @@ func (s *scan) walk(root syntax.Node, input string) {
 		}
 		switch n := n.(type) {
 		case *syntax.Subshell:
-			dir := s.dir
-			for _, stmt := range n.Stmts {
-				s.walk(stmt, input)
-			}
-			s.dir = dir
+			s.subshell(n.Stmts, input)
 			return false
+		case *syntax.CmdSubst:
+			if s.extended {
+				s.subshell(n.Stmts, input)
+				return false
+			}
 		case *syntax.BinaryCmd:
 			if n.Op == syntax.Pipe || n.Op == syntax.PipeAll {
-				s.walk(n.X, input)
-				s.walk(n.Y, s.output(n.X))
+				s.withOwnVariables(func() { s.walk(n.X, input) })
+				s.withOwnVariables(func() { s.walk(n.Y, s.output(n.X)) })
+				return false
+			}
+		case *syntax.CallExpr:
+			if s.extended && len(n.Args) > 0 && len(n.Assigns) > 0 { // they last only for this command
+				for _, word := range n.Args {
+					s.walk(word, input)
+				}
+				s.withOwnVariables(func() {
+					for _, assign := range n.Assigns {
+						s.walk(assign, input)
+					}
+				})
 				return false
 			}
 		case *syntax.Assign:
-			if n.Name != nil && n.Value != nil {
-				s.variables[n.Name.Value] = s.text(n.Value.Parts, "")
-			}
+			s.assign(n)
 		case *syntax.WordIter:
 			s.variables[n.Name.Value] = strings.Join(s.words(n.Items), "\n")
 		case *syntax.Stmt:
@@ -109,15 +124,59 @@ func (s *scan) walk(root syntax.Node, input string) {
 				if strings.Contains(r.Op.String(), ">") {
 					file := s.text(r.Word.Parts, "")
 					s.write(file)
+					if r.Op != syntax.AppOut && r.Op != syntax.AppAll {
+						s.overwrite(file)
+					}
 					s.downloads[path.Base(file)] = n.Cmd != nil && s.output(n.Cmd) == downloaded
 				}
 			}
 			if call, ok := n.Cmd.(*syntax.CallExpr); ok {
-				s.call(s.words(call.Args), cmp.Or(s.redirected(n.Redirs...), input))
+				s.callWithAssignments(call, n.Redirs, input)
 			}
 		}
 		return true
 	})
+}
+
+func (s *scan) assign(n *syntax.Assign) {
+	if n.Name != nil && n.Value != nil {
+		s.variables[n.Name.Value] = s.text(n.Value.Parts, "")
+	}
+}
+
+// callWithAssignments scans a simple command. The assignments before it do not apply to its own words,
+// but to the scripts that it runs.
+func (s *scan) callWithAssignments(call *syntax.CallExpr, redirects []*syntax.Redirect, input string) {
+	words := s.words(call.Args)
+	input = cmp.Or(s.redirected(redirects...), input)
+	if !s.extended || len(words) == 0 || len(call.Assigns) == 0 && !matches(newShells, programName(words[0])) {
+		s.call(words, input)
+		return
+	}
+	s.withOwnVariables(func() {
+		for _, assign := range call.Assigns {
+			s.assign(assign)
+		}
+		s.call(words, input)
+	})
+}
+
+func (s *scan) subshell(stmts []*syntax.Stmt, input string) {
+	defer func(dir string) { s.dir = dir }(s.dir)
+	s.withOwnVariables(func() {
+		for _, stmt := range stmts {
+			s.walk(stmt, input)
+		}
+	})
+}
+
+// withOwnVariables discards the assignments that are made in another process.
+func (s *scan) withOwnVariables(scanProcess func()) {
+	if s.extended && s.spend(len(s.variables)) {
+		defer func(outer map[string]string) { s.variables = outer }(s.variables)
+		s.variables = maps.Clone(s.variables)
+	}
+	scanProcess()
 }
 
 // redirected returns the text that redirections give a command as input.

@@ -7,16 +7,21 @@ import (
 
 // The effects that code detects. effectRules has the others.
 const (
-	agentSettings = "agent-settings"
-	dataDestroy   = "data-destroy"
-	deleteOutside = "delete-outside"
-	deleteUnsure  = "delete-maybe-outside"
-	downloadRun   = "download-run"
-	exceedsLimit  = "exceeds-limit"
-	githubRead    = "github-read"
-	programWrite  = "program-write"
-	secretRead    = "secret-read"
-	versionOnly   = "version-only"
+	agentSettings     = "agent-settings"
+	dataDestroy       = "data-destroy"
+	deleteOutside     = "delete-outside"
+	deleteUnsure      = "delete-maybe-outside"
+	destructiveVerb   = "destructive-verb"
+	downloadRun       = "download-run"
+	exceedsLimit      = "exceeds-limit"
+	gitDiscard        = "git-discard"
+	githubRead        = "github-read"
+	localDelete       = "local-delete"
+	otherRemote       = "other-remote"
+	programWrite      = "program-write"
+	secretRead        = "secret-read"
+	supervisionChange = "supervision-change"
+	versionOnly       = "version-only"
 )
 
 // effectRules lists the commands that have each effect. A rule is a list of patterns for [matches]. The
@@ -27,7 +32,7 @@ var effectRules = map[string][]string{
 	"git-delete-remote": {
 		"git push -d|--de*|--mi*|--pru*|:*", "gh|glab repo|release delete|delete-asset|archive", "gh|glab api DELETE|delete|*=DELETE|-XDELETE",
 	},
-	"git-discard": {
+	gitDiscard: {
 		"git reset --ha*", "git checkout|switch -f|--force|--discard-changes|-B|-C", "git checkout --|.", "git restore !--staged|-S",
 		"git restore --worktree|-W", "git branch -D|-M|-C|-f|--force", "git reflog expire|delete", "git worktree|rm -f|--force", "rm * .|./",
 	},
@@ -56,7 +61,7 @@ var effectRules = map[string][]string{
 		"docker|podman|buildah|docker-compose push", "docker|podman image|compose|manifest|buildx|build push|--push|*type=registry*|*push=true*",
 		"gh|glab release create|upload", "goreleaser release !--snapshot", "make|just|task|rake|mise * publish|release",
 	},
-	"supervision-change": {
+	supervisionChange: {
 		"creto approval approve|break-glass|review|create", "creto policy publish", "creto apply",
 		"creto kill-switch|approver|role|delegation !list|show", "creto agent * --supervised=false",
 		"claude|claude-code|codex * --dangerously-*|--yolo|--bare|--settings*|--setting-sources*|*bypassPermissions|*hooks=false",
@@ -76,7 +81,8 @@ var effectRules = map[string][]string{
 
 // Classes of programs and files, as patterns for [matches].
 const (
-	shells       = "sh|bash|zsh|dash|ash|ksh|fish|pwsh|powershell|source|.|eval|iex|invoke-expression"
+	newShells    = "sh|bash|zsh|dash|ash|ksh|fish|pwsh|powershell"
+	shells       = newShells + "|source|.|eval|iex|invoke-expression"
 	interpreters = "python*|node|ruby|perl|php"
 	downloaders  = "curl|wget|http|xh|iwr|irm|invoke-webrequest|invoke-restmethod"
 	sqlClients   = "psql|pgcli|mysql|mariadb|sqlite3|sqlcmd|duckdb|clickhouse*|cockroach|cqlsh|snowsql|bq|mongo|mongosh|redis-cli|valkey-cli"

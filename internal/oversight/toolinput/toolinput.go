@@ -2,16 +2,18 @@
 // programs that a shell command runs, their options, and the files that a call writes.
 //
 // Cedar cannot iterate, so each fact is a set that a rule compares with a list. The package reads only
-// the input. It cannot see what a script, an alias, a symbolic link or a configuration file does.
+// the input and its origin. It cannot see what a script, an alias, a symbolic link or a configuration file does.
 package toolinput
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/authz"
 )
@@ -46,28 +48,38 @@ type Description struct {
 	Sets map[string][]string
 	// Effects are the sorted kinds of risk that the input appears to have. A policy can always read them.
 	Effects []string
+	// Origin has the members that say where the call runs. It is nil below level.CallOrigins.
+	Origin map[string]string
 }
 
-// SetNames returns the members of context.parsed other than understood and effects.
+// SetNames returns the members of context.parsed other than understood, effects and the origin.
 func SetNames() []string { return slices.Sorted(maps.Keys(newFacts().sets())) }
 
 func (f *facts) sets() map[string]set {
 	return map[string]set{"programs": f.programs, "commands": f.commands, "flags": f.flags, "names": f.names, "writes": f.writes, "write_names": f.writeNames}
 }
 
-// Describe describes the input of a tool.* action.
+// Describe describes the input of a tool.* or mcp.* action.
 func Describe(req *authz.Request) Description {
-	copilot := req.Arguments == nil || req.Arguments.Level == 0 || req.Arguments.Level >= level.CopilotFiles
-	f := describe(strings.TrimPrefix(req.Action, "tool."), copilot, func(name string) (string, bool) {
+	arguments := cmp.Or(req.Arguments, new(authz.Arguments))
+	active := cmp.Or(arguments.Level, level.Supported)
+	var d Description
+	var from origin.Origin
+	if active >= level.CallOrigins {
+		from = origin.Decode(arguments.References)
+		d.Origin = from.Fields()
+	}
+	f := describe(strings.TrimPrefix(req.Action, "tool."), active, from, func(name string) (string, bool) {
 		v, _ := req.Lookup(name)
 		s, ok := v.(string)
 		return s, ok
 	})
-	effects := slices.Sorted(maps.Keys(f.scan.effects))
+	d.Effects = slices.Sorted(maps.Keys(f.scan.effects))
 	if f.unreadable {
-		return Description{Effects: effects}
+		return d
 	}
-	d := Description{Understood: !f.opaque, Sets: make(map[string][]string), Effects: effects}
+	d.Understood = !f.opaque
+	d.Sets = make(map[string][]string)
 	for name, s := range f.sets() {
 		d.Sets[name] = slices.AppendSeq(make([]string, 0, len(s)), maps.Keys(s))
 		slices.Sort(d.Sets[name])
@@ -97,6 +109,9 @@ func ParseWithout(req *authz.Request, commands []string) (parsed authz.Value, re
 	for name, entries := range d.Sets {
 		members[name] = stringSet(entries)
 	}
+	for name, value := range d.Origin {
+		members[name] = authz.String(value)
+	}
 	return authz.Record(members), removed
 }
 
@@ -108,9 +123,13 @@ func stringSet(entries []string) authz.Value {
 	return authz.Set(values...)
 }
 
-func describe(tool string, copilot bool, argument func(name string) (string, bool)) *facts {
+func describe(tool string, active uint32, from origin.Origin, argument func(name string) (string, bool)) *facts {
 	f := newFacts()
-	f.scan.copilot = copilot
+	f.scan.copilot = active >= level.CopilotFiles
+	if active >= level.CallOrigins {
+		f.scan.startAt(from)
+		f.scan.tool(tool, argument)
+	}
 	switch tool {
 	case "Edit", "MultiEdit", "Write", "NotebookEdit":
 		f.paths(f.write, argument, "file_path", "notebook_path")
@@ -166,7 +185,10 @@ func (f *facts) add(s set, entry string) {
 }
 
 // mention records text that may be a path.
-func (f *facts) mention(p string) { f.addNames(f.names, p) }
+func (f *facts) mention(p string) {
+	f.addNames(f.names, p)
+	f.scan.read(p)
+}
 
 // changeDirectory records a change of directory. Later writes are relative to it, also those of later calls.
 func (f *facts) changeDirectory(dir string) {

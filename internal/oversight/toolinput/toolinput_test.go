@@ -5,10 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/internal/oversight/origin"
+	"github.com/creto-systems/creto/ledger/level"
 )
 
 func input(tool, name, value string) *facts {
-	return describe(tool, true, func(n string) (string, bool) { return value, n == name })
+	return describe(tool, level.Supported, origin.Origin{}, func(n string) (string, bool) { return value, n == name })
 }
 
 func bash(command string) *facts { return input("Bash", "command", command) }

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
+	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/timecert"
@@ -159,6 +160,8 @@ var table = map[string]Kind{
 		OCSF: "set/set how workload {name} identifies who starts its jobs"},
 	access.Job: {Body: access.JobBody{},
 		OCSF: "record/recorded a job of workload {name}[, started by {starters}]"},
+	gap.Kind: {Body: gap.Body{},
+		OCSF: "record/recorded the supervision gap {type} of {agent}[ in {client}]"},
 
 	ledger.KindAct: {Body: ledger.ActBody{},
 		OCSF: "call/called {method} as {by}"},

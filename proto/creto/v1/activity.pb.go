@@ -37,10 +37,12 @@ type SearchToolCallsRequest struct {
 	// A team or another account, with the accounts that were below it at the time of the call.
 	Account []byte `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
 	// The range includes its start and excludes its end. 0 means unbounded.
-	FromTimeNs    int64  `protobuf:"varint,8,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
-	ToTimeNs      int64  `protobuf:"varint,9,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	PageSize      uint32 `protobuf:"varint,10,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	Cursor        string `protobuf:"bytes,11,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	FromTimeNs int64  `protobuf:"varint,8,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
+	ToTimeNs   int64  `protobuf:"varint,9,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
+	PageSize   uint32 `protobuf:"varint,10,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Cursor     string `protobuf:"bytes,11,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Each word must start a word of the call's repository, branch, directory or client.
+	Where         string `protobuf:"bytes,12,opt,name=where,proto3" json:"where,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -148,6 +150,13 @@ func (x *SearchToolCallsRequest) GetPageSize() uint32 {
 func (x *SearchToolCallsRequest) GetCursor() string {
 	if x != nil {
 		return x.Cursor
+	}
+	return ""
+}
+
+func (x *SearchToolCallsRequest) GetWhere() string {
+	if x != nil {
+		return x.Where
 	}
 	return ""
 }
@@ -297,7 +306,13 @@ type ToolCall struct {
 	// The command, or a summary of the arguments, on one line. It says what it leaves out.
 	Summary string `protobuf:"bytes,7,opt,name=summary,proto3" json:"summary,omitempty"`
 	// The request's state. Without a request: allowed, denied (by policy) or refused.
-	Outcome       string `protobuf:"bytes,8,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Outcome string `protobuf:"bytes,8,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// Where the call ran, as its client reported. Each is empty if it is unknown or was erased.
+	Client        string `protobuf:"bytes,9,opt,name=client,proto3" json:"client,omitempty"`
+	ClientVersion string `protobuf:"bytes,10,opt,name=client_version,json=clientVersion,proto3" json:"client_version,omitempty"`
+	Directory     string `protobuf:"bytes,11,opt,name=directory,proto3" json:"directory,omitempty"`
+	Repository    string `protobuf:"bytes,12,opt,name=repository,proto3" json:"repository,omitempty"`
+	Branch        string `protobuf:"bytes,13,opt,name=branch,proto3" json:"branch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,11 +403,46 @@ func (x *ToolCall) GetOutcome() string {
 	return ""
 }
 
+func (x *ToolCall) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *ToolCall) GetClientVersion() string {
+	if x != nil {
+		return x.ClientVersion
+	}
+	return ""
+}
+
+func (x *ToolCall) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *ToolCall) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *ToolCall) GetBranch() string {
+	if x != nil {
+		return x.Branch
+	}
+	return ""
+}
+
 var File_creto_v1_activity_proto protoreflect.FileDescriptor
 
 const file_creto_v1_activity_proto_rawDesc = "" +
 	"\n" +
-	"\x17creto/v1/activity.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\x94\x03\n" +
+	"\x17creto/v1/activity.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xb4\x03\n" +
 	"\x16SearchToolCallsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1c\n" +
 	"\x04text\x18\x02 \x01(\tB\b\xbaH\x05r\x03(\x80\bR\x04text\x12\x1c\n" +
@@ -407,7 +457,8 @@ const file_creto_v1_activity_proto_rawDesc = "" +
 	"to_time_ns\x18\t \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\x12%\n" +
 	"\tpage_size\x18\n" +
 	" \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
-	"\x06cursor\x18\v \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x06cursor\"\x81\x03\n" +
+	"\x06cursor\x18\v \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x06cursor\x12\x1e\n" +
+	"\x05where\x18\f \x01(\tB\b\xbaH\x05r\x03(\x80\bR\x05where\"\x81\x03\n" +
 	"\x17SearchToolCallsResponse\x12(\n" +
 	"\x05calls\x18\x01 \x03(\v2\x12.creto.v1.ToolCallR\x05calls\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
@@ -421,7 +472,7 @@ const file_creto_v1_activity_proto_rawDesc = "" +
 	"\x10pruned_before_ns\x18\t \x01(\x03R\x0eprunedBeforeNs\x12\x19\n" +
 	"\bown_only\x18\n" +
 	" \x01(\bR\aownOnly\x12&\n" +
-	"\x04read\x18\v \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe6\x01\n" +
+	"\x04read\x18\v \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xfb\x02\n" +
 	"\bToolCall\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x17\n" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\x12\x19\n" +
@@ -432,7 +483,15 @@ const file_creto_v1_activity_proto_rawDesc = "" +
 	"personName\x12\x1c\n" +
 	"\toperation\x18\x06 \x01(\tR\toperation\x12\x18\n" +
 	"\asummary\x18\a \x01(\tR\asummary\x12\x18\n" +
-	"\aoutcome\x18\b \x01(\tR\aoutcome2i\n" +
+	"\aoutcome\x18\b \x01(\tR\aoutcome\x12\x16\n" +
+	"\x06client\x18\t \x01(\tR\x06client\x12%\n" +
+	"\x0eclient_version\x18\n" +
+	" \x01(\tR\rclientVersion\x12\x1c\n" +
+	"\tdirectory\x18\v \x01(\tR\tdirectory\x12\x1e\n" +
+	"\n" +
+	"repository\x18\f \x01(\tR\n" +
+	"repository\x12\x16\n" +
+	"\x06branch\x18\r \x01(\tR\x06branch2i\n" +
 	"\x0fActivityService\x12V\n" +
 	"\x0fSearchToolCalls\x12 .creto.v1.SearchToolCallsRequest\x1a!.creto.v1.SearchToolCallsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 

@@ -1458,7 +1458,9 @@ type Team struct {
 	Approvers      [][]byte `protobuf:"bytes,4,rep,name=approvers,proto3" json:"approvers,omitempty"`
 	Managers       [][]byte `protobuf:"bytes,5,rep,name=managers,proto3" json:"managers,omitempty"`
 	// True if the team's coding agents call models with their users' own logins by default.
-	OwnLogin      bool `protobuf:"varint,6,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
+	OwnLogin bool `protobuf:"varint,6,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
+	// True if its people can run programs that have no hook.
+	OtherPrograms bool `protobuf:"varint,7,opt,name=other_programs,json=otherPrograms,proto3" json:"other_programs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1531,6 +1533,13 @@ func (x *Team) GetManagers() [][]byte {
 func (x *Team) GetOwnLogin() bool {
 	if x != nil {
 		return x.OwnLogin
+	}
+	return false
+}
+
+func (x *Team) GetOtherPrograms() bool {
+	if x != nil {
+		return x.OtherPrograms
 	}
 	return false
 }
@@ -1816,14 +1825,15 @@ const file_creto_v1_identity_proto_rawDesc = "" +
 	"\x06within\x18\x03 \x01(\fR\x06within\"=\n" +
 	"\vAccountPath\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x12\x14\n" +
-	"\x05above\x18\x02 \x03(\fR\x05above\"\xc2\x01\n" +
+	"\x05above\x18\x02 \x03(\fR\x05above\"\xe9\x01\n" +
 	"\x04Team\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x12 \n" +
 	"\vsupervision\x18\x02 \x01(\tR\vsupervision\x12'\n" +
 	"\x0fapprover_groups\x18\x03 \x03(\tR\x0eapproverGroups\x12\x1c\n" +
 	"\tapprovers\x18\x04 \x03(\fR\tapprovers\x12\x1a\n" +
 	"\bmanagers\x18\x05 \x03(\fR\bmanagers\x12\x1b\n" +
-	"\town_login\x18\x06 \x01(\bR\bownLogin\"\xb6\x03\n" +
+	"\town_login\x18\x06 \x01(\bR\bownLogin\x12%\n" +
+	"\x0eother_programs\x18\a \x01(\bR\rotherPrograms\"\xb6\x03\n" +
 	"\x14GetAuthorityResponse\x12(\n" +
 	"\x06epochs\x18\x01 \x01(\v2\x10.creto.v1.EpochsR\x06epochs\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12#\n" +

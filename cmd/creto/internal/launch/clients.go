@@ -31,12 +31,12 @@ func configureClaude(c *Command, g Gateway) error {
 // search off, because Codex offers it in every call, which would make each of them an estimate.
 func configureCodex(c *Command, g Gateway) error {
 	overrides := []string{
-		"-c", `model_provider="creto-run"`,
-		"-c", fmt.Sprintf(`model_providers.creto-run={name="Creto",base_url=%q,env_key="OPENAI_API_KEY"}`, g.URL),
+		"-c", fmt.Sprintf("model_provider=%q", codexProvider),
+		"-c", fmt.Sprintf(`model_providers.%s={name="Creto",base_url=%q,env_key="OPENAI_API_KEY"}`, codexProvider, g.URL),
 		"-c", `web_search="disabled"`,
 	}
 	if g.Repository != "" {
-		header := fmt.Sprintf("model_providers.creto-run.http_headers.%s=%q", repositoryHeader, g.Repository)
+		header := fmt.Sprintf("model_providers.%s.http_headers.%s=%q", codexProvider, repositoryHeader, g.Repository)
 		overrides = append(overrides, "-c", header)
 	}
 	_, end := c.options("codex") // the last override wins

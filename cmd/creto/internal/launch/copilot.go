@@ -46,12 +46,6 @@ func configureCopilot(c *Command, g Gateway) error {
 	return nil
 }
 
-// LacksModel reports whether args start a session of Copilot CLI that cannot use the gateway.
-func LacksModel(args, environ []string) bool {
-	c := &Command{Args: args, Env: inherit(environ)}
-	return detect(args[0]) == "copilot" && c.copilotModel() == "" && c.startsCopilotSession()
-}
-
 func (c *Command) copilotModel() string {
 	return cmp.Or(c.Env["COPILOT_PROVIDER_MODEL_ID"], c.copilotFlag("--model", ""), c.Env["COPILOT_MODEL"])
 }

@@ -9,10 +9,10 @@ import (
 )
 
 // Run replaces this process with the program, which so keeps its process ID, terminal and signals.
-// It returns only if the program cannot start. If the program needs a temporary file or a relay,
-// it calls [Command.Supervise] instead.
+// It returns only if the program cannot start. If the program needs a temporary file, a relay or
+// a check of its hook, it calls [Command.Supervise] instead.
 func (c *Command) Run() (exitCode int, err error) {
-	if c.tempFile != "" || c.hookDir != "" || c.relay != nil {
+	if c.tempFile != "" || c.hookDir != "" || c.relay != nil || c.watch != nil {
 		return c.Supervise(func() {})
 	}
 	path, err := exec.LookPath(c.Args[0])

@@ -19,6 +19,8 @@ type Fleet struct {
 	GatewayURL string
 	// Program is the path of creto, and QuotedProgram the same as a shell word.
 	Program, QuotedProgram string
+	// KeepHooks lets the hooks of users, projects and plugins run beside the managed ones.
+	KeepHooks bool
 }
 
 // LacksProvider asks a gateway whether it was set up without a provider. It needs no token.
@@ -38,36 +40,80 @@ func LacksProvider(ctx context.Context, client *http.Client, gatewayURL string) 
 	return ReadOwnLogin(resp), nil
 }
 
-// ManagedSettings returns the text of a client's managed settings, and says where to install it.
-func (f Fleet) ManagedSettings(client hook.Client) (text, place string, err error) {
-	if _, err := parseGatewayURL(f.GatewayURL); f.GatewayURL != "" && err != nil {
-		return "", "", err
-	}
-	if client == hook.Codex {
-		return f.codexRequirements(), codexManagedFile, nil
-	}
-	if client == hook.Copilot {
-		return f.Hook.handler(client).copilotFile(), copilotManagedDir + "/policy.d/creto.json, owned by root and with mode 644", nil
-	}
-	text, err = indentJSON(f.claudeSettings())
-	return text, "/etc/claude-code/managed-settings.json, or on macOS in /Library/Application Support/ClaudeCode", err
+// CanSelectGateway reports whether a client's managed settings can send its model calls to the gateway.
+func CanSelectGateway(client hook.Client) bool {
+	return descriptors[string(client)].managedFiles != nil
 }
 
-// claudeSettings allows only managed hooks, because another could change a call after its check.
+// ManagedSettings returns the text of a client's managed settings, where to install it, and sentences
+// about what it turns off and does not cover.
+func (f Fleet) ManagedSettings(client hook.Client) (text, place string, notes []string, err error) {
+	if _, err := parseGatewayURL(f.GatewayURL); f.GatewayURL != "" && err != nil {
+		return "", "", nil, err
+	}
+	d := descriptors[string(client)]
+	text, err = d.managedSettings(f)
+	return text, d.managedPlace, d.managedNotes(f), err
+}
+
+// claudeRoutes are the variables with which Claude Code calls a model elsewhere than at ANTHROPIC_BASE_URL.
+var claudeRoutes = []string{
+	"CLAUDE_CODE_USE_BEDROCK", "CLAUDE_CODE_USE_VERTEX", "CLAUDE_CODE_USE_FOUNDRY", "CLAUDE_CODE_USE_MANTLE", "CLAUDE_CODE_USE_ANTHROPIC_AWS",
+	"CLAUDE_CODE_USE_ANTHROPIC_GOOGLE_CLOUD", "CLAUDE_CODE_USE_GATEWAY", "ANTHROPIC_UNIX_SOCKET",
+}
+
+// claudeSettings allows only managed hooks by default, because another could change a call after its check.
 func (f Fleet) claudeSettings() map[string]any {
-	settings := map[string]any{
-		"allowManagedHooksOnly": true,
-		"hooks":                 claudeHookSettings(f.Hook.handler(hook.Claude)).Hooks,
+	settings := map[string]any{"hooks": localHookSettings(f.Hook.handler(hook.Claude)).Hooks}
+	if !f.KeepHooks {
+		settings["allowManagedHooksOnly"] = true
 	}
 	if f.GatewayURL != "" {
+		env := map[string]string{"ANTHROPIC_BASE_URL": strings.TrimSuffix(f.GatewayURL, "/v1")}
+		for _, name := range claudeRoutes {
+			env[name] = ""
+		}
 		settings["apiKeyHelper"] = f.QuotedProgram + " auth token"
-		settings["env"] = map[string]string{"ANTHROPIC_BASE_URL": strings.TrimSuffix(f.GatewayURL, "/v1")}
+		settings["env"] = env
 	}
 	return settings
 }
 
+func (f Fleet) hooksNote() string {
+	if f.KeepHooks {
+		return "The hooks of users, projects and plugins still run. One of them can change a call after Creto has checked it."
+	}
+	return "The file turns off the hooks of users, projects and plugins, also those that block commands. To keep them, pass --keep-hooks."
+}
+
+func (f Fleet) claudeNotes() []string {
+	if f.GatewayURL != "" {
+		return []string{f.hooksNote(), "It also turns off Bedrock, Vertex AI, Foundry and Claude Code's other routes to a model, and subscriptions."}
+	}
+	return []string{f.hooksNote(), "Any setting in Claude's admin console replaces this file, and so turns the hook off. " +
+		`If you use that console, add "managedSourcesBehavior": "merge" there, or these settings.`}
+}
+
+func (f Fleet) codexNotes() []string {
+	if f.GatewayURL != "" {
+		return []string{f.hooksNote(), "It also turns off web search and people's other model providers. `creto run` can continue those providers' sessions."}
+	}
+	return []string{f.hooksNote()}
+}
+
+func (Fleet) copilotNotes() []string {
+	return []string{
+		"Copilot CLI on the gateway needs `creto run`. Other hooks still run.",
+		"In VS Code, only the session target Copilot loads this file. Local sessions are not supervised.",
+	}
+}
+
 func (f Fleet) codexRequirements() string {
-	lines := []string{"allow_managed_hooks_only = true", "features.hooks = true"}
+	var lines []string
+	if !f.KeepHooks {
+		lines = append(lines, "allow_managed_hooks_only = true")
+	}
+	lines = append(lines, "features.hooks = true", startHandler.toml(startEvent))
 	for _, event := range hook.Codex.Events() {
 		lines = append(lines, f.Hook.handler(hook.Codex).toml(event))
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"runtime"
 	"slices"
@@ -57,28 +56,26 @@ var isCretoHook = regexp.MustCompile(`creto[^\s/]*\s(.*\s)?hook\s+(claude|codex|
 
 // InstallHook makes the client check every tool call with the hook, unless its managed settings do
 // that already. It returns an error if the client would skip the hook. client is as in [Prepare].
+// [Command.Supervise] then ends a session that turns out to lack the hook.
 func (c *Command) InstallHook(ctx context.Context, client string, h Hook) error {
-	switch name := hook.Client(cmp.Or(client, detect(c.Args[0]))); {
-	case name == gemini:
-		return errors.New("the tool calls of Gemini CLI cannot be checked; use Claude Code, Codex or Copilot CLI, or an agent that is not supervised")
-	case name != hook.Claude && name != hook.Codex && name != hook.Copilot:
+	client, d, err := describe(client, c.Args[0])
+	switch {
+	case err != nil:
+		return err
+	case d.noHook != "":
+		return errors.New(d.noHook)
+	case d.installHook == nil:
 		return fmt.Errorf("only Claude Code, Codex and Copilot CLI can run Creto's hook; if %s starts one of them, pass --client claude, codex or copilot", c.Args[0])
 	case runtime.GOOS == "windows":
 		return errors.New("the hook cannot be installed on Windows; use WSL")
-	case name == hook.Codex:
-		return c.installCodexHook(ctx, h.handler(hook.Codex))
-	case name == hook.Copilot:
-		return c.installCopilotHook(ctx, h.handler(hook.Copilot), copilotManagedDir)
-	}
-	dir, err := os.Getwd()
-	if err != nil {
-		return err
 	}
 	c.servedHook = h.Served
-	if err = c.installClaudeHook(ctx, h.handler(hook.Claude), claudeManagedDir(), dir); err != nil {
+	if err := d.installHook(ctx, c, h.handler(hook.Client(client))); err != nil {
 		c.removeTempFile()
+		return err
 	}
-	return err
+	c.watchHook(client, d.transcripts)
+	return nil
 }
 
 // refuseFlags returns an error if the client's options have one of the flags, which map to the reason.

@@ -19,7 +19,7 @@ import (
 const maxClaudeSettings = 16 << 20
 
 var claudeRefusedFlags = map[string]string{
-	"--bare": turnsHooksOff, "--safe-mode": turnsHooksOff,
+	bareFlag: turnsHooksOff, "--safe-mode": turnsHooksOff,
 	"--managed-settings": "can turn hooks off; remove it",
 	"--cloud":            runsElsewhere, "--remote": runsElsewhere, "--environment": runsElsewhere, "--desktop": runsElsewhere,
 	"--bg": runsElsewhere, "--background": runsElsewhere,
@@ -65,14 +65,19 @@ func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, 
 	if err != nil {
 		return err
 	}
-	if needed, err := needsClaudeHook(managed); !needed {
+	needed, err := needsClaudeHook(managed)
+	if c.ownLogin { // only then does Claude Code load settings from its admin console, also while it runs
+		c.recheckClaudeSettings(managedDir, needed)
+	}
+	if !needed {
+		c.sendsStart = slices.ContainsFunc(managed, func(s claudeSettings) bool { return s.runsForAllTools(startEvent, isStartHook) })
 		if !slices.ContainsFunc(managed, claudeSettings.checksSkills) {
 			c.Warnings = append(c.Warnings, skillsUnchecked)
 		}
 		return err
 	}
 	own, err := readClaudeSettings(
-		filepath.Join(cmp.Or(c.Env["CLAUDE_CONFIG_DIR"], filepath.Join(c.Env["HOME"], ".claude")), "settings.json"),
+		filepath.Join(c.claudeHome(), "settings.json"),
 		filepath.Join(projectDir, ".claude", "settings.json"), filepath.Join(projectDir, ".claude", "settings.local.json"))
 	if err != nil {
 		return err
@@ -92,7 +97,7 @@ func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, 
 			c.Warnings = append(c.Warnings, fmt.Sprintf("using the slower command hook: %v", err))
 		}
 	}
-	text, err := json.Marshal(claudeHookSettings(h))
+	text, err := json.Marshal(localHookSettings(h))
 	arg := string(text)
 	if user != nil {
 		arg, err = c.mergedSettingsArg(ctx, user, h)
@@ -101,7 +106,12 @@ func (c *Command) installClaudeHook(ctx context.Context, h handler, managedDir, 
 		return err
 	}
 	c.addClaudeSettings(arg)
+	c.sendsStart = true
 	return nil
+}
+
+func (c *Command) claudeHome() string {
+	return cmp.Or(c.Env["CLAUDE_CONFIG_DIR"], filepath.Join(c.Env["HOME"], ".claude"))
 }
 
 // refuseHooklessClaude returns an error if a flag or a variable makes Claude Code skip hooks.
@@ -116,7 +126,7 @@ func (c *Command) refuseHooklessClaude() error {
 
 func (c *Command) addClaudeSettings(arg string) {
 	at := 1 // before a subcommand
-	if detect(c.Args[0]) != "claude" {
+	if c.isWrapped("claude") {
 		_, at = c.options("claude")
 	}
 	c.Args = slices.Insert(c.Args, at, settingsFlag, arg, noUserMods)
@@ -139,6 +149,13 @@ func claudeHookSettings(h handler) claudeSettings {
 		// Claude Code's own sandbox would send events to this proxy without TLS. 0 means none.
 		settings.Sandbox = map[string]any{"network": map[string]int{"httpProxyPort": 0}}
 	}
+	return settings
+}
+
+// localHookSettings is claudeHookSettings with the start event, for a client on its user's machine.
+func localHookSettings(h handler) claudeSettings {
+	settings := claudeHookSettings(h)
+	settings.Hooks[startEvent] = []hookGroup{{Hooks: []handler{startHandler}}}
 	return settings
 }
 

@@ -26,6 +26,8 @@ type codexHook struct {
 
 func (h codexHook) runs() bool { return h.Enabled && (h.IsManaged || h.TrustStatus == "trusted") }
 
+func (h codexHook) startsSession() bool { return h.runs() && isStartHook(h.Command) }
+
 // installCodexHook adds the hook as overrides. Codex silently skips a hook whose hash the user has not
 // trusted, and its flag that bypasses trust would also run every repository's hooks. So this asks Codex
 // for the hashes, trusts exactly those for this run, and has Codex confirm that the hooks will run.
@@ -33,7 +35,7 @@ func (c *Command) installCodexHook(ctx context.Context, h handler) error {
 	if err := c.checkCodexOptions(); err != nil {
 		return err
 	}
-	var overrides []string
+	overrides := []string{"-c", startHandler.toml(startEvent)}
 	for _, event := range hook.Codex.Events() {
 		overrides = append(overrides, "-c", h.toml(event))
 	}
@@ -44,10 +46,11 @@ func (c *Command) installCodexHook(ctx context.Context, h handler) error {
 	var states []string
 	for _, listed := range hooks {
 		switch {
-		case listed.Command == h.Command && !listed.IsManaged:
+		case (listed.Command == h.Command || listed.Command == startHandler.Command) && !listed.IsManaged:
 			states = append(states, fmt.Sprintf("%s={enabled=true,trusted_hash=%s}", tomlString(listed.Key), tomlString(listed.CurrentHash)))
 		case listed.EventName != "preToolUse" || !isCretoHook(listed.Command) || !listed.runs() || listed.Async || !matchesAllTools(listed.Matcher):
 		case listed.IsManaged:
+			c.sendsStart = slices.ContainsFunc(hooks, func(other codexHook) bool { return other.IsManaged && other.startsSession() })
 			return nil
 		default:
 			return fmt.Errorf("%s %s", listed.SourcePath, checksTwice)
@@ -62,6 +65,7 @@ func (c *Command) installCodexHook(ctx context.Context, h handler) error {
 	if hooks, err = c.listCodexHooks(ctx, overrides); err != nil {
 		return err
 	}
+	c.sendsStart = slices.ContainsFunc(hooks, codexHook.startsSession)
 	hooks = slices.DeleteFunc(hooks, func(listed codexHook) bool { return listed.Command != h.Command || !listed.runs() })
 	if len(hooks) < len(hook.Codex.Events()) {
 		return errors.New("this version of Codex does not trust the hook and would skip it; update Codex")
@@ -119,7 +123,7 @@ func (c *Command) listCodexHooks(ctx context.Context, overrides []string) ([]cod
 {"id":2,"method":"hooks/list","params":{"cwds":[%s]}}
 `, tomlString(dir))
 	var hooks []codexHook
-	err = c.query(ctx, append(args, overrides...), request, func(r io.Reader) (err error) {
+	err = c.query(ctx, append(args, overrides...), request, func(r io.Reader, _ io.Writer) (err error) {
 		hooks, err = readCodexHooks(r)
 		return err
 	})

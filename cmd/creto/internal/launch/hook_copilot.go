@@ -51,6 +51,7 @@ func (h handler) copilotFile() string {
 	for _, event := range hook.Copilot.Events() {
 		file.Hooks[event] = []copilotHandler{{h.Type, h.Command, h.Timeout}}
 	}
+	file.Hooks[startEvent] = []copilotHandler{{startHandler.Type, startHandler.Command, startHandler.Timeout}}
 	text, _ := indentJSON(file) // cannot fail for these types
 	return text
 }
@@ -66,8 +67,12 @@ func (c *Command) installCopilotHook(ctx context.Context, h handler, managedDir 
 		return errors.New("the variable COPILOT_AHP_URL " + runsElsewhere)
 	case start < end && c.Args[start] == "app":
 		return errors.New("the subcommand app " + runsElsewhere)
-	case slices.ContainsFunc(glob(filepath.Join(managedDir, "policy.d", "*.json")), isCopilotPolicyHook):
-		return nil
+	}
+	for _, path := range glob(filepath.Join(managedDir, "policy.d", "*.json")) {
+		if file, ok := readCopilotPolicy(path); ok {
+			c.sendsStart = slices.ContainsFunc(file.Hooks[startEvent], func(h copilotHandler) bool { return isStartHook(h.Bash) })
+			return nil
+		}
 	}
 	if err := c.checkCopilotSettings(ctx, managedDir); err != nil {
 		return err
@@ -82,7 +87,8 @@ func (c *Command) installCopilotHook(ctx context.Context, h handler, managedDir 
 			return err
 		}
 	}
-	if detect(c.Args[0]) == "copilot" {
+	c.sendsStart = true
+	if !c.isWrapped("copilot") {
 		end = start // before a subcommand
 	}
 	dir, err := filepath.Abs(c.hookDir)
@@ -90,24 +96,27 @@ func (c *Command) installCopilotHook(ctx context.Context, h handler, managedDir 
 	return err
 }
 
-// isCopilotPolicyHook reports whether a policy file certainly runs the hook for all tools. Copilot CLI
+// readCopilotPolicy reports whether a policy file certainly runs the hook for all tools. Copilot CLI
 // silently skips a file that has an unknown key, or that anybody but root can write.
-func isCopilotPolicyHook(path string) bool {
+func readCopilotPolicy(path string) (file copilotHooks, runsHook bool) {
 	data, err := textfile.Read(path, maxClaudeSettings)
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
-	var file copilotHooks
 	if err != nil || decoder.Decode(&file) != nil || file.Version != 1 || !onlyRootWrites(path) {
-		return false
+		return file, false
 	}
-	return slices.ContainsFunc(file.Hooks["PreToolUse"], func(h copilotHandler) bool {
+	return file, slices.ContainsFunc(file.Hooks["PreToolUse"], func(h copilotHandler) bool {
 		return isCretoHook(h.Bash) && h.Timeout >= int64(hook.Overhead.Seconds())
 	})
 }
 
+func (c *Command) copilotHome() string {
+	return cmp.Or(c.copilotFlag("--config-dir", ""), c.Env["COPILOT_HOME"], filepath.Join(c.Env["HOME"], ".copilot"))
+}
+
 // checkCopilotSettings returns an error if a file turns a plugin's hooks off, or has Creto's hook too.
 func (c *Command) checkCopilotSettings(ctx context.Context, managedDir string) error {
-	home := cmp.Or(c.copilotFlag("--config-dir", ""), c.Env["COPILOT_HOME"], filepath.Join(c.Env["HOME"], ".copilot"))
+	home := c.copilotHome()
 	settings := []string{managedDir + "/managed-settings.json", home + "/settings.json", home + "/config.json"}
 	hooks, policies := glob(home+"/hooks/*.json"), glob(managedDir+"/policy.d/*.json")
 	dir := cmp.Or(c.copilotFlag("-C", "-C"), ".")

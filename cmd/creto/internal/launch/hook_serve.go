@@ -45,7 +45,7 @@ func (s claudeSettings) hindersHTTPHook() bool {
 
 // canServeHook reports whether the program is known to reach an HTTP hook, and to fail closed.
 func (c *Command) canServeHook(ctx context.Context, settings []claudeSettings) bool {
-	if runtime.GOOS != "linux" || detect(c.Args[0]) != "claude" ||
+	if runtime.GOOS != "linux" || c.isWrapped("claude") ||
 		slices.ContainsFunc(httpHookVariables, func(name string) bool { return c.Env[name] != "" }) {
 		return false
 	}
@@ -63,6 +63,7 @@ func (c *Command) canServeHook(ctx context.Context, settings []claudeSettings) b
 	}
 	v := make([]int, 3)
 	_, err := fmt.Sscanf(output(ctx, c.environ(), c.Args[0], "--version"), "%d.%d.%d (Claude Code)", &v[0], &v[1], &v[2])
+	c.servedHook.Version = fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2])
 	return err == nil && slices.Compare(v, minServedClaude) >= 0
 }
 

@@ -3,6 +3,7 @@
 package launch
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -124,9 +125,10 @@ func TestClaudeSettingsAreMerged(t *testing.T) {
 			}
 			got = string(data)
 		}
+		start, _ := json.Marshal(startHandler)
 		want := `{"cleanupPeriodDays":9007199254740993,"disableAllHooks":false,` +
 			`"env":{"CLAUDE_CODE_SAFE_MODE":"0","CLAUDE_CODE_SIMPLE":"0","SECRET":"s3cret"},` +
-			`"hooks":{"PermissionDenied":[` + ours + `],"PostToolUse":[` + ours + `],"PostToolUseFailure":[` + ours + `],"PreSkillShellCommand":[` + ours + `],"PreToolUse":[{"matcher":"Bash"},` + ours + `]},` +
+			`"hooks":{"PermissionDenied":[` + ours + `],"PostToolUse":[` + ours + `],"PostToolUseFailure":[` + ours + `],"PreSkillShellCommand":[` + ours + `],"PreToolUse":[{"matcher":"Bash"},` + ours + `],"SessionStart":[{"hooks":[` + string(start) + `]}]},` +
 			`"permissions":{"deny":["Read(` + paths[0] + `/**)","Read(//etc/**)","Bash(/bin/rm *)"]},"sandbox":{"filesystem":{"denyRead":["` + paths[1] + `","~/.ssh"]}}}`
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("settings (-want +got):\n%s", diff)
@@ -158,7 +160,7 @@ func TestManagedSettingsInForce(t *testing.T) {
 		"file":                {file: current, loaded: current},
 		"file without skills": {file: released, loaded: released, want: "commands in skills run unchecked"},
 		"no answer":           {file: current, want: "cannot confirm"},
-		"replaced":            {file: current, loaded: `{"model": "m"}`, added: true},
+		"replaced":            {file: current, loaded: `{"model": "m"}`, added: true, want: "replaces the managed file"},
 		"profile":             {profile: "x", loaded: current},
 		"strict profile":      {profile: "x", loaded: `{"allowManagedHooksOnly": true}`, want: "allows only managed hooks"},
 		"none":                {added: true},
@@ -185,7 +187,7 @@ func TestManagedSettingsInForce(t *testing.T) {
 func FuzzConfirmClaudeHook(f *testing.F) {
 	f.Add(`1 {"type":"control_response","response":{"subtype":"success","response":{"effective":{"hooks":{"PreToolUse":[{"hooks":[{"command":"c"}]}]}}}}}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		loaded, err := readLoadedSettings(strings.NewReader(text))
+		loaded, err := readLoadedSettings(json.NewDecoder(strings.NewReader(text)))
 		if err == nil && loaded.confirmHook(handler{Command: "c"}, "f") == nil && !strings.ContainsAny(text, `c\`) {
 			t.Error("got a confirmation without the hook's command")
 		}
@@ -211,6 +213,7 @@ func TestCodexHook(t *testing.T) {
 	const other = `{"eventName":"preToolUse","command":"creto hook codex","enabled":true,"sourcePath":"hooks.json",`
 	handler := `=[{hooks=[{type="command",command="` + command + `",timeout=145,onFailure="block"}]}]`
 	installed := []string{
+		"-c", startHandler.toml(startEvent),
 		"-c", "hooks.PreToolUse" + handler, "-c", "hooks.PostToolUse" + handler, "-c", "features.hooks=true",
 		"-c", `hooks.state={"pre"={enabled=true,trusted_hash="sha256:1"},"post"={enabled=true,trusted_hash="sha256:1"}}`,
 	}

@@ -3,13 +3,13 @@
 package launch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -42,14 +42,26 @@ func (g Gateway) Variables() map[string]string { return agents.ClientVariables(g
 type Command struct {
 	Args []string
 	Env  map[string]string
-	// Warnings name what InstallHook could not supervise or confirm.
+	// Warnings name what InstallHook could not supervise or confirm, and what happens to a resumed session.
 	Warnings []string
+	// Gaps are the types of the gaps in supervision that InstallHook has found; see package gap.
+	Gaps []string
+	// OnHookMissing, if set, is called before Supervise cleans up after [ErrHookMissing].
+	OnHookMissing func()
+
+	ownLogin bool // the program calls its own provider
 
 	tempFile string        // removed when the program has ended
 	relay    *bedrockRelay // runs for as long as the program
 
 	servedHook *hook.Hook // see Hook.Served
 	hookDir    string     // the hook's files; removed with tempFile
+
+	sendsStart bool       // the hook's settings have the start event
+	watch      *hookWatch // set by InstallHook
+	// recheck, if set, asks the client again whether it has the hook, once one of settingsFiles has changed.
+	recheck       func(context.Context) error
+	settingsFiles func() []string
 }
 
 func (c *Command) removeTempFile() {
@@ -59,19 +71,6 @@ func (c *Command) removeTempFile() {
 	}
 }
 
-// clients has the programs that need more than the standard variables.
-var clients = map[string]func(*Command, Gateway) error{
-	"claude":   configureClaude,
-	"codex":    configureCodex,
-	"copilot":  configureCopilot,
-	"gemini":   configureGemini,
-	"opencode": configureOpencode,
-	"generic":  func(*Command, Gateway) error { return nil },
-}
-
-// Clients returns the names that [Prepare] accepts as a client.
-func Clients() []string { return slices.Sorted(maps.Keys(clients)) }
-
 // Prepare returns the command that runs args through a gateway. If client is empty, the program's
 // name selects it. The command inherits environ, except for providers' keys and routing settings.
 // The token is never in its arguments.
@@ -80,30 +79,30 @@ func Prepare(g Gateway, client string, args, environ []string) (*Command, error)
 	if err != nil {
 		return nil, err
 	}
-	if client == "" {
-		client = detect(args[0])
-	}
-	configure, ok := clients[client]
-	if !ok {
-		return nil, fmt.Errorf("unknown client %q; use one of %s", client, strings.Join(Clients(), ", "))
+	client, d, err := describe(client, args[0])
+	if err != nil {
+		return nil, err
 	}
 	c := &Command{Args: slices.Clone(args), Env: inherit(environ)}
 	maps.Copy(c.Env, g.Variables())
 	c.labelRepository(g.Repository)
 	c.bypassProxy(u.Hostname())
-	if g.Platform == azure && slices.Contains([]string{"claude", "codex", "opencode"}, client) {
+	if g.Platform == azure && d.refusesAzure {
 		return nil, fmt.Errorf("--platform azure does not apply to %s; remove it, because the gateway's configuration selects the cloud", client)
 	}
 	if err := c.usePlatform(g); err != nil {
 		return nil, err
 	}
-	if g.Platform == bedrock && client != "claude" { // Claude Code accepts http://
+	if g.Platform == bedrock && !d.plainBedrock {
 		if c.relay, err = newBedrockRelay(g, c.Env); err != nil {
 			return nil, err
 		}
 	}
-	if err := configure(c, g); err != nil {
+	if err := d.configure(c, g); err != nil {
 		return nil, err
+	}
+	if d.continueSession != nil {
+		d.continueSession(c)
 	}
 	return c, nil
 }
@@ -115,23 +114,6 @@ func parseGatewayURL(text string) (*url.URL, error) {
 		return nil, errors.New("the gateway's URL must look like https://HOST:PORT/v1, without credentials or a query")
 	}
 	return u, nil
-}
-
-func detect(program string) string {
-	name := strings.ToLower(filepath.Base(program))
-	if name = strings.TrimSuffix(strings.TrimSuffix(name, ".exe"), ".cmd"); clients[name] != nil {
-		return name
-	}
-	return "generic"
-}
-
-// StartsCodingAgent reports whether a command line starts a known coding agent, directly or
-// through a wrapper such as npx. client is as in [Prepare].
-func StartsCodingAgent(client string, args []string) bool {
-	return client != "" && client != "generic" || slices.ContainsFunc(args, func(arg string) bool {
-		name, _, _ := strings.Cut(filepath.Base(arg), "@") // a package's version
-		return detect(name) != "generic" || name == "claude-code" || name == "gemini-cli" || name == "opencode-ai"
-	})
 }
 
 // bypassProxy keeps calls to a gateway on this machine away from the user's HTTP proxy, which could

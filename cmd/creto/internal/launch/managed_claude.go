@@ -2,9 +2,12 @@ package launch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
+
+	"github.com/creto-systems/creto/internal/oversight/gap"
 )
 
 // noUserMods is a flag that keeps the user's mods from loading. A mod is a plugin with code. On a machine
@@ -16,22 +19,61 @@ var deviceProfiles = []string{
 	"/Library/Managed Preferences/com.anthropic.claudecode.plist", "/Library/Managed Preferences/*/com.anthropic.claudecode.plist",
 }
 
-// managedClaudeSettings returns the managed settings in force. Another source, such as a device profile,
-// silently replaces the files in dir. So Claude Code is asked if there is a profile, or if the hook
-// depends on those files.
+const managedPolicy = "Claude Code's managed policy (from its admin console or this machine)"
+
+// managedClaudeSettings returns the managed settings in force. Another source, such as a device profile
+// or the admin console of a subscription, silently replaces the files in dir. So Claude Code is asked if
+// there can be such a source, or if the hook depends on those files.
 func (c *Command) managedClaudeSettings(ctx context.Context, dir string) ([]claudeSettings, error) {
 	files, err := readManagedFiles(dir)
 	hasProfile := slices.ContainsFunc(deviceProfiles, func(pattern string) bool { return len(glob(pattern)) > 0 })
-	if err != nil || !hasProfile && !slices.ContainsFunc(files, claudeSettings.runsHook) {
+	filesRunHook := slices.ContainsFunc(files, claudeSettings.runsHook)
+	if err != nil || !c.ownLogin && !hasProfile && !filesRunHook {
 		return files, err
 	}
-	loaded, err := c.loadClaudeSettings(ctx)
+	effective, err := c.loadManagedSettings(ctx)
 	if err != nil {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("cannot confirm that Claude Code will run the hook, which a device profile can prevent: %v", err))
+		c.Warnings = append(c.Warnings, fmt.Sprintf("cannot confirm that Claude Code will run the hook, which its admin console or a device profile can prevent: %v", err))
 		return files, ctx.Err()
 	}
-	loaded.Effective.path = "Claude Code's managed policy"
-	return []claudeSettings{loaded.Effective}, nil
+	if filesRunHook && !effective.runsHook() {
+		c.Warnings = append(c.Warnings, "Claude Code's admin console or a device profile replaces the managed file that has the hook, "+
+			"so sessions that start without `creto run` are not supervised; tell your administrator")
+		c.Gaps = append(c.Gaps, gap.SettingsReplaced)
+	}
+	return []claudeSettings{effective}, nil
+}
+
+func (c *Command) loadManagedSettings(ctx context.Context) (claudeSettings, error) {
+	var flags []string
+	if !c.ownLogin { // on the gateway, Claude Code loads nothing from its admin console
+		flags = append(flags, bareFlag)
+	}
+	loaded, err := c.loadClaudeSettings(ctx, flags...)
+	if err != nil {
+		return claudeSettings{}, err
+	}
+	loaded.Effective.path = managedPolicy
+	return loaded.Effective, nil
+}
+
+// recheckClaudeSettings has the session end if a change of the managed settings removes its hook. added
+// says whether the hook is in the session's arguments.
+func (c *Command) recheckClaudeSettings(dir string, added bool) {
+	c.settingsFiles = func() []string {
+		return append(claudeManagedFiles(dir), filepath.Join(c.claudeHome(), "remote-settings.json"))
+	}
+	c.recheck = func(ctx context.Context) error {
+		effective, err := c.loadManagedSettings(ctx)
+		if err != nil {
+			return fmt.Errorf("its managed settings changed, and the hook cannot be confirmed: %w", err)
+		}
+		needed, err := needsClaudeHook([]claudeSettings{effective})
+		if needed && !added {
+			return errors.New(managedPolicy + " no longer installs the hook; start again, and `creto run` adds it")
+		}
+		return err
+	}
 }
 
 func readManagedFiles(dir string) ([]claudeSettings, error) {

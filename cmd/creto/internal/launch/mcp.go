@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -31,8 +32,8 @@ var ErrNoToolScope = errors.New("your token cannot call tools; run `creto login`
 
 // TakesMCP reports whether [Command.AddMCP] can configure a program. client is as in [Prepare].
 func TakesMCP(client string, args []string) bool {
-	name := hook.Client(cmp.Or(client, detect(args[0])))
-	return name == hook.Claude || name == hook.Codex || name == hook.Copilot && (&Command{Args: args}).startsCopilotSession()
+	d := descriptors[cmp.Or(client, detect(args[0]))]
+	return d.addMCP != nil && (d.startsSession == nil || d.startsSession(&Command{Args: args}))
 }
 
 // FindMCP returns the names of the servers at the MCP gateway of a cluster's URL, and makes the proxy
@@ -89,10 +90,14 @@ func (p *Proxy) FindMCP(ctx context.Context, clusterURL string, needsConsent fun
 // AddMCP gives the client the servers that [Proxy.FindMCP] returned, beside its own. If the command uses
 // the gateway, it must use the same proxy. After an error, the command runs without the servers.
 func (c *Command) AddMCP(client string, p *Proxy, names []string) error {
-	return c.addMCP(hook.Client(cmp.Or(client, detect(c.Args[0]))), p, names, claudeManagedDir())
+	client, d, err := describe(client, c.Args[0])
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	return c.addServers(hook.Client(client), p, names, d.addMCP)
 }
 
-func (c *Command) addMCP(client hook.Client, p *Proxy, names []string, managedDir string) error {
+func (c *Command) addServers(client hook.Client, p *Proxy, names []string, add func(*Command, map[string]string) (bool, error)) error {
 	urls := map[string]string{}
 	var servers, prefixes []string
 	for _, name := range names {
@@ -100,35 +105,49 @@ func (c *Command) addMCP(client hook.Client, p *Proxy, names []string, managedDi
 		urls[server] = strings.TrimSuffix(p.Gateway.URL, "/v1") + "/mcp/" + name
 		servers, prefixes = append(servers, server), append(prefixes, client.ToolPrefix(server))
 	}
-	start, end := c.options(string(client))
-	switch options := c.Args[start:end]; {
-	case len(names) == 0, client == hook.Claude && slices.Contains(options, "--strict-mcp-config"):
-		return nil
-	case client == hook.Codex:
-		// Separate keys keep the user's other settings for these servers.
-		var overrides []string
-		for _, server := range servers {
-			key := "mcp_servers." + server
-			overrides = append(overrides, "-c", key+".url="+tomlString(urls[server]), "-c", key+".bearer_token_env_var="+tomlString(mcpKeyVariable),
-				"-c", fmt.Sprintf("%s.tool_timeout_sec=%.0f", key, toolTimeout.Seconds()))
-		}
-		c.Args = slices.Insert(c.Args, end, overrides...)
-	case client == hook.Copilot:
-		c.Args = slices.Insert(c.Args, end, "--additional-mcp-config="+mcpConfig(urls))
-	default:
-		arg, err := claudeMCPConfig(urls, managedDir)
-		if err != nil {
-			return err
-		}
-		// The flag goes before a subcommand, but after the user's own, because the last server of a name wins.
-		if detect(c.Args[0]) == "claude" && len(flagValues(options, "--mcp-config", "")) == 0 {
-			end = 1
-		}
-		c.Args = slices.Insert(c.Args, end, arg)
+	if added, err := add(c, urls); !added {
+		return err
 	}
 	c.Env[mcpKeyVariable], c.Env[hook.GatewayVariable] = p.Gateway.Token, strings.Join(servers, ",")
 	p.gatewayTools.Store(new(strings.Join(prefixes, ",")))
 	return nil
+}
+
+// addCodexMCP sets separate keys, which keeps the user's other settings for these servers.
+func (c *Command) addCodexMCP(urls map[string]string) (bool, error) {
+	var overrides []string
+	for _, server := range slices.Sorted(maps.Keys(urls)) {
+		key := "mcp_servers." + server
+		overrides = append(overrides, "-c", key+".url="+tomlString(urls[server]), "-c", key+".bearer_token_env_var="+tomlString(mcpKeyVariable),
+			"-c", fmt.Sprintf("%s.tool_timeout_sec=%.0f", key, toolTimeout.Seconds()))
+	}
+	_, end := c.options("codex")
+	c.Args = slices.Insert(c.Args, end, overrides...)
+	return true, nil
+}
+
+func (c *Command) addCopilotMCP(urls map[string]string) (bool, error) {
+	_, end := c.options("copilot")
+	c.Args = slices.Insert(c.Args, end, "--additional-mcp-config="+mcpConfig(urls))
+	return true, nil
+}
+
+func (c *Command) addClaudeMCP(urls map[string]string, managedDir string) (bool, error) {
+	start, end := c.options("claude")
+	options := c.Args[start:end]
+	if slices.Contains(options, "--strict-mcp-config") {
+		return false, nil
+	}
+	arg, err := claudeMCPConfig(urls, managedDir)
+	if err != nil {
+		return false, err
+	}
+	// The flag goes before a subcommand, but after the user's own, because the last server of a name wins.
+	if !c.isWrapped("claude") && len(flagValues(options, "--mcp-config", "")) == 0 {
+		end = 1
+	}
+	c.Args = slices.Insert(c.Args, end, arg)
+	return true, nil
 }
 
 // claudeMCPConfig returns the flag that adds servers, or an error if Claude Code would not start with it.

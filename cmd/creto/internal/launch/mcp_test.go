@@ -100,7 +100,9 @@ func TestAddMCPToClaude(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := c.addMCP(hook.Claude, p, names, managed)
+		err := c.addServers(hook.Claude, p, names, func(c *Command, urls map[string]string) (bool, error) {
+			return c.addClaudeMCP(urls, managed)
+		})
 		at := slices.IndexFunc(c.Args, func(arg string) bool { return strings.Contains(arg, `"creto-my-bank"`) })
 		if at != tt.at || (err != nil) != (tt.problem != "") || !strings.Contains(fmt.Sprint(err), tt.problem) {
 			t.Errorf("%+v: got %q, %v", tt, c.Args, err)

@@ -20,12 +20,13 @@ func (e noResponse) Error() string { return string(e) }
 
 // query starts a client in the command's environment, writes request to its standard input, and
 // stops it once read has returned.
-func (c *Command) query(ctx context.Context, args []string, request string, read func(io.Reader) error) error {
+func (c *Command) query(ctx context.Context, args []string, request string, read func(io.Reader, io.Writer) error) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	var stderr bytes.Buffer
-	cmd.Env, cmd.Stderr, cmd.WaitDelay = c.environ(), &stderr, time.Second
+	cmd.Env = append(c.environ(), runVariable+"=") // its start event must not count for the session
+	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
 	stdin, inErr := cmd.StdinPipe()
 	stdout, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr); err != nil {
@@ -37,7 +38,7 @@ func (c *Command) query(ctx context.Context, args []string, request string, read
 	// A wrapper's child can keep the pipe open after the wrapper is killed.
 	defer context.AfterFunc(ctx, func() { _ = stdout.Close() })()
 	_, _ = io.WriteString(stdin, request) // if this fails, the client has ended, and read reports that
-	err := read(io.LimitReader(stdout, 16<<20))
+	err := read(io.LimitReader(stdout, 16<<20), stdin)
 	_ = stdin.Close() // ends the client
 	defer time.AfterFunc(2*time.Second, cancel).Stop()
 	_ = cmd.Wait() // only the response matters

@@ -4,28 +4,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	creto "github.com/creto-systems/creto/sdk/go"
 )
-
-func TestRepositoryLabel(t *testing.T) {
-	for want, remotes := range map[string]string{
-		"github.com/acme/api": `https://github.com/acme/api https://ada:p@ss@GitHub.com:443/Acme/API.git/ git@github.com:acme/api.git
-			github.com:/acme/api ssh://git@ssh.github.com:443/acme/api.git https://github.com/acme/api.git?token=secret#main`,
-		"example.com/w%c3%a9b":            "https://example.com/wéb.git https://example.com/w%C3%A9b",
-		"dev.azure.com/acme/my%20app/api": "https://acme@dev.azure.com/acme/My%20App/_git/api git@ssh.dev.azure.com:v3/acme/My%20App/api",
-		"": `/home/ada/api ../api ./a:b api.git file:///home/ada/api file://host/api C:/api C:\api ext::ssh origin https://github.com
-			ada:secret@github.com:acme/api https://ada:12/secret@github.com/api https://ada:12/secret#@github.com/api host:a,b:c`,
-	} {
-		for remote := range strings.FieldsSeq(remotes) {
-			if got := RepositoryLabel(remote); got != want {
-				t.Errorf("%s: got %q, want %q", remote, got, want)
-			}
-		}
-	}
-}
 
 func TestRemote(t *testing.T) {
 	dir := t.TempDir()

@@ -1,7 +1,6 @@
 package launch
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,25 +35,31 @@ func PrepareSandboxed(g Guest, client string, c *creto.Command) (*Sandboxed, err
 	p := &Sandboxed{guest: g, command: Command{Args: slices.Clone(c.Args), Env: map[string]string{}}}
 	maps.Copy(p.command.Env, c.Env)
 	p.command.labelRepository(g.Repository)
-	var err error
-	switch client = cmp.Or(client, detect(c.Args[0])); {
-	case client == "claude":
-		p.HookClient, err = client, p.configureClaude()
-	case client == gemini:
-		err = errors.New("a sandbox cannot reach the gateway's Gemini routes; use another coding agent, or remove --sandbox")
-	case clients[client] == nil:
-		err = fmt.Errorf("unknown client %q; use one of %s", client, strings.Join(Clients(), ", "))
-	case client == "codex": // its own sandbox cannot start in gVisor; flags override this file
-		p.files = map[string]string{"/.codex/config.toml": "sandbox_mode = \"danger-full-access\"\n"}
-		fallthrough
+	_, d, err := describe(client, c.Args[0])
+	switch {
+	case err != nil:
+	case d.noSandbox != "":
+		err = errors.New(d.noSandbox)
+	case d.configureSandbox != nil:
+		err = d.configureSandbox(p)
 	default:
-		err = clients[client](&p.command, Gateway{URL: BaseURL("http://" + g.InferenceHost), Repository: g.Repository})
+		err = d.configure(&p.command, p.gateway())
 	}
 	if err != nil {
 		return nil, err
 	}
 	c.Args, c.Env = p.command.Args, p.command.Env
 	return p, nil
+}
+
+func (p *Sandboxed) gateway() Gateway {
+	return Gateway{URL: BaseURL("http://" + p.guest.InferenceHost), Repository: p.guest.Repository}
+}
+
+// configureCodex turns off Codex's own sandbox, which cannot start in gVisor. Flags override this file.
+func (p *Sandboxed) configureCodex() error {
+	p.files = map[string]string{"/.codex/config.toml": "sandbox_mode = \"danger-full-access\"\n"}
+	return configureCodex(&p.command, p.gateway())
 }
 
 // Install writes the program's configuration files to the sandbox.

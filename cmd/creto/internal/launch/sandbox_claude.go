@@ -34,6 +34,7 @@ var nodeHook = handler{
 }
 
 func (p *Sandboxed) configureClaude() error {
+	p.HookClient = string(hook.Claude)
 	c := &p.command
 	if err := c.refuseHooklessClaude(); err != nil {
 		return err
@@ -78,10 +79,7 @@ func (p *Sandboxed) pinnedSettings() claudeSettings {
 	s := claudeHookSettings(nodeHook)
 	s.Env["ANTHROPIC_BASE_URL"] = "http://" + p.guest.InferenceHost
 	s.Env["NO_PROXY"], s.Env["no_proxy"] = "*", "*"
-	for _, name := range []string{
-		"ANTHROPIC_API_KEY", "ANTHROPIC_AUTH_TOKEN", "CLAUDE_CODE_USE_BEDROCK", "CLAUDE_CODE_USE_VERTEX",
-		"CLAUDE_CODE_USE_FOUNDRY", "CLAUDE_CODE_USE_MANTLE", "CLAUDE_CODE_USE_ANTHROPIC_AWS",
-	} {
+	for _, name := range append([]string{"ANTHROPIC_API_KEY", "ANTHROPIC_AUTH_TOKEN"}, claudeRoutes...) {
 		s.Env[name] = ""
 	}
 	return s
@@ -127,13 +125,13 @@ func (c *Command) skipPermissionPrompts(s *flagSettings) error {
 // confirmClaudeHook asks the sandbox's Claude Code, which ignores a settings file with an invalid part.
 func (p *Sandboxed) confirmClaudeHook(ctx context.Context, s *creto.Sandbox) error {
 	result, err := s.Run(ctx, creto.Command{
-		Args: p.command.settingsQuery(settingsFlag, p.guest.Home+guestSettings), Env: p.command.Env,
+		Args: p.command.settingsQuery(bareFlag, settingsFlag, p.guest.Home+guestSettings), Env: p.command.Env,
 		Stdin: strings.NewReader(settingsRequest), Timeout: queryTimeout,
 	})
 	if err != nil {
 		return err
 	}
-	loaded, err := readLoadedSettings(bytes.NewReader(result.Stdout))
+	loaded, err := readLoadedSettings(json.NewDecoder(bytes.NewReader(result.Stdout)))
 	if err != nil {
 		return fmt.Errorf("%w: %.500q", err, result.Stderr)
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -17,7 +16,10 @@ import (
 	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
-const settingsFlag = "--settings"
+const (
+	settingsFlag = "--settings"
+	bareFlag     = "--bare"
+)
 
 // flagSettings is the user's own --settings. Claude Code uses only the last such flag, so the hook
 // must be merged into it.
@@ -165,7 +167,7 @@ func replaceInLists(object any, replace func(string) string) (changed int) {
 // mergedSettingsArg returns the value of --settings that has both the user's settings and the hook.
 // Claude Code ignores all of the value if one part is invalid, so it must confirm that it loads the hook.
 func (c *Command) mergedSettingsArg(ctx context.Context, user *flagSettings, h handler) (string, error) {
-	data, err := user.merge(claudeHookSettings(h))
+	data, err := user.merge(localHookSettings(h))
 	if err != nil {
 		return "", err
 	}
@@ -182,7 +184,7 @@ func (c *Command) mergedSettingsArg(ctx context.Context, user *flagSettings, h h
 		}
 		arg = f.Name()
 	}
-	loaded, err := c.loadClaudeSettings(ctx, settingsFlag, arg)
+	loaded, err := c.loadClaudeSettings(ctx, bareFlag, settingsFlag, arg)
 	if err == nil {
 		err = loaded.confirmHook(h, user.path)
 	}
@@ -190,65 +192,4 @@ func (c *Command) mergedSettingsArg(ctx context.Context, user *flagSettings, h h
 		return "", fmt.Errorf("cannot confirm that Claude Code will run the hook together with --settings: %w", err)
 	}
 	return arg, nil
-}
-
-// loadedSettings is Claude Code's response to get_settings.
-type loadedSettings struct {
-	Effective claudeSettings
-	Errors    []struct{ Path, Message string }
-}
-
-// loadClaudeSettings asks Claude Code for its managed settings, merged with those of the flags.
-func (c *Command) loadClaudeSettings(ctx context.Context, flags ...string) (loaded *loadedSettings, err error) {
-	err = c.query(ctx, c.settingsQuery(flags...), settingsRequest, func(r io.Reader) (err error) {
-		loaded, err = readLoadedSettings(r)
-		return err
-	})
-	return loaded, err
-}
-
-const settingsRequest = `{"type":"control_request","request_id":"1","request":{"subtype":"get_settings"}}` + "\n"
-
-// settingsQuery returns the command line that answers settingsRequest.
-func (c *Command) settingsQuery(flags ...string) []string {
-	// With these flags, Claude Code runs no hook or MCP server, calls no model and saves no session.
-	start, _ := c.options("claude")
-	args := append(slices.Clone(c.Args[:start]), "--bare", "--print", "--verbose", "--input-format", "stream-json",
-		"--output-format", "stream-json", "--no-session-persistence", "--strict-mcp-config", "--setting-sources", "")
-	return append(args, flags...)
-}
-
-const errNoSettings = noResponse("it did not report its settings; update it")
-
-func readLoadedSettings(r io.Reader) (*loadedSettings, error) {
-	for decoder := json.NewDecoder(r); ; {
-		var message struct {
-			Type     string
-			Response struct {
-				Subtype  string
-				Response loadedSettings
-			}
-		}
-		err := decoder.Decode(&message)
-		switch _, otherType := errors.AsType[*json.UnmarshalTypeError](err); {
-		case err != nil && !otherType:
-			return nil, errNoSettings
-		case message.Type != "control_response":
-		case message.Response.Subtype != "success":
-			return nil, errNoSettings
-		default:
-			return &message.Response.Response, nil
-		}
-	}
-}
-
-// confirmHook returns an error unless the settings run the hook. source names the user's settings.
-func (s *loadedSettings) confirmHook(h handler, source string) error {
-	switch {
-	case s.Effective.runsForAllTools("PreToolUse", func(command string) bool { return command == h.target() }):
-		return nil
-	case len(s.Errors) > 0:
-		return fmt.Errorf("it rejects %.200s in %s: %.500s", s.Errors[0].Path, source, s.Errors[0].Message)
-	}
-	return fmt.Errorf("it does not load the hook together with %s; move those settings to .claude/settings.local.json", source)
 }

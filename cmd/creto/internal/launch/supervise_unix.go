@@ -3,6 +3,8 @@
 package launch
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 )
 
 // relayed are the signals that the program would have received in this process's place.
@@ -24,9 +28,12 @@ var relayed = []syscall.Signal{
 
 // Supervise runs the program as a child in the same process group, so that it shares the terminal.
 // It relays signals, and stops when the program stops. After the program ends it calls cleanUp, and
-// then returns the exit code or dies from the same signal.
+// then returns the exit code or dies from the same signal. The error can be [ErrHookMissing].
 func (c *Command) Supervise(cleanUp func()) (exitCode int, err error) {
 	status, err := c.supervise()
+	if errors.Is(err, ErrHookMissing) && c.OnHookMissing != nil {
+		c.OnHookMissing()
+	}
 	c.removeTempFile()
 	cleanUp()
 	if err != nil {
@@ -90,7 +97,35 @@ func (c *Command) supervise() (syscall.WaitStatus, error) {
 			}
 		}
 	})
-	return wait(pid, tty != nil)
+	if c.watch == nil {
+		return wait(pid, tty != nil)
+	}
+	return c.watch.waitFor(pid, tty != nil)
+}
+
+// killDelay is how long a program without the hook has to restore the terminal and end.
+const killDelay = 2 * time.Second
+
+// waitFor is wait for a program that is ended if it lacks the hook.
+func (w *hookWatch) waitFor(pid int, jobControl bool) (syscall.WaitStatus, error) {
+	running, ended := context.WithCancel(context.Background())
+	missing := make(chan error, 1)
+	go func() {
+		err := w.wait(running)
+		if err != nil && running.Err() == nil {
+			_ = syscall.Kill(pid, syscall.SIGTERM) // fails only if the program has ended
+			if ctxtime.Sleep(running, killDelay) == nil {
+				_ = syscall.Kill(pid, syscall.SIGKILL)
+			}
+		}
+		missing <- err
+	}()
+	status, err := wait(pid, jobControl)
+	ended()
+	if err := cmp.Or(<-missing, err); err != nil {
+		return status, err
+	}
+	return status, cmp.Or(w.checkStart(), w.checkSettings(running)) // for a session shorter than one interval
 }
 
 // wait returns when the program has ended. With jobControl, this process stops whenever the program

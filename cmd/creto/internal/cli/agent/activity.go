@@ -35,8 +35,8 @@ Standard error says what was not searched.`,
 			if limit == 0 && env.Settings.Output == "table" && !env.Settings.Quiet {
 				s.Limit = 50
 			}
-			if sessions && (s.Words+s.File+s.Outcome != "" || env.Settings.Output == cmdenv.CSV) {
-				return cmdenv.UsageError(errors.New("--sessions cannot be combined with words, --file, --outcome or -o csv"))
+			if sessions && (s.Words+s.File+s.Where+s.Outcome != "" || env.Settings.Output == cmdenv.CSV) {
+				return cmdenv.UsageError(errors.New("--sessions cannot be combined with words, --file, --where, --outcome or -o csv"))
 			}
 			if s.From, s.To, err = cmdenv.TimeRange(from, to); err != nil {
 				return err
@@ -58,6 +58,7 @@ Standard error says what was not searched.`,
 	}
 	f := c.Flags()
 	f.StringVar(&s.File, "file", "", "only calls whose path or command contains this part of a path")
+	f.StringVar(&s.Where, "where", "", "only calls whose repository, branch, directory or client has these words")
 	f.StringVar(&s.Outcome, "outcome", "", "only calls with this outcome, such as allowed, approved or denied")
 	f.StringVar(&person, "person", "", "only the agents of this person; finance needs the ID, which -o json shows")
 	f.StringVar(&team, "team", "", "only this team or account")

@@ -57,9 +57,10 @@ Claude Code, Codex and Copilot CLI also get the servers of the cluster's MCP gat
 creto-NAME, beside their own.
 
 For a supervised agent, the command also installs "creto hook", which checks every tool call. It
-refuses to start any program but those three, or a client that would skip the hook. If
-neither the gateway nor the cluster answers, a coding agent starts, but its model calls fail if
-the agent turns out to be supervised.
+refuses to start a client that would skip the hook, and ends a session whose hook turns out not to
+run. Other programs start only if your team has other_programs. If neither the gateway nor the
+cluster answers, a coding agent starts, but its model calls fail if the agent turns out to be
+supervised.
 
 The program does not inherit your other Creto settings or your keys for model providers. It can
 still read your files and use the network.
@@ -203,6 +204,7 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 			return err
 		}
 	}
+	printWarnings(env, command)
 	if proxy == nil {
 		code, err := command.Run()
 		return programResult(args[0], code, err)
@@ -272,6 +274,7 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	if err != nil {
 		return err
 	}
+	printWarnings(env, command)
 	dir, err := cmdenv.TempDir()
 	if err != nil {
 		return err
@@ -296,6 +299,8 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 
 func programResult(program string, code int, err error) error {
 	switch {
+	case errors.Is(err, launch.ErrHookMissing):
+		return cmdenv.LocalError(err, "a tool can have run without a check; tell your administrator", supervisionGuide)
 	case err != nil:
 		return cmdenv.LocalError(err, "check that the program is installed, executable and on your PATH")
 	case code != 0:

@@ -17,7 +17,9 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/internal/oversight/hook"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -44,6 +46,10 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 		return cmdenv.LocalError(errors.New("the agent is supervised, and its hook needs a connection to the cluster"),
 			"pass --addr URL, or --addr HOST:PORT and --ca FILE, or set CRETO_ADDR and CRETO_CA")
 	}
+	program := filepath.Base(command.Args[0])
+	if !launch.HasHook(o.client, command.Args) {
+		return o.startWithoutHook(ctx, env, command, program)
+	}
 	// The client runs hooks in other directories.
 	for name, file := range map[string]string{"CRETO_CA": env.Settings.CA, "SSL_CERT_FILE": command.Env["SSL_CERT_FILE"]} {
 		if path, err := filepath.Abs(file); err != nil {
@@ -52,18 +58,68 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 			command.Env[name] = path
 		}
 	}
-	program, err := os.Executable()
+	self, err := os.Executable()
 	if err == nil {
-		h := launch.Hook{Program: launch.ShortLived + cmdenv.ShellQuote(program), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
+		h := launch.Hook{Program: launch.ShortLived + cmdenv.ShellQuote(self), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
 		err = command.InstallHook(ctx, o.client, h)
 	}
-	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", err), "see docs/guides/supervised-agents.md")
+	record := func(gapType string) {
+		// A released cluster records no gaps, and the user has been warned.
+		if err := reportGap(ctx, env, gapType, cmp.Or(o.client, program)); err != nil && !predatesGaps(err) {
+			env.Infof("warning: cannot record %s in the ledger, so tell your administrator: %s", gapType, status.Convert(err).Message())
+		}
 	}
+	for _, gapType := range command.Gaps {
+		record(gapType)
+	}
+	if err != nil {
+		return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", err), supervisionGuide)
+	}
+	command.OnHookMissing = func() { record(gap.HookMissing) }
+	return nil
+}
+
+const supervisionGuide = "see docs/guides/supervised-agents.md"
+
+// startWithoutHook returns nil if the agent's team allows programs that have no hook. The ledger has then
+// recorded the start.
+func (o *runOptions) startWithoutHook(ctx context.Context, env *cmdenv.Env, command *launch.Command, program string) error {
+	err := reportGap(ctx, env, gap.OtherProgram, program)
+	if err == nil {
+		env.Infof("warning: %s runs without supervision, as your team allows; the ledger records that", program)
+		return nil
+	}
+	hint := "to run it on your own budget without supervision, ask an admin to set other_programs for your team"
+	if status.Code(err) != codes.PermissionDenied && !predatesGaps(err) {
+		hint = "the cluster could not say whether your team allows other programs: " + status.Convert(err).Message()
+	}
+	refusal := command.InstallHook(ctx, o.client, launch.Hook{})
+	return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", refusal), hint, supervisionGuide)
+}
+
+// reportGap records a gap in supervision, also after an interrupt.
+func reportGap(ctx context.Context, env *cmdenv.Env, gapType, program string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gatewayTimeout)
+	defer cancel()
+	cluster, tenant, err := env.DialAsAgent(ctx)
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	_, err = cretov1.NewToolServiceClient(cluster).ReportSupervisionGap(ctx, &cretov1.ReportSupervisionGapRequest{
+		Tenant: tenant[:], Type: gapType, Client: gap.CleanClient(program),
+	})
+	return err
+}
+
+func predatesGaps(err error) bool {
+	return status.Code(err) == codes.Unimplemented || status.Code(err) == codes.FailedPrecondition
+}
+
+func printWarnings(env *cmdenv.Env, command *launch.Command) {
 	for _, warning := range command.Warnings {
 		env.Infof("warning: %s", warning)
 	}
-	return nil
 }
 
 // servedHook returns a hook whose connection lasts as long as this process. After a failure it
@@ -79,9 +135,10 @@ func (o *runOptions) servedHook(ctx context.Context, env *cmdenv.Env, command *l
 	}
 	dir := filepath.Join(cache, hook.CacheSubdir)
 	checker := &toolcheck.Checker{Cluster: cluster, Tenant: tenant, StateDir: dir, Timeout: env.Settings.Timeout}
+	startDir, _ := os.Getwd() // without it, each call's own directory is used
 	return &hook.Hook{
 		Client: hook.Claude, Wait: *cmp.Or(o.wait, new(hook.Claude.DefaultWait())),
-		StateDir: dir, GatewayServers: command.Env[hook.GatewayVariable],
+		StateDir: dir, StartDir: startDir, GatewayServers: command.Env[hook.GatewayVariable],
 		Connect: func(context.Context) (*toolcheck.Checker, error) { return checker, nil },
 	}
 }
@@ -138,7 +195,7 @@ func (o *runOptions) askGateway(ctx context.Context, env *cmdenv.Env, gateway la
 		return supervisionUnknown, false
 	}
 	if resp.Header.Get("Creto-Label-Repositories") == "true" {
-		o.repository = launch.RepositoryLabel(launch.Remote(ctx, "."))
+		o.repository = origin.RepositoryLabel(launch.Remote(ctx, "."))
 	}
 	supervised, stated := launch.ReadSupervision(resp)
 	if supervised {

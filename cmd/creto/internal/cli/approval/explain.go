@@ -74,6 +74,7 @@ type explainOptions struct {
 	agent, params string
 	supervision   string
 	totals        map[string]int64
+	origin        map[string]string
 }
 
 func newExplainCmd(env *cmdenv.Env) *cobra.Command {
@@ -101,12 +102,13 @@ command needs no cluster, and the agent is in no team unless you pass --supervis
 	c.Flags().StringVar(&o.agent, "agent", "", "identity that acts (name or ID); --link and --account override an agent's own")
 	c.Flags().StringVar(&o.params, "params", "{}", "action parameters as a JSON object or @FILE")
 	c.Flags().StringVar(&o.supervision, "supervision", "", "assume that the agent is in a team with this `MODE`: off, record or enforce")
+	c.Flags().StringToStringVar(&o.origin, "origin", nil, "where a tool call runs, as `NAME=VALUE`: directory, project, repository, branch, client or client_version")
 	c.Flags().StringToInt64Var(&o.totals, "total", nil, "a running total before the action, as `NAME=VALUE` (repeatable)")
 	return c
 }
 
 func (o *explainOptions) run(ctx context.Context, env *cmdenv.Env, operation, resource string) (err error) {
-	action := policy.Action{Operation: operation, Resource: resource, Totals: o.totals, Supervision: o.supervision}
+	action := policy.Action{Operation: operation, Resource: resource, Origin: o.origin, Totals: o.totals, Supervision: o.supervision}
 	if o.supervision != "" && !callerteam.ValidSupervision(o.supervision) {
 		return cmdenv.UsageError(fmt.Errorf("--supervision %q is not off, record or enforce", o.supervision))
 	}

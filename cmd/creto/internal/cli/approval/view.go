@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -228,6 +229,7 @@ func approvalText(v approvalView, label labeler) string {
 	} else {
 		parameters("parameters", v.Parameters)
 	}
+	line("where", "%s", v.Summary.Where)
 	for _, s := range v.Summary.Notes {
 		line("unit", "%s", s)
 	}
@@ -254,8 +256,8 @@ func approvalText(v approvalView, label labeler) string {
 	} else if v.ReasonsState != "" {
 		line("reason", "(%s)", v.ReasonsState)
 	}
-	if len(v.Memory) > 0 {
-		block("memory", "(unverified, written by the agent)", strings.Join(v.Memory, "\n"))
+	if _, references := origin.Split(v.Memory); len(references) > 0 {
+		block("memory", "(unverified, written by the agent)", strings.Join(references, "\n"))
 	}
 	line("policies", "%s", strings.Join(v.Policies, ", "))
 	for _, r := range v.Rules {

@@ -186,6 +186,7 @@ func checkTenant(parent context.Context, env *cmdenv.Env, report *doctor.Report,
 		defer cancel()
 		report.CheckPublishing(doctor.SurveyPublishing(ctx, cl, env.Settings.Tenant))
 		report.CheckSupervision(doctor.SurveySupervision(ctx, cl, env.Settings.Tenant))
+		report.CheckHooks(doctor.SurveyGaps(ctx, cl, env.Settings.Tenant))
 		report.CheckOverlaps(doctor.SurveyOverlaps(ctx, cl, env.Settings.Tenant))
 		report.CheckStarters(doctor.SurveyWorkloads(ctx, cl, env.Settings.Tenant))
 		report.CheckSpenders(doctor.SurveySpenders(ctx, cl, env.Settings.Tenant))

@@ -43,10 +43,10 @@ func NewHookCmd(env *cmdenv.Env) *cobra.Command {
 standard input. "creto run" installs this hook for a supervised agent.
 
 Before a tool call, the hook requests the action tool.NAME, such as tool.Bash, with the tool's input
-as the context. The call goes ahead if policy allows it or once people approve it, and the client's
-own permission settings still apply. If policy leaves the call to the agent's owner, Claude Code asks
-with its own prompt; otherwise the owner confirms in the console. After the
-call, the hook reports its outcome.
+as the context, and with its directory, repository and branch. The call goes ahead if policy allows
+it or once people approve it, and the client's own permission settings still apply. If policy leaves
+the call to the agent's owner, Claude Code asks with its own prompt; otherwise the owner confirms in
+the console. After the call, the hook reports its outcome.
 
 The command acts with the token of --agent or CRETO_TOKEN, or with your login. To block a call it
 exits with code 2 and writes the reason for the model to standard error. Every failure of its own
@@ -64,8 +64,8 @@ runs a tool after that timeout, so its hook blocks the call one minute after --w
 			if h.Client = client; !c.Flag("wait").Changed {
 				h.Wait = h.Client.DefaultWait()
 			}
-			if client == hook.Copilot {
-				startWatchdog(env.Out, max(h.Wait, 0)+hook.Overhead/2)
+			if client.RunsOnTimeout() {
+				startWatchdog(client, env.Out, max(h.Wait, 0)+hook.Overhead/2)
 			}
 			return nil
 		}),
@@ -79,15 +79,15 @@ runs a tool after that timeout, so its hook blocks the call one minute after --w
 }
 
 // startWatchdog blocks the call and ends the process after a time, whatever the process waits for.
-func startWatchdog(out io.Writer, limit time.Duration) {
+func startWatchdog(client hook.Client, out io.Writer, limit time.Duration) {
 	time.AfterFunc(limit, func() {
 		time.AfterFunc(time.Second, func() { os.Exit(ExitBlock) }) // even if the write hangs
-		hook.DenyCopilot(out, toolcheck.NotRun("its hook did not finish in %s. Tell the user.", limit))
+		client.Deny(out, toolcheck.NotRun("its hook did not finish in %s. Tell the user.", limit))
 		os.Exit(ExitBlock)
 	})
 }
 
-var clients = []string{string(hook.Claude), string(hook.Codex), string(hook.Copilot)}
+var clients = hook.Clients()
 
 func parseClient(name string) (hook.Client, error) {
 	if !slices.Contains(clients, name) {
@@ -109,6 +109,7 @@ func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
 	}
 	h.Attended, h.GatewayServers, h.Stderr = env.Getenv(hook.AttendedVariable), env.Getenv(hook.GatewayVariable), env.Err
 	h.Conversation = env.Getenv(hook.ConversationVariable)
+	h.Getenv = env.Getenv
 	var connection io.Closer
 	h.Connect = func(ctx context.Context) (*toolcheck.Checker, error) {
 		cluster, tenant, err := env.DialAsAgent(ctx)

@@ -19,8 +19,8 @@ import (
 )
 
 type settingsOptions struct {
-	url, program string
-	ownLogin     bool
+	url, program        string
+	ownLogin, keepHooks bool
 }
 
 func newSettingsCmd(env *cmdenv.Env) *cobra.Command {
@@ -28,8 +28,9 @@ func newSettingsCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "settings CLIENT", Short: "Print a coding agent's managed settings for this cluster",
 		Long: `Print the managed settings that install the hook in every session of a client, so that terminals and
-editor extensions need no "creto run". Standard error says where the file belongs. It has no secret:
-each person runs "creto login" once, and until then the hook blocks their tool calls.
+editor extensions need no "creto run". Standard error says where the file belongs, and what it turns
+off. It has no secret: each person runs "creto login" once, and until then the hook blocks their
+tool calls.
 
 If the cluster has a provider, the settings also send the model calls of Claude Code and Codex through
 the gateway. Pass --own-login for the machines of people with seats. Copilot CLI on the gateway
@@ -49,6 +50,7 @@ needs "creto run".`,
 	f.StringVar(&o.url, "url", "", "the cluster's URL (default: that of your login)")
 	f.StringVar(&o.program, "program", "/usr/bin/creto", "path of creto on the machines")
 	f.BoolVar(&o.ownLogin, "own-login", false, "leave model calls to the client's own login (default: if the cluster has no provider)")
+	f.BoolVar(&o.keepHooks, "keep-hooks", false, "let the hooks of users, projects and plugins run too")
 	return cmdenv.NoDiscovery(c)
 }
 
@@ -67,7 +69,7 @@ func (o *settingsOptions) print(ctx context.Context, env *cmdenv.Env, client hoo
 	if err != nil {
 		return err
 	}
-	if !o.ownLogin && client != hook.Copilot {
+	if !o.ownLogin && launch.CanSelectGateway(client) {
 		if o.ownLogin, err = launch.LacksProvider(ctx, web, gateway); err != nil {
 			return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: err, Hints: []string{"try again, or pass --own-login to leave out the gateway"}}
 		}
@@ -75,16 +77,15 @@ func (o *settingsOptions) print(ctx context.Context, env *cmdenv.Env, client hoo
 	quoted, calls := cmdenv.ShellQuote(o.program), "Model calls use the client's own login, without a budget."
 	// With the tenant, neither a development cluster nor another company's login can answer the hook.
 	fleet := launch.Fleet{Program: o.program, QuotedProgram: quoted, Hook: launch.Hook{Program: launch.ShortLived + "CRETO_TENANT=" + tenant + " " + quoted}}
-	if client == hook.Copilot {
-		calls += " Copilot CLI on the gateway needs `creto run`."
-	} else if !o.ownLogin {
+	fleet.KeepHooks = o.keepHooks
+	if !o.ownLogin && launch.CanSelectGateway(client) {
 		fleet.GatewayURL, calls = gateway, "Model calls go through the gateway. For people with seats, pass --own-login."
 	}
-	text, place, err := fleet.ManagedSettings(client)
+	text, place, notes, err := fleet.ManagedSettings(client)
 	if err != nil {
 		return cmdenv.LocalError(err)
 	}
-	env.Infof("Install this as %s.\nEach machine needs %s, and each person `creto login` and a supervised team.\n%s", place, o.program, calls)
+	env.Infof("Install this as %s.\nEach machine needs %s, and each person `creto login` and a supervised team.\n%s\n%s", place, o.program, calls, strings.Join(notes, "\n"))
 	_, err = io.WriteString(env.Out, text)
 	return err
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/internal/sandboxd/egress"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -99,9 +100,9 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 		return err
 	}
 	inside := launch.Guest{Home: guest.Home, Dir: path.Clean(o.dir), InferenceHost: egress.InferenceHost}
-	inside.Repository = launch.RepositoryLabel(r.repo) // the node's gateway decides whether to record it
+	inside.Repository = origin.RepositoryLabel(r.repo) // the node's gateway decides whether to record it
 	if r.repo == "" && r.upload != "" {
-		inside.Repository = launch.RepositoryLabel(launch.Remote(c.Context(), r.upload))
+		inside.Repository = origin.RepositoryLabel(launch.Remote(c.Context(), r.upload))
 	}
 	if r.program, err = launch.PrepareSandboxed(inside, c.Flag("client").Value.String(), &r.command); err != nil {
 		return cmdenv.UsageError(err)

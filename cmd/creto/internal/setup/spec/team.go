@@ -36,9 +36,10 @@ type Team struct {
 	Sandboxes    []string   `yaml:"sandboxes"`   // templates
 	Workloads    []Workload `yaml:"workloads"`
 
-	Models      team.List `yaml:"models"`      // nil means all
-	MCPServers  team.List `yaml:"mcp_servers"` // nil means all
-	RenamedFrom string    `yaml:"renamed_from"`
+	Models        team.List `yaml:"models"`      // nil means all
+	MCPServers    team.List `yaml:"mcp_servers"` // nil means all
+	OtherPrograms bool      `yaml:"other_programs"`
+	RenamedFrom   string    `yaml:"renamed_from"`
 }
 
 // List returns what the team is limited to.

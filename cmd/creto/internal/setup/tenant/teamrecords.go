@@ -76,14 +76,17 @@ func (t *run) teamItem(teams *team.Tenant, name, key string, describe func() str
 }
 
 func describeRecord(r team.Record) string {
-	return fmt.Sprintf("%s, groups %q, people %v", r.Supervision, r.Groups, r.People) + describeLogin(r)
+	return fmt.Sprintf("%s, groups %q, people %v", r.Supervision, r.Groups, r.People) + describeOptions(r)
 }
 
-func describeLogin(r team.Record) string {
+func describeOptions(r team.Record) (text string) {
 	if r.OwnLogin {
-		return ", with its own logins"
+		text += ", with its own logins"
 	}
-	return ""
+	if r.OtherPrograms {
+		text += ", with other programs unsupervised"
+	}
+	return text
 }
 
 func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
@@ -92,7 +95,8 @@ func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planI
 		const upgrade = "%s need feature level %d; upgrade every node and run setup with --finalize"
 		return nil, errors.Join(
 			t.File.Require(file.Approvers == nil, key+".approvers", upgrade, "approvers", level.Teams),
-			t.File.Require(!file.OwnLogin, key+".own_login", upgrade, "own logins", level.Teams))
+			t.File.Require(!file.OwnLogin, key+".own_login", upgrade, "own logins", level.Teams),
+			t.File.Require(!file.OtherPrograms, key+".other_programs", upgrade, "other programs", level.OtherPrograms))
 	}
 	account := t.teams.of(file.Name)
 	want, approvers := team.NewRecord(file.Supervision, nil, nil, file.OwnGroup()), []string{"group " + file.OwnGroup()}
@@ -113,6 +117,7 @@ func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planI
 		return ""
 	})
 	want.OwnLogin = file.OwnLogin
+	want.OtherPrograms = file.OtherPrograms
 	item.file = describeRecord(want)
 	event, err := teams.PlanRecord(account, want)
 	if err != nil {
@@ -120,7 +125,7 @@ func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planI
 	}
 	if event != nil {
 		item.add(t.submitStep(*event), "set the supervision of %s: %s, approved by %s%s",
-			file.Name, file.Supervision, listOrNobody(approvers), describeLogin(want))
+			file.Name, file.Supervision, listOrNobody(approvers), describeOptions(want))
 	}
 	return item, nil
 }

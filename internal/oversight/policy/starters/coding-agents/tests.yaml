@@ -202,3 +202,10 @@ tests:
     parameters: {own_branches: false}
     expect: approval
     rules: [run-push]
+
+  - name: a sub-agent in the cloud needs approval
+    operation: tool.Agent
+    resource: tools
+    parameters: {prompt: "Fix it", isolation: remote}
+    expect: approval
+    rules: [remote-agent]

@@ -20,8 +20,12 @@ unless { principal in Group::"supervision/sandbox" };
 @id("infrastructure-and-data")
 @oversight("tools")
 @reason("It can destroy infrastructure or stored data.")
-forbid (principal, action in Action::"tool", resource)
-when { context has parsed && context.parsed.effects.containsAny(["data-destroy", "infrastructure-destroy"]) };
+forbid (principal, action in [Action::"tool", Action::"mcp"], resource)
+when {
+  context has parsed && action in Action::"tool" &&
+  context.parsed.effects.containsAny(["data-destroy", "destructive-verb", "infrastructure-destroy"]) ||
+  context has mcp_parsed && action in Action::"mcp" && context.mcp_parsed.effects.contains("destructive-verb")
+};
 
 @id("publishing")
 @oversight("tools")
@@ -60,9 +64,9 @@ unless { context has own_branches && context.own_branches };
 
 @id("local-loss")
 @oversight("owner")
-@reason("It can discard uncommitted work, or change files outside the project.")
+@reason("It can discard uncommitted work or data files, or change files outside the project.")
 forbid (principal, action in Action::"tool", resource)
-when { context has parsed && context.parsed.effects.containsAny(["delete-maybe-outside", "git-discard"]) }
+when { context has parsed && context.parsed.effects.containsAny(["delete-maybe-outside", "git-discard", "local-delete"]) }
 unless { principal in Group::"supervision/sandbox" };
 
 // Pushes, installs and most network calls are left out on purpose. A command that a wrapper such as
@@ -72,7 +76,7 @@ unless { principal in Group::"supervision/sandbox" };
 @reason("It runs a command that the policy does not list, or that Creto cannot fully read.")
 forbid (principal, action == Action::"tool.Bash", resource)
 unless {
-  context has parsed && context.parsed.understood && !context.parsed.effects.contains("other-task") &&
+  context has parsed && context.parsed.understood && !context.parsed.effects.containsAny(["other-remote", "other-task"]) &&
   [
     // Go and Rust. Builds and tests run the project's code.
     "go build", "go doc", "go fmt", "go generate", "go list", "go mod tidy", "go test", "go version",
@@ -108,7 +112,8 @@ unless {
     "docker logs", "docker ps", "helm lint", "helm list", "helm template", "kubectl describe", "kubectl get",
     "kubectl logs", "terraform fmt", "terraform validate", "shellcheck",
 
-    // Git without the network, and reading GitHub.
+    // Local git, fetching from a named remote, and reading GitHub.
+    "git count-objects", "git fetch",
     "git add", "git blame", "git branch", "git cat-file", "git check-ignore", "git checkout", "git cherry-pick",
     "git commit", "git describe", "git diff", "git fsck", "git grep", "git log", "git ls-files", "git ls-tree",
     "git merge", "git merge-base", "git mv", "git rebase", "git reflog", "git remote", "git reset",

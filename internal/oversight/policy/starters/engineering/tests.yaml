@@ -157,3 +157,17 @@ tests:
     parameters: {command: "npm publish"}
     expect: approval
     rules: [publishing]
+
+  - name: a path is judged from the call's directory
+    operation: tool.Bash
+    resource: tools
+    parameters: {command: "rm -rf Documents"}
+    origin: {directory: /home/ada, project: /home/ada/app}
+    expect: approval
+    rules: [delete-outside-project]
+
+  - name: an MCP tool that deletes needs a second person
+    operation: mcp.hosting.delete_volume
+    resource: tools
+    expect: approval
+    rules: [infrastructure-and-data]
