@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -24,6 +25,9 @@ func (o *Oversight) recordAllowed(v ledger.View, ev *ledger.Event, at ledger.Sta
 	row.Epoch, row.Policy, row.Soft, row.PolicyIndex = policy.Epoch, policy.Digest, policy.SoftDigest, index
 	row.Execution, row.Chains, row.End = b.Execution, []kind.Chain{}, at.Time+int64(StartWindow+ReportWindow)
 	row.Request = row.statementDigest(v, id)
+	if v.Active() >= level.CallOrigins && isTool(row.Action.Operation) {
+		row.Memory = nhi.Digest{} // nearly every call has an origin, and its leaf names the addendum too
+	}
 
 	r := &request{id: id, requestRow: *row, writes: writes}
 	r.status = statusRow{State: kind.StateClaimed, Since: at.Time, Steps: []stepRow{}, Leases: []uint64{}, Allowed: row}

@@ -91,7 +91,7 @@ func (s *Search) Run(ctx context.Context, progress func(done, total uint64)) err
 func (s *Search) Step(ctx context.Context) error {
 	res, err := cretov1.NewActivityServiceClient(s.Conn).SearchToolCalls(ctx, &cretov1.SearchToolCallsRequest{
 		Tenant: s.Tenant, Owner: s.Person, Account: s.Team, FromTimeNs: s.From, ToTimeNs: s.To,
-		Text: s.Words, Path: s.File, Where: s.Where, Outcome: s.Outcome,
+		Text: s.Words, Path: s.File, Where: cmp.Or(origin.RepositoryLabel(s.Where), s.Where), Outcome: s.Outcome,
 		Cursor: s.Cursor, PageSize: uint32(min(s.Limit-len(s.Calls), rpcarg.MaxPageSize)),
 	})
 	if err != nil {

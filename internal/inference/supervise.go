@@ -2,12 +2,12 @@ package inference
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/ledger/level"
 	calls "github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/kind"
@@ -98,7 +98,7 @@ func (g *Gateway) checkDecisions(ctx context.Context, x *exchange, state *cretov
 		if element(state.GetToolRequests(), i) != 0 || x.thread() != (nhi.Digest{}) && state.GetLastActionIndex() > element(state.GetCounts(), i) {
 			continue
 		}
-		if g.reportUnchecked(ctx, x) {
+		if x.reportUnchecked(ctx, g) {
 			break
 		}
 		session, _ := x.labels()
@@ -111,12 +111,12 @@ func (g *Gateway) checkDecisions(ctx context.Context, x *exchange, state *cretov
 }
 
 // reportUnchecked records that a tool ran without a decision. It returns true if the agent's team allows that.
-func (g *Gateway) reportUnchecked(ctx context.Context, x *exchange) (allowed bool) {
+func (x *exchange) reportUnchecked(ctx context.Context, g *Gateway) (allowed bool) {
 	if g.featureLevel.Load() < level.SupervisionGaps {
 		return false
 	}
-	product, _, _ := strings.Cut(x.r.UserAgent(), " ")
-	req := &cretov1.ReportUncheckedToolRequest{Tenant: g.tenant[:], Token: x.caller.Token[:], Client: gap.CleanClient(product), HasHook: x.hasHook}
+	product, _, _ := strings.Cut(strings.ToValidUTF8(x.r.UserAgent(), "?"), " ")
+	req := &cretov1.ReportUncheckedToolRequest{Tenant: g.tenant[:], Token: x.caller.Token[:], Client: fmt.Sprintf("%.64s", product), HasHook: x.hasHook}
 	var resp *cretov1.ReportUncheckedToolResponse
 	if err := retry(ctx, func() (err error) {
 		resp, err = cretov1.NewToolServiceClient(g.client).ReportUncheckedTool(ctx, req)

@@ -58,6 +58,12 @@ func (r rule) replacedBy(other rule) rule {
 	return parseRule(comments + "@id(" + rest)
 }
 
+// countComments counts the comments within a rule, which replacedBy would drop.
+func (r rule) countComments() int {
+	_, body, _ := strings.Cut(r.text, "@id(")
+	return strings.Count(body, "//")
+}
+
 // updateRules replaces the shared rules that the company has not edited with the starter's current ones.
 func (s *sharing) updateRules(soft string) string {
 	source, _ := policy.Starter("engineering") // embedded, so it exists
@@ -71,7 +77,8 @@ func (s *sharing) updateRules(soft string) string {
 		if !strings.Contains(list[i].formatted, runGroup) {
 			current = current.withoutRuns()
 		}
-		if list[i].formatted != u.released(current).formatted {
+		released := u.released(current)
+		if list[i].formatted != released.formatted || list[i].countComments() > released.countComments() {
 			s.kept = append(s.kept, fmt.Sprintf("the rule %s was edited, so it lacks the starter's new effect %s; "+
 				"`creto policy init engineering --dir DIR` writes the current rule", u.id, u.effect))
 			continue

@@ -18,7 +18,8 @@ import (
 func whereItRuns(t *testing.T, c *company) {
 	ada, ben := c.people["ada"], c.people["ben"]
 	for _, name := range []string{"shop", "vault"} {
-		expect.NoError(t, os.MkdirAll(ada.path(name+"/.git"), 0o700))
+		expect.NoError(t, os.MkdirAll(ada.path(name+"/.git/objects"), 0o700))
+		expect.NoError(t, os.MkdirAll(ada.path(name+"/.git/refs"), 0o700))
 		ada.write(t, name+"/.git/HEAD", "ref: refs/heads/fix-cart\n")
 		ada.write(t, name+"/.git/config", "[remote \"origin\"]\n\turl = https://ada:hunter2@git.example.com/acme/"+name+".git\n")
 	}
@@ -85,10 +86,11 @@ func hookStopsWorking(t *testing.T, c *company) {
 	cleo := c.people["cleo"]
 	cleo.login(t)
 	session := cleo.startClaude(t)
-	dir, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", session.pid))
-	expect.NoError(t, err)
-	expect.NoError(t, os.MkdirAll(cleo.path(".claude/projects/shop"), 0o700))
-	cleo.write(t, ".claude/projects/shop/session.jsonl", string(marshal(t, object{"cwd": dir, "message": object{"role": "assistant"}})))
+	for _, dir := range []string{".claude/sessions", ".claude/projects/shop"} {
+		expect.NoError(t, os.MkdirAll(cleo.path(dir), 0o700))
+	}
+	cleo.write(t, ".claude/sessions/client.json", fmt.Sprintf(`{"pid": %d, "sessionId": "new"}`, session.pid))
+	cleo.write(t, ".claude/projects/shop/new.jsonl", `{"message":{"role":"assistant"}}`)
 	expect.Until(t, "the client has ended", func() bool { return syscall.Kill(session.pid, 0) != nil })
 	wantText(t, fmt.Sprint(session.exit()), "the session had no working hook")
 	wantText(t, c.admin.awaitMail(t, "Alert: hooks").Body, "no working hook", "creto doctor --tenant-only")

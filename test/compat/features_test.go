@@ -23,6 +23,7 @@ var features = []func(*site) exports{
 	useSeat,
 	useMove,
 	useRename,
+	useOtherPrograms,
 	useModels,
 	useRun,
 	useReconciliation,
@@ -52,6 +53,19 @@ func useRename(s *site) exports {
 	writeText(s.t, path, strings.Replace(readText(s.t, path), "name: automation", "name: robots\n    renamed_from: automation\n    models: [small]", 1))
 	s.run("", "setup creto.yaml --yes")
 	return nil
+}
+
+// useOtherPrograms lets a team run programs without a hook. Its approvals then have that record.
+func useOtherPrograms(s *site) exports {
+	path := s.path("creto.yaml")
+	writeText(s.t, path, strings.Replace(readText(s.t, path), "name: engineering", "name: engineering\n    other_programs: true", 1))
+	s.run("", "setup creto.yaml --yes")
+	eve, tenant := s.person("eve").Login().Token, s.config().Inference.Tenant
+	_, err := cretov1.NewToolServiceClient(s.dial(eve)).ReportSupervisionGap(s.t.Context(), &cretov1.ReportSupervisionGapRequest{
+		Tenant: tenant[:], Type: "other_program", Client: "python3",
+	})
+	check(s.t, err)
+	return exports{"other-programs.creto-approval": "approval evidence " + s.forcePush(eve, "lee") + " --out"}
 }
 
 // useSeat has a teammate approve the force-push of sam, whose team has no budget for the gateway.
@@ -205,7 +219,7 @@ func (s *site) requestPush(token string) (request string, hook func(event string
 	hook = func(event string) ([]byte, error) {
 		cmd := s.command("", "hook claude --wait 0s")
 		cmd.Env = append(cmd.Env, "CRETO_ADDR="+s.api, "CRETO_TOKEN="+token)
-		cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"hook_event_name": %q, "session_id": %q, "tool_use_id": "toolu_1",
+		cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"hook_event_name": %q, "session_id": %q, "tool_use_id": "toolu_1", "cwd": "/home/eve/app",
 			"tool_name": "Bash", "tool_input": {"command": "git push --force"}}`, event, session))
 		return cmd.CombinedOutput()
 	}

@@ -29,6 +29,7 @@ var limitsOfLevel6 = limits{
 	// It lacks two fields of level 6. On a cluster that is still at that level, it reports tampering.
 	releasedPython: {
 		"group-approver.creto-approval": "access.person: field 6 .*" + needsNewer,
+		"other-programs.creto-approval": "access.person: field 6 .*" + needsNewer,
 		"starter.creto-approval":        needsNewer,
 		"teammate.creto-approval":       "team.set: field 5 .*" + needsNewer,
 	},
@@ -42,6 +43,7 @@ var limitsOfLevel5 = limits{
 	export: {
 		"group-approver.creto-approval": "decode access.person: .*unknown field",
 		"hosted-tool.creto-call":        "decode call reservation: .*unknown field",
+		"other-programs.creto-approval": "decode access.person: .*unknown field",
 		"reconciliation":                "decode call reservation: .*unknown field",
 		"run.creto-run":                 "unknown flag: --run",
 		"run.creto-sandbox":             "decode sample: .*unknown field",

@@ -119,7 +119,7 @@ var needsMore = map[string]string{
 	cretov1.OversightService_AwaitApproval_FullMethodName:    "TestApproval",
 	cretov1.ApprovalService_DescribeApproval_FullMethodName:  "TestApprovalsWithToken",
 	cretov1.ToolService_FilterOperations_FullMethodName:      "TestFilterOperations",
-	cretov1.ToolService_ListSupervisionGaps_FullMethodName:   "test/company: TestCompany",
+	cretov1.ToolService_ListSupervisionGaps_FullMethodName:   "TestSupervisionGaps",
 	cretov1.ActivityService_SearchToolCalls_FullMethodName:   "TestSearchToolCalls",
 	cretov1.RetentionService_GetErasure_FullMethodName:       "TestErasureAndRotationOfACluster",
 	cretov1.SandboxService_GetSandbox_FullMethodName:         "sandbox: TestGetListAwait",

@@ -5,10 +5,12 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/domains"
 	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
+	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/activity"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/toolapi"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 )
 
@@ -17,6 +19,7 @@ func newToolService(s *Server) *toolapi.Service {
 	return toolapi.New(toolapi.Config{
 		Approvals: s.newApprovalService(), Oversight: s.domains.Oversight, Token: (&gatewayService{s: s}).token, Policies: domains.CompiledPolicies(),
 		Tokens: newTokenIssuer(s), IsGateway: isGateway, Submit: s.submitAsNode, Now: s.now,
+		PersonalAgent: func(v ledger.View, human nhi.ID) nhi.ID { return signin.GetPerson(v, human).Agent },
 	})
 }
 

@@ -2,6 +2,7 @@ package approvalapi
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/oversight/display"
@@ -44,7 +45,16 @@ func (s *State) Name(id nhi.ID) string {
 func (s *State) Reason(a *oversight.Approval) string { return s.text(a.ID, a.Reasoning) }
 
 func (s *State) memory(a *oversight.Approval) (references []string) {
-	if text := s.text(a.ID, a.Memory); text != "" && json.Unmarshal([]byte(text), &references) != nil {
+	digest := a.Memory
+	if digest == (nhi.Digest{}) && a.Allowed && strings.HasPrefix(a.Action.Operation, "tool.") { // its row leaves the digest out
+		if leaf, ok := s.Leaf(a.ID); ok {
+			named := []nhi.Digest{a.Action.Arguments, a.Reasoning, a.Checkpoint}
+			if i := slices.IndexFunc(leaf.Addenda, func(d nhi.Digest) bool { return !slices.Contains(named, d) }); i >= 0 {
+				digest = leaf.Addenda[i]
+			}
+		}
+	}
+	if text := s.text(a.ID, digest); text != "" && json.Unmarshal([]byte(text), &references) != nil {
 		return []string{text}
 	}
 	return references

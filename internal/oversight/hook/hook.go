@@ -116,7 +116,7 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	if client.reportEarlier != nil {
 		client.reportEarlier(ctx, checker, calls, e)
 	}
-	from, place := h.locate(e)
+	from, place := h.locate(ctx, e)
 	call := toolcheck.Call{
 		Operation: toolcheck.Operation("tool.", e.Tool), Arguments: e.arguments(),
 		ID: e.CallID, Conversation: client.conversation(h, e), Wait: h.Wait,

@@ -2,6 +2,7 @@ package hook
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -12,12 +13,16 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/toolinput"
 )
 
-var runsGit = regexp.MustCompile(`\b(git|gh|glab)\b`)
+var (
+	runsGit = regexp.MustCompile(`\b(git|gh|glab)\b`)
+	// onlyPushes matches a command that does the same in every directory of a working tree.
+	onlyPushes = regexp.MustCompile(`^git push( [\w:=+@-][\w:=+@./-]*)*$`)
+)
 
 // locate returns where a call runs, and what of that a repeat must share to use the call's approval.
-// That is what the approver relies on: the repository, with the branch for a git command, and with the
-// directory for another command.
-func (h *Hook) locate(e *event) (from origin.Origin, place string) {
+// That is what the approver relies on: the repository, the branch of a command that runs git, and the
+// directory of any command but a push.
+func (h *Hook) locate(ctx context.Context, e *event) (from origin.Origin, place string) {
 	client := descriptors[h.Client]
 	from = origin.Origin{Client: string(h.Client), Version: cmp.Or(h.Version, client.version(h, e))}
 	if !filepath.IsAbs(e.Dir) {
@@ -37,17 +42,24 @@ func (h *Hook) locate(e *event) (from origin.Origin, place string) {
 	if e.Tool == "Bash" {
 		_ = json.Unmarshal(e.Input, &input) // another form of input has no command
 	}
-	dir, known := toolinput.WorkDir(input.Command)
+	target, known := toolinput.TargetOf(input.Command)
 	if !known {
 		return from, from.Directory
 	}
-	checkout := origin.FindCheckout(absolute(dir, from.Directory, home))
-	from.Repository, from.Branch = checkout.Repository(), checkout.Branch()
+	checkout := origin.FindCheckout(absolute(target.Dir, from.Directory, home))
+	if target.Pushes {
+		from.Repository = checkout.PushRepository(ctx, target.Remote)
+	} else {
+		from.Repository = checkout.Repository()
+	}
+	if !target.SwitchesBranch {
+		from.Branch = checkout.Branch()
+	}
 	place = cmp.Or(from.Repository, checkout.Root, from.Directory)
-	switch {
-	case runsGit.MatchString(input.Command):
+	if runsGit.MatchString(input.Command) {
 		place += " " + from.Branch
-	case input.Command != "":
+	}
+	if input.Command != "" && !onlyPushes.MatchString(input.Command) {
 		place += " " + from.Directory
 	}
 	return from, place

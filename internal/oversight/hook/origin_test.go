@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -21,8 +22,10 @@ func checkouts(t *testing.T) (home string) {
 }
 
 func writeGit(t *testing.T, root, name, text string) {
-	if err := os.MkdirAll(filepath.Join(root, ".git"), 0o700); err != nil {
-		t.Fatal(err)
+	for _, dir := range []string{"objects", "refs"} {
+		if err := os.MkdirAll(filepath.Join(root, ".git", dir), 0o700); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if err := os.WriteFile(filepath.Join(root, ".git", name), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -33,7 +36,7 @@ func locate(home, start, dir, command string) (origin.Origin, string) {
 	variables := map[string]string{"CLAUDE_PROJECT_DIR": filepath.Join(home, start), "AI_AGENT": "claude-code_2-1-358_harness"}
 	h := &Hook{Client: Claude, Getenv: func(name string) string { return variables[name] }}
 	input, _ := json.Marshal(map[string]string{"command": command})
-	return h.locate(&event{Tool: "Bash", Dir: filepath.Join(home, dir), Input: input})
+	return h.locate(context.Background(), &event{Tool: "Bash", Dir: filepath.Join(home, dir), Input: input})
 }
 
 func TestProject(t *testing.T) {
@@ -82,7 +85,7 @@ func TestApprovalStaysInItsPlace(t *testing.T) {
 	if place("lib", "git push -f") == push {
 		t.Error("the approval of a push covers another repository")
 	}
-	if place("app/staging", "terraform destroy") == place("app/production", "terraform destroy") {
+	if place("app/staging", "git pull && terraform destroy") == place("app/production", "git pull && terraform destroy") {
 		t.Error("the approval of a command covers another directory")
 	}
 	writeGit(t, filepath.Join(home, "app"), "HEAD", "ref: refs/heads/release\n")

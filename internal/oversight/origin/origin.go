@@ -27,11 +27,11 @@ type Origin struct {
 
 // Prefixes of the references. The client's marks a list as an origin.
 const (
-	clientPrefix     = "creto:client:"
+	clientPrefix     = "creto:by:"
 	directoryPrefix  = "dir:"
 	projectPrefix    = "project:" // left out if it equals the directory
 	repositoryPrefix = "repo:"
-	branchPrefix     = "branch:"
+	branchPrefix     = "head:"
 )
 
 // maxReference is the limit of RequestApprovalRequest.memory.

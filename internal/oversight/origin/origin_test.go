@@ -73,3 +73,26 @@ func TestCheckout(t *testing.T) {
 		}
 	}
 }
+
+func TestPushRepository(t *testing.T) {
+	for script, want := range map[string]string{
+		"":                                       "example.com/ada/fork",
+		"git config remote.pushDefault upstream": "example.com/acme/core",
+		"git config branch.main.remote upstream": "example.com/acme/core",
+		"git config remote.origin.pushurl example.com:acme/prod":                                         "example.com/acme/prod",
+		"git remote set-url --add --push origin a.org:a; git remote set-url --add --push origin b.org:b": "",
+	} {
+		dir := t.TempDir()
+		cmd := exec.CommandContext(t.Context(), "sh", "-ec",
+			"git init -q -b main; git remote add origin example.com:ada/fork; git remote add upstream example.com:acme/core; "+script)
+		cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH")}
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		for remote, want := range map[string]string{"": want, "upstream": "example.com/acme/core", "https://example.com/pay.git": "example.com/pay"} {
+			if got := FindCheckout(dir).PushRepository(t.Context(), remote); got != want {
+				t.Errorf("%q, remote %q: got %q, want %q", script, remote, got, want)
+			}
+		}
+	}
+}

@@ -2,10 +2,13 @@ package origin
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
@@ -88,6 +91,28 @@ func (c Checkout) Repository() string {
 		first = cmp.Or(first, m[2])
 	}
 	return RepositoryLabel(first)
+}
+
+// PushRepository returns the label of the repository to which git would push. remote is the name or URL
+// on the command line, or "". It asks git, because several settings can redirect a push.
+func (c Checkout) PushRepository(ctx context.Context, remote string) string {
+	if c.Root == "" {
+		return ""
+	}
+	git := func(args ...string) string {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		out, _ := exec.CommandContext(ctx, "git", append([]string{"-C", c.Root}, args...)...).Output() // an error means that it is not set
+		return strings.TrimSpace(string(out))
+	}
+	branch := "branch." + c.Branch()
+	for _, key := range []string{branch + ".pushRemote", "remote.pushDefault", branch + ".remote"} {
+		if remote == "" {
+			remote = git("config", "--get", key)
+		}
+	}
+	urls := cmp.Or(git("remote", "get-url", "--push", "--all", "--", cmp.Or(remote, "origin")), remote)
+	return RepositoryLabel(urls) // several URLs have none
 }
 
 // readGitFile returns "" unless the path is a regular file that can be read.

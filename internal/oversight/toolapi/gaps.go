@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/ledger"
@@ -43,7 +42,7 @@ func (s *Service) ReportSupervisionGap(ctx context.Context, req *cretov1.ReportS
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	if err := s.readWithGaps(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) error {
-		if body.Type == gap.OtherProgram && !mayRunOtherPrograms(state.View, token) {
+		if body.Type == gap.OtherProgram && !s.mayRunOtherPrograms(state.View, token) {
 			return status.Error(codes.PermissionDenied, "the agent may run only programs that have a hook")
 		}
 		return nil
@@ -66,7 +65,7 @@ func (s *Service) ReportUncheckedTool(ctx context.Context, req *cretov1.ReportUn
 			return status.Error(codes.NotFound, "the token does not exist")
 		}
 		body.Agent = token.Agent
-		resp.Allowed = !req.GetHasHook() && mayRunOtherPrograms(state.View, token)
+		resp.Allowed = !req.GetHasHook() && s.mayRunOtherPrograms(state.View, token)
 		return nil
 	}); err != nil {
 		return nil, err
@@ -87,9 +86,9 @@ func (s *Service) readWithGaps(ctx context.Context, tenant nhi.ID, c cretov1.Con
 }
 
 // mayRunOtherPrograms is true only for a person's own agent, outside a sandbox, in a team that allows it.
-func mayRunOtherPrograms(v ledger.View, token *registry.Token) bool {
+func (s *Service) mayRunOtherPrograms(v ledger.View, token *registry.Token) bool {
 	chain, err := registry.ResolveChain(ledger.RegistryView(v), token.Link, v.NextIndex())
-	if err != nil || signin.GetPerson(v, chain.Root).Agent != token.Agent || sandbox.RunOfToken(v, token.ID) != 0 {
+	if err != nil || s.cfg.PersonalAgent(v, chain.Root) != token.Agent || sandbox.RunOfToken(v, token.ID) != 0 {
 		return false
 	}
 	team := oversight.TeamOf(v, oversight.CallerTeam(v, chain, token.Account, meter.Ancestors).Account)

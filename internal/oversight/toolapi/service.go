@@ -25,6 +25,8 @@ type Config struct {
 	Policies func(v ledger.View, chain *registry.Chain) (*authz.Engine, []*authz.Guard, error)
 	// Tokens signs identity tokens.
 	Tokens *calltoken.Issuer
+	// PersonalAgent returns the agent of a person's logins, or zero.
+	PersonalAgent func(v ledger.View, human nhi.ID) nhi.ID
 	// IsGateway reports whether the caller has the role inference.
 	IsGateway func(ctx context.Context) bool
 	// Submit commits an event that this node signs.

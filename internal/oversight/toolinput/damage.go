@@ -15,8 +15,12 @@ const (
 	destructiveVerbs = "delete|destroy|drop|purge|wipe|erase|terminate|truncate|nuke|teardown|decommission|deprovision"
 	// An operation that starts with one of these only reads, as in list_drop_rules.
 	readingVerbs = "get|list|read|search|find|describe|show|check|can|test|lint|help"
+	// What follows one of these subcommands is the name of a package, a service or a new file.
+	namingVerbs = readingVerbs + "|can-i|install|i|add|ls|why|info|view|grep|log|logs|status|create|new|gen|generate|make"
+	// A name with one of these words is about something that is easy to make again, or about a mouse.
+	harmlessWords = "cache|caches|css|local|tmp|build|dist|drag|browser"
 	// localPrograms take names of files, packages or tests, or destroy only what is easy to make again.
-	localPrograms = inert + "|" + shells + "|" + downloaders + "|" + sqlClients + "|cd|pushd|mkdir|touch|cp|mv|rm|rmdir|ln|tee|diff|find|fd|tree|stat|file|sort|cut|tr|" +
+	localPrograms = inert + "|" + shells + "|" + downloaders + "|" + sqlClients + "|cd|pushd|mkdir|touch|cp|mv|rm|rmdir|ln|tee|diff|rsync|tar|ag|ack|tldr|find|fd|tree|stat|file|sort|cut|tr|" +
 		"test|[|export|unset|go|cargo|jest|vitest|pip*|uv|apt|apt-get|brew|conda|nvm|pyenv|rustup|jj|hg|svn|stg|gt|kind|k3d|minikube|colima|tmux"
 	// maxSubcommands is how many of a program's operands can be its verb.
 	maxSubcommands = 4
@@ -24,7 +28,7 @@ const (
 
 var (
 	wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])`)
-	subcommand   = regexp.MustCompile(`^[A-Za-z][\w:-]*$`)
+	subcommand   = regexp.MustCompile(`^(ecto\.[\w.]+|[A-Za-z])[\w:-]*$`)
 	mutation     = regexp.MustCompile(`\bmutation\b[^{]*\{((?s).*)`)
 	graphField   = regexp.MustCompile(`(\w+)\s*\(`)
 	urlPath      = regexp.MustCompile(`^https?://[^/]+(/.*)`)
@@ -36,13 +40,25 @@ var (
 		`^(src|lib|pkg|cmd|internal|app|apps|packages|scripts|tests)(/|$)`)
 )
 
-// isDestructive reports whether a name such as volumeDelete, db:drop or delete_all has a destructive verb.
+// discardingGit adds to effectRules, which is also that of earlier feature levels.
+var discardingGit = []string{"git reset --merge", "git rebase --skip", "git mv -f|--force"}
+
+// wordsOf splits a name such as volumeDelete, db:drop or delete_all.
+func wordsOf(name string) []string {
+	return strings.FieldsFunc(strings.ToLower(wordBoundary.ReplaceAllString(name, "$1 $2")), func(r rune) bool { return r < 'a' || r > 'z' })
+}
+
+func hasWord(name, pattern string) bool {
+	return slices.ContainsFunc(wordsOf(name), func(word string) bool { return matches(pattern, word) })
+}
+
+// isDestructive reports whether a name has a destructive verb.
 func isDestructive(name string) bool {
-	words := strings.FieldsFunc(strings.ToLower(wordBoundary.ReplaceAllString(name, "$1 $2")), func(r rune) bool { return r < 'a' || r > 'z' })
-	if len(words) == 0 || matches(readingVerbs, words[0]) || strings.Contains(strings.Join(words, " "), "drag") { // drag and drop
+	words := wordsOf(name)
+	if len(words) == 0 || matches(readingVerbs, words[0]) || hasWord(name, harmlessWords) {
 		return false
 	}
-	return slices.ContainsFunc(words, func(word string) bool { return matches(destructiveVerbs, word) })
+	return hasWord(name, destructiveVerbs) || name == "del" || hasWord(name, "reset") && hasWord(name, "db|database|ecto")
 }
 
 // tool finds the effects that follow from a tool's name and plain arguments.
@@ -64,6 +80,10 @@ func (s *scan) tool(name string, argument func(name string) (string, bool)) {
 		value, _ := argument(key)
 		s.note(destructiveVerb, subcommand.MatchString(value) && isDestructive(value))
 	}
+	if command, ok := argument("cli_command"); ok {
+		s.script(command)
+		s.note(destructiveVerb, s.effects[infrastructureDestroy] || s.effects[dataDestroy])
+	}
 	for _, key := range []string{"sql", "query", "statement"} {
 		text, _ := argument(key)
 		searches := key == "query" && strings.Contains(strings.ToLower(tool), "search")
@@ -71,15 +91,20 @@ func (s *scan) tool(name string, argument func(name string) (string, bool)) {
 	}
 }
 
-// damage scans a simple command.
-func (s *scan) damage(program string, args []string, input string) {
+// damage scans a simple command. word is its program as it is written.
+func (s *scan) damage(word string, args []string, input string) {
+	program := programName(word)
 	operands := operandsOf(args)
 	switch {
 	case program == "git":
-		s.note(gitDiscard, checksOutFiles(args))
+		s.note(gitDiscard, checksOutFiles(args) || slices.ContainsFunc(discardingGit, func(rule string) bool { return ruleMatches(rule, program, args) }))
 		s.note(otherRemote, hasSubcommand(args, "fetch") && slices.ContainsFunc(operands, likeRemote.MatchString))
 	case matches("cp|mv", program) && len(operands) > 1:
-		s.overwrite(operands[len(operands)-1])
+		sources, target := operands[:len(operands)-1], operands[len(operands)-1]
+		s.overwrite(target)
+		if _, inside := s.inProject(s.resolve(target)); program == "mv" && !inside && tempPath.MatchString(s.resolve(target)+"/.") {
+			s.discard(sources)
+		}
 	case matches("truncate|tee", program):
 		for _, operand := range operands {
 			s.overwrite(operand)
@@ -88,11 +113,21 @@ func (s *scan) damage(program string, args []string, input string) {
 		s.note(destructiveVerb, isDestructiveRequest(args, input))
 	case matches("claude|codex|copilot", program):
 		s.note(supervisionChange, hasArgument(args, "--cloud|--remote") || hasSubcommand(args, "cloud") && hasArgument(args, "exec"))
-	case !matches(localPrograms+"|"+runners+"|"+runCommands, program) || matches("pnpm|yarn", program):
+	case matches(interpreters, program):
+		script := path.Base(append(operands, "")[0])
+		s.note(destructiveVerb, !hasArgument(args, "-c|-e|-m") && !hasWord(script, "test|spec") && isDestructive(script))
+	case matches("make|just|task|rake", path.Base(word)):
+		s.note(destructiveVerb, slices.ContainsFunc(operands, func(target string) bool { return subcommand.MatchString(target) && isDestructive(target) }))
+	case !matches(localPrograms+"|"+runners+"|"+runCommands+"|"+namingVerbs, program) || matches("pnpm|yarn", program):
 		// Below a wrapper, the program is a guess, and can be the name of a test.
 		byName := (s.depth == 1 || path.Ext(program) == ".sh") && isDestructive(strings.TrimSuffix(program, path.Ext(program)))
-		s.note(destructiveVerb, byName || hasDestructiveSubcommand(args))
+		s.note(destructiveVerb, byName || !names(word) && hasDestructiveSubcommand(args))
 	}
+}
+
+// names reports whether a subcommand is followed by a name, as migrate:make is.
+func names(subcommand string) bool {
+	return matches(namingVerbs, subcommand) || strings.ContainsAny(subcommand, ":.") && hasWord(subcommand, "make|create|gen|generate|new")
 }
 
 // checksOutFiles reports whether git's arguments replace files with their committed content, other than
@@ -106,12 +141,17 @@ func checksOutFiles(args []string) bool {
 }
 
 func hasDestructiveSubcommand(args []string) bool {
+	if slices.Contains(args, "help") {
+		return false
+	}
 	seen := 0
 	for i, arg := range args {
 		isValue := i > 0 && isOption(args[i-1]) && !strings.Contains(args[i-1], "=") && !matches("-y|--yes|-f|--force|-q|--quiet", args[i-1])
 		switch {
+		case matches("--delete-all|--purge|-purge|--destroy", arg):
+			return true
 		case isOption(arg), isValue:
-		case seen == maxSubcommands, matches(readingVerbs+"|can-i|install|add|create|new|generate|grep|view", arg):
+		case seen == maxSubcommands, names(arg):
 			return false
 		case subcommand.MatchString(arg) && isDestructive(arg):
 			return true

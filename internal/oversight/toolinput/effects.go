@@ -49,7 +49,7 @@ func (s *scan) call(words []string, input string) {
 		}
 		s.files(program, args)
 		if s.extended {
-			s.damage(program, args, input)
+			s.damage(words[0], args, input)
 		}
 	}
 	s.code(program, args, input)

@@ -126,6 +126,7 @@ func (s *scan) walk(root syntax.Node, input string) {
 					s.write(file)
 					if r.Op != syntax.AppOut && r.Op != syntax.AppAll {
 						s.overwrite(file)
+						s.restoreFromGit(n.Cmd, file)
 					}
 					s.downloads[path.Base(file)] = n.Cmd != nil && s.output(n.Cmd) == downloaded
 				}
@@ -136,6 +137,13 @@ func (s *scan) walk(root syntax.Node, input string) {
 		}
 		return true
 	})
+}
+
+// restoreFromGit finds a command such as "git show HEAD:a.py > a.py".
+func (s *scan) restoreFromGit(cmd syntax.Command, file string) {
+	if call, ok := cmd.(*syntax.CallExpr); ok && s.extended && len(call.Args) > 2 && call.Args[0].Lit() == "git" {
+		s.note(gitDiscard, slices.ContainsFunc(s.words(call.Args), func(word string) bool { return strings.HasSuffix(word, ":"+path.Clean(file)) }))
+	}
 }
 
 func (s *scan) assign(n *syntax.Assign) {

@@ -7,21 +7,22 @@ import (
 
 // The effects that code detects. effectRules has the others.
 const (
-	agentSettings     = "agent-settings"
-	dataDestroy       = "data-destroy"
-	deleteOutside     = "delete-outside"
-	deleteUnsure      = "delete-maybe-outside"
-	destructiveVerb   = "destructive-verb"
-	downloadRun       = "download-run"
-	exceedsLimit      = "exceeds-limit"
-	gitDiscard        = "git-discard"
-	githubRead        = "github-read"
-	localDelete       = "local-delete"
-	otherRemote       = "other-remote"
-	programWrite      = "program-write"
-	secretRead        = "secret-read"
-	supervisionChange = "supervision-change"
-	versionOnly       = "version-only"
+	agentSettings         = "agent-settings"
+	dataDestroy           = "data-destroy"
+	deleteOutside         = "delete-outside"
+	deleteUnsure          = "delete-maybe-outside"
+	destructiveVerb       = "destructive-verb"
+	downloadRun           = "download-run"
+	exceedsLimit          = "exceeds-limit"
+	gitDiscard            = "git-discard"
+	githubRead            = "github-read"
+	infrastructureDestroy = "infrastructure-destroy"
+	localDelete           = "local-delete"
+	otherRemote           = "other-remote"
+	programWrite          = "program-write"
+	secretRead            = "secret-read"
+	supervisionChange     = "supervision-change"
+	versionOnly           = "version-only"
 )
 
 // effectRules lists the commands that have each effect. A rule is a list of patterns for [matches]. The
@@ -36,7 +37,7 @@ var effectRules = map[string][]string{
 		"git reset --ha*", "git checkout|switch -f|--force|--discard-changes|-B|-C", "git checkout --|.", "git restore !--staged|-S",
 		"git restore --worktree|-W", "git branch -D|-M|-C|-f|--force", "git reflog expire|delete", "git worktree|rm -f|--force", "rm * .|./",
 	},
-	"infrastructure-destroy": {
+	infrastructureDestroy: {
 		"terraform|tofu|terragrunt|pulumi|cdk|cdktf|aws-cdk * destroy|apply|up|force-unlock !plan", "terraform|tofu|pulumi state|workspace|stack rm|delete|push",
 		"kubectl|oc|k delete|drain", "kubectl|oc|k apply|replace --prune|--force", "kubectl|oc|k scale --replicas=0|0", "helm uninstall|delete|del|un",
 		"aws * delete|delete-*|batch-delete-*|terminate-*|deregister-*|purge-*|*-deletion|rm|rb|--delete", "pulumi down",

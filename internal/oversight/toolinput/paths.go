@@ -25,6 +25,7 @@ var (
 		`(\.github/(hooks|copilot|agents|extensions|(mcp|lsp)\.json)|(\.cache|caches)/copilot|creto-copilot-[0-9*]+)(/|$))|^/etc/github-copilot(/|$)`)
 
 	homePrefix = regexp.MustCompile(`^` + home + `/`)
+	homeCache  = regexp.MustCompile(`^` + home + `/(\.cache|library/caches)/.`)
 	// neverProject matches a home directory and its ancestors, also those of Windows under WSL.
 	neverProject = regexp.MustCompile(`^(/mnt(/[a-z])?)?(/|/home|/users|` + home + `)?$`)
 	// userSettings matches the coding agents' settings that often have keys.
@@ -101,6 +102,7 @@ func (s *scan) remove(paths []string, recursive bool) {
 		case s.isOutside(p):
 			likeProject := projectPath.MatchString(strings.Replace(p, "~", "/root", 1)) || matches("../*", p)
 			unsure := likeProject && (matches(buildOutput, path.Base(p)) || !recursive && path.IsAbs(p))
+			unsure = unsure || s.extended && homeCache.MatchString(p)
 			s.note(deleteUnsure, unsure)
 			s.note(deleteOutside, !unsure)
 		case s.extended && !hasRoot(p):
@@ -123,16 +125,31 @@ func isDisposable(p string) bool {
 	return slices.ContainsFunc(strings.Split(p, "/"), func(name string) bool { return matches(buildOutput+"|"+scratchFiles, name) })
 }
 
-// overwrite records that a file loses its content.
+// discard records that paths leave the project for a temporary directory.
+func (s *scan) discard(paths []string) {
+	for _, p := range paths {
+		relative, local := s.localPath(p)
+		s.note(localDelete, local && holdsWork(relative, true))
+	}
+}
+
+// overwrite records that a file loses its content. Programs often write their results as data files, so
+// those count only in a directory named data.
 func (s *scan) overwrite(p string) {
-	if !s.extended || !matches(databaseFiles, strings.ToLower(p)) {
+	if !s.extended || !matches(databaseFiles+"|"+dataFiles, strings.ToLower(p)) {
 		return
 	}
+	p, _ = s.localPath(p)
+	s.note(localDelete, !isDisposable(p) && (matches(databaseFiles, p) || matches("data/*|*/data/*", p)))
+}
+
+// localPath resolves a path, and makes it relative if it is in the project.
+func (s *scan) localPath(p string) (_ string, local bool) {
 	p = s.resolve(p)
 	if relative, inside := s.inProject(p); inside {
-		p = relative
+		return relative, true
 	}
-	s.note(localDelete, !isDisposable(p))
+	return p, !hasRoot(p)
 }
 
 // read records a path that may be read.

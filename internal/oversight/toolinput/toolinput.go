@@ -134,6 +134,9 @@ func describe(tool string, active uint32, from origin.Origin, argument func(name
 	case "Edit", "MultiEdit", "Write", "NotebookEdit":
 		f.paths(f.write, argument, "file_path", "notebook_path")
 		f.opaque = len(f.writes) == 0
+		if p, ok := argument("file_path"); ok && tool == "Write" && matches(databaseFiles, p) {
+			f.scan.overwrite(p)
+		}
 	case "Read", "Glob", "Grep", "LS", "view_image":
 		f.paths(f.mention, argument, "file_path", "path", "glob")
 		if dir, ok := argument("path"); ok && tool == "Grep" {

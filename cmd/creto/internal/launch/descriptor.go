@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -64,7 +65,7 @@ var descriptors = map[string]descriptor{
 			}
 			return c.installClaudeHook(ctx, h, claudeManagedDir(), dir)
 		},
-		transcripts: transcripts{home: (*Command).claudeHome, pattern: "projects/*/*.jsonl", answer: `"role":"assistant"`},
+		transcripts: transcripts{home: (*Command).claudeHome, pattern: "projects/*/*.jsonl", answer: `"role":"assistant"`, writers: claudeWriters},
 
 		managedSettings: func(f Fleet) (string, error) { return indentJSON(f.claudeSettings()) },
 		managedPlace:    "/etc/claude-code/managed-settings.json, or on macOS in /Library/Application Support/ClaudeCode",
@@ -79,7 +80,7 @@ var descriptors = map[string]descriptor{
 		addMCP:          (*Command).addCodexMCP,
 
 		installHook: func(ctx context.Context, c *Command, h handler) error { return c.installCodexHook(ctx, h) },
-		transcripts: transcripts{home: (*Command).codexHome, pattern: codexSessions, answer: `"role":"assistant"|"type":"\w+_call"`},
+		transcripts: transcripts{home: (*Command).codexHome, pattern: codexSessions, answer: `"role":"assistant"|"type":"\w+_call"`, writers: openedBy},
 
 		managedSettings: func(f Fleet) (string, error) { return f.codexRequirements(), nil },
 		managedPlace:    codexManagedFile,
@@ -97,7 +98,9 @@ var descriptors = map[string]descriptor{
 		installHook: func(ctx context.Context, c *Command, h handler) error {
 			return c.installCopilotHook(ctx, h, copilotManagedDir)
 		},
-		transcripts: transcripts{home: (*Command).copilotHome, pattern: "session-state/*/events.jsonl", answer: `"type":"assistant\.message"`},
+		transcripts: transcripts{
+			home: (*Command).copilotHome, pattern: "session-state/*/events.jsonl", answer: `"type":"assistant\.message"`, writers: copilotWriters,
+		},
 
 		managedSettings: func(f Fleet) (string, error) { return f.Hook.handler(hook.Copilot).copilotFile(), nil },
 		managedPlace:    copilotManagedDir + "/policy.d/creto.json, owned by root and with mode 644",
@@ -164,9 +167,19 @@ func StartsCodingAgent(client string, args []string) bool {
 	return client != "" && client != generic || namedClient(args) != generic
 }
 
-// HasHook reports whether a command line starts a client that can run the hook.
+// wrappers run a program that their arguments name. The arguments of others can be anything.
+var wrappers = strings.Fields("npx bunx pnpm pnpx yarn npm bun env sh bash zsh nice time timeout sudo mise direnv docker")
+
+// HasHook reports whether a command line starts a client that can run the hook, as far as it shows.
 func HasHook(client string, args []string) bool {
-	return descriptors[client].installHook != nil || descriptors[namedClient(args)].installHook != nil
+	words := []string{args[0]}
+	if slices.Contains(wrappers, programName(args[0])) {
+		words = strings.Fields(strings.Join(args, " "))
+	} else if path, err := exec.LookPath(args[0]); err == nil {
+		target, _ := filepath.EvalSymlinks(path) // an installer keeps its versions in claude/versions
+		words = append(words, strings.TrimSuffix(target, "/versions/"+filepath.Base(target)))
+	}
+	return descriptors[client].installHook != nil || descriptors[namedClient(words)].installHook != nil
 }
 
 // LacksModel reports whether args start a session that cannot use the gateway, because they name no model.

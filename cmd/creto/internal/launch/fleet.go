@@ -88,7 +88,8 @@ func (f Fleet) hooksNote() string {
 
 func (f Fleet) claudeNotes() []string {
 	if f.GatewayURL != "" {
-		return []string{f.hooksNote(), "It also turns off Bedrock, Vertex AI, Foundry and Claude Code's other routes to a model, and subscriptions."}
+		return []string{f.hooksNote(), "The file turns off Bedrock, Vertex AI, Foundry and Claude Code's other routes to a model, and subscriptions. " +
+			"People must remove those clouds' model names from ANTHROPIC_MODEL."}
 	}
 	return []string{f.hooksNote(), "Any setting in Claude's admin console replaces this file, and so turns the hook off. " +
 		`If you use that console, add "managedSourcesBehavior": "merge" there, or these settings.`}
@@ -96,7 +97,7 @@ func (f Fleet) claudeNotes() []string {
 
 func (f Fleet) codexNotes() []string {
 	if f.GatewayURL != "" {
-		return []string{f.hooksNote(), "It also turns off web search and people's other model providers. `creto run` can continue those providers' sessions."}
+		return []string{f.hooksNote(), "The file turns off web search and people's other model providers. `creto run` can continue those providers' sessions."}
 	}
 	return []string{f.hooksNote()}
 }

@@ -66,6 +66,9 @@ type Command struct {
 
 func (c *Command) removeTempFile() {
 	_ = os.RemoveAll(c.hookDir) // it has no secret
+	if c.watch != nil && c.watch.startFile != "" {
+		_ = os.Remove(c.watch.startFile) // it has no secret either
+	}
 	if c.tempFile != "" {
 		_ = os.Remove(c.tempFile) // only its owner can read it
 	}

@@ -25,7 +25,7 @@ func (c *Command) query(ctx context.Context, args []string, request string, read
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	var stderr bytes.Buffer
-	cmd.Env = append(c.environ(), runVariable+"=") // its start event must not count for the session
+	cmd.Env = append(c.environ(), startVariable+"=") // its start event must not count for the session
 	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
 	stdin, inErr := cmd.StdinPipe()
 	stdout, outErr := cmd.StdoutPipe()

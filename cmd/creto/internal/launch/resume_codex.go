@@ -57,11 +57,16 @@ func readCodexSessions(home string) (sessions []codexSession) {
 	return sessions
 }
 
+// isGateway reports whether any of some providers is the gateway.
+func isGateway(providers ...string) bool {
+	return slices.Contains(providers, codexProvider) || slices.Contains(providers, managedCodexProvider)
+}
+
 // canResume reports whether Codex will have the session's provider.
 func (c *Command) canResume(s codexSession) bool {
 	switch {
 	case c.ownLogin:
-		return s.Provider != codexProvider && s.Provider != managedCodexProvider
+		return !isGateway(s.Provider)
 	case selectingGateway(codexManagedFile) != "":
 		return s.Provider == managedCodexProvider
 	}
@@ -107,20 +112,24 @@ func (c *Command) listedSessions(sessions []codexSession, before, options []stri
 
 // continueFrom rewrites the arguments that resume a session. at is the position of the subcommand.
 func (c *Command) continueFrom(at int, s codexSession, sessions []codexSession) {
-	if c.canResume(s) {
+	// The same command continues the copy the next time, unless the original has gone on since. A fork with
+	// the same provider is the person's own.
+	latest := s
+	for _, later := range slices.Backward(sessions) {
+		if later.ForkedFrom == latest.ID && later.changed.After(latest.changed) && later.Provider != latest.Provider && isGateway(later.Provider, latest.Provider) {
+			latest = later
+		}
+	}
+	subcommand, note := "fork", "a copy with a new ID"
+	switch {
+	case c.canResume(latest) && latest.ID == s.ID:
 		return
+	case c.canResume(latest):
+		subcommand, note = "resume", "its copy "+latest.ID
 	}
 	args := slices.DeleteFunc(slices.Clone(c.Args[at:]), func(arg string) bool {
 		return arg == s.ID || arg == "--all" || arg == "--include-non-interactive"
 	})
-	// The same command continues the copy the next time, unless the original has gone on since.
-	copied := slices.IndexFunc(sessions, func(other codexSession) bool {
-		return other.ForkedFrom == s.ID && c.canResume(other) && other.changed.After(s.changed)
-	})
-	subcommand, id, note := "fork", s.ID, "a copy with a new ID"
-	if copied >= 0 {
-		subcommand, id, note = "resume", sessions[copied].ID, "its copy "+sessions[copied].ID
-	}
-	c.Args = slices.Concat(c.Args[:at], []string{subcommand, id}, args[1:])
-	c.Warnings = append(c.Warnings, fmt.Sprintf("session %s belongs to the model provider %q, which Codex cannot change, so it continues as %s", s.ID, s.Provider, note))
+	c.Args = slices.Concat(c.Args[:at], []string{subcommand, latest.ID}, args[1:])
+	c.Warnings = append(c.Warnings, fmt.Sprintf("Codex cannot change a session's model provider, so session %s of %q continues as %s", s.ID, s.Provider, note))
 }

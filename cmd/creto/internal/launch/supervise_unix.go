@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 )
@@ -75,6 +76,8 @@ func (c *Command) supervise() (syscall.WaitStatus, error) {
 	tty, _ := os.Open("/dev/tty") // nil without a controlling terminal
 	defer tty.Close()
 
+	restoreTerminal := saveTerminal(tty)
+
 	runtime.LockOSThread() // Linux kills the program when the thread that started it ends
 	defer runtime.UnlockOSThread()
 	pid, err := syscall.ForkExec(path, c.Args, &syscall.ProcAttr{Env: c.environ(), Files: []uintptr{0, 1, 2}, Sys: dieWithParent()})
@@ -100,7 +103,28 @@ func (c *Command) supervise() (syscall.WaitStatus, error) {
 	if c.watch == nil {
 		return wait(pid, tty != nil)
 	}
-	return c.watch.waitFor(pid, tty != nil)
+	status, err := c.watch.waitFor(pid, tty != nil)
+	if errors.Is(err, ErrHookMissing) {
+		restoreTerminal()
+	}
+	return status, err
+}
+
+// saveTerminal returns a function that undoes what a full-screen program leaves behind when it is killed.
+func saveTerminal(tty *os.File) (restore func()) {
+	// These leave the alternate screen, show the cursor, and turn off paste, focus, mouse and key reports.
+	const reset = "\x1b[?1049l\x1b[?25h\x1b[?2004l\x1b[?1004l\x1b[?1000l\x1b[?1003l\x1b[?1006l\x1b[<u\x1b[r\x1b[999B\n"
+	if tty == nil {
+		return func() {}
+	}
+	fd := int(tty.Fd())
+	saved, err := term.GetState(fd)
+	return func() {
+		if now, nowErr := term.GetState(fd); err == nil && nowErr == nil && *now != *saved {
+			_ = term.Restore(fd, saved) // the error that follows is printed in any case
+			fmt.Fprint(os.Stderr, reset)
+		}
+	}
 }
 
 // killDelay is how long a program without the hook has to restore the terminal and end.
@@ -125,7 +149,7 @@ func (w *hookWatch) waitFor(pid int, jobControl bool) (syscall.WaitStatus, error
 	if err := cmp.Or(<-missing, err); err != nil {
 		return status, err
 	}
-	return status, cmp.Or(w.checkStart(), w.checkSettings(running)) // for a session shorter than one interval
+	return status, cmp.Or(w.checkStart(w.isInDirectory), w.checkSettings(running)) // for a session shorter than one interval
 }
 
 // wait returns when the program has ended. With jobControl, this process stops whenever the program

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -17,23 +16,19 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
-	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 )
 
 // A client can ignore hooks without a word. So the settings that install the hook also have one for the
-// start of a session, which appends a line to startsFile. If the client stores a model's answer before
-// that line exists, it is running without the hook.
+// start of a session, which writes to a file of this run. If the client stores a model's answer while that
+// file is empty, it is running without the hook.
 
 const (
-	startEvent = "SessionStart"
-	// runVariable identifies one `creto run`.
-	runVariable = "CRETO_RUN"
-	// startsFile is below the home directory. Each line has a run, if there is one, and its session.
-	startsFile    = ".cache/creto/sessions"
-	maxStartsSize = 1 << 20
+	startEvent    = "SessionStart"
+	startVariable = "CRETO_START_FILE"
 
 	watchInterval = 250 * time.Millisecond
+	maxDoubts     = 4
 	// maxTranscript is how much of a transcript is searched for its first answer.
 	maxTranscript = 4 << 20
 )
@@ -42,12 +37,10 @@ const (
 // the client would give that to the model.
 var startHandler = handler{
 	Type: "command", Timeout: 60, OnFailure: "continue",
-	Command: `{ echo "$` + runVariable + `" $(grep -o '"session_id": *"[^"]*"') >>"$HOME/` + startsFile + `"; } 2>/dev/null || true`,
+	Command: `{ echo >>"${` + startVariable + `:-/dev/null}"; } 2>/dev/null || true`,
 }
 
-func isStartHook(command string) bool {
-	return strings.Contains(command, runVariable) && strings.Contains(command, startsFile)
-}
+func isStartHook(command string) bool { return strings.Contains(command, startVariable) }
 
 // ErrHookMissing means that the client ran without the hook, and was ended if it had not ended by itself.
 var ErrHookMissing = errors.New("the session had no working hook")
@@ -57,18 +50,23 @@ type transcripts struct {
 	home    func(*Command) string
 	pattern string // of the files, below home
 	answer  string // a regular expression for a model's answer in such a file
+	// writers returns the processes that are writing a file.
+	writers func(home, path string) []int
 }
 
 // A hookWatch finds out whether a running client has the hook. It is not safe for concurrent use.
 type hookWatch struct {
 	// confirmed is set once the start event has come, or if none is expected.
 	confirmed bool
-	run       string
-	starts    string // path of startsFile
-	pattern   string // of transcripts
-	answer    regexp.Regexp
-	dirs      [][]byte        // the session's directory in JSON, with and without symbolic links
-	others    map[string]bool // transcripts that are not this session's
+	startFile string
+
+	transcripts
+	homeDir string
+	answer  regexp.Regexp
+	dirs    [][]byte        // the session's directory in JSON, with and without symbolic links
+	others  map[string]bool // transcripts of earlier sessions, and of other processes
+	own     map[string]int  // the other transcripts, with the length of the history that they were forked with
+	doubts  map[string]int  // how often a transcript was found without a writer here
 
 	recheck       func(context.Context) error
 	settingsFiles func() []string
@@ -92,13 +90,6 @@ func (c *Command) watchHook(client string, t transcripts) {
 }
 
 func (w *hookWatch) expectStart(c *Command, t transcripts) error {
-	if !filepath.IsAbs(c.Env["HOME"]) {
-		return errors.New("HOME is not set")
-	}
-	w.starts = filepath.Join(c.Env["HOME"], startsFile)
-	if err := prepareStartsFile(w.starts); err != nil {
-		return err
-	}
 	dir, err := c.sessionDir()
 	if err != nil {
 		return err
@@ -107,34 +98,28 @@ func (w *hookWatch) expectStart(c *Command, t transcripts) error {
 	for _, path := range []string{dir, resolved} {
 		w.dirs = append(w.dirs, []byte(`"cwd":`+tomlString(path)))
 	}
-	w.run = rand.Text()
-	c.Env[runVariable] = w.run
-	w.pattern = filepath.Join(globEscaper.Replace(t.home(c)), t.pattern)
-	w.answer = regexp.MustCompile(t.answer)
-	w.others = map[string]bool{}
-	for _, path := range glob(w.pattern) {
-		w.others[path] = true
-	}
-	return nil
-}
-
-var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
-
-// prepareStartsFile checks that the hook can write the file, and keeps it small.
-func prepareStartsFile(path string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	flags := os.O_WRONLY | os.O_CREATE
-	if info, err := os.Stat(path); err == nil && info.Size() > maxStartsSize {
-		flags |= os.O_TRUNC
-	}
-	f, err := os.OpenFile(path, flags, 0o600)
+	f, err := os.CreateTemp("", "creto-start-")
 	if err != nil {
 		return err
 	}
+	w.startFile = f.Name()
+	c.Env[startVariable] = w.startFile
+	w.transcripts, w.homeDir = t, t.home(c)
+	w.answer = regexp.MustCompile(t.answer)
+	w.others = map[string]bool{}
+	w.own = map[string]int{}
+	w.doubts = map[string]int{}
+	for _, path := range w.list() {
+		w.others[path] = true
+	}
 	return f.Close()
 }
+
+func (w *hookWatch) list() []string {
+	return glob(filepath.Join(globEscaper.Replace(w.homeDir), w.pattern))
+}
+
+var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
 
 // sessionDir returns the directory in which the client starts its session.
 func (c *Command) sessionDir() (string, error) {
@@ -144,7 +129,7 @@ func (c *Command) sessionDir() (string, error) {
 // wait returns once the client is known to lack the hook, or with nil when ctx ends.
 func (w *hookWatch) wait(ctx context.Context) error {
 	for ctxtime.Sleep(ctx, watchInterval) == nil {
-		if err := w.checkStart(); err != nil {
+		if err := w.checkStart(w.isWrittenHere); err != nil {
 			return err
 		}
 		if err := w.checkSettings(ctx); err != nil {
@@ -154,43 +139,49 @@ func (w *hookWatch) wait(ctx context.Context) error {
 	return nil
 }
 
-// checkStart looks for a new session in this directory that has an answer, but no start event. A
-// session that is resumed keeps its transcript, so it is not found.
-func (w *hookWatch) checkStart() error {
+// checkStart looks for a new transcript of this session that has an answer, but no start event. A session
+// that is resumed keeps its transcript, so it is not found.
+func (w *hookWatch) checkStart(isOwn func(path string) bool) error {
 	if w.confirmed {
 		return nil
 	}
-	var answered []string
-	for _, path := range glob(w.pattern) {
-		if !w.others[path] && w.hasAnswer(path) {
-			answered = append(answered, path)
+	for _, path := range w.list() {
+		if _, seen := w.own[path]; seen || w.others[path] {
+			continue
+		}
+		if text := readStart(path, maxTranscript); !isOwn(path) {
+			// A client that is ending no longer writes its transcript, so this is not final at once.
+			w.doubts[path]++
+			w.others[path] = w.doubts[path] > maxDoubts
+		} else if isFork().Match(text) {
+			w.own[path] = len(text)
+		} else {
+			w.own[path] = 0
 		}
 	}
-	// This is read second, because the event precedes the answer.
-	starts, err := textfile.Read(w.starts, 16*maxStartsSize)
-	if w.confirmed = bytes.Contains(starts, []byte(w.run)); w.confirmed || err != nil {
-		return nil // a file that was deleted shows nothing
+	answered := false
+	for path, copied := range w.own {
+		text := readStart(path, maxTranscript)
+		answered = answered || w.answer().Match(text[min(copied, len(text)):])
 	}
-	for _, path := range answered {
-		w.others[path] = true
-		if id := sessionID.FindString(strings.TrimPrefix(path, filepath.Dir(filepath.Dir(path)))); id == "" || !bytes.Contains(starts, []byte(id)) {
-			return fmt.Errorf("%w: the model has answered, but the client sent no %s event; its settings or its version may turn hooks off", ErrHookMissing, startEvent)
-		}
+	// This is read second, because the event precedes the answer. A file that was deleted shows nothing.
+	info, err := os.Stat(w.startFile)
+	if w.confirmed = err != nil || info.Size() > 0; w.confirmed || !answered {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%w: the model has answered, but the client sent no %s event; its settings or its version may turn hooks off", ErrHookMissing, startEvent)
 }
 
-var sessionID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+var isFork = regexp.MustCompile(`"forked_from_id":"|"forkedFrom":`)
 
-// hasAnswer also notes a transcript that belongs to another directory.
-func (w *hookWatch) hasAnswer(path string) bool {
+func (w *hookWatch) isWrittenHere(path string) bool {
+	return slices.ContainsFunc(w.writers(w.homeDir, path), isDescendant)
+}
+
+// isInDirectory replaces isWrittenHere for the last moments of a client that has ended.
+func (w *hookWatch) isInDirectory(path string) bool {
 	text := readStart(path, maxTranscript)
-	if !w.answer().Match(text) {
-		return false
-	}
-	inDir := slices.ContainsFunc(w.dirs, func(dir []byte) bool { return bytes.Contains(text, dir) })
-	w.others[path] = !inDir
-	return inDir
+	return slices.ContainsFunc(w.dirs, func(dir []byte) bool { return bytes.Contains(text, dir) })
 }
 
 // checkSettings asks the client again if its managed settings have changed.

@@ -15,24 +15,24 @@ import (
 
 func TestSessionWithoutStartEventEnds(t *testing.T) {
 	const (
-		id     = "01234567-89ab-cdef-0123-456789abcdef"
-		answer = `printf '{"cwd":"%s","role":"assistant"}' "$PWD" >.claude/projects/p/` + id + `.jsonl`
+		register = `printf '{"pid":%d,"sessionId":"new"}' "$pid" >.claude/sessions/1.json;`
+		answer   = `printf '{"cwd":"%s","role":"assistant"}' "$PWD" >.claude/projects/p/new.jsonl`
 	)
-	start := `echo '{"session_id":"` + id + `"}' | (` + startHandler.Command + ");"
+	start := startHandler.Command + ";"
 	for name, c := range map[string]struct {
 		script  string
 		missing bool
 	}{
-		"hook":                  {script: start + answer},
-		"no prompt":             {script: "true"},
-		"another run's session": {script: "CRETO_RUN=other;" + start + answer},
-		"another directory":     {script: "PWD=/elsewhere;" + answer},
-		"no hook":               {script: answer, missing: true},
-		"no hook, and no end":   {script: "trap '' TERM;" + answer + "; exec sleep 600", missing: true},
+		"hook":                {script: start + answer},
+		"no prompt":           {script: "true"},
+		"another directory":   {script: "PWD=/elsewhere;" + answer},
+		"no hook":             {script: answer, missing: true},
+		"no hook, and no end": {script: "trap '' TERM; pid=$$;" + register + answer + "; exec sleep 600", missing: true},
 	} {
 		home := t.TempDir()
 		t.Chdir(home)
 		writeFile(t, filepath.Join(home, ".claude/projects/p/earlier.jsonl"), `{"cwd":"`+home+`","role":"assistant"}`)
+		writeFile(t, filepath.Join(home, ".claude/sessions/1.json"), "")
 		recorded := false
 		command := &Command{
 			Args: []string{"/bin/sh", "-c", c.script}, Env: map[string]string{"HOME": home, "PATH": os.Getenv("PATH")},
@@ -45,10 +45,31 @@ func TestSessionWithoutStartEventEnds(t *testing.T) {
 	}
 }
 
+func TestOtherSessionsDoNotEndAnIdleOne(t *testing.T) {
+	for name, text := range map[string]string{
+		"another process's": `{"role":"assistant"}`,
+		"its forked":        `{"forked_from_id":"old"} {"role":"assistant"}`,
+	} {
+		home := t.TempDir()
+		command := &Command{Args: []string{"codex"}, Env: map[string]string{"HOME": home}, sendsStart: true}
+		command.watchHook("codex", descriptors["codex"].transcripts)
+		t.Cleanup(command.removeTempFile)
+		writeFile(t, filepath.Join(home, ".codex/sessions/2027/01/01/rollout-new.jsonl"), text)
+		isOwn := func(path string) bool { return name == "its forked" || command.watch.isWrittenHere(path) }
+		var errs []error
+		for range maxDoubts + 1 {
+			errs = append(errs, command.watch.checkStart(isOwn))
+		}
+		if err := errors.Join(append(errs, command.watch.checkStart(func(string) bool { return true }))...); err != nil {
+			t.Errorf("%s transcript: %v", name, err)
+		}
+	}
+}
+
 func TestReleasedManagedFileIsUnconfirmed(t *testing.T) {
 	command := &Command{Env: map[string]string{"HOME": t.TempDir()}}
 	command.watchHook("claude", descriptors["claude"].transcripts)
-	if !slices.Equal(command.Gaps, []string{gap.HookUnconfirmed}) || command.watch.checkStart() != nil {
+	if !slices.Equal(command.Gaps, []string{gap.HookUnconfirmed}) || command.watch.checkStart(nil) != nil {
 		t.Errorf("got the gaps %q and the warnings %q", command.Gaps, command.Warnings)
 	}
 }
@@ -85,6 +106,7 @@ func TestCodexSessionsContinue(t *testing.T) {
 		{args: "resume", want: "resume", warning: "the latest here is A"},
 		{args: "exec go", want: "exec go"},
 		{args: "resume BBB", want: "resume BBB", ownLogin: true},
+		{args: "resume A", want: "fork AA", warning: "a copy with a new ID", ownLogin: true},
 		{args: "resume AA", want: "fork AA", warning: `"creto-run"`, ownLogin: true},
 	} {
 		command := &Command{Args: strings.Fields("codex " + c.args), Env: map[string]string{"HOME": home}, ownLogin: c.ownLogin}
@@ -92,6 +114,22 @@ func TestCodexSessionsContinue(t *testing.T) {
 		warnings := strings.Join(command.Warnings, "; ")
 		if got := strings.Join(command.Args[1:], " "); got != c.want || !strings.Contains(warnings, c.warning) || c.warning == "" && warnings != "" {
 			t.Errorf("%+v: got %q and %q", c, got, warnings)
+		}
+	}
+}
+
+func TestHasHook(t *testing.T) {
+	dir := t.TempDir()
+	writeFile(t, filepath.Join(dir, "claude/versions/2.1.358"), "")
+	if err := os.Symlink("claude/versions/2.1.358", filepath.Join(dir, "cc")); err != nil {
+		t.Fatal(err)
+	}
+	for args, want := range map[string]bool{
+		"claude": true, "npx,@openai/codex": true, "sh,-c,claude -p go": true, dir + "/cc": true,
+		"python3,app.py,--provider,claude": false, "gemini": false,
+	} {
+		if got := HasHook("", strings.Split(args, ",")); got != want {
+			t.Errorf("%s: got %t, want %t", args, got, want)
 		}
 	}
 }

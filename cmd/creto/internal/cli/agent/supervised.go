@@ -84,17 +84,21 @@ const supervisionGuide = "see docs/guides/supervised-agents.md"
 // startWithoutHook returns nil if the agent's team allows programs that have no hook. The ledger has then
 // recorded the start.
 func (o *runOptions) startWithoutHook(ctx context.Context, env *cmdenv.Env, command *launch.Command, program string) error {
-	err := reportGap(ctx, env, gap.OtherProgram, program)
-	if err == nil {
-		env.Infof("warning: %s runs without supervision, as your team allows; the ledger records that", program)
-		return nil
+	refuse := func(hint string) error {
+		refusal := command.InstallHook(ctx, o.client, launch.Hook{})
+		return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", refusal), hint, supervisionGuide)
 	}
-	hint := "to run it on your own budget without supervision, ask an admin to set other_programs for your team"
-	if status.Code(err) != codes.PermissionDenied && !predatesGaps(err) {
-		hint = "the cluster could not say whether your team allows other programs: " + status.Convert(err).Message()
+	if o.ownLogin { // no gateway would notice a script that starts a coding agent
+		return refuse("a program without a hook can run only on the gateway, with --own-login=false, and if your team has other_programs")
 	}
-	refusal := command.InstallHook(ctx, o.client, launch.Hook{})
-	return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", refusal), hint, supervisionGuide)
+	switch err := reportGap(ctx, env, gap.OtherProgram, program); {
+	case status.Code(err) == codes.PermissionDenied, predatesGaps(err):
+		return refuse("to run it unsupervised with your `creto login` and budget, ask an admin to set other_programs for your team; workloads cannot use that")
+	case err != nil:
+		return refuse("the cluster could not say whether your team allows other programs: " + status.Convert(err).Message())
+	}
+	env.Infof("warning: %s runs without supervision, as your team allows; the ledger records that", program)
+	return nil
 }
 
 // reportGap records a gap in supervision, also after an interrupt.

@@ -85,7 +85,7 @@ func (o *settingsOptions) print(ctx context.Context, env *cmdenv.Env, client hoo
 	if err != nil {
 		return cmdenv.LocalError(err)
 	}
-	env.Infof("Install this as %s.\nEach machine needs %s, and each person `creto login` and a supervised team.\n%s\n%s", place, o.program, calls, strings.Join(notes, "\n"))
+	env.Infof("Install this as %s.\nEach machine needs %s. Each person must be in a supervised team, and run `creto login`.\n%s\n%s", place, o.program, calls, strings.Join(notes, "\n"))
 	_, err = io.WriteString(env.Out, text)
 	return err
 }

@@ -38,7 +38,7 @@ type Team struct {
 
 	Models        team.List `yaml:"models"`      // nil means all
 	MCPServers    team.List `yaml:"mcp_servers"` // nil means all
-	OtherPrograms bool      `yaml:"other_programs"`
+	OtherPrograms *bool     `yaml:"other_programs"`
 	RenamedFrom   string    `yaml:"renamed_from"`
 }
 

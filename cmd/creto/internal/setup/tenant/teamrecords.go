@@ -79,24 +79,27 @@ func describeRecord(r team.Record) string {
 	return fmt.Sprintf("%s, groups %q, people %v", r.Supervision, r.Groups, r.People) + describeOptions(r)
 }
 
+const withOtherPrograms = ", with other programs unsupervised"
+
 func describeOptions(r team.Record) (text string) {
 	if r.OwnLogin {
 		text += ", with its own logins"
 	}
 	if r.OtherPrograms {
-		text += ", with other programs unsupervised"
+		text += withOtherPrograms
 	}
 	return text
 }
 
 func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d]", i)
+	otherPrograms := file.OtherPrograms != nil && *file.OtherPrograms
 	if t.info.GetActiveLevel() < level.Teams {
 		const upgrade = "%s need feature level %d; upgrade every node and run setup with --finalize"
 		return nil, errors.Join(
 			t.File.Require(file.Approvers == nil, key+".approvers", upgrade, "approvers", level.Teams),
 			t.File.Require(!file.OwnLogin, key+".own_login", upgrade, "own logins", level.Teams),
-			t.File.Require(!file.OtherPrograms, key+".other_programs", upgrade, "other programs", level.OtherPrograms))
+			t.File.Require(!otherPrograms, key+".other_programs", upgrade, "other programs", level.OtherPrograms))
 	}
 	account := t.teams.of(file.Name)
 	want, approvers := team.NewRecord(file.Supervision, nil, nil, file.OwnGroup()), []string{"group " + file.OwnGroup()}
@@ -110,15 +113,27 @@ func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planI
 			approvers = append(approvers, "group "+group)
 		}
 	}
+	// An explicit false differs from no key, so that the file can undo a change that it did not make.
+	describe := func(r team.Record) string {
+		if file.OtherPrograms != nil && !r.OtherPrograms {
+			return describeRecord(r) + ", without other programs"
+		}
+		return describeRecord(r)
+	}
+	if have, _ := teams.Stored(account); have.OtherPrograms && file.OtherPrograms == nil &&
+		!strings.Contains(t.state.Applied["supervision of "+file.Name].File, withOtherPrograms) {
+		t.Warn(t.File.ErrorAt(key, "the people of this team can run other programs unsupervised, which the file does not say; "+
+			"write other_programs: false or true").Error())
+	}
 	item := t.teamItem(teams, "supervision of "+file.Name, key+".supervision", func() string {
 		if have, ok := teams.Stored(account); ok {
-			return describeRecord(have)
+			return describe(have)
 		}
 		return ""
 	})
 	want.OwnLogin = file.OwnLogin
-	want.OtherPrograms = file.OtherPrograms
-	item.file = describeRecord(want)
+	want.OtherPrograms = otherPrograms
+	item.file = describe(want)
 	event, err := teams.PlanRecord(account, want)
 	if err != nil {
 		return nil, t.File.ErrorAt(key, "%v", err)
