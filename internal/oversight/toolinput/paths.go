@@ -136,11 +136,14 @@ func (s *scan) discard(paths []string) {
 // overwrite records that a file loses its content. Programs often write their results as data files, so
 // those count only in a directory named data.
 func (s *scan) overwrite(p string) {
-	if !s.extended || !matches(databaseFiles+"|"+dataFiles, strings.ToLower(p)) {
+	if !s.extended {
 		return
 	}
-	p, _ = s.localPath(p)
-	s.note(localDelete, !isDisposable(p) && (matches(databaseFiles, p) || matches("data/*|*/data/*", p)))
+	p, local := s.localPath(p)
+	isData := matches(databaseFiles, p) || matches(dataFiles, p) && matches("data/*|*/data/*", p)
+	s.note(localDelete, isData && !isDisposable(p))
+	// Without a project, any absolute path could be in it. Settings have their own effects.
+	s.note(deleteUnsure, s.project != "" && !local && s.isOutside(p) && !matches("/dev/*|/tmp|$*|*/.*", p))
 }
 
 // localPath resolves a path, and makes it relative if it is in the project.

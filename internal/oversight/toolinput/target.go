@@ -48,6 +48,9 @@ func TargetOf(command string) (_ Target, known bool) {
 		found = []Target{{Dir: "."}}
 	}
 	found[0].SwitchesBranch = w.switches
+	if w.switches && found[0].Pushes && found[0].Remote == "" { // each branch can have its own remote
+		return Target{}, false
+	}
 	return found[0], len(found) == 1 && found[0].Dir != unknownTarget && !w.unseen
 }
 
@@ -91,7 +94,7 @@ func (w *targets) call(args []*syntax.Word, dir string) string {
 	for i, one := range words {
 		hasScript := matches(shells+"|"+runners, program) && mayMove.MatchString(one.text)
 		namesDirectory := one.text == "-C" && (git < 0 || i < git) && !matches(inert, program)
-		namesRepository := one.text == "-R" && matches("gh|glab", program)
+		namesRepository := matches("gh|glab", program) && (one.text == "-R" || i == 1 && matches("repo|api", one.text))
 		w.unseen = w.unseen || movesUnseen.MatchString(one.text) || hasScript || namesDirectory || namesRepository
 	}
 	w.unseen = w.unseen || matches("popd|ssh", program) || git > 0 && matches("docker|podman|kubectl", program)

@@ -16,6 +16,8 @@ func TestTargetOf(t *testing.T) {
 		"git commit -m 'cd to the root'":                        ".",
 		"terraform -chdir=../pay destroy":                       "",
 		"make -C ../pay destroy":                                "",
+		"git checkout x && git push -f":                         "",
+		"gh repo delete acme/prod":                              "",
 		"ssh prod git push -f":                                  "",
 		"git submodule foreach git push -f":                     "",
 		"git push a; git push b":                                "",

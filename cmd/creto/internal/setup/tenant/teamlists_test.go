@@ -152,3 +152,30 @@ func TestScriptAcceptsAwaitedNameWithWarning(t *testing.T) {
 	r.apply("set the supervision of eng: enforce, approved by ciso")
 	r.wantPrinted(`accepting the person who signed in as "ciso"`)
 }
+
+func TestOtherPrograms(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	describe := func(key string) {
+		r.describe("ada", "{name: eng, group: e, budget: 5USD/day, supervision: enforce"+key+"}")
+	}
+	describe("")
+	r.apply("create the tenant")
+	describe(", other_programs: true")
+	r.apply("let the people of eng run other programs")
+	r.apply()
+	describe("")
+	r.apply("refuse other programs in eng")
+	r.apply()
+
+	// An edit of the record keeps the setting. So does a file that has lost the key unnoticed, with a warning.
+	describe(", other_programs: true, approvers: {groups: [leads]}")
+	r.apply("set the supervision of eng", "let the people of eng run other programs")
+	state := orPanic(os.ReadFile(filepath.Join(r.dir, "creto.state")))
+	writeTestFile(r.dir, "creto.state", strings.Replace(string(state), "other programs of eng", "forgotten", 1))
+	describe("")
+	r.apply("set the supervision of eng")
+	r.wantPrinted("write other_programs: false or true")
+	describe(", other_programs: false")
+	r.apply("refuse other programs in eng")
+}

@@ -30,7 +30,7 @@ func (t *run) planRecords(ctx context.Context) (items []*planItem, _ error) {
 	if err := t.checkEmptyKeys(teams); err != nil {
 		return nil, err
 	}
-	plans := []func(context.Context, *team.Tenant, int) (*planItem, error){t.planManagers, t.planRecord}
+	plans := []func(context.Context, *team.Tenant, int) (*planItem, error){t.planManagers, t.planRecord, t.planOtherPrograms}
 	for i := range t.File.Teams {
 		for _, plan := range plans {
 			item, err := plan(ctx, teams, i)
@@ -76,30 +76,23 @@ func (t *run) teamItem(teams *team.Tenant, name, key string, describe func() str
 }
 
 func describeRecord(r team.Record) string {
-	return fmt.Sprintf("%s, groups %q, people %v", r.Supervision, r.Groups, r.People) + describeOptions(r)
+	return fmt.Sprintf("%s, groups %q, people %v", r.Supervision, r.Groups, r.People) + describeLogin(r)
 }
 
-const withOtherPrograms = ", with other programs unsupervised"
-
-func describeOptions(r team.Record) (text string) {
+func describeLogin(r team.Record) string {
 	if r.OwnLogin {
-		text += ", with its own logins"
+		return ", with its own logins"
 	}
-	if r.OtherPrograms {
-		text += withOtherPrograms
-	}
-	return text
+	return ""
 }
 
 func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d]", i)
-	otherPrograms := file.OtherPrograms != nil && *file.OtherPrograms
 	if t.info.GetActiveLevel() < level.Teams {
 		const upgrade = "%s need feature level %d; upgrade every node and run setup with --finalize"
 		return nil, errors.Join(
 			t.File.Require(file.Approvers == nil, key+".approvers", upgrade, "approvers", level.Teams),
-			t.File.Require(!file.OwnLogin, key+".own_login", upgrade, "own logins", level.Teams),
-			t.File.Require(!otherPrograms, key+".other_programs", upgrade, "other programs", level.OtherPrograms))
+			t.File.Require(!file.OwnLogin, key+".own_login", upgrade, "own logins", level.Teams))
 	}
 	account := t.teams.of(file.Name)
 	want, approvers := team.NewRecord(file.Supervision, nil, nil, file.OwnGroup()), []string{"group " + file.OwnGroup()}
@@ -113,35 +106,69 @@ func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planI
 			approvers = append(approvers, "group "+group)
 		}
 	}
-	// An explicit false differs from no key, so that the file can undo a change that it did not make.
-	describe := func(r team.Record) string {
-		if file.OtherPrograms != nil && !r.OtherPrograms {
-			return describeRecord(r) + ", without other programs"
-		}
-		return describeRecord(r)
-	}
-	if have, _ := teams.Stored(account); have.OtherPrograms && file.OtherPrograms == nil &&
-		!strings.Contains(t.state.Applied["supervision of "+file.Name].File, withOtherPrograms) {
-		t.Warn(t.File.ErrorAt(key, "the people of this team can run other programs unsupervised, which the file does not say; "+
-			"write other_programs: false or true").Error())
-	}
 	item := t.teamItem(teams, "supervision of "+file.Name, key+".supervision", func() string {
 		if have, ok := teams.Stored(account); ok {
-			return describe(have)
+			return describeRecord(have)
 		}
 		return ""
 	})
 	want.OwnLogin = file.OwnLogin
-	want.OtherPrograms = otherPrograms
-	item.file = describe(want)
+	stored, _ := teams.Stored(account)
+	want.OtherPrograms = stored.OtherPrograms // see planOtherPrograms
+	item.file = describeRecord(want)
 	event, err := teams.PlanRecord(account, want)
 	if err != nil {
 		return nil, t.File.ErrorAt(key, "%v", err)
 	}
 	if event != nil {
 		item.add(t.submitStep(*event), "set the supervision of %s: %s, approved by %s%s",
-			file.Name, file.Supervision, listOrNobody(approvers), describeOptions(want))
+			file.Name, file.Supervision, listOrNobody(approvers), describeLogin(want))
 	}
+	return item, nil
+}
+
+// planOtherPrograms has its own item, which release 0.6 does not change. It leaves the setting to the console
+// unless the file has the key or has had it. The file can always turn it off.
+func (t *run) planOtherPrograms(_ context.Context, teams *team.Tenant, i int) (*planItem, error) {
+	const on = "allowed"
+	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d].other_programs", i)
+	account := t.teams.of(file.Name)
+	item := t.teamItem(teams, "other programs of "+file.Name, key, func() string {
+		if record, _ := teams.Stored(account); record.OtherPrograms {
+			return on
+		}
+		return ""
+	})
+	if file.OtherPrograms == nil && t.state.Applied[item.name].File == "" {
+		if item.cluster == on {
+			t.Warn(t.File.ErrorAt(fmt.Sprintf("teams[%d]", i), "the people of %s can run other programs unsupervised, which the file does not say; "+
+				"write other_programs: false or true", file.Name).Error())
+		}
+		return nil, nil
+	}
+	allowed := file.OtherPrograms != nil && *file.OtherPrograms
+	if allowed && t.info.GetActiveLevel() < level.OtherPrograms {
+		return nil, t.File.ErrorAt(key, "other programs need feature level %d; upgrade every node and run setup with --finalize", level.OtherPrograms)
+	}
+	text := "refuse other programs in %s"
+	if item.always = !allowed; allowed {
+		item.file, text = on, "let the people of %s run other programs, unsupervised"
+	}
+	if item.file == item.cluster {
+		return item, nil
+	}
+	item.add(func(ctx context.Context) error {
+		if err := teams.Refresh(ctx); err != nil { // an earlier step can have changed the record
+			return err
+		}
+		record, _ := teams.Stored(account)
+		record.OtherPrograms = allowed
+		event, err := teams.PlanRecord(account, record)
+		if event == nil {
+			return err
+		}
+		return t.submitStep(*event)(ctx)
+	}, text, file.Name)
 	return item, nil
 }
 
