@@ -64,9 +64,10 @@ type planItem struct {
 	file    string // what the file says
 	cluster string // what the cluster has; empty if nothing
 	// read, if set, returns a new value for cluster.
-	read   func(context.Context) (string, error)
-	always bool // the steps do not depend on what was last applied
-	steps  []plannedStep
+	read     func(context.Context) (string, error)
+	always   bool // the steps do not depend on what was last applied
+	tightens bool // the file wins over a change from the console
+	steps    []plannedStep
 }
 
 type plannedStep struct {
@@ -166,7 +167,7 @@ func (t *run) reconcile(items []*planItem) (kept []*planItem, changes []string, 
 // fileWins decides about an item that differs between the file and the cluster.
 func (t *run) fileWins(item *planItem) (bool, error) {
 	switch last, known := t.state.Applied[item.name]; {
-	case last.Started || t.restored:
+	case last.Started || t.restored || item.tightens:
 	case known && item.file == last.File:
 		t.keep(item.name)
 		return false, nil

@@ -151,7 +151,7 @@ func (t *run) planOtherPrograms(_ context.Context, teams *team.Tenant, i int) (*
 		return nil, t.File.ErrorAt(key, "other programs need feature level %d; upgrade every node and run setup with --finalize", level.OtherPrograms)
 	}
 	text := "refuse other programs in %s"
-	if item.always = !allowed; allowed {
+	if item.tightens = !allowed; allowed {
 		item.file, text = on, "let the people of %s run other programs, unsupervised"
 	}
 	if item.file == item.cluster {
