@@ -2,7 +2,6 @@ package launch
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -70,7 +69,7 @@ func (c *Command) recheckClaudeSettings(dir string, added bool) {
 		}
 		needed, err := needsClaudeHook([]claudeSettings{effective})
 		if needed && !added {
-			return errors.New(managedPolicy + " no longer installs the hook; start again, and `creto run` adds it")
+			return fmt.Errorf("%s no longer installs the hook; start again, and `creto run` adds it", managedPolicy)
 		}
 		return err
 	}
