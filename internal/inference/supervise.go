@@ -119,7 +119,7 @@ func (x *exchange) reportUnchecked(ctx context.Context, g *Gateway) (allowed boo
 	req := &cretov1.ReportUncheckedToolRequest{Tenant: g.tenant[:], Token: x.caller.Token[:], Client: fmt.Sprintf("%.64s", product), HasHook: x.hasHook}
 	var resp *cretov1.ReportUncheckedToolResponse
 	if err := retry(ctx, func() (err error) {
-		resp, err = cretov1.NewToolServiceClient(g.client).ReportUncheckedTool(ctx, req)
+		resp, err = cretov1.NewSupervisionServiceClient(g.client).ReportUncheckedTool(ctx, req)
 		return err
 	}); err != nil {
 		g.log.Warn("cannot record an unchecked tool call", "agent", x.caller.Agent, "err", err)
@@ -129,9 +129,11 @@ func (x *exchange) reportUnchecked(ctx context.Context, g *Gateway) (allowed boo
 
 func uncheckedToolCall(x *exchange, id string) *wire.Error {
 	advice := ", so its hook did not run. Start a new session with `creto run`."
+	if x.api.Routed() { // no client that `creto run` supervises uses these APIs
+		advice = ". Record each tool call as an action, with its ID as call_id, before the tool runs."
+	}
 	if !x.hasHook {
-		advice = ". Record each tool call as an action, with its ID as call_id, before the tool runs. " +
-			"To run a program of your own without that, ask an admin to set other_programs for your team."
+		advice += " To run a program of your own without a hook, ask an admin to set other_programs for your team."
 	}
 	return permanent(http.StatusForbidden, "tool_call_unchecked", "This agent is supervised, but the ledger has no decision on tool call %.128q%s", id, advice)
 }

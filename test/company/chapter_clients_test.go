@@ -58,11 +58,11 @@ func whereItRuns(t *testing.T, c *company) {
 func ownPrograms(t *testing.T, c *company) {
 	ada := c.people["ada"]
 	ada.login(t)
-	wantText(t, ada.try(t, "run", "--", "true").stderr, "ask an admin to set other_programs")
+	wantText(t, ada.try(t, "run", "--", "/bin/true").stderr, "ask an admin to set other_programs")
 
 	c.operator.edit(t, "name: engineering,", "name: engineering, other_programs: true,")
 	c.operator.creto(t, "setup", "creto.yaml", "--yes")
-	wantText(t, ada.creto(t, "run", "--", "true"), "runs without supervision")
+	wantText(t, ada.creto(t, "run", "--", "/bin/true"), "runs without supervision")
 	program := c.modelsAt(c.hosts[0], ada.token)
 	program.claude(t, "", object{"messages": []object{
 		{"role": "user", "content": "What time is it?"},
@@ -74,7 +74,7 @@ func ownPrograms(t *testing.T, c *company) {
 
 	c.operator.edit(t, " other_programs: true,", "")
 	c.operator.creto(t, "setup", "creto.yaml", "--yes")
-	wantText(t, ada.try(t, "run", "--", "true").stderr, "ask an admin to set other_programs")
+	wantText(t, ada.try(t, "run", "--", "/bin/true").stderr, "ask an admin to set other_programs")
 }
 
 // missingHook is reported for a day, so later chapters leave it too.

@@ -34,6 +34,8 @@ var chapters = []chapter{
 	{name: "month end", story: monthEnd},
 	{name: "an investigation", story: investigation},
 	{name: "a search for a command", story: searchForCommand},
+	{name: "where it runs", story: whereItRuns},
+	{name: "a person's own program", story: ownPrograms},
 	{name: "a host is replaced", story: hostIsReplaced},
 	{name: "a restore is tested", story: restoreIsTested},
 	{name: "every host is lost", story: everyHostIsLost},
@@ -47,8 +49,6 @@ var chapters = []chapter{
 	{name: "a workload is renewed", story: workloadIsRenewed},
 	{name: "two people", story: twoPeople},
 	{name: "a team is renamed", story: teamIsRenamed},
-	{name: "where it runs", story: whereItRuns},
-	{name: "a person's own program", story: ownPrograms},
 	{name: "a hook stops working", story: hookStopsWorking, leaves: missingHook},
 	{name: "the platform lead leaves", story: platformLeadLeaves, leaves: missingHook},
 }

@@ -61,7 +61,7 @@ func useOtherPrograms(s *site) exports {
 	writeText(s.t, path, strings.Replace(readText(s.t, path), "name: engineering", "name: engineering\n    other_programs: true", 1))
 	s.run("", "setup creto.yaml --yes")
 	eve, tenant := s.person("eve").Login().Token, s.config().Inference.Tenant
-	_, err := cretov1.NewToolServiceClient(s.dial(eve)).ReportSupervisionGap(s.t.Context(), &cretov1.ReportSupervisionGapRequest{
+	_, err := cretov1.NewSupervisionServiceClient(s.dial(eve)).ReportSupervisionGap(s.t.Context(), &cretov1.ReportSupervisionGapRequest{
 		Tenant: tenant[:], Type: "other_program", Client: "python3",
 	})
 	check(s.t, err)

@@ -179,11 +179,11 @@ var methods = map[string]rule{
 	cretov1.ApprovalService_CancelApproval_FullMethodName:    of(roles.UsageRecord),
 	cretov1.ApprovalService_CommentOnApproval_FullMethodName: of(roles.UsageRecord),
 
-	cretov1.ToolService_FilterOperations_FullMethodName:     of(roles.UsageRecord),
-	cretov1.ToolService_PrepareApproval_FullMethodName:      of(roles.ApprovalRead),
-	cretov1.ToolService_ReportSupervisionGap_FullMethodName: of(roles.UsageRecord),
-	cretov1.ToolService_ReportUncheckedTool_FullMethodName:  of(roles.IdentityRead), // see isGateway
-	cretov1.ToolService_ListSupervisionGaps_FullMethodName:  of(roles.EventRead),
+	cretov1.ToolService_FilterOperations_FullMethodName:            of(roles.UsageRecord),
+	cretov1.ToolService_PrepareApproval_FullMethodName:             of(roles.ApprovalRead),
+	cretov1.SupervisionService_ReportSupervisionGap_FullMethodName: of(roles.UsageRecord),
+	cretov1.SupervisionService_ReportUncheckedTool_FullMethodName:  of(roles.IdentityRead), // see isGateway
+	cretov1.SupervisionService_ListSupervisionGaps_FullMethodName:  of(roles.EventRead),
 
 	cretov1.ActivityService_SearchToolCalls_FullMethodName: of(roles.ApprovalRead), // see activityReader
 

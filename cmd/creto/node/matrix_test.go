@@ -85,7 +85,7 @@ func TestNarrowRolesReachOnlyTheirServices(t *testing.T) {
 	for held, allowed := range map[roles.Set][]string{
 		0: nil,
 		roles.SetOf(roles.Inference): {
-			"EventService/Submit", "SandboxNodeService/ApproveEgress", "ToolService/ReportUncheckedTool",
+			"EventService/Submit", "SandboxNodeService/ApproveEgress", "SupervisionService/ReportUncheckedTool",
 			// Identities.
 			"IdentityService/", "NameService/", "GatewayService/ListTokens", "MessageService/GetMailboxKeys", "MessageService/GetMessageProof",
 			"CredentialService/ListCredentials", "ExpiryService/ListExpiring", "WorkloadService/ListWorkloadBindings",

@@ -86,7 +86,7 @@ func TestOriginIsReadByPolicyAndErased(t *testing.T) {
 func TestSupervisionGaps(t *testing.T) {
 	lane.Integration(t)
 	s := startToolTenant(t)
-	agent := cretov1.NewToolServiceClient(s.dial(0, s.ada.agent.token, false))
+	agent := cretov1.NewSupervisionServiceClient(s.dial(0, s.ada.agent.token, false))
 	report := func(gapType string) codes.Code {
 		_, err := agent.ReportSupervisionGap(t.Context(), &cretov1.ReportSupervisionGapRequest{Tenant: s.Tenant[:], Type: gapType, Client: "claude\n"})
 		return status.Code(err)
@@ -96,7 +96,7 @@ func TestSupervisionGaps(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", gapType, got, want)
 		}
 	}
-	reader := cretov1.NewToolServiceClient(s.reader)
+	reader := cretov1.NewSupervisionServiceClient(s.reader)
 	_, err := reader.ReportUncheckedTool(t.Context(), &cretov1.ReportUncheckedToolRequest{Tenant: s.Tenant[:], Token: make([]byte, 32)})
 	if status.Code(err) != codes.PermissionDenied {
 		t.Errorf("a reader's report of an unchecked tool: got %v, want a denial", err)

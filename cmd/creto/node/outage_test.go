@@ -297,6 +297,9 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "ApprovalService.CommentOnApproval", as: holder, req: &cretov1.CommentOnApprovalRequest{Tenant: tenant, Text: "text"}},
 		{row: "ToolService.FilterOperations", as: holder, req: &cretov1.FilterOperationsRequest{Tenant: tenant}},
 		{row: "ToolService.PrepareApproval", as: token, req: &cretov1.PrepareApprovalRequest{Tenant: tenant, Agent: tenant, Action: pay}},
+		{row: "SupervisionService.ReportSupervisionGap", as: holder, req: &cretov1.ReportSupervisionGapRequest{Tenant: tenant, Type: "hook_missing"}},
+		{row: "SupervisionService.ReportUncheckedTool", as: token, req: &cretov1.ReportUncheckedToolRequest{Tenant: tenant, Token: make([]byte, 32)}},
+		{row: "SupervisionService.ListSupervisionGaps", as: token, req: &cretov1.ListSupervisionGapsRequest{Tenant: tenant}},
 		{row: "ActivityService.SearchToolCalls", as: token, req: &cretov1.SearchToolCallsRequest{Tenant: tenant}},
 
 		{row: "MessageService.GetMailboxKeys", as: token, req: &cretov1.GetMailboxKeysRequest{Tenant: tenant, Agent: tenant}},

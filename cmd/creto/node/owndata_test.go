@@ -210,7 +210,7 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	s.messageRequests(t, own, foreign)
 	foreign["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "images"}
 	// DeleteBudget, Settle and CancelApproval are denied here because the token lacks their actions.
-	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true, "RequestApproval": true, "ClaimApproval": true, "ReportApproval": true, "CommentOnApproval": true, "FilterOperations": true}
+	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true, "RequestApproval": true, "ClaimApproval": true, "ReportApproval": true, "CommentOnApproval": true, "FilterOperations": true, "ReportSupervisionGap": true}
 	// These validate the empty request before they find that the token lacks their actions.
 	for _, name := range []protoreflect.Name{
 		"CreateSandbox", "ExtendSandbox", "SetSandboxTemplate", "DeleteSandboxTemplate", "StartProcess", "ReadSandboxFile", "WriteSandboxFile",

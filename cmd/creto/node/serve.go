@@ -167,7 +167,9 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterBudgetRequestServiceServer(g, budgetrequest.NewServer(s.newApprovalService(), s.domains.Meter, (&gatewayService{s: s}).token))
 	cretov1.RegisterReconciliationServiceServer(g, &reconciliationService{gateway: &gatewayService{s: s}})
 	cretov1.RegisterEvidenceServiceServer(g, &evidenceService{s: s})
-	cretov1.RegisterToolServiceServer(g, newToolService(s))
+	tools := newToolService(s)
+	cretov1.RegisterToolServiceServer(g, tools)
+	cretov1.RegisterSupervisionServiceServer(g, tools)
 	cretov1.RegisterActivityServiceServer(g, &activity.Service{
 		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, ReaderOf: activityReader,
 	})

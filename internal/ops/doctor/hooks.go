@@ -15,7 +15,7 @@ import (
 
 // SurveyGaps returns a tenant's gaps in supervision of the last 24 hours.
 func SurveyGaps(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) ([]*cretov1.SupervisionGap, error) {
-	r, err := cretov1.NewToolServiceClient(conn).ListSupervisionGaps(ctx, &cretov1.ListSupervisionGapsRequest{Tenant: tenant[:]})
+	r, err := cretov1.NewSupervisionServiceClient(conn).ListSupervisionGaps(ctx, &cretov1.ListSupervisionGapsRequest{Tenant: tenant[:]})
 	return r.GetGaps(), err
 }
 

@@ -30,7 +30,7 @@ const GapWindow = 24 * time.Hour
 // maxGapsPerHour limits the different gaps of one agent that a node records.
 const maxGapsPerHour = 64
 
-// ReportSupervisionGap implements cretov1.ToolServiceServer.
+// ReportSupervisionGap implements cretov1.SupervisionServiceServer.
 func (s *Service) ReportSupervisionGap(ctx context.Context, req *cretov1.ReportSupervisionGapRequest) (*cretov1.ReportSupervisionGapResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
 	token, err := s.cfg.Token(ctx, tenant)
@@ -52,14 +52,14 @@ func (s *Service) ReportSupervisionGap(ctx context.Context, req *cretov1.ReportS
 	return new(cretov1.ReportSupervisionGapResponse), s.recordGap(ctx, tenant, body)
 }
 
-// ReportUncheckedTool implements cretov1.ToolServiceServer.
+// ReportUncheckedTool implements cretov1.SupervisionServiceServer.
 func (s *Service) ReportUncheckedTool(ctx context.Context, req *cretov1.ReportUncheckedToolRequest) (*cretov1.ReportUncheckedToolResponse, error) {
-	if !s.cfg.IsGateway(ctx) {
-		return nil, status.Error(codes.PermissionDenied, "only an inference gateway can report an unchecked tool")
-	}
 	tenant, resp := nhi.ID(req.GetTenant()), new(cretov1.ReportUncheckedToolResponse)
 	body := gap.Body{Type: gap.ToolUnchecked, Client: gap.CleanClient(req.GetClient())}
 	if err := s.readWithGaps(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) error {
+		if !s.cfg.IsGateway(ctx) {
+			return status.Error(codes.PermissionDenied, "only an inference gateway can report an unchecked tool")
+		}
 		token, err := registry.ResolveToken(ledger.RegistryView(state.View), nhi.Digest(req.GetToken()), state.NextIndex())
 		if err != nil {
 			return status.Error(codes.NotFound, "the token does not exist")
@@ -146,7 +146,7 @@ func (r *recentGaps) add(key tenantAgent, hour int64, body gap.Body) {
 	r.byAgent[key][body] = true
 }
 
-// ListSupervisionGaps implements cretov1.ToolServiceServer.
+// ListSupervisionGaps implements cretov1.SupervisionServiceServer.
 func (s *Service) ListSupervisionGaps(ctx context.Context, req *cretov1.ListSupervisionGapsRequest) (*cretov1.ListSupervisionGapsResponse, error) {
 	resp := new(cretov1.ListSupervisionGapsResponse)
 	return resp, s.readWithGaps(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) (err error) {

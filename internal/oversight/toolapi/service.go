@@ -1,4 +1,4 @@
-// Package toolapi implements ToolService.
+// Package toolapi implements ToolService and SupervisionService.
 package toolapi
 
 import (
@@ -34,9 +34,10 @@ type Config struct {
 	Now    func() int64 // the ledger's clock, in Unix nanoseconds
 }
 
-// Service implements cretov1.ToolServiceServer.
+// Service implements cretov1.ToolServiceServer and cretov1.SupervisionServiceServer.
 type Service struct {
 	cretov1.UnsafeToolServiceServer
+	cretov1.UnsafeSupervisionServiceServer
 	cfg    Config
 	recent recentGaps
 }

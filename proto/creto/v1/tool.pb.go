@@ -456,404 +456,6 @@ func (x *PrepareApprovalResponse) GetSalt() []byte {
 	return nil
 }
 
-type ReportSupervisionGapRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// As in SupervisionGap.
-	Type          string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	Client        string `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReportSupervisionGapRequest) Reset() {
-	*x = ReportSupervisionGapRequest{}
-	mi := &file_creto_v1_tool_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReportSupervisionGapRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReportSupervisionGapRequest) ProtoMessage() {}
-
-func (x *ReportSupervisionGapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_tool_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReportSupervisionGapRequest.ProtoReflect.Descriptor instead.
-func (*ReportSupervisionGapRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_tool_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *ReportSupervisionGapRequest) GetTenant() []byte {
-	if x != nil {
-		return x.Tenant
-	}
-	return nil
-}
-
-func (x *ReportSupervisionGapRequest) GetType() string {
-	if x != nil {
-		return x.Type
-	}
-	return ""
-}
-
-func (x *ReportSupervisionGapRequest) GetClient() string {
-	if x != nil {
-		return x.Client
-	}
-	return ""
-}
-
-type ReportSupervisionGapResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReportSupervisionGapResponse) Reset() {
-	*x = ReportSupervisionGapResponse{}
-	mi := &file_creto_v1_tool_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReportSupervisionGapResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReportSupervisionGapResponse) ProtoMessage() {}
-
-func (x *ReportSupervisionGapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_tool_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReportSupervisionGapResponse.ProtoReflect.Descriptor instead.
-func (*ReportSupervisionGapResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_tool_proto_rawDescGZIP(), []int{7}
-}
-
-type ReportUncheckedToolRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// SHA-256 of the text of the token that called the model.
-	Token  []byte `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	Client string `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
-	// True if the client is one that can run the hook.
-	HasHook       bool `protobuf:"varint,4,opt,name=has_hook,json=hasHook,proto3" json:"has_hook,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReportUncheckedToolRequest) Reset() {
-	*x = ReportUncheckedToolRequest{}
-	mi := &file_creto_v1_tool_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReportUncheckedToolRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReportUncheckedToolRequest) ProtoMessage() {}
-
-func (x *ReportUncheckedToolRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_tool_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReportUncheckedToolRequest.ProtoReflect.Descriptor instead.
-func (*ReportUncheckedToolRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_tool_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *ReportUncheckedToolRequest) GetTenant() []byte {
-	if x != nil {
-		return x.Tenant
-	}
-	return nil
-}
-
-func (x *ReportUncheckedToolRequest) GetToken() []byte {
-	if x != nil {
-		return x.Token
-	}
-	return nil
-}
-
-func (x *ReportUncheckedToolRequest) GetClient() string {
-	if x != nil {
-		return x.Client
-	}
-	return ""
-}
-
-func (x *ReportUncheckedToolRequest) GetHasHook() bool {
-	if x != nil {
-		return x.HasHook
-	}
-	return false
-}
-
-type ReportUncheckedToolResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if the agent's team lets it run this program without a hook.
-	Allowed       bool `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReportUncheckedToolResponse) Reset() {
-	*x = ReportUncheckedToolResponse{}
-	mi := &file_creto_v1_tool_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReportUncheckedToolResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReportUncheckedToolResponse) ProtoMessage() {}
-
-func (x *ReportUncheckedToolResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_tool_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReportUncheckedToolResponse.ProtoReflect.Descriptor instead.
-func (*ReportUncheckedToolResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_tool_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *ReportUncheckedToolResponse) GetAllowed() bool {
-	if x != nil {
-		return x.Allowed
-	}
-	return false
-}
-
-type ListSupervisionGapsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListSupervisionGapsRequest) Reset() {
-	*x = ListSupervisionGapsRequest{}
-	mi := &file_creto_v1_tool_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListSupervisionGapsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListSupervisionGapsRequest) ProtoMessage() {}
-
-func (x *ListSupervisionGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_tool_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListSupervisionGapsRequest.ProtoReflect.Descriptor instead.
-func (*ListSupervisionGapsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_tool_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *ListSupervisionGapsRequest) GetTenant() []byte {
-	if x != nil {
-		return x.Tenant
-	}
-	return nil
-}
-
-type ListSupervisionGapsResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The last gap of each agent, type and client, newest first.
-	Gaps          []*SupervisionGap `protobuf:"bytes,1,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	Read          *ReadInfo         `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListSupervisionGapsResponse) Reset() {
-	*x = ListSupervisionGapsResponse{}
-	mi := &file_creto_v1_tool_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListSupervisionGapsResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListSupervisionGapsResponse) ProtoMessage() {}
-
-func (x *ListSupervisionGapsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_tool_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListSupervisionGapsResponse.ProtoReflect.Descriptor instead.
-func (*ListSupervisionGapsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_tool_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *ListSupervisionGapsResponse) GetGaps() []*SupervisionGap {
-	if x != nil {
-		return x.Gaps
-	}
-	return nil
-}
-
-func (x *ListSupervisionGapsResponse) GetRead() *ReadInfo {
-	if x != nil {
-		return x.Read
-	}
-	return nil
-}
-
-// A sign that an agent's tool calls were not checked.
-type SupervisionGap struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of its supervision.gap event.
-	Index  uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	TimeNs int64  `protobuf:"varint,2,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	Agent  []byte `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
-	// The ID if the name was erased.
-	AgentName string `protobuf:"bytes,4,opt,name=agent_name,json=agentName,proto3" json:"agent_name,omitempty"`
-	// One of hook_missing, hook_unconfirmed, settings_replaced, tool_unchecked and other_program.
-	Type string `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"`
-	// The program's name, and its version if that is known. It is the client's claim.
-	Client        string `protobuf:"bytes,6,opt,name=client,proto3" json:"client,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *SupervisionGap) Reset() {
-	*x = SupervisionGap{}
-	mi := &file_creto_v1_tool_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *SupervisionGap) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*SupervisionGap) ProtoMessage() {}
-
-func (x *SupervisionGap) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_tool_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use SupervisionGap.ProtoReflect.Descriptor instead.
-func (*SupervisionGap) Descriptor() ([]byte, []int) {
-	return file_creto_v1_tool_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *SupervisionGap) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-func (x *SupervisionGap) GetTimeNs() int64 {
-	if x != nil {
-		return x.TimeNs
-	}
-	return 0
-}
-
-func (x *SupervisionGap) GetAgent() []byte {
-	if x != nil {
-		return x.Agent
-	}
-	return nil
-}
-
-func (x *SupervisionGap) GetAgentName() string {
-	if x != nil {
-		return x.AgentName
-	}
-	return ""
-}
-
-func (x *SupervisionGap) GetType() string {
-	if x != nil {
-		return x.Type
-	}
-	return ""
-}
-
-func (x *SupervisionGap) GetClient() string {
-	if x != nil {
-		return x.Client
-	}
-	return ""
-}
-
 var File_creto_v1_tool_proto protoreflect.FileDescriptor
 
 const file_creto_v1_tool_proto_rawDesc = "" +
@@ -900,38 +502,10 @@ const file_creto_v1_tool_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
 	"\x05plain\x18\x03 \x01(\bR\x05plain\x12\x12\n" +
-	"\x04salt\x18\x04 \x01(\fR\x04salt\"}\n" +
-	"\x1bReportSupervisionGapRequest\x12\x1f\n" +
-	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1b\n" +
-	"\x04type\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18 R\x04type\x12 \n" +
-	"\x06client\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06client\"\x1e\n" +
-	"\x1cReportSupervisionGapResponse\"\x99\x01\n" +
-	"\x1aReportUncheckedToolRequest\x12\x1f\n" +
-	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
-	"\x05token\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x05token\x12 \n" +
-	"\x06client\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06client\x12\x19\n" +
-	"\bhas_hook\x18\x04 \x01(\bR\ahasHook\"7\n" +
-	"\x1bReportUncheckedToolResponse\x12\x18\n" +
-	"\aallowed\x18\x01 \x01(\bR\aallowed\"=\n" +
-	"\x1aListSupervisionGapsRequest\x12\x1f\n" +
-	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"s\n" +
-	"\x1bListSupervisionGapsResponse\x12,\n" +
-	"\x04gaps\x18\x01 \x03(\v2\x18.creto.v1.SupervisionGapR\x04gaps\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa0\x01\n" +
-	"\x0eSupervisionGap\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x17\n" +
-	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\x12\x14\n" +
-	"\x05agent\x18\x03 \x01(\fR\x05agent\x12\x1d\n" +
-	"\n" +
-	"agent_name\x18\x04 \x01(\tR\tagentName\x12\x12\n" +
-	"\x04type\x18\x05 \x01(\tR\x04type\x12\x16\n" +
-	"\x06client\x18\x06 \x01(\tR\x06client2\xef\x03\n" +
+	"\x04salt\x18\x04 \x01(\fR\x04salt2\xc0\x01\n" +
 	"\vToolService\x12Y\n" +
 	"\x10FilterOperations\x12!.creto.v1.FilterOperationsRequest\x1a\".creto.v1.FilterOperationsResponse\x12V\n" +
-	"\x0fPrepareApproval\x12 .creto.v1.PrepareApprovalRequest\x1a!.creto.v1.PrepareApprovalResponse\x12e\n" +
-	"\x14ReportSupervisionGap\x12%.creto.v1.ReportSupervisionGapRequest\x1a&.creto.v1.ReportSupervisionGapResponse\x12b\n" +
-	"\x13ReportUncheckedTool\x12$.creto.v1.ReportUncheckedToolRequest\x1a%.creto.v1.ReportUncheckedToolResponse\x12b\n" +
-	"\x13ListSupervisionGaps\x12$.creto.v1.ListSupervisionGapsRequest\x1a%.creto.v1.ListSupervisionGapsResponse2X\n" +
+	"\x0fPrepareApproval\x12 .creto.v1.PrepareApprovalRequest\x1a!.creto.v1.PrepareApprovalResponse2X\n" +
 	"\x0fMCPRelayService\x12E\n" +
 	"\bRelayMCP\x12\x19.creto.v1.RelayMCPRequest\x1a\x1a.creto.v1.RelayMCPResponse(\x010\x01B7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
@@ -947,46 +521,31 @@ func file_creto_v1_tool_proto_rawDescGZIP() []byte {
 	return file_creto_v1_tool_proto_rawDescData
 }
 
-var file_creto_v1_tool_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_creto_v1_tool_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_creto_v1_tool_proto_goTypes = []any{
-	(*RelayMCPRequest)(nil),              // 0: creto.v1.RelayMCPRequest
-	(*RelayMCPResponse)(nil),             // 1: creto.v1.RelayMCPResponse
-	(*FilterOperationsRequest)(nil),      // 2: creto.v1.FilterOperationsRequest
-	(*FilterOperationsResponse)(nil),     // 3: creto.v1.FilterOperationsResponse
-	(*PrepareApprovalRequest)(nil),       // 4: creto.v1.PrepareApprovalRequest
-	(*PrepareApprovalResponse)(nil),      // 5: creto.v1.PrepareApprovalResponse
-	(*ReportSupervisionGapRequest)(nil),  // 6: creto.v1.ReportSupervisionGapRequest
-	(*ReportSupervisionGapResponse)(nil), // 7: creto.v1.ReportSupervisionGapResponse
-	(*ReportUncheckedToolRequest)(nil),   // 8: creto.v1.ReportUncheckedToolRequest
-	(*ReportUncheckedToolResponse)(nil),  // 9: creto.v1.ReportUncheckedToolResponse
-	(*ListSupervisionGapsRequest)(nil),   // 10: creto.v1.ListSupervisionGapsRequest
-	(*ListSupervisionGapsResponse)(nil),  // 11: creto.v1.ListSupervisionGapsResponse
-	(*SupervisionGap)(nil),               // 12: creto.v1.SupervisionGap
-	(*ReadInfo)(nil),                     // 13: creto.v1.ReadInfo
-	(*ApprovalAction)(nil),               // 14: creto.v1.ApprovalAction
+	(*RelayMCPRequest)(nil),          // 0: creto.v1.RelayMCPRequest
+	(*RelayMCPResponse)(nil),         // 1: creto.v1.RelayMCPResponse
+	(*FilterOperationsRequest)(nil),  // 2: creto.v1.FilterOperationsRequest
+	(*FilterOperationsResponse)(nil), // 3: creto.v1.FilterOperationsResponse
+	(*PrepareApprovalRequest)(nil),   // 4: creto.v1.PrepareApprovalRequest
+	(*PrepareApprovalResponse)(nil),  // 5: creto.v1.PrepareApprovalResponse
+	(*ReadInfo)(nil),                 // 6: creto.v1.ReadInfo
+	(*ApprovalAction)(nil),           // 7: creto.v1.ApprovalAction
 }
 var file_creto_v1_tool_proto_depIdxs = []int32{
-	13, // 0: creto.v1.FilterOperationsResponse.read:type_name -> creto.v1.ReadInfo
-	14, // 1: creto.v1.PrepareApprovalRequest.action:type_name -> creto.v1.ApprovalAction
-	12, // 2: creto.v1.ListSupervisionGapsResponse.gaps:type_name -> creto.v1.SupervisionGap
-	13, // 3: creto.v1.ListSupervisionGapsResponse.read:type_name -> creto.v1.ReadInfo
-	2,  // 4: creto.v1.ToolService.FilterOperations:input_type -> creto.v1.FilterOperationsRequest
-	4,  // 5: creto.v1.ToolService.PrepareApproval:input_type -> creto.v1.PrepareApprovalRequest
-	6,  // 6: creto.v1.ToolService.ReportSupervisionGap:input_type -> creto.v1.ReportSupervisionGapRequest
-	8,  // 7: creto.v1.ToolService.ReportUncheckedTool:input_type -> creto.v1.ReportUncheckedToolRequest
-	10, // 8: creto.v1.ToolService.ListSupervisionGaps:input_type -> creto.v1.ListSupervisionGapsRequest
-	0,  // 9: creto.v1.MCPRelayService.RelayMCP:input_type -> creto.v1.RelayMCPRequest
-	3,  // 10: creto.v1.ToolService.FilterOperations:output_type -> creto.v1.FilterOperationsResponse
-	5,  // 11: creto.v1.ToolService.PrepareApproval:output_type -> creto.v1.PrepareApprovalResponse
-	7,  // 12: creto.v1.ToolService.ReportSupervisionGap:output_type -> creto.v1.ReportSupervisionGapResponse
-	9,  // 13: creto.v1.ToolService.ReportUncheckedTool:output_type -> creto.v1.ReportUncheckedToolResponse
-	11, // 14: creto.v1.ToolService.ListSupervisionGaps:output_type -> creto.v1.ListSupervisionGapsResponse
-	1,  // 15: creto.v1.MCPRelayService.RelayMCP:output_type -> creto.v1.RelayMCPResponse
-	10, // [10:16] is the sub-list for method output_type
-	4,  // [4:10] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	6, // 0: creto.v1.FilterOperationsResponse.read:type_name -> creto.v1.ReadInfo
+	7, // 1: creto.v1.PrepareApprovalRequest.action:type_name -> creto.v1.ApprovalAction
+	2, // 2: creto.v1.ToolService.FilterOperations:input_type -> creto.v1.FilterOperationsRequest
+	4, // 3: creto.v1.ToolService.PrepareApproval:input_type -> creto.v1.PrepareApprovalRequest
+	0, // 4: creto.v1.MCPRelayService.RelayMCP:input_type -> creto.v1.RelayMCPRequest
+	3, // 5: creto.v1.ToolService.FilterOperations:output_type -> creto.v1.FilterOperationsResponse
+	5, // 6: creto.v1.ToolService.PrepareApproval:output_type -> creto.v1.PrepareApprovalResponse
+	1, // 7: creto.v1.MCPRelayService.RelayMCP:output_type -> creto.v1.RelayMCPResponse
+	5, // [5:8] is the sub-list for method output_type
+	2, // [2:5] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_tool_proto_init() }
@@ -1002,7 +561,7 @@ func file_creto_v1_tool_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_tool_proto_rawDesc), len(file_creto_v1_tool_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

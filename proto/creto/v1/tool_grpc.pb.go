@@ -19,11 +19,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ToolService_FilterOperations_FullMethodName     = "/creto.v1.ToolService/FilterOperations"
-	ToolService_PrepareApproval_FullMethodName      = "/creto.v1.ToolService/PrepareApproval"
-	ToolService_ReportSupervisionGap_FullMethodName = "/creto.v1.ToolService/ReportSupervisionGap"
-	ToolService_ReportUncheckedTool_FullMethodName  = "/creto.v1.ToolService/ReportUncheckedTool"
-	ToolService_ListSupervisionGaps_FullMethodName  = "/creto.v1.ToolService/ListSupervisionGaps"
+	ToolService_FilterOperations_FullMethodName = "/creto.v1.ToolService/FilterOperations"
+	ToolService_PrepareApproval_FullMethodName  = "/creto.v1.ToolService/PrepareApproval"
 )
 
 // ToolServiceClient is the client API for ToolService service.
@@ -37,14 +34,6 @@ type ToolServiceClient interface {
 	FilterOperations(ctx context.Context, in *FilterOperationsRequest, opts ...grpc.CallOption) (*FilterOperationsResponse, error)
 	// PrepareApproval returns what an agent needs to sign an erasable request with its own key.
 	PrepareApproval(ctx context.Context, in *PrepareApprovalRequest, opts ...grpc.CallOption) (*PrepareApprovalResponse, error)
-	// ReportSupervisionGap records that a session of the token's agent is not checked, or may not be.
-	// For the type other_program, it is denied unless the agent's team allows that. It needs feature level 7.
-	ReportSupervisionGap(ctx context.Context, in *ReportSupervisionGapRequest, opts ...grpc.CallOption) (*ReportSupervisionGapResponse, error)
-	// ReportUncheckedTool records that a gateway got a tool's result without a decision. It needs the
-	// role inference and feature level 7.
-	ReportUncheckedTool(ctx context.Context, in *ReportUncheckedToolRequest, opts ...grpc.CallOption) (*ReportUncheckedToolResponse, error)
-	// ListSupervisionGaps returns the gaps of the last 24 hours. It needs feature level 7.
-	ListSupervisionGaps(ctx context.Context, in *ListSupervisionGapsRequest, opts ...grpc.CallOption) (*ListSupervisionGapsResponse, error)
 }
 
 type toolServiceClient struct {
@@ -75,36 +64,6 @@ func (c *toolServiceClient) PrepareApproval(ctx context.Context, in *PrepareAppr
 	return out, nil
 }
 
-func (c *toolServiceClient) ReportSupervisionGap(ctx context.Context, in *ReportSupervisionGapRequest, opts ...grpc.CallOption) (*ReportSupervisionGapResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ReportSupervisionGapResponse)
-	err := c.cc.Invoke(ctx, ToolService_ReportSupervisionGap_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *toolServiceClient) ReportUncheckedTool(ctx context.Context, in *ReportUncheckedToolRequest, opts ...grpc.CallOption) (*ReportUncheckedToolResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ReportUncheckedToolResponse)
-	err := c.cc.Invoke(ctx, ToolService_ReportUncheckedTool_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *toolServiceClient) ListSupervisionGaps(ctx context.Context, in *ListSupervisionGapsRequest, opts ...grpc.CallOption) (*ListSupervisionGapsResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ListSupervisionGapsResponse)
-	err := c.cc.Invoke(ctx, ToolService_ListSupervisionGaps_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // ToolServiceServer is the server API for ToolService service.
 // All implementations must embed UnimplementedToolServiceServer
 // for forward compatibility.
@@ -116,14 +75,6 @@ type ToolServiceServer interface {
 	FilterOperations(context.Context, *FilterOperationsRequest) (*FilterOperationsResponse, error)
 	// PrepareApproval returns what an agent needs to sign an erasable request with its own key.
 	PrepareApproval(context.Context, *PrepareApprovalRequest) (*PrepareApprovalResponse, error)
-	// ReportSupervisionGap records that a session of the token's agent is not checked, or may not be.
-	// For the type other_program, it is denied unless the agent's team allows that. It needs feature level 7.
-	ReportSupervisionGap(context.Context, *ReportSupervisionGapRequest) (*ReportSupervisionGapResponse, error)
-	// ReportUncheckedTool records that a gateway got a tool's result without a decision. It needs the
-	// role inference and feature level 7.
-	ReportUncheckedTool(context.Context, *ReportUncheckedToolRequest) (*ReportUncheckedToolResponse, error)
-	// ListSupervisionGaps returns the gaps of the last 24 hours. It needs feature level 7.
-	ListSupervisionGaps(context.Context, *ListSupervisionGapsRequest) (*ListSupervisionGapsResponse, error)
 	mustEmbedUnimplementedToolServiceServer()
 }
 
@@ -139,15 +90,6 @@ func (UnimplementedToolServiceServer) FilterOperations(context.Context, *FilterO
 }
 func (UnimplementedToolServiceServer) PrepareApproval(context.Context, *PrepareApprovalRequest) (*PrepareApprovalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PrepareApproval not implemented")
-}
-func (UnimplementedToolServiceServer) ReportSupervisionGap(context.Context, *ReportSupervisionGapRequest) (*ReportSupervisionGapResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ReportSupervisionGap not implemented")
-}
-func (UnimplementedToolServiceServer) ReportUncheckedTool(context.Context, *ReportUncheckedToolRequest) (*ReportUncheckedToolResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ReportUncheckedTool not implemented")
-}
-func (UnimplementedToolServiceServer) ListSupervisionGaps(context.Context, *ListSupervisionGapsRequest) (*ListSupervisionGapsResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ListSupervisionGaps not implemented")
 }
 func (UnimplementedToolServiceServer) mustEmbedUnimplementedToolServiceServer() {}
 func (UnimplementedToolServiceServer) testEmbeddedByValue()                     {}
@@ -206,60 +148,6 @@ func _ToolService_PrepareApproval_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ToolService_ReportSupervisionGap_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ReportSupervisionGapRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ToolServiceServer).ReportSupervisionGap(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ToolService_ReportSupervisionGap_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ToolServiceServer).ReportSupervisionGap(ctx, req.(*ReportSupervisionGapRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _ToolService_ReportUncheckedTool_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ReportUncheckedToolRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ToolServiceServer).ReportUncheckedTool(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ToolService_ReportUncheckedTool_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ToolServiceServer).ReportUncheckedTool(ctx, req.(*ReportUncheckedToolRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _ToolService_ListSupervisionGaps_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ListSupervisionGapsRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ToolServiceServer).ListSupervisionGaps(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ToolService_ListSupervisionGaps_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ToolServiceServer).ListSupervisionGaps(ctx, req.(*ListSupervisionGapsRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // ToolService_ServiceDesc is the grpc.ServiceDesc for ToolService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -274,18 +162,6 @@ var ToolService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PrepareApproval",
 			Handler:    _ToolService_PrepareApproval_Handler,
-		},
-		{
-			MethodName: "ReportSupervisionGap",
-			Handler:    _ToolService_ReportSupervisionGap_Handler,
-		},
-		{
-			MethodName: "ReportUncheckedTool",
-			Handler:    _ToolService_ReportUncheckedTool_Handler,
-		},
-		{
-			MethodName: "ListSupervisionGaps",
-			Handler:    _ToolService_ListSupervisionGaps_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

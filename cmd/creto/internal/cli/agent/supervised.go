@@ -110,7 +110,7 @@ func reportGap(ctx context.Context, env *cmdenv.Env, gapType, program string) er
 		return err
 	}
 	defer cluster.Close()
-	_, err = cretov1.NewToolServiceClient(cluster).ReportSupervisionGap(ctx, &cretov1.ReportSupervisionGapRequest{
+	_, err = cretov1.NewSupervisionServiceClient(cluster).ReportSupervisionGap(ctx, &cretov1.ReportSupervisionGapRequest{
 		Tenant: tenant[:], Type: gapType, Client: gap.CleanClient(program),
 	})
 	return err
