@@ -248,10 +248,14 @@ func testPushes(t *testing.T, m *team, start pushClient) {
 	t.Run("unhooked", func(t *testing.T) {
 		p := m.newSupervisedPush(t)
 		out, err := start(t, p, false)()
-		if err == nil || !bytes.Contains(out, []byte("creto run")) {
-			t.Errorf("got exit %v, want the gateway's refusal:\n%s", err, out)
+		// `creto run` ends the session as soon as it sees an answer, which can be before or after the push.
+		ended := bytes.Contains(out, []byte("the session had no working hook"))
+		if refused := bytes.Contains(out, []byte("creto run")); err == nil || !ended && !refused {
+			t.Errorf("got exit %v, want the session ended or the gateway's refusal:\n%s", err, out)
 		}
-		p.wantPushes(t, 1, p.branch) // the gateway learns of a call only from its result
+		if !ended {
+			p.wantPushes(t, 1, p.branch) // the gateway learns of a call only from its result
+		}
 		if len(p.results) > 0 {
 			t.Errorf("the model got the results %s, want none", p.results)
 		}
