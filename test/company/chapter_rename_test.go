@@ -30,14 +30,14 @@ func teamIsRenamed(t *testing.T, c *company) {
 	cal.decide(t, request, "approve")
 	wantText(t, answer(), wikiKey)
 
-	account := find(t, c.admin.browser.Get(t, c.console("/teams")).Body, `/teams/(\w{26})"><bdi>contractors<`)
+	account := find(t, c.admin.browser.Get(t, c.console("/teams?q=contractors")).Body, `/teams/(\w{26})"><bdi>contractors<`)
 	o.edit(t, "{name: contractors,", "{name: vendors,")
 	wantText(t, o.try(t, "setup", "creto.yaml", "--yes").stderr, "would not apply", "add `renamed_from: contractors`")
 	o.edit(t, "{name: vendors,", "{name: vendors, renamed_from: contractors,")
 	o.edit(t, guardedWiki, wiki)
 	o.creto(t, "setup", "creto.yaml", "--yes")
 
-	wantText(t, c.admin.browser.Get(t, c.console("/teams")).Body, account+`"><bdi>vendors<`)
+	wantText(t, c.admin.browser.Get(t, c.console("/teams?q=vendors")).Body, account+`"><bdi>vendors<`)
 	cora.login(t)
 	wantText(t, cora.creto(t, "budget", "get"), "vendors")
 	cora.runClaude(t).gpt(t, "Hello.").want(t, http.StatusForbidden, "Your team may not use the model")
