@@ -2,7 +2,6 @@ package node
 
 import (
 	"crypto/rand"
-	"math"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -31,31 +30,23 @@ func (s *toolTenant) callFrom(from origin.Origin) (uint64, error) {
 	return res.GetDetail().GetApproval().GetRequestId(), err
 }
 
-func TestOriginAddsUnder400Bytes(t *testing.T) {
+// It counts the event's own bytes, because those in the store's files depend on timing.
+func TestOriginAddsFewBytes(t *testing.T) {
 	lane.Integration(t)
 	s := startToolTenant(t)
 	s.byAuthority(kind.Publish, &kind.PublishBody{Chains: must(kind.EncodeChains(nil)), Hard: `@id("all") permit (principal, action, resource);`})
-	store := s.Servers()[0].ledger
-	written := func() int {
-		s.noError(store.Sync())
-		return int(must(store.StoreStats()).Flushed)
-	}
-	// It takes the least of several rounds, because the ledger's own events add to some.
-	perCall := func(from origin.Origin) int {
-		const calls = 200
-		least := math.MaxInt
-		for range 4 {
-			before := written()
-			for range calls {
-				must(s.callFrom(from))
-			}
-			least = min(least, (written()-before)/calls)
+	size := func(from origin.Origin) int {
+		req := &cretov1.GetEventRequest{Tenant: s.Tenant[:], Index: must(s.callFrom(from)), WithAddenda: true}
+		e := must(cretov1.NewEventServiceClient(s.reader).GetEvent(t.Context(), req)).GetEvent()
+		n := len(e.GetLeaf()) + len(e.GetPayload())
+		for _, addendum := range e.GetAddenda() {
+			n += len(addendum.GetSalt()) + len(addendum.GetData())
 		}
-		return least
+		return n
 	}
-	without, with := perCall(origin.Origin{}), perCall(typicalOrigin)
-	t.Logf("a call writes %d bytes to the store's files, and %d more with its origin", without, with-without)
-	if added := with - without; added <= 0 || added >= 400 {
+	added := size(typicalOrigin) - size(origin.Origin{})
+	t.Logf("the origin adds %d bytes", added)
+	if added <= 0 || added >= 400 {
 		t.Errorf("the origin adds %d bytes, want under 400", added)
 	}
 }
