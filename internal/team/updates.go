@@ -27,7 +27,9 @@ var ruleUpdates = []ruleUpdate{
 	}},
 	{"local-loss", "local-delete", []string{" or data files", "", `, "local-delete"`, ""}},
 	{"unlisted-command", "other-remote", []string{
-		`containsAny(["other-remote", "other-task"])`, `contains("other-task")`,
+		// Below level 7, parsed has neither other-remote nor the directory, so the rule asks about every fetch.
+		`containsAny(["other-remote", "other-task"]) &&
+  (context.parsed has directory || !context.parsed.commands.contains("git fetch"))`, `contains("other-task")`,
 		`Local git, fetching from a named remote, and reading GitHub.
     "git count-objects", "git fetch",`, "Git without the network, and reading GitHub.",
 	}},

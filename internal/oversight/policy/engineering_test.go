@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/test/shared"
 )
@@ -158,6 +159,20 @@ func TestLevel6KeepsTheReleasedParser(t *testing.T) {
 		})
 		if err != nil || r.Outcome != want {
 			t.Errorf("%s: got %+v, %v, want %s", command, r, err, want)
+		}
+	}
+}
+
+// An older cluster does not tell a named remote from a URL.
+func TestFetchWaitsBelowLevel7(t *testing.T) {
+	p, _ := starter(t, "engineering")
+	for active, want := range map[uint32]string{level.V6: "ask", level.V7: "run"} {
+		r, err := p.Evaluate(AnyAgent(), Action{Operation: "tool.Bash", Resource: "r", Parameters: map[string]any{"command": "git fetch origin"}, level: active})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if asks := slices.Contains(r.Deciding, "unlisted-command"); asks != (want == "ask") {
+			t.Errorf("level %d: got %s, want it to %s", active, r.Why(), want)
 		}
 	}
 }

@@ -77,6 +77,7 @@ unless { principal in Group::"supervision/sandbox" };
 forbid (principal, action == Action::"tool.Bash", resource)
 unless {
   context has parsed && context.parsed.understood && !context.parsed.effects.containsAny(["other-remote", "other-task"]) &&
+  (context.parsed has directory || !context.parsed.commands.contains("git fetch")) &&
   [
     // Go and Rust. Builds and tests run the project's code.
     "go build", "go doc", "go fmt", "go generate", "go list", "go mod tidy", "go test", "go version",
