@@ -47,8 +47,9 @@ func (t totalTable) add(file int, r *providerfile.Record) {
 }
 
 // merge adds another export's totals and counts the repeated lines. Of two versions of a total it
-// keeps the larger, which was exported later in the day.
-func (t totalTable) merge(file totalTable, skipped skipTable) {
+// keeps the larger, which was exported later in the day. It returns the smaller ones, each with the
+// total that replaces it.
+func (t totalTable) merge(file totalTable, skipped skipTable) (replaced [][2]*total) {
 	size := func(n *total) int64 { return n.prompt() + n.output + max(n.cost, -n.cost) }
 	for key, next := range file {
 		dropped := next
@@ -58,7 +59,29 @@ func (t totalTable) merge(file totalTable, skipped skipTable) {
 		if dropped != nil {
 			skipped.add(skipRepeated, dropped.service, dropped.lines, statement{dropped.usage, key.columns})
 		}
+		if dropped != nil && dropped.usage != t[key].usage {
+			replaced = append(replaced, [2]*total{dropped, t[key]})
+		}
 	}
+	return replaced
+}
+
+// describeReplaced names the rows that were taken for an earlier export of another row. The exports of
+// two organizations look the same.
+func (p *records) describeReplaced() (lines []string) {
+	const maxNamed = 20
+	slices.SortFunc(p.replaced, func(a, b [2]*total) int {
+		return cmp.Or(cmp.Compare(a[0].file, b[0].file), cmp.Compare(a[0].line, b[0].line))
+	})
+	for _, pair := range p.replaced[:min(len(p.replaced), maxNamed)] {
+		lines = append(lines, fmt.Sprintf("%s line %d was left out as an earlier export of %s line %d",
+			p.files[pair[0].file].Name, pair[0].line, p.files[pair[1].file].Name, pair[1].line))
+	}
+	if len(lines) > 0 {
+		lines = append(lines, fmt.Sprintf("rows that were left out like this: %d; if the files are of different organizations, "+
+			"reconcile each with its own --deployment", len(p.replaced)))
+	}
+	return lines
 }
 
 // span is a day, or a longer time for which a file has one total.

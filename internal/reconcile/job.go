@@ -63,6 +63,9 @@ func (j *Job) Run(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, line := range p.describeReplaced() {
+		j.Warn(line)
+	}
 	if j.Resolve && p.daily() {
 		return nil, fileError("%s has daily totals, which cannot name a call to resolve; use the provider's log of single calls", files[0].Name)
 	}

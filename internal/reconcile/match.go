@@ -32,8 +32,9 @@ type records struct {
 	first, last int64
 	rounding    []rounding // by file
 	rows        uint64
-	unread      skipTable // the rows that no period compares
-	v1          bool      // follow the rules of packFormatV1
+	unread      skipTable   // the rows that no period compares
+	replaced    [][2]*total // see totalTable.merge
+	v1          bool        // follow the rules of packFormatV1
 	keys        modelKeys
 	kept        tally
 	gaps        []modelcall.Gap // of the log; they change nothing that is recorded
@@ -103,7 +104,7 @@ func load(ctx context.Context, files []File, zone string, v1 bool) (p *records, 
 			return nil, fileError("%s has %d rows, but its manifest states %d; download it again, or leave out the manifest", f.Name, f.rows, f.manifestRows)
 		}
 		if f.export == 0 || i+1 == len(files) || files[i+1].export != f.export {
-			p.totals.merge(totals, p.unread)
+			p.replaced = append(p.replaced, p.totals.merge(totals, p.unread)...)
 			clear(totals)
 		}
 		if p.daily() && p.lines.size > 0 {

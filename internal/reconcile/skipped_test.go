@@ -265,3 +265,15 @@ func TestResolveKeepsWhatFilesCannotShow(t *testing.T) {
 		}
 	}
 }
+
+func TestDroppedRowIsNamed(t *testing.T) {
+	for cost, want := range map[string]int{"0.00045": 0, "7": 2} { // an equal row loses nothing
+		p, err := load(t.Context(), writeFiles(t, costHeader+day14+"0.00045,usd,o3\n", costHeader+day14+cost+",usd,o3\n\n"), "", false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := p.describeReplaced(); len(got) != want || want > 0 && !strings.Contains(got[0], "line 2 was left out as an earlier export of") {
+			t.Errorf("%s: got %q, want %d lines", cost, got, want)
+		}
+	}
+}

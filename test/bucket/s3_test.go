@@ -151,7 +151,7 @@ func TestSeaweedFS(t *testing.T) {
 		})
 		expect.NoError(t, err)
 		for name, want := range map[string]error{"locked": backups.ErrLocked, "no-default-retention": backups.ErrLocked, "versioned": nil} {
-			if err := backups.CheckRemote(t.Context(), store.URL(name)); !errors.Is(err, want) {
+			if err := backups.CheckRemote(t.Context(), store.URL(name), func(note string) { t.Error(note) }); !errors.Is(err, want) {
 				t.Errorf("%s: got %v, want %v", name, err, want)
 			}
 		}

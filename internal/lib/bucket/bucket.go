@@ -107,12 +107,25 @@ type bucket struct {
 	url   string
 	store store
 	last  atomic.Pointer[string] // see LastCheck
+	used  atomic.Bool            // Create has succeeded
 }
 
 func (b *bucket) String() string { return b.url }
 
 func (b *bucket) Create(ctx context.Context, name string, data []byte, lockFrom time.Time) error {
-	return b.callOn(ctx, "write", name, func(ctx context.Context) error { return b.store.create(ctx, name, data, lockFrom) })
+	return b.callOn(ctx, "write", name, func(ctx context.Context) error {
+		// Only the first write creates a directory. One that has vanished since is probably not mounted.
+		if dir, ok := b.store.(dirStore); ok && b.used.Load() {
+			if err := dir.explain(fs.ErrNotExist); err != errMissing {
+				return err
+			}
+		}
+		err := b.store.create(ctx, name, data, lockFrom)
+		if err == nil {
+			b.used.Store(true)
+		}
+		return err
+	})
 }
 
 func (b *bucket) Get(ctx context.Context, name string, maxBytes int64) (data []byte, err error) {

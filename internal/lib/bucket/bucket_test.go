@@ -5,10 +5,13 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -147,4 +150,48 @@ func TestDownloadLimitsEachRead(t *testing.T) {
 			r.Close()
 		}
 	})
+}
+
+func TestVanishedDirectoryIsNotCreatedAgain(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "share")
+	b := &bucket{url: "test", store: dirStore(dir)}
+	if err := errors.Join(b.Create(t.Context(), "a/1", nil, time.Time{}), os.RemoveAll(dir)); err != nil {
+		t.Fatal(err)
+	}
+	err := b.Create(t.Context(), "a/2", nil, time.Time{})
+	if _, statErr := os.Stat(dir); err == nil || statErr == nil {
+		t.Errorf("got %v and %v, want an error and no directory", err, statErr)
+	}
+}
+
+// The store answers 501 to a conditional write, as Backblaze B2 does, and 400 to the question about Object Lock.
+func TestLimitedStore(t *testing.T) {
+	var refused, written atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch body, _ := io.ReadAll(r.Body); {
+		case r.URL.Query().Has("object-lock"):
+			http.Error(w, "<Error><Code>InvalidRequest</Code></Error>", http.StatusBadRequest)
+		case r.Header.Get("If-None-Match") != "":
+			refused.Add(1)
+			http.Error(w, "<Error><Code>NotImplemented</Code></Error>", http.StatusNotImplemented)
+		case r.Method == http.MethodPut && string(body) == "data":
+			written.Add(1)
+		}
+	}))
+	defer server.Close()
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	b, err := Open("s3://store/p?region=r&endpoint=" + server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"1", "2"} {
+		if err := b.Create(t.Context(), name, []byte("data"), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if refused.Load() != 1 || written.Load() != 2 || !RefusedLockQuery(b) {
+		t.Errorf("got %d refusals, %d writes and RefusedLockQuery %t, want 1, 2 and true", refused.Load(), written.Load(), RefusedLockQuery(b))
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,10 @@ type s3Store struct {
 	sse, kmsKey, acl string // of new objects; a bucket's policy can require them
 
 	client atomic.Pointer[s3.Client] // nil until the first call, and after a credential failure
+	// refusesConditions is set once the store has answered 501 to If-None-Match, as Backblaze B2 does.
+	refusesConditions atomic.Bool
+	// refusesLockQuery is set once it has answered 400 to the question about Object Lock.
+	refusesLockQuery atomic.Bool
 }
 
 func (s *s3Store) create(ctx context.Context, name string, data []byte, lockFrom time.Time) error {
@@ -45,7 +50,7 @@ func (s *s3Store) create(ctx context.Context, name string, data []byte, lockFrom
 	}
 	sum := sha256.Sum256(data)
 	in := &s3.PutObjectInput{
-		Bucket: &s.bucket, Key: aws.String(s.prefix + name), Body: bytes.NewReader(data), IfNoneMatch: aws.String("*"),
+		Bucket: &s.bucket, Key: aws.String(s.prefix + name),
 		// Object Lock requires a checksum. One that is given in advance goes in a header, which more
 		// stores accept than a trailer.
 		ChecksumAlgorithm: types.ChecksumAlgorithmSha256, ChecksumSHA256: aws.String(base64.StdEncoding.EncodeToString(sum[:])),
@@ -55,11 +60,30 @@ func (s *s3Store) create(ctx context.Context, name string, data []byte, lockFrom
 		in.ObjectLockMode, in.ObjectLockRetainUntilDate = types.ObjectLockMode(mode), aws.Time(lockUntil(lockFrom, time.Now(), days))
 		permission += " and s3:PutObjectRetention"
 	}
-	_, err = client.PutObject(ctx, in, s.addHeaders)
+	err = s.ifAbsent(func(condition *string) error {
+		in.Body, in.IfNoneMatch = bytes.NewReader(data), condition
+		_, err := client.PutObject(ctx, in, s.addHeaders)
+		return err
+	})
 	if httpStatus(err) == http.StatusPreconditionFailed {
 		return errExists
 	}
 	return s.explain(err, permission+writeAdvice)
+}
+
+// ifAbsent calls write with the value of If-None-Match. A store that refuses the header is treated like
+// one that ignores it, which the bucket's check reports.
+func (s *s3Store) ifAbsent(write func(condition *string) error) error {
+	if !s.refusesConditions.Load() {
+		if err := write(aws.String("*")); !notImplemented(err) {
+			return err
+		}
+	}
+	err := write(nil)
+	if err == nil {
+		s.refusesConditions.Store(true)
+	}
+	return err
 }
 
 const writeAdvice = " (with KMS, also kms:GenerateDataKey and kms:Decrypt), and the URL must set " +
@@ -218,6 +242,11 @@ func (s *s3Store) lockConfiguration(ctx context.Context, client *s3.Client) (*ty
 	if strings.HasPrefix(errorCode(err), "ObjectLockConfigurationNotFound") || notImplemented(err) {
 		return nil, nil
 	}
+	// Other codes with this status are about the credentials or the region.
+	if httpStatus(err) == http.StatusBadRequest && slices.Contains([]string{"BadRequest", "InvalidArgument", "InvalidRequest", "NotSupported"}, errorCode(err)) {
+		s.refusesLockQuery.Store(true)
+		return nil, nil
+	}
 	if err != nil {
 		return nil, s.explain(err, "s3:GetBucketObjectLockConfiguration")
 	}
@@ -237,4 +266,11 @@ func (s *s3Store) defaultLock(ctx context.Context, client *s3.Client) (mode type
 		return "", 0, fmt.Errorf("the store reports an invalid Object Lock retention of %d days", days)
 	}
 	return r.Mode, days, nil
+}
+
+// RefusedLockQuery reports whether a bucket counts as not locked only because its store has refused the question.
+func RefusedLockQuery(b Bucket) bool {
+	own, _ := b.(*bucket)
+	s, ok := own.store.(*s3Store)
+	return ok && s.refusesLockQuery.Load()
 }

@@ -130,11 +130,13 @@ func (m *multipart) add(ctx context.Context, client *s3.Client, data []byte) err
 }
 
 func (m *multipart) complete(ctx context.Context, client *s3.Client) error {
-	_, err := client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
-		Bucket: &m.store.bucket, Key: &m.key, UploadId: m.id, IfNoneMatch: aws.String("*"),
-		MultipartUpload: &types.CompletedMultipartUpload{Parts: m.parts},
-	}, m.addHeaders)
-	return err
+	return m.store.ifAbsent(func(condition *string) error {
+		_, err := client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+			Bucket: &m.store.bucket, Key: &m.key, UploadId: m.id, IfNoneMatch: condition,
+			MultipartUpload: &types.CompletedMultipartUpload{Parts: m.parts},
+		}, m.addHeaders)
+		return err
+	})
 }
 
 // abortUploads handles one page of up to 1,000 uploads. MinIO lists none for a prefix, but removes

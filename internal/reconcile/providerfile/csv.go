@@ -47,6 +47,9 @@ func detectLayout(head string) (_ *layout, known bool) {
 
 func (r *Reader) openCSV(head string, src io.Reader) error {
 	l, known := detectLayout(head)
+	if l == &openAIUsage && hasOnlyTimes(head) {
+		l = &openAIUnused
+	}
 	rows, err := table.NewReader(r.name, src, table.Options{Columns: l.columns, RowLimit: l.rowLimit})
 	switch before, _, hasJSON := strings.Cut(head, "\n{"); {
 	case err == nil:

@@ -52,6 +52,24 @@ var openAIUsage = layout{
 	},
 }
 
+// openAIUnused is the export of a kind of usage that the organization has none of.
+var openAIUnused = layout{
+	Format:  openAIUsage.Format,
+	columns: []table.Column{required("start_time", table.Time)},
+	record:  func(*row) Record { return Record{Skip: SkipNoUsage} },
+}
+
+// hasOnlyTimes reports whether the header of a usage export has no other columns than its times.
+func hasOnlyTimes(head string) bool {
+	header, _, _ := strings.Cut(head, "\n")
+	for _, name := range strings.FieldsFunc(header, func(c rune) bool { return strings.ContainsRune(",;\t|\"\r", c) }) {
+		if name = strings.TrimSuffix(name, "_iso"); name != "start_time" && name != "end_time" {
+			return false
+		}
+	}
+	return true
+}
+
 var openAICost = layout{
 	Format:  Format{Name: "OpenAI cost", Provider: "openai"},
 	markers: []string{"amount_value"},

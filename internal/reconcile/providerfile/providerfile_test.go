@@ -330,3 +330,10 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
+
+func TestOpenAIExportWithoutUsage(t *testing.T) {
+	_, records, err := readAll("start_time,end_time,start_time_iso,end_time_iso\n1773446400,1773532800,2026-03-14T00:00:00+00:00,2026-03-15T00:00:00+00:00\n", nil)
+	if err != nil || len(records) != 1 || records[0].Skip != SkipNoUsage {
+		t.Errorf("got %+v, %v, want one row without usage", records, err)
+	}
+}
