@@ -37,6 +37,7 @@ type Books struct {
 	books map[nhi.Digest]*cachedBook
 	size  int
 	clock uint64
+	pairs map[[2]nhi.Digest][]price.Model // see listedLater
 
 	terms [64]atomic.Pointer[cachedTerms] // by the tenant's slot
 }

@@ -64,6 +64,8 @@ type Question struct {
 
 	most   uint64 // instead of MaxLeaves; for tests
 	before uint64 // for a statement: ignore the price books and reversals from this leaf on
+	// realPrices replaces estimates with the prices of later versions.
+	realPrices bool
 }
 
 // Options are what a server contributes to every query. All are optional.
@@ -163,14 +165,25 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 			}
 		}
 		if !w.unpriced {
-			a.Books = append(a.Books, UsedBook{w.q.Book, w.q.From, w.q.To})
+			a.Books = append(a.Books, UsedBook{cmp.Or(w.stored, w.q.Book), w.q.From, w.q.To})
 		}
 	}
+	empty := *a
 	if err := q.Cache.answer(ctx, a, windows, now); err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(a.Charges, func(c Charge) bool { return price.IsEstimate(c.Charge) }) {
+		corrected, err := replanWithRealPrices(s, t, q, now)
+		if corrected != nil {
+			a = &empty
+			err = q.Cache.answer(ctx, a, corrected, now)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	if q.AtTimeOfUse {
-		r, err := newRevisions(s, t, Question{From: q.From, To: last.q.To})
+		r, err := newRevisions(s, t, Question{From: q.From, To: last.q.To, Options: q.Options})
 		if err != nil {
 			return nil, err
 		}
@@ -226,13 +239,18 @@ func plan(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) ([]*window
 	}
 	books := cmp.Or(q.Books, new(Books))
 	for _, term := range terms {
-		_, book, err := books.load(v, term)
+		_, stored, err := books.load(v, term)
+		book := stored
+		if err == nil && q.realPrices {
+			book, err = books.withRealPrices(v, term, stored, cmp.Or(q.before, v.NextIndex()))
+		}
 		if err == nil {
 			err = add(book, term.From, term.Until)
 		}
 		if err != nil {
 			return nil, err
 		}
+		windows[len(windows)-1].stored = stored
 	}
 	return windows, nil
 }
@@ -265,6 +283,7 @@ type window struct {
 	end       uint64
 	whole     bool
 	unpriced  bool              // the window precedes the first price book
+	stored    *price.Book       // the version in force, to which q.Book can add real prices; nil if the query has its own
 	meters    []aggregate.Meter // as the tenant has defined those of the book
 	opening   *invoice.Opening  // of recurring meters, once costs has run
 	carryFrom uint64            // leaves from here on give the opening state

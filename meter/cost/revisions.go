@@ -1,6 +1,7 @@
 package cost
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
@@ -13,18 +14,19 @@ type span struct {
 	first, end uint64
 }
 
-// revisions finds the events that change the cost of earlier usage: reversals, disputes and
-// backdated price books.
+// revisions finds the events that change the cost of earlier usage: reversals, disputes,
+// backdated price books, and real prices for estimates.
 type revisions struct {
 	snap   *ledger.Snapshot
 	view   ledger.View
 	tenant ledger.Tenant
+	books  *Books
 	period span
 	back   map[uint64]uint64 // as in window, for all leaves before the period's end
 }
 
 func newRevisions(s *ledger.Snapshot, t ledger.Tenant, q Question) (r *revisions, err error) {
-	r = &revisions{snap: s, tenant: t}
+	r = &revisions{snap: s, tenant: t, books: cmp.Or(q.Books, new(Books))}
 	if r.view, err = s.View(t); err != nil {
 		return nil, err
 	}
@@ -57,7 +59,7 @@ func (r *revisions) changed(earlier span, first, end uint64) bool {
 		}
 		return terms
 	}
-	return earlier.first < earlier.end && !slices.Equal(books(first), books(end))
+	return earlier.first < earlier.end && (!slices.Equal(books(first), books(end)) || r.gainedRealPrices(earlier, first, end))
 }
 
 // changesEarlier reports whether the period can have changed the cost of the time before it.

@@ -138,6 +138,26 @@ func (st *statement) price(ctx context.Context, in span, before uint64) (stateme
 	if err != nil {
 		return nil, err
 	}
+	rows, err := st.priceWindows(ctx, windows)
+	if err != nil || !rows.hasEstimate() {
+		return rows, err
+	}
+	if windows, err = replanWithRealPrices(st.snap, st.tenant, q, st.now); windows == nil {
+		return rows, err
+	}
+	return st.priceWindows(ctx, windows)
+}
+
+func (r statementRows) hasEstimate() bool {
+	for _, sums := range r {
+		if sums.estimated {
+			return true
+		}
+	}
+	return false
+}
+
+func (st *statement) priceWindows(ctx context.Context, windows []*window) (statementRows, error) {
 	rows := make(statementRows)
 	for _, w := range windows {
 		st.whole = st.whole && w.whole

@@ -59,7 +59,7 @@ var invoiceHints = map[invoicing.Code][]string{
 	invoicing.NeedsHistory:        {"let the cluster compute it: use `creto invoice run`, `creto invoice make --customer` without --log, or `creto usage cost`"},
 	invoicing.NoDocument:          {"pass the invoice's file to `creto invoice download`"},
 	invoicing.Ceiling:             {"if that is not intended, add a charge for it to the price book"},
-	invoicing.EstimatedPrice:      {cmdenv.AddPriceHint + "; then compute the invoice again"},
+	invoicing.EstimatedPrice:      {"add the real price with `creto price add-model NAME --from LIST --effective TIME`, backdated to before the model's first call; then compute the invoice again"},
 	invoicing.MissingGlyph:        {strings.TrimPrefix(fontHint, "hint: ")},
 	invoicing.NoPayer:             {"find it with `creto customer unassigned` and `creto customer payer`"},
 	invoicing.BookNotInForce:      {"`creto price books` lists the books; `creto price publish` and `creto price approve` activate one"},

@@ -182,7 +182,11 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModel
 		next = edited
 	}
 	if next == book {
-		env.Infof("price book %q already has these prices for %s", book.ID, names)
+		env.Infof("nothing was changed: price book %q already has these prices for %s", book.ID, names)
+		if o.effective != "" {
+			env.Infof("--effective was not applied; reports already use these prices in place of earlier estimates. " +
+				"For the invoice of an earlier period, pass that period's version from `creto price books` with --base")
+		}
 		return env.PrintObject(bookRowOf(base))
 	}
 	// A development cluster's book keeps its time, so that a changed --prices file still replaces it.
@@ -193,6 +197,7 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModel
 		}
 		if next.Effective = next.Effective.UTC(); next.Effective.Before(book.Effective) {
 			return cmdenv.UsageError(fmt.Errorf("--effective %s is before %s, the effective time of the version to build on", o.effective, cmdenv.Instant(book.Effective)),
+				"reports replace a model's estimated price without --effective; for an invoice, pass an earlier version with --base",
 				"to backdate as far as possible, pass --effective "+book.Effective.UTC().Format(time.RFC3339Nano))
 		}
 	} else if second := now.Truncate(time.Second); devOwner == "" && second.After(book.Effective) {

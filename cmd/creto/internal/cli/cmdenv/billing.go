@@ -99,7 +99,7 @@ func StoreBook(ctx context.Context, env *Env, signer invoicing.Submitter, book *
 }
 
 // AddPriceHint says how to replace a family's fallback price with a model's real price.
-const AddPriceHint = "add the real price with `creto price add-model NAME --from LIST --effective TIME`, backdated to before the model's first call"
+const AddPriceHint = "an admin adds the real price with `creto setup`, the console's Models page or `creto price add-model NAME --from LIST`; reports then use it from the model's first call"
 
 // WarnCeilingIDs reports that these ceiling charges and fallback prices priced usage.
 func WarnCeilingIDs(env *Env, ceilings []string) {
