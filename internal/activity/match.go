@@ -11,7 +11,14 @@ import (
 // Match reports whether each word of a search starts a word of a text, in any case.
 func Match(search, text string) bool {
 	text = strings.ToLower(text)
-	return !slices.ContainsFunc(strings.Fields(strings.ToLower(search)), func(term string) bool { return !startsWord(text, term) })
+	return !slices.ContainsFunc(termsOf(search), func(term string) bool { return !startsWord(text, term) })
+}
+
+// maxTerms limits the different words of a filter, because each costs a pass over a call's text.
+const maxTerms = 64
+
+func termsOf(search string) []string {
+	return slices.Compact(slices.Sorted(strings.FieldsSeq(strings.ToLower(search))))
 }
 
 func startsWord(text, term string) bool {

@@ -1,6 +1,10 @@
 package activity
 
-import "testing"
+import (
+	"slices"
+	"strings"
+	"testing"
+)
 
 func TestMatch(t *testing.T) {
 	const arguments = `{"command":"cd api\nRM -rf \"prod.env\" 顧客名簿","content":"format notes.txt",` +
@@ -34,5 +38,11 @@ func TestQueueSearchMatchesPrefixes(t *testing.T) {
 		if got := Match(search, "support-agent tool.shell.exec #20"); got != want {
 			t.Errorf("%q: got %t, want %t", search, got, want)
 		}
+	}
+}
+
+func TestRepeatedWordsCountOnce(t *testing.T) {
+	if got := termsOf(strings.Repeat("git GIT push ", 1000)); !slices.Equal(got, []string{"git", "push"}) {
+		t.Errorf("got %q", got)
 	}
 }

@@ -107,6 +107,11 @@ func (s *search) parseFilters() (err error) {
 	if strings.Contains(s.req.GetPath(), "*") { // it would silently find nothing
 		return status.Error(codes.InvalidArgument, "the file filter does not expand *; give a part of the path, such as .js")
 	}
+	for _, filter := range []string{s.req.GetText(), s.req.GetPath(), s.req.GetWhere()} {
+		if n := len(termsOf(filter)); n > maxTerms {
+			return status.Errorf(codes.InvalidArgument, "a filter has %d different words; use at most %d", n, maxTerms)
+		}
+	}
 	s.query = ledger.Query{Kind: kind.Request, NewestFirst: true, Limit: batchSize}
 	if s.query.Human, err = rpcarg.OptionalID("owner", s.req.GetOwner()); err != nil {
 		return err

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // requestTimeout bounds the cluster calls of one page.
@@ -68,6 +70,11 @@ func (r *request) parseForm() error {
 	}
 	if err != nil {
 		return failure(http.StatusBadRequest, "The form or the query string is malformed.")
+	}
+	for _, values := range r.Form {
+		if slices.ContainsFunc(values, func(v string) bool { return !utf8.ValidString(v) }) {
+			return failure(http.StatusBadRequest, "The form or the query string is not valid UTF-8.")
+		}
 	}
 	return nil
 }

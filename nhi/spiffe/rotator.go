@@ -44,7 +44,7 @@ func (r *Rotator) Run(ctx context.Context) error {
 		if retry > 0 {
 			due = r.Source.now().Add(retry)
 		}
-		replaced, err := r.sleepUntil(ctx, due, current)
+		replaced, err := r.sleepUntil(ctx, due, current, retry == 0)
 		if err != nil {
 			return err
 		}
@@ -83,11 +83,15 @@ func (s *SVID) life() time.Duration { return s.leaf.NotAfter.Sub(s.leaf.NotBefor
 
 func (s *SVID) halfLife() time.Time { return s.leaf.NotBefore.Add(s.life() / 2) }
 
-// sleepUntil waits for due or for Wake. It returns early if someone else replaces the current SVID.
-func (r *Rotator) sleepUntil(ctx context.Context, due time.Time, current *SVID) (replaced bool, err error) {
+// premature reports whether an SVID, which can be nil, was issued by a clock that was ahead.
+func (s *SVID) premature(now time.Time) bool { return s != nil && now.Before(s.leaf.NotBefore) }
+
+// sleepUntil waits for due or for Wake. It returns early if someone else replaces the current SVID
+// or, if early is set, when the clock goes back to before its start.
+func (r *Rotator) sleepUntil(ctx context.Context, due time.Time, current *SVID, early bool) (replaced bool, err error) {
 	for r.Source.SVID() == current {
 		left := due.Sub(r.Source.now())
-		if left <= 0 {
+		if left <= 0 || early && current.premature(r.Source.now()) {
 			return false, ctx.Err()
 		}
 		select {

@@ -284,3 +284,26 @@ func TestSaveCutShort(t *testing.T) {
 		}
 	}
 }
+
+func TestRotatorReplacesAnSVIDFromTheFuture(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		ca, err := NewCA(rand.Reader, testDomain, start)
+		if err != nil {
+			t.Fatal(err)
+		}
+		const jump = 40 * 24 * time.Hour
+		ahead := jump
+		s := sourceOf(t, func() time.Time { return time.Now().Add(ahead) }, svidOf(t, ca, node(1), start.Add(jump)), bundleOf(t, ca))
+		ahead = 0
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		r := &Rotator{Source: s, Issue: func(context.Context) (*SVID, *Bundle, error) {
+			svid, err := ca.NewSVID(Order{Principal: node(1)}, time.Now())
+			return svid, nil, err
+		}}
+		if err := r.Run(ctx); !errors.Is(err, context.DeadlineExceeded) || s.SVID().premature(time.Now()) {
+			t.Errorf("got %v and an SVID from %v, want one that is valid now", err, s.SVID().Certificate().NotBefore)
+		}
+	})
+}
