@@ -2,6 +2,7 @@ package inference
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/outage"
@@ -52,7 +53,14 @@ func (g *Gateway) useSpare(ctx context.Context, x *exchange, t target, p *spares
 		g.screen(ctx, x, t, s.ID) // the attempt acts on the verdict
 	}
 	x.hasSpare = false
-	if !g.spares.Use(s, refused == nil && !cautious) { // those checks can take long
+	wanted := refused == nil && !cautious
+	if wanted {
+		if err := g.accounting.NoteUse(s.ID, s.Reserved); err != nil {
+			g.warnOnce("cannot write to data_dir, so calls do not use their spare reservations", "err", errors.Unwrap(err))
+			wanted = false
+		}
+	}
+	if !g.spares.Use(s, wanted) { // those checks can take long
 		return nil, refused
 	}
 	offer := newGrant(x, b, q, limits)

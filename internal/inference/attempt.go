@@ -233,8 +233,7 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 	case resp.StatusCode/100 != 2:
 		return a.rejected(resp, cred)
 	case isStream(a.request, resp):
-		a.relayStream(ctx, resp)
-		return nil
+		return a.relayStream(ctx, resp)
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
 	if len(text) > maxResponse {
@@ -244,10 +243,13 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 		return a.broken(ctx, err, true)
 	}
 	out, result := a.request.ReadResponse(a.target.responseSource(resp), text, a.ids)
-	a.target.report(!result.Failed)
+	a.target.reportResult(result)
 	out = a.route.WrapResponse(resp, out)
 	a.settlement.Response = a.digest(out)
 	a.settleResult(ctx, result)
+	if result.ProviderFault && a.hasFallback {
+		return a.failedEarly(func() { a.respond(resp, out) })
+	}
 	a.respond(resp, out)
 	return nil
 }
@@ -289,8 +291,8 @@ func (a *attempt) upstreamError(ctx context.Context, err error) (e *wire.Error, 
 	default:
 		reason = "the provider's response broke off"
 	}
-	a.target.report(false)
 	err = withoutURL(cmp.Or(err, io.ErrUnexpectedEOF))
+	a.target.reportFailure(networkCause(err), false)
 	a.g.log.Warn("provider call failed", "call", a.grant.id, "deployment", a.target.Name, "cause", networkCause(err), "err", err)
 	return e, reason
 }
@@ -315,58 +317,29 @@ func (a *attempt) rejected(resp *http.Response, cred cloudauth.Credential) *fail
 	misconfigured := status < 400 || status == http.StatusUnauthorized || status == http.StatusPaymentRequired || status == http.StatusForbidden ||
 		a.api.Family() == wire.GenerateContent && platform.RejectsKey(text)
 	noSuchPath := status == http.StatusNotFound && !json.Valid(text)
-	f.final = !misconfigured && status < 500 && status != http.StatusNotFound && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests &&
+	// Callers see these errors, which say when a limit ends.
+	limited := status == http.StatusBadRequest && platform.AccountFault(text)
+	f.final = !misconfigured && !limited && status < 500 && status != http.StatusNotFound && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests &&
 		!(a.target.host().Wraps(a.api) && platform.DeploymentFault(resp))
-	// A caller can cause a 404 by naming any model, which must not open the breaker for others.
-	a.target.report(f.final || status == http.StatusNotFound)
-	if misconfigured || noSuchPath { // the response can quote part of the key
+	switch {
+	case f.final, status == http.StatusNotFound: // a caller can cause that by naming any model
+		a.target.reportSuccess()
+	case limited, misconfigured && status != http.StatusForbidden: // a 403 can concern only one model
+		a.target.reportFailure(fmt.Sprintf("the provider refuses the account or its key, with status %d", status), true)
+	default:
+		a.target.reportFailure(fmt.Sprintf("the provider answers with status %d", status), false)
+	}
+	if misconfigured || limited || noSuchPath {
 		a.g.log.Error("provider refused the gateway", "call", a.grant.id, "deployment", a.target.Name, "status", status,
 			"request_id", a.settlement.RequestID, "reason", a.target.refusalReason(cred, text))
+	}
+	if misconfigured || noSuchPath { // the response can quote part of the key
 		return f
 	}
 	text = a.route.WrapResponse(resp, cloudauth.Redact(cred, text))
 	f.providerStatus = status
 	f.forward = func() { a.respond(resp, text) }
 	return f
-}
-
-func (a *attempt) relayStream(ctx context.Context, resp *http.Response) {
-	out := a.stream
-	events := out.start(resp.StatusCode, resp.Header)
-	out.flush()
-	out.startKeepAlives()
-	flush := func() {
-		a.limiter.Hear()
-		out.flush()
-	}
-	result, err := a.request.RelayStream(a.target.responseSource(resp), watchedStream{events, a}, flush, resp.Body, a.ids)
-	out.stopKeepAlives()
-	if result.Complete {
-		a.target.report(!result.Failed)
-	} else {
-		e, reason := a.upstreamError(ctx, err)
-		if !errors.Is(err, wire.ErrEventTooLarge) {
-			result.Problem = reason
-		}
-		out.fail(e)
-	}
-	a.settlement.Response = nhi.Digest(out.digest.Sum(nil))
-	a.settleResult(ctx, result)
-}
-
-// watchedStream is a [wire.StreamWatcher].
-type watchedStream struct {
-	io.Writer
-	attempt *attempt
-}
-
-// Answering lets the next probe start, so that a long answer does not prolong an outage.
-func (s watchedStream) Answering() { s.attempt.permit.Release() }
-
-// Ending comes before the caller can start its next turn.
-func (s watchedStream) Ending() {
-	s.attempt.stream.stopKeepAlives()
-	s.attempt.announceSettlement()
 }
 
 // respond sends a whole response with the provider's status.

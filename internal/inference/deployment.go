@@ -43,7 +43,8 @@ type deployment struct {
 
 	answered    atomic.Bool // since the deployment was loaded
 	failures    atomic.Int64
-	lastFailure atomic.Int64 // Unix ns
+	lastFailure atomic.Int64           // Unix ns
+	failing     atomic.Pointer[string] // why its calls keep failing; nil if they do not
 }
 
 // newDeployment takes a configuration that is complete.
@@ -125,15 +126,29 @@ func (d *deployment) unbilled(status int) bool {
 	return slices.Contains(defaultUnbilled, status)
 }
 
-// report tells the circuit breaker about an attempt.
-func (d *deployment) report(healthy bool) {
-	if healthy {
-		d.answered.Store(true)
-		d.failures.Store(0)
-		return
-	}
-	d.failures.Add(1)
+// reportSuccess tells the circuit breaker that the provider has answered.
+func (d *deployment) reportSuccess() {
+	d.answered.Store(true)
+	d.failures.Store(0)
+	d.failing.Store(nil)
+}
+
+// reportFailure tells the circuit breaker about a failed attempt. lasting means that no retry can help.
+// Operators see the cause, so it must not quote the provider.
+func (d *deployment) reportFailure(cause string, lasting bool) {
 	d.lastFailure.Store(time.Now().UnixNano())
+	if d.failures.Add(1) >= breakerFailures || lasting {
+		d.failing.Store(&cause)
+	}
+}
+
+// reportResult reports a complete response with a successful status.
+func (d *deployment) reportResult(result wire.Result) {
+	if result.ProviderFault {
+		d.reportFailure("the provider reports errors in its responses", false)
+	} else {
+		d.reportSuccess()
+	}
 }
 
 func (d *deployment) breakerOpen() bool {

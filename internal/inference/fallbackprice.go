@@ -51,7 +51,7 @@ func (g *Gateway) noteFallbackPrice(b *book, p *fallbackPrice) {
 	// The entry to add has the host and location of the family's, as in azure/eu/.
 	newest := p.family.Newest
 	entry := newest[:strings.LastIndex(newest, "/")+1] + p.model[strings.LastIndex(p.model, "/")+1:]
-	// The start of the month covers the calls so far, and does not split the billing period.
+	// Reports need no date. An invoice needs one that does not split its period.
 	now := time.Now().UTC()
 	effective := time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, time.UTC)
 	if effective.Before(b.Effective) {

@@ -246,6 +246,7 @@ func (g *Gateway) Close(ctx context.Context) error {
 	if n := g.accounting.Unsettled(); n > 0 {
 		g.log.Warn("stopping with unconfirmed settlements; the next start sends them", "count", n)
 	}
+	g.accounting.RemoveMarker()
 	if err := g.telemetry.Close(drain); err != nil {
 		g.log.Warn("cannot export the last spans", "err", err)
 	}

@@ -142,7 +142,7 @@ deployments:
 		{testCard, []string{"", "one:blocked"}, 1},
 	} {
 		for _, d := range h.router.Load().all {
-			d.report(true) // keep the order
+			d.reportSuccess() // keep the order
 		}
 		h.call("/messages", userMessage("m", c.text))
 		if h.wantDims("guardrail", c.verdicts...); len(asked) != c.asked {

@@ -49,6 +49,8 @@ type exchange struct {
 	attempts int
 	callID   uint64 // of the latest attempt; 0 for a probe
 	hasSpare bool   // while useSpare checks the call
+	// hasFallback means that another target follows that of the current attempt.
+	hasFallback bool
 	// screened is the answer of the current attempt's guardrail service, or nil before screen.
 	screened *guardrail.Result
 	// promptDigest returns the digest of body. It can wait for the goroutine that computes it.
@@ -299,7 +301,7 @@ func (g *Gateway) route(x *exchange) *failure {
 			return &failure{Error: permanent(http.StatusBadRequest, "invalid_request", "max_tokens must be at least 1 for model %.128q. Only Claude accepts 0.", x.request.Model)}
 		}
 	}
-	targets := rank(members, func(t target) bool { return x.caller.recentlyDenied(denial{t, x.class}) })
+	targets := rank(members, x.conversation(members), func(t target) bool { return x.caller.recentlyDenied(denial{t, x.class}) })
 	if len(targets) == 0 {
 		e := modelNotFound("No deployment serves model %.128q for this API. Nothing was sent to a provider. See /v1/models.", x.request.Model)
 		if x.api.Anthropic() && routes.passesToBedrock(x.api) {
@@ -313,6 +315,7 @@ func (g *Gateway) route(x *exchange) *failure {
 	var failures []*failure
 	reported := 0
 	for i, t := range targets {
+		x.hasFallback = i+1 < len(targets)
 		f := g.attempt(x, t)
 		if f == nil || f.final || x.r.Context().Err() != nil {
 			return f
@@ -336,7 +339,7 @@ func withOtherFailures(targets []target, failures []*failure, reported int) *fai
 		// A misconfigured fallback must not make another deployment's outage look permanent.
 		e.Retry = e.Retry || e.Code == "upstream_error" && f.isTemporary()
 		why := f.Message
-		if f.forward != nil {
+		if f.forward != nil && f.providerStatus != http.StatusOK {
 			why = fmt.Sprintf("Its provider answered with status %d.", f.providerStatus)
 		}
 		// A cause that does not depend on the deployment is stated once.

@@ -1,6 +1,7 @@
 package inference
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,17 +44,27 @@ var (
 	draining      = &unready{"draining", "The gateway is shutting down."}
 )
 
+// These stop the calls of every replica.
+var (
+	timeUncertified = &unready{"time_not_certified", "The cluster cannot certify the time, because its hosts' clocks are not synchronized. An admin finds the fix with `creto doctor`."}
+	diskFull        = &unready{"disk_full", "The cluster's disks are nearly full, so it records no calls. An admin must free space; see `creto doctor`."}
+)
+
 const renewToken = "Its operator must run `creto inference register`, then reload or restart the gateway."
 
 // health is the result of the last background check, so that probes cost the ledger nothing.
 type health struct {
 	inNode       bool // the gateway has no token
 	problem      atomic.Pointer[unready]
+	cluster      atomic.Pointer[unready] // timeUncertified or diskFull
+	unresolved   atomic.Pointer[cretov1.UnresolvedCalls]
 	draining     atomic.Bool
 	tokenExpires atomic.Int64 // Unix seconds
 	credentials  atomic.Pointer[credentialHealth]
 
-	warned time.Time // about the token's expiry; only checkHealth uses it
+	// Only checkHealth uses these.
+	warned      time.Time // about the token's expiry
+	uncertified time.Time // since when the cluster's time is not certified; zero if it is
 }
 
 // unready returns nil if the gateway is ready.
@@ -68,11 +79,24 @@ func (h *health) unready() *unready {
 	return why
 }
 
+// cause returns why calls fail, on this replica or on all. It is nil if they do not.
+func (h *health) cause() *unready { return cmp.Or(h.unready(), h.cluster.Load()) }
+
+// answerProbe fails a readiness probe, unless every replica has the same cause. A load balancer would
+// then drop all nodes, and hide the console with its kill switch.
+func (why *unready) answerProbe(w http.ResponseWriter, inNode bool) {
+	code := http.StatusServiceUnavailable
+	if why == timeUncertified || inNode && (why == diskFull || why == noPriceBook) {
+		code = http.StatusOK
+	}
+	http.Error(w, why.code+": "+why.text, code)
+}
+
 // ServeHTTP answers a readiness probe.
 func (h *health) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
-	if why := h.unready(); why != nil {
-		http.Error(w, why.code+": "+why.text, http.StatusServiceUnavailable)
+	if why := h.cause(); why != nil {
+		why.answerProbe(w, h.inNode)
 		return
 	}
 	fmt.Fprintln(w, "ready")
@@ -120,8 +144,15 @@ func (g *Gateway) checkHealth(running context.Context) {
 	if running.Err() != nil {
 		return
 	}
-	if err == nil && g.accounting.Stalled(healthPatience) {
+	var cluster *unready
+	if err == nil {
+		cluster = g.findClusterCause(ctx)
+	}
+	if err == nil && cluster == nil && g.accounting.Stalled(healthPatience) {
 		err = errWritesStalled
+	}
+	if g.health.cluster.Swap(cluster) != cluster && cluster != nil {
+		g.log.Error("the cluster refuses calls", "cause", cluster.code, "detail", cluster.text)
 	}
 	switch why := g.health.diagnose(err); {
 	case g.health.problem.Swap(why) == why:
@@ -132,14 +163,44 @@ func (g *Gateway) checkHealth(running context.Context) {
 	}
 }
 
-// checkToken records the cluster's feature level and when the gateway's token expires. It warns
-// daily during the token's last weeks.
+// findClusterCause returns why a cluster that answers refuses all calls, or nil.
+func (g *Gateway) findClusterCause(ctx context.Context) *unready {
+	since := g.health.uncertified
+	uncertified := !since.IsZero() && time.Since(since) >= healthPatience
+	// A full disk stops the time too, which an idle gateway notices first.
+	if node := g.config.Node; g.refusedForDisk() || uncertified && node != nil && node.DiskFull != nil && node.DiskFull() {
+		return diskFull
+	}
+	if !uncertified {
+		return nil
+	}
+	t, err := cretov1.NewIdentityServiceClient(g.client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: g.tenant[:]})
+	if err != nil || !t.GetStrictTime() {
+		return nil
+	}
+	return timeUncertified
+}
+
+// refusedForDisk reports whether the ledger refused the last events for lack of disk space.
+func (g *Gateway) refusedForDisk() bool {
+	err := g.accounting.LastError()
+	return status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "disk is nearly full") // it has no code of its own
+}
+
+// checkToken records the cluster's feature level and time quality, and when the gateway's token
+// expires. It warns daily during the token's last weeks.
 func (g *Gateway) checkToken(ctx context.Context) error {
 	r, err := lookUpOwnToken(ctx, g.client, g.token.Load())
 	if err != nil {
 		return err
 	}
 	g.featureLevel.Store(r.GetFeatureLevel())
+	switch quality, _, _ := strings.Cut(r.GetRead().GetTimeQuality(), " "); {
+	case quality != "CARRIED" && quality != "STALE" && quality != "TAINTED":
+		g.health.uncertified = time.Time{}
+	case g.health.uncertified.IsZero():
+		g.health.uncertified = time.Now()
+	}
 	if g.health.inNode {
 		return nil
 	}
@@ -171,11 +232,13 @@ func (g *Gateway) checkUnresolved(ctx context.Context) {
 	if err != nil {
 		return // checkHealth reports the cause
 	}
-	held := map[string]uint64{}
-	for _, call := range calls {
-		held[call.GetCurrency()] += heldBy(call, kind.MoneyMeter(call.GetCurrency()))
+	sum := &cretov1.UnresolvedCalls{Count: uint64(len(calls)), Held: map[string]uint64{}}
+	for _, call := range calls { // the oldest is first
+		sum.Held[call.GetCurrency()] += heldBy(call, kind.MoneyMeter(call.GetCurrency()))
+		sum.OldestNs = cmp.Or(sum.OldestNs, call.GetReservedNs())
 	}
-	g.telemetry.SetUnresolved(len(calls), held)
+	g.health.unresolved.Store(sum)
+	g.telemetry.SetUnresolved(len(calls), sum.Held)
 	g.accounting.Adopt(calls)
 }
 
@@ -200,7 +263,7 @@ func (g *Gateway) monitor(ctx context.Context) {
 		every(unresolvedInterval, g.checkUnresolved)
 	}
 	g.telemetry.Gauge("creto_inference_ready", "1 if the gateway is ready to serve calls.", func() float64 {
-		if g.health.unready() != nil {
+		if g.health.cause() != nil {
 			return 0
 		}
 		return 1

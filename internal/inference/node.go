@@ -34,6 +34,8 @@ type Node struct {
 	KeyFile, DataDir string
 	// Dial returns a connection on which the node knows the caller as the given service.
 	Dial func(service nhi.ID) (Conn, error)
+	// DiskFull reports whether the node's free space is below its reserve. It can be nil.
+	DiskFull func() bool
 }
 
 // LoadNodeConfig is [LoadConfig] for a gateway that runs in a node.
@@ -100,7 +102,7 @@ func (why *unready) refuse(w http.ResponseWriter, r *http.Request) {
 	case "/healthz":
 	case "/readyz":
 		w.Header().Set("Cache-Control", "no-store")
-		http.Error(w, why.code+": "+why.text, http.StatusServiceUnavailable)
+		why.answerProbe(w, true)
 	default:
 		w.Header().Set("Connection", "close") // the retry can reach another node
 		e := temporary(http.StatusServiceUnavailable, why.code, "%s Nothing was sent to the provider.", why.text)

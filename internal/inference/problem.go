@@ -3,6 +3,9 @@ package inference
 import (
 	"errors"
 	"fmt"
+
+	"github.com/creto-systems/creto/internal/inference/cloudauth"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // deploymentError is the reason why a deployment cannot be used.
@@ -42,4 +45,23 @@ func (g *Gateway) Problem() string {
 		return why.text
 	}
 	return ""
+}
+
+// AddStatus adds to a node's status what makes calls fail although the gateway works.
+func (g *Gateway) AddStatus(st *cretov1.GatewayStatus) {
+	if why := g.health.cluster.Load(); why != nil {
+		st.ClusterError = why.text
+	}
+	st.Unresolved = g.health.unresolved.Load()
+	st.FailingDeployments = map[string]string{}
+	for _, d := range g.router.Load().all {
+		if cause := d.failing.Load(); cause != nil {
+			st.FailingDeployments[d.Name] = *cause
+		}
+		if cloud, ok := d.source.(*cloudauth.Refresher); ok {
+			if _, err := cloud.Status(); err != nil {
+				st.FailingDeployments[d.Name] = "the gateway cannot get its credentials"
+			}
+		}
+	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Progress keeps what a stream has reported so far, in case the gateway dies before its end.
-func (s watchedStream) Progress(id string, usage *genai.Call, finalInput bool) {
+func (s *watchedStream) Progress(id string, usage *genai.Call, finalInput bool) {
 	a := s.attempt
 	if usage != nil || a.settlement.RequestID == "" {
 		a.noteProgress(id, usage, finalInput)

@@ -41,7 +41,10 @@ func temporary(status int, code, format string, args ...any) *wire.Error {
 func (g *Gateway) unavailable(cause error) *wire.Error {
 	advice, why := "Try again.", g.health.diagnose(cause)
 	if why == ledgerDown {
-		why = g.health.problem.Load() // a request that timed out does not know the cause
+		why = cmp.Or(g.health.problem.Load(), g.health.cluster.Load()) // a request that timed out does not know the cause
+	}
+	if outcome, _ := creto.Outcome(cause); outcome == verify.OutcomeTimeQuality {
+		why = timeUncertified
 	}
 	if why != nil && why != ledgerDown {
 		advice, cause = why.text, fmt.Errorf("%s: %w", why.code, cause)

@@ -2,6 +2,7 @@ package inference
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -124,8 +125,9 @@ func (r *router) orByUpstreamModel(found []member, api wire.API, name string, b 
 }
 
 // rank orders members: those with a weight in weighted random order, then the others. Targets with an
-// open circuit breaker, and those that avoid reports, come last.
-func rank(members []member, avoid func(target) bool) []target {
+// open circuit breaker, and those that avoid reports, come last. If conversation is not empty, it
+// decides the random order, so that every replica sends the conversation to the same prompt cache.
+func rank(members []member, conversation string, avoid func(target) bool) []target {
 	type ranked struct {
 		target
 		last int
@@ -135,7 +137,7 @@ func rank(members []member, avoid func(target) bool) []target {
 	for _, m := range members {
 		t := ranked{target: m.target, draw: math.Inf(1)}
 		if m.weight > 0 {
-			t.draw = rand.ExpFloat64() / float64(m.weight) // the lowest draw wins in proportion to its weight
+			t.draw = draw(conversation, m.Name) / float64(m.weight) // the lowest draw wins in proportion to its weight
 		}
 		if m.breakerOpen() {
 			t.last = 1
@@ -151,6 +153,25 @@ func rank(members []member, avoid func(target) bool) []target {
 		out[i] = list[i].target
 	}
 	return out
+}
+
+// draw returns an exponentially distributed number, which is fixed for a conversation and a deployment.
+func draw(conversation, deployment string) float64 {
+	if conversation == "" {
+		return rand.ExpFloat64()
+	}
+	return rand.New(rand.NewChaCha8(sha256.Sum256([]byte(deployment + " " + conversation)))).ExpFloat64()
+}
+
+// conversation identifies the conversation of a request, if the members have weights. It is "" if unknown.
+func (x *exchange) conversation(members []member) string {
+	if !slices.ContainsFunc(members, func(m member) bool { return m.weight > 0 }) {
+		return ""
+	}
+	if session, _ := x.labels(); session != "" {
+		return session
+	}
+	return x.request.Conversation()
 }
 
 // passthroughFor returns the deployments without a model that can get a request. It leaves out a

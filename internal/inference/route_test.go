@@ -29,7 +29,7 @@ aliases:
 	check := func(api wire.API, model, denied, want string) {
 		t.Helper()
 		got := ""
-		for _, to := range rank(r.members(api, model, false), func(to target) bool { return to.Name == denied }) {
+		for _, to := range rank(r.members(api, model, false), "", func(to target) bool { return to.Name == denied }) {
 			got += to.Name + ":" + to.model + " "
 		}
 		if got != want {
@@ -44,10 +44,10 @@ aliases:
 	check(wire.Messages, "smart", "", "b:m c:other a:m ")
 	check(wire.Messages, "smart", "b", "c:other a:m b:m ")
 	for range breakerFailures {
-		r.all[2].report(false)
+		r.all[2].reportFailure("timeout", false)
 	}
 	check(wire.Messages, "smart", "", "b:m a:m c:other ")
-	r.all[2].report(true)
+	r.all[2].reportSuccess()
 	check(wire.Messages, "smart", "", "b:m c:other a:m ")
 }
 

@@ -13,7 +13,7 @@ import (
 func (g *Gateway) Status() *models.Status {
 	routes, b := g.router.Load(), g.books.current.Load()
 	s := &models.Status{Book: b.ID, NoProvider: g.config.NoProvider, Served: func() []string { return routes.models(b) }}
-	if why := g.health.unready(); why != nil {
+	if why := g.health.cause(); why != nil {
 		s.Problem = why.text
 	}
 	for _, d := range routes.all {

@@ -14,6 +14,9 @@ import (
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
+// Uncertified tells somebody whose work was refused with verify.OutcomeTimeQuality why, and who can help.
+const Uncertified = "the cluster cannot certify the time, because its hosts' clocks are not synchronized; an admin finds the fix with `creto doctor`"
+
 // setDomain decodes a detail that belongs to one domain. Several of them have the same encoding, a
 // text under key 1, so the outcome and the event's kind select the type.
 func (r *Refusal) setDomain(kind string, detail []byte) {

@@ -56,6 +56,7 @@ type Client struct {
 	traffic  traffic
 	running  runningCalls
 	adopted  map[uint64]bool // see Adopt
+	marker   marker          // of this process
 
 	numbering   sync.Mutex // see spoolSettlement
 	settlements uint64     // the last sequence number
@@ -94,6 +95,13 @@ func (c *Client) Unsettled() int64 { return c.unsettled.Load() }
 
 // Stalled reports whether events are in flight and the ledger has decided none for d.
 func (c *Client) Stalled(d time.Duration) bool { return c.batcher.stalled(d) }
+
+// LastError returns why the last batch must be sent again, or nil if the ledger has decided it.
+func (c *Client) LastError() error {
+	c.batcher.mu.Lock()
+	defer c.batcher.mu.Unlock()
+	return c.batcher.lastErr
+}
 
 // Caller names the holder of a token in an event.
 type Caller struct {

@@ -80,10 +80,25 @@ func (c *Client) Note(known kind.RunningCall) {
 	c.running.mu.Lock()
 	if call := c.running.calls[known.Call]; call != nil {
 		call.known, call.changed = known, true
-		call.segment, seg = seg, call.segment
+		if seg != nil { // otherwise the earlier note must stay
+			call.segment, seg = seg, call.segment
+		}
 	}
 	c.running.mu.Unlock()
 	c.config.Spool.done(seg)
+}
+
+// NoteUse writes to the spool, without a sync, that a spare is about to be used. If it fails, the
+// spare must not be used, because [Client.Recover] would return it as unused.
+func (c *Client) NoteUse(id uint64, reserved int64) error {
+	seg, err := c.config.Spool.addNote(canon.MustMarshal(kind.RunningCall{Call: id, Reserved: reserved}))
+	if err != nil {
+		return err
+	}
+	c.running.mu.Lock()
+	defer c.running.mu.Unlock()
+	c.running.calls[id].segment = seg // a granted spare runs until its settlement
+	return nil
 }
 
 // due returns the calls to report now, in ascending order. Once one is due, it takes all long calls

@@ -3,6 +3,7 @@ package accounting
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,9 +13,9 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Recover sends the settlements that an earlier process spooled, and reports its other open calls
-// as unresolved. It must finish before the gateway accepts requests. If it cannot list the open
-// calls, it changes nothing.
+// Recover sends the settlements that an earlier process spooled, returns the spares that it is known
+// not to have used, and reports its other open calls as unresolved.
+// It must finish before the gateway accepts requests. If it cannot list the open calls, it changes nothing.
 func (c *Client) Recover(ctx context.Context) error {
 	var open []*cretov1.OpenCall
 	for req := (&cretov1.ListCallsRequest{Tenant: c.config.Tenant[:], PageSize: 1000}); ; {
@@ -48,23 +49,40 @@ func (c *Client) Recover(ctx context.Context) error {
 		spooledCalls[b.Call] = true
 		c.sendSettlement(b, payload, s.segment, minLinger, func() {})
 	}
+	c.marker.boot = bootID()
 	for _, call := range open {
-		if string(call.GetReplica()) != string(spool.replica[:]) || spooledCalls[call.GetId()] {
+		if string(call.GetReplica()) != string(spool.replica[:]) {
+			continue
+		}
+		c.marker.after = call.GetId()
+		if spooledCalls[call.GetId()] {
+			continue
+		}
+		if notes[call.GetId()] == nil && spool.crashed.covers(call) {
+			c.Settle(Settlement{Caller: callerOf(call), Body: &kind.CallSettleBody{Call: call.GetId(), Reserved: call.GetReservedNs(), Unused: true}, Urgent: true})
 			continue
 		}
 		known, noted := knownOf(call), false
 		for _, note := range notes[call.GetId()] { // in any order; the last one written has the usage
-			if note.Reserved == known.Reserved && len(note.Reported) >= len(known.Reported) {
-				known, noted = note, true
+			if note.Reserved != known.Reserved {
+				continue
+			}
+			noted = true
+			if len(note.Reported) >= len(known.Reported) && len(note.RequestID) >= len(known.RequestID) {
+				known = note
 			}
 		}
 		if noted || !call.GetUnresolved() || call.GetSilentNs() > 0 {
 			reason := "the gateway stopped during the call"
-			if call.GetSpare() && known.RequestID == "" {
+			if call.GetSpare() && known.RequestID == "" && !noted {
 				reason = "the gateway stopped, and may have used this spare reservation"
 			}
 			c.settleOrphan(call, known, reason)
 		}
+	}
+	// The notes must outlast the old marker.
+	if err := spool.writeMarker(c.marker.after); err != nil {
+		c.config.Log.Warn("cannot write to data_dir; a crash would leave the spares held", "err", errors.Join(err, spool.removeMarker()))
 	}
 	for _, s := range spool.left {
 		if s.note != nil {
@@ -82,6 +100,10 @@ func (c *Client) Adopt(unresolved []*cretov1.OpenCall) {
 	adopted := map[uint64]bool{}
 	for _, call := range unresolved {
 		id := call.GetId()
+		// The ledger has lost or refused its settlement, and so its note is gone.
+		if string(call.GetReplica()) == string(c.Replica()) && c.marker.covers(call) && !c.running.has(id) && c.Unsettled() == 0 {
+			c.RemoveMarker()
+		}
 		if call.GetSilentNs() < int64(kind.CallAbandoned) || string(call.GetGateway()) != string(c.config.ID[:]) || c.running.has(id) {
 			continue
 		}
@@ -102,8 +124,11 @@ func knownOf(c *cretov1.OpenCall) *kind.RunningCall {
 
 // settleOrphan reports a call of another process as unresolved.
 func (c *Client) settleOrphan(call *cretov1.OpenCall, known *kind.RunningCall, reason string) {
-	by := NewCaller(call.GetToken(), call.GetAgent(), call.GetAccount(), call.GetLinkId())
-	c.Settle(Settlement{Caller: by, Body: known.Unresolved(reason), Urgent: true})
+	c.Settle(Settlement{Caller: callerOf(call), Body: known.Unresolved(reason), Urgent: true})
+}
+
+func callerOf(call *cretov1.OpenCall) Caller {
+	return NewCaller(call.GetToken(), call.GetAgent(), call.GetAccount(), call.GetLinkId())
 }
 
 func compareCall(c *cretov1.OpenCall, id uint64) int { return cmp.Compare(c.GetId(), id) }

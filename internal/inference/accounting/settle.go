@@ -33,7 +33,6 @@ func (c *Client) Settle(s Settlement) {
 		answered = func() {}
 	}
 	call := c.running.end(b.Call)
-	defer c.config.Spool.done(call.segment) // once the settlement is spooled
 	if b.Unresolved {
 		if b.RequestID = cmp.Or(b.RequestID, call.known.RequestID); len(b.Reported) == 0 {
 			b.Reported = call.known.Reported
@@ -59,6 +58,11 @@ func (c *Client) Settle(s Settlement) {
 		c.config.Log.Error("cannot encode a settlement", "call", b.Call, "err", err)
 		answered()
 		return
+	}
+	if seg == nil {
+		seg = call.segment // its note stays until the ledger has the settlement
+	} else {
+		c.config.Spool.done(call.segment)
 	}
 	linger := minLinger
 	// A proposed tool call must be in the log before its action, and a retry needs the smaller hold.
@@ -106,7 +110,7 @@ func whyNotOpen(b *kind.CallSettleBody, r *creto.Result) string {
 	return "call was resolved by hand, or lost in a restore, before its settlement arrived; the ledger lacks this cost"
 }
 
-// sendSettlement submits a settlement. seg is nil if it could not be spooled.
+// sendSettlement submits a settlement. seg is released once the ledger has decided it, and can be nil.
 func (c *Client) sendSettlement(b *kind.CallSettleBody, payload []byte, seg *segment, linger time.Duration, answered func()) {
 	settled := c.pending.Add()
 	c.unsettled.Add(1)

@@ -40,6 +40,8 @@ type Spool struct {
 	replica [8]byte // identifies the directory
 	// left has the events of an earlier process, until [Client.Recover] sends them.
 	left []spooled
+	// crashed is the marker of that process. It is nil if any of its notes can be missing.
+	crashed *marker
 
 	mu      sync.Mutex
 	current *segment
@@ -82,9 +84,10 @@ func OpenSpool(dir string, log *slog.Logger) (_ *Spool, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.crashed = readMarker(dir)
 	for _, entry := range entries {
-		if strings.HasSuffix(entry.Name(), segmentSuffix) {
-			events, err := readSegment(filepath.Join(dir, entry.Name()), log)
+		if strings.HasSuffix(entry.Name(), segmentSuffix) && entry.Name() != markerFile {
+			events, err := s.readSegment(filepath.Join(dir, entry.Name()), log)
 			if err != nil {
 				return nil, err
 			}
@@ -110,14 +113,15 @@ func replicaID(path string) (id [8]byte, err error) {
 	return [8]byte(raw), nil
 }
 
-func readSegment(path string, log *slog.Logger) ([]spooled, error) {
+func (s *Spool) readSegment(path string, log *slog.Logger) ([]spooled, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	var events []spooled
-	seg := new(segment)
+	seg, lines := new(segment), 0
 	for line := range bytes.FieldsSeq(text) {
+		lines++
 		line, isNote := bytes.CutPrefix(line, []byte(notePrefix))
 		payload, _ := base64.StdEncoding.AppendDecode(nil, line) // the decoders find the damage
 		if isNote {
@@ -128,6 +132,12 @@ func readSegment(path string, log *slog.Logger) ([]spooled, error) {
 			events = append(events, spooled{event: ev, segment: seg})
 		} else {
 			log.Warn("skipping a damaged settlement; its call becomes unresolved", "file", path)
+		}
+	}
+	if lines == 0 || len(events) < lines { // before the file goes, so that a second start knows it too
+		s.crashed = nil
+		if err := s.removeMarker(); err != nil {
+			return nil, err
 		}
 	}
 	if seg.pending = len(events); seg.pending == 0 {

@@ -56,6 +56,7 @@ type batcher struct {
 	// sending counts the batches in flight. They have waited for a decision since progress.
 	sending  int
 	progress time.Time
+	lastErr  error // of the last attempt to send
 }
 
 func newBatcher(c Config) *batcher {
@@ -161,6 +162,9 @@ func (b *batcher) deliver(ctx context.Context, batch []*submission, send func(co
 	defer b.track(-1)
 	for {
 		undecided, err := send(ctx, batch)
+		b.mu.Lock()
+		b.lastErr = err
+		b.mu.Unlock()
 		if len(undecided) == 0 {
 			return true
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 const (
@@ -168,6 +169,13 @@ func (g *Gateway) Problem() (cause string, unregistered bool) {
 		return g.config + " does not exist", false
 	}
 	return g.config + " is invalid; the node's log has the details", false
+}
+
+// AddStatus calls [inference.Gateway.AddStatus], if the gateway has started.
+func (g *Gateway) AddStatus(st *cretov1.GatewayStatus) {
+	if running := g.running.Load(); running != nil {
+		running.AddStatus(st)
+	}
 }
 
 // Describe sends nothing, because the set of metrics changes when the gateway starts.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -97,4 +98,26 @@ func DeploymentFault(resp *http.Response) bool {
 func RejectsKey(body []byte) bool {
 	o, _ := parseObject(bytes.Trim(body, "[] \t\r\n"))
 	return bytes.Contains(o.child("error").get("details"), []byte(`"API_KEY_INVALID"`))
+}
+
+// accountErrors start the messages, in lower case, with which providers refuse an account under status
+// 400. An error can quote the request, but not at its start.
+var accountErrors = []string{
+	// Anthropic.
+	"you have reached your specified", "your credit balance is too low", "this organization has been disabled",
+	"access to anthropic models is not allowed",
+	// Bedrock.
+	"operation not allowed", "access to bedrock models is not allowed",
+}
+
+// AccountFault reports whether an error with status 400 refuses the deployment's account, as at a
+// spending limit.
+func AccountFault(body []byte) bool {
+	o, _ := parseObject(bytes.Trim(body, "[] \t\r\n"))
+	e, message := o.child("error"), strings.ToLower(errorMessage(o))
+	if strings.HasPrefix(e.text("code"), "billing_") || e.text("code") == "insufficient_quota" { // OpenAI
+		return true
+	}
+	return e.text("status") == "FAILED_PRECONDITION" || // Google, for billing, the region or an organization's policy
+		slices.ContainsFunc(accountErrors, func(start string) bool { return strings.HasPrefix(message, start) })
 }

@@ -59,7 +59,24 @@ func containsAny(text string, words ...string) bool {
 func (o *observer) fail(e value) {
 	if !e.empty() {
 		o.failed, o.doubtful = true, o.doubtful || !ownError(e)
+		o.providerFault = o.providerFault || isProviderFault(e)
 	}
+}
+
+// isProviderFault reports whether an error object blames the provider or the account. Any other error
+// can be the request's, which another deployment would refuse too.
+func isProviderFault(e value) bool {
+	for _, name := range []string{"type", "code", "status"} {
+		text := strings.ToLower(strings.Trim(string(e.get(name)), `"`))
+		if status, _ := strconv.Atoi(text); status >= http.StatusInternalServerError || status == http.StatusTooManyRequests {
+			return true
+		}
+		if containsAny(text, "api_error", "billing", "capacity", "exhausted", "insufficient_quota", "internal", "modelstreamerror",
+			"overloaded", "rate_limit", "server_error", "throttling", "timeout", "too_many_requests", "unavailable") {
+			return true
+		}
+	}
+	return false
 }
 
 // describeFailure fills in what is known about a call without final usage.

@@ -30,6 +30,8 @@ type Result struct {
 	// Failed means that the provider reported an error in place of the final usage. Stopped means that
 	// it was its own error before any output, and Rejected that it had not counted any tokens either.
 	Failed, Stopped, Rejected bool
+	// ProviderFault means that the response has an error that blames the provider or the account.
+	ProviderFault bool
 	// Partial is the usage that the provider reported before the call failed or the stream broke.
 	Partial *genai.Call
 	// ToolCalls has the IDs of the calls that the response asks the client to run.
@@ -105,12 +107,14 @@ type observer struct {
 	guardrail       GuardrailVerdict // of InvokeModel
 	signature       []byte           // of the current thinking block
 
-	output   bool   // the model has started to answer
-	ended    bool   // the final event arrived
-	failed   bool   // the provider reported an error
-	doubtful bool   // the error can be a proxy's
-	partial  bool   // more output followed the usage, or can follow it
-	problem  string // the usage cannot be trusted
+	output   bool // the model has started to answer
+	ended    bool // the final event arrived
+	failed   bool // the provider reported an error
+	doubtful bool // the error can be a proxy's
+
+	providerFault bool   // see Result.ProviderFault
+	partial       bool   // more output followed the usage, or can follow it
+	problem       string // the usage cannot be trusted
 
 	lastID, lastSealed, lastQuoted string
 
@@ -160,6 +164,7 @@ func (o *observer) seal(id value) string {
 func (o *observer) result() Result {
 	res := Result{ID: o.id, FinishReasons: o.finishReasons, Complete: o.ended || o.failed, ToolCalls: o.toolCalls, Carried: o.carried}
 	res.Guardrail = o.guardrailVerdict()
+	res.ProviderFault = o.providerFault
 	billedFailure := o.request.API.descriptor().billsFailures && o.ended && o.usage != nil
 	switch {
 	case o.failed && !billedFailure:

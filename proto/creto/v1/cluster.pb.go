@@ -349,7 +349,11 @@ type StatusResponse struct {
 	// Unset if the node sends no mail about the cluster's failures.
 	Alerts *AlertStatus `protobuf:"bytes,81,opt,name=alerts,proto3" json:"alerts,omitempty"`
 	// Unset in binaries without feature level 6.
-	Reload        *ReloadStatus `protobuf:"bytes,82,opt,name=reload,proto3" json:"reload,omitempty"`
+	Reload *ReloadStatus `protobuf:"bytes,82,opt,name=reload,proto3" json:"reload,omitempty"`
+	// The identity providers that this node has checked. Binaries without feature level 7 report none.
+	IdentityProviders []*IdentityProviderStatus `protobuf:"bytes,83,rep,name=identity_providers,json=identityProviders,proto3" json:"identity_providers,omitempty"`
+	// When the cluster last recovered from quorum loss. 0 if it never has, or was restored since.
+	RecoveredNs   int64 `protobuf:"varint,84,opt,name=recovered_ns,json=recoveredNs,proto3" json:"recovered_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -713,6 +717,92 @@ func (x *StatusResponse) GetReload() *ReloadStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetIdentityProviders() []*IdentityProviderStatus {
+	if x != nil {
+		return x.IdentityProviders
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetRecoveredNs() int64 {
+	if x != nil {
+		return x.RecoveredNs
+	}
+	return 0
+}
+
+// IdentityProviderStatus is the result of a node's last check of an OpenID Connect provider.
+type IdentityProviderStatus struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Issuer string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// Why the node cannot use the provider. Empty if it can.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// True if the provider answers, but does not accept the client's ID or secret.
+	ClientRejected bool `protobuf:"varint,3,opt,name=client_rejected,json=clientRejected,proto3" json:"client_rejected,omitempty"`
+	// How long a login outlasts its last refresh while the provider is unreachable. 0 if it does not.
+	OutageGraceNs int64 `protobuf:"varint,4,opt,name=outage_grace_ns,json=outageGraceNs,proto3" json:"outage_grace_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdentityProviderStatus) Reset() {
+	*x = IdentityProviderStatus{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdentityProviderStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdentityProviderStatus) ProtoMessage() {}
+
+func (x *IdentityProviderStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdentityProviderStatus.ProtoReflect.Descriptor instead.
+func (*IdentityProviderStatus) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *IdentityProviderStatus) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *IdentityProviderStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *IdentityProviderStatus) GetClientRejected() bool {
+	if x != nil {
+		return x.ClientRejected
+	}
+	return false
+}
+
+func (x *IdentityProviderStatus) GetOutageGraceNs() int64 {
+	if x != nil {
+		return x.OutageGraceNs
+	}
+	return 0
+}
+
 // ReloadStatus is the result of the node's last SIGHUP.
 type ReloadStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -728,7 +818,7 @@ type ReloadStatus struct {
 
 func (x *ReloadStatus) Reset() {
 	*x = ReloadStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +830,7 @@ func (x *ReloadStatus) String() string {
 func (*ReloadStatus) ProtoMessage() {}
 
 func (x *ReloadStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +843,7 @@ func (x *ReloadStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadStatus.ProtoReflect.Descriptor instead.
 func (*ReloadStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReloadStatus) GetCount() uint64 {
@@ -783,14 +873,20 @@ type GatewayStatus struct {
 	// "inference" or "mcp".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Why the gateway cannot serve calls. Empty if it can.
-	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// Why the whole cluster refuses the gateway's calls. Empty if it does not.
+	ClusterError string `protobuf:"bytes,3,opt,name=cluster_error,json=clusterError,proto3" json:"cluster_error,omitempty"`
+	// Why calls to a deployment keep failing, by the deployment's name.
+	FailingDeployments map[string]string `protobuf:"bytes,4,rep,name=failing_deployments,json=failingDeployments,proto3" json:"failing_deployments,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The tenant's unresolved calls, on all nodes. Unset until the gateway has listed them.
+	Unresolved    *UnresolvedCalls `protobuf:"bytes,5,opt,name=unresolved,proto3" json:"unresolved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GatewayStatus) Reset() {
 	*x = GatewayStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +898,7 @@ func (x *GatewayStatus) String() string {
 func (*GatewayStatus) ProtoMessage() {}
 
 func (x *GatewayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +911,7 @@ func (x *GatewayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayStatus.ProtoReflect.Descriptor instead.
 func (*GatewayStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GatewayStatus) GetName() string {
@@ -830,6 +926,90 @@ func (x *GatewayStatus) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *GatewayStatus) GetClusterError() string {
+	if x != nil {
+		return x.ClusterError
+	}
+	return ""
+}
+
+func (x *GatewayStatus) GetFailingDeployments() map[string]string {
+	if x != nil {
+		return x.FailingDeployments
+	}
+	return nil
+}
+
+func (x *GatewayStatus) GetUnresolved() *UnresolvedCalls {
+	if x != nil {
+		return x.Unresolved
+	}
+	return nil
+}
+
+// UnresolvedCalls sums the model calls whose cost is unknown, and which hold part of a budget.
+type UnresolvedCalls struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Count uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// In billionths, by currency.
+	Held map[string]uint64 `protobuf:"bytes,2,rep,name=held,proto3" json:"held,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// When the oldest was reserved.
+	OldestNs      int64 `protobuf:"varint,3,opt,name=oldest_ns,json=oldestNs,proto3" json:"oldest_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnresolvedCalls) Reset() {
+	*x = UnresolvedCalls{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnresolvedCalls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnresolvedCalls) ProtoMessage() {}
+
+func (x *UnresolvedCalls) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnresolvedCalls.ProtoReflect.Descriptor instead.
+func (*UnresolvedCalls) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *UnresolvedCalls) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *UnresolvedCalls) GetHeld() map[string]uint64 {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
+func (x *UnresolvedCalls) GetOldestNs() int64 {
+	if x != nil {
+		return x.OldestNs
+	}
+	return 0
 }
 
 // RemoteBackupStatus is the state of the backups that leave the hosts. Only the leader writes them,
@@ -861,7 +1041,7 @@ type RemoteBackupStatus struct {
 
 func (x *RemoteBackupStatus) Reset() {
 	*x = RemoteBackupStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -873,7 +1053,7 @@ func (x *RemoteBackupStatus) String() string {
 func (*RemoteBackupStatus) ProtoMessage() {}
 
 func (x *RemoteBackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -886,7 +1066,7 @@ func (x *RemoteBackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoteBackupStatus.ProtoReflect.Descriptor instead.
 func (*RemoteBackupStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemoteBackupStatus) GetUrl() string {
@@ -974,7 +1154,7 @@ type AlertStatus struct {
 
 func (x *AlertStatus) Reset() {
 	*x = AlertStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -986,7 +1166,7 @@ func (x *AlertStatus) String() string {
 func (*AlertStatus) ProtoMessage() {}
 
 func (x *AlertStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -999,7 +1179,7 @@ func (x *AlertStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlertStatus.ProtoReflect.Descriptor instead.
 func (*AlertStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AlertStatus) GetRecipients() uint32 {
@@ -1039,7 +1219,7 @@ type Alert struct {
 
 func (x *Alert) Reset() {
 	*x = Alert{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1231,7 @@ func (x *Alert) String() string {
 func (*Alert) ProtoMessage() {}
 
 func (x *Alert) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1244,7 @@ func (x *Alert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alert.ProtoReflect.Descriptor instead.
 func (*Alert) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Alert) GetKey() string {
@@ -1122,7 +1302,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1314,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1327,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ArchiveStatus) GetUrl() string {
@@ -1232,7 +1412,7 @@ type VaultTokenStatus struct {
 
 func (x *VaultTokenStatus) Reset() {
 	*x = VaultTokenStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1244,7 +1424,7 @@ func (x *VaultTokenStatus) String() string {
 func (*VaultTokenStatus) ProtoMessage() {}
 
 func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1257,7 +1437,7 @@ func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VaultTokenStatus.ProtoReflect.Descriptor instead.
 func (*VaultTokenStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *VaultTokenStatus) GetFile() string {
@@ -1318,7 +1498,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1510,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1523,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BackupStatus) GetEveryNs() int64 {
@@ -1426,7 +1606,7 @@ type TimeStatus struct {
 
 func (x *TimeStatus) Reset() {
 	*x = TimeStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1618,7 @@ func (x *TimeStatus) String() string {
 func (*TimeStatus) ProtoMessage() {}
 
 func (x *TimeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1631,7 @@ func (x *TimeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeStatus.ProtoReflect.Descriptor instead.
 func (*TimeStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TimeStatus) GetQuality() string {
@@ -1558,7 +1738,7 @@ type Taint struct {
 
 func (x *Taint) Reset() {
 	*x = Taint{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1750,7 @@ func (x *Taint) String() string {
 func (*Taint) ProtoMessage() {}
 
 func (x *Taint) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1763,7 @@ func (x *Taint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taint.ProtoReflect.Descriptor instead.
 func (*Taint) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Taint) GetIndex() uint64 {
@@ -1649,7 +1829,7 @@ type ClockState struct {
 
 func (x *ClockState) Reset() {
 	*x = ClockState{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1661,7 +1841,7 @@ func (x *ClockState) String() string {
 func (*ClockState) ProtoMessage() {}
 
 func (x *ClockState) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1674,7 +1854,7 @@ func (x *ClockState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockState.ProtoReflect.Descriptor instead.
 func (*ClockState) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ClockState) GetNodeId() string {
@@ -1713,7 +1893,7 @@ type AuditStatus struct {
 
 func (x *AuditStatus) Reset() {
 	*x = AuditStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +1905,7 @@ func (x *AuditStatus) String() string {
 func (*AuditStatus) ProtoMessage() {}
 
 func (x *AuditStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +1918,7 @@ func (x *AuditStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditStatus.ProtoReflect.Descriptor instead.
 func (*AuditStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AuditStatus) GetFromEpoch() uint64 {
@@ -1784,7 +1964,7 @@ type WitnessStatus struct {
 
 func (x *WitnessStatus) Reset() {
 	*x = WitnessStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1976,7 @@ func (x *WitnessStatus) String() string {
 func (*WitnessStatus) ProtoMessage() {}
 
 func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1989,7 @@ func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
 func (*WitnessStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WitnessStatus) GetName() string {
@@ -1860,7 +2040,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +2052,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +2065,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JoinRequest) GetToken() string {
@@ -1979,7 +2159,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2171,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2184,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JoinResponse) GetSvidChain() []byte {
@@ -2080,7 +2260,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2092,7 +2272,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2105,7 +2285,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -2125,7 +2305,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2317,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2330,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewResponse) GetSvidChain() []byte {
@@ -2178,7 +2358,7 @@ type PeerAddress struct {
 
 func (x *PeerAddress) Reset() {
 	*x = PeerAddress{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2370,7 @@ func (x *PeerAddress) String() string {
 func (*PeerAddress) ProtoMessage() {}
 
 func (x *PeerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2383,7 @@ func (x *PeerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerAddress.ProtoReflect.Descriptor instead.
 func (*PeerAddress) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PeerAddress) GetNodeId() string {
@@ -2238,7 +2418,7 @@ type ChangeMemberRequest struct {
 
 func (x *ChangeMemberRequest) Reset() {
 	*x = ChangeMemberRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2430,7 @@ func (x *ChangeMemberRequest) String() string {
 func (*ChangeMemberRequest) ProtoMessage() {}
 
 func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2443,7 @@ func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMemberRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ChangeMemberRequest) GetEnvelope() *Envelope {
@@ -2290,7 +2470,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2482,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2495,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeMemberResponse) GetResult() *Result {
@@ -2340,7 +2520,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2352,7 +2532,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2365,7 +2545,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 type TransferLeadershipResponse struct {
@@ -2377,7 +2557,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2389,7 +2569,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2402,7 +2582,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -2425,7 +2605,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2617,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2630,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DrainRequest) GetWaitNs() int64 {
@@ -2479,7 +2659,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2491,7 +2671,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +2684,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DrainResponse) GetLeaderId() string {
@@ -2536,7 +2716,7 @@ type SetClockRequest struct {
 
 func (x *SetClockRequest) Reset() {
 	*x = SetClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2728,7 @@ func (x *SetClockRequest) String() string {
 func (*SetClockRequest) ProtoMessage() {}
 
 func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +2741,7 @@ func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockRequest.ProtoReflect.Descriptor instead.
 func (*SetClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetClockRequest) GetAdvanceNs() int64 {
@@ -2602,7 +2782,7 @@ type SetClockResponse struct {
 
 func (x *SetClockResponse) Reset() {
 	*x = SetClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +2794,7 @@ func (x *SetClockResponse) String() string {
 func (*SetClockResponse) ProtoMessage() {}
 
 func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +2807,7 @@ func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockResponse.ProtoReflect.Descriptor instead.
 func (*SetClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetClockResponse) GetTimeNs() int64 {
@@ -2652,7 +2832,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2844,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2857,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 type ReadIndexResponse struct {
@@ -2689,7 +2869,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2881,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2894,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadIndexResponse) GetRaftIndex() uint64 {
@@ -2738,7 +2918,7 @@ type CosignRequest struct {
 
 func (x *CosignRequest) Reset() {
 	*x = CosignRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2930,7 @@ func (x *CosignRequest) String() string {
 func (*CosignRequest) ProtoMessage() {}
 
 func (x *CosignRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2943,7 @@ func (x *CosignRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignRequest.ProtoReflect.Descriptor instead.
 func (*CosignRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CosignRequest) GetNodeId() string {
@@ -2814,7 +2994,7 @@ type CosignResponse struct {
 
 func (x *CosignResponse) Reset() {
 	*x = CosignResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +3006,7 @@ func (x *CosignResponse) String() string {
 func (*CosignResponse) ProtoMessage() {}
 
 func (x *CosignResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +3019,7 @@ func (x *CosignResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignResponse.ProtoReflect.Descriptor instead.
 func (*CosignResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CosignResponse) GetEpoch() uint64 {
@@ -2881,7 +3061,7 @@ type ObserveClockRequest struct {
 
 func (x *ObserveClockRequest) Reset() {
 	*x = ObserveClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +3073,7 @@ func (x *ObserveClockRequest) String() string {
 func (*ObserveClockRequest) ProtoMessage() {}
 
 func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +3086,7 @@ func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockRequest.ProtoReflect.Descriptor instead.
 func (*ObserveClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ObserveClockRequest) GetNonce() []byte {
@@ -2934,7 +3114,7 @@ type ObserveClockResponse struct {
 
 func (x *ObserveClockResponse) Reset() {
 	*x = ObserveClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3126,7 @@ func (x *ObserveClockResponse) String() string {
 func (*ObserveClockResponse) ProtoMessage() {}
 
 func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3139,7 @@ func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockResponse.ProtoReflect.Descriptor instead.
 func (*ObserveClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ObserveClockResponse) GetStatement() []byte {
@@ -2986,7 +3166,7 @@ type WitnessedRequest struct {
 
 func (x *WitnessedRequest) Reset() {
 	*x = WitnessedRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2998,7 +3178,7 @@ func (x *WitnessedRequest) String() string {
 func (*WitnessedRequest) ProtoMessage() {}
 
 func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3011,7 +3191,7 @@ func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedRequest.ProtoReflect.Descriptor instead.
 func (*WitnessedRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WitnessedRequest) GetNote() []byte {
@@ -3029,7 +3209,7 @@ type WitnessedResponse struct {
 
 func (x *WitnessedResponse) Reset() {
 	*x = WitnessedResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3221,7 @@ func (x *WitnessedResponse) String() string {
 func (*WitnessedResponse) ProtoMessage() {}
 
 func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3234,7 @@ func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedResponse.ProtoReflect.Descriptor instead.
 func (*WitnessedResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 type PinStateRequest struct {
@@ -3067,7 +3247,7 @@ type PinStateRequest struct {
 
 func (x *PinStateRequest) Reset() {
 	*x = PinStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3079,7 +3259,7 @@ func (x *PinStateRequest) String() string {
 func (*PinStateRequest) ProtoMessage() {}
 
 func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3092,7 +3272,7 @@ func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateRequest.ProtoReflect.Descriptor instead.
 func (*PinStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PinStateRequest) GetMinIndex() uint64 {
@@ -3111,7 +3291,7 @@ type PinStateResponse struct {
 
 func (x *PinStateResponse) Reset() {
 	*x = PinStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3303,7 @@ func (x *PinStateResponse) String() string {
 func (*PinStateResponse) ProtoMessage() {}
 
 func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3316,7 @@ func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateResponse.ProtoReflect.Descriptor instead.
 func (*PinStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PinStateResponse) GetManifest() []byte {
@@ -3158,7 +3338,7 @@ type StateChunkRequest struct {
 
 func (x *StateChunkRequest) Reset() {
 	*x = StateChunkRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[40]
+	mi := &file_creto_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3350,7 @@ func (x *StateChunkRequest) String() string {
 func (*StateChunkRequest) ProtoMessage() {}
 
 func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[40]
+	mi := &file_creto_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3363,7 @@ func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkRequest.ProtoReflect.Descriptor instead.
 func (*StateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StateChunkRequest) GetPin() []byte {
@@ -3216,7 +3396,7 @@ type StateChunkResponse struct {
 
 func (x *StateChunkResponse) Reset() {
 	*x = StateChunkResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[41]
+	mi := &file_creto_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3408,7 @@ func (x *StateChunkResponse) String() string {
 func (*StateChunkResponse) ProtoMessage() {}
 
 func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[41]
+	mi := &file_creto_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3421,7 @@ func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkResponse.ProtoReflect.Descriptor instead.
 func (*StateChunkResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StateChunkResponse) GetData() []byte {
@@ -3260,7 +3440,7 @@ type ReleaseStateRequest struct {
 
 func (x *ReleaseStateRequest) Reset() {
 	*x = ReleaseStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[42]
+	mi := &file_creto_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3272,7 +3452,7 @@ func (x *ReleaseStateRequest) String() string {
 func (*ReleaseStateRequest) ProtoMessage() {}
 
 func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[42]
+	mi := &file_creto_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3285,7 +3465,7 @@ func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReleaseStateRequest) GetPin() []byte {
@@ -3303,7 +3483,7 @@ type ReleaseStateResponse struct {
 
 func (x *ReleaseStateResponse) Reset() {
 	*x = ReleaseStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[43]
+	mi := &file_creto_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3495,7 @@ func (x *ReleaseStateResponse) String() string {
 func (*ReleaseStateResponse) ProtoMessage() {}
 
 func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[43]
+	mi := &file_creto_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3508,7 @@ func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 type DisputeRequest struct {
@@ -3342,7 +3522,7 @@ type DisputeRequest struct {
 
 func (x *DisputeRequest) Reset() {
 	*x = DisputeRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[44]
+	mi := &file_creto_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3534,7 @@ func (x *DisputeRequest) String() string {
 func (*DisputeRequest) ProtoMessage() {}
 
 func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[44]
+	mi := &file_creto_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3547,7 @@ func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeRequest.ProtoReflect.Descriptor instead.
 func (*DisputeRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DisputeRequest) GetTenant() []byte {
@@ -3395,7 +3575,7 @@ type DisputeResponse struct {
 
 func (x *DisputeResponse) Reset() {
 	*x = DisputeResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[45]
+	mi := &file_creto_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3587,7 @@ func (x *DisputeResponse) String() string {
 func (*DisputeResponse) ProtoMessage() {}
 
 func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[45]
+	mi := &file_creto_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3600,7 @@ func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeResponse.ProtoReflect.Descriptor instead.
 func (*DisputeResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DisputeResponse) GetVoid() bool {
@@ -3467,7 +3647,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"done_bytes\x18\x03 \x01(\x04R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
 	"totalBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\x99\x0e\n" +
+	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\x8d\x0f\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -3521,14 +3701,36 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\bgateways\x18O \x03(\v2\x17.creto.v1.GatewayStatusR\bgateways\x12A\n" +
 	"\rremote_backup\x18P \x01(\v2\x1c.creto.v1.RemoteBackupStatusR\fremoteBackup\x12-\n" +
 	"\x06alerts\x18Q \x01(\v2\x15.creto.v1.AlertStatusR\x06alerts\x12.\n" +
-	"\x06reload\x18R \x01(\v2\x16.creto.v1.ReloadStatusR\x06reload\"_\n" +
+	"\x06reload\x18R \x01(\v2\x16.creto.v1.ReloadStatusR\x06reload\x12O\n" +
+	"\x12identity_providers\x18S \x03(\v2 .creto.v1.IdentityProviderStatusR\x11identityProviders\x12!\n" +
+	"\frecovered_ns\x18T \x01(\x03R\vrecoveredNs\"\x97\x01\n" +
+	"\x16IdentityProviderStatus\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
+	"\x0fclient_rejected\x18\x03 \x01(\bR\x0eclientRejected\x12&\n" +
+	"\x0foutage_grace_ns\x18\x04 \x01(\x03R\routageGraceNs\"_\n" +
 	"\fReloadStatus\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12#\n" +
-	"\rneeds_restart\x18\x03 \x01(\bR\fneedsRestart\"9\n" +
+	"\rneeds_restart\x18\x03 \x01(\bR\fneedsRestart\"\xc2\x02\n" +
 	"\rGatewayStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\xc1\x02\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12#\n" +
+	"\rcluster_error\x18\x03 \x01(\tR\fclusterError\x12`\n" +
+	"\x13failing_deployments\x18\x04 \x03(\v2/.creto.v1.GatewayStatus.FailingDeploymentsEntryR\x12failingDeployments\x129\n" +
+	"\n" +
+	"unresolved\x18\x05 \x01(\v2\x19.creto.v1.UnresolvedCallsR\n" +
+	"unresolved\x1aE\n" +
+	"\x17FailingDeploymentsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x01\n" +
+	"\x0fUnresolvedCalls\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x127\n" +
+	"\x04held\x18\x02 \x03(\v2#.creto.v1.UnresolvedCalls.HeldEntryR\x04held\x12\x1b\n" +
+	"\toldest_ns\x18\x03 \x01(\x03R\boldestNs\x1a7\n" +
+	"\tHeldEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xc1\x02\n" +
 	"\x12RemoteBackupStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x19\n" +
 	"\bevery_ns\x18\x02 \x01(\x03R\aeveryNs\x12\x12\n" +
@@ -3765,117 +3967,125 @@ func file_creto_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_creto_v1_cluster_proto_rawDescData
 }
 
-var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_creto_v1_cluster_proto_goTypes = []any{
 	(*StatusRequest)(nil),              // 0: creto.v1.StatusRequest
 	(*Member)(nil),                     // 1: creto.v1.Member
 	(*StateTransfer)(nil),              // 2: creto.v1.StateTransfer
 	(*StatusResponse)(nil),             // 3: creto.v1.StatusResponse
-	(*ReloadStatus)(nil),               // 4: creto.v1.ReloadStatus
-	(*GatewayStatus)(nil),              // 5: creto.v1.GatewayStatus
-	(*RemoteBackupStatus)(nil),         // 6: creto.v1.RemoteBackupStatus
-	(*AlertStatus)(nil),                // 7: creto.v1.AlertStatus
-	(*Alert)(nil),                      // 8: creto.v1.Alert
-	(*ArchiveStatus)(nil),              // 9: creto.v1.ArchiveStatus
-	(*VaultTokenStatus)(nil),           // 10: creto.v1.VaultTokenStatus
-	(*BackupStatus)(nil),               // 11: creto.v1.BackupStatus
-	(*TimeStatus)(nil),                 // 12: creto.v1.TimeStatus
-	(*Taint)(nil),                      // 13: creto.v1.Taint
-	(*ClockState)(nil),                 // 14: creto.v1.ClockState
-	(*AuditStatus)(nil),                // 15: creto.v1.AuditStatus
-	(*WitnessStatus)(nil),              // 16: creto.v1.WitnessStatus
-	(*JoinRequest)(nil),                // 17: creto.v1.JoinRequest
-	(*JoinResponse)(nil),               // 18: creto.v1.JoinResponse
-	(*RenewRequest)(nil),               // 19: creto.v1.RenewRequest
-	(*RenewResponse)(nil),              // 20: creto.v1.RenewResponse
-	(*PeerAddress)(nil),                // 21: creto.v1.PeerAddress
-	(*ChangeMemberRequest)(nil),        // 22: creto.v1.ChangeMemberRequest
-	(*ChangeMemberResponse)(nil),       // 23: creto.v1.ChangeMemberResponse
-	(*TransferLeadershipRequest)(nil),  // 24: creto.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 25: creto.v1.TransferLeadershipResponse
-	(*DrainRequest)(nil),               // 26: creto.v1.DrainRequest
-	(*DrainResponse)(nil),              // 27: creto.v1.DrainResponse
-	(*SetClockRequest)(nil),            // 28: creto.v1.SetClockRequest
-	(*SetClockResponse)(nil),           // 29: creto.v1.SetClockResponse
-	(*ReadIndexRequest)(nil),           // 30: creto.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),          // 31: creto.v1.ReadIndexResponse
-	(*CosignRequest)(nil),              // 32: creto.v1.CosignRequest
-	(*CosignResponse)(nil),             // 33: creto.v1.CosignResponse
-	(*ObserveClockRequest)(nil),        // 34: creto.v1.ObserveClockRequest
-	(*ObserveClockResponse)(nil),       // 35: creto.v1.ObserveClockResponse
-	(*WitnessedRequest)(nil),           // 36: creto.v1.WitnessedRequest
-	(*WitnessedResponse)(nil),          // 37: creto.v1.WitnessedResponse
-	(*PinStateRequest)(nil),            // 38: creto.v1.PinStateRequest
-	(*PinStateResponse)(nil),           // 39: creto.v1.PinStateResponse
-	(*StateChunkRequest)(nil),          // 40: creto.v1.StateChunkRequest
-	(*StateChunkResponse)(nil),         // 41: creto.v1.StateChunkResponse
-	(*ReleaseStateRequest)(nil),        // 42: creto.v1.ReleaseStateRequest
-	(*ReleaseStateResponse)(nil),       // 43: creto.v1.ReleaseStateResponse
-	(*DisputeRequest)(nil),             // 44: creto.v1.DisputeRequest
-	(*DisputeResponse)(nil),            // 45: creto.v1.DisputeResponse
-	(*ReadInfo)(nil),                   // 46: creto.v1.ReadInfo
-	(*Envelope)(nil),                   // 47: creto.v1.Envelope
-	(*Result)(nil),                     // 48: creto.v1.Result
-	(*SubmitRequest)(nil),              // 49: creto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 50: creto.v1.SubmitResponse
+	(*IdentityProviderStatus)(nil),     // 4: creto.v1.IdentityProviderStatus
+	(*ReloadStatus)(nil),               // 5: creto.v1.ReloadStatus
+	(*GatewayStatus)(nil),              // 6: creto.v1.GatewayStatus
+	(*UnresolvedCalls)(nil),            // 7: creto.v1.UnresolvedCalls
+	(*RemoteBackupStatus)(nil),         // 8: creto.v1.RemoteBackupStatus
+	(*AlertStatus)(nil),                // 9: creto.v1.AlertStatus
+	(*Alert)(nil),                      // 10: creto.v1.Alert
+	(*ArchiveStatus)(nil),              // 11: creto.v1.ArchiveStatus
+	(*VaultTokenStatus)(nil),           // 12: creto.v1.VaultTokenStatus
+	(*BackupStatus)(nil),               // 13: creto.v1.BackupStatus
+	(*TimeStatus)(nil),                 // 14: creto.v1.TimeStatus
+	(*Taint)(nil),                      // 15: creto.v1.Taint
+	(*ClockState)(nil),                 // 16: creto.v1.ClockState
+	(*AuditStatus)(nil),                // 17: creto.v1.AuditStatus
+	(*WitnessStatus)(nil),              // 18: creto.v1.WitnessStatus
+	(*JoinRequest)(nil),                // 19: creto.v1.JoinRequest
+	(*JoinResponse)(nil),               // 20: creto.v1.JoinResponse
+	(*RenewRequest)(nil),               // 21: creto.v1.RenewRequest
+	(*RenewResponse)(nil),              // 22: creto.v1.RenewResponse
+	(*PeerAddress)(nil),                // 23: creto.v1.PeerAddress
+	(*ChangeMemberRequest)(nil),        // 24: creto.v1.ChangeMemberRequest
+	(*ChangeMemberResponse)(nil),       // 25: creto.v1.ChangeMemberResponse
+	(*TransferLeadershipRequest)(nil),  // 26: creto.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 27: creto.v1.TransferLeadershipResponse
+	(*DrainRequest)(nil),               // 28: creto.v1.DrainRequest
+	(*DrainResponse)(nil),              // 29: creto.v1.DrainResponse
+	(*SetClockRequest)(nil),            // 30: creto.v1.SetClockRequest
+	(*SetClockResponse)(nil),           // 31: creto.v1.SetClockResponse
+	(*ReadIndexRequest)(nil),           // 32: creto.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),          // 33: creto.v1.ReadIndexResponse
+	(*CosignRequest)(nil),              // 34: creto.v1.CosignRequest
+	(*CosignResponse)(nil),             // 35: creto.v1.CosignResponse
+	(*ObserveClockRequest)(nil),        // 36: creto.v1.ObserveClockRequest
+	(*ObserveClockResponse)(nil),       // 37: creto.v1.ObserveClockResponse
+	(*WitnessedRequest)(nil),           // 38: creto.v1.WitnessedRequest
+	(*WitnessedResponse)(nil),          // 39: creto.v1.WitnessedResponse
+	(*PinStateRequest)(nil),            // 40: creto.v1.PinStateRequest
+	(*PinStateResponse)(nil),           // 41: creto.v1.PinStateResponse
+	(*StateChunkRequest)(nil),          // 42: creto.v1.StateChunkRequest
+	(*StateChunkResponse)(nil),         // 43: creto.v1.StateChunkResponse
+	(*ReleaseStateRequest)(nil),        // 44: creto.v1.ReleaseStateRequest
+	(*ReleaseStateResponse)(nil),       // 45: creto.v1.ReleaseStateResponse
+	(*DisputeRequest)(nil),             // 46: creto.v1.DisputeRequest
+	(*DisputeResponse)(nil),            // 47: creto.v1.DisputeResponse
+	nil,                                // 48: creto.v1.GatewayStatus.FailingDeploymentsEntry
+	nil,                                // 49: creto.v1.UnresolvedCalls.HeldEntry
+	(*ReadInfo)(nil),                   // 50: creto.v1.ReadInfo
+	(*Envelope)(nil),                   // 51: creto.v1.Envelope
+	(*Result)(nil),                     // 52: creto.v1.Result
+	(*SubmitRequest)(nil),              // 53: creto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 54: creto.v1.SubmitResponse
 }
 var file_creto_v1_cluster_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.StatusResponse.members:type_name -> creto.v1.Member
-	46, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
-	12, // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
-	16, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
+	50, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
+	14, // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
+	18, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
 	2,  // 4: creto.v1.StatusResponse.transfer:type_name -> creto.v1.StateTransfer
-	15, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
-	11, // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
-	10, // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
-	9,  // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
-	5,  // 9: creto.v1.StatusResponse.gateways:type_name -> creto.v1.GatewayStatus
-	6,  // 10: creto.v1.StatusResponse.remote_backup:type_name -> creto.v1.RemoteBackupStatus
-	7,  // 11: creto.v1.StatusResponse.alerts:type_name -> creto.v1.AlertStatus
-	4,  // 12: creto.v1.StatusResponse.reload:type_name -> creto.v1.ReloadStatus
-	8,  // 13: creto.v1.AlertStatus.alerts:type_name -> creto.v1.Alert
-	14, // 14: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
-	13, // 15: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
-	21, // 16: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
-	47, // 17: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
-	48, // 18: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
-	0,  // 19: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
-	17, // 20: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
-	19, // 21: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
-	22, // 22: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
-	24, // 23: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
-	26, // 24: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
-	28, // 25: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
-	49, // 26: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
-	30, // 27: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
-	32, // 28: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
-	34, // 29: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
-	36, // 30: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
-	38, // 31: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
-	40, // 32: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
-	42, // 33: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
-	44, // 34: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
-	3,  // 35: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
-	18, // 36: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
-	20, // 37: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
-	23, // 38: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
-	25, // 39: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
-	27, // 40: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
-	29, // 41: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
-	50, // 42: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
-	31, // 43: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
-	33, // 44: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
-	35, // 45: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
-	37, // 46: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
-	39, // 47: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
-	41, // 48: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
-	43, // 49: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
-	45, // 50: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
-	35, // [35:51] is the sub-list for method output_type
-	19, // [19:35] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	17, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
+	13, // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
+	12, // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
+	11, // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
+	6,  // 9: creto.v1.StatusResponse.gateways:type_name -> creto.v1.GatewayStatus
+	8,  // 10: creto.v1.StatusResponse.remote_backup:type_name -> creto.v1.RemoteBackupStatus
+	9,  // 11: creto.v1.StatusResponse.alerts:type_name -> creto.v1.AlertStatus
+	5,  // 12: creto.v1.StatusResponse.reload:type_name -> creto.v1.ReloadStatus
+	4,  // 13: creto.v1.StatusResponse.identity_providers:type_name -> creto.v1.IdentityProviderStatus
+	48, // 14: creto.v1.GatewayStatus.failing_deployments:type_name -> creto.v1.GatewayStatus.FailingDeploymentsEntry
+	7,  // 15: creto.v1.GatewayStatus.unresolved:type_name -> creto.v1.UnresolvedCalls
+	49, // 16: creto.v1.UnresolvedCalls.held:type_name -> creto.v1.UnresolvedCalls.HeldEntry
+	10, // 17: creto.v1.AlertStatus.alerts:type_name -> creto.v1.Alert
+	16, // 18: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
+	15, // 19: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
+	23, // 20: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
+	51, // 21: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
+	52, // 22: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
+	0,  // 23: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
+	19, // 24: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
+	21, // 25: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
+	24, // 26: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
+	26, // 27: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
+	28, // 28: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
+	30, // 29: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
+	53, // 30: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
+	32, // 31: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
+	34, // 32: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
+	36, // 33: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
+	38, // 34: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
+	40, // 35: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
+	42, // 36: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
+	44, // 37: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
+	46, // 38: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
+	3,  // 39: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
+	20, // 40: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
+	22, // 41: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
+	25, // 42: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
+	27, // 43: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
+	29, // 44: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
+	31, // 45: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
+	54, // 46: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
+	33, // 47: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
+	35, // 48: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
+	37, // 49: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
+	39, // 50: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
+	41, // 51: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
+	43, // 52: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
+	45, // 53: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
+	47, // 54: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
+	39, // [39:55] is the sub-list for method output_type
+	23, // [23:39] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cluster_proto_init() }
@@ -3885,15 +4095,15 @@ func file_creto_v1_cluster_proto_init() {
 	}
 	file_creto_v1_common_proto_init()
 	file_creto_v1_event_proto_init()
-	file_creto_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
-	file_creto_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
+	file_creto_v1_cluster_proto_msgTypes[8].OneofWrappers = []any{}
+	file_creto_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_cluster_proto_rawDesc), len(file_creto_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   46,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
