@@ -79,11 +79,7 @@ func (c *Console) authenticate(r *request) error {
 			return err
 		}
 		s.Human, s.Name, s.Roles = who.ID, identityName(state, who.ID), signin.RolesOf(state.View, who)
-		for _, p := range approver.Get(state.View, who.ID).Passkeys {
-			if c.usable(p.Credential.Origin) {
-				s.passkeys = append(s.passkeys, p.Credential.ID)
-			}
-		}
+		s.passkeys = c.usablePasskeys(state, who.ID)
 		if s.Roles != 0 { // a person whom no sign-in rule matches any more has no role
 			s.teams = managedTeams(state, who.ID)
 		}
@@ -101,6 +97,15 @@ func (c *Console) authenticate(r *request) error {
 	r.session = s
 	r.Request = r.WithContext(metadata.AppendToOutgoingContext(r.Context(), "authorization", "Bearer "+token))
 	return nil
+}
+
+func (c *Console) usablePasskeys(state *approvalapi.State, human nhi.ID) (ids [][]byte) {
+	for _, p := range approver.Get(state.View, human).Passkeys {
+		if c.usable(p.Credential.Origin) {
+			ids = append(ids, p.Credential.ID)
+		}
+	}
+	return ids
 }
 
 func identityName(state *approvalapi.State, id nhi.ID) string {

@@ -36,6 +36,8 @@ func (c *Console) signInRoutes() {
 	c.public("POST /invitation/open", c.openInvitation)
 	c.public("POST /invitation/options", c.beginInvitationPasskey)
 	c.public("POST /invitation", c.acceptInvitation)
+	c.public("GET /emergency", c.emergencyPage)
+	c.public("POST /emergency", c.stopInEmergency)
 	c.public("POST /signout", c.signOut)
 }
 
@@ -53,6 +55,7 @@ type signInView struct {
 	Next      string
 	DevHumans []devHuman
 	SSOTenant string // the tenant whose provider to offer, or ""
+	SSODown   bool   // and an admin's passkey can stop agents
 	AskTenant bool
 	Tenant    string // as the person typed it
 }
@@ -65,6 +68,7 @@ func (c *Console) signInPage(r *request) (err error) {
 	for tenant := range c.cfg.Providers {
 		if tenant.String() == named || named == "" && len(c.cfg.Providers) == 1 {
 			view.SSOTenant = tenant.String()
+			view.SSODown = c.providerIsDown(tenant)
 		}
 	}
 	view.AskTenant = len(c.cfg.Providers) > 1 && linked == ""

@@ -36,6 +36,9 @@ type ceremony struct {
 	// An invitation is redeemed on return, together with the passkey that was created for it.
 	Invitation string              `cbor:"7,keyasint,omitempty"`
 	Passkey    webauthn.Credential `cbor:"8,keyasint,omitzero"`
+
+	// Human is set, with Tenant, only in emergencyCookie.
+	Human nhi.ID `cbor:"9,keyasint,omitzero"`
 }
 
 func newCeremonyCipher(secret []byte) (*seal.Key, error) {

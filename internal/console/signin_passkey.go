@@ -144,6 +144,7 @@ func (c *Console) finishPasskeySignIn(r *request) error {
 	assertion := &webauthn.Assertion{
 		CredentialID: sent.RawID, AuthenticatorData: response.AuthenticatorData, ClientData: response.ClientDataJSON, Signature: response.Signature,
 	}
+	var linked bool // to the identity provider, which alone can open their sessions
 	err = c.readAnonymously(r, tenant, errPasskeyRefused, func(s *approvalapi.State) error {
 		entry := approver.Get(s.View, human)
 		if !slices.ContainsFunc(entry.Passkeys, func(p approver.Passkey) bool {
@@ -151,8 +152,9 @@ func (c *Console) finishPasskeySignIn(r *request) error {
 		}) {
 			return errPasskeyRefused
 		}
-		if entry.Subject != (nhi.Digest{}) {
-			return failure(http.StatusForbidden, "Your account is linked to your organization's identity provider. Sign in with single sign-on.")
+		if linked = entry.Subject != (nhi.Digest{}); linked {
+			_, err := c.emergencyActor(s, human)
+			return err
 		}
 		return checkSignIn(s, human, state.Challenge)
 	})
@@ -160,6 +162,9 @@ func (c *Console) finishPasskeySignIn(r *request) error {
 		return err
 	}
 	c.setCookie(r, assertionCookie, "", 0)
+	if linked {
+		return c.beginEmergency(r, tenant, human)
+	}
 	return c.startSession(r, tenant, kind.SessionBody{Human: human, Method: kind.SignInPasskey, Challenge: state.Challenge}, r.PostForm.Get("next"))
 }
 

@@ -82,6 +82,9 @@ type Refusal struct{ Message string }
 
 func (r *Refusal) Error() string { return r.Message }
 
+// ErrUncertified is not a Refusal, because the same request works once the clocks are right.
+var ErrUncertified = errors.New(refusal.Uncertified)
+
 // errConflict means that another sign-in of the same person got ahead of this one.
 var errConflict = errors.New("a concurrent sign-in changed this person")
 
@@ -128,6 +131,8 @@ func (s *Service) submit(ctx context.Context, tenant nhi.ID, body kind.Body, add
 		return nil, err
 	case r.State != ledger.Sequenced && r.State != ledger.Duplicate:
 		return nil, errors.Join(fmt.Errorf("%s was not recorded: %s", body.Kind(), r.State), r.Err)
+	case r.Outcome == verify.OutcomeTimeQuality:
+		return nil, ErrUncertified
 	case r.Outcome == verify.OutcomeConflict && body.Kind() != kind.Token:
 		return nil, errConflict
 	case !r.Outcome.Accepted():

@@ -75,7 +75,31 @@ func (s *Service) SignIn(ctx context.Context, tenant nhi.ID, p Person) (*Grant, 
 	case !hasRule || p.Role != 0:
 		return s.issueRoleToken(ctx, tenant, person.Human, p)
 	}
-	g, err := retryConflict(func() (*Grant, error) { return s.ensureAgent(ctx, tenant, person.Human, p) })
+	return s.issueToken(ctx, tenant, person.Human, p)
+}
+
+// Extend refreshes a login while the provider is unreachable. The person keeps the groups that were
+// recorded last, so p has none.
+func (s *Service) Extend(ctx context.Context, tenant nhi.ID, p Person) (*Grant, error) {
+	var human nhi.ID
+	err := s.cfg.Read(ctx, tenant, func(state State) error {
+		var linked bool
+		human, linked = approver.Find(state.View, approver.BySubject, oversightkind.SubjectDigest(tenant, p.Issuer, p.Subject))
+		// A token would clear the refusal of another login.
+		if !linked || approver.RefusedByProvider(state.View, human) {
+			return &Refusal{"the identity provider is unreachable, and has refused you before; try again when it is back"}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.issueToken(ctx, tenant, human, p)
+}
+
+// issueToken returns a token of a person's agent. The ledger refuses a person who has lost their access.
+func (s *Service) issueToken(ctx context.Context, tenant, human nhi.ID, p Person) (*Grant, error) {
+	g, err := retryConflict(func() (*Grant, error) { return s.ensureAgent(ctx, tenant, human, p) })
 	if err != nil {
 		return nil, err
 	}

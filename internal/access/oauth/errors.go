@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/openid"
 )
@@ -65,6 +66,12 @@ func (s *Server) explain(r *request, err error) *errorResponse {
 			return invalidRequest("%s", refusal.Message)
 		}
 		return invalidGrant("%s", refusal.Message)
+	}
+	if errors.Is(err, accessapi.ErrUncertified) {
+		return unavailable("%v", err)
+	}
+	if errors.Is(err, consensus.ErrDiskFull) {
+		return unavailable("the cluster's disks are nearly full; an admin must free space")
 	}
 	s.cfg.Logger.Warn("OAuth request failed", "route", r.Pattern, "tenant", r.tenant.String(), "error", err)
 	return unavailable("the cluster could not complete the request; try again, or ask an operator to check the node's log")

@@ -105,6 +105,10 @@ func (s *Server) bindResource(r *request, required bool) error {
 	if r.server = match[1]; r.server == "" {
 		return invalid
 	}
+	// A refresh is left alone, so that a server that is missing for a while ends no sign-in.
+	if !r.isRefresh() && s.cfg.LacksServer != nil && s.cfg.LacksServer(r.tenant, r.server) {
+		return failure(http.StatusBadRequest, "invalid_target", "the MCP gateway has no server named %s; check the URL", r.server)
+	}
 	return nil
 }
 

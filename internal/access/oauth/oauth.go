@@ -33,6 +33,7 @@ const (
 // Ledger records sign-ins and sign-outs. *accessapi.Service implements it.
 type Ledger interface {
 	SignIn(ctx context.Context, tenant nhi.ID, p accessapi.Person) (*accessapi.Grant, error)
+	Extend(ctx context.Context, tenant nhi.ID, p accessapi.Person) (*accessapi.Grant, error)
 	EndToken(ctx context.Context, token string) error
 	TokenEnded(ctx context.Context, token string) (bool, error)
 	CheckLogin(ctx context.Context, tenant nhi.ID, l accessapi.Login) (tracked bool, err error)
@@ -61,7 +62,9 @@ type Config struct {
 	BeforeSignIn func(ctx context.Context, tenant nhi.ID, who *openid.Identity) error
 	// Exchange turns a workload's JWT into a token. If it is nil, that grant type is unsupported.
 	Exchange func(ctx context.Context, tenant nhi.ID, jwt string) (*accessapi.Grant, error)
-	Logger   *slog.Logger
+	// LacksServer reports whether the tenant's MCP gateway is known not to have a server. It may be nil.
+	LacksServer func(tenant nhi.ID, name string) bool
+	Logger      *slog.Logger
 }
 
 // Server is the HTTP handler for Prefix and MetadataPrefix.

@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"net/http"
 	"strings"
+	"time"
 
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/codes"
@@ -46,10 +47,12 @@ func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, e
 		return nil, err
 	}
 	sealer := newSealer[credential](s, r, p, purposeRefresh)
-	old, err := sealer.open(r.params.Get("refresh_token"))
+	sealed, err := sealer.openEnvelope(r.params.Get("refresh_token"))
 	if err != nil {
 		return nil, openFailed("refresh token", err)
 	}
+	// Only a successful refresh moves the expiry, so it tells when the provider last confirmed the person.
+	old, expires := sealed.Value, time.Unix(sealed.Expires, 0)
 	if err := s.bindClient(r, &old); err != nil {
 		return nil, err
 	}
@@ -71,18 +74,55 @@ func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, e
 			return nil, err
 		}
 	}
-	if err != nil {
+	if err == nil && openid.IsOutage(who.GroupsErr) {
+		err = who.GroupsErr
+	}
+	switch {
+	case err == nil:
+		if response, err = s.signIn(r, p, who, current); err == nil {
+			return response, nil
+		}
+	case openid.IsOutage(err) && mayExtend(p, current, expires.Add(-refreshLifetime)):
+		s.logProviderError(r, err)
+		response, err = s.extend(r, p, current)
+	default:
 		err = s.providerFailed(r, err)
-	} else if response, err = s.signIn(r, p, who, current); err == nil {
+	}
+	unconfirmed, sealErr := sealer.sealUntil(current, expires)
+	if sealErr != nil {
+		return nil, sealErr
+	}
+	if err == nil {
+		response.RefreshToken = unconfirmed
 		return response, nil
 	}
 	e := s.explain(r, err)
 	if current != old && e.Code != "invalid_grant" {
-		if e.RefreshToken, err = sealer.seal(current, refreshLifetime); err != nil {
-			return nil, err
-		}
+		e.RefreshToken = unconfirmed
 	}
 	return nil, e
+}
+
+// mayExtend reports whether a new token would end within the provider's grace period. A login that has
+// only reading roles stops no work, and is not extended.
+func mayExtend(p *openid.Provider, c credential, confirmed time.Time) bool {
+	return p.OutageGrace > 0 && !c.Agent.IsZero() && time.Since(confirmed)+signin.TokenLifetime <= p.OutageGrace
+}
+
+// extend issues a token without the provider, from what that last said about the person.
+func (s *Server) extend(r *request, p *openid.Provider, c credential) (*tokenResponse, error) {
+	person := accessapi.Person{Issuer: p.Issuer, Subject: c.Session.Subject, Device: c.Session.Device, Agent: c.Agent}
+	if c.Server != "" {
+		person.Server, person.Login = c.Server, c.Login
+	}
+	grant, err := s.cfg.Ledger.Extend(r.Context(), r.tenant, person)
+	if refusal, ok := errors.AsType[*accessapi.Refusal](err); ok {
+		return nil, accessDenied("%s", refusal.Message)
+	} else if err != nil {
+		return nil, err
+	}
+	s.cfg.Logger.Warn("extended a login while the identity provider is unreachable", "tenant", r.tenant.String(), "person", grant.Person.String())
+	return s.respondWith(r, p, grant, c)
 }
 
 // tokenStatus tells a client whether it must refresh before its token expires.

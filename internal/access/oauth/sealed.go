@@ -50,11 +50,15 @@ func (s sealer[T]) key() (*seal.Key, error) {
 }
 
 func (s sealer[T]) seal(value T, lifetime time.Duration) (string, error) {
+	return s.sealUntil(value, time.Now().Add(lifetime))
+}
+
+func (s sealer[T]) sealUntil(value T, expires time.Time) (string, error) {
 	key, err := s.key()
 	if err != nil {
 		return "", err
 	}
-	text := string(s.purpose) + key.Seal(s.context, envelope[T]{time.Now().Add(lifetime).Unix(), value})
+	text := string(s.purpose) + key.Seal(s.context, envelope[T]{expires.Unix(), value})
 	if len(text) > maxSealed {
 		return "", invalidGrant("the identity provider's code or token is too long: sealed, it has %d bytes, and the limit is %d", len(text), maxSealed)
 	}
@@ -62,23 +66,28 @@ func (s sealer[T]) seal(value T, lifetime time.Duration) (string, error) {
 }
 
 // open returns the value in text, or an error that wraps seal.ErrInvalid or errExpired.
-func (s sealer[T]) open(text string) (value T, err error) {
+func (s sealer[T]) open(text string) (T, error) {
+	e, err := s.openEnvelope(text)
+	return e.Value, err
+}
+
+func (s sealer[T]) openEnvelope(text string) (none envelope[T], err error) {
 	body, ok := strings.CutPrefix(text, string(s.purpose))
 	if !ok || len(text) > maxSealed {
-		return value, seal.ErrInvalid
+		return none, seal.ErrInvalid
 	}
 	key, err := s.key()
 	if err != nil {
-		return value, err
+		return none, err
 	}
 	var e envelope[T]
 	if err := key.Open(s.context, body, &e); err != nil {
-		return value, err
+		return none, err
 	}
 	if time.Now().Unix() >= e.Expires {
-		return value, errExpired
+		return none, errExpired
 	}
-	return e.Value, nil
+	return e, nil
 }
 
 // openFailed returns the response for an error of open.

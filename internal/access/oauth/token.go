@@ -175,15 +175,9 @@ func (s *Server) signIn(r *request, p *openid.Provider, who *openid.Identity, c 
 	if err != nil {
 		return nil, err
 	}
-	response, err := s.newTokenResponse(grant)
+	response, err := s.respondWith(r, p, grant, c)
 	if err != nil {
 		return nil, err
-	}
-	if c.Server != "" {
-		response.AccessToken, err = newSealer[clientToken](s, r, p, purposeAccess).seal(clientToken{grant.Token, c.Server}, grant.Lifetime)
-		if err != nil {
-			return nil, err
-		}
 	}
 	if r.role != 0 {
 		return response, nil // it ends with its token, because the person's agents may find it
@@ -195,6 +189,15 @@ func (s *Server) signIn(r *request, p *openid.Provider, who *openid.Identity, c 
 	}
 	c.Agent = grant.Agent
 	response.RefreshToken, err = newSealer[credential](s, r, p, purposeRefresh).seal(c, refreshLifetime)
+	return response, err
+}
+
+// respondWith returns the response for a login's grant, without a refresh token.
+func (s *Server) respondWith(r *request, p *openid.Provider, grant *accessapi.Grant, c credential) (*tokenResponse, error) {
+	response, err := s.newTokenResponse(grant)
+	if err == nil && c.Server != "" {
+		response.AccessToken, err = newSealer[clientToken](s, r, p, purposeAccess).seal(clientToken{grant.Token, c.Server}, grant.Lifetime)
+	}
 	return response, err
 }
 

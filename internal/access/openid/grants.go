@@ -142,6 +142,7 @@ func (p *Provider) PollDevice(ctx context.Context, deviceCode string) (*Identity
 // after an error, because the provider may already have rotated the refresh token.
 func (p *Provider) Refresh(ctx context.Context, s Session) (*Identity, Session, error) {
 	m, t, err := p.requestTokens(ctx, p.refreshes, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {s.RefreshToken}}, s.Device)
+	p.noteRefresh(err)
 	if err != nil {
 		return nil, s, err
 	}

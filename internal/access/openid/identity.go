@@ -124,7 +124,10 @@ func (p *Provider) userInfo(ctx context.Context, m *metadata, accessToken, subje
 	}
 	if err != nil { // after the status comes the response body, which can repeat the token
 		status, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "oidc: "), ":")
-		return nil, fmt.Errorf("UserInfo: %.64s", status)
+		if err = fmt.Errorf("UserInfo: %.64s", status); strings.HasPrefix(status, "5") {
+			err = outageError{err}
+		}
+		return nil, err
 	}
 	if info.Subject != subject {
 		return nil, fmt.Errorf("UserInfo: %w", ErrSubject)

@@ -1,6 +1,7 @@
 package openid
 
 import (
+	"context"
 	"crypto/ed25519"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
@@ -231,4 +233,31 @@ func FuzzGroups(f *testing.F) {
 			t.Errorf("got %q and %t, want sorted groups or none", groups, ok)
 		}
 	})
+}
+
+func TestWatch(t *testing.T) {
+	for name, c := range map[string]struct {
+		status           int
+		code             string
+		failed, rejected bool
+	}{
+		"the code is refused":   {http.StatusBadRequest, "invalid_grant", false, false},
+		"a rate limit":          {http.StatusTooManyRequests, "slow_down", false, false},
+		"an outage":             {http.StatusBadGateway, "", true, false},
+		"the secret is refused": {http.StatusUnauthorized, "invalid_client", true, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeProvider(testIssuer)
+			f.answer = func(*http.Request) (int, object) { return c.status, object{"error": c.code} }
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+			defer cancel()
+			_ = f.Watch(ctx, time.Minute)
+			if got, known := f.Health(); !known || (got.Err != nil) != c.failed || got.ClientRejected != c.rejected {
+				t.Errorf("%s: got %+v", name, got)
+			}
+			if c.status == http.StatusBadRequest && len(f.posts) != 1 {
+				t.Errorf("a working client was checked %d times in half an hour, want once", len(f.posts))
+			}
+		})
+	}
 }

@@ -30,6 +30,8 @@ type Config struct {
 	RedirectURI      string
 	GroupsClaim      string
 	Scopes           []string // in addition to openid
+	// OutageGrace is how long a login outlasts its last refresh while the provider is unreachable.
+	OutageGrace time.Duration
 }
 
 // Provider calls one provider. It is safe for concurrent use.
@@ -37,6 +39,7 @@ type Provider struct {
 	Config
 	client     *http.Client
 	discovered atomic.Pointer[metadata]
+	health     health
 
 	// The client authentication that last worked. Device grants can need a different one.
 	browserAuth, deviceAuth atomic.Int32
@@ -81,7 +84,7 @@ func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 		err = d.Claims(m)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("discovery: %w", err)
+		return nil, outageError{fmt.Errorf("discovery: %w", err)}
 	}
 	p.discovered.Store(m)
 	return m, nil

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -46,6 +47,26 @@ func (b *Browser) Confirm(t testing.TB, address string, form url.Values) Page {
 	expect.NoError(t, json.Unmarshal([]byte(b.Post(t, address, form).Body), &prompt))
 	form.Set("passkey", marshal(t, object{"state": prompt.State, "assertion": b.passkey.Sign(prompt.Challenge)}))
 	return b.Post(t, address, form)
+}
+
+// SignInWithPasskey returns the response to a sign-in. userHandle is the tenant's ID and the person's.
+func (b *Browser) SignInWithPasskey(t testing.TB, origin string, userHandle []byte) *http.Response {
+	t.Helper()
+	var options struct{ Challenge string }
+	expect.NoError(t, json.Unmarshal([]byte(b.Post(t, origin+"/console/signin/passkey/options", nil).Body), &options))
+	challenge, err := base64.RawURLEncoding.DecodeString(options.Challenge)
+	expect.NoError(t, err)
+	a, encode := b.passkey.Sign(challenge), base64.RawURLEncoding.EncodeToString
+	resp, err := b.Client.PostForm(origin+"/console/signin/passkey", url.Values{"credential": {marshal(t, object{
+		"id": encode(a.CredentialID), "rawId": encode(a.CredentialID), "type": "public-key",
+		"response": object{
+			"clientDataJSON": encode(a.ClientData), "authenticatorData": encode(a.AuthenticatorData),
+			"signature": encode(a.Signature), "userHandle": encode(userHandle),
+		},
+	})}})
+	expect.NoError(t, err)
+	expect.NoError(t, resp.Body.Close())
+	return resp
 }
 
 // attest returns the JSON credential with which a browser registers the passkey.

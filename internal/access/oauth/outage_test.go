@@ -1,0 +1,51 @@
+package oauth
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/internal/access/accessapi"
+	"github.com/creto-systems/creto/internal/access/openid"
+	"github.com/creto-systems/creto/nhi"
+)
+
+func (f *fixture) Extend(context.Context, nhi.ID, accessapi.Person) (*accessapi.Grant, error) {
+	return &accessapi.Grant{Token: "SECRET-extended", Lifetime: time.Hour, Tenant: tenant, Agent: agent}, f.ledgerErr
+}
+
+// aged returns a refresh token as it would be some time later.
+func (f *fixture) aged(token string, by time.Duration) string {
+	s := newSealer[credential](f.server, &request{tenant: tenant}, f.server.cfg.Providers[tenant], purposeRefresh)
+	e := must(s.openEnvelope(token))
+	return must(s.sealUntil(e.Value, time.Unix(e.Expires, 0).Add(-by)))
+}
+
+func TestLoginOutlastsAnOutageByEightHours(t *testing.T) {
+	f := newFixture(t)
+	f.logins = map[nhi.Digest]bool{}
+	token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
+	f.set(func() { f.reject = rejectPosts(503, "") })
+	f.want(f.renew(token), 503, "temporarily_unavailable", "identity provider") // the setting is off
+
+	f.server.cfg.Providers[tenant].OutageGrace = openid.MaxOutageGrace
+	for range 7 { // the last token ends before the eighth hour does
+		token = f.want(f.renew(f.aged(token, 59*time.Minute)), 200, "", "").RefreshToken
+	}
+	f.want(f.renew(f.aged(token, 10*time.Minute)), 503, "temporarily_unavailable", "identity provider")
+
+	for status, code := range map[int]string{401: "invalid_client", 429: ""} {
+		f.set(func() { f.reject = rejectPosts(status, code) })
+		f.want(f.renew(token), 503, "temporarily_unavailable", "")
+	}
+	f.set(func() { f.reject = rejectPosts(400, "invalid_grant") })
+	f.want(f.renew(token), 400, "invalid_grant", "identity provider")
+	f.set(func() { f.reject = rejectPosts(503, "") })
+	f.want(f.renew(token), 400, "invalid_grant", "logged out")
+}
+
+func TestOwnRateLimitIsNoOutage(t *testing.T) {
+	if openid.IsOutage(openid.ErrBusy) || openid.IsOutage(context.Canceled) {
+		t.Error("a caller can cause an outage")
+	}
+}
