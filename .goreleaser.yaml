@@ -78,7 +78,7 @@ nfpms:
     recommends: [ca-certificates, tzdata]
     overrides:
       deb: {dependencies: [passwd]}
-      rpm: {dependencies: [/usr/sbin/useradd]}
+      rpm: {dependencies: [/usr/sbin/useradd, tar]}
     rpm:
       buildhost: localhost
       compression: zstd

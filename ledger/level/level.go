@@ -146,4 +146,6 @@ const (
 	CallOrigins     = V7 // policy reads where a tool call runs, and finds more kinds of damage in it
 	SupervisionGaps = V7 // a session without a working hook is recorded
 	OtherPrograms   = V7 // a supervised team can let its people run programs that have no hook
+
+	SetupRuns = V7 // the ledger keeps what `creto setup` last applied, and which run is under way
 )

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/publish"
@@ -243,9 +244,12 @@ func TestRaft34(t *testing.T) {
 	h.more(l, 20, 30*time.Second)
 	survivor := h.strandLeader(l)
 	h.ok(h.Kill(survivor))
+	var lost []int
 	for i := range h.Nodes {
 		if i != survivor {
-			h.ok(h.Lose(i))
+			h.ok(h.Kill(i))
+			h.Nodes[i].Gone = true
+			lost = append(lost, i)
 		}
 	}
 	dir, node := t.TempDir(), h.Nodes[survivor]
@@ -285,6 +289,23 @@ func TestRaft34(t *testing.T) {
 	h.more(l, 40, 30*time.Second)
 	h.ok(h.Change(t.Context(), ledger.MemberPromote, h.Nodes[fresh].ID, ""))
 	h.more(l, 40, 30*time.Second)
+
+	// The lost hosts get power again. They are a majority of the old cluster, and must not serve as one.
+	for _, i := range lost {
+		h.ok(h.StartNode(i))
+	}
+	for _, i := range lost {
+		h.ok(Eventually(t.Context(), time.Minute, "the lost node to stop", func(context.Context) error {
+			if h.Running(i) {
+				return errors.New("it runs")
+			}
+			return nil
+		}))
+		if code, err := h.Exit(i); code != consensus.ExitRemoved {
+			t.Errorf("lost node %d: got exit code %d, %v, want %d", i, code, err, consensus.ExitRemoved)
+		}
+		h.ok(os.RemoveAll(h.Nodes[i].Dir))
+	}
 	h.end()
 	x, err := invariants.Open("survivor", node.Dir)
 	h.ok(err)

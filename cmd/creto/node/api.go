@@ -44,6 +44,7 @@ type api struct {
 
 	mcp         *mcpgateway.Gateway // nil if the node has none
 	connections *connection.Service
+	providers   identityProviders
 	recorder    *directRecorder
 	cancel      context.CancelFunc // cancels all requests
 }
@@ -77,7 +78,8 @@ func (s *Server) openAPI(services *grpc.Server, intercept grpc.StreamServerInter
 	if err != nil {
 		return nil, errors.Join(err, a.conn.Close())
 	}
-	providers, access := s.oidcProviders(), s.newAccessService()
+	providers, access := newIdentityProviders(s), s.newAccessService()
+	a.providers = providers
 	directory, err := newSCIM(s, access)
 	if err != nil {
 		return nil, errors.Join(err, a.conn.Close())

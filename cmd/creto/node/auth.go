@@ -401,6 +401,8 @@ type guard struct {
 	serving func() bool
 	// voter says whether a node is registered with the role of a voter and not removed, sandbox the same for sandbox nodes.
 	voter, sandbox func(id nhi.ID) bool
+	// removed says whether a node's identity is revoked.
+	removed func(id nhi.ID) bool
 	// admin returns the roles of a registered and active admin, member the same of a tenant's identity whose type fits its SVID.
 	admin  func(id nhi.ID) roles.Set
 	member func(p spiffe.Principal) roles.Set
@@ -527,6 +529,8 @@ func (g *guard) allow(ctx context.Context, c caller, method string) error {
 	case r.action == roles.NodePeer && c.system(spiffe.RoleNode):
 		// Its SVID is the cluster's. Either it was removed, or this node has just started and does not know it yet.
 		return refuse(KindUnavailable, "this node does not know a voter with that ID yet")
+	case method == cretov1.ClusterService_Status_FullMethodName && c.system(spiffe.RoleNode) && g.removed(c.principal.ID):
+		return errRemoved // see watchRemoval
 	case c.principal.System && h.own == 0 && !g.serving():
 		return fmt.Errorf("%w: this node does not know yet whether %s is a member", edge.ErrUnavailable, c.principal)
 	}

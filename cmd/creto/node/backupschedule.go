@@ -61,6 +61,15 @@ func CheckBackupSpace(cfg *datadir.Config, dir string) error {
 // backupSource implements [backups.Cluster].
 type backupSource struct{ *Server }
 
+func (s backupSource) LedgerTime() (time.Time, error) {
+	snap, err := s.ledger.Read()
+	if err != nil {
+		return time.Time{}, err
+	}
+	defer snap.Close()
+	return time.Unix(0, snap.Time()), nil
+}
+
 func (s backupSource) catchUp(ctx context.Context) error {
 	if err := s.barrier(ctx); err != nil {
 		return fmt.Errorf("cannot confirm that this node is up to date: %w", err)

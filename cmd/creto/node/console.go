@@ -5,13 +5,11 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cmd/creto/body"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/connection"
 	"github.com/creto-systems/creto/internal/access/openid"
@@ -98,30 +96,6 @@ func (r statusReads) Snapshot(ctx context.Context, tenant nhi.ID, c cretov1.Cons
 		return nil
 	})
 	return cmp.Or(toStatus(ctx, r.s.log, "console", err), fnErr)
-}
-
-func (s *Server) oidcProviders() map[nhi.ID]*openid.Provider {
-	providers := make(map[nhi.ID]*openid.Provider)
-	for _, c := range s.cfg.Console.OIDC {
-		p := openid.Config{
-			Issuer: c.Issuer, ClientID: c.ClientID, RedirectURI: console.RedirectURI(s.consoleOrigin(), c.Tenant),
-			GroupsClaim: c.GroupsClaim, Scopes: c.Scopes,
-		}
-		if c.SCIMTokenFile != "" { // a first sign-in is matched by its preferred_username
-			p.Scopes = append(slices.Clone(p.Scopes), "profile")
-		}
-		if c.ClientSecretFile != "" {
-			p.ClientSecret = func() (string, error) {
-				words, err := datadir.ReadWords(s.cfg.Path(c.ClientSecretFile))
-				if err != nil {
-					return "", err
-				}
-				return words[0], nil
-			}
-		}
-		providers[c.Tenant] = openid.New(p)
-	}
-	return providers
 }
 
 // grantTenantAdmin adds the role that opens every page of the console, and lets tenant admins sign

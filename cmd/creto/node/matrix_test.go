@@ -140,7 +140,8 @@ func TestRoleMatrix(t *testing.T) {
 		fmt.Fprintf(&out, "%-52s %-16s", name, r.action)
 		for _, c := range columns {
 			g := &guard{
-				engine: engine, current: func(context.Context) error { return nil }, serving: func() bool { return true },
+				removed: func(nhi.ID) bool { return false },
+				engine:  engine, current: func(context.Context) error { return nil }, serving: func() bool { return true },
 				admin: func(nhi.ID) roles.Set { return c.held }, member: func(spiffe.Principal) roles.Set { return c.held },
 				token: func(in nhi.ID, _ []byte) roles.Set {
 					if in == tenant {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/oauth"
@@ -18,6 +19,10 @@ func newOAuth(s *Server, providers map[nhi.ID]*openid.Provider, access *accessap
 		Origin: s.consoleOrigin(), Providers: providers, Secret: s.logKeys.Secret, Ledger: access, Logger: s.log,
 		Cluster:  func() (oauth.Cluster, error) { return describeCluster(s) },
 		Exchange: s.workloads.Exchange, BeforeSignIn: directory.BeforeSignIn,
+		LacksServer: func(tenant nhi.ID, name string) bool {
+			g := mcpHost{s}.gateway()
+			return g != nil && tenant == s.cfg.MCP.Tenant && g.Problem() == "" && !slices.Contains(g.ServerNames(), name)
+		},
 	})
 }
 

@@ -71,6 +71,9 @@ func (c *clusterService) Status(ctx context.Context, _ *cretov1.StatusRequest) (
 		return nil, err
 	}
 	resp.TimeQuality = resp.Time.GetQuality()
+	if resp.RecoveredNs, err = recoveredAt(snap); err != nil {
+		return nil, err
+	}
 	resp.Read, err = s.readInfo(snap, ledger.Tenant{Slot: ledger.SystemSlot}, cretov1.Consistency_CONSISTENCY_STALE)
 	return resp, err
 }

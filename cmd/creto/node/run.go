@@ -87,6 +87,10 @@ func (s *Server) Run(ctx context.Context) error {
 	for _, b := range s.stripe {
 		task("billing through stripe", b.courier.Run)
 	}
+	if s.api != nil {
+		task("identity providers", func(ctx context.Context) error { return s.api.providers.watch(ctx, s.cfg.Alerts.After) })
+	}
+	task("removal", func(ctx context.Context) error { return watchRemoval(ctx, s) })
 	s.serve(task)
 	if len(s.raft.State().Servers) == 1 {
 		s.raft.Campaign() // there is no leader to wait for

@@ -15,6 +15,8 @@ type problemReporter interface {
 	// Problem returns why the gateway cannot serve calls, or "". unregistered is true if it has not
 	// started only because the ledger does not know its tenant or identity.
 	Problem() (cause string, unregistered bool)
+	// AddStatus adds what makes calls fail although the gateway works.
+	AddStatus(*cretov1.GatewayStatus)
 }
 
 // gatewayHost describes the gateways in a node.
@@ -29,7 +31,9 @@ func (h gatewayHost) status() (gateways []*cretov1.GatewayStatus) {
 		if unregistered && h.lacksTenant(s.cfg.Inference.Tenant) {
 			cause = doctor.NoTenant
 		}
-		gateways = append(gateways, &cretov1.GatewayStatus{Name: "inference", Error: strings.ToValidUTF8(cause, "?")})
+		st := &cretov1.GatewayStatus{Name: "inference", Error: strings.ToValidUTF8(cause, "?")}
+		g.AddStatus(st)
+		gateways = append(gateways, st)
 	}
 	if g := (mcpHost{s}).gateway(); g != nil {
 		cause := g.Problem()

@@ -12,6 +12,9 @@ func (s *Server) addHostStatus(resp *cretov1.StatusResponse, st consensus.Status
 	resp.SystemTimeNs, resp.DiskReserveBytes, resp.Backup = time.Now().UnixNano(), st.DiskReserve, s.backupStatus()
 	resp.Archive, resp.Gateways = archiveStatus(s), gatewayHost{s}.status()
 	resp.RemoteBackup, resp.Alerts = s.remoteBackups.status(), s.alerts.Status()
+	if s.api != nil {
+		resp.IdentityProviders = s.api.providers.status()
+	}
 	resp.VaultTokens = vaultTokens(s.identity.KEKs)
 	cert := s.source.SVID().Certificate()
 	resp.CertificateIssuedNs, resp.HasCa = cert.NotBefore.UnixNano(), s.certs.CA() != nil

@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,21 +16,29 @@ const maxTitles = 4
 
 // titleOf names a failure, as in "node 10.0.0.2:7401".
 func titleOf(f doctor.Finding) string {
+	if escalating[f.Check] { // the message lists the nodes
+		return f.Check
+	}
 	return strings.TrimSpace(f.Check + " " + cmp.Or(f.Addr, f.Node))
 }
 
 func summaryOf(f doctor.Finding) string {
-	return titleOf(f) + ": " + strings.ToValidUTF8(strings.Join(strings.Fields(f.Message), " "), "?")
+	text := f.Message
+	if escalating[f.Check] {
+		text = f.Addr + " " + text
+	}
+	return titleOf(f) + ": " + strings.ToValidUTF8(strings.Join(strings.Fields(text), " "), "?")
 }
 
 func subjectOf(prefix string, alerts []*cretov1.Alert) string {
 	var titles []string
-	for _, a := range alerts[:min(len(alerts), maxTitles)] {
+	for _, a := range alerts {
 		title, _, _ := strings.Cut(a.GetSummary(), ": ")
 		titles = append(titles, title)
 	}
-	if more := len(alerts) - len(titles); more > 0 {
-		titles = append(titles, fmt.Sprintf("and %d more", more))
+	titles = slices.Compact(titles)
+	if more := len(titles) - maxTitles; more > 0 {
+		titles = append(titles[:maxTitles], fmt.Sprintf("and %d more", more))
 	}
 	return prefix + ": " + strings.Join(titles, ", ")
 }

@@ -11,24 +11,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// mailedChecks are the doctor's checks whose failures are mailed, as are all expiring certificates.
-var mailedChecks = []string{"node", "gateway", "quorum", "backup", "keyring", "archive"}
-
-// failsToWrite is true of a bucket that the leader cannot use. The doctor only warns of that for hours.
-func (s *survey) failsToWrite(f doctor.Finding) bool {
-	return f.Level == doctor.Warning && f.Node == "" &&
-		(f.Check == "archive" && s.leader.GetArchive().GetError() != "" || f.Check == "backup" && s.leader.GetRemoteBackup().GetError() != "")
-}
-
-func isMailed(f doctor.Finding) bool {
-	return f.Level == doctor.Failure && slices.Contains(mailedChecks, f.Check) ||
-		f.Level != doctor.OK && (f.Check == "certificate" || f.Check == "api_tls") ||
-		f.Level != doctor.OK && f.Check == "ca" && f.Runbook != "" // not a replacement that is under way
-}
-
-// keyOf identifies a failure on all nodes. The message is no part of it, because its numbers change.
-func keyOf(f doctor.Finding) string { return f.Check + "/" + f.Node }
-
 // survey is one node's view of the cluster.
 type survey struct {
 	self    doctor.Node
@@ -52,14 +34,21 @@ func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
 			s.leader = n.Status
 		}
 	}
-	// The problems of `creto cluster status` add no finding that is mailed.
-	report := &doctor.Report{Now: now, Problems: func(*cretov1.StatusResponse) []doctor.Problem { return nil }}
+	report := &doctor.Report{Now: now}
 	report.CheckCluster(nodes, nil)
 	for _, f := range report.Findings {
-		if key := keyOf(f); isMailed(f) || s.failsToWrite(f) {
+		if key := keyOf(f); isMailed(f) {
 			s.failing[key] = append(s.failing[key], f)
-		} else if f.Skipped {
+		} else if f.Skipped || f.Consequence {
 			s.skipped[key] = true
+		}
+	}
+	for check := range escalating {
+		warning, failure := check+"/", check+failureMark+"/"
+		if s.failing[failure] != nil { // its mail has the warnings, which neither begin nor end meanwhile
+			s.failing[failure] = append(s.failing[failure], s.failing[warning]...)
+			s.skipped[warning] = true
+			delete(s.failing, warning)
 		}
 	}
 	// A new leader knows nothing of the remote backups until it has listed them.

@@ -24,12 +24,15 @@ var (
 
 // CheckRemote returns an error that matches [ErrLocked] if url cannot be used for backups. Any other
 // error means that the bucket could not be asked. It does not touch a file URL.
-func CheckRemote(ctx context.Context, url string) error {
+func CheckRemote(ctx context.Context, url string, note func(string)) error {
 	b, err := bucket.Open(url)
 	if err != nil {
 		return err
 	}
-	return checkLock(ctx, b)
+	if err = checkLock(ctx, b); bucket.RefusedLockQuery(b) {
+		note("the store does not answer questions about Object Lock, so the bucket counts as not locked")
+	}
+	return err
 }
 
 func checkLock(ctx context.Context, b bucket.Bucket) error {
@@ -42,8 +45,8 @@ func checkLock(ctx context.Context, b bucket.Bucket) error {
 
 // FetchNewest downloads a ledger's newest complete backup and its keyring into dir, which must
 // exist. keyringPath is "" if all keyrings have expired. It changes nothing at the URL, and the
-// caller must verify the files.
-func FetchNewest(ctx context.Context, url string, ledger nhi.Digest, dir string) (backupPath, keyringPath string, err error) {
+// caller must verify the files. warn is told if a newer backup is left out; see newestOfLastRestore.
+func FetchNewest(ctx context.Context, url string, ledger nhi.Digest, dir string, warn func(string)) (backupPath, keyringPath string, err error) {
 	b, err := bucket.Open(url)
 	if err != nil {
 		return "", "", err
@@ -56,7 +59,13 @@ func FetchNewest(ctx context.Context, url string, ledger nhi.Digest, dir string)
 	if len(all) == 0 {
 		return "", "", fmt.Errorf("bucket %s %w in %s; check the URL, and that `creto doctor` reports a backup", b, ErrNoBackup, ledgerDir(ledger))
 	}
+	latest := all[0]
+	all = all[newestOfLastRestore(all):]
 	newest := all[0]
+	if latest != newest {
+		warn(fmt.Sprintf("%s is newer, but comes from a cluster that a restore or a recovery has replaced. "+
+			"If that cluster is the one in use, download that backup and its keyring, and restore those", latest.state()))
+	}
 	// Keyrings expire oldest first, so this one was lost. An older one lacks the latest keys.
 	if i := slices.IndexFunc(all, func(e entry) bool { return e.hasKeyring }); i > 0 {
 		return "", "", fmt.Errorf("bucket %s: the newest backup's keyring %s is missing; put it back, or download %s and its keyring and restore those",
@@ -72,6 +81,19 @@ func FetchNewest(ctx context.Context, url string, ledger nhi.Digest, dir string)
 		return "", "", errors.Join(err, remove(backupPath))
 	}
 	return backupPath, keyringPath, nil
+}
+
+// newestOfLastRestore returns the index of the newest backup of the cluster that began last. The hosts that
+// a restore or a recovery has replaced can come back and write newer ones. all is sorted newest first.
+func newestOfLastRestore(all []entry) int {
+	var last string
+	seen := map[string]bool{"": true} // a cluster that was never restored began first
+	for _, e := range slices.Backward(all) {
+		if !seen[e.restore] {
+			seen[e.restore], last = true, e.restore
+		}
+	}
+	return slices.IndexFunc(all, func(e entry) bool { return e.restore == last })
 }
 
 // download copies an object to a new file in dir. It leaves no file after an error.

@@ -33,8 +33,9 @@ func put(t *testing.T, b bucket.Bucket, names ...string) {
 
 func TestFetchNewest(t *testing.T) {
 	b, ledger, now := tempBucket(t), nhi.Digest{1}, time.Now()
+	var warned string
 	fetch := func() (contents [2]string, err error) {
-		state, keyring, err := FetchNewest(t.Context(), b.String(), ledger, t.TempDir())
+		state, keyring, err := FetchNewest(t.Context(), b.String(), ledger, t.TempDir(), func(text string) { warned = text })
 		for i, file := range []string{state, keyring} {
 			data, _ := os.ReadFile(file)
 			contents[i] = string(data)
@@ -61,6 +62,10 @@ func TestFetchNewest(t *testing.T) {
 	put(t, b, newest.keyring())
 	if got, err := fetch(); err != nil || got != [2]string{newest.state(), newest.keyring()} {
 		t.Errorf("got %q, %v, want %s and its keyring", got, err, newest.state())
+	}
+	put(t, b, unverified.marker()) // the hosts from before the restore have come back
+	if got, err := fetch(); err != nil || got[0] != newest.state() || !strings.Contains(warned, unverified.state()) {
+		t.Errorf("got %q, %v and the warning %q, want %s", got, err, warned, newest.state())
 	}
 }
 

@@ -90,7 +90,7 @@ func (r *Remote) deleteExpired(ctx context.Context) (failed error) {
 		lifetime = min(lifetime, e.lifetime)
 		// The age of a keyring that is dated in the future is unknown.
 		age := time.Since(e.at)
-		if age < lifetime-expiryMargin && age > -expiryMargin {
+		if expiryTime(r.cfg.Cluster).Sub(e.at) < lifetime-expiryMargin && age > -expiryMargin {
 			continue
 		}
 		if err := r.cfg.Bucket.Delete(ctx, e.keyring()); err != nil {

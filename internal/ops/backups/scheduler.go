@@ -47,6 +47,18 @@ type Source interface {
 	Trust() (*verify.Trust, error)
 	// KeyringLifetime returns how long the retention terms allow a keyring to be kept.
 	KeyringLifetime() (time.Duration, error)
+	// LedgerTime returns the time of the last event, on which a majority of the clocks has agreed.
+	LedgerTime() (time.Time, error)
+}
+
+// expiryTime returns the time by which keyrings expire. A clock that jumps ahead cannot move it more than
+// a day beyond the ledger's time.
+func expiryTime(source Source) time.Time {
+	now := time.Now()
+	if at, err := source.LedgerTime(); err == nil && at.Add(day).Before(now) {
+		return at.Add(day)
+	}
+	return now
 }
 
 // Config configures a [Scheduler]. Only KeyringDir and DataDir are optional.
@@ -231,7 +243,7 @@ func (s *Scheduler) expireKeyrings(ctx context.Context) {
 			continue
 		}
 		cutoff := time.Now().Add(-lifetime)
-		err = s.keyrings.removeIf(cutoff.Add(expiryMargin).After)
+		err = s.keyrings.removeIf(expiryTime(s.cfg.Source).Add(expiryMargin - lifetime).After)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			s.cfg.Logger.ErrorContext(ctx, "expired keyring was not deleted", "err", err)
 		}

@@ -32,6 +32,15 @@ type fakeNode struct {
 	open     func(content backup.Content, file []byte) (io.Reader, error) // nil: no fault
 	space    func() error                                                 // nil: enough space
 	lifetime time.Duration
+	ahead    time.Duration // of the clock, from the ledger's time
+}
+
+func (n *fakeNode) LedgerTime() (time.Time, error) { return time.Now().Add(-n.ahead), nil }
+
+func TestClockThatJumpsAheadExpiresNoKeyrings(t *testing.T) {
+	if got := time.Until(expiryTime(&fakeNode{ahead: 40 * day})); got > -39*day {
+		t.Errorf("keyrings expire as of %s from now, want 39 days earlier", got)
+	}
 }
 
 func newFakeNode(t *testing.T) *fakeNode {

@@ -56,7 +56,7 @@ func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
 	case st.GetError() != "" && lag > day:
 		c.fail(fixError, "events have waited for %s: %s", span(lag), st.GetError())
 	case st.GetError() != "":
-		c.warn(fixError, "the last attempt failed: %s", st.GetError())
+		c.failing().warn(fixError, "the last attempt failed: %s", st.GetError())
 	case lag > maxArchiveLag:
 		c.warn("wait if the lag is falling; otherwise check the leader's load and its connection to the bucket", "the oldest event that is not archived is %s old", span(lag))
 	case len(addrs) == 1 && complete && readable && st.GetCheckError() == "":

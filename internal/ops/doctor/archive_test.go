@@ -40,7 +40,7 @@ func TestArchive(t *testing.T) {
 				nodes = append(nodes, Node{ID: id, Addr: id, Status: &cretov1.StatusResponse{NodeId: id, LeaderId: "n1", Archive: st}})
 			}
 		}
-		r := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}
+		r := &Report{Now: now}
 		r.CheckCluster(nodes, nil)
 		var got []string
 		for _, f := range r.Findings {

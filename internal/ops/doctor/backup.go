@@ -97,7 +97,7 @@ func (r *Report) checkRemoteBackup(n Node) {
 	case b.GetError() != "" && (overdue || b.GetLastNs() == 0):
 		c.fail(fixRemoteError, "%s: %s; the last attempt failed: %s", url, newest, b.GetError())
 	case b.GetError() != "":
-		c.warn(fixRemoteError, "%s: %s, but the last attempt failed: %s", url, newest, b.GetError())
+		c.failing().warn(fixRemoteError, "%s: %s, but the last attempt failed: %s", url, newest, b.GetError())
 	case overdue:
 		c.fail("wait if a backup is running; otherwise check the leader's connection to the `backups` URL",
 			"%s: %s, but one is due every %s", url, newest, span(every))
@@ -141,7 +141,7 @@ func (r *Report) checkBackup(n Node) {
 	case b.GetError() != "" && (overdue || b.GetLastNs() == 0):
 		c.fail(fix, "%s; the last attempt failed: %s", newest, b.GetError())
 	case b.GetError() != "":
-		c.warn(fix, "%s, but the last attempt failed: %s", newest, b.GetError())
+		c.failing().warn(fix, "%s, but the last attempt failed: %s", newest, b.GetError())
 	case overdue:
 		c.fail(fix, "%s, but `backup.every` is %s", newest, span(every))
 	case b.GetLastNs() == 0:

@@ -43,7 +43,7 @@ func TestRemoteBackups(t *testing.T) {
 		{"trial without backups", func(n []Node, _ *remote) { loopback(n); without(n) }, "warning backups are only on the data disks"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			r, nodes := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}, healthy()
+			r, nodes := &Report{Now: now}, healthy()
 			for _, n := range nodes {
 				n.Status.Backup.OnDataDisk, n.Status.RemoteBackup = true, &remote{Url: "s3://b"}
 			}

@@ -67,7 +67,7 @@ func (r *Report) checkCertificates(n Node) {
 		r.checkNodeCertificate(n, issued, time.Unix(0, ns))
 	}
 	if ns := n.Status.GetCaExpiresNs(); ns != 0 { // nodes with the same CA produce one finding
-		r.check("ca", "certificate-expires", Node{}).checkExpiry("the CA", time.Unix(0, ns), caNotice, fixCA)
+		r.check("ca", "certificate-expires", Node{}).failing().checkExpiry("the CA", time.Unix(0, ns), caNotice, fixCA)
 	}
 	if ns := n.Status.GetApiCertificateExpiresNs(); ns != 0 {
 		r.check("api_tls", "certificate-expires", n).checkExpiry("the API certificate", time.Unix(0, ns), apiTLSNotice,
@@ -103,7 +103,7 @@ func (r *Report) CheckCaller(bundleFile, certFile string) []*x509.Certificate {
 	case issuer == nil:
 		c.fail(fixBundle+", or "+fix, "your certificate %s is not from a CA in %s", certFile, bundleFile)
 	case issuer.NotAfter.Before(r.Now):
-		r.check("ca", "certificate-expires", Node{}).checkExpiry("the CA", issuer.NotAfter, caNotice, fixCA)
+		r.check("ca", "certificate-expires", Node{}).failing().checkExpiry("the CA", issuer.NotAfter, caNotice, fixCA)
 	case isMonitor(cert) && !cert.NotBefore.After(r.Now):
 		c.checkExpiry("your monitoring certificate "+certFile, cert.NotAfter, monitorNotice, fix)
 	default:

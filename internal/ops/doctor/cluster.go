@@ -16,10 +16,13 @@ import (
 )
 
 const (
-	fixNodeDown = "on the node's machine, run `creto doctor --dir NODE_DIR` and `systemctl start creto`; " +
+	fixStart    = "on the node's machine, run `creto doctor --dir NODE_DIR` and `systemctl start creto`"
+	fixNodeDown = fixStart + "; " +
 		"if the host is lost, put a new address in `hosts` of creto.yaml and run `creto setup`, or wipe it and run `creto setup FILE --replace HOST`; " +
 		"without setup, use `creto cluster join` and `creto cluster remove`"
-	fixNoLeader = "start a majority of the voters with `systemctl start creto`, and open `listen.peer` between them"
+	fixNoLeader = "start a majority of the voters with `systemctl start creto`, and open `listen.peer` between them; " +
+		"if a majority is lost for good, setup cannot replace them: follow docs/runbooks/lost-quorum.md"
+	fixBehind = "wait for the state transfer, which `creto cluster status --addr NODE` shows; raise `transfer.rate_bytes` if it is slow"
 )
 
 // CheckCluster checks the result of [Survey]. roots are the CAs that the caller trusts.
@@ -33,6 +36,10 @@ func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 	}
 	if view != nil {
 		r.checkQuorum(view)
+		r.checkTime(up, view)
+		r.checkLog(view)
+		r.checkModelCalls(up)
+		r.checkIdentityProviders(up)
 		r.checkVersions(up, view)
 		r.checkRenewal(up)
 		r.checkReplacement()
@@ -44,7 +51,7 @@ func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 		switch {
 		case n.Status == nil:
 			if !r.checkPeerCA(n, view, roots) {
-				r.checkUnreachable(n, member(view, n.ID))
+				r.checkUnreachable(n, view)
 			}
 		case string(n.Status.GetLedgerId()) != string(view.GetLedgerId()):
 			r.check("node", "", n).fail("pass only the addresses of one cluster to `--addr`", "belongs to another ledger than node %s", view.GetNodeId())
@@ -86,44 +93,9 @@ func (r *Report) checkQuorum(view *cretov1.StatusResponse) {
 	default:
 		c.ok("%s leads; %d of %d voters may fail", view.GetLeaderId(), view.GetFailureTolerance(), voters)
 	}
-	never := strings.HasPrefix(view.GetTimeQuality(), "CARRIED") && view.GetTime().GetCertificate() == 0
-	stale := strings.HasPrefix(view.GetTimeQuality(), "STALE")
-	switch leaderFull := member(view, view.GetLeaderId()).GetImpairment() == "disk_full"; {
-	case leaderFull && (never || stale):
-		r.check("clock", "disk-full", Node{}).fail(fixDisk, "time is not certified because no available voter has disk space above its reserve")
-	case never:
-		r.check("clock", "time-not-certified", Node{}).fail(clusterProblems["time-not-certified"].fix, "time has not been certified yet")
-	}
-	r.addProblems(Node{}, view, clusterProblems)
-}
-
-type remedy struct {
-	check string
-	level Level
-	fix   string
-}
-
-// The problems of `creto cluster status` that are reported as they are, by runbook. The others
-// have more detailed checks here.
-var (
-	clusterProblems = map[string]remedy{
-		"time-not-certified": {"clock", Failure, "fix any `key` failure first; otherwise synchronize a majority of the clocks (`chronyc tracking`), or " + fixSetting("time.max_error")},
-		"time-tainted":       {"clock", Failure, "correct the clocks, then have two admins run `creto cluster untaint INDEX` with the index from `creto cluster status`"},
-		"publishing-stalled": {"log", Failure, "open `listen.grpc` between all voters; they exchange cosignatures there"},
-		"publishing-held":    {"log", Failure, "compare the witness's checkpoint with `creto ledger checkpoint`; the ledger may have been rolled back"},
-		"witness-fails":      {"log", Warning, "check the witness's URL and key in the `witness.policy` file"},
-		"node-behind":        {"node", Warning, "wait for the state transfer, which `creto cluster status --addr NODE` shows; raise `transfer.rate_bytes` if it is slow"},
-	}
-	nodeProblems = map[string]remedy{
-		"bad-signature":  {"log", Failure, "list the affected leaves with `creto event list --kind system.void`"},
-		"state-unproven": {"node", Warning, "wait for the next checkpoint; if the warning stays, open `listen.grpc` to the other voters"},
-	}
-)
-
-func (r *Report) addProblems(n Node, st *cretov1.StatusResponse, remedies map[string]remedy) {
-	for _, p := range r.Problems(st) {
-		if m, ok := remedies[p.Runbook]; ok {
-			r.check(m.check, p.Runbook, n).add(m.level, m.fix, "%s", p.Text)
+	for _, m := range view.GetMembers() {
+		if view.GetLeaderId() != "" && m.GetKnown() && !m.GetLeader() && !m.GetHealthy() && m.GetNeedsState() {
+			r.check("node", "node-behind", Node{}).warn(fixBehind, "%s is too far behind for the Raft log", m.GetNodeId())
 		}
 	}
 }
@@ -167,13 +139,20 @@ func (r *Report) checkRunning(n Node, view *cretov1.StatusResponse) {
 	default:
 		c.ok("running as %s", st.GetRole())
 	}
-	r.addProblems(n, st, nodeProblems)
+	if bad := st.GetAudit().GetBad(); bad > 0 {
+		r.check("log", "bad-signature", n).fail("list the affected leaves with `creto event list --kind system.void`", "%d leaves have invalid signatures", bad)
+	}
+	if st.GetUnproven() {
+		r.check("node", "state-unproven", n).warn("wait for the next checkpoint; if the warning stays, open `listen.grpc` to the other voters",
+			"this node received a snapshot that the quorum has not confirmed yet")
+	}
 	r.checkGateways(n)
 }
 
-// checkUnreachable explains why a node gave no status. m is the leader's view of it, if any.
-func (r *Report) checkUnreachable(n Node, m *cretov1.Member) {
+// checkUnreachable explains why a node gave no status. view is nil if none did.
+func (r *Report) checkUnreachable(n Node, view *cretov1.StatusResponse) {
 	c, cause := r.check("node", "node-down", n), status.Convert(n.Err)
+	m := member(view, n.ID)
 	if cert := n.Certificate; cert != nil {
 		r.checkNodeCertificate(n, cert.NotBefore, cert.NotAfter)
 		if r.Now.After(cert.NotAfter) {
@@ -191,6 +170,8 @@ func (r *Report) checkUnreachable(n Node, m *cretov1.Member) {
 	case n.Listening && n.Certificate == nil:
 		c.fail("check that this is the `listen.grpc` port, then run `creto doctor --dir NODE_DIR` on the node's machine",
 			"accepts connections but does not complete a TLS handshake; its certificate may have expired, or the process hangs")
+	case view != nil && view.GetLeaderId() == "": // setup cannot replace a host without a quorum
+		c.fail(fixStart+"; if most hosts are lost, follow docs/runbooks/lost-quorum.md", "does not respond: %s", cause.Message())
 	default:
 		c.fail(fixNodeDown, "does not respond: %s", cause.Message())
 	}

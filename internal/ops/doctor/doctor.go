@@ -36,17 +36,19 @@ type Finding struct {
 	Runbook string `json:"runbook,omitempty"` // name of a page in docs/runbooks
 	Skipped bool   `json:"skipped,omitempty"` // the check did not run; Level is OK all the same
 
+	// Subject tells apart the findings of one check and node that end separately.
+	Subject string `json:"-"`
+	// Failing marks a warning about something that fails or is about to, in a check whose other warnings are advice.
+	Failing bool `json:"-"`
+	// Consequence marks a finding that only follows from another one in the report.
+	Consequence bool `json:"-"`
+
 	since uint32 // the feature level of the release that added the warning; see check.addedIn
 }
-
-// Problem is an entry in the problems of `creto cluster status`.
-type Problem struct{ Runbook, Text string }
 
 // Report collects findings.
 type Report struct {
 	Now time.Time
-	// Problems returns what `creto cluster status` reports for a status.
-	Problems func(*cretov1.StatusResponse) []Problem
 	// CAStatus is a node's report of the CAs that the members use. It is nil if unknown.
 	CAStatus *cretov1.GetCAStatusResponse
 	Findings []Finding
@@ -82,6 +84,21 @@ type check struct {
 
 func (r *Report) check(name, runbook string, n Node) check {
 	return check{r, Finding{Check: name, Runbook: runbook, Node: n.ID, Addr: n.Addr}}
+}
+
+func (c check) about(subject string) check {
+	c.base.Subject = subject
+	return c
+}
+
+func (c check) failing() check {
+	c.base.Failing = true
+	return c
+}
+
+func (c check) consequence() check {
+	c.base.Consequence = true
+	return c
 }
 
 func (c check) add(level Level, fix, format string, args ...any) {

@@ -129,7 +129,7 @@ func TestCheckCluster(t *testing.T) {
 		{"overdue keyring", func(n nodes) { n[0].Status.Backup.OverdueKeyrings = 1 }, "failure keyring a"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			r, cluster := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}, healthy()
+			r, cluster := &Report{Now: now}, healthy()
 			tt.edit(cluster)
 			r.CheckCluster(cluster, nil)
 			if got := strings.Join(problems(t, r), ", "); got != tt.want {
@@ -141,27 +141,13 @@ func TestCheckCluster(t *testing.T) {
 
 func TestFullDisksExplainUncertifiedTime(t *testing.T) {
 	for _, quality := range []string{"STALE", "CARRIED"} {
-		r, cluster := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}, healthy()
+		r, cluster := &Report{Now: now}, healthy()
 		cluster[0].Status.TimeQuality, cluster[0].Status.Members[0].Impairment = quality, "disk_full"
 		r.CheckCluster(cluster, nil)
 		named := slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Check == "clock" && f.Runbook == "disk-full" && f.Fix == fixDisk })
 		if got := problems(t, r); !named || !slices.Equal(got, []string{"failure clock"}) {
 			t.Errorf("%s: got %+v, want one clock failure that names the disks", quality, r.Findings)
 		}
-	}
-}
-
-func TestStatusProblemsHaveFixes(t *testing.T) {
-	var reported []Problem
-	for _, remedies := range []map[string]remedy{clusterProblems, nodeProblems} {
-		for runbook := range remedies {
-			reported = append(reported, Problem{runbook, runbook})
-		}
-	}
-	r := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return reported }}
-	r.CheckCluster(healthy(), nil)
-	if got, want := len(problems(t, r)), len(clusterProblems)+3*len(nodeProblems); got != want {
-		t.Errorf("got %d problems, want %d", got, want)
 	}
 }
 

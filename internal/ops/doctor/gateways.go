@@ -22,6 +22,8 @@ func (r *Report) checkGateways(n Node) {
 			fix = "run `creto setup` again, which creates the tenant; without setup, correct `" + g.GetName() + ".tenant` in node.yaml"
 		}
 		switch {
+		case g.GetError() == "" && g.GetClusterError() != "":
+			c.consequence().fail("fix the `clock` or `disk` failure", "the %s gateway cannot serve calls: %s", g.GetName(), g.GetClusterError())
 		case g.GetError() == "":
 			c.ok("the %s gateway is serving", g.GetName())
 		case n.Status.GetLeaderId() == "": // that is a failure of its own, and stops every gateway

@@ -33,7 +33,7 @@ func TestGateways(t *testing.T) {
 			text: "not checked: the node's binary is too old", skipped: 1,
 		},
 	} {
-		r, nodes := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}, healthy()
+		r, nodes := &Report{Now: now}, healthy()
 		for _, n := range nodes {
 			n.Status.SupportedLevel, n.Status.ActiveLevel = level.V6, level.V6
 			n.Status.Gateways = []*cretov1.GatewayStatus{{Name: "inference"}, {Name: "mcp"}}

@@ -48,7 +48,7 @@ func (r *Report) checkClock(n Node, clocks []*cretov1.ClockState) {
 	case t.GetOwnStepped() || state == "stepped":
 		c.warn("wait a minute; limit `makestep` in chrony.conf to startup", "was stepped within the last minute")
 	case state != "" && state != "agrees":
-		c.warn("open `listen.grpc` between this node and the leader", "was %s in the leader's last check", state)
+		c.consequence().warn("open `listen.grpc` between this node and the leader", "was %s in the leader's last check", state)
 	case n.ClockOffset > maxClockOffset:
 		c.warn(fixSources+"; this machine's clock may be the wrong one", "is %s ahead of this machine's clock", span(n.ClockOffset))
 	case n.ClockOffset < -maxClockOffset:
@@ -62,7 +62,7 @@ func (r *Report) checkClock(n Node, clocks []*cretov1.ClockState) {
 	}
 }
 
-const fixDisk = "grow the volume or remove unrelated files (`df -h`); never delete files under raft/, state/ or local/"
+const fixDisk = "grow the volume, or remove unrelated files or old backups (`df -h`); never delete files under raft/, state/ or local/"
 
 // checkDisk uses the thresholds of the alerts CretoDiskFull and CretoDiskFilling.
 func (r *Report) checkDisk(n Node) {

@@ -82,7 +82,7 @@ func TestCAReplacement(t *testing.T) {
 		{"dir after activate", directory(both, newRoot), "warning ca c", "ca retire"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			r := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}
+			r := &Report{Now: now}
 			tt.run(r)
 			hasFix := slices.ContainsFunc(r.Findings, func(f Finding) bool { return strings.Contains(f.Fix, tt.fix) })
 			if got := strings.Join(problems(t, r), ", "); got != tt.want || !hasFix {

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/creto-systems/creto/ledger/level"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 func TestStrictIgnoresWarningsNewerThanTheCluster(t *testing.T) {
@@ -35,7 +34,7 @@ func TestStrictIgnoresWarningsNewerThanTheCluster(t *testing.T) {
 			nodes[i].Status.Backup.OnDataDisk = true
 		}
 		nodes[0].Status.DiskFreeBytes = 15 << 30
-		r := &Report{Now: now, Problems: func(*cretov1.StatusResponse) []Problem { return nil }}
+		r := &Report{Now: now}
 		r.CheckCluster(nodes, nil)
 		if got, want := problems(t, r), []string{"warning backup", "warning disk a"}; !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, want)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -101,6 +102,9 @@ func (r *Report) CheckTenant(t *Tenant, only bool) {
 	r.checkSCIM(t.People)
 	r.checkSandboxes(t)
 
+	if len(t.Gateways) > 0 && t.CallsErr == nil { // this list is newer than that of the nodes' status
+		r.Findings = slices.DeleteFunc(r.Findings, func(f Finding) bool { return f.Check == "calls" })
+	}
 	switch c := r.check("calls", "gateway", Node{}); {
 	case len(t.Gateways) == 0:
 	case t.CallsErr != nil:
@@ -108,8 +112,7 @@ func (r *Report) CheckTenant(t *Tenant, only bool) {
 	case len(t.Unresolved) == 0:
 		c.ok("no unresolved model calls")
 	default:
-		c.warn("list them with `creto inference calls --unresolved`, compare with the provider's bill, and run `creto inference resolve`",
-			"unresolved model calls: %s", describeUnresolved(t.Unresolved, time.Unix(0, t.Now)))
+		warnUnresolved(c, sumUnresolved(t.Unresolved), time.Unix(0, t.Now))
 	}
 }
 
@@ -146,16 +149,21 @@ func (r *Report) checkGateway(t *Tenant, gateway expiry.Member) {
 	}
 }
 
-func describeUnresolved(calls []*cretov1.OpenCall, now time.Time) string {
-	held, oldest := map[string]uint64{}, now.UnixNano()
+func sumUnresolved(calls []*cretov1.OpenCall) *cretov1.UnresolvedCalls {
+	sum := &cretov1.UnresolvedCalls{Count: uint64(len(calls)), Held: map[string]uint64{}, OldestNs: math.MaxInt64}
 	for _, call := range calls {
 		amount, _ := money.ParseUnits(call.GetMaxCost()) // a node formatted it
-		held[call.GetCurrency()] += amount
-		oldest = min(oldest, call.GetReservedNs())
+		sum.Held[call.GetCurrency()] += amount
+		sum.OldestNs = min(sum.OldestNs, call.GetReservedNs())
 	}
+	return sum
+}
+
+func warnUnresolved(c check, u *cretov1.UnresolvedCalls, now time.Time) {
 	var amounts []string
-	for _, currency := range slices.Sorted(maps.Keys(held)) {
-		amounts = append(amounts, money.Format(held[currency], currency))
+	for _, currency := range slices.Sorted(maps.Keys(u.GetHeld())) {
+		amounts = append(amounts, money.Format(u.GetHeld()[currency], currency))
 	}
-	return fmt.Sprintf("%d, holding %s; the oldest began %s ago", len(calls), strings.Join(amounts, " and "), span(now.Sub(time.Unix(0, oldest))))
+	c.warn("list them with `creto inference calls --unresolved`, compare with the provider's bill, and run `creto inference resolve`; or use the console's Calls page",
+		"unresolved model calls: %d, holding %s; the oldest began %s ago", u.GetCount(), strings.Join(amounts, " and "), span(now.Sub(time.Unix(0, u.GetOldestNs()))))
 }

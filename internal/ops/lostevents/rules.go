@@ -80,8 +80,6 @@ var (
 	suspension = toggle("status {id}", of(registry.KindSuspend, registry.KindSuspended),
 		say("Suspended {id:identity}", "creto identity suspend {id}"+statusFlags),
 		say("Resumed {id:identity}", "creto identity resume {id}"))
-	revocation = always("Revoked[ the key {key} of] {id:identity}",
-		"creto identity revoke {id}[ --key-id {key}]"+statusFlags)
 	legalHold = toggle("hold {id}", of(ledger.KindHoldSet),
 		say("Set the legal hold {id}", "creto retention hold[ --reason {reason}]"),
 		say("Released the legal hold {id}", "release the repeated hold with creto retention release"))
@@ -90,13 +88,24 @@ var (
 		say("Resumed the subscription {subscription}", "creto subscription resume {subscription}"))
 )
 
+// unlessSetupDid starts the advice about a key that `creto setup --rotate-keys` can have replaced.
+const unlessSetupDid = "nothing for a key of creto.recovery, which setup replaces again; otherwise "
+
+func revocation(e *event) rule {
+	r := say("Revoked[ the key {key} of] {id:identity}", "creto identity revoke {id}[ --key-id {key}]"+statusFlags)
+	if e.has("key") && e.body["reason"] == "superseded" {
+		r.repeat = unlessSetupDid + r.repeat
+	}
+	return r
+}
+
 // rules has the kinds in a tenant's log that can take access away or restrict something.
 var rules = map[string]func(*event) rule{
 	registry.KindSuspend: suspension, registry.KindSuspended: suspension,
 	registry.KindResume: suspension, registry.KindResumed: suspension,
 	registry.KindRevoke: revocation, registry.KindRevoked: revocation,
 	registry.KindRotate: always("Replaced the key of {id:identity}",
-		"copy the *.old file over the key file, and run creto key rotate"),
+		unlessSetupDid+"copy the *.old file over the key file, and run creto key rotate"),
 	registry.KindRevokeLink:  ifKnown("Revoked a delegation to {link:link}", "creto delegation revoke {link}"),
 	registry.KindTokenRevoke: ifKnown("Revoked a token of {token:token}", "creto token revoke {token}"),
 	// An erasure does not repeat the name that it erased.

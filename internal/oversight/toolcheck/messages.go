@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -140,13 +141,15 @@ func Explain(operation string, err error) error {
 		return err
 	case creto.Unavailable(err):
 		return NotRun("the cluster is unavailable, so policy cannot be checked. Try again later. (%s)", st.Message())
+	case reason == kind.ReasonTimeQuality:
+		return NotRun("%s. Tell the user, and try again later.", refusal.Uncertified)
 	case reason == kind.ReasonNotExecutor:
 		cause, _, _ := strings.Cut(st.Message(), ";") // the rest is advice for programs
 		return NotRun("%s. Call the tool again to request a new approval.", cause)
 	case reason == kind.ReasonAlreadyClaimed:
 		return NotRun("an identical call already used its approval. %s", checkEffect)
 	case st.Code() == codes.Unauthenticated, st.Code() == codes.NotFound && (reason == "" || reason == "not_found"):
-		return NotRun("the agent's token is invalid, expired or revoked. Ask the user to run `creto agent renew` and restart the agent.")
+		return NotRun("the agent's token is invalid, expired or revoked. Ask the user to run `creto login`, or `creto agent renew` for an agent with its own token, and to restart the agent.")
 	case reason == kind.ReasonScope && strings.HasPrefix(operation, "mcp."):
 		return NotRun("%s. Ask the user to check that the agent's scope includes mcp.* or this server, as in mcp.NAME.*.", st.Message())
 	case reason == kind.ReasonScope:

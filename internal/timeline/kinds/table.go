@@ -9,6 +9,7 @@ import (
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/lib/segment"
+	"github.com/creto-systems/creto/internal/ops/setuprun"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/ledger"
@@ -162,6 +163,8 @@ var table = map[string]Kind{
 		OCSF: "record/recorded a job of workload {name}[, started by {starters}]"},
 	gap.Kind: {Body: gap.Body{},
 		OCSF: "record/recorded the supervision gap {type} of {agent}[ in {client}]"},
+	setuprun.Kind: {Body: setuprun.Body{},
+		OCSF: "record/recorded a run of setup[, running {running}]"},
 
 	ledger.KindAct: {Body: ledger.ActBody{},
 		OCSF: "call/called {method} as {by}"},

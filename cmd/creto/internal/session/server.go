@@ -190,7 +190,7 @@ func explain(err error, fix string) error {
 	case e.ErrorCode == "":
 		return fmt.Errorf("%s answered HTTP %d; check that it is the address of your Creto console", host, status)
 	case status >= 500, status == http.StatusTooManyRequests, e.ErrorCode == "temporarily_unavailable":
-		return fmt.Errorf("%s is temporarily unavailable: %s", host, text)
+		return fmt.Errorf("%s is %w: %s", host, ErrUnavailable, text)
 	}
 	text = strings.TrimSuffix(text, ".")
 	switch {
@@ -201,6 +201,9 @@ func explain(err error, fix string) error {
 	}
 	return &Refusal{host + " refused: " + text, fix}
 }
+
+// ErrUnavailable means that the cluster has answered, but cannot serve the request now.
+var ErrUnavailable = errors.New("temporarily unavailable")
 
 // printable returns a server's text as one short line without control characters.
 func printable(text string) string {

@@ -26,7 +26,7 @@ func (s backups) checkNewBucket(ctx context.Context, current *cretov1.RemoteBack
 	if s.File.Backups == "" || current != nil && strings.HasPrefix(s.File.Backups, current.GetUrl()) {
 		return nil
 	}
-	err := remote.CheckRemote(ctx, s.File.Backups)
+	err := remote.CheckRemote(ctx, s.File.Backups, func(note string) { s.Log("note: backups: %s.", note) })
 	if errors.Is(err, remote.ErrLocked) {
 		return s.File.ErrorAt("backups", "%v", err)
 	}

@@ -115,7 +115,7 @@ func (s restorer) locateBackup(ctx context.Context, source string, id nhi.Digest
 	if s.File.Backups == "" {
 		return nil, fmt.Errorf("%s has no `backups`, so setup cannot find the newest backup; name a file with --restore FILE", s.File.Path)
 	}
-	state, keyring, err := remote.FetchNewest(ctx, s.File.Backups, id, scratch)
+	state, keyring, err := remote.FetchNewest(ctx, s.File.Backups, id, scratch, func(text string) { s.Log("warning: %s.", text) })
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,8 @@ import (
 
 const fixClocks = "synchronize the hosts' clocks, or state their error with node: {time: {max_error: 100ms}}"
 
-var errNoLeader = errors.New("none of the hosts is the leader; start a majority of the nodes, and open ports 7400 and 7401 between them")
+var errNoLeader = errors.New("none of the hosts is the leader; start a majority of the nodes, and open ports 7400 and 7401 between them; " +
+	"if a majority is lost for good, follow docs/runbooks/lost-quorum.md")
 
 var errClockUnsure = errors.New("a host does not report its clock as synchronized, so the cluster cannot certify time; " + fixClocks)
 
@@ -32,6 +33,8 @@ type cluster struct {
 
 	planned []string // the confirmed changes that have not begun
 	changes int      // that this run has begun
+	// beforeChange, if set, follows each confirmation.
+	beforeChange func() error
 	// restartsConfirmed is set by a rotation, whose plan does not list each restart.
 	restartsConfirmed bool
 }

@@ -51,6 +51,11 @@ func (c *cluster) confirm(changes ...string) error {
 	if err := c.ask(unplanned); err != nil {
 		return err
 	}
+	if len(changes) > 0 && c.beforeChange != nil {
+		if err := c.beforeChange(); err != nil {
+			return err
+		}
+	}
 	c.changes += len(changes)
 	return nil
 }

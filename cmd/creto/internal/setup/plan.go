@@ -31,6 +31,7 @@ func (s *Setup) newPlan(ctx context.Context, leader hosts.Probe, members *member
 	if p.tenant, err = s.planTenant(ctx, leader); err != nil {
 		return nil, err
 	}
+	s.loadFingerprints() // the tenant's plan can take over another workstation's state
 	if p.sandboxes, p.hostsErr = planSandboxHosts(ctx, s.cluster, p.tenant.Restore); p.hostsErr == nil {
 		p.hosts, p.hostsErr = s.planHosts(ctx, p)
 	}
@@ -52,7 +53,7 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		}
 	}
 	return tenant.NewPlan(ctx, tenant.Config{
-		File: s.File, Recovery: &s.recovery.Data, Prices: s.prices, Cluster: s.hosts.ClientOptions(leader.Addr),
+		File: s.File, Recovery: &s.recovery.Data, Prices: s.prices, Cluster: s.hosts.ClientOptions(leader.Addr), Turn: s.turn,
 		Print:      func(line string) { once(s.Print, line) },
 		Warn:       func(line string) { once(s.Log, "warning: "+line) },
 		Kept:       report(finding{kind: kept}),

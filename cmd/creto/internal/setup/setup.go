@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // Config connects a Setup to its user.
@@ -29,6 +30,8 @@ type Config struct {
 	Package string
 	// Finalize raises the feature level, and Rotate replaces the recovery file's keys.
 	Finalize, Rotate bool
+	// Overwrite and Unlock are as in [tenant.Turn].
+	Overwrite, Unlock bool
 	// TrustNames is as in [tenant.Config].
 	TrustNames bool
 	// NewPassphrase asks for the passphrase that a rotation sets.
@@ -52,6 +55,7 @@ type Config struct {
 type Setup struct {
 	*cluster
 	prices []byte
+	turn   *tenant.Turn
 
 	findings       []finding
 	tenantFindings []finding       // of the last time that the tenant was applied
@@ -150,7 +154,7 @@ func (s *Setup) start(ctx context.Context, isNew bool) error {
 	if err := s.reach(ctx); err != nil {
 		return err
 	}
-	err := s.converge(ctx)
+	err := s.withTurn(ctx, s.converge)
 	// A run that ends early, as when nobody confirms, has no report that would name these hosts.
 	if drained := s.hosts.Drained(); len(drained) > 0 && err != nil && !errors.Is(err, hosts.ErrDown) && ctx.Err() == nil {
 		return fmt.Errorf("%w; %w: %s is drained", err, hosts.ErrDown, strings.Join(drained, ", "))
@@ -158,12 +162,26 @@ func (s *Setup) start(ctx context.Context, isNew bool) error {
 	return err
 }
 
+// withTurn keeps other runs out from the first change of step to its end.
+func (s *Setup) withTurn(ctx context.Context, step func(context.Context) error) error {
+	s.turn = &tenant.Turn{File: s.File, Recovery: &s.recovery.Data, Overwrite: s.Overwrite, Unlock: s.Unlock}
+	s.turn.Connect = func(ctx context.Context, do func(*creto.Client) error) error {
+		return s.atLeader(ctx, "a leader", func(l *leaderConn) error { return do(l.client) })
+	}
+	s.beforeChange = func() error { return s.turn.Begin(ctx) }
+	err := step(ctx)
+	if endErr := s.turn.End(ctx, err != nil); err == nil {
+		return endErr
+	} else if endErr != nil {
+		s.Log("warning: %v. Another workstation needs --unlock for the next two hours.", endErr)
+	}
+	return err
+}
+
 // reach returns nil once a node answers. If none does, it starts them, or says how.
 func (s *Setup) reach(ctx context.Context) error {
 	s.hosts.Driver.Connect(ctx)
-	if state, err := tenant.LoadState(s.File, s.recovery.Tenant); err == nil { // the tenant's plan reports an error
-		s.hosts.Known = state.NodeSettings
-	}
+	s.loadFingerprints()
 	if slices.ContainsFunc(s.hosts.Probes, hosts.Probe.Answered) {
 		return nil
 	}
@@ -184,4 +202,10 @@ func (s *Setup) reach(ctx context.Context) error {
 		return s.hosts.Driver.ExplainStopped()
 	}
 	return nil
+}
+
+func (s *Setup) loadFingerprints() {
+	if state, err := tenant.LoadState(s.File, s.recovery.Tenant); err == nil { // the tenant's plan reports an error
+		s.hosts.Known = state.NodeSettings
+	}
 }

@@ -90,3 +90,12 @@ func TestPackageIsVerified(t *testing.T) {
 	s.must(os.Remove(s.path("SHA256SUMS")))
 	load("error: .*put the release's SHA256SUMS")
 }
+
+func TestUnsynchronizedClocksStopTheInstallation(t *testing.T) {
+	s := newOfflineSite(t, `case "$*" in *timedatectl*) echo no ;; esac`)
+	s.edit("  time: {max_error: 100ms}\n", "")
+	s.do(overSSH, "error: the clock is not synchronized on 127.0.0.1")
+	if hosts.Exists(s.path("cluster")) {
+		t.Error("setup has made nodes")
+	}
+}

@@ -449,6 +449,9 @@ type OIDCConfig struct {
 	// Scopes to request in addition to `openid`. Okta needs `groups`. `creto login` also
 	// requests `profile`, `email` and `offline_access`.
 	Scopes []string `yaml:"scopes,omitempty"`
+	// How long a login outlasts its last refresh while the provider is unreachable, from `2h` to `8h`.
+	// It also lets an admin's passkey stop agents during an outage. Default: off.
+	OutageGrace time.Duration `yaml:"outage_grace,omitempty"`
 }
 
 // WorkloadIssuerConfig is a JWT issuer that a tenant trusts.

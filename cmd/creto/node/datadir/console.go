@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -69,6 +70,9 @@ func (c *ConsoleConfig) check() (errs []error) {
 		}
 		if p.ClientID == "" {
 			bad("client_id is missing")
+		}
+		if err := openid.CheckOutageGrace(p.OutageGrace); err != nil {
+			bad("outage_grace: " + err.Error())
 		}
 	}
 	return errs

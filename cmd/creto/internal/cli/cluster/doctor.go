@@ -58,9 +58,7 @@ reached. --strict also exits with 1 on a warning, except on advice that is newer
 that created the cluster. --strict-all makes no exception.`,
 		Example: "  creto doctor\n  creto doctor -o json --strict\n  creto doctor --tenant-only --token-file acme/read-token\n  sudo -u creto creto doctor --dir /var/lib/creto",
 		RunE: func(c *cobra.Command, _ []string) error {
-			report := &doctor.Report{Now: time.Now(), Problems: func(st *cretov1.StatusResponse) []doctor.Problem {
-				return detectProblems(statusViewOf(st), time.Now())
-			}}
+			report := &doctor.Report{Now: time.Now()}
 			code := cmdenv.ExitLocal
 			switch s := env.Settings; {
 			case tenantOnly && (dir != "" || !s.HasCluster() || s.Tenant.IsZero()):

@@ -42,25 +42,15 @@ func (s size) String() string {
 
 // Beyond these something is wrong, and not only under way. The alerts have the same.
 const (
-	lateEpochs      = 10
 	certificateSoon = 7 * 24 * time.Hour
 	caSoon          = 180 * 24 * time.Hour
-	witnessFailing  = 5
 )
 
 // findProblems returns the problems as `creto cluster status` prints them.
 func findProblems(v *statusView, now time.Time) problems {
 	out := problems{}
-	for _, p := range detectProblems(v, now) {
-		out = append(out, p.Text+" (runbook "+p.Runbook+")")
-	}
-	return out
-}
-
-// detectProblems reads a status as whoever knows the runbooks would.
-func detectProblems(v *statusView, now time.Time) (out []doctor.Problem) {
 	say := func(page, format string, args ...any) {
-		out = append(out, doctor.Problem{Runbook: page, Text: fmt.Sprintf(format, args...)})
+		out = append(out, fmt.Sprintf(format, args...)+" (runbook "+page+")")
 	}
 	voters := 0
 	for _, m := range v.Members {
@@ -118,7 +108,7 @@ func detectProblems(v *statusView, now time.Time) (out []doctor.Problem) {
 			}
 		}
 	}
-	if v.Epoch > v.PublishedEpoch+lateEpochs {
+	if v.Epoch > v.PublishedEpoch+doctor.LateEpochs {
 		say("publishing-stalled", "%d epochs are sealed but not published", v.Epoch-v.PublishedEpoch)
 	}
 	if v.Audit.Bad > 0 {
@@ -126,7 +116,7 @@ func detectProblems(v *statusView, now time.Time) (out []doctor.Problem) {
 	}
 	for _, w := range v.Witnesses {
 		switch {
-		case w.Failures >= witnessFailing:
+		case w.Failures >= doctor.WitnessFailures:
 			say("witness-fails", "witness %s has failed %d times in a row", w.Name, w.Failures)
 		case w.Failures == 0 && w.Problem != "": // it has answered, and knows more than the ledger
 			say("publishing-held", "publishing is blocked: %s", w.Problem)

@@ -344,6 +344,8 @@ func SessionError(err error) error {
 		return &Failure{Code: ExitRefused, Err: errors.New(refusal.Reason), Hints: []string{refusal.Fix}}
 	case local, errors.Is(err, creto.ErrTokenText):
 		return LocalError(err)
+	case errors.Is(err, session.ErrUnavailable):
+		return &Failure{Code: ExitUnavailable, Err: err, Hints: []string{"try again later, and tell an admin if it lasts"}}
 	}
 	return &Failure{Code: ExitUnavailable, Err: err, Hints: []string{"check your network connection and try again"}}
 }

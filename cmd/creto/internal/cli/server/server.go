@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/inference/embedded"
 )
@@ -102,7 +103,12 @@ func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 	opt := node.Options{Logger: log, Version: cmdenv.BuildVersion().Version, Level: cmdenv.FeatureLevel(), Exit: os.Exit, Reload: reload}
 	var gateway *embedded.Gateway
 	if c := cfg.Inference; c.Enabled() {
-		gateway = embedded.New(cfg.Path(c.Config), inference.Node{Tenant: c.Tenant, KeyFile: cfg.Path(c.KeyFile), DataDir: cfg.Path(datadir.GatewayDir)}, log)
+		host := inference.Node{Tenant: c.Tenant, KeyFile: cfg.Path(c.KeyFile), DataDir: cfg.Path(datadir.GatewayDir)}
+		host.DiskFull = func() bool {
+			free, reserve, err := consensus.DiskSpace(cfg.DataDir, cfg.Disk.MinFreePercent)
+			return err == nil && free < reserve
+		}
+		gateway = embedded.New(cfg.Path(c.Config), host, log)
 		opt.Inference = gateway
 	}
 	s, err := node.New(*cfg, opt)

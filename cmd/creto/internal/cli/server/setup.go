@@ -62,6 +62,8 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
 	c.Flags().BoolVar(&strictNames, "strict-names", false, "with --yes, leave out a person who signed in under a name that the file was waiting for, until it has their ID")
+	c.Flags().BoolVar(&cfg.Overwrite, "overwrite", false, "apply these files although they lack changes that a run on another workstation has made")
+	c.Flags().BoolVar(&cfg.Unlock, "unlock", false, "continue although a run on another workstation has not ended, as after its crash")
 	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup file, or from the newest in backups")
 	c.Flags().BoolVar(&testRestore, "test-restore", false, "restore the newest backup, or the one in --restore, into a temporary directory, and delete it")
 	c.Flags().StringVar(&cfg.Replace, "replace", "", "give this host, which has lost its disk, a new node at the same address")
@@ -159,8 +161,12 @@ func setupError(env *cmdenv.Env, err error) error {
 		return err
 	}
 	problems := strings.Split(err.Error(), "\n")
-	for _, problem := range problems {
+	const maxShown = 100
+	for _, problem := range problems[:min(len(problems), maxShown)] {
 		env.Infof("%s", problem)
+	}
+	if len(problems) > maxShown {
+		env.Infof("and %d more", len(problems)-maxShown)
 	}
 	return &cmdenv.Failure{Code: cmdenv.Explain(err).Code, Err: fmt.Errorf("found %d problems", len(problems))}
 }

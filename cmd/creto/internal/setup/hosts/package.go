@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -40,7 +41,11 @@ var packageFormats = []packageFormat{{
 		`dpkg --compare-versions "$new" ge "$old" || fail "the package has version $new, which is older than the installed $old"`,
 	},
 	installed: `test "$new" = "$old" && test -z "$(dpkg --verify creto | grep /usr/bin/)"`,
-	install:   `dpkg -i --force-confold $p >/dev/null`,
+	// Unattended upgrades hold dpkg's lock for minutes.
+	install: `n=0; until out=$(LC_ALL=C dpkg -i --force-confold $p 2>&1); do ` +
+		`echo "$out" | grep -q "lock.* by another process" || { echo "$out" >&2; exit 1; }; ` +
+		`test $n -gt 0 || echo "Waiting for another process to release the lock of dpkg." >&2; ` +
+		`n=$((n + 1)); test $n -le 120 || fail "another process has held the lock of dpkg for ten minutes"; sleep 5; done`,
 }, {
 	extension: "rpm", magic: "\xed\xab\xee\xdb",
 	check: []string{
@@ -74,6 +79,9 @@ func (p *hostPackage) runsOn(i int, node Probe) bool {
 func (d *sshDriver) loadPackage(ctx context.Context) error {
 	if d.Package == "" {
 		return nil
+	}
+	if info, err := os.Stat(d.Package); err == nil && (info.Mode()&os.ModeDevice != 0 || info.Size() > maxPackageSize) {
+		return fmt.Errorf("--package: %s is not a file of at most 1 GiB", d.Package)
 	}
 	data, err := boundedfile.Read(d.Package, maxPackageSize)
 	if err != nil {

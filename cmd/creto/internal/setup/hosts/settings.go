@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -172,6 +173,11 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 		oidc := f.OIDC()
 		oidc.Tenant, oidc.ClientSecretFile = r.Tenant, include("keys/oidc-secret", oidc.ClientSecretFile)
 		oidc.SCIMTokenFile = cmp.Or(include("keys/scim-token", f.SignIn.SCIMTokenFile), oidc.SCIMTokenFile)
+		if grace := f.SignIn.OutageGrace; grace != nil {
+			oidc.OutageGrace = *grace
+		} else if r.OutageGrace {
+			oidc.OutageGrace = cmp.Or(oidc.OutageGrace, openid.MaxOutageGrace)
+		}
 		c.Console.OIDC = append([]datadir.OIDCConfig{oidc}, c.Console.OIDC[min(1, len(c.Console.OIDC)):]...)
 	}
 	// The file's author cannot know the tenant's ID before the first run.

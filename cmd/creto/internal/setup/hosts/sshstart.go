@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
@@ -20,7 +21,7 @@ const copyMarker = hostDir + "/copy-incomplete"
 // checkHost makes sure that host i can take a new node. keySum is the SHA-256 of that node's key file,
 // or empty if it has none yet. It reports whether the host already has the whole node.
 func (d *sshDriver) checkHost(ctx context.Context, i int, keySum string) (hasNode bool, err error) {
-	var statements []string
+	statements := []string{`for p in sha256sum systemctl tar; do command -v $p >/dev/null || fail "it lacks the program $p; install it"; done`}
 	if d.Package == "" {
 		statements = append(statements, `command -v creto >/dev/null || fail "Creto is not installed; pass its deb or rpm with --package FILE"`)
 	}
@@ -42,7 +43,37 @@ func (d *sshDriver) CheckEmpty(ctx context.Context, hosts []int) (err error) {
 		_, problem := d.checkHost(ctx, i, "")
 		err = errors.Join(err, problem)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return d.checkClocks(ctx, hosts)
+}
+
+// checkClocks refuses new hosts with which the cluster could not certify time, and warns of fewer.
+func (d *sshDriver) checkClocks(ctx context.Context, hosts []int) error {
+	if d.File.Node.Time.MaxError != 0 || len(d.File.Hosts) == 1 { // the nodes do not need the kernel's word
+		return nil
+	}
+	var unsure []string
+	for _, i := range hosts {
+		switch answer, err := d.ssh(ctx, i, d.asRoot("timedatectl show -p NTPSynchronized --value 2>/dev/null || true"), nil); {
+		case err != nil:
+			return err
+		case answer == "no":
+			unsure = append(unsure, d.File.Hosts[i])
+		case answer != "yes":
+			d.Log("note: the clock of %s was not checked, because timedatectl does not work there.", d.File.Hosts[i])
+		}
+	}
+	problem := fmt.Errorf("the clock is not synchronized on %s; start a time daemon such as chrony, or state the clocks' error with node: {time: {max_error: 100ms}}",
+		strings.Join(unsure, ", "))
+	if 2*len(unsure) >= len(d.File.Hosts) {
+		return problem
+	}
+	if len(unsure) > 0 {
+		d.Log("warning: %v", problem)
+	}
+	return nil
 }
 
 func (d *sshDriver) PlanStart(hosts []int) (plan Plan) {

@@ -39,6 +39,8 @@ type Data struct {
 	// NewDefaults is set if the cluster was created after release 0.5. An older one keeps its behavior
 	// unless its file asks for hosted search, strict routing or TLS 1.2.
 	NewDefaults bool `json:"new_defaults,omitempty"`
+	// OutageGrace is set if the cluster was created after release 0.6, so that sign_in.outage_grace is on by default.
+	OutageGrace bool `json:"outage_grace,omitempty"`
 
 	Retired []RetiredKeys `json:"retired,omitempty"` // oldest first
 	// Rotation is set until the cluster has the keys above, and refuses the retired ones.
@@ -78,7 +80,7 @@ func NewData(random io.Reader) (*Data, error) {
 	tenant, err1 := nhi.NewID(random)
 	authority, err2 := newKey(random, "authority", tenant)
 	gateway, err3 := newKey(random, "service", tenant)
-	return &Data{Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true}, errors.Join(err1, err2, err3)
+	return &Data{Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true, OutageGrace: true}, errors.Join(err1, err2, err3)
 }
 
 func newKey(random io.Reader, role string, tenant nhi.ID) (keyfile.Key, error) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/nodeupdate"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
@@ -56,8 +57,9 @@ type File struct {
 	Path     string   `yaml:"-"` // of the file itself
 	Warnings []string `yaml:"-"`
 
-	text []byte
-	doc  *yamlfile.Document
+	text  []byte
+	doc   *yamlfile.Document
+	files map[string]string // the paths that the description names, by key
 }
 
 // TLS is the certificate for the URL.
@@ -83,6 +85,8 @@ type SignIn struct {
 	ClientID         string `yaml:"client_id"`
 	ClientSecretFile string `yaml:"client_secret_file"`
 	SCIMTokenFile    string `yaml:"scim_token_file"`
+	// OutageGrace is nil for the default, which depends on the release that created the cluster.
+	OutageGrace *time.Duration `yaml:"outage_grace"`
 }
 
 // Load reads a description and reports all its problems. It resolves the paths in it, except those
@@ -92,7 +96,7 @@ func Load(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Path: path, text: text}
+	f := &File{Path: path, text: text, files: map[string]string{}}
 	warn := yamlfile.Warn(func(w string) { f.Warnings = append(f.Warnings, path+": "+w) })
 	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers", "owner"), yamlfile.Count("budget", "member_budget"), yamlfile.Amount("allowance", "input", "output")); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -183,6 +187,7 @@ func (f *File) validateFiles() error {
 		if !filepath.IsAbs(*path) {
 			*path = filepath.Join(filepath.Dir(f.Path), *path)
 		}
+		f.files[key] = *path
 		text, err := boundedfile.Read(*path, limit)
 		if _, ok := errors.AsType[*os.PathError](err); ok {
 			err = fmt.Errorf("%w; paths start at this file's directory", err)
@@ -200,6 +205,7 @@ func (f *File) validateFiles() error {
 	}
 	if f.Mail != nil {
 		file("mail.password_file", &f.Mail.PasswordFile, false)
+		file("mail.client_secret_file", &f.Mail.ClientSecretFile, false)
 		_, err := f.Mail.Config()
 		errs = append(errs, f.Require(err == nil || errors.Is(err, os.ErrNotExist), "mail", "%v", err))
 	}
@@ -241,6 +247,10 @@ func (f *File) validatePeople() error {
 		u, err := url.Parse(s.Issuer)
 		errs = append(errs, f.Require(err == nil && u.Host != "", "sign_in.issuer", "write the provider's issuer URL, such as https://login.example.org"),
 			f.Require(s.ClientID != "", "sign_in.client_id", "write the ID of the client that you registered at the provider"))
+		if s.OutageGrace != nil {
+			err := openid.CheckOutageGrace(*s.OutageGrace)
+			errs = append(errs, f.Require(err == nil, "sign_in.outage_grace", "%v", err))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -256,6 +266,9 @@ func (f *File) validateArchive() error {
 func (f *File) validateBackups() error {
 	if err := datadir.CheckBackups(f.Backups); err != nil {
 		return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAtSecret("backups", err.Error()))
+	}
+	if u, _ := url.Parse(f.Backups); u.Scheme == "s3" && !u.Query().Has("region") && !u.Query().Has("endpoint") { // it is valid
+		f.warnAt("backups", "the nodes write no backup unless their service has AWS_REGION; add ?region=REGION to the URL")
 	}
 	return nil
 }

@@ -16,18 +16,31 @@ type Mail struct {
 	From         string `yaml:"from"`
 	Username     string `yaml:"username"`
 	PasswordFile string `yaml:"password_file"`
+
+	// These replace the password, as Microsoft 365 requires.
+	OAuthTokenURL    string `yaml:"oauth_token_url"`
+	OAuthClientID    string `yaml:"oauth_client_id"`
+	ClientSecretFile string `yaml:"client_secret_file"`
 }
 
-// Config reads the password, and returns the channel's valid configuration.
-func (m *Mail) Config() (channel.Config, error) {
-	c := channel.Config{Settings: channel.Settings{SMTP: m.SMTP, From: m.From, Username: m.Username}}
-	if m.PasswordFile != "" {
-		text, err := textfile.Read(m.PasswordFile, 4096)
-		if err != nil {
-			return c, err
-		}
-		c.Secrets.Password = strings.TrimRight(string(text), "\r\n")
+// Config reads the secrets, and returns the channel's valid configuration.
+func (m *Mail) Config() (c channel.Config, err error) {
+	c.Settings = channel.Settings{SMTP: m.SMTP, From: m.From, Username: m.Username, OAuthTokenURL: m.OAuthTokenURL, OAuthClientID: m.OAuthClientID}
+	if c.Secrets.Password, err = readSecret(m.PasswordFile); err != nil {
+		return c, err
 	}
-	err := channel.Prepare(MailChannel, channel.Email, &c)
+	if c.Secrets.ClientSecret, err = readSecret(m.ClientSecretFile); err != nil {
+		return c, err
+	}
+	err = channel.Prepare(MailChannel, channel.Email, &c)
 	return c, err
+}
+
+// readSecret returns "" without a path.
+func readSecret(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	text, err := textfile.Read(path, 4096)
+	return strings.TrimRight(string(text), "\r\n"), err
 }

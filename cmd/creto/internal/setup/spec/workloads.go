@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/agents"
 )
@@ -92,7 +94,10 @@ func (f *File) validateWorkloads() error {
 			w.Issuer = cmp.Or(w.Issuer, workload.GitHubIssuer)
 			selector := w.Selector(f.URL)
 			err := cmp.Or(agents.CheckName(w.Name), selector.Review())
+			configured := slices.ContainsFunc(f.Node.WorkloadIssuers, func(c datadir.WorkloadIssuerConfig) bool { return c.Issuer == w.Issuer })
+			issuer, badIssuer := url.Parse(w.Issuer)
 			errs = append(errs, f.Require(err == nil, key, "%v", err), f.validateStarters(key, w),
+				f.Require(configured || badIssuer == nil && issuer.Host != "", key+".issuer", "write the issuer's URL, or give its keys in node.workload_issuers"),
 				f.Require(!taken[w.Name], key+".name", "give each workload a different name"),
 				f.Require(w.Owner != "", key+".owner", "name the person who is responsible for this agent"))
 			taken[w.Name] = true

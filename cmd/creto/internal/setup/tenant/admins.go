@@ -8,11 +8,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -151,4 +153,47 @@ func (t *run) planAdmin(ctx context.Context, editor approvers.Editor, key, name 
 		return invited(editor.Invite(ctx, id.String(), approvers.Change{}, approvers.DefaultTTL))
 	}, "invite %s, who has no passkey yet; this ends any earlier invitation", name)
 	return []*planItem{item, invitation}, nil
+}
+
+type unlistedAdmin struct {
+	id    nhi.ID
+	label string
+	roles roles.Set
+}
+
+// findUnlistedAdmins returns the tenant admins whose IDs are not in listed.
+func (t *run) findUnlistedAdmins(ctx context.Context, listed map[string]bool) (unlisted []unlistedAdmin, _ error) {
+	req := &cretov1.ListIdentitiesRequest{Tenant: t.id[:], Type: registry.Human.String(), PageSize: 1000}
+	for who, err := range paging.Items(ctx, cretov1.NewIdentityServiceClient(t.conn).ListIdentities, req, (*cretov1.ListIdentitiesResponse).GetIdentities) {
+		if err != nil {
+			return nil, fmt.Errorf("list the people: %w", err)
+		}
+		id := nhi.ID(who.GetId())
+		if listed[id.String()] || who.GetStatus() == registry.Revoked.String() || !slices.Contains(who.GetRoles(), roles.TenantAdmin.String()) {
+			continue
+		}
+		held, err := approvers.ParseRoles(who.GetRoles())
+		if err != nil {
+			return nil, err
+		}
+		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
+		if err != nil {
+			return nil, err
+		}
+		unlisted = append(unlisted, unlistedAdmin{id, directory.Label(id), roles.SetOf(held...)})
+	}
+	return unlisted, nil
+}
+
+// reportUnlistedAdmins follows the changes, when the state has the ID of every admin in the file.
+func (t *run) reportUnlistedAdmins(ctx context.Context) error {
+	listed := map[string]bool{}
+	for _, name := range t.File.Admins {
+		listed[t.state.Applied[adminItem+name].File] = true
+	}
+	unlisted, err := t.findUnlistedAdmins(ctx, listed)
+	for _, admin := range unlisted {
+		t.Kept(fmt.Sprintf("%s is a tenant admin, but %s does not list them. Add %s to admins, or remove the role on the console's People page.", admin.label, t.File.Path, admin.id))
+	}
+	return err
 }

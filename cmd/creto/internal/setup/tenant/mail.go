@@ -47,7 +47,7 @@ func (t *run) planMail(ctx context.Context) ([]*planItem, error) {
 	// Unchanged settings keep their digest from before a rotation.
 	for n, key := range t.Recovery.KeysOf(t.Recovery.Authority) {
 		mac := hmac.New(sha256.New, key.Seed)
-		fmt.Fprintf(mac, "creto/setup/mail/v1 %q", []string{config.Settings.SMTP, config.Settings.From, config.Settings.Username, config.Secrets.Password})
+		fmt.Fprintf(mac, "creto/setup/mail/v1 %q", []string{config.Settings.SMTP, config.Settings.From, config.Settings.Username, config.Secrets.Password + config.Secrets.ClientSecret})
 		if digest := fmt.Sprintf("%.8x", mac.Sum(nil)); n == 0 || digest == last.File {
 			item.file = digest
 		}
@@ -73,7 +73,7 @@ func (t *run) reportAdminsWithoutMail(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if person.GetEmail() == "" {
+		if person.GetEmail() == "" && !person.GetSso() { // single sign-on supplies an address
 			t.printf("%s gets no mail yet. Add an e-mail address on the console's People page.", name)
 		}
 	}

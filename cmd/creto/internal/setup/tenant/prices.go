@@ -78,6 +78,9 @@ func (t *run) planPrices(ctx context.Context) ([]*planItem, error) {
 		}
 		changed := modelprice.Models(changes, modelprice.Changed)
 		summary = fmt.Sprintf("update the prices: %d models added, %d changed", len(modelprice.Models(changes, modelprice.Added)), len(changed))
+		if len(changes) == 1 && changes[0].Item == "approval" && !alone {
+			summary = "require a second person for later changes of prices; an admin must approve this once, and no price changes"
+		}
 		// Somebody else's version is a conflict only if this one would undo a price of theirs.
 		if applied != nil && (approved.GetProposedIndex() <= lastVersion.GetBook().GetProposedIndex() ||
 			!slices.ContainsFunc(modelprice.Diff(applied, current), func(c modelprice.Change) bool { return slices.Contains(changed, c.Model) })) {

@@ -5,16 +5,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"slices"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
-	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -50,30 +47,15 @@ func (t *run) followsRestore(last string) bool {
 // planUnlistedAdmins removes the role from every person whom the file does not list, because any of
 // them may have lost it after the backup.
 func (t *run) planUnlistedAdmins(ctx context.Context, editor approvers.Editor, listed map[string]bool) (items []*planItem, _ error) {
-	req := &cretov1.ListIdentitiesRequest{Tenant: t.id[:], Type: registry.Human.String(), PageSize: 1000}
-	for who, err := range paging.Items(ctx, cretov1.NewIdentityServiceClient(t.conn).ListIdentities, req, (*cretov1.ListIdentitiesResponse).GetIdentities) {
-		if err != nil {
-			return nil, fmt.Errorf("list the people: %w", err)
-		}
-		id := nhi.ID(who.GetId())
-		if listed[id.String()] || who.GetStatus() == registry.Revoked.String() || !slices.Contains(who.GetRoles(), roles.TenantAdmin.String()) {
-			continue
-		}
-		held, err := approvers.ParseRoles(who.GetRoles())
-		if err != nil {
-			return nil, err
-		}
-		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
-		if err != nil {
-			return nil, err
-		}
-		item := &planItem{name: "roles of " + directory.Label(id), always: true}
+	unlisted, err := t.findUnlistedAdmins(ctx, listed)
+	for _, admin := range unlisted {
+		item := &planItem{name: "roles of " + admin.label, always: true}
 		item.add(func(ctx context.Context) error {
-			return editor.SetRoles(ctx, id, (roles.SetOf(held...) &^ roles.SetOf(roles.TenantAdmin)).Roles())
-		}, "remove the tenant-admin role of %s, whom the file does not list", directory.Label(id))
+			return editor.SetRoles(ctx, admin.id, (admin.roles &^ roles.SetOf(roles.TenantAdmin)).Roles())
+		}, "remove the tenant-admin role of %s, whom the file does not list", admin.label)
 		items = append(items, item)
 	}
-	return items, nil
+	return items, err
 }
 
 // teamsOfSetup returns the accounts of the rules that setup created, as opposed to the console.

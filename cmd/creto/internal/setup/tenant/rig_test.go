@@ -120,6 +120,7 @@ func (r *tenantRig) describe(admins, teams string) {
 
 func (r *tenantRig) run(ctx context.Context) error {
 	r.planned, r.printed = nil, ""
+	r.cfg.Turn = &Turn{File: r.cfg.File, Recovery: r.cfg.Recovery}
 	plan, err := NewPlan(ctx, r.cfg)
 	if err != nil {
 		return err

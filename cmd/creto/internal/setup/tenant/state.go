@@ -33,6 +33,8 @@ type State struct {
 	Tenant  nhi.ID                 `json:"tenant"`
 	Applied map[string]lastApplied `json:"applied"`           // by planItem.name
 	Restore string                 `json:"restore,omitempty"` // the last restore after which the file was applied
+	// Revision is the ledger's time of the last run whose files this directory has.
+	Revision int64 `json:"revision,omitempty,string"`
 
 	Sandboxes    []SandboxNode      `json:"sandbox_nodes,omitempty"` // oldest first
 	NodeSettings hosts.Fingerprints `json:"node_settings,omitempty"`
@@ -114,6 +116,18 @@ func (s *State) checkUnchanged() error {
 		return fmt.Errorf("another run of setup has changed %s since this plan was made; run setup again", s.path)
 	}
 	return nil
+}
+
+// adopt replaces the state with that of a later run on another workstation.
+func (s *State) adopt(later *State, revision int64) (err error) {
+	path := s.path
+	*s = *later
+	s.path, s.Revision, s.Applied = path, revision, maps.Clone(later.Applied)
+	if err := s.Write(); err != nil {
+		return err
+	}
+	s.loaded, err = textfile.Read(s.path, maxStateSize)
+	return err
 }
 
 func (t *run) saveState(name string, a lastApplied) error {

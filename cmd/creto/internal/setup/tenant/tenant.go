@@ -35,6 +35,7 @@ type Config struct {
 	Recovery *recovery.Data
 	Prices   []byte        // the content of File.Prices
 	Cluster  creto.Options // with a cluster admin's certificate
+	Turn     *Turn         // the same for all plans of a run
 
 	// Print receives one line for the operator, such as an invitation link.
 	Print func(line string)
@@ -106,6 +107,9 @@ func (p *Plan) read(ctx context.Context) error {
 		return err
 	}
 	if !p.isNew {
+		if err := p.connect(ctx); err != nil {
+			return err
+		}
 		if t.restored = t.followsRestore(p.Restore); t.restored {
 			t.printf("The cluster was restored or recovered, and can have lost changes, so the values in %s win.", t.File.Path)
 		}
@@ -123,12 +127,22 @@ func (p *Plan) read(ctx context.Context) error {
 	return nil
 }
 
-// planItems connects to the tenant, and returns the changes of its items.
+// connect connects to the tenant, and learns of the runs on other workstations.
+func (p *Plan) connect(ctx context.Context) error {
+	t := p.run
+	err := t.connect(ctx, p.admin)
+	if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeExpired || outcome == verify.OutcomeRevoked {
+		return fmt.Errorf("the tenant no longer accepts the keys in %s, as after another admin's --rotate; use their file and its new passphrase: %w",
+			recovery.PathFor(t.File.Path), err)
+	} else if err != nil {
+		return fmt.Errorf("connect to tenant %s: %w", t.id, err)
+	}
+	return t.Turn.check(ctx, t, p.Restore)
+}
+
+// planItems returns the changes of the tenant's items.
 func (p *Plan) planItems(ctx context.Context) (changes []string, err error) {
 	t := p.run
-	if err := t.connect(ctx, p.admin); err != nil {
-		return nil, fmt.Errorf("connect to tenant %s: %w", t.id, err)
-	}
 	if err := t.findTeams(ctx); err != nil {
 		return nil, err
 	}
@@ -159,6 +173,9 @@ func (p *Plan) Apply(ctx context.Context) error {
 		if err := t.create(ctx, p.admin); err != nil {
 			return fmt.Errorf("set up tenant %s: %w", t.id, err)
 		}
+		if err := p.connect(ctx); err != nil {
+			return err
+		}
 		if _, err := p.planItems(ctx); err != nil {
 			return err
 		}
@@ -173,6 +190,9 @@ func (p *Plan) Apply(ctx context.Context) error {
 		}
 	}
 	if err := t.reportAdminsWithoutMail(ctx); err != nil {
+		return err
+	}
+	if err := t.reportUnlistedAdmins(ctx); err != nil {
 		return err
 	}
 	if err := t.reportUnsupervised(ctx); err != nil {

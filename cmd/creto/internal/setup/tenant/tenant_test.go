@@ -268,6 +268,6 @@ func TestTenantLifecycle(t *testing.T) {
 	step("a declined plan changes nothing", func(t *testing.T) {
 		r.describe("ada, cleo", testTeams("5000USD/month", "off"))
 		orPanic(NewPlan(t.Context(), r.cfg)).Close(t.Context())
-		r.apply("update the prices", "set the supervision of eng: off", "change sign-in rule engineering", "invite cleo as a tenant admin")
+		r.apply("require a second person", "set the supervision of eng: off", "change sign-in rule engineering", "invite cleo as a tenant admin")
 	})
 }

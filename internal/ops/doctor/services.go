@@ -1,0 +1,76 @@
+package doctor
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/ledger/level"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// The findings of this file name no node, because all nodes use the same services.
+
+func hasClusterError(n Node) bool {
+	return slices.ContainsFunc(n.Status.GetGateways(), func(g *cretov1.GatewayStatus) bool { return g.GetClusterError() != "" })
+}
+
+// checkModelCalls checks the deployments and the unresolved calls that the nodes' gateways report.
+func (r *Report) checkModelCalls(up []Node) {
+	failing := map[string]string{}
+	var unresolved *cretov1.UnresolvedCalls
+	hasGateway := false
+	for _, n := range up {
+		for _, g := range n.Status.GetGateways() {
+			hasGateway = hasGateway || g.GetName() == "inference" && n.Status.GetSupportedLevel() >= level.V7
+			maps.Copy(failing, g.GetFailingDeployments())
+			if u := g.GetUnresolved(); u != nil && u.GetCount() >= unresolved.GetCount() {
+				unresolved = u
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(failing)) {
+		r.check("deployment", "deployment-fails", Node{}).about(name).addedIn(level.V7).warn(
+			"check the account's key, credit and limits, and the provider's status page; the nodes' logs have the provider's reason",
+			"calls to deployment %q fail: %s", name, failing[name])
+	}
+	switch c := r.check("calls", "gateway", Node{}); {
+	case unresolved.GetCount() > 0:
+		warnUnresolved(c.addedIn(level.V7), unresolved, r.Now)
+	case unresolved == nil && hasGateway:
+		c.skip("no gateway has listed the unresolved model calls yet")
+	}
+}
+
+// checkIdentityProviders checks that every node can refresh logins.
+func (r *Report) checkIdentityProviders(up []Node) {
+	worst, failingOn := map[string]*cretov1.IdentityProviderStatus{}, map[string][]string{}
+	for _, n := range up {
+		for _, p := range n.Status.GetIdentityProviders() {
+			worst[p.GetIssuer()] = cmp.Or(worst[p.GetIssuer()], p)
+			if p.GetError() != "" {
+				worst[p.GetIssuer()] = p
+				failingOn[p.GetIssuer()] = append(failingOn[p.GetIssuer()], n.Addr)
+			}
+		}
+	}
+	for _, issuer := range slices.Sorted(maps.Keys(worst)) {
+		p, c := worst[issuer], r.check("sign_in", "identity-provider", Node{}).about(issuer).addedIn(level.V7)
+		effect := "logins end within an hour"
+		if grace := time.Duration(p.GetOutageGraceNs()); grace > 0 {
+			effect = "logins last up to " + span(grace) + " from their last refresh"
+		}
+		// These are warnings, so that the exit code stays that of the cluster itself.
+		switch nodes := firstNames(failingOn[issuer]); {
+		case p.GetClientRejected():
+			c.warn("create a new client secret at the provider, put it in `client_secret_file` and run `creto setup`",
+				"the identity provider %s rejects Creto's client secret on %s, so nobody can sign in, and logins end within an hour: %s", issuer, nodes, p.GetError())
+		case p.GetError() != "":
+			c.warn("check the provider's status page, and the nodes' route to it",
+				"the identity provider %s is unreachable from %s, so nobody can sign in there, and %s: %s", issuer, nodes, effect, p.GetError())
+		default:
+			c.ok("the identity provider %s answers", issuer)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+// Package setuprun defines the event by which runs of `creto setup` learn of each other.
+package setuprun
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+)
+
+// Kind starts or ends a run. The authority or a tenant admin signs it.
+const Kind = "setup.run"
+
+// tableRun has one row, with an empty key: the index of the last accepted event.
+const tableRun ledger.Table = 0x97
+
+// Body is the body of a Kind event.
+type Body struct {
+	// Seen is the size of the log that the run has read. The event is refused if another has followed.
+	Seen uint64 `cbor:"1,keyasint"`
+	// Record is the addendum with what the run applies.
+	Record nhi.Digest `cbor:"2,keyasint"`
+	// Running is set when a run starts, and not when it ends.
+	Running bool `cbor:"3,keyasint,omitzero"`
+}
+
+// Encode returns the canonical body.
+func (b *Body) Encode() ([]byte, error) { return canon.Marshal(b) }
+
+// Decode parses and checks an event's body.
+func Decode(ev *nhi.Event) (*Body, error) {
+	b := new(Body)
+	if err := canon.Unmarshal(ev.Body, b); err != nil {
+		return nil, err
+	}
+	if b.Record == (nhi.Digest{}) {
+		return nil, errors.New("the record is missing")
+	}
+	return b, nil
+}
+
+// Kinds returns the event kinds of this package.
+func Kinds() []ledger.Kind {
+	check := func(ev *nhi.Event) error {
+		_, err := Decode(ev)
+		return err
+	}
+	return []ledger.Kind{{Name: Kind, Since: level.SetupRuns, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true}}
+}
+
+type handler struct{}
+
+func (handler) Name() string { return "setuprun" }
+
+func (handler) Tables() []ledger.Table { return []ledger.Table{tableRun} }
+
+func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
+	return ledger.Decision{}
+}
+
+func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
+	if !ledger.ByTenantAdmin(v, ev) {
+		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
+	}
+	b, err := Decode(ev.Event)
+	if err != nil {
+		return ledger.Decision{Outcome: verify.OutcomeInvalid}
+	}
+	if last, ok := v.Get(tableRun, nil); ok && binary.BigEndian.Uint64(last) >= b.Seen {
+		return ledger.Decision{Outcome: verify.OutcomeConflict}
+	}
+	return ledger.Decision{Writes: []ledger.Write{{Table: tableRun, Value: binary.BigEndian.AppendUint64(nil, v.NextIndex())}}}
+}
