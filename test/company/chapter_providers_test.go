@@ -43,6 +43,7 @@ func providerOutage(t *testing.T, c *company) {
 				ada.post(t, path, request(models[up], "Hello.", nil)).wantAnswer(t)
 			}
 		}
+		c.admin.awaitMail(t, `calls to deployment "`+down+`" fail`)
 		c.providers[down].SetPlan(proposeCommands)
 	}
 	ada.gpt(t, "Hello.", object{"model": provider.Gemini}).want(t, http.StatusNotFound, "model_not_found", "Nothing was sent")

@@ -87,7 +87,7 @@ func (c *company) bills() map[string]billedCall {
 	bills := map[string]billedCall{}
 	for name, p := range c.providers {
 		for _, call := range p.Bill().Calls {
-			if call.Model == provider.NewClaude {
+			if call.Model == provider.NewClaude { // its records keep the estimate
 				call.Cost *= 2
 			}
 			if call.Cost > 0 && !bytes.Contains(call.Body, []byte(`"Say OK."`)) {

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,6 +40,8 @@ type directory struct {
 
 	claimedGroups map[string][]string // by a person's name; mu guards it
 
+	down atomic.Bool // it answers 503
+
 	mu sync.Mutex // mockoidc cannot serve two requests at once
 }
 
@@ -57,6 +60,10 @@ func startDirectory(t testing.TB, c *company) *directory {
 // identify makes mockoidc sign in the person whose browser asks.
 func (d *directory) identify(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if d.down.Load() {
+			http.Error(w, "down for maintenance", http.StatusServiceUnavailable)
+			return
+		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if r.URL.Path == mockoidc.AuthorizationEndpoint {

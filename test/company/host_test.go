@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/exec"
 	"slices"
@@ -27,7 +28,8 @@ type host struct {
 	addr string // as in the set-up file
 	api  string // where it serves the company's URL
 
-	server *exec.Cmd // nil while the node is stopped
+	server    *exec.Cmd // nil while the node is stopped
+	smallDisk bool      // the node starts on a disk that is smaller than the smallest reserve
 }
 
 func (c *company) newHost(name, addr, api string) *host {
@@ -76,6 +78,13 @@ func (h *host) start(t testing.TB) {
 	expect.NoError(t, err)
 	defer log.Close()
 	server := h.command(context.Background(), "server", "--dir", "data") // it outlasts the chapter
+	if h.smallDisk {
+		// A node measures only its directory's disk, so the data stays where it is, behind links.
+		const script = `mkdir -p small; mount -t tmpfs -o size=32m,mode=700 tmpfs small; ln -s "$PWD"/data/* small; exec "$0" server --dir small`
+		server.Args = []string{"unshare", "-rm", "sh", "-ec", script, server.Path}
+		server.Path, err = exec.LookPath("unshare")
+		expect.NoError(t, err)
+	}
 	server.Stdout, server.Stderr = log, log
 	expect.NoError(t, server.Start())
 	h.server = server
@@ -128,4 +137,12 @@ func (h *host) logTail() string {
 		return strings.Contains(line, "part=raft") && strings.Contains(line, `msg="failed to `)
 	})
 	return strings.Join(lines[max(0, len(lines)-logLines):], "")
+}
+
+// grpcAddr is the address by which doctor and the alerts name the node.
+func (h *host) grpcAddr(t testing.TB) string {
+	t.Helper()
+	addr, err := netip.ParseAddrPort(h.addr)
+	expect.NoError(t, err)
+	return netip.AddrPortFrom(addr.Addr(), addr.Port()+1).String()
 }

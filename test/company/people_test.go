@@ -7,7 +7,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/url"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -160,4 +163,23 @@ func (c *company) awaitMailsAbout(t testing.TB, request string) {
 		}
 		return nil
 	})
+}
+
+// loginFile returns the file in which the CLI keeps the person's login.
+func (p *person) loginFile(t testing.TB) (path string) {
+	t.Helper()
+	expect.NoError(t, filepath.WalkDir(p.home, func(name string, _ fs.DirEntry, err error) error {
+		if filepath.Base(name) == "login.json" {
+			path = name
+		}
+		return err
+	}))
+	return path
+}
+
+// expireToken makes the CLI think that the person's token is old, so that it refreshes the login.
+func (p *person) expireToken(t testing.TB) {
+	t.Helper()
+	text := regexp.MustCompile(`"issued": *"[^"]+"`).ReplaceAllString(readFile(t, p.loginFile(t)), `"issued": "2020-01-01T00:00:00Z"`)
+	expect.NoError(t, os.WriteFile(p.loginFile(t), []byte(text), 0o600))
 }
