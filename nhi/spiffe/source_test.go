@@ -298,7 +298,7 @@ func TestRotatorReplacesAnSVIDFromTheFuture(t *testing.T) {
 		ahead = 0
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		r := &Rotator{Source: s, Issue: func(context.Context) (*SVID, *Bundle, error) {
+		r := &Rotator{Source: s, Jitter: func() float64 { return 0 }, Issue: func(context.Context) (*SVID, *Bundle, error) {
 			svid, err := ca.NewSVID(Order{Principal: node(1)}, time.Now())
 			return svid, nil, err
 		}}

@@ -535,7 +535,7 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 	onlyNodes := strings.Fields(`attestation.sandbox budget.request expiry.digest sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.token sandbox.usage
 		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent supervision.gap`)
 	for _, k := range newOffice(t, level.Access).Log.Kinds() {
-		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || k.Name == "inference.reconcile" || k.Name == meter.RenameAccount
+		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || slices.Contains([]string{"inference.reconcile", meter.RenameAccount, "setup.run"}, k.Name)
 		if k.System || slices.Contains(onlyNodes, k.Name) || acceptsNoDelegation {
 			continue
 		}
