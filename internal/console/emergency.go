@@ -117,8 +117,11 @@ func (c *Console) findAgentInRoster(r *request, tenant nhi.ID) (nhi.ID, error) {
 	found := slices.DeleteFunc(slices.Clone(roster.ByName), func(p *names.Profile) bool {
 		return p.Name != name || name == "" || p.Ended || p.Type != registry.Agent.String()
 	})
-	if len(found) != 1 {
-		return nhi.ID{}, failure(http.StatusBadRequest, "%d agents are named %q. Check the name, or enter the agent's ID.", len(found), name)
+	switch len(found) {
+	case 0:
+		return nhi.ID{}, failure(http.StatusBadRequest, "No agent is named %q. The agent of a person's login is NAME-agent.", name)
+	case 1:
+		return found[0].ID, nil
 	}
-	return found[0].ID, nil
+	return nhi.ID{}, failure(http.StatusBadRequest, "%d agents are named %q. Enter the agent's ID.", len(found), name)
 }

@@ -324,13 +324,18 @@ func (a *attempt) rejected(resp *http.Response, cred cloudauth.Credential) *fail
 	switch {
 	case f.final, status == http.StatusNotFound: // a caller can cause that by naming any model
 		a.target.reportSuccess()
-	case limited, misconfigured && status != http.StatusForbidden: // a 403 can concern only one model
-		a.target.reportFailure(fmt.Sprintf("the provider refuses the account or its key, with status %d", status), true)
+	case limited, status == http.StatusPaymentRequired:
+		a.target.reportFailure(fmt.Sprintf("the account has no credit, has reached a limit or is disabled (status %d)", status), true)
+	case misconfigured && status != http.StatusForbidden: // a 403 can concern only one model
+		a.target.reportFailure(fmt.Sprintf("the provider refuses the key or the URL (status %d)", status), true)
 	default:
 		a.target.reportFailure(fmt.Sprintf("the provider answers with status %d", status), false)
 	}
 	if misconfigured || limited || noSuchPath {
 		a.g.log.Error("provider refused the gateway", "call", a.grant.id, "deployment", a.target.Name, "status", status,
+			"request_id", a.settlement.RequestID, "reason", a.target.refusalReason(cred, text))
+	} else if status >= 500 || status == http.StatusTooManyRequests {
+		a.g.log.Warn("provider call failed", "call", a.grant.id, "deployment", a.target.Name, "status", status,
 			"request_id", a.settlement.RequestID, "reason", a.target.refusalReason(cred, text))
 	}
 	if misconfigured || noSuchPath { // the response can quote part of the key

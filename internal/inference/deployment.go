@@ -26,6 +26,16 @@ const (
 	breakerPause    = 10 * time.Second
 )
 
+// trialPeriod is how long a deployment counts as untried after it was loaded or got a new key.
+const trialPeriod = time.Hour
+
+// fault is why a deployment's calls keep failing. Without a cause, the deployment is untried.
+type fault struct {
+	cause string
+	key   [sha256.Size]byte // digest of the key that failed
+	since time.Time
+}
+
 // deployment is a provider endpoint.
 type deployment struct {
 	DeploymentConfig
@@ -43,8 +53,8 @@ type deployment struct {
 
 	answered    atomic.Bool // since the deployment was loaded
 	failures    atomic.Int64
-	lastFailure atomic.Int64           // Unix ns
-	failing     atomic.Pointer[string] // why its calls keep failing; nil if they do not
+	lastFailure atomic.Int64          // Unix ns
+	fault       atomic.Pointer[fault] // nil after a success
 }
 
 // newDeployment takes a configuration that is complete.
@@ -61,6 +71,7 @@ func newDeployment(c DeploymentConfig) (*deployment, error) {
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %v %d %d %q %q", c.Revision, c.ContextWindow, c.ContextWindows, *c.TemplateOverhead, c.ImageTokens, c.LimitField, c.AllowFields))
 	d.revision = [8]byte(sum[:])
+	d.fault.Store(&fault{since: time.Now()})
 
 	// A request on a connection that the server has just closed leaves an unresolved call. Local
 	// model servers close idle connections after 5 s, and load balancers after 60 s.
@@ -130,7 +141,7 @@ func (d *deployment) unbilled(status int) bool {
 func (d *deployment) reportSuccess() {
 	d.answered.Store(true)
 	d.failures.Store(0)
-	d.failing.Store(nil)
+	d.fault.Store(nil)
 }
 
 // reportFailure tells the circuit breaker about a failed attempt. lasting means that no retry can help.
@@ -138,8 +149,27 @@ func (d *deployment) reportSuccess() {
 func (d *deployment) reportFailure(cause string, lasting bool) {
 	d.lastFailure.Store(time.Now().UnixNano())
 	if d.failures.Add(1) >= breakerFailures || lasting {
-		d.failing.Store(&cause)
+		d.fault.Store(&fault{cause, d.keyDigest(), time.Now()})
 	}
+}
+
+func (d *deployment) keyDigest() [sha256.Size]byte {
+	key, _ := d.Key() // Gateway.Problem reports the error
+	return sha256.Sum256([]byte(key))
+}
+
+// currentFault returns nil if nothing speaks against the deployment. A new key makes a failure obsolete,
+// which matters for a fallback: it may get no call for months.
+func (d *deployment) currentFault() *fault {
+	f := d.fault.Load()
+	if f != nil && f.cause != "" && f.key != d.keyDigest() {
+		d.fault.CompareAndSwap(f, &fault{since: time.Now()})
+		f = d.fault.Load()
+	}
+	if f != nil && f.cause == "" && time.Since(f.since) > trialPeriod {
+		return nil
+	}
+	return f
 }
 
 // reportResult reports a complete response with a successful status.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -91,5 +92,22 @@ func TestConversationStaysWithItsDeployment(t *testing.T) {
 		if !used["a"] || !used["b"] {
 			t.Errorf("the conversations used %v, want both deployments", used)
 		}
+	}
+}
+
+func TestNewKeyMakesAFailureObsolete(t *testing.T) {
+	t.Setenv("TEST_KEY", "old")
+	d := &deployment{DeploymentConfig: DeploymentConfig{KeyEnv: "TEST_KEY"}}
+	d.reportFailure("refused", true)
+	if f := d.currentFault(); f == nil || f.cause != "refused" {
+		t.Errorf("got %+v, want the failure", f)
+	}
+	t.Setenv("TEST_KEY", "new")
+	if f := d.currentFault(); f == nil || f.cause != "" {
+		t.Fatalf("got %+v, want an untried deployment", f)
+	}
+	d.fault.Store(&fault{since: time.Now().Add(-2 * trialPeriod)})
+	if f := d.currentFault(); f != nil {
+		t.Errorf("got %+v after the trial period", f)
 	}
 }

@@ -339,7 +339,7 @@ func withOtherFailures(targets []target, failures []*failure, reported int) *fai
 		// A misconfigured fallback must not make another deployment's outage look permanent.
 		e.Retry = e.Retry || e.Code == "upstream_error" && f.isTemporary()
 		why := f.Message
-		if f.forward != nil && f.providerStatus != http.StatusOK {
+		if f.providerStatus > http.StatusOK && (f.forward != nil || f.Code == e.Code) { // the first failure has the advice
 			why = fmt.Sprintf("Its provider answered with status %d.", f.providerStatus)
 		}
 		// A cause that does not depend on the deployment is stated once.

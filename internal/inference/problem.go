@@ -55,8 +55,8 @@ func (g *Gateway) AddStatus(st *cretov1.GatewayStatus) {
 	st.Unresolved = g.health.unresolved.Load()
 	st.FailingDeployments = map[string]string{}
 	for _, d := range g.router.Load().all {
-		if cause := d.failing.Load(); cause != nil {
-			st.FailingDeployments[d.Name] = *cause
+		if f := d.currentFault(); f != nil {
+			st.FailingDeployments[d.Name] = f.cause
 		}
 		if cloud, ok := d.source.(*cloudauth.Refresher); ok {
 			if _, err := cloud.Status(); err != nil {

@@ -97,7 +97,7 @@ func providerIsDown(t *testing.T, c *company) {
 			})
 		}
 		wantText(t, signIn().Request.URL.Path, "/console/emergency")
-		wantText(t, admin.browser.Confirm(t, c.url+"/console/emergency", url.Values{"agent": {agent}, "clear": {""}}).Body, "A kill switch stops")
+		wantText(t, admin.browser.Confirm(t, c.url+"/console/emergency", url.Values{"agent": {agent}, "clear": {""}}).Body, "Stopped by a kill switch")
 		wantText(t, admin.browser.Get(t, c.console("/controls")).URL, "/console/signin")
 		expect.Until(t, "the stop", func() bool { return models.claude(t, "Hello.").status == http.StatusForbidden })
 	}, func() {

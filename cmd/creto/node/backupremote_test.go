@@ -45,7 +45,7 @@ func TestRemoteBackupRestores(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if s.backup, s.keyring, err = backups.FetchNewest(t.Context(), url, nhi.Digest(status.GetLedgerId()), t.TempDir()); err != nil {
+	if s.backup, s.keyring, err = backups.FetchNewest(t.Context(), url, nhi.Digest(status.GetLedgerId()), t.TempDir(), func(warning string) { t.Error(warning) }); err != nil {
 		t.Fatal(err)
 	}
 	to := filepath.Join(dir, "new")

@@ -68,11 +68,13 @@ func (s *survey) describeFailures(alerts []*cretov1.Alert, now time.Time) (subje
 // describeEnds returns the message about failures that have ended.
 func (s *survey) describeEnds(alerts []*cretov1.Alert, now time.Time) (subject, text string) {
 	var b strings.Builder
-	b.WriteString("These failures have ended:\n\n")
+	b.WriteString("These failures have ended. They were reported as follows.\n\n")
 	for _, a := range alerts {
 		b.WriteString(a.GetSummary() + "\n")
 		if _, node, _ := strings.Cut(a.GetKey(), "/"); node != "" && !s.isMember(node) {
 			b.WriteString("That node was removed from the cluster.\n")
+		} else if strings.HasPrefix(a.GetKey(), "deployment ") {
+			b.WriteString("Since then a call has succeeded, or none has been made in the hour after a restart or a new key.\n")
 		}
 		b.WriteString("\n")
 	}

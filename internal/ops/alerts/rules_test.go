@@ -47,6 +47,8 @@ func TestEachDeploymentHasItsOwnMessages(t *testing.T) {
 	w.want("Alert: deployment")
 	failing["second"] = "timeout"
 	w.want("Alert: deployment")
+	failing["first"] = "" // after a restart
+	w.want()
 	delete(failing, "first")
 	w.want("Resolved: deployment")
 	w.wantText(`"first"`)

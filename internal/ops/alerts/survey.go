@@ -51,6 +51,14 @@ func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
 			delete(s.failing, warning)
 		}
 	}
+	// A restart or a new key does not show that a deployment works.
+	for _, n := range s.up {
+		for _, g := range n.Status.GetGateways() {
+			for name := range g.GetFailingDeployments() {
+				s.skipped[keyOf(doctor.Finding{Check: "deployment", Subject: name})] = true
+			}
+		}
+	}
 	// A new leader knows nothing of the remote backups until it has listed them.
 	if b := s.leader.GetRemoteBackup(); b != nil && b.GetListedNs() == 0 {
 		s.skipped["backup/"], s.skipped["keyring/"] = true, true

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -20,6 +21,8 @@ func (r *Report) checkGateways(n Node) {
 		fix := "run `creto setup` with --ssh, or apply the update that it prints; without setup, fix the cause and run `systemctl restart creto`"
 		if g.GetError() == NoTenant {
 			fix = "run `creto setup` again, which creates the tenant; without setup, correct `" + g.GetName() + ".tenant` in node.yaml"
+		} else if strings.Contains(g.GetError(), "no price book") {
+			fix = "if setup's prices wait for a second admin, approve them in the console; otherwise " + fix
 		}
 		switch {
 		case g.GetError() == "" && g.GetClusterError() != "":

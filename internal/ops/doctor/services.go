@@ -24,7 +24,11 @@ func (r *Report) checkModelCalls(up []Node) {
 	for _, n := range up {
 		for _, g := range n.Status.GetGateways() {
 			hasGateway = hasGateway || g.GetName() == "inference" && n.Status.GetSupportedLevel() >= level.V7
-			maps.Copy(failing, g.GetFailingDeployments())
+			for name, cause := range g.GetFailingDeployments() {
+				if cause != "" {
+					failing[name] = cause
+				}
+			}
 			if u := g.GetUnresolved(); u != nil && u.GetCount() >= unresolved.GetCount() {
 				unresolved = u
 			}
@@ -32,7 +36,7 @@ func (r *Report) checkModelCalls(up []Node) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(failing)) {
 		r.check("deployment", "deployment-fails", Node{}).about(name).addedIn(level.V7).warn(
-			"check the account's key, credit and limits, and the provider's status page; the nodes' logs have the provider's reason",
+			"correct the key or the account if the message names one, and otherwise check the provider's status page; the nodes' logs have the provider's reason",
 			"calls to deployment %q fail: %s", name, failing[name])
 	}
 	switch c := r.check("calls", "gateway", Node{}); {

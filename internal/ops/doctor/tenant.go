@@ -164,6 +164,6 @@ func warnUnresolved(c check, u *cretov1.UnresolvedCalls, now time.Time) {
 	for _, currency := range slices.Sorted(maps.Keys(u.GetHeld())) {
 		amounts = append(amounts, money.Format(u.GetHeld()[currency], currency))
 	}
-	c.warn("list them with `creto inference calls --unresolved`, compare with the provider's bill, and run `creto inference resolve`; or use the console's Calls page",
+	c.warn("list them with `creto inference calls --unresolved`, compare with the provider's bill, and run `creto inference resolve`; or use the console's page Unresolved calls",
 		"unresolved model calls: %d, holding %s; the oldest began %s ago", u.GetCount(), strings.Join(amounts, " and "), span(now.Sub(time.Unix(0, u.GetOldestNs()))))
 }

@@ -876,7 +876,7 @@ type GatewayStatus struct {
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	// Why the whole cluster refuses the gateway's calls. Empty if it does not.
 	ClusterError string `protobuf:"bytes,3,opt,name=cluster_error,json=clusterError,proto3" json:"cluster_error,omitempty"`
-	// Why calls to a deployment keep failing, by the deployment's name.
+	// Why calls to a deployment keep failing, by its name. Empty for one that is untried since a restart or a new key.
 	FailingDeployments map[string]string `protobuf:"bytes,4,rep,name=failing_deployments,json=failingDeployments,proto3" json:"failing_deployments,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The tenant's unresolved calls, on all nodes. Unset until the gateway has listed them.
 	Unresolved    *UnresolvedCalls `protobuf:"bytes,5,opt,name=unresolved,proto3" json:"unresolved,omitempty"`

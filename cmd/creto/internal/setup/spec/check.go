@@ -196,7 +196,7 @@ func (p *preflight) checkSignIn(ctx context.Context) {
 	// A provider authenticates the client before it looks at the code.
 	_, _, err := provider.Redeem(ctx, "creto-setup-check", openid.Attempt{Verifier: strings.Repeat("0", 43)})
 	if e, ok := errors.AsType[*openid.Error](err); ok && (e.Code == "invalid_client" || e.Status == http.StatusUnauthorized && e.Code != "invalid_grant") {
-		p.problem("sign_in", "%v; check client_secret_file and client_id against the provider's registration", e)
+		p.problem("sign_in", "%v; check client_secret_file and client_id against the provider's registration; if another admin has replaced the secret, copy their file", e)
 		return
 	}
 	_, err = provider.StartDevice(ctx)

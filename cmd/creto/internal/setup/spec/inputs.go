@@ -12,7 +12,7 @@ import (
 )
 
 // FileInput starts the name of an input that is the content of a file.
-const FileInput = "the file in "
+const FileInput = "the file named by "
 
 // Inputs returns the text of each part of the description and of each file that it names, by a name for
 // people. The texts can be secret. They do not depend on paths or formatting, which differ by workstation.

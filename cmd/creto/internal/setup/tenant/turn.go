@@ -108,8 +108,8 @@ func (u *Turn) follow(t *run, last *record, digests map[string]string) error {
 	}
 	switch {
 	case len(missed) > 0 && !u.Overwrite:
-		return fmt.Errorf("these files differ from changes that they have not seen, in %s; setup last ran from %s. "+
-			"Copy those changes here and run setup, before you make your own; or pass --overwrite to apply these files as they are", list, who)
+		return fmt.Errorf("another run has changed %s, and your copy differs; setup last ran from %s. "+
+			"Copy those changes here and run setup before you make your own, or pass --overwrite to apply your files as they are", list, who)
 	case len(missed) > 0:
 		t.Warn(fmt.Sprintf("--overwrite replaces what other runs applied to %s", list))
 	}
