@@ -213,6 +213,7 @@ func (a *attempt) awaitHeaders(ctx context.Context, cred cloudauth.Credential, b
 }
 
 func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []byte) *failure {
+	a.target.disabled.Delete(a.target.model) // the ledger has accepted a reservation
 	resp, connected, err := a.awaitHeaders(ctx, cred, body)
 	a.posted = connected
 	if a.settlement.Prompt = a.promptDigest(); err != nil {
@@ -315,7 +316,7 @@ func (a *attempt) rejected(resp *http.Response, cred cloudauth.Credential) *fail
 	f := &failure{Error: permanent(http.StatusBadGateway, "upstream_error", "Deployment %q answered with status %d. Its operator must check its URL, key and credit, and that it serves %s.",
 		a.target.Name, status, a.api.Path())}
 	misconfigured := status < 400 || status == http.StatusUnauthorized || status == http.StatusPaymentRequired || status == http.StatusForbidden ||
-		a.api.Family() == wire.GenerateContent && platform.RejectsKey(text)
+		status == http.StatusBadRequest && platform.RejectsKey(text)
 	noSuchPath := status == http.StatusNotFound && !json.Valid(text)
 	// Callers see these errors, which say when a limit ends.
 	limited := status == http.StatusBadRequest && platform.AccountFault(text)
@@ -325,7 +326,7 @@ func (a *attempt) rejected(resp *http.Response, cred cloudauth.Credential) *fail
 	case f.final, status == http.StatusNotFound: // a caller can cause that by naming any model
 		a.target.reportSuccess()
 	case limited, status == http.StatusPaymentRequired:
-		a.target.reportFailure(fmt.Sprintf("the account has no credit, has reached a limit or is disabled (status %d)", status), true)
+		a.target.reportFailure(fmt.Sprintf("the provider refuses the account, as it does without credit or at a limit (status %d)", status), true)
 	case misconfigured && status != http.StatusForbidden: // a 403 can concern only one model
 		a.target.reportFailure(fmt.Sprintf("the provider refuses the key or the URL (status %d)", status), true)
 	default:

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -55,6 +56,7 @@ type deployment struct {
 	failures    atomic.Int64
 	lastFailure atomic.Int64          // Unix ns
 	fault       atomic.Pointer[fault] // nil after a success
+	disabled    sync.Map              // has the models for which the ledger refuses calls after an overrun
 }
 
 // newDeployment takes a configuration that is complete.
@@ -175,7 +177,7 @@ func (d *deployment) currentFault() *fault {
 // reportResult reports a complete response with a successful status.
 func (d *deployment) reportResult(result wire.Result) {
 	if result.ProviderFault {
-		d.reportFailure("the provider reports errors in its responses", false)
+		d.reportFailure("the provider sends errors or malformed responses with status 200", false)
 	} else {
 		d.reportSuccess()
 	}

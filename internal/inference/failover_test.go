@@ -32,14 +32,20 @@ func TestAliasFallsBackUnlessTheRequestIsAtFault(t *testing.T) {
 		first               http.HandlerFunc
 		fallsBack, reported bool
 	}{
-		"spending limit":     {respondWithStatus(400, refusal("invalid_request_error", "You have reached your specified API usage limits.")), true, true},
-		"no credit":          {respondWithStatus(400, refusal("invalid_request_error", "Your credit balance is too low to access the API.")), true, true},
-		"billing limit":      {respondWithStatus(400, `{"error":{"code":"billing_hard_limit_reached","message":"No."}}`), true, true},
-		"invalid request":    {respondWithStatus(400, refusal("invalid_request_error", "Unknown field: your credit balance is too low")), false, false},
-		"overloaded stream":  {stream(start, refusal("overloaded_error", "Overloaded")), true, false},
-		"broken stream":      {stream(start), true, false},
-		"invalid in stream":  {stream(start, refusal("invalid_request_error", "Too long")), false, false},
-		"error after output": {stream(start, output, refusal("overloaded_error", "Overloaded")), false, false},
+		"spending limit":      {respondWithStatus(400, refusal("invalid_request_error", "You have reached your specified API usage limits.")), true, true},
+		"no credit":           {respondWithStatus(400, refusal("invalid_request_error", "Your credit balance is too low to access the API.")), true, true},
+		"billing limit":       {respondWithStatus(400, `{"error":{"code":"billing_hard_limit_reached","message":"No."}}`), true, true},
+		"invalid request":     {respondWithStatus(400, refusal("invalid_request_error", "Unknown field: your credit balance is too low")), false, false},
+		"not verified":        {respondWithStatus(400, refusal("invalid_request_error", "Your organization must be verified to stream this model.")), true, true},
+		"restricted":          {respondWithStatus(400, `{"error":{"code":"organization_restricted","message":"No."}}`), true, true},
+		"Google's key":        {respondWithStatus(400, `[{"error":{"code":400,"message":"API key not valid."}}]`), true, true},
+		"xAI's key":           {respondWithStatus(400, `{"code":"invalid-argument","error":"Incorrect API key provided."}`), true, true},
+		"a maintenance page":  {respondWithStatus(200, "<html>first</html>"), true, false},
+		"no credit in stream": {stream(refusal("invalid_request_error", "Your credit balance is too low.")), true, false},
+		"overloaded stream":   {stream(start, refusal("overloaded_error", "Overloaded")), true, false},
+		"broken stream":       {stream(start), true, false},
+		"invalid in stream":   {stream(start, refusal("invalid_request_error", "Too long")), false, false},
+		"error after output":  {stream(start, output, refusal("overloaded_error", "Overloaded")), false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			requests := 0

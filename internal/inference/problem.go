@@ -58,6 +58,9 @@ func (g *Gateway) AddStatus(st *cretov1.GatewayStatus) {
 		if f := d.currentFault(); f != nil {
 			st.FailingDeployments[d.Name] = f.cause
 		}
+		for model := range d.disabled.Range {
+			st.FailingDeployments[d.Name] = fmt.Sprintf("it is disabled for model %q because a call exceeded its reservation; correct its limits, or raise its `revision`", model)
+		}
 		if cloud, ok := d.source.(*cloudauth.Refresher); ok {
 			if _, err := cloud.Status(); err != nil {
 				st.FailingDeployments[d.Name] = "the gateway cannot get its credentials"

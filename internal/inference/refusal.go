@@ -98,6 +98,7 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 	case why.Outcome == verify.OutcomeTimeQuality, refusedBy(why, calls.HintBook):
 		return g.unavailable(r.Err())
 	case refusedBy(why, calls.HintDisabled):
+		t.disabled.Store(t.model, true)
 		return permanent(http.StatusServiceUnavailable, "no_deployment",
 			"Deployment %q is disabled for model %q because a call exceeded its reservation. Its operator must correct its limits, or add or raise its `revision` setting.", t.Name, t.model)
 	case refusedBy(why, calls.HintEstimatesDisabled):

@@ -4,8 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"net/http"
-	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/inference/wire"
 )
 
 const (
@@ -93,31 +94,22 @@ func DeploymentFault(resp *http.Response) bool {
 	return name == "ServiceQuotaExceededException" || name == "ModelErrorException" || name == "ModelStreamErrorException"
 }
 
-// RejectsKey reports whether an error means that Google does not accept the deployment's key. Its
-// status is 400.
+// RejectsKey reports whether an error with status 400 means that Google or xAI does not accept the
+// deployment's key.
 func RejectsKey(body []byte) bool {
 	o, _ := parseObject(bytes.Trim(body, "[] \t\r\n"))
-	return bytes.Contains(o.child("error").get("details"), []byte(`"API_KEY_INVALID"`))
-}
-
-// accountErrors start the messages, in lower case, with which providers refuse an account under status
-// 400. An error can quote the request, but not at its start.
-var accountErrors = []string{
-	// Anthropic.
-	"you have reached your specified", "your credit balance is too low", "this organization has been disabled",
-	"access to anthropic models is not allowed",
-	// Bedrock.
-	"operation not allowed", "access to bedrock models is not allowed",
+	return bytes.Contains(o.child("error").get("details"), []byte(`"API_KEY_INVALID"`)) ||
+		strings.HasPrefix(errorMessage(o), "API key not valid") || strings.HasPrefix(o.text("error"), "Incorrect API key provided")
 }
 
 // AccountFault reports whether an error with status 400 refuses the deployment's account, as at a
 // spending limit.
 func AccountFault(body []byte) bool {
 	o, _ := parseObject(bytes.Trim(body, "[] \t\r\n"))
-	e, message := o.child("error"), strings.ToLower(errorMessage(o))
-	if strings.HasPrefix(e.text("code"), "billing_") || e.text("code") == "insufficient_quota" { // OpenAI
+	e := o.child("error")
+	if code := e.text("code"); strings.HasPrefix(code, "billing_") || code == "insufficient_quota" || code == "organization_restricted" { // OpenAI, Groq
 		return true
 	}
 	return e.text("status") == "FAILED_PRECONDITION" || // Google, for billing, the region or an organization's policy
-		slices.ContainsFunc(accountErrors, func(start string) bool { return strings.HasPrefix(message, start) })
+		wire.RefusesAccount(errorMessage(o))
 }

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -76,7 +77,25 @@ func isProviderFault(e value) bool {
 			return true
 		}
 	}
-	return false
+	return RefusesAccount(e.get("message").text())
+}
+
+// accountErrors start the messages, in lower case, with which providers refuse an account as if the
+// request were invalid. An error can quote the request, but not at its start.
+var accountErrors = []string{
+	// Anthropic.
+	"you have reached your specified", "your credit balance is too low", "this organization has been disabled",
+	"access to anthropic models is not allowed",
+	// Bedrock.
+	"operation not allowed", "access to bedrock models is not allowed",
+	// OpenAI.
+	"your organization must be verified",
+}
+
+// RefusesAccount reports whether an error's message blames the deployment's account.
+func RefusesAccount(message string) bool {
+	message = strings.ToLower(message)
+	return slices.ContainsFunc(accountErrors, func(start string) bool { return strings.HasPrefix(message, start) })
 }
 
 // describeFailure fills in what is known about a call without final usage.

@@ -30,7 +30,7 @@ type Result struct {
 	// Failed means that the provider reported an error in place of the final usage. Stopped means that
 	// it was its own error before any output, and Rejected that it had not counted any tokens either.
 	Failed, Stopped, Rejected bool
-	// ProviderFault means that the response has an error that blames the provider or the account.
+	// ProviderFault means that the response is malformed, or has an error that blames the provider or the account.
 	ProviderFault bool
 	// Partial is the usage that the provider reported before the call failed or the stream broke.
 	Partial *genai.Call
@@ -66,7 +66,7 @@ const (
 func (r *Request) ReadResponse(from Source, body []byte, ids IDs) (out []byte, res Result) {
 	root := trim(body)
 	if root.kind() != '{' || !wellFormed(root) {
-		return body, Result{Problem: problemMalformed}
+		return body, Result{Problem: problemMalformed, ProviderFault: true}
 	}
 	if r.API.Counts() {
 		return body, Result{Complete: true}

@@ -36,7 +36,7 @@ func (r *Report) checkModelCalls(up []Node) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(failing)) {
 		r.check("deployment", "deployment-fails", Node{}).about(name).addedIn(level.V7).warn(
-			"correct the key or the account if the message names one, and otherwise check the provider's status page; the nodes' logs have the provider's reason",
+			"correct the key, the account or the setting if the message names one, and otherwise check the provider's status page; the nodes' logs have the provider's reason",
 			"calls to deployment %q fail: %s", name, failing[name])
 	}
 	switch c := r.check("calls", "gateway", Node{}); {

@@ -18,7 +18,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// maxEarlier is how many earlier contents of a file a record remembers.
+// maxEarlier is how many earlier contents of a file a record remembers. Of other inputs it has one.
 const maxEarlier = 8
 
 // record is what the ledger keeps of a run, as compressed JSON. It has no secret.
@@ -38,8 +38,8 @@ type input struct {
 	Digest string `json:"digest,omitempty"` // keyed; empty once the input is removed
 	// Changed is the time of the event that recorded Digest. It is 0 in that event.
 	Changed int64    `json:"changed,omitempty"`
-	By      string   `json:"by,omitempty"`      // for a file: the workstation that changed it
-	Earlier []string `json:"earlier,omitempty"` // for a file: the digests before, newest first
+	By      string   `json:"by,omitempty"`      // the workstation that changed it
+	Earlier []string `json:"earlier,omitempty"` // the digests before, newest first
 }
 
 // readRecord returns nil if no run is recorded. Inputs is nil if the addendum was erased.
@@ -110,12 +110,23 @@ func (r *record) missedBy(workstation string, digests map[string]string, revisio
 		in, recorded := r.Inputs[name]
 		unseen := in.Changed > revision || !recorded && revision == 0
 		// Version control can bring a current creto.state without the secrets that go with it.
-		goesBack := in.By != workstation && slices.Contains(in.Earlier, all[name])
+		goesBack := strings.HasPrefix(name, spec.FileInput) && in.goesBack(workstation, all[name])
 		if all[name] != in.Digest && (unseen || goesBack) {
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// goesBack reports whether a digest is from before another workstation's change.
+func (in input) goesBack(workstation, digest string) bool {
+	return in.By != workstation && digest != in.Digest && slices.Contains(in.Earlier, digest)
+}
+
+// revertedBy returns the inputs that a workstation would set back to their value before another's change.
+// With a current creto.state, an old description and a deliberate revert look the same.
+func (r *record) revertedBy(workstation string, digests map[string]string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Inputs)), func(name string) bool { return !r.Inputs[name].goesBack(workstation, digests[name]) })
 }
 
 // nextInputs returns the inputs after a run with the digests.
@@ -129,13 +140,11 @@ func nextInputs(last map[string]input, workstation string, digests map[string]st
 		if in.Digest == digests[name] {
 			continue
 		}
-		changed := input{Digest: digests[name]}
+		earlier, keep := slices.DeleteFunc(append([]string{in.Digest}, in.Earlier...), func(d string) bool { return d == "" }), 1
 		if strings.HasPrefix(name, spec.FileInput) {
-			changed.By = workstation
-			changed.Earlier = slices.DeleteFunc(append([]string{in.Digest}, in.Earlier...), func(d string) bool { return d == "" })
-			changed.Earlier = changed.Earlier[:min(len(changed.Earlier), maxEarlier)]
+			keep = maxEarlier
 		}
-		next[name] = changed
+		next[name] = input{Digest: digests[name], By: workstation, Earlier: earlier[:min(len(earlier), keep)]}
 	}
 	return next
 }

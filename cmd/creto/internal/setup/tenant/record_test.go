@@ -36,3 +36,18 @@ func TestRecordFindsWhatAWorkstationWouldUndo(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordFindsARevert(t *testing.T) {
+	r := new(record)
+	for _, budget := range []string{"5", "6"} {
+		r.Inputs = nextInputs(r.Inputs, "a", map[string]string{"budget": budget})
+	}
+	for _, test := range []struct {
+		workstation, budget string
+		want                int
+	}{{"b", "5", 1}, {"b", "6", 0}, {"b", "7", 0}, {"a", "5", 0}} {
+		if got := r.revertedBy(test.workstation, map[string]string{"budget": test.budget}); len(got) != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}

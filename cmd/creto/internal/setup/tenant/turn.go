@@ -102,16 +102,15 @@ func (u *Turn) follow(t *run, last *record, digests map[string]string) error {
 		return fmt.Errorf("setup is running: it was started by %s; wait for its end, or pass --unlock if it has crashed", who)
 	}
 	missed := last.missedBy(u.workstation, digests, revision)
-	list := strings.Join(missed[:min(len(missed), 20)], ", ")
-	if more := len(missed) - 20; more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
-	}
-	switch {
+	list := shortList(missed)
+	switch reverted := last.revertedBy(u.workstation, digests); {
 	case len(missed) > 0 && !u.Overwrite:
 		return fmt.Errorf("another run has changed %s, and your copy differs; setup last ran from %s. "+
 			"Copy those changes here and run setup before you make your own, or pass --overwrite to apply your files as they are", list, who)
 	case len(missed) > 0:
 		t.Warn(fmt.Sprintf("--overwrite replaces what other runs applied to %s", list))
+	case len(reverted) > 0:
+		t.Warn(fmt.Sprintf("this run undoes another workstation's change of %s; if you did not mean to, copy its description and run setup again", shortList(reverted)))
 	}
 	if revision >= last.time || last.State == nil {
 		return nil
@@ -120,6 +119,14 @@ func (u *Turn) follow(t *run, last *record, digests map[string]string) error {
 		revision = last.time
 	}
 	return t.state.adopt(last.State, revision)
+}
+
+func shortList(names []string) string {
+	const limit = 20
+	if len(names) > limit {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
+	}
+	return strings.Join(names, ", ")
 }
 
 // Begin must precede the first change. Later calls do nothing.
