@@ -244,11 +244,11 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 		return a.broken(ctx, err, true)
 	}
 	out, result := a.request.ReadResponse(a.target.responseSource(resp), text, a.ids)
-	a.target.reportResult(result)
+	a.reportResult(result)
 	out = a.route.WrapResponse(resp, out)
 	a.settlement.Response = a.digest(out)
 	a.settleResult(ctx, result)
-	if result.ProviderFault && a.hasFallback {
+	if result.ProviderFault != "" && a.hasFallback {
 		return a.failedEarly(func() { a.respond(resp, out) })
 	}
 	a.respond(resp, out)

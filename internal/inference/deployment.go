@@ -174,15 +174,6 @@ func (d *deployment) currentFault() *fault {
 	return f
 }
 
-// reportResult reports a complete response with a successful status.
-func (d *deployment) reportResult(result wire.Result) {
-	if result.ProviderFault {
-		d.reportFailure("the provider sends errors or malformed responses with status 200", false)
-	} else {
-		d.reportSuccess()
-	}
-}
-
 func (d *deployment) breakerOpen() bool {
 	return d.failures.Load() >= breakerFailures && time.Since(time.Unix(0, d.lastFailure.Load())) < breakerPause
 }

@@ -41,7 +41,7 @@ func TestAliasFallsBackUnlessTheRequestIsAtFault(t *testing.T) {
 		"Google's key":        {respondWithStatus(400, `[{"error":{"code":400,"message":"API key not valid."}}]`), true, true},
 		"xAI's key":           {respondWithStatus(400, `{"code":"invalid-argument","error":"Incorrect API key provided."}`), true, true},
 		"a maintenance page":  {respondWithStatus(200, "<html>first</html>"), true, false},
-		"no credit in stream": {stream(refusal("invalid_request_error", "Your credit balance is too low.")), true, false},
+		"no credit in stream": {stream(refusal("invalid_request_error", "Your credit balance is too low.")), true, true},
 		"overloaded stream":   {stream(start, refusal("overloaded_error", "Overloaded")), true, false},
 		"broken stream":       {stream(start), true, false},
 		"invalid in stream":   {stream(start, refusal("invalid_request_error", "Too long")), false, false},

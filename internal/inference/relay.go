@@ -27,7 +27,7 @@ func (a *attempt) relayStream(ctx context.Context, resp *http.Response) *failure
 	a.stream.stopKeepAlives()
 	var broke *wire.Error
 	if result.Complete {
-		a.target.reportResult(result)
+		a.reportResult(result)
 	} else {
 		var reason string
 		if broke, reason = a.upstreamError(ctx, err); !errors.Is(err, wire.ErrEventTooLarge) {
@@ -41,7 +41,7 @@ func (a *attempt) relayStream(ctx context.Context, resp *http.Response) *failure
 			a.stream.fail(broke)
 		}
 	}
-	if s.events == nil && (result.ProviderFault || broke != nil && !canceled(ctx)) {
+	if s.events == nil && (result.ProviderFault != "" || broke != nil && !canceled(ctx)) {
 		a.settleResult(ctx, result)
 		return a.failedEarly(finish)
 	}
@@ -49,6 +49,16 @@ func (a *attempt) relayStream(ctx context.Context, resp *http.Response) *failure
 	a.settlement.Response = nhi.Digest(a.stream.digest.Sum(nil))
 	a.settleResult(ctx, result)
 	return nil
+}
+
+// reportResult tells the circuit breaker about a complete response with a successful status.
+func (a *attempt) reportResult(result wire.Result) {
+	if result.ProviderFault == "" {
+		a.target.reportSuccess()
+		return
+	}
+	a.target.reportFailure("the provider sends an error with status 200: "+result.ProviderFault, result.ProviderFault == wire.FaultAccount)
+	a.g.log.Warn("provider call failed", "call", a.grant.id, "deployment", a.target.Name, "request_id", a.settlement.RequestID, "reason", result.ProviderFault)
 }
 
 // failedEarly is the failure of a response that has a successful status. forward sends that response.

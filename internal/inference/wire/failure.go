@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -60,24 +61,35 @@ func containsAny(text string, words ...string) bool {
 func (o *observer) fail(e value) {
 	if !e.empty() {
 		o.failed, o.doubtful = true, o.doubtful || !ownError(e)
-		o.providerFault = o.providerFault || isProviderFault(e)
+		if RefusesAccount(e.get("message").text()) {
+			o.providerFault = FaultAccount
+		}
+		o.providerFault = cmp.Or(o.providerFault, providerFault(e))
 	}
 }
 
-// isProviderFault reports whether an error object blames the provider or the account. Any other error
-// can be the request's, which another deployment would refuse too.
-func isProviderFault(e value) bool {
+// FaultAccount is the [Result.ProviderFault] of a refused account.
+const FaultAccount = "the account is refused, as it is without credit or at a limit"
+
+// providerFaults are parts of an error's type or code.
+var providerFaults = []string{
+	"api_error", "billing", "capacity", "exhausted", "insufficient_quota", "internal", "modelstreamerror",
+	"overloaded", "rate_limit", "server_error", "throttling", "timeout", "too_many_requests", "unavailable",
+}
+
+// providerFault names an error that blames the provider or the account. It returns "" for any other,
+// which can be the request's, so that another deployment would refuse it too.
+func providerFault(e value) string {
 	for _, name := range []string{"type", "code", "status"} {
 		text := strings.ToLower(strings.Trim(string(e.get(name)), `"`))
 		if status, _ := strconv.Atoi(text); status >= http.StatusInternalServerError || status == http.StatusTooManyRequests {
-			return true
+			return "code " + strconv.Itoa(status)
 		}
-		if containsAny(text, "api_error", "billing", "capacity", "exhausted", "insufficient_quota", "internal", "modelstreamerror",
-			"overloaded", "rate_limit", "server_error", "throttling", "timeout", "too_many_requests", "unavailable") {
-			return true
+		if i := slices.IndexFunc(providerFaults, func(part string) bool { return strings.Contains(text, part) }); i >= 0 {
+			return providerFaults[i]
 		}
 	}
-	return RefusesAccount(e.get("message").text())
+	return ""
 }
 
 // accountErrors start the messages, in lower case, with which providers refuse an account as if the

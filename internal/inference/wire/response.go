@@ -30,8 +30,9 @@ type Result struct {
 	// Failed means that the provider reported an error in place of the final usage. Stopped means that
 	// it was its own error before any output, and Rejected that it had not counted any tokens either.
 	Failed, Stopped, Rejected bool
-	// ProviderFault means that the response is malformed, or has an error that blames the provider or the account.
-	ProviderFault bool
+	// ProviderFault is set if the response is malformed, or has an error that blames the provider or the
+	// account. It names the fault without quoting the provider.
+	ProviderFault string
 	// Partial is the usage that the provider reported before the call failed or the stream broke.
 	Partial *genai.Call
 	// ToolCalls has the IDs of the calls that the response asks the client to run.
@@ -66,7 +67,7 @@ const (
 func (r *Request) ReadResponse(from Source, body []byte, ids IDs) (out []byte, res Result) {
 	root := trim(body)
 	if root.kind() != '{' || !wellFormed(root) {
-		return body, Result{Problem: problemMalformed, ProviderFault: true}
+		return body, Result{Problem: problemMalformed, ProviderFault: "not JSON"}
 	}
 	if r.API.Counts() {
 		return body, Result{Complete: true}
@@ -112,7 +113,7 @@ type observer struct {
 	failed   bool // the provider reported an error
 	doubtful bool // the error can be a proxy's
 
-	providerFault bool   // see Result.ProviderFault
+	providerFault string // see Result.ProviderFault
 	partial       bool   // more output followed the usage, or can follow it
 	problem       string // the usage cannot be trusted
 

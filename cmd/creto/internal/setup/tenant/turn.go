@@ -110,7 +110,8 @@ func (u *Turn) follow(t *run, last *record, digests map[string]string) error {
 	case len(missed) > 0:
 		t.Warn(fmt.Sprintf("--overwrite replaces what other runs applied to %s", list))
 	case len(reverted) > 0:
-		t.Warn(fmt.Sprintf("this run undoes another workstation's change of %s; if you did not mean to, copy its description and run setup again", shortList(reverted)))
+		t.Warn(fmt.Sprintf("this run undoes another workstation's change of %s; setup last ran from %s. If you did not mean to, copy that setup file and run setup again",
+			shortList(reverted), who))
 	}
 	if revision >= last.time || last.State == nil {
 		return nil
@@ -123,6 +124,9 @@ func (u *Turn) follow(t *run, last *record, digests map[string]string) error {
 
 func shortList(names []string) string {
 	const limit = 20
+	if len(names) == 2 {
+		return names[0] + " and " + names[1]
+	}
 	if len(names) > limit {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 	}
