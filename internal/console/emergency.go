@@ -25,8 +25,11 @@ const (
 
 var errUseSSO = failure(http.StatusForbidden, "Your account is linked to your organization's identity provider. Sign in with single sign-on.")
 
+// emergencyPages serves that page.
+type emergencyPages struct{ *Console }
+
 // providerIsDown reports whether a tenant has chosen to work through an outage, and has one.
-func (c *Console) providerIsDown(tenant nhi.ID) bool {
+func (c emergencyPages) providerIsDown(tenant nhi.ID) bool {
 	p := c.cfg.Providers[tenant]
 	if p == nil || p.OutageGrace == 0 {
 		return false
@@ -36,7 +39,7 @@ func (c *Console) providerIsDown(tenant nhi.ID) bool {
 }
 
 // emergencyActor returns a person who may use the page now. It has no token, so it can read nothing.
-func (c *Console) emergencyActor(state *approvalapi.State, human nhi.ID) (*session, error) {
+func (c emergencyPages) emergencyActor(state *approvalapi.State, human nhi.ID) (*session, error) {
 	who, err := registry.ResolveIdentity(ledger.RegistryView(state.View), human, state.NextIndex())
 	if err != nil {
 		return nil, err
@@ -50,12 +53,12 @@ func (c *Console) emergencyActor(state *approvalapi.State, human nhi.ID) (*sessi
 }
 
 // beginEmergency follows a passkey's assertion.
-func (c *Console) beginEmergency(r *request, tenant, human nhi.ID) error {
+func (c emergencyPages) beginEmergency(r *request, tenant, human nhi.ID) error {
 	c.beginCeremony(r, emergencyCookie, &ceremony{Tenant: tenant, Human: human})
 	return r.redirect(emergencyPath)
 }
 
-func (c *Console) resumeEmergency(r *request) (actor *session, _ error) {
+func (c emergencyPages) resumeEmergency(r *request) (actor *session, _ error) {
 	state, err := c.resumeCeremony(r, emergencyCookie)
 	if err != nil {
 		return nil, errSignedOut
@@ -67,7 +70,7 @@ func (c *Console) resumeEmergency(r *request) (actor *session, _ error) {
 	return actor, err
 }
 
-func (c *Console) emergencyPage(r *request) error {
+func (c emergencyPages) emergencyPage(r *request) error {
 	actor, err := c.resumeEmergency(r)
 	if err != nil {
 		return err
@@ -75,7 +78,7 @@ func (c *Console) emergencyPage(r *request) error {
 	return c.render(r, "emergency", page{Title: "Stop agents", Data: actor.stopped})
 }
 
-func (c *Console) stopInEmergency(r *request) error {
+func (c emergencyPages) stopInEmergency(r *request) error {
 	actor, err := c.resumeEmergency(r)
 	if err != nil {
 		return err
@@ -105,7 +108,7 @@ func (c *Console) stopInEmergency(r *request) error {
 }
 
 // findAgentInRoster resolves the form field "agent" without a token.
-func (c *Console) findAgentInRoster(r *request, tenant nhi.ID) (nhi.ID, error) {
+func (c emergencyPages) findAgentInRoster(r *request, tenant nhi.ID) (nhi.ID, error) {
 	name := strings.TrimSpace(r.PostForm.Get("agent"))
 	if id, err := nhi.ParseID(name); err == nil {
 		return id, nil

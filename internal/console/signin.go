@@ -36,8 +36,8 @@ func (c *Console) signInRoutes() {
 	c.public("POST /invitation/open", c.openInvitation)
 	c.public("POST /invitation/options", c.beginInvitationPasskey)
 	c.public("POST /invitation", c.acceptInvitation)
-	c.public("GET /emergency", c.emergencyPage)
-	c.public("POST /emergency", c.stopInEmergency)
+	c.public("GET /emergency", emergencyPages{c}.emergencyPage)
+	c.public("POST /emergency", emergencyPages{c}.stopInEmergency)
 	c.public("POST /signout", c.signOut)
 }
 
@@ -68,7 +68,7 @@ func (c *Console) signInPage(r *request) (err error) {
 	for tenant := range c.cfg.Providers {
 		if tenant.String() == named || named == "" && len(c.cfg.Providers) == 1 {
 			view.SSOTenant = tenant.String()
-			view.SSODown = c.providerIsDown(tenant)
+			view.SSODown = emergencyPages{c}.providerIsDown(tenant)
 		}
 	}
 	view.AskTenant = len(c.cfg.Providers) > 1 && linked == ""

@@ -153,7 +153,7 @@ func (c *Console) finishPasskeySignIn(r *request) error {
 			return errPasskeyRefused
 		}
 		if linked = entry.Subject != (nhi.Digest{}); linked {
-			_, err := c.emergencyActor(s, human)
+			_, err := emergencyPages{c}.emergencyActor(s, human)
 			return err
 		}
 		return checkSignIn(s, human, state.Challenge)
@@ -163,7 +163,7 @@ func (c *Console) finishPasskeySignIn(r *request) error {
 	}
 	c.setCookie(r, assertionCookie, "", 0)
 	if linked {
-		return c.beginEmergency(r, tenant, human)
+		return emergencyPages{c}.beginEmergency(r, tenant, human)
 	}
 	return c.startSession(r, tenant, kind.SessionBody{Human: human, Method: kind.SignInPasskey, Challenge: state.Challenge}, r.PostForm.Get("next"))
 }

@@ -55,9 +55,9 @@ type Gateway struct {
 	stop           context.CancelFunc
 	background     sync.WaitGroup
 
-	requests     atomic.Int64  // being served
-	lastWarning  atomic.Int64  // Unix seconds
-	featureLevel atomic.Uint32 // of the cluster, when it was last read
+	requests       atomic.Int64 // being served
+	ledgerWarnings ledgerWarnings
+	featureLevel   atomic.Uint32 // of the cluster, when it was last read
 }
 
 // Start starts a gateway and returns once it serves requests. It waits for the cluster until ctx
@@ -157,7 +157,7 @@ func (c *ClusterConfig) dial(ctx context.Context, token func() string) (*creto.C
 func (g *Gateway) load(ctx context.Context) (err error) {
 	defer func() {
 		if creto.Unavailable(err) && g.config.Node == nil { // a node logs its own state
-			g.warnLedger(err)
+			g.ledgerWarnings.warn(g.log, err)
 		}
 	}()
 	ledgerID, err := g.checkCredentials(ctx)
@@ -174,7 +174,7 @@ func (g *Gateway) load(ctx context.Context) (err error) {
 	g.warnUnpriced()
 	g.accounting = accounting.New(accounting.Config{
 		Conn: g.client, ID: g.id, Key: g.key, LedgerID: ledgerID, Tenant: g.tenant, Spool: g.spool,
-		Timeout: g.config.Wait, FeatureLevel: g.featureLevel.Load, Log: g.log, Warn: g.warnLedger,
+		Timeout: g.config.Wait, FeatureLevel: g.featureLevel.Load, Log: g.log, Warn: func(err error) { g.ledgerWarnings.warn(g.log, err) },
 	})
 	return g.accounting.Recover(ctx)
 }

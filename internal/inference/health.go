@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -146,7 +147,7 @@ func (g *Gateway) checkHealth(running context.Context) {
 	}
 	var cluster *unready
 	if err == nil {
-		cluster = g.findClusterCause(ctx)
+		cluster = clusterCheck{g.client, g.tenant, g.config.Node, g.accounting.LastError(), g.health.uncertified}.cause(ctx)
 	}
 	if err == nil && cluster == nil && g.accounting.Stalled(healthPatience) {
 		err = errWritesStalled
@@ -163,27 +164,32 @@ func (g *Gateway) checkHealth(running context.Context) {
 	}
 }
 
-// findClusterCause returns why a cluster that answers refuses all calls, or nil.
-func (g *Gateway) findClusterCause(ctx context.Context) *unready {
-	since := g.health.uncertified
-	uncertified := !since.IsZero() && time.Since(since) >= healthPatience
-	// A full disk stops the time too, which an idle gateway notices first.
-	if node := g.config.Node; g.refusedForDisk() || uncertified && node != nil && node.DiskFull != nil && node.DiskFull() {
+// clusterCheck finds out why a cluster that answers refuses all calls.
+type clusterCheck struct {
+	client      Conn
+	tenant      nhi.ID
+	node        *Node     // nil outside a node
+	lastError   error     // of the gateway's events
+	uncertified time.Time // see health
+}
+
+// cause returns nil if the cluster accepts calls.
+func (c clusterCheck) cause(ctx context.Context) *unready {
+	if refusedForDisk(c.lastError) || c.node != nil && c.node.DiskFull != nil && c.node.DiskFull() {
 		return diskFull
 	}
-	if !uncertified {
+	if c.uncertified.IsZero() || time.Since(c.uncertified) < healthPatience {
 		return nil
 	}
-	t, err := cretov1.NewIdentityServiceClient(g.client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: g.tenant[:]})
+	t, err := cretov1.NewIdentityServiceClient(c.client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.tenant[:]})
 	if err != nil || !t.GetStrictTime() {
 		return nil
 	}
 	return timeUncertified
 }
 
-// refusedForDisk reports whether the ledger refused the last events for lack of disk space.
-func (g *Gateway) refusedForDisk() bool {
-	err := g.accounting.LastError()
+// refusedForDisk reports whether the ledger refused events for lack of disk space.
+func refusedForDisk(err error) bool {
 	return status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "disk is nearly full") // it has no code of its own
 }
 

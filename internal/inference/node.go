@@ -34,7 +34,7 @@ type Node struct {
 	KeyFile, DataDir string
 	// Dial returns a connection on which the node knows the caller as the given service.
 	Dial func(service nhi.ID) (Conn, error)
-	// DiskFull reports whether the node's free space is below its reserve. It can be nil.
+	// DiskFull reports whether the cluster refuses events for lack of disk space. It can be nil.
 	DiskFull func() bool
 }
 

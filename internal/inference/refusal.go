@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
@@ -50,17 +52,19 @@ func (g *Gateway) unavailable(cause error) *wire.Error {
 		advice, cause = why.text, fmt.Errorf("%s: %w", why.code, cause)
 	}
 	if !errors.Is(cause, context.Canceled) {
-		g.warnLedger(cause)
+		g.ledgerWarnings.warn(g.log, cause)
 	}
 	e := temporary(http.StatusServiceUnavailable, "ledger_unavailable", "The gateway cannot check the budget now. Nothing was sent to the provider. %s", advice)
 	e.RetryAfter = time.Second
 	return e
 }
 
-// warnLedger logs at most one ledger error per second.
-func (g *Gateway) warnLedger(err error) {
-	if now := time.Now().Unix(); g.lastWarning.Swap(now) != now {
-		g.log.Warn("cannot use the ledger", "err", err)
+// ledgerWarnings logs at most one ledger error per second.
+type ledgerWarnings struct{ last atomic.Int64 } // Unix seconds
+
+func (w *ledgerWarnings) warn(log *slog.Logger, err error) {
+	if now := time.Now().Unix(); w.last.Swap(now) != now {
+		log.Warn("cannot use the ledger", "err", err)
 	}
 }
 

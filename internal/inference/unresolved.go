@@ -91,7 +91,7 @@ func (g *Gateway) listUnresolved(ctx context.Context, key quotaKey) (calls []*cr
 func (g *Gateway) unresolvedHolds(r *kind.Refusal) (sum uint64) {
 	calls, err := g.unresolvedCalls(quotaKey{r.Account, r.Link, r.Meter, r.Period})
 	if err != nil {
-		g.warnLedger(err)
+		g.ledgerWarnings.warn(g.log, err)
 	}
 	for _, call := range calls {
 		sum += heldBy(call, r.Meter)

@@ -14,6 +14,9 @@ import (
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
+// SilentCall is why a model call is unresolved once its lease has ended.
+const SilentCall = "the gateway stopped reporting the call"
+
 // Uncertified tells somebody whose work was refused with verify.OutcomeTimeQuality why, and who can help.
 const Uncertified = "the cluster cannot certify the time, because its hosts' clocks are not synchronized; an admin finds the fix with `creto doctor`"
 

@@ -3,10 +3,13 @@
 package company
 
 import (
+	"bytes"
 	"crypto/rand"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -40,6 +43,13 @@ func badWeek(t *testing.T, c *company) {
 			c.awaitReadiness(t, "time_not_certified")
 			wantText(t, ada.tryLogin(t).stderr, "clocks are not synchronized")
 			wantRefusal(t, "clocks are not synchronized")
+			// A node records a mail after it has sent it, and the repair kills the node.
+			expect.Until(t, "a record of the mail", func() bool {
+				return slices.ContainsFunc(c.hosts, func(h *host) bool {
+					record, _ := os.ReadFile(h.path("data/local/alerts.pb"))
+					return bytes.Contains(record, []byte("clock!/"))
+				})
+			})
 		}, func() { c.restartWith(t, "", "") })
 	})
 	t.Run("disks", func(t *testing.T) {
@@ -51,14 +61,25 @@ func badWeek(t *testing.T, c *company) {
 				h.smallDisk = small
 			}
 		}
+		filler := func(h *host) string { return fmt.Sprintf("/proc/%d/cwd/small/filler", h.server.Process.Pid) }
+		setSmallDisks(true)
+		c.restartWith(t, `min_free_percent: -1`, "min_free_percent: 50")
+		defer func() {
+			setSmallDisks(false)
+			c.restartWith(t, "", "")
+			c.awaitReadiness(t, "ready")
+		}()
+		c.awaitReadiness(t, "ready")
 		c.wantOneAlert(t, "disk", "below the reserve", func() {
-			setSmallDisks(true)
-			c.restartWith(t, `min_free_percent: -1`, "min_free_percent: 10")
+			for _, h := range c.hosts {
+				expect.NoError(t, os.WriteFile(filler(h), make([]byte, 110<<20), 0o600))
+			}
 			c.awaitReadiness(t, "disk_full")
 			wantRefusal(t, "disks are nearly full")
 		}, func() {
-			setSmallDisks(false)
-			c.restartWith(t, "", "")
+			for _, h := range c.hosts {
+				expect.NoError(t, os.RemoveAll(filler(h)))
+			}
 		})
 	})
 	t.Run("the identity provider", func(t *testing.T) { providerIsDown(t, c) })
@@ -139,6 +160,14 @@ func nodeCrashes(t *testing.T, c *company) {
 func (c *company) wantOneAlert(t *testing.T, title, cause string, fail, repair func()) {
 	t.Helper()
 	seen := len(c.mail.Mails())
+	defer func() {
+		if t.Failed() {
+			t.Logf("end of the log of %s:\n%s", c.hosts[0].name, c.hosts[0].logTail())
+			for _, m := range c.mail.Mails()[seen:] {
+				t.Logf("mail to %s: %s\n%s", m.To, m.Subject, m.Body)
+			}
+		}
+	}()
 	bodies := func(prefix string) (list []string) {
 		about := regexp.MustCompile(prefix + `: (.*, )?` + regexp.QuoteMeta(title) + `(,|$| \()`)
 		for _, m := range c.mail.Mails()[seen:] {

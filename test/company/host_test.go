@@ -29,7 +29,7 @@ type host struct {
 	api  string // where it serves the company's URL
 
 	server    *exec.Cmd // nil while the node is stopped
-	smallDisk bool      // the node starts on a disk that is smaller than the smallest reserve
+	smallDisk bool      // the node starts on a disk of 200 MiB, in the directory small
 }
 
 func (c *company) newHost(name, addr, api string) *host {
@@ -80,7 +80,7 @@ func (h *host) start(t testing.TB) {
 	server := h.command(context.Background(), "server", "--dir", "data") // it outlasts the chapter
 	if h.smallDisk {
 		// A node measures only its directory's disk, so the data stays where it is, behind links.
-		const script = `mkdir -p small; mount -t tmpfs -o size=32m,mode=700 tmpfs small; ln -s "$PWD"/data/* small; exec "$0" server --dir small`
+		const script = `mkdir -p small; mount -t tmpfs -o size=200m,mode=700 tmpfs small; ln -s "$PWD"/data/* small; exec "$0" server --dir small`
 		server.Args = []string{"unshare", "-rm", "sh", "-ec", script, server.Path}
 		server.Path, err = exec.LookPath("unshare")
 		expect.NoError(t, err)

@@ -134,7 +134,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{"docs"}, []string{
 		cli + "{approval/policy,cluster/health,cmdenv/exit,price,reference}_test.go",
 		serverPackage + "/{datadir/reference,edges,http,outage}_test.go", "test/ops/{alerts,dashboard,deploy,metrics}_test.go",
-		"internal/{inference/telemetry,messaging/messagesidecar,ocsf,ops/doctor}",
+		"internal/{inference/telemetry,messaging/messagesidecar,ocsf,ops/alerts,ops/doctor}",
 	}},
 	{[]string{"README.md"}, []string{"test/demo"}},
 	{[]string{"docs", "README.md", "tools/site", ".github"}, []string{"test/docs/site_test.go"}},

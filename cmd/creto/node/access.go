@@ -2,11 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 
+	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
@@ -15,8 +18,14 @@ import (
 // newAccessService wires sign-in to the node.
 func (s *Server) newAccessService() *accessapi.Service {
 	return accessapi.New(accessapi.Config{
-		Read:       accessReader(s),
-		Submit:     s.submitAsNode,
+		Read: accessReader(s),
+		Submit: func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error) {
+			r, err := s.submitAsNode(ctx, tenant, kind, body, addenda)
+			if errors.Is(errors.Join(err, r.Err), consensus.ErrDiskFull) {
+				err = accessapi.ErrDiskFull
+			}
+			return r, err
+		},
 		ConsoleURL: s.approvalConfig().ConsoleURL,
 		Namesakes:  s.names.Namesakes,
 		NameTaken: func(ctx context.Context, tenant nhi.ID, name string) (bool, error) {

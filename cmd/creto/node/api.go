@@ -78,7 +78,7 @@ func (s *Server) openAPI(services *grpc.Server, intercept grpc.StreamServerInter
 	if err != nil {
 		return nil, errors.Join(err, a.conn.Close())
 	}
-	providers, access := newIdentityProviders(s), s.newAccessService()
+	providers, access := newIdentityProviders(&s.cfg, s.consoleOrigin()), s.newAccessService()
 	a.providers = providers
 	directory, err := newSCIM(s, access)
 	if err != nil {

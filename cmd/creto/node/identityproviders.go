@@ -20,11 +20,11 @@ const providerInterval = 15 * time.Second
 // identityProviders are the tenants' OpenID Connect providers.
 type identityProviders map[nhi.ID]*openid.Provider
 
-func newIdentityProviders(s *Server) identityProviders {
+func newIdentityProviders(cfg *datadir.Config, consoleOrigin string) identityProviders {
 	providers := make(identityProviders)
-	for _, c := range s.cfg.Console.OIDC {
+	for _, c := range cfg.Console.OIDC {
 		p := openid.Config{
-			Issuer: c.Issuer, ClientID: c.ClientID, RedirectURI: console.RedirectURI(s.consoleOrigin(), c.Tenant),
+			Issuer: c.Issuer, ClientID: c.ClientID, RedirectURI: console.RedirectURI(consoleOrigin, c.Tenant),
 			GroupsClaim: c.GroupsClaim, Scopes: c.Scopes, OutageGrace: c.OutageGrace,
 		}
 		if c.SCIMTokenFile != "" { // a first sign-in is matched by its preferred_username
@@ -32,7 +32,7 @@ func newIdentityProviders(s *Server) identityProviders {
 		}
 		if c.ClientSecretFile != "" {
 			p.ClientSecret = func() (string, error) {
-				words, err := datadir.ReadWords(s.cfg.Path(c.ClientSecretFile))
+				words, err := datadir.ReadWords(cfg.Path(c.ClientSecretFile))
 				if err != nil {
 					return "", err
 				}

@@ -43,7 +43,7 @@ func TestRaft30NoTimingOracle(t *testing.T) {
 		token:   func(in nhi.ID, token []byte) roles.Set { note("token"); return s.tokenRoles(in, token) },
 		current: func(ctx context.Context) error { note("barrier"); return s.barrier(ctx) },
 		serving: func() bool { note("serving"); return true },
-		removed: func(id nhi.ID) bool { return isRemoved(s, id) },
+		removed: removals{s}.include,
 		voter:   func(id nhi.ID) bool { note("voter"); return s.isMember(id, registry.RoleVoter) },
 		sandbox: func(id nhi.ID) bool { note("sandbox"); return s.isMember(id, registry.RoleSandbox) },
 		admin:   func(id nhi.ID) roles.Set { note("admin"); return s.adminRoles(id) },

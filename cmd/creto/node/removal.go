@@ -24,12 +24,16 @@ const removalInterval = 3 * time.Second
 // errRemoved is the answer to a node whose identity the ledger has revoked.
 var errRemoved = refuse(KindDenied, "the calling node was removed from this cluster")
 
-// watchRemoval stops the node for good once a peer shows that the cluster goes on without it.
-func watchRemoval(ctx context.Context, s *Server) error {
+// removals knows which nodes the cluster goes on without.
+type removals struct{ s *Server }
+
+// watch stops this node for good once a peer shows that it is one of them.
+func (r removals) watch(ctx context.Context) error {
+	s := r.s
 	for {
 		if st := s.raft.State(); st.Leader.ID == "" || st.Leader.ID == st.ID { // a follower leaves it to its leader
 			for _, peer := range st.Servers {
-				if id, err := nhi.ParseID(peer.ID); err == nil && id != s.identity.ID && knowsOfRemoval(ctx, s, id) {
+				if id, err := nhi.ParseID(peer.ID); err == nil && id != s.identity.ID && r.knownTo(ctx, id) {
 					s.onFatal(consensus.ExitRemoved, fmt.Errorf("node %s shows that the cluster was recovered or changed without this node; disable its service", id))
 					return nil
 				}
@@ -41,7 +45,9 @@ func watchRemoval(ctx context.Context, s *Server) error {
 	}
 }
 
-func knowsOfRemoval(ctx context.Context, s *Server, peer nhi.ID) bool {
+// knownTo reports whether a peer knows of this node's removal.
+func (r removals) knownTo(ctx context.Context, peer nhi.ID) bool {
+	s := r.s
 	conn, err := s.conns.to(peer)
 	if err != nil {
 		return false
@@ -80,8 +86,8 @@ func recoveredAt(snap *ledger.Snapshot) (ns int64, _ error) {
 	return ns, err
 }
 
-// isRemoved reports whether the ledger has revoked a node's identity.
-func isRemoved(s *Server, id nhi.ID) bool {
-	members, err := s.views.members()
+// include reports whether the ledger has revoked a node's identity.
+func (r removals) include(id nhi.ID) bool {
+	members, err := r.s.views.members()
 	return err == nil && slices.ContainsFunc(members, func(m ledger.Member) bool { return m.ID == id && m.State == ledger.MemberRemoved })
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/internal/spares"
 	"github.com/creto-systems/creto/internal/authn"
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/inference"
@@ -109,7 +109,7 @@ func callMessage(id uint64, c *inference.Call, now int64, stable time.Duration) 
 	switch {
 	case c.Unresolved || now < m.DeadlineNs:
 	case r.Leased():
-		m.Unresolved, m.Reason = true, modelcall.SilentReason
+		m.Unresolved, m.Reason = true, refusal.SilentCall
 		m.SilentNs = now - m.DeadlineNs + r.Timeout
 	default:
 		m.Unresolved, m.Reason = true, "the gateway did not settle the call before its deadline"

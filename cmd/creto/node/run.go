@@ -90,7 +90,8 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.api != nil {
 		task("identity providers", func(ctx context.Context) error { return s.api.providers.watch(ctx, s.cfg.Alerts.After) })
 	}
-	task("removal", func(ctx context.Context) error { return watchRemoval(ctx, s) })
+	task("disk of the gateway", gatewayHost{s}.watchDisk)
+	task("removal", removals{s}.watch)
 	s.serve(task)
 	if len(s.raft.State().Servers) == 1 {
 		s.raft.Campaign() // there is no leader to wait for

@@ -85,7 +85,7 @@ func (s *Server) register() error {
 			token: s.tokenRoles, current: s.gate.Sync, serving: s.serving.Load,
 			voter:   func(id nhi.ID) bool { return s.isMember(id, registry.RoleVoter) },
 			sandbox: func(id nhi.ID) bool { return s.isMember(id, registry.RoleSandbox) },
-			removed: func(id nhi.ID) bool { return isRemoved(s, id) },
+			removed: removals{s}.include,
 			serves:  s.serves, exists: s.tenantExists, revokedMonitors: s.cfg.RevokedMonitors,
 			learn: func(id nhi.ID, address string) {
 				if err := s.book.learn(id, address); err != nil {

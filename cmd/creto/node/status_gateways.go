@@ -1,14 +1,21 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
+
+const diskInterval = time.Second
 
 // problemReporter is an [InferenceGateway] that knows its health. The status leaves out any other.
 type problemReporter interface {
@@ -17,6 +24,8 @@ type problemReporter interface {
 	Problem() (cause string, unregistered bool)
 	// AddStatus adds what makes calls fail although the gateway works.
 	AddStatus(*cretov1.GatewayStatus)
+	// SetDiskFull says whether the cluster refuses events for lack of space. An idle gateway cannot tell.
+	SetDiskFull(bool)
 }
 
 // gatewayHost describes the gateways in a node.
@@ -43,6 +52,24 @@ func (h gatewayHost) status() (gateways []*cretov1.GatewayStatus) {
 		gateways = append(gateways, &cretov1.GatewayStatus{Name: "mcp", Error: cause})
 	}
 	return gateways
+}
+
+// watchDisk tells the inference gateway when no voter has room. A leader with a full disk stays only
+// then, so a node with room need not ask.
+func (h gatewayHost) watchDisk(ctx context.Context) error {
+	g, ok := h.s.opt.Inference.(problemReporter)
+	if !ok {
+		return nil
+	}
+	isFullLeader := func(m *cretov1.Member) bool { return m.GetLeader() && m.GetImpairment() == string(consensus.DiskFull) }
+	for {
+		st := h.s.raft.State()
+		g.SetDiskFull(st.Impairment == consensus.DiskFull &&
+			(st.Leader.ID == st.ID || slices.ContainsFunc(h.s.leaderStatus(ctx).GetMembers(), isFullLeader)))
+		if err := ctxtime.Sleep(ctx, diskInterval); err != nil {
+			return err
+		}
+	}
 }
 
 // lacksTenant reports whether this node's state shows that a tenant does not exist.

@@ -82,8 +82,12 @@ type Refusal struct{ Message string }
 
 func (r *Refusal) Error() string { return r.Message }
 
-// ErrUncertified is not a Refusal, because the same request works once the clocks are right.
-var ErrUncertified = errors.New(refusal.Uncertified)
+// These are not Refusals, because the same request works once the cluster is repaired. Config.Submit
+// returns ErrDiskFull.
+var (
+	ErrUncertified = errors.New(refusal.Uncertified)
+	ErrDiskFull    = errors.New("the cluster's disks are nearly full; an admin must free space")
+)
 
 // errConflict means that another sign-in of the same person got ahead of this one.
 var errConflict = errors.New("a concurrent sign-in changed this person")

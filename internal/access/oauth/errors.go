@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/openid"
 )
@@ -67,11 +66,8 @@ func (s *Server) explain(r *request, err error) *errorResponse {
 		}
 		return invalidGrant("%s", refusal.Message)
 	}
-	if errors.Is(err, accessapi.ErrUncertified) {
+	if errors.Is(err, accessapi.ErrUncertified) || errors.Is(err, accessapi.ErrDiskFull) {
 		return unavailable("%v", err)
-	}
-	if errors.Is(err, consensus.ErrDiskFull) {
-		return unavailable("the cluster's disks are nearly full; an admin must free space")
 	}
 	s.cfg.Logger.Warn("OAuth request failed", "route", r.Pattern, "tenant", r.tenant.String(), "error", err)
 	return unavailable("the cluster could not complete the request; try again, or ask an operator to check the node's log")

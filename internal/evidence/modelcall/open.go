@@ -16,9 +16,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// SilentReason is why a call is unresolved once its lease has ended.
-const SilentReason = "the gateway stopped reporting the call"
-
 // Errors about a call ID.
 var (
 	ErrNotCall = errors.New("not a model call")

@@ -8,7 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
+	"github.com/creto-systems/creto/internal/refusal"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -20,6 +21,8 @@ const (
 	// therefore deletes it.
 	markerFile   = "notes-complete" + segmentSuffix
 	markerFormat = notePrefix + "%s " + notePrefix + "%d\n"
+
+	maxMarkerSize = 4 << 10
 )
 
 // bootIDFile exists only on Linux. Elsewhere, a crash leaves the spares held. Tests replace it.
@@ -33,14 +36,14 @@ type marker struct {
 }
 
 func bootID() string {
-	text, _ := os.ReadFile(bootIDFile)
+	text, _ := boundedfile.Read(bootIDFile, maxMarkerSize)
 	return string(bytes.TrimSpace(text))
 }
 
 // readMarker returns nil unless the marker is from the current boot.
 func readMarker(dir string) *marker {
 	m := new(marker)
-	text, _ := os.ReadFile(filepath.Join(dir, markerFile)) // without it, the holds stay
+	text, _ := boundedfile.Read(filepath.Join(dir, markerFile), maxMarkerSize) // without it, the holds stay
 	if _, err := fmt.Sscanf(string(text), markerFormat, &m.boot, &m.after); err != nil || m.boot != bootID() {
 		return nil
 	}
@@ -62,7 +65,7 @@ func (s *Spool) removeMarker() error {
 // ledger nothing. m can be nil.
 func (m *marker) covers(call *cretov1.OpenCall) bool {
 	// Another replica can have adopted the call, with the node's reason.
-	unreported := !call.GetUnresolved() || call.GetReason() == modelcall.SilentReason
+	unreported := !call.GetUnresolved() || call.GetReason() == refusal.SilentCall
 	return m != nil && call.GetSpare() && call.GetId() > m.after && unreported && call.GetRequestId() == ""
 }
 

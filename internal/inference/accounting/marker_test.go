@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -24,7 +24,7 @@ func TestCrashReturnsOnlySparesKnownToBeUnused(t *testing.T) {
 	}{
 		"restart": {func(*recordingLedger, string) {}, true},
 		"adopted by another replica": {func(l *recordingLedger, _ string) {
-			l.open[1].Unresolved, l.open[1].Reason = true, modelcall.SilentReason
+			l.open[1].Unresolved, l.open[1].Reason = true, refusal.SilentCall
 		}, true},
 		"settled as unresolved": {func(l *recordingLedger, _ string) {
 			l.open[1].Unresolved, l.open[1].Reason = true, "the provider timed out"

@@ -42,14 +42,16 @@ type Gateway struct {
 	cause    atomic.Pointer[error] // of the last failed start
 	id       atomic.Pointer[nhi.ID]
 	listener atomic.Pointer[bufconn.Listener]
+	diskFull atomic.Bool
 	started  chan struct{}
 	done     chan struct{}
 }
 
-// New returns a gateway with the given configuration file. It sets node.Dial itself.
+// New returns a gateway with the given configuration file. It sets node.Dial and node.DiskFull itself.
 func New(config string, node inference.Node, log *slog.Logger) *Gateway {
 	g := &Gateway{config: config, node: node, log: log.With("component", "inference"), started: make(chan struct{}), done: make(chan struct{})}
 	g.node.Dial, g.created = g.dial, time.Now()
+	g.node.DiskFull = g.diskFull.Load
 	g.cause.Store(new(error))
 	return g
 }
@@ -170,6 +172,9 @@ func (g *Gateway) Problem() (cause string, unregistered bool) {
 	}
 	return g.config + " is invalid; the node's log has the details", false
 }
+
+// SetDiskFull sets the result of [inference.Node.DiskFull].
+func (g *Gateway) SetDiskFull(full bool) { g.diskFull.Store(full) }
 
 // AddStatus calls [inference.Gateway.AddStatus], if the gateway has started.
 func (g *Gateway) AddStatus(st *cretov1.GatewayStatus) {

@@ -95,6 +95,9 @@ runbooks:
   command-stops-all.md:
     - cmd/creto/node.TestSkipCommandThatStopsEveryNode
     - ledger.TestSkip
+  deployment-fails.md:
+    - test/company.TestCompany
+    - internal/inference.TestNewKeyMakesAFailureObsolete
   disk-filling.md:
     - test/ops.TestRunbooksUnderSystemd
     - consensus.TestReserve
@@ -131,6 +134,9 @@ runbooks:
   hold-old.md:
     - test/ops.TestAlertDrills
     - cmd/creto/node.TestRetentionOfACluster
+  identity-provider.md:
+    - test/company.TestCompany
+    - internal/access/openid.TestWatch
   internal-errors.md:
     - test/ops.TestAlertDrills
     - cmd/creto/node.TestInternalErrorsAreCounted

@@ -13,7 +13,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/inference/embedded"
 )
@@ -104,10 +103,6 @@ func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 	var gateway *embedded.Gateway
 	if c := cfg.Inference; c.Enabled() {
 		host := inference.Node{Tenant: c.Tenant, KeyFile: cfg.Path(c.KeyFile), DataDir: cfg.Path(datadir.GatewayDir)}
-		host.DiskFull = func() bool {
-			free, reserve, err := consensus.DiskSpace(cfg.DataDir, cfg.Disk.MinFreePercent)
-			return err == nil && free < reserve
-		}
 		gateway = embedded.New(cfg.Path(c.Config), host, log)
 		opt.Inference = gateway
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
-	"github.com/creto-systems/creto/internal/ops/setuprun"
+	"github.com/creto-systems/creto/internal/setuprun"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/ops/setuprun"
 	"github.com/creto-systems/creto/internal/oversight/gap"
+	"github.com/creto-systems/creto/internal/setuprun"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/inference"
