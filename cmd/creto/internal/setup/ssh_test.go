@@ -92,7 +92,7 @@ func TestPackageIsVerified(t *testing.T) {
 }
 
 func TestUnsynchronizedClocksStopTheInstallation(t *testing.T) {
-	s := newOfflineSite(t, `case "$*" in *timedatectl*) echo no ;; esac`)
+	s := newOfflineSite(t, `case "$*" in *timedatectl*) echo creto-output; echo no ;; esac`)
 	s.edit("  time: {max_error: 100ms}\n", "")
 	s.edit("hosts: [", `hosts: ["127.0.0.2:17000", "127.0.0.3:17000", `)
 	s.do(overSSH, "error: the clock is not synchronized on 127.0.0.2.*127.0.0.1")
