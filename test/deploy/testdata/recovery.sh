@@ -40,7 +40,7 @@ sha256sum -c before.txt
 calls
 
 # The file changes while the hosts cannot store backups, and then every host is lost.
-sed -i 's/admins: \[platform-lead\]/admins: [platform-lead, contractor]/' creto.yaml
+sed -i 's/admins: \[platform-lead\]/admins: [platform-lead, contractor]/; s/, supervision: enforce//' creto.yaml
 creto setup creto.yaml --yes
 disconnect_backups
 sed -i 's/, contractor//; s/budget: 5000USD/budget: 1000USD/; s|50USD/month}|50USD/month, supervision: enforce}|' creto.yaml
