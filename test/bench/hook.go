@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/internal/claudehook"
 )
 
@@ -29,11 +28,9 @@ func (b *bench) hookRatio(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	base := b.baseBin
-	if base == "" {
-		if base, err = cluster.ReleaseBinary(dir, cluster.LatestRelease); err != nil {
-			return err
-		}
+	base, err := b.otherBinary(dir)
+	if err != nil {
+		return err
 	}
 	// The release is a new copy, and the way a file was written affects the cost of mapping it.
 	ours := filepath.Join(dir, "creto")

@@ -86,19 +86,25 @@ func (r *steadyRun) run(ctx context.Context, b *bench, admission string, length 
 	if err != nil {
 		return err
 	}
+	r.sizes, err = storeSizes(dir)
+	return err
+}
+
+// storeSizes returns the size of each node's state store in the directory of a stopped cluster.
+func storeSizes(dir string) (sizes []float64, err error) {
 	stores, err := filepath.Glob(filepath.Join(dir, "data", "node*", datadir.StateDir))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if len(stores) != clusterNodes {
-		return fmt.Errorf("found %d state stores in %s, want %d", len(stores), dir, clusterNodes)
+		return nil, fmt.Errorf("found %d state stores in %s, want %d", len(stores), dir, clusterNodes)
 	}
 	for _, store := range stores {
 		size, err := fileBytes(store, ".sst", ".blob")
 		if err != nil {
-			return err
+			return nil, err
 		}
-		r.sizes = append(r.sizes, float64(size))
+		sizes = append(sizes, float64(size))
 	}
-	return nil
+	return sizes, nil
 }

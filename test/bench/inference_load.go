@@ -25,6 +25,7 @@ type callLoad struct {
 	stream      bool
 	chat        bool   // use Chat Completions instead
 	script      string // more settings for the provider
+	header      map[string]string
 	next        nextBody
 }
 
@@ -112,6 +113,9 @@ func (e *endpoint) call(ctx context.Context, key string, load callLoad, body []b
 	req.Header.Set("Content-Type", "application/json")
 	if !load.chat {
 		req.Header.Set("Anthropic-Version", "2023-06-01")
+	}
+	for name, value := range load.header {
+		req.Header.Set(name, value)
 	}
 	resp, err := e.client.Do(req)
 	if err != nil {

@@ -91,11 +91,9 @@ func (b *bench) loneRatio(ctx context.Context) error {
 
 // releaseRatio compares both ingest loads with another binary, by default the latest release.
 func (b *bench) releaseRatio(ctx context.Context) (err error) {
-	base := b.baseBin
-	if base == "" {
-		if base, err = cluster.ReleaseBinary(b.dir, cluster.LatestRelease); err != nil {
-			return err
-		}
+	base, err := b.otherBinary(b.dir)
+	if err != nil {
+		return err
 	}
 	// Each binary creates its own cluster, and so runs at its own feature level.
 	rate := func(bin string, load ingestLoad, suffix string) func(context.Context) (throughput, error) {

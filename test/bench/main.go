@@ -90,7 +90,7 @@ func run(ctx context.Context) (err error) {
 	flag.StringVar(&b.dir, "dir", "", "directory for the nodes, kept (default: a temporary one, deleted)")
 	flag.StringVar(&b.profiles, "profile", "", "write CPU profiles of the nodes and gateways to this directory")
 	flag.StringVar(&b.bin, "bin", "bin/creto", "creto binary")
-	flag.StringVar(&b.baseBin, "base", "", "creto binary that the release and hook rows compare with (default: the latest release)")
+	flag.StringVar(&b.baseBin, "base", "", "creto binary that the release, hook and turn rows compare with (default: the latest release)")
 	flag.StringVar(&b.peers, "peers", "bin/peers", "binary of test/peers")
 	flag.StringVar(&b.litellmDir, "litellm", "bin/clients/litellm-proxy", "virtual environment with LiteLLM")
 	flag.IntVar(&b.lone, "envelopes", 16, "individually signed events in one request")

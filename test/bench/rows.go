@@ -35,6 +35,7 @@ func (b *bench) rows() []part {
 		{"supervised", "added latency of a supervised turn, ahead against commit", b.supervisedTurns},
 		{"prompt", "gateway CPU time per call by prompt, against a bare reverse proxy", b.promptRatio},
 		{"disk", "growth of a node's state store per model call", b.diskPerCall},
+		{"turn", "node CPU time and disk per paced turn of Claude Code, against another binary", b.turnCost},
 		{"rollup", "query times with ten times the events, against the smaller month", b.monthRatio},
 		{"follower", "read latency, against etcd", b.followerRatio},
 		{"http", "events per second, against etcd", b.httpRatio},
@@ -135,6 +136,14 @@ func (b *bench) withCluster(ctx context.Context, fn func() error, edits ...func(
 		return err
 	}
 	return fn()
+}
+
+// otherBinary returns the binary of -base, or else builds the latest release in dir.
+func (b *bench) otherBinary(dir string) (string, error) {
+	if b.baseBin != "" {
+		return b.baseBin, nil
+	}
+	return cluster.ReleaseBinary(dir, cluster.LatestRelease)
 }
 
 // alternate measures one side and then the other, b.rounds times.
