@@ -27,7 +27,7 @@ type Bucket interface {
 	// Get returns an object of at most maxBytes. The error matches fs.ErrNotExist only for a missing
 	// object, not for a missing bucket or directory.
 	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)
-	// Upload is like Create for an object of up to 625 GiB. It holds at most 64 MiB in memory, and
+	// Upload is like Create for an object of up to 625 GiB, or a [Large] one. It buffers 64 MiB, and
 	// has no limit on the total time. The object appears only if r ends without an error. Upload
 	// sends no checksum, so read the object back to verify it. In Google Cloud Storage, it overwrites.
 	Upload(ctx context.Context, name string, r io.Reader) error

@@ -15,15 +15,21 @@ import (
 )
 
 const (
-	// S3 allows 10,000 parts of 5 MiB to 5 GiB, and a smaller last one. Some stores also need
-	// parts of equal size.
-	partSize = 64 << 20
-	maxParts = 10_000
 	// stepTimeout bounds the transfer of one part, and the completion, which can take minutes.
 	stepTimeout = 10 * time.Minute
 	// abortTimeout is short, so that a canceled upload does not delay a shutdown.
 	abortTimeout = 2 * time.Second
 )
+
+// S3 allows 10,000 parts of 5 MiB to 5 GiB, and a smaller last one. Tests lower these.
+var minPartSize, maxPartSize, maxParts int64 = 64 << 20, 5 << 30, 10_000
+
+// partSize returns the size of every part of an upload. Parts cannot grow as it goes, because some
+// stores need them to be equal.
+func partSize(r io.Reader) int64 {
+	large, _ := r.(Large)
+	return min(max(minPartSize, large.MaxBytes/maxParts+1), maxPartSize)
+}
 
 var errSlowStep = errors.New("the store did not finish a step of the upload within ten minutes")
 
@@ -94,17 +100,18 @@ func (m *multipart) start(ctx context.Context, client *s3.Client) error {
 
 func (m *multipart) send(ctx context.Context, r io.Reader) error {
 	var part bytes.Buffer
-	part.Grow(partSize + bytes.MinRead)
+	size := partSize(r)
+	part.Grow(int(size) + bytes.MinRead)
 	for {
 		part.Reset()
-		n, err := io.CopyN(&part, r, partSize)
+		n, err := io.CopyN(&part, r, size)
 		switch {
 		case err != nil && err != io.EOF:
 			return err
 		case n == 0 && len(m.parts) > 0: // an empty object has one empty part
 			return m.step(ctx, m.complete)
-		case len(m.parts) == maxParts:
-			return fmt.Errorf("the object is larger than the limit of %d GiB", int64(maxParts*partSize>>30))
+		case int64(len(m.parts)) == maxParts:
+			return fmt.Errorf("the object is larger than %d GiB, the limit for %d parts of %d MiB", maxParts*size>>30, maxParts, size>>20)
 		}
 		err = m.step(ctx, func(ctx context.Context, client *s3.Client) error { return m.add(ctx, client, part.Bytes()) })
 		if err != nil {

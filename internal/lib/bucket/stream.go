@@ -10,6 +10,13 @@ import (
 
 var errStalled = errors.New("the store sent nothing for a minute")
 
+// Large is a reader for [Bucket.Upload] that can have more than 625 GiB. On S3, the upload holds a
+// 10,000th of MaxBytes in memory, and ends at the store's limit of 48.8 TiB.
+type Large struct {
+	io.Reader
+	MaxBytes int64
+}
+
 func (b *bucket) Upload(ctx context.Context, name string, r io.Reader) error {
 	if err := b.checkName("write", name); err != nil {
 		return err
