@@ -8,7 +8,7 @@
 //
 //   - Every chunk is compared with the manifest when it arrives, every file with its SHA-256 when it is complete, and the whole with what the state says
 //     about itself when it is opened. State of another ledger, state that ends before the node's own log, and state of a level
-//     that the binary does not know are refused.
+//     that the binary does not know are refused. The manifest of a state above 2 TiB has no hashes of chunks, so an interrupted file is sent again.
 //   - What was received and found right stays, over restarts of both sides and a change of the giving node, as long as that one
 //     offers a file of the same content.
 //   - A crash at any moment leaves the old state and the old log, or the new ones, never a mix (see Switch).

@@ -44,7 +44,7 @@ type FetcherConfig struct {
 	LedgerID nhi.Digest
 	// LogEnd is the last entry in this node's log: state that ends before it is refused, because this node may have acknowledged what follows.
 	LogEnd func() uint64
-	// Check refuses state for reasons of the caller's; optional. Room refuses what the disk has no room for; optional.
+	// Check refuses state for reasons of the caller's; optional. Room refuses the bytes that are not here yet, if the disk has no room for them; optional.
 	Check func(m *Manifest) error
 	Room  func(bytes uint64) error
 	// Verify looks at the state in dir before it is said to be complete; optional. What it refuses is not kept.
@@ -126,6 +126,9 @@ func (f *Fetcher) run(ctx context.Context, from Source) (*Manifest, error) {
 	if err := f.sweep(m); err != nil {
 		return nil, err
 	}
+	if err := f.checkRoom(m); err != nil {
+		return nil, err
+	}
 	p := Progress{From: from.Name(), Index: m.Index, Total: m.Bytes(), Sent: f.sent, Wrong: f.wrong}
 	f.progress.Store(&p)
 	f.cfg.Logger.InfoContext(ctx, "taking over state", "from", from.Name(), "index", m.Index, "bytes", p.Total, "files", len(m.Files))
@@ -164,10 +167,21 @@ func (f *Fetcher) accepts(m *Manifest) error {
 			return fmt.Errorf("%w: %w", ErrRefused, err)
 		}
 	}
-	if f.cfg.Room != nil {
-		return f.cfg.Room(m.Bytes())
-	}
 	return nil
+}
+
+// checkRoom leaves out the files that are here, or a transfer could not resume on a disk that it has half filled.
+func (f *Fetcher) checkRoom(m *Manifest) error {
+	if f.cfg.Room == nil {
+		return nil
+	}
+	var missing uint64
+	for i := range m.Files {
+		if _, err := os.Stat(f.path(incomingDir, hex.EncodeToString(m.Files[i].Sum[:]))); err != nil {
+			missing += m.Files[i].Size
+		}
+	}
+	return f.cfg.Room(missing)
 }
 
 // sweep deletes what this manifest does not ask for.
@@ -226,7 +240,7 @@ func (f *Fetcher) file(ctx context.Context, from Source, m *Manifest, file *File
 				return err
 			}
 			f.sent += uint64(len(got))
-			if len(got) != n || !file.holds(i, got) {
+			if len(got) != n || len(file.Chunks) > 0 && !file.holds(i, got) {
 				f.wrong++
 				return refuse("chunk %d of file %s is not what its manifest says", i, file.Name)
 			}
@@ -242,7 +256,7 @@ func (f *Fetcher) file(ctx context.Context, from Source, m *Manifest, file *File
 		report(n)
 	}
 	if got := sum.Sum(nil); !bytes.Equal(got, file.Sum[:]) {
-		// Each chunk fits the manifest, and the manifest does not fit itself.
+		// The manifest does not fit itself, or has no hashes of chunks.
 		return errors.Join(refuse("file %s has SHA-256 %x, not %x", file.Name, got, file.Sum), os.Remove(part.Name()))
 	}
 	if err := part.Sync(); err != nil {

@@ -19,18 +19,20 @@ import (
 // Bounds of a manifest.
 const (
 	ChunkSize    = 1 << 20   // bytes; the last chunk of a file is shorter
-	MaxManifest  = 64 << 20  // bytes of its encoding: state of about a terabyte
-	maxFiles     = 100_000   //
+	MaxManifest  = 256 << 20 // bytes of its encoding: about four million files
 	maxFileSize  = 256 << 30 // bytes
 	maxNameBytes = 64
 )
+
+// Bounds of version 1, which is all that release 0.6 reads: state of about 2 TiB. Tests lower them.
+var maxV1Bytes, maxFiles = 64 << 20, 100_000
 
 // PinID names a pinned copy on the node that holds it.
 type PinID [16]byte
 
 // Manifest describes a pinned copy of a node's state.
 type Manifest struct {
-	V         uint8      `cbor:"1,keyasint"` // 1
+	V         uint8      `cbor:"1,keyasint"` // 1, or 2 for state that is too large for version 1
 	Pin       PinID      `cbor:"2,keyasint"`
 	Cluster   string     `cbor:"3,keyasint"`
 	LedgerID  nhi.Digest `cbor:"4,keyasint"`
@@ -43,6 +45,8 @@ type Manifest struct {
 	// Configurations are the memberships, as the state keeps them.
 	Configurations []byte `cbor:"11,keyasint"`
 	Files          []File `cbor:"12,keyasint"`
+	// Pages is how version 2 encodes Files, because decoders limit the length of an array.
+	Pages [][]File `cbor:"13,keyasint,omitempty"`
 }
 
 // File is one file of the state.
@@ -50,7 +54,7 @@ type File struct {
 	Name string     `cbor:"1,keyasint"`
 	Size uint64     `cbor:"2,keyasint"`
 	Sum  nhi.Digest `cbor:"3,keyasint"` // SHA-256 of the content
-	// Chunks are the SHA-256 of each ChunkSize bytes of it, one after another.
+	// Chunks are the SHA-256 of each ChunkSize bytes of it, one after another. Version 2 has none.
 	Chunks []byte `cbor:"4,keyasint"`
 }
 
@@ -63,8 +67,11 @@ func (f *File) span(i int) (off int64, n int) {
 	return off, int(min(ChunkSize, int64(f.Size)-off))
 }
 
-// holds reports whether b is the chunk.
+// holds reports whether b is known to be the chunk.
 func (f *File) holds(i int, b []byte) bool {
+	if len(f.Chunks) == 0 {
+		return false
+	}
 	sum := sha256.Sum256(b)
 	return bytes.Equal(sum[:], f.Chunks[i*sha256.Size:(i+1)*sha256.Size])
 }
@@ -78,7 +85,28 @@ func (m *Manifest) Bytes() (n uint64) {
 }
 
 // Encode returns the canonical encoding.
-func (m *Manifest) Encode() ([]byte, error) { return canon.Marshal(m) }
+func (m *Manifest) Encode() ([]byte, error) {
+	wire := *m
+	if m.V == 2 {
+		wire.Files = nil
+	}
+	return canon.Marshal(&wire)
+}
+
+// encodeToFit returns the encoding of version 1 if that can describe the state, so that released
+// nodes can take it. Otherwise it changes m to version 2.
+func (m *Manifest) encodeToFit() ([]byte, error) {
+	if len(m.Files) <= maxFiles && chunks(m.Bytes()) <= maxV1Bytes/sha256.Size {
+		if b, err := m.Encode(); err != nil || len(b) <= maxV1Bytes {
+			return b, err
+		}
+	}
+	for i := range m.Files {
+		m.Files[i].Chunks = nil
+	}
+	m.V, m.Pages = 2, slices.Collect(slices.Chunk(m.Files, maxFiles))
+	return m.Encode()
+}
 
 // DecodeManifest parses a manifest strictly, with names that stay inside a directory.
 func DecodeManifest(b []byte) (*Manifest, error) {
@@ -86,7 +114,11 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	if err := canon.UnmarshalMax(b, m, MaxManifest); err != nil {
 		return nil, refuse("manifest does not parse: %v", err)
 	}
-	if m.V != 1 || m.Index == 0 || m.Term == 0 || len(m.Cluster) > 256 || len(m.Files) == 0 || len(m.Files) > maxFiles {
+	known, hashSize := m.V == 1 && len(m.Files) <= maxFiles && len(m.Pages) == 0, sha256.Size
+	if m.V == 2 && len(m.Files) == 0 {
+		known, hashSize, m.Files = true, 0, slices.Concat(m.Pages...)
+	}
+	if !known || m.Index == 0 || m.Term == 0 || len(m.Cluster) > 256 || len(m.Files) == 0 {
 		return nil, refuse("manifest of version %d with %d files", m.V, len(m.Files))
 	}
 	seen := make(map[string]bool, len(m.Files))
@@ -95,7 +127,7 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 		if !plain(f.Name) || seen[f.Name] {
 			return nil, refuse("file name %q", f.Name)
 		}
-		if f.Size > maxFileSize || len(f.Chunks) != chunks(f.Size)*sha256.Size {
+		if f.Size > maxFileSize || len(f.Chunks) != chunks(f.Size)*hashSize {
 			return nil, refuse("file %s of %d bytes with %d bytes of chunks", f.Name, f.Size, len(f.Chunks))
 		}
 		seen[f.Name] = true

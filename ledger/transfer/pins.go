@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -36,7 +37,8 @@ type PinsConfig struct {
 type Pins struct {
 	cfg PinsConfig
 
-	making sync.Mutex // one copy is made at a time
+	making sync.Mutex   // one copy is made at a time
+	asked  atomic.Int32 // calls of Pin that have not returned
 	mu     sync.Mutex
 	pins   map[PinID]*pin // guarded by mu
 	due    time.Time      // guarded by mu; when the bytes given so far are paid for
@@ -130,6 +132,8 @@ func newPin(dir string, m *Manifest, encoded []byte, used time.Time) *pin {
 // Pin returns the encoded manifest of a copy whose state reaches at least entry min and which the node's log continues: one that is there,
 // or a new one. The caller has seen to it that this node has applied min.
 func (p *Pins) Pin(ctx context.Context, min uint64) (encoded []byte, err error) {
+	p.asked.Add(1)
+	defer p.asked.Add(-1)
 	p.making.Lock()
 	defer p.making.Unlock()
 	if err := p.expire(); err != nil {
@@ -185,7 +189,7 @@ func (p *Pins) Pin(ctx context.Context, min uint64) (encoded []byte, err error) 
 		return nil, err
 	}
 	m.Pin = id
-	if encoded, err = m.Encode(); err != nil {
+	if encoded, err = m.encodeToFit(); err != nil {
 		return nil, err
 	}
 	if len(encoded) > MaxManifest {
@@ -360,6 +364,9 @@ func (p *Pins) Held() int {
 	defer p.mu.Unlock()
 	return len(p.pins)
 }
+
+// Giving reports whether a copy is there or is being made, which takes hours for a large state.
+func (p *Pins) Giving() bool { return p.asked.Load() > 0 || p.Held() > 0 }
 
 // Run deletes copies when their time is over, until ctx ends.
 func (p *Pins) Run(ctx context.Context) error {
