@@ -122,6 +122,12 @@ type Config struct {
 	// Calls that keep taking a quarter of HandOverTimeout make the node [DiskSlow].
 	HandOverTimeout, LeaderStorageTimeout, StorageTimeout time.Duration
 
+	// A member that takes over state needs the log from there on, so the leader keeps it until that member has caught up. So does a
+	// node while Giving, if not nil, returns true, because it may become the leader. LogAge still applies, and so does MaxLogBytes
+	// unless GrowLog is set: the log may then take half of the space that it would leave free above twice the disk's reserve.
+	Giving  func() bool
+	GrowLog bool
+
 	// How much of the log is kept behind what the state machine has made durable (see [Durable]), in whole files of SegmentBytes
 	// (80 MiB, at least 64 KiB): always KeepLogBytes (256 MiB), and what was written within KeepLogTime (30m), unless the log
 	// becomes longer than MaxLogBytes (4 GiB). A member that lacks what was dropped needs the state of another. TruncateInterval

@@ -73,18 +73,18 @@ func segmentFiles(dir string) ([]segmentFile, error) {
 }
 
 // cut says which file the log may begin with: KeepLogBytes before the end are always kept, what is younger than KeepLogTime is
-// kept as long as the log is no longer than MaxLogBytes (everything is, if hold), and the file that holds the entry at limit is kept.
-// Unless age is 0, a file whose first entry may be as old is not kept for the sake of KeepLogBytes. 0: nothing is dropped.
-func (c *Config) cut(files []segmentFile, now time.Time, limit uint64, hold bool, age time.Duration) uint64 {
+// kept as long as the log is no longer than MaxLogBytes (everything is, up to hold bytes), and the file that holds the entry at limit is kept.
+// Unless age is 0, a file whose first entry may be as old is not kept for the sake of KeepLogBytes or hold. 0: nothing is dropped.
+func (c *Config) cut(files []segmentFile, now time.Time, limit uint64, hold int64, age time.Duration) uint64 {
 	var begin uint64
 	after := int64(0) // bytes in the files behind
 	for i := len(files) - 1; i > 0; i-- {
 		after += files[i].size
-		young := hold || now.Sub(files[i-1].written) < c.KeepLogTime
+		idle, size := now.Sub(files[i-1].written), after+files[i-1].size
 		switch {
-		case files[i].base > limit, young && after+files[i-1].size <= c.MaxLogBytes:
+		case files[i].base > limit, idle < c.KeepLogTime && size <= c.MaxLogBytes:
 			continue
-		case after < c.KeepLogBytes && (age == 0 || now.Sub(files[i-1].written) < age-2*age/ageParts):
+		case (after < c.KeepLogBytes || size <= hold) && (age == 0 || idle < age-2*age/ageParts):
 			continue
 		}
 		begin = files[i].base
@@ -184,9 +184,8 @@ func (n *Node) truncate() error {
 	if err != nil {
 		return err
 	}
-	// A member that takes over state, which ends where the log was a while ago, needs what follows.
-	hold := n.rawLeading() && n.trans.progress.someBehind()
 	age := n.cfg.logAge()
+	hold := n.holdBytes(files, n.cfg.cut(files, time.Now(), n.applied.Load(), 0, age))
 	n.segments.most.Store(int64(age / ageParts))
 	if n.cfg.cut(files, time.Now(), n.applied.Load(), hold, age) == 0 {
 		return nil
@@ -211,6 +210,24 @@ func (n *Node) truncate() error {
 	n.metrics.truncated.Set(float64(begin))
 	n.log.Info("log truncated", "begins", begin, "durable", durable)
 	return nil
+}
+
+// holdBytes returns how long the log may be for the sake of a state transfer, or 0 if none needs it. Without one, the log would
+// begin at begin.
+func (n *Node) holdBytes(files []segmentFile, begin uint64) int64 {
+	needs := func(s Server) bool { return n.trans.progress.catchingUp(s.ID, begin) }
+	giving := n.cfg.Giving != nil && n.cfg.Giving()
+	if !giving && (!n.rawLeading() || !slices.ContainsFunc(n.servers(), needs)) {
+		return 0
+	}
+	if !n.cfg.GrowLog {
+		return n.cfg.MaxLogBytes
+	}
+	room := int64(n.disk.free.Load()) - 2*int64(n.disk.reserve.Load())
+	for _, f := range files {
+		room += f.size
+	}
+	return max(n.cfg.MaxLogBytes, room/2)
 }
 
 // knowsConfiguration says whether a start from the state at index would know who was a member then.

@@ -46,6 +46,13 @@ func (k *keepSM) position() (Position, *keepSM) {
 	return Position{Index: k.applied, Term: k.entries[len(k.entries)-1].Term, Configurations: c.configurations}, c
 }
 
+func holdIf(hold bool, cfg Config) int64 {
+	if hold {
+		return cfg.MaxLogBytes
+	}
+	return 0
+}
+
 func TestCut(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	old := now.Add(-time.Hour)
@@ -69,14 +76,14 @@ func TestCut(t *testing.T) {
 		{"a member takes over state, and the log is too long", 100, 300, time.Minute, 50, 21, true},
 	} {
 		cfg := Config{KeepLogBytes: c.keep, MaxLogBytes: c.max, KeepLogTime: c.time}
-		if got := cfg.cut(files, now, c.limit, c.hold, 0); got != c.want {
+		if got := cfg.cut(files, now, c.limit, holdIf(c.hold, cfg), 0); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
 		}
 	}
 }
 
 // What is older than it may be goes also below the bytes that are kept, but neither what was written a moment ago, nor what is not durable, nor
-// what a member needs, nor the file that is being written.
+// the file that is being written.
 func TestCutByAge(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
@@ -95,15 +102,15 @@ func TestCutByAge(t *testing.T) {
 		{"nothing is so old", 13 * day, 50, false, 0},
 		{"what was written a moment ago stays", time.Hour, 50, false, 31},
 		{"not past what is durable", 7 * day, 25, false, 21},
-		{"a member takes over state", 7 * day, 50, true, 0},
+		{"also while a member takes over state", 7 * day, 50, true, 31},
 	} {
 		cfg := Config{KeepLogBytes: 1 << 20, MaxLogBytes: 1 << 30, KeepLogTime: 30 * time.Minute}
-		if got := cfg.cut(files, now, c.limit, c.hold, c.age); got != c.want {
+		if got := cfg.cut(files, now, c.limit, holdIf(c.hold, cfg), c.age); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
 		}
 	}
 	cfg := Config{KeepLogBytes: 1 << 20, MaxLogBytes: 1 << 30, KeepLogTime: 30 * time.Minute}
-	if got := cfg.cut([]segmentFile{{1, 100, ago(9 * day)}}, now, 5, false, day); got != 0 {
+	if got := cfg.cut([]segmentFile{{1, 100, ago(9 * day)}}, now, 5, 0, day); got != 0 {
 		t.Errorf("the file that is being written: got cut at %d", got)
 	}
 }
@@ -563,4 +570,67 @@ func TestFault07FlippedMetadata(t *testing.T) {
 		c.stop("a")
 	}
 	t.Logf("%d flips were refused, %d changed nothing that counts", refused, same)
+}
+
+func TestLogIsHeldUntilTheMemberHasCaughtUp(t *testing.T) {
+	var p progress
+	takes := func(through uint64) {
+		p.see("b", &raft.AppendEntriesRequest{PrevLogEntry: through}, &raft.AppendEntriesResponse{Success: true, LastLog: through})
+	}
+	want := func(when string, held bool) {
+		t.Helper()
+		if got := p.catchingUp("b", 100); got != held {
+			t.Errorf("%s: got held %t", when, got)
+		}
+	}
+	takes(5)
+	want("before it is behind", false)
+	p.setBehind("b", true)
+	want("during the transfer", true)
+	p.heard["b"] = time.Now().Add(-takerSilence)
+	want("after a long silence", false)
+	takes(50)
+	want("after its first entries", true)
+	takes(100)
+	want("within the usual log", false)
+}
+
+func TestLogGrowsForATransfer(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const room = 4 << 20
+		var giving atomic.Bool
+		giving.Store(true)
+		c, _ := truncatingCluster(t, 1, func(cfg *Config) {
+			cfg.Giving, cfg.GrowLog, cfg.MinFreePercent = giving.Load, true, -1
+			cfg.space = func() (free, total uint64, err error) {
+				files, _ := segmentFiles(filepath.Join(cfg.DataDir, walDir)) // none at first
+				free = room
+				for _, f := range files {
+					free -= min(free, uint64(f.size))
+				}
+				return free, room, nil
+			}
+		})
+		m := c.leader()
+		logBytes := func() (n int64) {
+			files, err := segmentFiles(filepath.Join(m.dir, walDir))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, f := range files {
+				n += f.size
+			}
+			return n
+		}
+		c.eventually("a log that is cut at its limit", func() bool {
+			c.propose(m, strings.Repeat("x", 32<<10))
+			m.node.disk.look()
+			return m.node.State().FirstIndex > 1
+		})
+		if got := logBytes(); got < room/3 || got > room*2/3 {
+			t.Errorf("the log has %d bytes, want about half of %d", got, room)
+		}
+		giving.Store(false)
+		c.eventually("a log of its usual size", func() bool { return logBytes() <= m.cfg.MaxLogBytes })
+	})
 }

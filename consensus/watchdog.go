@@ -156,6 +156,8 @@ type progress struct {
 	last map[string]uint64
 	// Each with its last entry then: one that has another since has taken over state, or gets entries again.
 	behind map[string]uint64
+	// taking has the members that were behind, until they have caught up.
+	taking map[string]bool
 	heard  map[string]time.Time
 	term   uint64
 	// conditions are those in each member's last answer.
@@ -212,13 +214,25 @@ func (p *progress) setBehind(id string, behind bool) {
 		p.behind = make(map[string]uint64)
 	}
 	p.behind[id] = p.last[id]
+	if p.taking == nil || len(p.taking) >= maxProgress {
+		p.taking = make(map[string]bool)
+	}
+	p.taking[id] = true
 }
 
-// someBehind says whether some member was found behind and has not taken entries since.
-func (p *progress) someBehind() bool {
+// takerSilence is how long the log is kept for a member that does not respond. One that has received state checks all of it before it
+// starts again.
+const takerSilence = 12 * time.Hour
+
+// catchingUp says whether a member was found behind and has not reached the entry at begin since. The first entries that it takes
+// are not enough: after a long transfer, it needs a long time for the rest.
+func (p *progress) catchingUp(id string, begin uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.behind) > 0
+	if _, behind := p.behind[id]; !behind && begin > 0 && p.matched[id] >= begin {
+		delete(p.taking, id)
+	}
+	return p.taking[id] && time.Since(p.heard[id]) < takerSilence
 }
 
 func (p *progress) peer(id string) Peer {
