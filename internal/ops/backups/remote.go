@@ -49,6 +49,7 @@ type Ledger struct {
 	Restore         string
 	HasTenant       bool
 	KeyringLifetime time.Duration
+	StateBytes      int64 // on this node's disk
 }
 
 // RemoteConfig configures a [Remote].
@@ -67,6 +68,7 @@ type RemoteConfig struct {
 type RemoteStatus struct {
 	Status
 	Every  time.Duration
+	Slow   bool      // backups take too long to be hourly
 	Listed time.Time // zero if the node has not listed the backups since it became the leader
 }
 
@@ -259,7 +261,8 @@ func (r *Remote) attempt(ctx context.Context, requested, elected bool) ([]entry,
 	}
 	// A crash can leave parts of a keyring. They must go even if no backup succeeds.
 	_ = r.cfg.Bucket.AbortUploads(ctx, next.dir) // prune reports a failure
-	if err := r.write(ctx, &next); err != nil {
+	// The store is compressed and a backup is not, so its size is only known roughly.
+	if err := r.write(ctx, &next, max(3*ledger.StateBytes, 2*last.bytes)); err != nil {
 		if cleanup := r.delete(ctx, next); cleanup != nil {
 			err = fmt.Errorf("%w; its objects may remain", err) // until prune deletes them
 		}
@@ -275,6 +278,8 @@ func (r *Remote) observe(last entry) {
 	onDataDisk := r.cfg.OnDataDisk != nil && r.cfg.OnDataDisk()
 	r.update(func(st *RemoteStatus) {
 		st.Listed, st.Every, st.OnDataDisk = time.Now(), interval(last), onDataDisk
+		// Two thresholds, so that durations near one of them do not send mail every hour.
+		st.Slow = st.Every > remoteInterval*3/2 || st.Slow && st.Every > remoteInterval
 		st.Last, st.File, st.Bytes = last.at, "", last.bytes
 		if last.complete() {
 			st.File = last.state()

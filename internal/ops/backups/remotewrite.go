@@ -9,16 +9,17 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/ledger/backup"
 )
 
-// write uploads and verifies the objects of a backup, and completes e.
-func (r *Remote) write(ctx context.Context, e *entry) (err error) {
-	if e.bytes, err = r.upload(ctx, e.state(), backup.State); err != nil {
+// write uploads and verifies the objects of a backup, and completes e. maxBytes bounds its state.
+func (r *Remote) write(ctx context.Context, e *entry, maxBytes int64) (err error) {
+	if e.bytes, err = r.upload(ctx, e.state(), backup.State, maxBytes); err != nil {
 		return err
 	}
 	// The keyring comes second, so that it has the key of every addendum in the state.
-	if _, err := r.upload(ctx, e.keyring(), backup.Keyring); err != nil {
+	if _, err := r.upload(ctx, e.keyring(), backup.Keyring, 0); err != nil {
 		return err
 	}
 	e.took = max(0, time.Since(e.at))
@@ -31,7 +32,7 @@ func (r *Remote) write(ctx context.Context, e *entry) (err error) {
 }
 
 // upload writes one object, then reads it back and verifies it. It returns the size.
-func (r *Remote) upload(ctx context.Context, name string, content backup.Content) (int64, error) {
+func (r *Remote) upload(ctx context.Context, name string, content backup.Content, maxBytes int64) (int64, error) {
 	source, err := r.cfg.Cluster.Open(ctx, content)
 	if err != nil {
 		return 0, err
@@ -40,7 +41,7 @@ func (r *Remote) upload(ctx context.Context, name string, content backup.Content
 	if r.cfg.CheckSpace != nil {
 		data = &spaceGuard{source: source, check: r.cfg.CheckSpace}
 	}
-	err = r.cfg.Bucket.Upload(ctx, name, data)
+	err = r.cfg.Bucket.Upload(ctx, name, bucket.Large{Reader: data, MaxBytes: maxBytes})
 	if err := errors.Join(err, source.Close()); err != nil {
 		return 0, err
 	}

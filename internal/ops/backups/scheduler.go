@@ -61,14 +61,19 @@ func expiryTime(source Source) time.Time {
 	return now
 }
 
-// Config configures a [Scheduler]. Only KeyringDir and DataDir are optional.
+// Config configures a [Scheduler]. KeyringDir, DataDir and LowOnSpace are optional.
 type Config struct {
 	Dir, KeyringDir string
 	DataDir         string // of the node
-	Every           time.Duration
-	Keep            int
-	Node            nhi.ID
-	Source          Source
+	// If Every is 0, the scheduler takes no backups. It deletes those of an earlier schedule with
+	// their keyrings, or sooner to leave room.
+	Every  time.Duration
+	Keep   int
+	Node   nhi.ID
+	Source Source
+	// LowOnSpace reports whether the ledger needs the room of the backups on its disk.
+	LowOnSpace func() bool
+	HasRemote  bool // the cluster also has remote backups
 	// CheckSpace returns an error if nothing more may be written to dir.
 	CheckSpace func(dir string) error
 	Logger     *slog.Logger
@@ -83,6 +88,7 @@ type Status struct {
 	Failures        uint64    // attempts that failed since the start
 	OverdueKeyrings int       // files in KeyringDir that are older than the retention terms allow
 	OnDataDisk      bool      // File shares a file system with the node's data
+	Evicted         time.Time // when a backup was last deleted to leave room for the ledger
 }
 
 // Scheduler takes the backups of one node.
@@ -90,6 +96,8 @@ type Scheduler struct {
 	cfg              Config
 	states, keyrings series
 	all              []series // states, then keyrings if they are backed up
+
+	evicting sync.Mutex
 
 	mu     sync.Mutex
 	status Status // guarded by mu
@@ -123,7 +131,12 @@ func (s *Scheduler) update(change func(*Status)) {
 // Run takes backups until ctx ends. It returns even if a directory hangs, as a network mount can.
 func (s *Scheduler) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
-	loops.Go(func() { s.schedule(ctx) })
+	if s.cfg.Every > 0 {
+		loops.Go(func() { s.schedule(ctx) })
+	} else {
+		loops.Go(func() { _ = s.removePartials() })
+	}
+	loops.Go(func() { s.watchSpace(ctx) })
 	if s.cfg.KeyringDir != "" {
 		loops.Go(func() { s.expireKeyrings(ctx) })
 	}
@@ -194,6 +207,11 @@ func (s *Scheduler) resume() time.Time {
 // block on a directory that hangs.
 func (s *Scheduler) observe(at time.Time, size int64) {
 	onDataDisk := SameFileSystem(s.cfg.Dir, s.cfg.DataDir)
+	s.evicting.Lock()
+	defer s.evicting.Unlock()
+	if _, err := os.Stat(s.states.path(at)); err != nil && !s.Status().Evicted.Before(at) { // evicted already
+		return
+	}
 	s.update(func(st *Status) { st.Last, st.File, st.Bytes, st.OnDataDisk = at, s.states.path(at), size, onDataDisk })
 }
 
@@ -243,7 +261,11 @@ func (s *Scheduler) expireKeyrings(ctx context.Context) {
 			continue
 		}
 		cutoff := time.Now().Add(-lifetime)
-		err = s.keyrings.removeIf(expiryTime(s.cfg.Source).Add(expiryMargin - lifetime).After)
+		expired := expiryTime(s.cfg.Source).Add(expiryMargin - lifetime).After
+		if s.cfg.Every == 0 {
+			_ = s.states.removeIf(expired) // unlike a keyring, a state file may stay
+		}
+		err = s.keyrings.removeIf(expired)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			s.cfg.Logger.ErrorContext(ctx, "expired keyring was not deleted", "err", err)
 		}

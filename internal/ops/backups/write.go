@@ -108,7 +108,11 @@ func (s *Scheduler) copyTo(ctx context.Context, w io.Writer, dir string, content
 		return err
 	}
 	defer r.Close()
-	_, err = io.Copy(w, &spaceGuard{source: r, check: func() error { return s.cfg.CheckSpace(dir) }})
+	check := func() error {
+		s.evict(ctx) // a backup fills the disk faster than watchSpace looks
+		return s.cfg.CheckSpace(dir)
+	}
+	_, err = io.Copy(w, &spaceGuard{source: r, check: check})
 	return err
 }
 
