@@ -46,7 +46,7 @@ func TestSetupCluster(t *testing.T) {
 	s.run("admin", "cluster status -o json", fmt.Sprintf(`"active_level": %d\b`, ledger.SupportedLevel))
 	s.operate("600", "700")
 	s.continueTeams("finalized")
-	s.run("", "setup creto.yaml --test-restore")
+	s.run("", "setup creto.yaml --test-restore", `The archive has all \d+ objects`)
 	s.host.stop()
 	stop()
 

@@ -114,7 +114,7 @@ func (s restorer) keepRecoveryIfRunning(ctx context.Context) error {
 }
 
 // TestRestore restores a backup into a temporary directory, reports its age and deletes it. It starts
-// no node, and reads nothing but the backup and the key-encryption keys.
+// no node, and reads nothing but the backup, the archive and the key-encryption keys.
 func (s *Setup) TestRestore(ctx context.Context, source string) error {
 	if err := s.openRecovery(); err != nil {
 		return err
@@ -142,7 +142,7 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 	s.Print("The backup %s can be restored. It is %s.", b.name, describeAge(made))
 	s.Print("Verified its signatures, %d events and its keyring. Nothing was changed.", made.Events)
 	if s.File.Archive != "" {
-		s.Print("The archive was not checked. `creto doctor` reports its missing objects.")
+		return r.testArchive(ctx, made.NodeDirs[0])
 	}
 	return nil
 }
