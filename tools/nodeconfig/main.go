@@ -86,6 +86,9 @@ func load(path string) ([]setting, error) {
 func settingsOf(structs map[string]*ast.StructType, name, prefix string) ([]setting, error) {
 	var settings []setting
 	for _, field := range structs[name].Fields.List {
+		if len(field.Names) == 1 && !field.Names[0].IsExported() { // not a setting
+			continue
+		}
 		if field.Tag == nil || field.Doc == nil {
 			return nil, fmt.Errorf("field %v of %s needs a yaml tag and a comment above it", field.Names, name)
 		}
