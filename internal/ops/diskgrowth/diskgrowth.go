@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"os"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/durable"
 )
@@ -17,6 +17,7 @@ import (
 const (
 	day          = 24 * time.Hour
 	pollInterval = 10 * time.Minute
+	maxFileBytes = 4 << 10
 	// Three days are the fewest whose median ignores a single jump. A week includes a weekend.
 	minDays, maxDays = 3, 7
 )
@@ -37,7 +38,7 @@ type Tracker struct {
 // Open starts without samples if the file is missing or damaged.
 func Open(file string) *Tracker {
 	t := &Tracker{file: file}
-	if data, err := os.ReadFile(file); err != nil || json.Unmarshal(data, &t.samples) != nil {
+	if data, err := boundedfile.Read(file, maxFileBytes); err != nil || json.Unmarshal(data, &t.samples) != nil {
 		t.samples = nil
 	}
 	return t
