@@ -57,6 +57,7 @@ var parallelCases = []testCase{
 	{"CodingAgentSpendsItsBudget", codingAgentSpendsItsBudget, 0},
 
 	{"UncheckedToolCallIsRefused", uncheckedToolCallIsRefused, 0},
+	{"EvidenceWaitsForTheSettlement", evidenceWaitsForTheSettlement, 0},
 	{"CodexIsMatchedByThread", codexIsMatchedByThread, 0},
 
 	{"RoutesFitEveryClient", routesFitEveryClient, 0},

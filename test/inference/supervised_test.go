@@ -1,11 +1,14 @@
 package inference
 
 import (
+	"context"
 	"crypto/rand"
 	"net/http"
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -54,7 +57,8 @@ func (s *scenario) allowTool(a *agent, id, conversation string) modelcall.Action
 	})
 	must(s.t, err)
 	return modelcall.Action{
-		Tenant: s.id, Agent: a.id, Index: r.GetDetail().GetApproval().GetRequestId(), Call: kind.CallDigest(id), Conversation: kind.CallDigest(conversation),
+		Tenant: s.id, Agent: a.id, Index: r.GetDetail().GetApproval().GetRequestId(), Time: r.GetDetail().GetApproval().GetCreatedNs(),
+		Call: kind.CallDigest(id), Conversation: kind.CallDigest(conversation),
 	}
 }
 
@@ -95,6 +99,40 @@ func uncheckedToolCallIsRefused(t *testing.T, s *scenario) {
 	}
 	second.fail(a, returning(request{api: messages}, "toolu_failed", "Exit code 1", true), http.StatusForbidden, "tool_call_unchecked")
 	equal(t, "the alert's metric is 4", second.hasMetric("unchecked_tool_calls_total 4"), true)
+}
+
+// onListCalls calls a function after each listing of the open calls.
+type onListCalls struct {
+	grpc.ClientConnInterface
+	after func()
+}
+
+func (c onListCalls) Invoke(ctx context.Context, method string, request, reply any, options ...grpc.CallOption) error {
+	if method == cretov1.InferenceService_ListCalls_FullMethodName {
+		defer c.after()
+	}
+	return c.ClientConnInterface.Invoke(ctx, method, request, reply, options...)
+}
+
+func evidenceWaitsForTheSettlement(t *testing.T, s *scenario) {
+	p, g := s.basic()
+	a := s.newAgent(dollar, "--supervised")
+	reply := g.startStream(a, request{api: messages, script: "tool=exec_command"}, "a")
+	action := s.allowTool(a, string(toolCallID.FindSubmatch(reply.body)[1]), "session")
+	// The call ends only after the download has found it open twice.
+	listings := 0
+	proof, err := modelcall.FetchProposal(t.Context(), onListCalls{s.client, func() {
+		if listings++; listings == 2 {
+			p.Release("a")
+			reply.finishStream(t)
+			s.audit()
+		}
+	}}, action, false)
+	must(t, err)
+	if proof == nil {
+		t.Fatalf("got no proposal after %d listings", listings)
+	}
+	s.checkProposal(action, reply.callID(), true)
 }
 
 func codexIsMatchedByThread(t *testing.T, s *scenario) {

@@ -3,6 +3,7 @@
 package modelcall
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/evidence/container"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -210,11 +212,18 @@ func findHolds(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 	return nil, nil
 }
 
-// How many of the agent's settlements are searched for a proposal. A tool can start before its
+// How many of the agent's settlements are searched for a proposal. A tool usually starts before its
 // model call is settled, so some follow the action.
 const (
 	searchAfter  = 100
 	searchBefore = 2000
+)
+
+// An action that is younger than recentAction waits for its model call's settlement for up to
+// proposalWait. A gateway holds one back for up to a second, to share a signature.
+const (
+	recentAction = time.Minute
+	proposalWait = 5 * time.Second
 )
 
 // FetchProposal returns the event proof of the settlement of the model call that proposed an action.
@@ -223,11 +232,13 @@ func FetchProposal(ctx context.Context, conn grpc.ClientConnInterface, a Action,
 	if a.Call == (nhi.Digest{}) && a.Conversation == (nhi.Digest{}) {
 		return nil, nil
 	}
-	after := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], FromIndex: a.Index}
-	index, err := a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: after}, searchAfter)
+	index, err := a.searchLater(ctx, conn)
 	if index == 0 && err == nil {
 		before := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], ToIndex: a.Index}
 		index, err = a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: before, NewestFirst: true}, searchBefore)
+	}
+	if index == 0 && err == nil {
+		index, err = a.awaitSettlement(ctx, conn)
 	}
 	var proof []byte
 	if index != 0 {
@@ -237,6 +248,49 @@ func FetchProposal(ctx context.Context, conn grpc.ClientConnInterface, a Action,
 		return nil, nil
 	}
 	return proof, err
+}
+
+// awaitSettlement repeats searchLater while the proposing call may still be open.
+func (a Action) awaitSettlement(ctx context.Context, conn grpc.ClientConnInterface) (uint64, error) {
+	for deadline := time.Now().Add(proposalWait); ; {
+		open, err := a.followsOpenCall(ctx, conn)
+		if code := status.Code(err); err != nil && code != codes.PermissionDenied && code != codes.Unimplemented {
+			return 0, err
+		}
+		// The search comes second, so that it finds a call that was settled just before the listing.
+		if index, err := a.searchLater(ctx, conn); index != 0 || err != nil || !open || !time.Now().Before(deadline) {
+			return index, err
+		}
+		if err := ctxtime.Sleep(ctx, 4*pollInterval); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// followsOpenCall reports whether the action is recent, and its agent has an earlier call that awaits
+// its settlement. A spare counts, because only the settlement says that it was used.
+func (a Action) followsOpenCall(ctx context.Context, conn grpc.ClientConnInterface) (bool, error) {
+	for req := (&cretov1.ListCallsRequest{Tenant: a.Tenant[:], PageSize: 8}); ; req.PageSize = 1000 {
+		page, err := cretov1.NewInferenceServiceClient(conn).ListCalls(ctx, req)
+		if err != nil || page.GetRead().GetTimeNs()-a.Time > int64(recentAction) {
+			return false, err
+		}
+		for _, c := range page.GetCalls() {
+			if c.GetId() < a.Index && !c.GetUnresolved() && bytes.Equal(c.GetAgent(), a.Agent[:]) {
+				return true, nil
+			}
+		}
+		if page.GetNextId() <= req.FromId || page.GetNextId() >= a.Index {
+			return false, nil
+		}
+		req.FromId = page.GetNextId()
+	}
+}
+
+// searchLater searches the settlements that follow the action.
+func (a Action) searchLater(ctx context.Context, conn grpc.ClientConnInterface) (uint64, error) {
+	after := &cretov1.EventFilter{Kind: kind.CallSettle, Agent: a.Agent[:], FromIndex: a.Index}
+	return a.search(ctx, conn, &cretov1.ListEventsRequest{Tenant: a.Tenant[:], Filter: after}, searchAfter)
 }
 
 // search returns the index of the first settlement that matches, or 0.

@@ -65,8 +65,9 @@ func (c *Client) Settle(s Settlement) {
 		c.config.Spool.done(call.segment)
 	}
 	linger := minLinger
-	// A proposed tool call must be in the log before its action, and a retry needs the smaller hold.
-	if !s.Urgent && len(b.ToolCalls) == 0 && !b.Unresolved {
+	// The check by thread reads a conversation's settlement on the next call, and a retry needs the
+	// smaller hold. Other tool calls are matched by their IDs, in any order.
+	if !s.Urgent && b.Conversation == (nhi.Digest{}) && !b.Unresolved {
 		linger = max(minLinger, cmp.Or(s.Linger, c.traffic.linger(time.Now())))
 	}
 	c.sendSettlement(b, payload, seg, linger, answered)
