@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"io"
+	"sync"
 )
 
 // The keys in this file sign checkpoints and cosignatures (C2SP signed-note
@@ -125,9 +126,37 @@ func (p *MLDSA44PublicKey) Verify(msg, sig []byte) error {
 
 // VerifyMLDSA44 checks an ML-DSA-44 signature over msg with the empty context.
 func VerifyMLDSA44(pk, msg, sig []byte) error {
-	p, err := ParseMLDSA44(pk)
+	p, err := recentMLDSA44.parse(pk)
 	if err != nil {
 		return err
 	}
 	return p.Verify(msg, sig)
+}
+
+// mldsa44Cache keeps unpacked keys. Every seal is cosigned by the same few, and unpacking one costs
+// more than a verification.
+type mldsa44Cache struct {
+	mu   sync.Mutex
+	keys map[string]*MLDSA44PublicKey
+}
+
+const maxCachedMLDSA44 = 32
+
+var recentMLDSA44 mldsa44Cache
+
+func (c *mldsa44Cache) parse(pk []byte) (*MLDSA44PublicKey, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.keys[string(pk)]; p != nil {
+		return p, nil
+	}
+	p, err := ParseMLDSA44(pk)
+	if err != nil {
+		return nil, err
+	}
+	if c.keys == nil || len(c.keys) == maxCachedMLDSA44 {
+		c.keys = make(map[string]*MLDSA44PublicKey)
+	}
+	c.keys[string(pk)] = p
+	return p, nil
 }

@@ -309,6 +309,7 @@ func TestReceiveRefuses(t *testing.T) {
 		"size zero":      func(c *Cosignature) { c.Size = 0 },
 		"size too large": func(c *Cosignature) { c.Size = 1 << 60 },
 		"garbage":        func(c *Cosignature) { c.Lines = [][]byte{[]byte("\u2014 x y\n"), c.Lines[1]} },
+		"leading text":   func(c *Cosignature) { c.Lines[0] = append([]byte("y\n\n"), c.Lines[0]...) },
 	} {
 		bad := good
 		bad.Lines = append([][]byte(nil), good.Lines...)

@@ -127,7 +127,8 @@ func (p *Publisher) check(c Cosignature, voters []Node) error {
 	text := verify.Checkpoint{Origin: verify.SpineOrigin(p.cfg.Cluster), Size: c.Size, Root: c.Root}.Text()
 	for i, key := range []verify.VKey{node.Ed, node.PQ} {
 		lines, err := verify.ParseSignatureLines(c.Lines[i])
-		if err != nil || len(lines) != 1 {
+		// assemble copies the bytes into a note, so they must be nothing but the line.
+		if err != nil || len(lines) != 1 || !bytes.Equal(lines[0].AppendTo(nil), c.Lines[i]) {
 			return fmt.Errorf("%w: signature line %d of %s", ErrCosignature, i, c.Node)
 		}
 		if _, err := key.Verify(text, lines[0]); err != nil {
@@ -161,7 +162,7 @@ func (p *Publisher) assemble() error {
 	}
 	note := verify.Note{
 		Text:       verify.Checkpoint{Origin: verify.SpineOrigin(p.cfg.Cluster), Size: m.Size, Root: m.Root}.Text(),
-		Signatures: slices.Clone(p.mu.logLines),
+		Signatures: p.mu.logLines,
 	}
 	agree, contradict := 0, 0
 	var agreed [][]byte
@@ -191,14 +192,7 @@ func (p *Publisher) assemble() error {
 	if agree*2 <= len(voters) || agree <= p.mu.assembled {
 		return nil
 	}
-	for _, l := range agreed {
-		lines, err := verify.ParseSignatureLines(l)
-		if err != nil {
-			return err
-		}
-		note.Signatures = append(note.Signatures, lines...)
-	}
-	pub := published{Epoch: m.Epoch, Size: m.Size, Root: m.Root, Time: p.mu.ownTime, Note: note.Marshal()}
+	pub := published{Epoch: m.Epoch, Size: m.Size, Root: m.Root, Time: p.mu.ownTime, Note: append(note.Marshal(), slices.Concat(agreed...)...)}
 	grown := pub.Size > p.mu.published.Size
 	if !grown && len(pub.Note) <= len(p.mu.published.Note) && pub.Time == p.mu.published.Time {
 		return nil

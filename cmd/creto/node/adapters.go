@@ -142,6 +142,14 @@ type publishLedger struct {
 	machine *stateMachine
 	cluster string
 	nodes   sync.Map // voterKeys → publish.Node, because parsing an ML-DSA key is slow
+	// The publisher asks about ten times for each seal.
+	voters atomic.Pointer[votersAt]
+}
+
+// votersAt has the voters as of an applied index.
+type votersAt struct {
+	index uint64
+	nodes []publish.Node
 }
 
 type voterKeys struct {
@@ -200,6 +208,10 @@ func (p *publishLedger) News() bool {
 func (p *publishLedger) Applied() <-chan struct{} { return p.machine.Applied() }
 
 func (p *publishLedger) Voters() ([]publish.Node, error) {
+	index := p.log.AppliedIndex() // read first, so that the voters are never older than it says
+	if last := p.voters.Load(); last != nil && last.index == index {
+		return last.nodes, nil
+	}
 	ms, err := members(p.log)
 	if err != nil {
 		return nil, err
@@ -219,6 +231,7 @@ func (p *publishLedger) Voters() ([]publish.Node, error) {
 		}
 		out = append(out, n.(publish.Node))
 	}
+	p.voters.Store(&votersAt{index, out})
 	return out, nil
 }
 
