@@ -19,16 +19,8 @@ import (
 
 const (
 	callsPerPage     = change.MaxEvents // so that one passkey prompt can resolve a page
-	maxCountedCalls  = 999
 	maxExportedCalls = 10_000
 )
-
-// countUnresolved counts the unresolved calls that the person can see. If more is true, there may
-// be others.
-func (c *Console) countUnresolved(r *request) (n int, more bool, err error) {
-	calls, next, err := modelcall.Page(r.Context(), c.cfg.Conn, r.Tenant, modelcall.Filter{Unresolved: true}, 0, maxCountedCalls)
-	return len(calls), next != 0, err
-}
 
 // callRow is an unresolved call in a table.
 type callRow struct {
