@@ -2,6 +2,7 @@ package inference
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
@@ -196,7 +197,7 @@ func commandWord(name string) string {
 // request can reach. What the request asks for must have a price at its smallest and largest size.
 func (b *book) highestRates(entry cloudprice.Entry, bounds *wire.Bounds) (rates, error) {
 	bands, _ := slices.BinarySearch(promptThresholds, bounds.Prompt)
-	key := fmt.Sprintf("%q %d %q %q %q %s %s", entry, bands, bounds.Speed,
+	key := ratesKey(bands, []string{entry.Provider, entry.Model, entry.Geo, bounds.Speed},
 		bounds.ServiceTiers, bounds.InferenceGeos, bounds.InputMeters, bounds.OutputMeters)
 	b.mu.Lock()
 	highest, ok := b.rates[key]
@@ -243,4 +244,16 @@ func (b *book) raise(rate *price.Decimal, meters []string, dims map[string]strin
 		*rate = price.Max(*rate, unit)
 	}
 	return nil
+}
+
+// ratesKey encodes its arguments without ambiguity. Every call needs it, and fmt is slow.
+func ratesKey(bands int, lists ...[]string) string {
+	key := binary.AppendUvarint(make([]byte, 0, 512), uint64(bands))
+	for _, list := range lists {
+		key = binary.AppendUvarint(key, uint64(len(list)))
+		for _, s := range list {
+			key = append(binary.AppendUvarint(key, uint64(len(s))), s...)
+		}
+	}
+	return string(key)
 }

@@ -190,7 +190,7 @@ func (o object) first(names ...string) json.RawMessage {
 // field names for different things.
 func decode[T any](text json.RawMessage) T {
 	var v, zero T
-	if json.Unmarshal(text, &v) != nil {
+	if len(text) == 0 || json.Unmarshal(text, &v) != nil { // most are missing, and an error allocates
 		return zero
 	}
 	return v

@@ -127,6 +127,22 @@ func DecodeCallGrant(detail []byte) (g CallGrant, err error) {
 // Encode returns the canonical body.
 func (b CallReserveBody) Encode() ([]byte, error) { return encode(b, b.Check) }
 
+// AcceptedCallSession returns the Session of a reservation that the ledger has accepted. It is much
+// cheaper than decoding the body again.
+func AcceptedCallSession(body []byte) string {
+	const sessionKey = 16
+	r := canon.NewReader(body)
+	// The body is valid, so no read fails.
+	for pairs, _ := r.Map(); pairs > 0; pairs-- {
+		if key, _ := r.Uint(); key == sessionKey {
+			session, _ := r.Text()
+			return string(session)
+		}
+		_, _ = r.Item(canon.Limits{})
+	}
+	return ""
+}
+
 // DecodeCallReserveBody parses and checks the body of `inference.reserve`.
 func DecodeCallReserveBody(body []byte) (*CallReserveBody, error) {
 	var b CallReserveBody

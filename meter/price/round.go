@@ -2,6 +2,7 @@ package price
 
 import (
 	"math/big"
+	"sync"
 
 	"github.com/cockroachdb/apd/v3"
 )
@@ -74,7 +75,23 @@ func roundsUp(r Rounding, floor *big.Int, half int) bool {
 	}
 }
 
-func power(n int64) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(n), nil) }
+// smallPowers has the powers of ten that nearly every rounding needs.
+var smallPowers = sync.OnceValue(func() []*big.Int {
+	powers := make([]*big.Int, 2*quotientPlaces)
+	powers[0] = big.NewInt(1)
+	for n := 1; n < len(powers); n++ {
+		powers[n] = new(big.Int).Mul(powers[n-1], big.NewInt(10))
+	}
+	return powers
+})
+
+// power returns 10^n, which must not be modified.
+func power(n int64) *big.Int {
+	if n >= 0 && n < 2*quotientPlaces {
+		return smallPowers()[n]
+	}
+	return new(big.Int).Exp(big.NewInt(10), big.NewInt(n), nil)
+}
 
 // scaled returns a × 10^places, which must be whole.
 func (a Decimal) scaled(places int) *big.Int {

@@ -27,7 +27,10 @@ func withTopics(kinds []ledger.Kind) []ledger.Kind {
 	return kinds
 }
 
-func callTopics(ev *nhi.Event, _ bool) []ledger.Topic {
+func callTopics(ev *nhi.Event, accepted bool) []ledger.Topic {
+	if accepted {
+		return []ledger.Topic{SessionTopic(meterkind.AcceptedCallSession(ev.Body))}
+	}
 	if b, err := meterkind.DecodeCallReserveBody(ev.Body); err == nil {
 		return []ledger.Topic{SessionTopic(b.Session)}
 	}
