@@ -34,12 +34,6 @@ type inferenceService struct {
 	stableFor func() time.Duration
 }
 
-func newInferenceService(s *Server) *inferenceService {
-	return &inferenceService{
-		reads: s, logs: snapshots{s}, meter: s.domains.Meter, now: s.now, stableFor: func() time.Duration { return s.raft.StableFor() },
-	}
-}
-
 // ListCalls returns one page of open model calls.
 func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCallsRequest) (*cretov1.ListCallsResponse, error) {
 	size := cmp.Or(int(req.GetPageSize()), 100)

@@ -160,7 +160,9 @@ func (s *Server) register() error {
 func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterEventServiceServer(g, &eventService{s: s})
 	cretov1.RegisterGatewayServiceServer(g, &gatewayService{s: s})
-	cretov1.RegisterInferenceServiceServer(g, newInferenceService(s))
+	cretov1.RegisterInferenceServiceServer(g, &inferenceService{
+		reads: s, logs: snapshots{s}, meter: s.domains.Meter, now: s.now, stableFor: func() time.Duration { return s.raft.StableFor() },
+	})
 	cretov1.RegisterBudgetServiceServer(g, s.newBudgetService())
 	cretov1.RegisterApprovalServiceServer(g, s.newApprovalService())
 	cretov1.RegisterBudgetRequestServiceServer(g, budgetrequest.NewServer(s.newApprovalService(), s.domains.Meter, (&gatewayService{s: s}).token))
