@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/oauth2"
@@ -18,10 +19,14 @@ import (
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 
-const (
-	turnsPerPerson = 10
-	peopleAtOnce   = 32
-)
+const peopleAtOnce = 32
+
+func turnsPerPerson() int {
+	if testing.Short() {
+		return 1
+	}
+	return 10
+}
 
 // A busyCompany is one in which everybody has logged in and worked.
 type busyCompany struct {
@@ -41,13 +46,13 @@ func startBusyCompany(t testing.TB, s size) *busyCompany {
 	c.forEverybody(t, func(p *person) {
 		session := rand.Text()
 		p.withHook(t, session, func(run func(string)) {
-			for turn := range turnsPerPerson {
+			for turn := range turnsPerPerson() {
 				c.modelCall(t, p, session)
 				run(fmt.Sprintf("go test ./%s/package%d", p.team, turn))
 			}
 		})
 	})
-	turns := float64(s.people * turnsPerPerson)
+	turns := float64(s.people * turnsPerPerson())
 	fmt.Printf("%d people, %.0f turns: %.1f ms of CPU in all nodes, and %.0f bytes in each, per turn\n",
 		s.people, turns, milliseconds(c.nodeCPU(t)-cpu)/turns, float64(c.storeBytes(t)-disk)/turns)
 
@@ -122,6 +127,16 @@ func (c *busyCompany) modelCall(t testing.TB, p *person, session string) {
 	client := c.modelsAt(c.hosts[int(session[0])%len(c.hosts)], p.token)
 	client.session = session
 	client.claude(t, "Hello.").wantAnswer(t)
+}
+
+// callFromTenth has every tenth person make a model call in a new session.
+func (c *busyCompany) callFromTenth(t testing.TB) {
+	var visited atomic.Int64
+	c.forEverybody(t, func(p *person) {
+		if visited.Add(1)%10 == 0 && p.token != "" {
+			c.modelCall(t, p, rand.Text())
+		}
+	})
 }
 
 // withHook calls work with a function that makes the hook's requests for an allowed shell command.

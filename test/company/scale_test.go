@@ -15,6 +15,14 @@ import (
 
 const scaleRounds = 9
 
+// scaleSize returns the size of the smaller company, or a multiple of it.
+func scaleSize(times int) size {
+	if testing.Short() { // about the least that has the large team
+		return size{people: 180 * times, teams: 12 * times}
+	}
+	return size{people: 300 * times, teams: 20 * times}
+}
+
 // A scaleTask prepares one use of a page or command, and returns the part to measure.
 type scaleTask func(testing.TB, *busyCompany) func()
 
@@ -71,22 +79,28 @@ var scaleTasks = []namedTask{
 		hire := c.hireOne(t)
 		return func() { hire.loginWithoutCommand(t) }
 	}},
+	// It comes last, because its spares stay open for a minute.
+	{"busy Overview", func(t testing.TB, c *busyCompany) func() {
+		c.callFromTenth(t)
+		time.Sleep(2 * time.Second) // until the settlements are committed and audited
+		return openPage("admin", "/overview")(t, c)
+	}},
 }
 
 // wholeCompanyTasks read everything, so they run once, in the large company.
 var wholeCompanyTasks = []namedTask{
 	{"search of all calls", runCreto("investigator", "activity package7 -o csv")},
-	{"Activity export", exportPage("investigator", "/activity?format=csv", 3000*turnsPerPerson)},
-	{"Spend export", exportPage("finance", "/spend?format=csv", 3000)},
-	{"People export", exportPage("admin", "/people?format=csv", 3000)},
-	{"Agents export", exportPage("admin", "/agents?format=csv", 3000)},
+	{"Activity export", exportPage("investigator", "/activity?format=csv", turnsPerPerson)},
+	{"Spend export", exportPage("finance", "/spend?format=csv", oneRow)},
+	{"People export", exportPage("admin", "/people?format=csv", oneRow)},
+	{"Agents export", exportPage("admin", "/agents?format=csv", oneRow)},
 }
 
 // BenchmarkScale compares the nodes' CPU time for pages and commands in two companies, of which one
 // has ten times the people, teams and calls. Run it with `make bench-scale`.
 func BenchmarkScale(b *testing.B) {
-	small := startBusyCompany(b, size{people: 300, teams: 20})
-	large := startBusyCompany(b, size{people: 3000, teams: 200})
+	small := startBusyCompany(b, scaleSize(1))
+	large := startBusyCompany(b, scaleSize(10))
 	expect.Until(b, "the end of the background work after the load", func() bool { return large.idleCores(b) < 1.5*small.idleCores(b) })
 	idle := map[*busyCompany]float64{small: small.idleCores(b), large: large.idleCores(b)}
 	for _, s := range scaleTasks {
@@ -133,8 +147,11 @@ func openPage(role, path string) scaleTask {
 	}
 }
 
-func exportPage(role, path string, minRows int) scaleTask {
+func oneRow() int { return 1 }
+
+func exportPage(role, path string, rowsPerPerson func() int) scaleTask {
 	return func(t testing.TB, c *busyCompany) func() {
+		minRows := scaleSize(10).people * rowsPerPerson()
 		return func() {
 			if rows := strings.Count(c.reader(role).browser.Get(t, c.console(path)).Body, "\n") - 1; rows < minRows {
 				t.Errorf("%s has %d rows, want at least %d", path, rows, minRows)
