@@ -126,7 +126,10 @@ func (c *comparison) compare(ctx context.Context, load callLoad, litellm *endpoi
 			return err
 		}
 	}
-	return nil
+	if load.concurrency > 1 {
+		return nil
+	}
+	return c.comparePinned(ctx, load, litellm)
 }
 
 // holdStreams reports a gateway's memory while many streams wait for the provider.
