@@ -30,6 +30,12 @@ const (
 	ArchiveEvict ArchiveOp = 3
 	// ArchiveDeleted records that the expired parts of Class before To are deleted from the bucket.
 	ArchiveDeleted ArchiveOp = 4
+	// ArchiveEvictSignatures is ArchiveEvict for only the signatures of usage and approvals. It needs
+	// level.EarlyEviction.
+	ArchiveEvictSignatures ArchiveOp = 5
+	// ArchiveEvictFinished is ArchiveEvict for the events that Kind.Finished selects, a day after
+	// their addenda have expired. It ignores Days, and needs level.EarlyEviction.
+	ArchiveEvictFinished ArchiveOp = 6
 )
 
 // ArchiveStep is the content of a CommandArchive.
@@ -47,9 +53,9 @@ func decodeArchiveStep(b []byte) (*ArchiveStep, error) {
 	if err := canon.Unmarshal(b, step); err != nil {
 		return nil, err
 	}
-	valid := step.Op == ArchivePlan ||
+	valid := step.Op == ArchivePlan || step.Op == ArchiveEvictFinished ||
 		step.Op == ArchiveRecord && step.Segment != nil && step.Segment.Valid() && len(step.Filter) > 0 && len(step.Filter) <= maxFilterBytes ||
-		step.Op == ArchiveEvict && step.Days >= MinRetentionDays && step.Days <= MaxRetentionDays ||
+		(step.Op == ArchiveEvict || step.Op == ArchiveEvictSignatures) && step.Days >= MinRetentionDays && step.Days <= MaxRetentionDays ||
 		step.Op == ArchiveDeleted && step.Class < retentionClasses
 	if !valid {
 		return nil, fmt.Errorf("invalid archive step %d", step.Op)
@@ -80,6 +86,9 @@ type ArchivedSegment struct {
 	Segment segment.Segment          `cbor:"1,keyasint"`
 	Leaf    uint64                   `cbor:"2,keyasint"` // of kind KindArchived
 	Evicted [retentionClasses]uint64 `cbor:"3,keyasint"` // events of each class that have left the nodes
+	// Kinds lists the kinds of those events, sorted. It is empty if the first of them left below
+	// level.EarlyEviction.
+	Kinds []string `cbor:"4,keyasint,omitempty"`
 }
 
 func segmentKey(kind byte, from uint64) []byte {
@@ -131,8 +140,8 @@ func (a *apply) archive(c *Command) (ArchiveResult, error) {
 	}
 	state, step := archiveState(a.x, slot), c.Archive
 	switch {
-	case step.Op == ArchiveEvict:
-		return a.evict(ts, min(step.To, state.To), step.Days)
+	case step.Op == ArchiveEvict || step.Op == ArchiveEvictSignatures || step.Op == ArchiveEvictFinished:
+		return a.evict(ts, step)
 	case step.Op == ArchivePlan && state.Planned == 0 && state.To < step.To && step.To <= min(ts.tree.Size(), state.To+segment.MaxLeaves):
 		state.Planned = step.To
 	case step.Op == ArchiveRecord && step.Segment.From == state.To && step.Segment.To == state.Planned:
@@ -163,14 +172,14 @@ const maxExpiredSegments = 256
 
 // expireParts expires the archived parts of the step's class that are older than its cutoff. The
 // step must have passed all older local leaves. It returns whether any part expired.
-func (p *pruning) expireParts(row *pruneRow) (expired, more bool) {
+func (p *pruning) expireParts(row *pruneRow) (expired, more bool, err error) {
 	slot := p.ts.Slot
 	state := archiveState(p.x, slot)
 	for n := 0; !more; n++ {
 		s := segmentAt(p.x, slot, state.Expired[p.class])
 		if s == nil || s.Segment.Last >= p.cutoff {
 			if n == 0 {
-				return false, false
+				return false, false, nil
 			}
 			break
 		}
@@ -184,10 +193,33 @@ func (p *pruning) expireParts(row *pruneRow) (expired, more bool) {
 			row.Whole = max(row.Whole, s.Segment.To)
 		}
 		state.Expired[p.class], row.Point = s.Segment.To, max(row.Point, s.Segment.To)
-		more = n+1 == maxExpiredSegments
+		forgot, err := p.forgetFinished(s)
+		if err != nil {
+			return false, false, err
+		}
+		more = n+1 == maxExpiredSegments || forgot // one segment's rows are enough for a step
 	}
 	p.setRetentionRow(slot, []byte{retainArchive}, state)
-	return expired, more
+	return expired, more, nil
+}
+
+// forgetFinished applies Kind.Forget to a segment whose part has expired, and reports whether that
+// wrote anything.
+func (p *pruning) forgetFinished(s *ArchivedSegment) (wrote bool, err error) {
+	if s.Segment.From >= evictionPoint(p.x, p.ts.Slot, retainFinished) {
+		return false, nil
+	}
+	for _, k := range p.finishing {
+		if ClassOf(k.Name) != p.class {
+			continue
+		}
+		writes := k.Forget(p.ts.view, s.Segment.From, s.Segment.To)
+		if err := p.perform(p.ts, k.handler, &Decision{Writes: writes}); err != nil {
+			return false, err
+		}
+		wrote = wrote || len(writes) > 0
+	}
+	return wrote, nil
 }
 
 // ErrLockTooLong means that the bucket's Object Lock would keep events longer than retention allows.

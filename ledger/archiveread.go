@@ -144,6 +144,15 @@ func (o *openSegment) evictedClasses() []RetentionClass {
 	return classes
 }
 
+// classesOf is evictedClasses for events of some kinds. No kinds stand for all.
+func (o *openSegment) classesOf(kinds []string) []RetentionClass {
+	return slices.DeleteFunc(o.evictedClasses(), func(c RetentionClass) bool {
+		return len(kinds) > 0 && !slices.ContainsFunc(kinds, func(kind string) bool {
+			return ClassOf(kind) == c && (!o.listsKinds() || slices.Contains(o.Kinds, kind))
+		})
+	})
+}
+
 func searchEvents(events []segment.Event, index uint64) (int, bool) {
 	return slices.BinarySearchFunc(events, index, func(e segment.Event, index uint64) int { return cmp.Compare(e.Leaf.Index, index) })
 }
@@ -206,7 +215,8 @@ func (s *Snapshot) archivedEvent(slot uint32, leaf *verify.Leaf) (e *segment.Eve
 
 // evictedIndexAt advances an index past the evicted leaves before time t. No leaf from index on that
 // is on the node may be older than t. It reads the archive only if t is inside a segment.
-func (s *Snapshot) evictedIndexAt(slot uint32, index uint64, t int64) (uint64, error) {
+// If there are kinds, the result is exact only for leaves of those.
+func (s *Snapshot) evictedIndexAt(slot uint32, index uint64, t int64, kinds []string) (uint64, error) {
 	for end := evictedTo(s.rows, slot); index < end; {
 		o := s.openSegment(slot, index)
 		if o.Segment.Last < t {
@@ -216,7 +226,7 @@ func (s *Snapshot) evictedIndexAt(slot uint32, index uint64, t int64) (uint64, e
 		if o.Segment.First >= t {
 			break
 		}
-		for _, class := range o.evictedClasses() {
+		for _, class := range o.classesOf(kinds) {
 			events, err := s.part(slot, &o.Segment, class)
 			if err != nil {
 				return 0, err

@@ -193,10 +193,7 @@ func (a *archiveSearch) open(index uint64, left *int) (err error) {
 	s := a.snap
 	a.current, a.parts = s.openSegment(a.slot, index), nil
 	*left--
-	classes := a.current.evictedClasses()
-	if a.query.Kind != "" {
-		classes = slices.DeleteFunc(classes, func(c RetentionClass) bool { return c != ClassOf(a.query.Kind) })
-	}
+	classes := a.current.classesOf(a.query.kinds())
 	if len(classes) == 0 {
 		return nil
 	}

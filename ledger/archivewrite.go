@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/segment"
@@ -20,6 +21,9 @@ type ArchiveStatus struct {
 	Waiting   int64  // commit time of the oldest event that is not archived, or 0
 	EvictedTo uint64 // events before it have left the nodes, with the exceptions of an ArchiveEvict
 	Evicted   uint64 // how many
+
+	SignaturesTo uint64 // events before it can lack their signatures on the nodes
+	FinishedTo   uint64 // the position of ArchiveEvictFinished
 }
 
 // ArchiveStatus returns the state of a tenant's archive. Leaves that record segments do not count as
@@ -32,6 +36,10 @@ func (s *Snapshot) ArchiveStatus(slot uint32) (st ArchiveStatus, err error) {
 	}
 	local := readRetentionRow[pruneRow](s.rows, slot, classKey(retainLocal))
 	st = ArchiveStatus{ArchiveState: archiveState(s.rows, slot), Size: head.Size, EvictedTo: local.Point, Evicted: local.Pruned}
+	finished := readRetentionRow[pruneRow](s.rows, slot, classKey(retainFinished))
+	st.Evicted += finished.Pruned
+	st.FinishedTo = finished.Point
+	st.SignaturesTo = evictionStart(s.rows, slot, retainSignatures)
 	s.localLeaves(slot, st.To, head.Size, func(leaf *verify.Leaf, _ []byte) bool {
 		if leaf.Kind != KindArchived {
 			st.Waiting = leaf.Time
@@ -94,6 +102,7 @@ func (s *Snapshot) DraftSegment(slot uint32, from, to uint64) (d *SegmentDraft, 
 		}
 		stored, err := s.event(slot, leaf.Index, raw, known)
 		store.Must(err)
+		store.Must(s.LoadSignature(stored))
 		e := &segment.Event{Raw: raw, Leaf: leaf, Payload: stored.Payload, Detail: stored.Detail}
 		if r := stored.Signature; r != nil {
 			e.Signature = &segment.Signature{Key: r.Key, Batch: r.Batch, Bytes: r.Signature, Digests: r.Digests}
@@ -152,22 +161,32 @@ func (s *Snapshot) SegmentManifest(t Tenant, archived *ArchivedSegment, at Ancho
 	return f.Encode()
 }
 
-// EvictionDue reports whether an ArchiveEvict has work at a time, and returns the next segment if
-// that is due. Otherwise only leaves that were open earlier are due.
+// EvictionDue is StepDue for an ArchiveEvict of all archived events.
 func (s *Snapshot) EvictionDue(t Tenant, at int64, days uint64) (next *ArchivedSegment, due bool, err error) {
+	return s.StepDue(t, at, ArchiveStep{Op: ArchiveEvict, To: math.MaxUint64, Days: days})
+}
+
+// StepDue reports whether a step of eviction has work at a time, and returns the next segment if that
+// is due. Otherwise only leaves that were open earlier are due.
+func (s *Snapshot) StepDue(t Tenant, at int64, step ArchiveStep) (next *ArchivedSegment, due bool, err error) {
 	defer store.Recover(&err)
 	quality, err := s.Quality()
 	if err != nil || !certain(s.ident.genesis, quality) {
 		return nil, false, err
 	}
-	cutoff := at - at%pruneLag - int64(days)*day // once an hour, because a compaction follows
-	if next = segmentAt(s.rows, t.Slot, evictedTo(s.rows, t.Slot)); next != nil && next.Segment.Last < cutoff {
-		return next, true, nil
-	}
 	v, err := s.View(t)
 	if err != nil {
 		return nil, false, err
 	}
-	due, err = s.openHasClosed(v, t.Slot, retainLocal, cutoff)
+	scope, ok := scopeOf(v, s.rows, &step)
+	if !ok {
+		return nil, false, nil
+	}
+	cutoff := at - at%pruneLag - int64(scope.days)*day // once an hour, because a compaction follows
+	next = segmentAt(s.rows, t.Slot, evictionStart(s.rows, t.Slot, scope.class))
+	if next != nil && next.Segment.To <= scope.to && next.Segment.Last < cutoff {
+		return next, true, nil
+	}
+	due, err = s.openHasClosed(v, t.Slot, scope.class, cutoff)
 	return nil, due, err
 }

@@ -317,8 +317,8 @@ func (a *apply) verifySignature(ts *tenantState, in *incoming) bool {
 
 // again answers a request id that has been seen: the stored answer, or the evidence of a conflict.
 func (a *apply) again(ts *tenantState, in *incoming, ev *nhi.Event, rkey, row []byte, intent nhi.Digest) (EventResult, error) {
-	var r request
-	if err := r.decode(row); err != nil {
+	r, err := readRequest(a.sequencedRow, ts.Slot, row)
+	if err != nil {
 		return EventResult{}, err
 	}
 	res := EventResult{
@@ -467,11 +467,15 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 	}
 	a.keepAddenda(ts, leaf.Index, ev.Addenda, in.sealed)
 	a.countBytes(ts, &in.auth, len(ev.Payload)+plainSize(in.sealed), at.Time)
-	r := request{
-		intent: ev.Intent(ev.PayloadDigest), index: leaf.Index, leaf: hash, time: at.Time, quality: at.Quality, outcome: d.Outcome,
-		detail: d.Detail,
+	if a.meta.Active >= level.CompactRows {
+		a.row = appendCompactRequest(a.row[:0], leaf.Index)
+		a.x.Set(rkey, a.row)
+	} else {
+		a.setRequest(rkey, &request{
+			intent: ev.Intent(ev.PayloadDigest), index: leaf.Index, leaf: hash, time: at.Time, quality: at.Quality, outcome: d.Outcome,
+			detail: d.Detail,
+		})
 	}
-	a.setRequest(rkey, &r)
 	if accepted {
 		if err := a.follow(ts, in, &d, leaf.Index); err != nil {
 			return EventResult{}, fmt.Errorf("kind %q: %w", ev.Kind, err)

@@ -7,12 +7,48 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
 
-// retainLocal is the class under which eviction keeps its position and its open leaves. No kind has it.
-const retainLocal RetentionClass = 5
+// The classes under which the three kinds of eviction keep their positions. No event has them.
+const (
+	retainLocal      RetentionClass = 5 // ArchiveEvict, which also keeps its open leaves under it
+	retainSignatures RetentionClass = 6 // ArchiveEvictSignatures
+	retainFinished   RetentionClass = 7 // ArchiveEvictFinished
+)
+
+// finishedMarginDays keeps finished events a little longer than their addenda, so that a search of
+// the addenda's whole period needs no archive.
+const finishedMarginDays = 1
+
+// evictionScope says what one kind of eviction may remove now.
+type evictionScope struct {
+	class RetentionClass
+	to    uint64 // leaves before this index
+	days  uint64 // that are older than this
+}
+
+// scopeOf returns the scope of an eviction step, or false if the step can have no effect.
+func scopeOf(v View, st store.State, step *ArchiveStep) (evictionScope, bool) {
+	slot := v.Tenant().Slot
+	scope := evictionScope{class: retainLocal, to: min(step.To, archiveState(st, slot).To), days: step.Days}
+	switch {
+	case step.Op == ArchiveEvict:
+		return scope, true
+	case v.Active() < level.EarlyEviction:
+		return scope, false
+	case step.Op == ArchiveEvictSignatures:
+		scope.class = retainSignatures
+		return scope, true
+	}
+	days, _, expires := keptDays(v, RetainArguments)
+	scope.class = retainFinished
+	scope.days = days + finishedMarginDays
+	scope.to = min(scope.to, evictedTo(st, slot), evictionPoint(st, slot, RetainArguments))
+	return scope, expires
+}
 
 // eviction is a step of pruning that removes archived events from the nodes.
 type eviction struct {
@@ -22,30 +58,32 @@ type eviction struct {
 	last     *ArchivedSegment
 }
 
-// evict removes archived events before an index that are older than some days. Permanent and open
-// events stay. Only the signature goes of an event that erasure or its handler still needs.
-func (a *apply) evict(ts *tenantState, to, days uint64) (ArchiveResult, error) {
+// evict removes archived events, or their signatures, from the nodes. Permanent and open events stay.
+func (a *apply) evict(ts *tenantState, step *ArchiveStep) (ArchiveResult, error) {
+	scope, ok := scopeOf(ts.view, a.x, step)
+	if !ok {
+		return ArchiveResult{}, nil
+	}
 	at := a.now()
 	if !certain(a.genesis, at.Quality) { // a wrong cutoff would reject new events as replays
 		return ArchiveResult{}, nil
 	}
-	row := readRetentionRow[pruneRow](a.x, ts.Slot, classKey(retainLocal))
+	row := readRetentionRow[pruneRow](a.x, ts.Slot, classKey(scope.class))
 	start := row
+	row.Point = evictionStart(a.x, ts.Slot, scope.class)
 	e := &eviction{
-		pruning:  &pruning{apply: a, ts: ts, class: retainLocal, cutoff: at.Time - int64(days)*day, cites: make(map[nhi.Digest]*citation)},
+		pruning:  &pruning{apply: a, ts: ts, class: scope.class, cutoff: at.Time - int64(scope.days)*day, cites: make(map[nhi.Digest]*citation)},
 		segments: make(map[uint64]*ArchivedSegment),
 	}
 	for _, class := range RetentionClasses() {
 		e.points[class] = readRetentionRow[pruneRow](a.x, ts.Slot, classKey(class)).Point
 	}
-	leaves, err := e.candidates(&row, to)
+	leaves, err := e.candidates(&row, scope.to)
 	if err != nil {
 		return ArchiveResult{}, err
 	}
-	for _, leaf := range leaves {
-		if err := e.take(leaf); err != nil {
-			return ArchiveResult{}, err
-		}
+	if err := e.take(leaves); err != nil {
+		return ArchiveResult{}, err
 	}
 	e.settleSignatures()
 	if err := e.unpost(); err != nil {
@@ -59,7 +97,7 @@ func (a *apply) evict(ts *tenantState, to, days uint64) (ArchiveResult, error) {
 		row.Pruned, row.Before = row.Pruned+uint64(len(e.gone)), max(row.Before, e.cutoff)
 		a.pruned = append(a.pruned, ts.Slot)
 	}
-	a.setRetentionRow(ts.Slot, classKey(retainLocal), row)
+	a.setRetentionRow(ts.Slot, classKey(scope.class), row)
 	return ArchiveResult{Applied: row != start || len(leaves) > 0}, nil
 }
 
@@ -94,7 +132,9 @@ func (e *eviction) candidates(row *pruneRow, to uint64) (leaves []*verify.Leaf, 
 			err = store.Corrupt("leaf %d of slot %d: %v", index, slot, decodeErr)
 		case ClassOf(leaf.Kind) == Permanent:
 		case e.isOpen(leaf):
-			open = append(open, index)
+			if e.class == retainLocal { // which also takes the signatures that were skipped here
+				open = append(open, index)
+			}
 		default:
 			leaves = append(leaves, leaf)
 		}
@@ -106,23 +146,70 @@ func (e *eviction) candidates(row *pruneRow, to uint64) (leaves []*verify.Leaf, 
 	return leaves, err
 }
 
-// take removes what the nodes no longer need of an archived leaf.
-func (e *eviction) take(leaf *verify.Leaf) error {
-	class := ClassOf(leaf.Kind)
-	if leaf.Index < e.points[class] { // it was open when retention passed it, so its part may have expired
-		return nil
-	}
-	if e.stays(leaf) {
-		if leaf.Signature == (nhi.Digest{}) {
-			return nil
+// take removes what the nodes no longer need of some archived leaves.
+func (e *eviction) take(leaves []*verify.Leaf) error {
+	// A leaf that was open when retention passed it stays, because its part may have expired.
+	leaves = slices.DeleteFunc(slices.Clone(leaves), func(leaf *verify.Leaf) bool { return leaf.Index < e.points[ClassOf(leaf.Kind)] })
+	if e.class == retainFinished {
+		var err error
+		if leaves, err = e.finish(leaves); err != nil {
+			return err
 		}
-		c, err := e.cite(leaf.Signature)
+	}
+	for _, leaf := range leaves {
+		var err error
+		switch {
+		case e.class == retainSignatures && ClassOf(leaf.Kind) == RetainActivity: // recipients check a message's signature
+		case e.class == retainSignatures:
+			err = e.takeSignature(leaf)
+		case e.class == retainFinished || !e.stays(leaf):
+			err = e.takeLeaf(leaf)
+		case leaf.Signature != nhi.Digest{}:
+			if err = e.takeSignature(leaf); err == nil {
+				err = e.dropRequest(leaf)
+			}
+		}
 		if err != nil {
 			return err
 		}
-		c.archived++
-		return e.dropRequest(leaf)
 	}
+	return nil
+}
+
+// finish returns those leaves whose handlers let them go, and applies the handlers' writes.
+func (e *eviction) finish(leaves []*verify.Leaf) (finished []*verify.Leaf, err error) {
+	for _, leaf := range leaves {
+		k := e.kinds[leaf.Kind]
+		if k == nil || k.Finished == nil || !leaf.Outcome.Code.Accepted() || !AddendaErased(e.ts.view, leaf.Index) {
+			continue
+		}
+		writes, ok := k.Finished(e.ts.view, leaf)
+		if !ok {
+			continue
+		}
+		if err := e.perform(e.ts, k.handler, &Decision{Writes: writes}); err != nil {
+			return nil, err
+		}
+		finished = append(finished, leaf)
+	}
+	return finished, nil
+}
+
+// takeSignature notes that a leaf can read its signature from the archive.
+func (e *eviction) takeSignature(leaf *verify.Leaf) error {
+	if leaf.Signature == (nhi.Digest{}) {
+		return nil
+	}
+	c, err := e.cite(leaf.Signature)
+	if err != nil {
+		return err
+	}
+	c.archived++
+	return nil
+}
+
+// takeLeaf removes a leaf, and counts it in its segment.
+func (e *eviction) takeLeaf(leaf *verify.Leaf) error {
 	if s := e.last; s == nil || leaf.Index < s.Segment.From || leaf.Index >= s.Segment.To {
 		s = segmentAt(e.x, e.ts.Slot, leaf.Index)
 		if e.segments[s.Segment.From] == nil {
@@ -130,9 +217,17 @@ func (e *eviction) take(leaf *verify.Leaf) error {
 		}
 		e.last = e.segments[s.Segment.From]
 	}
-	e.last.Evicted[class]++
+	if at, listed := slices.BinarySearch(e.last.Kinds, leaf.Kind); !listed && e.last.listsKinds() && e.meta.Active >= level.EarlyEviction {
+		e.last.Kinds = slices.Insert(e.last.Kinds, at, leaf.Kind)
+	}
+	e.last.Evicted[ClassOf(leaf.Kind)]++
 	e.gone = append(e.gone, pruned{leaf.Index, leaf})
 	return e.remove(&e.gone[len(e.gone)-1])
+}
+
+// listsKinds reports whether Kinds covers all evicted events.
+func (s *ArchivedSegment) listsKinds() bool {
+	return len(s.Kinds) > 0 || s.Evicted == [retentionClasses]uint64{}
 }
 
 // stays reports whether Apply can still need a leaf and its body: to erase its addenda or their
@@ -199,5 +294,18 @@ func evictedTo(st store.State, slot uint32) uint64 {
 	if slot == SystemSlot || slot >= store.MaxSlot {
 		return 0
 	}
-	return readRetentionRow[pruneRow](st, slot, classKey(retainLocal)).Point
+	return evictionPoint(st, slot, retainLocal)
+}
+
+func evictionPoint(st store.State, slot uint32, class RetentionClass) uint64 {
+	return readRetentionRow[pruneRow](st, slot, classKey(class)).Point
+}
+
+// evictionStart returns the index at which a kind of eviction continues. ArchiveEvict leaves no
+// signatures behind, so ArchiveEvictSignatures skips what that has passed.
+func evictionStart(st store.State, slot uint32, class RetentionClass) uint64 {
+	if class == retainSignatures {
+		return max(evictionPoint(st, slot, class), evictedTo(st, slot))
+	}
+	return evictionPoint(st, slot, class)
 }

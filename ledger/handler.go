@@ -268,6 +268,14 @@ type Kind struct {
 	// Topics returns what else the log indexes an event under, from level 4. It may be nil.
 	Topics func(ev *nhi.Event, accepted bool) []Topic
 
+	// The next two functions are pure, are set together, and are used from level.EarlyEviction.
+
+	// Finished reports whether an accepted leaf whose addenda are gone can leave the nodes, although
+	// the kind has Pruned. It returns the writes that follow.
+	Finished func(v View, leaf *verify.Leaf) (writes []Write, ok bool)
+	// Forget replaces Pruned for those leaves of [from, to) that left the nodes as Finished.
+	Forget func(v View, from, to uint64) []Write
+
 	// CheckAddenda checks the event's addenda at the edge, because Apply cannot read them. It may be nil.
 	CheckAddenda func(ev *nhi.Event, addenda []nhi.Addendum) error
 	// Check is the cheap check of the body at the edge before consensus; Decide repeats it. nil = none.

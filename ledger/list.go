@@ -181,25 +181,32 @@ func (s *Snapshot) window(slot uint32, q *Query) (lo, hi uint64, err error) {
 	if q.ToIndex != 0 {
 		hi = min(hi, q.ToIndex)
 	}
-	indexAt := s.IndexAt
-	if q.Kind != "" && ClassOf(q.Kind) == Permanent { // the node has all of them
-		indexAt = s.localIndexAt
-	}
 	if q.FromTime > 0 {
-		i, err := indexAt(slot, q.FromTime)
+		i, err := s.IndexOfKindsAt(slot, q.FromTime, q.kinds())
 		if err != nil {
 			return 0, 0, err
 		}
 		lo = max(lo, i)
 	}
 	if q.ToTime > 0 {
-		i, err := indexAt(slot, q.ToTime)
+		i, err := s.IndexOfKindsAt(slot, q.ToTime, q.kinds())
 		if err != nil {
 			return 0, 0, err
 		}
 		hi = min(hi, i)
 	}
 	return lo, hi, nil
+}
+
+// kinds returns a list that has the kind of every selected leaf, or nil if that can be any.
+func (q *Query) kinds() []string {
+	switch {
+	case q.Kind != "":
+		return []string{q.Kind}
+	case q.Kinds != nil:
+		return *q.Kinds
+	}
+	return nil
 }
 
 // matches tells apart values that share a term. Human and key are not in the leaf; their terms are ids and hashes, of which

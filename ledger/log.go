@@ -51,6 +51,10 @@ type Config struct {
 	// Archive is where snapshots read the events that have left the nodes. Optional.
 	Archive Archive
 
+	// LazySignatures lets snapshots return an event without the bytes of a signature that only the
+	// archive has. Callers that need them call Snapshot.LoadSignature. Optional.
+	LazySignatures bool
+
 	// Skips are signed orders to step over a command, see SignedSkip; optional.
 	Skips [][]byte
 
@@ -102,6 +106,8 @@ type Log struct {
 	gates    []func(View, *Event) *Decision
 	auth     authority
 	skips    map[uint64]*skipOrder // by Raft index; never changed
+
+	finishing []*kindEntry // the kinds that have Finished
 
 	syncMu sync.Mutex // held by Sync, Durable and Close, before mu: a flush is not waited for while mu is held
 
@@ -252,6 +258,9 @@ func (l *Log) addKinds(kinds []Kind) error {
 			l.gates = append(l.gates, k.Gate)
 		}
 		l.kinds[k.Name] = &kindEntry{Kind: k, term: store.TextTerm(k.Name), handler: h}
+		if k.Finished != nil {
+			l.finishing = append(l.finishing, l.kinds[k.Name])
+		}
 	}
 	return nil
 }

@@ -86,6 +86,9 @@ func (s *Snapshot) EventProof(t Tenant, index uint64, at Anchor) (p *verify.Even
 
 // addEvidence adds the signature, its key and, where the key was registered before the same head, its registration.
 func (s *Snapshot) addEvidence(p *verify.EventProof, t Tenant, e *StoredEvent, head *verify.HeadLeaf, epoch uint64) error {
+	if err := s.LoadSignature(e); err != nil {
+		return err
+	}
 	p.Evidence = &verify.Evidence{KeyID: e.Signature.Key, Signature: e.Signature.Signature}
 	if e.Signature.Batch {
 		b, err := s.BatchProof(t, e.Signature, e.Position)

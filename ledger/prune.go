@@ -69,6 +69,9 @@ func (a *apply) pruneStep(ts *tenantState, class RetentionClass) (PruneResult, e
 		return PruneResult{}, err
 	}
 	for i := range p.gone {
+		if err := p.notifyPruned(p.gone[i].leaf); err != nil {
+			return PruneResult{}, err
+		}
 		if err := p.remove(&p.gone[i]); err != nil {
 			return PruneResult{}, err
 		}
@@ -80,7 +83,9 @@ func (a *apply) pruneStep(ts *tenantState, class RetentionClass) (PruneResult, e
 	a.keepPartialTile(ts, p.gone)
 	var expired bool
 	if !more && a.meta.Active >= level.Archive {
-		expired, more = p.expireParts(&row)
+		if expired, more, err = p.expireParts(&row); err != nil {
+			return PruneResult{}, err
+		}
 	}
 	pruned := uint64(len(p.gone)) + p.archived
 	row.Pruned += pruned
@@ -246,15 +251,19 @@ func (p *pruning) clientTime(index uint64) int64 {
 	return ev.ClientTime
 }
 
+// notifyPruned applies the result of Kind.Pruned.
+func (p *pruning) notifyPruned(leaf *verify.Leaf) error {
+	k := p.kinds[leaf.Kind]
+	if k == nil || k.Pruned == nil || !leaf.Outcome.Code.Accepted() || p.meta.Active < level.ToolControl {
+		return nil
+	}
+	return p.perform(p.ts, k.handler, &Decision{Writes: k.Pruned(p.ts.view, leaf)})
+}
+
 // remove deletes the rows of a leaf. Its hash stays in the tiles.
 func (p *pruning) remove(g *pruned) error {
 	slot, x := p.ts.Slot, p.x
 	signed := g.leaf.Signature != (nhi.Digest{})
-	if k := p.kinds[g.leaf.Kind]; k != nil && k.Pruned != nil && g.leaf.Outcome.Code.Accepted() && p.meta.Active >= level.ToolControl {
-		if err := p.perform(p.ts, k.handler, &Decision{Writes: k.Pruned(p.ts.view, g.leaf)}); err != nil {
-			return err
-		}
-	}
 	var topics []Topic
 	if signed && p.topicFunc(g.leaf.Kind) != nil {
 		if ev, err := nhi.DecodeEvent(payloadOf(x, slot, g.index)); err == nil {
@@ -296,12 +305,14 @@ func (p *pruning) dropRequest(leaf *verify.Leaf) error {
 	if !ok {
 		return nil
 	}
-	var r request
-	if err := r.decode(b); err != nil {
+	r, err := readRequest(p.sequencedRow, p.ts.Slot, b)
+	if err != nil || r.index != leaf.Index {
 		return err
 	}
-	if r.index == leaf.Index && p.clientTime(leaf.Index) < p.cutoff+replayMargin {
+	if p.clientTime(leaf.Index) < p.cutoff+replayMargin {
 		p.x.Del(key)
+	} else if _, compact := compactRequestIndex(b); compact {
+		p.setRequest(key, &r) // it outlives the leaf
 	}
 	return nil
 }

@@ -50,8 +50,12 @@ func (l *Log) Reclaim(ctx context.Context) (int, error) {
 	if err := l.Sync(); err != nil {
 		return 0, err
 	}
+	tables := slices.Clone(reclaimed[:])
+	for _, k := range l.finishing {
+		tables = append(tables, k.handler.Tables()...)
+	}
 	for i, s := range slots {
-		for _, t := range reclaimed {
+		for _, t := range tables {
 			lo := store.RowKey(nil, byte(t), s, nil)
 			hi := store.PrefixEnd(lo)
 			before := l.fileBytes(lo, hi)
@@ -113,7 +117,7 @@ func (l *Log) recall(ctx context.Context) (err error) {
 // lastPruned returns when leaves of a slot were pruned last, ns; 0 = never.
 func (s *Snapshot) lastPruned(slot uint32) (at int64, err error) {
 	defer store.Recover(&err)
-	if evictedTo(s.rows, slot) > 0 { // eviction goes on while the tenant has events
+	if evictionStart(s.rows, slot, retainSignatures) > 0 { // eviction goes on while the tenant has events
 		return s.meta.Last, nil
 	}
 	_, index, err := s.WholeFrom(slot)

@@ -234,6 +234,9 @@ const (
 	retainSegment = 's' // tenant: first index → ArchivedSegment
 	retainFilter  = 'f' // tenant: first index → termFilter of the segment
 	retainEvicted = 'l' // tenant → pruneRow of retainLocal
+
+	retainUnsigned = 'g' // tenant → pruneRow of retainSignatures
+	retainDone     = 'd' // tenant → pruneRow of retainFinished
 )
 
 type retentionRow struct {
@@ -282,6 +285,10 @@ func classKey(c RetentionClass) []byte {
 		return []byte{retainExpiry}
 	case retainLocal:
 		return []byte{retainEvicted}
+	case retainSignatures:
+		return []byte{retainUnsigned}
+	case retainFinished:
+		return []byte{retainDone}
 	}
 	return []byte{retainClass, byte(c)}
 }

@@ -56,48 +56,6 @@ func decodeEpochs(b []byte) (verify.Epochs, error) {
 	}, nil
 }
 
-// request is the idempotency row: what the first event under (signer, id) led to.
-type request struct {
-	intent    nhi.Digest // payload digest
-	index     uint64
-	leaf      nhi.Digest
-	time      int64
-	quality   verify.Quality // without certificate
-	outcome   verify.OutcomeCode
-	conflicts uint32 // other intents under the same id; the first has a leaf
-	detail    []byte
-}
-
-const requestSize = 1 + 32 + 8 + 32 + 8 + 3 + 4
-
-func (r *request) append(b []byte) []byte {
-	b = append(b, rowVersion)
-	b = append(b, r.intent[:]...)
-	b = binary.BigEndian.AppendUint64(b, r.index)
-	b = append(b, r.leaf[:]...)
-	b = binary.BigEndian.AppendUint64(b, uint64(r.time))
-	b = append(b, byte(r.quality.Code), byte(r.quality.Flags), byte(r.outcome))
-	b = binary.BigEndian.AppendUint32(b, r.conflicts)
-	return append(b, r.detail...)
-}
-
-func (r *request) decode(b []byte) error {
-	if len(b) < requestSize || b[0] != rowVersion {
-		return store.Corrupt("request of %d bytes", len(b))
-	}
-	r.intent = nhi.Digest(b[1:33])
-	r.index = binary.BigEndian.Uint64(b[33:])
-	r.leaf = nhi.Digest(b[41:73])
-	r.time = int64(binary.BigEndian.Uint64(b[73:]))
-	r.quality = verify.Quality{Code: verify.QualityCode(b[81]), Flags: verify.QualityFlags(b[82])}
-	r.outcome = verify.OutcomeCode(b[83])
-	r.conflicts = binary.BigEndian.Uint32(b[84:])
-	if len(b) > requestSize {
-		r.detail = b[requestSize:]
-	}
-	return nil
-}
-
 // payloadRow is what is stored beside a leaf: version ‖ position in the envelope ‖ len(detail) ‖ detail ‖ payload.
 func appendPayload(b []byte, position int, detail, payload []byte) []byte {
 	b = append(b, rowVersion)

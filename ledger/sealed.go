@@ -152,11 +152,17 @@ func (s *Snapshot) seeker(prefix []byte) (*pebble.Iterator, func() error, error)
 
 // IndexAt returns the index of the first leaf of a log with a commit time at or after t; the log's size if there is none.
 func (s *Snapshot) IndexAt(slot uint32, t int64) (index uint64, err error) {
+	return s.IndexOfKindsAt(slot, t, nil)
+}
+
+// IndexOfKindsAt returns an index that separates the leaves of some kinds before time t from the
+// later ones. Unlike IndexAt, it needs the archive only if such leaves have left the nodes.
+func (s *Snapshot) IndexOfKindsAt(slot uint32, t int64, kinds []string) (index uint64, err error) {
 	defer store.Recover(&err)
 	if index, err = s.localIndexAt(slot, t); err != nil {
 		return 0, err
 	}
-	return s.evictedIndexAt(slot, index, t)
+	return s.evictedIndexAt(slot, index, t, kinds)
 }
 
 // localIndexAt returns the index after the last leaf on the node that is older than t.

@@ -131,17 +131,38 @@ func (s *Snapshot) readPayload(row store.RowFunc, slot uint32, leaf *verify.Leaf
 // Signature returns the record of a signature that is on the node, by its digest.
 func (s *Snapshot) Signature(slot uint32, digest nhi.Digest) (*SignatureRecord, error) {
 	r, err := s.localSignature(slot, digest)
-	if r == nil && err == nil {
-		err = store.Corrupt("signature %x of slot %d is missing", digest[:8], slot)
+	if err == nil && (r == nil || len(r.Signature) == 0) {
+		return nil, store.Corrupt("signature %x of slot %d is missing", digest[:8], slot)
 	}
 	return r, err
 }
 
+// LoadSignature reads an event's signature from the archive if Config.LazySignatures left it out.
+func (s *Snapshot) LoadSignature(e *StoredEvent) error {
+	if e.Signature == nil || len(e.Signature.Signature) > 0 {
+		return nil
+	}
+	r, err := s.archivedSignature(e.Slot, e.Leaf)
+	if err != nil {
+		return err
+	}
+	e.Signature = r
+	return nil
+}
+
 // signatureOf returns the signature of a leaf from the node or the archive.
 func (s *Snapshot) signatureOf(slot uint32, leaf *verify.Leaf) (*SignatureRecord, error) {
-	if r, err := s.localSignature(slot, leaf.Signature); r != nil || err != nil {
-		return r, err
+	r, err := s.localSignature(slot, leaf.Signature)
+	if err != nil {
+		return nil, err
 	}
+	if r != nil && (len(r.Signature) > 0 || s.log.cfg.LazySignatures) {
+		return r, nil
+	}
+	return s.archivedSignature(slot, leaf)
+}
+
+func (s *Snapshot) archivedSignature(slot uint32, leaf *verify.Leaf) (*SignatureRecord, error) {
 	e, err := s.archivedEvent(slot, leaf)
 	if err != nil {
 		return nil, err
@@ -149,17 +170,17 @@ func (s *Snapshot) signatureOf(slot uint32, leaf *verify.Leaf) (*SignatureRecord
 	return &SignatureRecord{Key: e.Signature.Key, Batch: e.Signature.Batch, Signature: e.Signature.Bytes, Digests: e.Signature.Digests}, nil
 }
 
-// localSignature returns nil if the node lacks the signature.
+// localSignature returns nil if the node lacks the record. A record can lack the signature's bytes.
 func (s *Snapshot) localSignature(slot uint32, digest nhi.Digest) (*SignatureRecord, error) {
 	b, ok, err := s.rows.Row(store.RowKey(nil, store.TableSigs, slot, digest[:]))
 	if err != nil || !ok {
 		return nil, err
 	}
 	r, err := decodeSignature(b)
-	if err != nil || len(r.Signature) == 0 {
+	if err != nil {
 		return nil, err
 	}
-	if sha256.Sum256(r.Signature) != digest {
+	if len(r.Signature) > 0 && sha256.Sum256(r.Signature) != digest {
 		return nil, store.Corrupt("signature %x of slot %d", digest[:8], slot)
 	}
 	return r, nil
@@ -290,7 +311,8 @@ func (s *Snapshot) Erased(slot uint32, index uint64) (*Erasure, error) {
 }
 
 // Request returns what the first event under a request id led to. The error is ErrNotFound.
-func (s *Snapshot) Request(slot uint32, signer nhi.ID, id [16]byte) (EventResult, error) {
+func (s *Snapshot) Request(slot uint32, signer nhi.ID, id [16]byte) (_ EventResult, err error) {
+	defer store.Recover(&err)
 	b, ok, err := s.rows.Row(store.RequestKey(nil, slot, signer, id))
 	if err != nil {
 		return EventResult{}, err
@@ -298,8 +320,8 @@ func (s *Snapshot) Request(slot uint32, signer nhi.ID, id [16]byte) (EventResult
 	if !ok {
 		return EventResult{}, fmt.Errorf("request: %w", ErrNotFound)
 	}
-	var r request
-	if err := r.decode(b); err != nil {
+	r, err := readRequest(s.rows.Get, slot, b)
+	if err != nil {
 		return EventResult{}, err
 	}
 	return EventResult{

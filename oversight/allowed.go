@@ -1,11 +1,8 @@
 package oversight
 
 import (
-	"bytes"
-
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
-	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -27,6 +24,7 @@ func (o *Oversight) recordAllowed(v ledger.View, ev *ledger.Event, at ledger.Sta
 	row.Request = row.statementDigest(v, id)
 	if v.Active() >= level.CallOrigins && isTool(row.Action.Operation) {
 		row.Memory = nhi.Digest{} // nearly every call has an origin, and its leaf names the addendum too
+		row.Hooked = findingsOf(ev).Hooked
 	}
 
 	r := &request{id: id, requestRow: *row, writes: writes}
@@ -46,6 +44,9 @@ func (o *Oversight) recordAllowed(v ledger.View, ev *ledger.Event, at ledger.Sta
 
 // IsAllowed reports whether a request is a recorded action that needed no approval.
 func IsAllowed(v ledger.View, request uint64) bool {
+	if loadCompact(v, request) != nil {
+		return true
+	}
 	s, ok := loadStatus(v, request)
 	return ok && s.Allowed != nil
 }
@@ -64,20 +65,4 @@ func HardPolicy(v ledger.View, index uint64) string {
 		return string(authz.DefaultBundle().Hard)
 	}
 	return decodeRow[textRow](TableText, requestKey(index), value).Hard
-}
-
-// forgetAllowed deletes an allowed action's rows when retention prunes its leaf.
-func forgetAllowed(v ledger.View, leaf *verify.Leaf) []ledger.Write {
-	r, ok := load(v, leaf.Index)
-	if !ok || r.status.Allowed == nil {
-		return nil
-	}
-	writes := []ledger.Write{{Table: TableStatus, Key: requestKey(r.id), Delete: true}}
-	for _, row := range append(r.keyRows(r.id), r.callRows()...) {
-		// A later action may have replaced the row of the call or the conversation.
-		if value, _ := v.Get(row.Table, row.Key); bytes.Equal(value, row.Value) {
-			writes = append(writes, ledger.Write{Table: row.Table, Key: row.Key, Delete: true})
-		}
-	}
-	return writes
 }

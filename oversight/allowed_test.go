@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -171,5 +174,64 @@ func TestPruningDeletesAllowedActions(t *testing.T) {
 	w.wantCall("recent", recent, recent)
 	if pruneAfter(30 * time.Hour); w.countRows() != before {
 		t.Errorf("got %d rows after pruning, want %d", w.countRows(), before)
+	}
+}
+
+func TestEndedActionKeepsACompactRow(t *testing.T) {
+	w := newTreasury(t, level.CompactRows, 1)
+	reported, unreported := w.record(asCall("1")), w.ok(w.askErasable(ledger.VerdictAllow, nhi.Digest{1}, asCall("2"))).Index
+	want := *w.get(reported.Request)
+	report := w.ok(w.submit(w.asBot(kind.Report, &kind.ReportBody{Request: want.ID, Token: want.Token, Result: kind.ResultFailed, Digest: nhi.Digest{7}})))
+	want.State, want.Since, want.Report, want.Result, want.ResultDigest = kind.StateFailed, report.Time, report.Index, kind.ResultFailed, nhi.Digest{7}
+	w.publish(w.chain("payments", 1, "bob"))
+	w.pass(StartWindow + ReportWindow + time.Second)
+
+	if diff := cmp.Diff(&want, w.get(want.ID), cmp.AllowUnexported(want), cmpopts.EquateEmpty()); diff != "" {
+		t.Errorf("the request (-want +got):\n%s", diff)
+	}
+	late := w.ok(w.submit(w.asBot(kind.Report, &kind.ReportBody{Request: unreported, Token: w.get(unreported).Token, Result: kind.ResultExecuted})))
+	if got := w.wantState(unreported, kind.StateUnknown).Report; got != late.Index {
+		t.Errorf("got report %d, want %d", got, late.Index)
+	}
+	w.want(w.askFor(5, asCall("1")), verify.OutcomeExists, kind.ReasonDuplicate)
+	w.f.WithView(w.f.Tenant, func(v ledger.View) {
+		if loadCompact(v, want.ID) == nil || loadCompact(v, unreported) == nil {
+			t.Error("an ended action has a full row")
+		}
+		if list, _ := ListApprovals(v, ListQuery{OnlyAllowed: true, Agent: want.Agent, Involving: w.id["alice"].ID, Limit: 10}); len(list) != 2 {
+			t.Errorf("got %d allowed actions, want 2", len(list))
+		}
+		if got := forgetEvicted(v, want.ID, unreported); len(got) != 1 || keyIndex(got[0].Key) != want.ID {
+			t.Errorf("got %v, want only request %d forgotten", got, want.ID)
+		}
+	})
+	w.wantSameReplay(t)
+}
+
+func TestPruningDeletesOwnersToolCalls(t *testing.T) {
+	for at, deleted := range map[uint32]bool{level.V6: false, level.OwnerCallPrune: true} {
+		w := newOwnerWorld(t, at)
+		days := []ledger.ClassDays{{Class: ledger.RetainApprovals, Days: 2}}
+		w.f.Accepted(w.f.Submit(w.f.SystemEvent(w.f.Admin, ledger.KindRetentionTerms, &ledger.TermsBody{Floors: days, LogDays: 1, BackupDays: 1}))...)
+		w.f.Accepted(w.f.Submit(w.f.Event(w.f.Authority, ledger.KindRetentionSet, &ledger.RetentionBody{Classes: days}))...)
+		prune := func() {
+			w.pass(100 * time.Hour)
+			w.f.Certify()
+			w.f.Apply(&ledger.Command{Type: ledger.CommandPrune, Tenant: w.f.Tenant, Class: ledger.RetainApprovals})
+		}
+		refund := w.record(asCall("refund")).Request
+		prune()
+		before := w.countRows()
+		w.ok(w.claimPrompted(w.record(asTool, asCall("prompted")).Request))
+		confirmed := w.record(asTool, asCall("confirmed")).Request
+		w.ok(w.relay("alice", kind.AssuranceSession, w.decision(kind.Approve, confirmed)))
+		w.mustClaim(confirmed)
+		prune()
+		prune()
+		const acts = 1 // the index by which alice's erasure finds her decision
+		if got := w.countRows(); got == before+acts != deleted {
+			t.Errorf("level %d: got %d rows after pruning and %d before the calls", at, got, before)
+		}
+		w.wantState(refund, kind.StateExpired)
 	}
 }

@@ -20,6 +20,8 @@ type findings struct {
 	Totals []byte   `cbor:"2,keyasint,omitempty"` // from evaluateTotals
 
 	Suggestions []suggestion `cbor:"3,keyasint,omitempty"` // from level.Causes
+
+	Hooked bool `cbor:"4,keyasint,omitzero"` // a coding client made an allowed call; from level.EarlyEviction
 }
 
 // findingsOf returns an event's findings. Only the edge writes them, so it panics if they are malformed:
@@ -35,7 +37,7 @@ func findingsOf(ev *ledger.Event) (f findings) {
 }
 
 func (f *findings) encode() (string, error) {
-	if len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 {
+	if len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 && !f.Hooked {
 		return "", nil
 	}
 	b := canon.MustMarshal(f)
@@ -130,6 +132,9 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	if ev.Kind == kind.Request && d.Outcome != authz.Deny && v.Active() >= level.Causes {
 		asksOthers := d.Outcome == authz.NeedsOversight && !LeftToOwner(&d, chains)
 		f.Suggestions = q.followedSuggestions(v, d.Policies, asksOthers)
+	}
+	if ev.Kind == kind.Request && d.Outcome == authz.Allow && q.Request.Arguments != nil && v.Active() >= level.EarlyEviction {
+		f.Hooked = o.cfg.NamesClient != nil && o.cfg.NamesClient(q.Request.Arguments.References)
 	}
 	encoded, err := f.encode()
 	return d, encoded, err

@@ -77,6 +77,8 @@ type Config struct {
 	// ParseToolWithout is ParseTool without some entries of context.parsed.commands. It also returns those
 	// of them that the call has. It is optional: an owner's "always" then covers only whole tools.
 	ParseToolWithout func(req *authz.Request, commands []string) (parsed authz.Value, removed []string)
+	// NamesClient reports whether a tool call's references say that a coding client made it. It may be nil.
+	NamesClient func(references []byte) bool
 	// PeriodEnd returns the end of the calendar period that contains a time, in the tenant's time zone.
 	// It must be a pure function, and is optional: periods then roll.
 	PeriodEnd func(v ledger.View, period kind.Period, at int64) int64
@@ -131,7 +133,7 @@ func (o *Oversight) Kinds() []ledger.Kind {
 		{Name: kind.Publish, Right: publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Object: registry.ClassPolicy, Check: checkPublish, Hold: holdPublish},
 		forTokens(ledger.Kind{
 			Name: kind.Request, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Oversight: true, Open: open,
-			Check: checkRequest, Hold: checkLevel, Pruned: forgetAllowed,
+			Check: checkRequest, Hold: checkLevel, Pruned: forgetPruned, Finished: forgetFinished, Forget: forgetEvicted,
 		}),
 		{Name: kind.Vote, Class: ledger.Ask, Handler: o, InApply: true, Object: registry.ClassApproval, Open: open, Check: eventbody.Check(kind.DecodeVoteBody)},
 		{Name: kind.Withdraw, Class: ledger.Ask, Handler: o, InApply: true, Open: open, Check: eventbody.Check(kind.DecodeRefBody)},
@@ -171,6 +173,9 @@ func open(v ledger.View, leaf *verify.Leaf, payload []byte) bool {
 }
 
 func isOpen(v ledger.View, id uint64) bool {
+	if loadCompact(v, id) != nil {
+		return false
+	}
 	r, ok := load(v, id)
 	return ok && (!r.status.State.Final() || r.status.ReviewDue)
 }

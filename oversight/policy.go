@@ -78,8 +78,11 @@ func SoftPolicy(v ledger.View, index uint64) string {
 }
 
 // currentPolicy returns the policy in force without its texts. The default one has no index.
-func currentPolicy(v ledger.View) (row *policyRow, index uint64) {
-	v.Scan(TablePolicy, nil, nil, true, func(key, value []byte) bool {
+func currentPolicy(v ledger.View) (row *policyRow, index uint64) { return policyAt(v, nil) }
+
+// policyAt returns the last policy up to a key of TablePolicy. A nil key stands for the newest.
+func policyAt(v ledger.View, last []byte) (row *policyRow, index uint64) {
+	v.Scan(TablePolicy, nil, last, true, func(key, value []byte) bool {
 		row, index = decodeRow[policyRow](TablePolicy, key, value), keyIndex(key)
 		return false
 	})

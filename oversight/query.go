@@ -207,6 +207,9 @@ func getApproval(v ledger.View, id uint64, groups groupMembers) (*Approval, bool
 
 // StateOf returns the state of a request alone.
 func StateOf(v ledger.View, id uint64) (kind.State, bool) {
+	if c := loadCompact(v, id); c != nil {
+		return c.State, true
+	}
 	s, ok := loadStatus(v, id)
 	if !ok {
 		return 0, false
@@ -339,8 +342,8 @@ func listOfHuman(v ledger.View, q *listing, phases ...byte) (list []*Approval, n
 	return list, next
 }
 
-// mentions reports whether a request's row contains an ID, or the ID is zero. Searching a row is
-// cheaper than decoding it.
+// mentions reports whether a request can contain an ID, or the ID is zero. Searching a row is cheaper
+// than decoding it.
 func mentions(v ledger.View, request uint64, id nhi.ID) bool {
 	if id.IsZero() {
 		return true
@@ -349,7 +352,7 @@ func mentions(v ledger.View, request uint64, id nhi.ID) bool {
 	if !ok {
 		row, _ = v.Get(TableStatus, requestKey(request))
 	}
-	return bytes.Contains(row, id[:])
+	return isCompact(row) || bytes.Contains(row, id[:])
 }
 
 // matches returns a request if the query selects it.

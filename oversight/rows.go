@@ -18,7 +18,7 @@ const (
 	TablePolicy  ledger.Table = 0x40 // index → digests, chains and who published, written once
 	TableText    ledger.Table = 0x41 // index → both texts of the policy, written once
 	TableRequest ledger.Table = 0x42 // request → all that was frozen when it was opened, written once
-	TableStatus  ledger.Table = 0x43 // request → where it stands; the only row of an allowed action
+	TableStatus  ledger.Table = 0x43 // request → where it stands; the only row of an allowed action; see also compactRow
 	TableVote    ledger.Table = 0x44 // request ‖ human → the one vote of that human
 	TableByState ledger.Table = 0x45 // state ‖ request → nothing
 	TableByHuman ledger.Table = 0x46 // human, group or team ‖ 0 pending, 1 past ‖ request → nothing
@@ -135,6 +135,8 @@ type requestRow struct {
 
 	Causes    []kind.Cause `cbor:"37,keyasint,omitempty"` // from level.Causes
 	TeamSteps []byte       `cbor:"38,keyasint,omitempty"` // by chain, a bit for each step that asks Team; from level.TeamChanges
+
+	Hooked bool `cbor:"39,keyasint,omitzero"` // an allowed call of a coding client's hook; from level.EarlyEviction
 }
 
 // statusRow is where a request stands.

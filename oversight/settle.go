@@ -72,6 +72,9 @@ func loadStatus(v ledger.View, id uint64) (*statusRow, bool) {
 	if !ok {
 		return nil, false
 	}
+	if c := decodeCompact(id, value); c != nil {
+		return c.expand(v, id)
+	}
 	return decodeRow[statusRow](TableStatus, requestKey(id), value), true
 }
 
@@ -265,7 +268,7 @@ func (o *Oversight) accept(v ledger.View, r *request, at int64, detail any) ledg
 	r.writes = append(r.writes, r.refundTotals(v)...)
 	now, was := canon.MustMarshal(r.status), canon.MustMarshal(r.was)
 	if string(now) != string(was) {
-		r.writes = append(r.writes, ledger.Write{Table: TableStatus, Key: requestKey(r.id), Value: now})
+		r.writes = append(r.writes, ledger.Write{Table: TableStatus, Key: requestKey(r.id), Value: r.storedStatus(v, now)})
 	}
 	if o.cfg.Notifier != nil && v.Active() >= level.Channels && r.Owner.IsZero() { // channels reach colleagues
 		for _, n := range r.notices {

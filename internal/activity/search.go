@@ -134,12 +134,13 @@ func (s *search) selectRange() (err error) {
 	if to <= from {
 		return status.Error(codes.InvalidArgument, "the end of the time range must be after its start")
 	}
+	requests := []string{kind.Request}
 	if from > 0 {
-		if q.FromIndex, err = log.IndexAt(tenant.Slot, from); err != nil {
+		if q.FromIndex, err = log.IndexOfKindsAt(tenant.Slot, from, requests); err != nil {
 			return err
 		}
 	}
-	if q.ToIndex, err = log.IndexAt(tenant.Slot, to); err != nil {
+	if q.ToIndex, err = log.IndexOfKindsAt(tenant.Slot, to, requests); err != nil {
 		return err
 	}
 	res.TotalEvents = q.ToIndex - q.FromIndex

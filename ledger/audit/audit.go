@@ -261,7 +261,7 @@ func (a *Auditor) timed(work func() error) (rest time.Duration, err error) {
 	return a.pace.rest(wall, spent-cpu, known && still), err
 }
 
-// sizes are those of a log that two epochs sealed, and the index before which it is evicted.
+// sizes are those of a log that two epochs sealed, and the index before which its signatures are evicted.
 func (a *Auditor) sizes(slot uint32, from, to uint64) (lo, hi, evicted uint64, err error) {
 	snap, err := a.cfg.Log.Read()
 	if err != nil {
@@ -288,7 +288,7 @@ func (a *Auditor) sizes(slot uint32, from, to uint64) (lo, hi, evicted uint64, e
 		return lo, hi, 0, nil
 	}
 	archive, err := snap.ArchiveStatus(slot)
-	return lo, hi, archive.EvictedTo, err
+	return lo, hi, archive.SignaturesTo, err
 }
 
 // checked remembers the last signature, since the leaves of a batch follow one another.
@@ -314,6 +314,9 @@ func (a *Auditor) chunk(st *state, slot uint32, lo, hi uint64, last *checked, ga
 	event := snap.Events(slot)
 	for i := lo; i < hi; i++ {
 		e, err := event(i)
+		if err == nil {
+			err = snap.LoadSignature(e) // it can have left the nodes since the step began
+		}
 		if errors.Is(err, ledger.ErrNotFound) || errors.Is(err, ledger.ErrPruned) {
 			*gap = true // pruned since
 			continue

@@ -148,4 +148,8 @@ const (
 	OtherPrograms   = V7 // a supervised team can let its people run programs that have no hook
 
 	SetupRuns = V7 // the ledger keeps what `creto setup` last applied, and which run is under way
+
+	CompactRows    = V7 // the rows of request IDs and of finished allowed actions do not repeat their leaves
+	EarlyEviction  = V7 // signatures and finished tool calls can leave the nodes, each at its own position
+	OwnerCallPrune = V7 // retention deletes the rows of a tool call that was left to its owner
 )

@@ -94,6 +94,9 @@ func (s *Service) readMessages(st state, indices []uint64) ([]*cretov1.Encrypted
 		if err != nil {
 			return nil, err
 		}
+		if err := st.snap.LoadSignature(e); err != nil {
+			return nil, err
+		}
 		m, err := s.encryptedMessage(st, e)
 		if err != nil {
 			return nil, fmt.Errorf("read message %d: %w", index, err)

@@ -43,6 +43,8 @@ type Cluster interface {
 	Propose(ctx context.Context, c *ledger.Command) (any, error)
 	// Anchor waits until a checkpoint covers a leaf, and returns the checkpoint.
 	Anchor(ctx context.Context, tenant nhi.ID, index uint64) (ledger.Anchor, error)
+	// Audited returns the last epoch whose signatures a node other than the leader has checked again.
+	Audited(ctx context.Context) uint64
 }
 
 // Config configures an Archiver.
@@ -53,6 +55,8 @@ type Config struct {
 	Reader    *Reader       // of Log
 	KeepLocal time.Duration // rounded up to days; 0 keeps everything on the nodes
 	Logger    *slog.Logger
+
+	KeepSignatures time.Duration // rounded up to days; see SignaturesKept for 0
 }
 
 // Status is what the leader knows about the archive. Other nodes know only ReadErr.

@@ -13,39 +13,6 @@ import (
 // maxDeletes limits the segments of one class that a step deletes parts of.
 const maxDeletes = 64
 
-// evict removes a tenant's oldest segment from the nodes if it is due, after verifying the bucket's copy.
-func (a *Archiver) evict(ctx context.Context, t ledger.Tenant) (worked bool, err error) {
-	if a.KeepLocal == 0 {
-		return false, nil
-	}
-	step := ledger.ArchiveStep{Op: ledger.ArchiveEvict, Days: min(uint64((a.KeepLocal+day-1)/day), ledger.MaxRetentionDays)}
-	var next *ledger.ArchivedSegment
-	var due bool
-	err = a.read(func(snap *ledger.Snapshot) error {
-		next, due, err = snap.EvictionDue(t, a.Cluster.Now(), step.Days)
-		return err
-	})
-	if err != nil || !due {
-		return false, err
-	}
-	if next != nil {
-		if err := a.verify(ctx, t, next); err != nil {
-			return false, err
-		}
-		step.To = next.Segment.To
-	}
-	for {
-		applied, err := a.propose(ctx, t, step)
-		if err != nil || !applied {
-			return worked, err
-		}
-		worked = true
-		if st, err := a.statusOf(t); err != nil || st.EvictedTo >= step.To {
-			return true, err
-		}
-	}
-}
-
 // verify reads back all objects of a segment that retention has not expired. It uploads missing ones again.
 func (a *Archiver) verify(ctx context.Context, t ledger.Tenant, s *ledger.ArchivedSegment) error {
 	st, err := a.statusOf(t)
@@ -78,11 +45,14 @@ func (a *Archiver) verify(ctx context.Context, t ledger.Tenant, s *ledger.Archiv
 // replacePart uploads a missing part from the events on this node.
 func (a *Archiver) replacePart(ctx context.Context, t ledger.Tenant, s *segment.Segment, part *segment.Part) ([]byte, error) {
 	draft, err := a.draft(t, s.From, s.To, 0)
-	if err != nil {
+	if err != nil && !errors.Is(err, ledger.ErrArchive) { // only that part may have had the signatures
 		return nil, err
 	}
 	name := s.PartName(part.Class)
-	object, err := draft.Parts[part.Class].Encode()
+	var object []byte
+	if err == nil {
+		object, err = draft.Parts[part.Class].Encode()
+	}
 	if err != nil || part.Check(object) != nil {
 		return nil, a.objectError(t, name, errors.New("it is missing, and this node cannot rebuild it; restore it from a copy"))
 	}

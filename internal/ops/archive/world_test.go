@@ -2,6 +2,7 @@ package archive_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -84,14 +85,17 @@ func (f *faults) LockDays(context.Context) (uint64, error) { return f.lock, f.ch
 // handler accepts every event. A claim stays open until a report names it.
 type handler struct{}
 
-const tableClosed = 0xf0
+const (
+	tableClosed   = 0xf0
+	tableFinished = 0xf1
+)
 
 type body struct {
 	Topic uint64 `cbor:"1,keyasint"`
 }
 
 func (handler) Name() string           { return "test" }
-func (handler) Tables() []ledger.Table { return []ledger.Table{tableClosed} }
+func (handler) Tables() []ledger.Table { return []ledger.Table{tableClosed, tableFinished} }
 func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 	return ledger.Decision{}
 }
@@ -118,9 +122,24 @@ func kinds() []ledger.Kind {
 		_, closed := v.Get(tableClosed, []byte{1})
 		return !closed
 	}
+	expires := func(ledger.View, ledger.Recorded) bool { return true }
+	pruned := func(ledger.View, *verify.Leaf) []ledger.Write { return nil }
+	finished := func(_ ledger.View, leaf *verify.Leaf) ([]ledger.Write, bool) {
+		return []ledger.Write{{Table: tableFinished, Key: binary.BigEndian.AppendUint64(nil, leaf.Index), Value: []byte{1}}}, true
+	}
+	forget := func(v ledger.View, from, to uint64) (writes []ledger.Write) {
+		for index := from; index < to; index++ {
+			key := binary.BigEndian.AppendUint64(nil, index)
+			if _, ok := v.Get(tableFinished, key); ok {
+				writes = append(writes, ledger.Write{Table: tableFinished, Key: key, Delete: true})
+			}
+		}
+		return writes
+	}
 	return []ledger.Kind{
 		{Name: "usage", Handler: handler{}, Topics: topics},
 		{Name: "approval.request", Handler: handler{}},
+		{Name: "approval.call", Handler: handler{}, Expires: expires, Pruned: pruned, Finished: finished, Forget: forget},
 		{Name: "sandbox.claim", Handler: handler{}, Open: open},
 		{Name: "sandbox.report", Handler: handler{}},
 		{Name: "quota.writeoff", Handler: handler{}},
@@ -141,14 +160,18 @@ type world struct {
 	people   []*ledgertest.Identity
 	agents   []*ledgertest.Identity
 	links    []*ledgertest.Link
+	audited  uint64 // epoch
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldAt(t, level.Archive) }
+
+func newWorldAt(t *testing.T, active uint32) *world {
 	w := &world{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(53, 1))}
 	w.bucket = &faults{Bucket: must(bucket.Open("file://" + w.dir))}
 	w.reader = archive.NewReader(t.Context(), w.bucket)
-	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: kinds(), Level: level.Archive, Config: func(c *ledger.Config) {
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: kinds(), Level: active, Config: func(c *ledger.Config) {
 		c.Archive = w.reader
+		c.LazySignatures = active >= level.EarlyEviction
 	}})
 	w.read(func(s *ledger.Snapshot) { w.tenant = must(s.Tenant(w.Tenant)) })
 	for i := range 2 {
@@ -184,6 +207,8 @@ func (c cluster) Propose(_ context.Context, command *ledger.Command) (any, error
 	return c.w.TryApply(command)
 }
 
+func (c cluster) Audited(context.Context) uint64 { return c.w.audited }
+
 func (c cluster) Anchor(context.Context, nhi.ID, uint64) (ledger.Anchor, error) {
 	c.w.Seal()
 	return c.w.Fixture.Anchor(), c.w.bucket.check("anchor", "")
@@ -212,11 +237,13 @@ func (w *world) event(who int, kind string) ledgertest.Signed {
 const secret = "erasable arguments"
 
 // request submits an event with an addendum.
-func (w *world) request(who int) uint64 {
+func (w *world) request(who int) uint64 { return w.withAddendum(who, "approval.request") }
+
+func (w *world) withAddendum(who int, kind string) uint64 {
 	data := nhi.Addendum{Salt: [16]byte{byte(w.random.Uint32())}, Data: []byte(secret)}
 	kek := must(keyring.NewFileKEK(ledgertest.Seed("kek")[:32], ledgertest.Random("kek")))
 	sealed := must(keyring.SealAddendum(kek, ledgertest.Random("seal"), w.LedgerID, w.Tenant, data))
-	s := w.event(who, "approval.request")
+	s := w.event(who, kind)
 	s.Event.Addenda = []nhi.Digest{nhi.AddendumDigest(data)}
 	return w.Accepted(w.SubmitCommand(&ledger.Command{
 		Tenant: w.Tenant, Envelopes: [][]byte{w.Sign(s)}, Addenda: []ledger.SealedAddenda{{Sealed: []keyring.SealedAddendum{sealed}}},

@@ -54,6 +54,8 @@ func (c cluster) Propose(_ context.Context, command *ledger.Command) (any, error
 	return c.w.TryApply(command)
 }
 
+func (cluster) Audited(context.Context) uint64 { return 0 }
+
 func (c cluster) Anchor(context.Context, nhi.ID, uint64) (ledger.Anchor, error) {
 	c.w.Seal()
 	return c.w.Anchor(), nil

@@ -97,6 +97,9 @@ func Decode(addendum []byte) Origin {
 	return o
 }
 
+// NamesClient reports whether such an addendum says which coding client made the call.
+func NamesClient(addendum []byte) bool { return Decode(addendum).Client != "" }
+
 // Fields returns the values by the names that policies use.
 func (o Origin) Fields() map[string]string {
 	return map[string]string{

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -73,11 +72,12 @@ func (o *Options) pebble() *pebble.Options {
 	return p
 }
 
-// separation: large values are written once, into blob files, and compactions move only their keys. Pruning alone deletes them: a
-// file of which nothing is left goes at once, one of which more than half is gone is rewritten.
+// separation: large values are written once, into blob files, and compactions move only their keys. A file of which
+// nothing is left goes at once. Most files keep some permanent events' signatures, so the emptiest are rewritten
+// whenever deleted values take a fifth of all blob files.
 func separation() pebble.ValueSeparationPolicy {
 	return pebble.ValueSeparationPolicy{
-		Enabled: true, MinimumSize: 1 << 10, MaxBlobReferenceDepth: 32, RewriteMinimumAge: time.Hour, TargetGarbageRatio: 0.5,
+		Enabled: true, MinimumSize: 1 << 10, MaxBlobReferenceDepth: 32, TargetGarbageRatio: 0.2,
 	}
 }
 

@@ -3,12 +3,11 @@ package archivedisk
 import (
 	"context"
 	"flag"
-	"fmt"
 	"io/fs"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -36,7 +35,7 @@ var tableGroups = []struct {
 	{"requests", []ledger.Table{0x07}},
 	{"heads", []ledger.Table{0x08, 0x09}},
 	{"postings", []ledger.Table{0x0f}},
-	{"addenda", []ledger.Table{0x10, 0x11}},
+	{"addenda", []ledger.Table{0x10, 0x11, 0x13}},
 	{"segments", []ledger.Table{0x1c}},
 	{"totals", []ledger.Table{0x33, 0x35}},
 	{"approvals", []ledger.Table{0x42, 0x43, 0x45, 0x47, 0x49}},
@@ -53,7 +52,8 @@ func BenchmarkTenMonths(b *testing.B) {
 }
 
 func measure(b *testing.B, l load) {
-	w := newWorld(b, l)
+	w := newWorld(b, l, agents)
+	w.keepLocal = time.Duration(*monthDays) * day
 	w.runUntil(months(2))
 	early := w.sample()
 	w.runUntil(months(10))
@@ -71,30 +71,44 @@ func measure(b *testing.B, l load) {
 	b.ReportMetric(perCall(early.archive, late.archive), "B/call-archive")
 	b.ReportMetric(perCall(early.seals, late.seals), "seals/call")
 	b.ReportMetric(perCall(early.signatures, late.signatures), "signatures/call")
-	var byTable []string
-	for i, g := range tableGroups {
-		byTable = append(byTable, fmt.Sprintf("%s %.0f", g.name, perCall(early.tables[i], late.tables[i])))
-	}
-	b.Logf("bytes per call that stay, by table: %s", strings.Join(byTable, ", "))
+	b.Logf("bytes per call that stay, by table: %s", growthByTable(early, late, calls))
 }
 
 // runUntil makes each day's calls at 09:00, and archives and evicts two hours later. It ends with
 // the compaction that follows an eviction on a node.
 func (w *world) runUntil(days int) {
 	for ; w.days < days; w.days++ {
-		w.Now = time.Unix(0, w.Now).Truncate(day).Add(day + 9*time.Hour).UnixNano()
-		w.Certify()
-		w.Tick()
+		w.startDay()
 		w.burst()
 		w.Advance(2 * archive.MaxWait)
-		w.Certify()
-		a := archive.New(archive.Config{Log: w.Log, Cluster: leader{w}, Bucket: w.bucket, KeepLocal: time.Duration(*monthDays) * day, Logger: slog.New(slog.DiscardHandler)})
-		for must(a.Round(w.T.Context())) {
-		}
-		check(w.Log.Sync()) // so that no blob file spans several days
-		w.Entries = nil
+		w.maintain()
 	}
 	must(w.Log.Reclaim(w.T.Context()))
+}
+
+func (w *world) startDay() {
+	w.Now = time.Unix(0, w.Now).Truncate(day).Add(day + 9*time.Hour).UnixNano()
+	w.Certify()
+	w.Tick()
+}
+
+// maintain does what a leader has to do by now: it expires arguments, archives and evicts.
+func (w *world) maintain() {
+	w.Certify()
+	for more := true; more; {
+		more = w.Apply(&ledger.Command{Type: ledger.CommandPrune, Tenant: w.Tenant, Class: ledger.RetainArguments}).(ledger.PruneResult).More
+	}
+	a := archive.New(archive.Config{Log: w.Log, Cluster: leader{w}, Bucket: w.bucket, KeepLocal: w.keepLocal, Logger: slog.New(slog.DiscardHandler)})
+	for must(a.Round(w.T.Context())) {
+	}
+	snap := w.Read()
+	status := must(snap.ArchiveStatus(w.Slot))
+	check(snap.Close())
+	if status.Waiting != 0 {
+		w.T.Fatalf("got archive status %+v, want all events archived", status)
+	}
+	check(w.Log.Sync()) // so that no blob file spans several days
+	w.Entries = nil
 }
 
 // leader implements archive.Cluster.
@@ -102,6 +116,8 @@ type leader struct{ w *world }
 
 func (leader) Leading() bool { return true }
 func (l leader) Now() int64  { return l.w.Now }
+
+func (leader) Audited(context.Context) uint64 { return math.MaxUint64 }
 
 func (l leader) Propose(_ context.Context, c *ledger.Command) (any, error) { return l.w.TryApply(c) }
 
@@ -121,11 +137,9 @@ func (w *world) sample() sample {
 	s := sample{signatures: w.signatures, archive: fileBytes(w.bucketDir, ".zst", ".manifest")}
 	snap := w.Read()
 	s.seals = int64(snap.Epoch())
-	status := must(snap.ArchiveStatus(w.Slot))
 	check(snap.Close())
-	if status.Waiting != 0 || status.EvictedTo == 0 {
-		w.T.Fatalf("got archive status %+v, want all events archived and some evicted", status)
-	}
+	check(w.Log.Sync())
+	w.awaitCompactions()
 	for _, g := range tableGroups {
 		var size uint64
 		for _, t := range g.tables {
@@ -133,11 +147,22 @@ func (w *world) sample() sample {
 		}
 		s.tables = append(s.tables, int64(size))
 	}
-	check(w.Log.Sync())
 	check(w.Log.Close())
 	s.node = fileBytes(w.Config.Dir, ".sst", ".blob")
 	w.Log = w.Open(w.Config)
 	return s
+}
+
+// awaitCompactions waits until the store's size has not changed for a second. Pebble rewrites blob
+// files in the background.
+func (w *world) awaitCompactions() {
+	for last := uint64(0); ; time.Sleep(time.Second) {
+		size := must(w.Log.StoreStats()).Size
+		if size == last {
+			return
+		}
+		last = size
+	}
 }
 
 func fileBytes(dir string, extensions ...string) (total int64) {

@@ -29,6 +29,9 @@ const (
 
 	sealInterval  = 250 * time.Millisecond
 	argumentBytes = 200
+
+	// hookedFindings is what the edge finds in a request that has a coding client's origin.
+	hookedFindings = "\xa1\x04\xf5"
 )
 
 // load is how calls reach the ledger. Each has an opening and a closing event.
@@ -66,17 +69,19 @@ type world struct {
 	book      nhi.Digest
 	agents    []*agent
 
+	keepLocal  time.Duration
 	days       int
 	signatures int64
 	nextTick   int64
 }
 
-func newWorld(b *testing.B, l load) *world {
+func newWorld(b *testing.B, l load, agents int) *world {
 	w := &world{load: l, bucketDir: b.TempDir(), random: rand.New(rand.NewPCG(1, 2))}
 	w.bucket = must(bucket.Open("file://" + w.bucketDir))
 	w.kek = must(keyring.NewFileKEK(ledgertest.Seed("kek")[:32], ledgertest.Random("kek")))
 	w.Fixture = ledgertest.NewWith(b, ledgertest.Options{Level: ledger.SupportedLevel, Config: func(c *ledger.Config) {
 		*c = ledger.Config{Dir: b.TempDir(), Kinds: domains.New().Kinds(), Tree: domains.Tree, Stopped: domains.Stopped, Archive: archive.NewReader(b.Context(), w.bucket)}
+		c.LazySignatures = true
 	}})
 	admin := func(name string, body any) { w.Accepted(w.Submit(w.Event(w.Authority, name, body))...) }
 	owner := w.Register("owner", registry.Human)
@@ -88,12 +93,13 @@ func newWorld(b *testing.B, l load) *world {
 	w.Accepted(w.Submit(w.Event(owner, kind.BookActivate, book))...)
 	for i := range agents {
 		a := &agent{Identity: w.Register(fmt.Sprint("agent", i), registry.Agent), account: ledgertest.ID(fmt.Sprint("account", i)), token: w.digest()}
+		a.session = fmt.Sprintf("%.18x", w.digest())
 		a.link = w.Delegate(nil, owner, a.Identity, nil)
 		admin(kind.Account, kind.AccountBody{ID: a.account, Type: "agent"})
 		admin(kind.Set, kind.QuotaBody{Account: a.account, Meter: kind.MoneyMeter("USD"), Period: kind.Day, Limit: 1 << 50, Mode: kind.Block})
 		admin(registry.KindTokenCreate, &registry.TokenCreateBody{
 			Token: a.token, Agent: a.ID, Link: a.link.ID, Account: a.account,
-			Actions: []string{kind.DataInternal.Action(), "inference.*"}, Expires: w.Now + int64(months(10)+7)*int64(day),
+			Actions: []string{"approval.*", kind.DataInternal.Action(), "inference.*"}, Expires: w.Now + int64(months(10)+7)*int64(day),
 		})
 		w.agents = append(w.agents, a)
 	}
@@ -116,7 +122,7 @@ func (w *world) burst() {
 		var addenda []ledger.SealedAddenda
 		for i := range n {
 			if a := w.agents[(call+i)%agents]; w.tools {
-				request, sealed := w.toolRequest(a)
+				request, sealed := w.toolRequest(a, "Bash", func(*approval.RequestBody, *ledger.SealedAddenda) {})
 				batch, addenda = append(batch, request), append(addenda, sealed)
 			} else {
 				batch = append(batch, w.reservation(a))
@@ -153,6 +159,10 @@ func (w *world) submit(batch []ledgertest.Signed, addenda []ledger.SealedAddenda
 	verdicts := w.Verdicts(w.Tenant, len(batch))
 	for i := range verdicts {
 		verdicts[i].Digest = w.digest()
+		if len(batch[i].Event.Addenda) > 1 {
+			verdicts[i].Findings = hookedFindings
+			verdicts[i].Policies = []string{"agents-work"}
+		}
 	}
 	results := w.SubmitCommand(&ledger.Command{Tenant: w.Tenant, Envelopes: [][]byte{w.envelope(batch)}, Verdicts: verdicts, Addenda: addenda})
 	w.Accepted(results...)
@@ -193,33 +203,50 @@ func (w *world) reservation(a *agent) ledgertest.Signed {
 // closing returns the settlement of a model call, or the report of a tool call.
 func (w *world) closing(a *agent, opened ledger.EventResult) ledgertest.Signed {
 	if w.tools {
-		claim := must(approval.DecodeOpened(opened.Detail)).Claimed
-		return w.event(a, approval.Report, &approval.ReportBody{Request: opened.Index, Token: claim.Token, Result: approval.ResultExecuted})
+		return w.report(a, opened)
 	}
+	return w.event(a, kind.CallSettle, w.settlement(a, opened))
+}
+
+func (w *world) report(a *agent, opened ledger.EventResult) ledgertest.Signed {
+	claim := must(approval.DecodeOpened(opened.Detail)).Claimed
+	return w.event(a, approval.Report, &approval.ReportBody{Request: opened.Index, Token: claim.Token, Result: approval.ResultExecuted})
+}
+
+func (w *world) settlement(a *agent, opened ledger.EventResult) kind.CallSettleBody {
 	input, read, written, output := 1+w.random.Uint64N(50), 20_000+w.random.Uint64N(80_000), 1+w.random.Uint64N(4000), 1+w.random.Uint64N(800)
 	countKey := w.digest()
-	return w.event(a, kind.CallSettle, kind.CallSettleBody{
+	return kind.CallSettleBody{
 		Call: opened.Index, Reserved: opened.Time, Cost: input*3000 + read*300 + written*3750 + output*15_000,
 		Quantities: map[string]uint64{kind.TokensInput: input, kind.TokensCacheRead: read, kind.TokensCacheWrite: written, kind.TokensOutput: output},
 		Dims:       map[string]string{kind.DimProvider: "anthropic", kind.DimModel: "claude-sonnet-4-5", kind.DimSession: a.session},
 		RequestID:  fmt.Sprintf("req_%.12x", w.digest()), Prompt: w.digest(), Response: w.digest(),
 		Counts: []kind.TokenCount{{Key: [16]byte(countKey[:]), Tokens: input + read + written}},
-	})
+	}
 }
 
 // toolRequest returns a request that policy allows, with its arguments as an addendum.
-func (w *world) toolRequest(a *agent) (ledgertest.Signed, ledger.SealedAddenda) {
-	salt := w.digest()
-	arguments := nhi.Addendum{Salt: [16]byte(salt[:]), Data: fmt.Appendf(nil, `{"command":"%0*d"}`, argumentBytes-len(`{"command":""}`), 0)}
-	action := must(approval.NewAction(a.ID, "Bash", "account:"+a.account.String(), "", nil))
-	action.Arguments = nhi.AddendumDigest(arguments)
-	s := w.event(a, approval.Request, &approval.RequestBody{
+func (w *world) toolRequest(a *agent, operation string, edit func(*approval.RequestBody, *ledger.SealedAddenda)) (ledgertest.Signed, ledger.SealedAddenda) {
+	arguments, sealed := w.seal(fmt.Appendf(nil, `{"command":"%0*d"}`, argumentBytes-len(`{"command":""}`), 0))
+	action := must(approval.NewAction(a.ID, operation, "account:"+a.account.String(), "", nil))
+	action.Arguments = arguments
+	body := &approval.RequestBody{
 		Action: *action, Rendered: action.Digest(), Key: approval.SlotKey(w.digest(), 0), Execution: w.digest(), Call: w.digest(),
 		Conversation: approval.CallDigest(a.session),
-	})
-	s.Event.Addenda = []nhi.Digest{action.Arguments}
-	sealed := must(keyring.SealAddendum(w.kek, ledgertest.Random(string(salt[:])), w.LedgerID, w.Tenant, arguments))
-	return s, ledger.SealedAddenda{Sealed: []keyring.SealedAddendum{sealed}}
+	}
+	addenda := ledger.SealedAddenda{Sealed: []keyring.SealedAddendum{sealed}}
+	edit(body, &addenda)
+	s := w.event(a, approval.Request, body)
+	for _, one := range addenda.Sealed {
+		s.Event.Addenda = append(s.Event.Addenda, one.Digest)
+	}
+	return s, addenda
+}
+
+func (w *world) seal(data []byte) (nhi.Digest, keyring.SealedAddendum) {
+	salt := w.digest()
+	sealed := must(keyring.SealAddendum(w.kek, ledgertest.Random(string(salt[:])), w.LedgerID, w.Tenant, nhi.Addendum{Salt: [16]byte(salt[:]), Data: data}))
+	return sealed.Digest, sealed
 }
 
 // digest returns 32 bytes that do not compress.

@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/internal/oversight/notify"
+	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/internal/oversight/toolinput"
 	"github.com/creto-systems/creto/internal/setuprun"
 	"github.com/creto-systems/creto/ledger"
@@ -60,7 +61,7 @@ func New() *Domains {
 	o := oversight.New(oversight.Config{
 		PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{},
 		ParseTool: toolinput.Parse, ParseToolWithout: toolinput.ParseWithout, RaiseBudget: performer{m}.raiseBudget,
-		InRun: inRun, Reassigned: signin.Reassigned,
+		InRun: inRun, Reassigned: signin.Reassigned, NamesClient: origin.NamesClient,
 	})
 	return &Domains{
 		Meter:     m,
