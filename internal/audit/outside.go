@@ -150,7 +150,7 @@ func (b *Builder) fetchProvedEntry(ctx context.Context, index uint64, w *writer)
 	if err != nil || leaf.Cause == nil {
 		return err
 	}
-	e, err := cretov1.NewEventServiceClient(b.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: b.Tenant[:], Index: index})
+	e, err := cretov1.NewEventServiceClient(b.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: b.Tenant[:], Index: index, WithoutSignature: true})
 	if body := e.GetEvent().GetPayload(); len(body) > 0 {
 		return writeFile(w, bodyFile(index), bytes.NewReader(body))
 	}

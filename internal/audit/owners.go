@@ -101,7 +101,7 @@ func (b *Builder) findAlways(ctx context.Context, o *owners) (indexes []uint64, 
 		return nil, nil
 	}
 	for _, index := range slices.Sorted(maps.Keys(o.earlier)) {
-		r, err := cretov1.NewEventServiceClient(b.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: b.Tenant[:], Index: index})
+		r, err := cretov1.NewEventServiceClient(b.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: b.Tenant[:], Index: index, WithoutSignature: true})
 		if err != nil && status.Code(err) != codes.OutOfRange { // pruned
 			return nil, fmt.Errorf("read standing grant %d: %w", index, err)
 		}

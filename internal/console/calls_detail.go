@@ -3,7 +3,9 @@ package console
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -12,7 +14,9 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/timeline"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -53,14 +57,19 @@ func (c *Console) toolCalls(r *request, call *report.Call) ([]timeline.Row, erro
 				requests = append(requests, index)
 			}
 		}
-		return nil
+		if len(requests) == len(call.End.ToolCalls) {
+			return nil
+		}
+		evicted, err := evictedToolCalls(state, call)
+		requests = slices.Compact(slices.Sorted(slices.Values(append(requests, evicted...))))
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	var views []*cretov1.EventView
 	for _, index := range requests {
-		res, err := cretov1.NewEventServiceClient(c.cfg.Conn).GetEvent(r.Context(), &cretov1.GetEventRequest{Tenant: r.Tenant[:], Index: index})
+		res, err := cretov1.NewEventServiceClient(c.cfg.Conn).GetEvent(r.Context(), &cretov1.GetEventRequest{Tenant: r.Tenant[:], Index: index, WithoutSignature: true})
 		if code := status.Code(err); code == codes.OK {
 			views = append(views, res.GetEvent())
 		} else if code != codes.PermissionDenied && code != codes.NotFound {
@@ -90,4 +99,26 @@ func (c *Console) downloadCall(r *request, id uint64) error {
 		return err
 	}
 	return download(r, fmt.Sprint("call-", id, modelcall.Extension), "application/octet-stream", file)
+}
+
+// evictedToolCalls finds a reply's tool calls among the agent's next requests, if those are old
+// enough to have left the nodes. No row finds them by their IDs then.
+func evictedToolCalls(state *approvalapi.State, call *report.Call) (requests []uint64, err error) {
+	slot := state.Tenant().Slot
+	archive, err := state.Log().ArchiveStatus(slot)
+	if err != nil || call.Leaf.Index >= archive.FinishedTo {
+		return nil, err
+	}
+	page, err := state.Log().List(slot, ledger.Query{
+		Kind: kind.Request, Agent: call.Leaf.Agent, FromIndex: call.Leaf.Index, ToTime: call.Leaf.Time + int64(time.Hour), Limit: ledger.MaxPage,
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range page.Events {
+		if a, ok := oversight.GetApproval(state.View, e.Index); ok && slices.Contains(call.End.ToolCalls, a.Call) {
+			requests = append(requests, e.Index)
+		}
+	}
+	return requests, nil
 }

@@ -312,6 +312,7 @@ func (r *Reader) loadAddenda(ctx context.Context, a *action, limit int) error {
 	}
 	res, err := cretov1.NewEventServiceClient(r.Conn).GetEvent(ctx, &cretov1.GetEventRequest{
 		Tenant: r.Tenant[:], Index: a.Index, WithAddenda: true, MaxAddendumBytes: uint32(limit),
+		WithoutSignature: true,
 	})
 	a.omitted = int(res.GetEvent().GetOmittedAddenda()[uint32(slices.Index(a.Addenda, a.request.Action.Arguments))])
 	for _, item := range res.GetEvent().GetAddenda() {

@@ -217,6 +217,7 @@ func (r *Reader) scan(ctx context.Context, f *cretov1.EventFilter, backward bool
 // List lists events, with their bodies if the caller may read them.
 func (r *Reader) List(ctx context.Context, req *cretov1.ListEventsRequest) (*cretov1.ListEventsResponse, error) {
 	req.WithPayload = !r.BodiesHidden
+	req.WithoutSignatures = true // no row shows them, and older ones are only in the archive
 	res, err := cretov1.NewEventServiceClient(r.Conn).ListEvents(ctx, req)
 	if status.Code(err) == codes.PermissionDenied && !r.BodiesHidden {
 		r.BodiesHidden = true
@@ -258,7 +259,7 @@ func (r *Reader) rows(ctx context.Context, actions []*action, words bool) ([]Row
 	for i, a := range actions {
 		rows[i] = a.row()
 	}
-	// A spare is reserved with the previous call's settlement, ahead of that call's tools.
+	// A spare is reserved with the previous call's settlement, long before its own call.
 	slices.SortStableFunc(rows, func(a, b Row) int { return a.Time.Compare(b.Time) })
 	if !words {
 		return rows, nil

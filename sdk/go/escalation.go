@@ -118,7 +118,7 @@ func (c *approvalChecker) readUndelivered(ctx context.Context, q *Question) (fou
 		if leaf.Kind != kind.Escalated || leaf.Cause == nil || leaf.Cause.Kind != verify.CauseEvent || !slices.Equal(leaf.Cause.Ref, ref) {
 			continue
 		}
-		resp, err := events.GetEvent(ctx, &cretov1.GetEventRequest{Tenant: c.tenant[:], Index: leaf.Cause.Index})
+		resp, err := events.GetEvent(ctx, &cretov1.GetEventRequest{Tenant: c.tenant[:], Index: leaf.Cause.Index, WithoutSignature: true})
 		if err != nil {
 			return nil, fmt.Errorf("read event %d, which escalated request %d: %w", leaf.Cause.Index, request, err)
 		}

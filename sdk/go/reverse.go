@@ -45,7 +45,7 @@ func (a *Agent) Reverse(ctx context.Context, index uint64, reason string, opts .
 
 // report returns a leaf and the account that it was charged to.
 func (a *Agent) report(ctx context.Context, index uint64) (leaf *verify.Leaf, account nhi.ID, err error) {
-	r, err := cretov1.NewEventServiceClient(a.c.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: a.c.Tenant[:], Index: index})
+	r, err := cretov1.NewEventServiceClient(a.c.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: a.c.Tenant[:], Index: index, WithoutSignature: true})
 	if err != nil {
 		return nil, account, err
 	}
@@ -69,7 +69,7 @@ func (a *Agent) report(ctx context.Context, index uint64) (leaf *verify.Leaf, ac
 
 // EachAccepted calls fn, in order, with the accepted leaves of a kind among [from, to) and their payloads; to 0 = up to now.
 func (c *Client) EachAccepted(ctx context.Context, tenant nhi.ID, name string, from, to uint64, fn func(leaf *verify.Leaf, payload []byte) error) error {
-	req := &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: &cretov1.EventFilter{Kind: name, FromIndex: from, ToIndex: to}, WithPayload: true}
+	req := &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: &cretov1.EventFilter{Kind: name, FromIndex: from, ToIndex: to}, WithPayload: true, WithoutSignatures: true}
 	for e, err := range paging.Items(ctx, cretov1.NewEventServiceClient(c).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
 		if err != nil {
 			return err

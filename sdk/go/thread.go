@@ -57,7 +57,7 @@ func (c *approvalChecker) checkRevision(ctx context.Context, q *Question) error 
 			continue
 		}
 		addRestores(comment.GetIndex())
-		r, err := cretov1.NewEventServiceClient(c.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: c.tenant[:], Index: comment.GetIndex(), WithAddenda: true})
+		r, err := cretov1.NewEventServiceClient(c.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: c.tenant[:], Index: comment.GetIndex(), WithAddenda: true, WithoutSignature: true})
 		if status.Code(err) == codes.PermissionDenied {
 			copy(q.Revision[:], q.Detail.GetRevision())
 			q.CommentsUnchecked = true

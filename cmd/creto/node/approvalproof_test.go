@@ -52,7 +52,11 @@ type evidenceTest struct {
 }
 
 func newEvidenceTest(t *testing.T) *evidenceTest {
-	e := &evidenceTest{cluster: startDev(t, DevConfig{Nodes: 1})}
+	return newEvidenceTestWith(t, DevConfig{Nodes: 1})
+}
+
+func newEvidenceTestWith(t *testing.T, cfg DevConfig) *evidenceTest {
+	e := &evidenceTest{cluster: startDev(t, cfg)}
 	e.admin, e.service = e.dial(0, e.ReadToken, false), e.Servers()[0].newApprovalService()
 	e.keys, e.auditor = e.trust(e.admin), e.withRole(roles.Auditor)
 	e.ada, e.bob = e.identity(registry.Human, `{"name":"ada"}`), e.identity(registry.Human, `{"name":"bob"}`)

@@ -37,6 +37,10 @@ func (c archiveCluster) Anchor(ctx context.Context, tenant nhi.ID, index uint64)
 	return c.s.anchor()
 }
 
+func (c archiveCluster) Audited(ctx context.Context) uint64 {
+	return auditLimit{c.s}.auditedByFollowers(ctx)
+}
+
 // archiveService implements ArchiveService.
 type archiveService struct {
 	cretov1.UnsafeArchiveServiceServer
@@ -139,6 +143,9 @@ func archiveStatus(s *Server) *cretov1.ArchiveStatus {
 	}
 	st := s.archiver.Status()
 	out := &cretov1.ArchiveStatus{Url: s.archiver.Bucket.String(), KeepLocalNs: int64(s.cfg.KeepLocal)}
+	if keep, err := s.archiver.SignaturesKept(); err == nil { // the node may have no ledger yet
+		out.KeepSignaturesNs = int64(keep)
+	}
 	if st.Waiting != 0 {
 		out.LagNs = max(0, s.now()-st.Waiting)
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -18,8 +19,9 @@ import (
 // Bounds of a backup.
 const (
 	backupChunk = 512 << 10
-	maxBackup   = 4 * time.Hour // how long the state that it is made from is held
-	maxBackups  = 2             // at once: each is a pass over the store
+	maxBackup   = 4 * time.Hour // how long the state that it is made from is held, for each backupUnit of it
+	backupUnit  = 256 << 30
+	maxBackups  = 2 // at once: each is a pass over the store
 )
 
 var (
@@ -62,10 +64,15 @@ func (m *maintenanceService) Backup(req *cretov1.BackupRequest, stream grpc.Serv
 }
 
 // openBackup streams a backup of the applied state. The snapshot is released when the stream ends
-// or is closed, when ctx ends, or after maxBackup, so a reader that hangs cannot hold it.
+// or is closed, when ctx ends, or after backupTimeLimit, so a reader that hangs cannot hold it.
 func (s *Server) openBackup(ctx context.Context, content backup.Content, progress func(done, total uint64)) (io.ReadCloser, error) {
 	if s.unproven.Load() {
 		return nil, errUnproven
+	}
+	stats, err1 := s.ledger.StoreStats()
+	lifetime, err2 := backupSource{s}.KeyringLifetime()
+	if err := cmp.Or(err1, err2); err != nil {
+		return nil, err
 	}
 	head, note := s.publisher.Checkpoint() // read first, so that the snapshot normally covers it
 	snap, err := s.ledger.Read()
@@ -76,7 +83,7 @@ func (s *Server) openBackup(ctx context.Context, content backup.Content, progres
 	if head.Size > 0 && head.Size <= snap.Epoch() {
 		o.Checkpoint = note
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, maxBackup, errSlowBackup)
+	ctx, cancel := context.WithTimeoutCause(ctx, backupTimeLimit(stats.Size, lifetime), errSlowBackup)
 	r, w := io.Pipe()
 	context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
 	released := make(chan struct{})
@@ -91,6 +98,12 @@ func (s *Server) openBackup(ctx context.Context, content backup.Content, progres
 		w.CloseWithError(errors.Join(err, snap.Close()))
 	}()
 	return backupStream{r, released}, nil
+}
+
+// backupTimeLimit grows with the state. It stays within half of a keyring's lifetime, because the
+// snapshot delays the purge of erased data.
+func backupTimeLimit(stateBytes uint64, keyringLifetime time.Duration) time.Duration {
+	return max(maxBackup, min(maxBackup*time.Duration(1+stateBytes/backupUnit), keyringLifetime/2))
 }
 
 type backupStream struct {

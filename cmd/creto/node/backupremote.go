@@ -52,6 +52,11 @@ func (s backupSource) Ledger(ctx context.Context) (out backups.Ledger, err error
 	if out.KeyringLifetime, err = s.KeyringLifetime(); err != nil {
 		return out, err
 	}
+	stats, err := s.ledger.StoreStats()
+	if err != nil {
+		return out, err
+	}
+	out.StateBytes = int64(stats.Size)
 	snap, err := s.ledger.Read()
 	if err != nil {
 		return out, err
@@ -115,7 +120,7 @@ func (r *remoteBackups) status() *cretov1.RemoteBackupStatus {
 	out := &cretov1.RemoteBackupStatus{
 		Url: strings.ToValidUTF8(r.url, "?"), EveryNs: int64(st.Every), Keep: backups.RemoteKeep, LastNs: nanosOrZero(st.Last), LastName: st.File,
 		OverdueKeyrings: uint32(st.OverdueKeyrings), ListedNs: nanosOrZero(st.Listed), OnDataDisk: st.OnDataDisk,
-		CheckError: r.bucket.LastCheck(),
+		CheckError: r.bucket.LastCheck(), Slow: st.Slow,
 	}
 	if st.Err != nil {
 		out.Error = validText(st.Err)

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/ops/backups"
+	"github.com/creto-systems/creto/internal/ops/diskgrowth"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -23,25 +24,41 @@ import (
 // directory may share a file system with the data directory.
 const backupHeadroom = 128 << 20
 
-// openBackups creates the schedulers that node.yaml asks for.
+// dataDisk has the services that share the space of the data disk with the ledger, and watch it.
+type dataDisk struct {
+	backups *backups.Scheduler // nil if the node has no local backups to write or delete
+	growth  *diskgrowth.Tracker
+}
+
+// openBackups creates the schedulers that node.yaml asks for, and the disk's forecast.
 func (s *Server) openBackups() (err error) {
+	s.disk.growth = diskgrowth.Open(s.cfg.Path(datadir.DiskGrowthFile))
 	if s.remoteBackups, err = newRemoteBackups(backupSource{s}); err != nil {
 		return err
 	}
 	s.metrics.all = append(s.metrics.all, s.remoteBackups.metrics()...)
 	c := s.cfg.Backup
 	if c.Dir == "" {
-		return nil
+		if s.cfg.Backups == "" || !s.cfg.FromSetup() {
+			return nil
+		}
+		// Backups from before the file had `backups` take room, and their keyrings must still expire.
+		c.Dir, c.KeyringDir = datadir.BackupDir, datadir.KeyringDir
 	}
 	cfg := backups.Config{
 		Dir: s.cfg.Path(c.Dir), DataDir: s.cfg.DataDir, Every: c.Every, Keep: c.Keep,
 		Node: s.identity.ID, Source: backupSource{s}, Logger: s.log,
 		CheckSpace: func(dir string) error { return CheckBackupSpace(&s.cfg, dir) },
+		HasRemote:  s.cfg.Backups != "",
+		LowOnSpace: func() bool { // from where `creto doctor` warns
+			free, reserve, err := consensus.DiskSpace(s.cfg.DataDir, s.cfg.Disk.MinFreePercent)
+			return err == nil && free < reserve+max(reserve, backupHeadroom)
+		},
 	}
 	if c.KeyringDir != "" {
 		cfg.KeyringDir = s.cfg.Path(c.KeyringDir)
 	}
-	s.backups = backups.New(cfg)
+	s.disk.backups = backups.New(cfg)
 	return nil
 }
 
@@ -102,13 +119,13 @@ func (s backupSource) KeyringLifetime() (time.Duration, error) {
 
 // backupStatus returns nil if the node has no schedule.
 func (s *Server) backupStatus() *cretov1.BackupStatus {
-	if s.backups == nil {
+	if s.disk.backups == nil || s.cfg.Backup.Dir == "" {
 		return nil
 	}
-	st := s.backups.Status()
+	st := s.disk.backups.Status()
 	out := &cretov1.BackupStatus{
 		EveryNs: int64(s.cfg.Backup.Every), LastFile: strings.ToValidUTF8(st.File, "?"), Keyring: s.cfg.Backup.KeyringDir != "",
-		OverdueKeyrings: uint32(st.OverdueKeyrings), LastNs: nanosOrZero(st.Last), OnDataDisk: st.OnDataDisk,
+		OverdueKeyrings: uint32(st.OverdueKeyrings), LastNs: nanosOrZero(st.Last), OnDataDisk: st.OnDataDisk, EvictedNs: nanosOrZero(st.Evicted),
 	}
 	if st.Err != nil {
 		out.Error = strings.ToValidUTF8(st.Err.Error(), "?")
@@ -118,10 +135,10 @@ func (s *Server) backupStatus() *cretov1.BackupStatus {
 
 func (s *Server) backupMetrics() []prometheus.Collector {
 	status := func() backups.Status {
-		if s.backups == nil {
+		if s.disk.backups == nil {
 			return backups.Status{}
 		}
-		return s.backups.Status()
+		return s.disk.backups.Status()
 	}
 	gauge := func(name, help string, f func() float64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, f)

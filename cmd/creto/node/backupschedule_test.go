@@ -66,7 +66,7 @@ func TestScheduledBackupNeedsAQuorum(t *testing.T) {
 			cfg.Backup = datadir.BackupConfig{Dir: states, Every: time.Second}
 		}
 	}})
-	scheduler := c.Servers()[0].backups
+	scheduler := c.Servers()[0].disk.backups
 	eventually(t, "a verified backup", func() bool { return !scheduler.Status().Last.IsZero() })
 	if err := errors.Join(c.StopNode(1), c.StopNode(2)); err != nil {
 		t.Fatal(err)
@@ -91,6 +91,21 @@ func TestBackupConfigErrors(t *testing.T) {
 		cfg.EnsureDefaults()
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", settings, err, want)
+		}
+	}
+}
+
+func TestBackupTimeLimitGrowsWithTheState(t *testing.T) {
+	for _, c := range []struct {
+		bytes          uint64
+		lifetime, want time.Duration
+	}{
+		{1 << 30, 0, 4 * time.Hour},
+		{2 << 40, 35 * 24 * time.Hour, 36 * time.Hour},
+		{2 << 40, 24 * time.Hour, 12 * time.Hour},
+	} {
+		if got := backupTimeLimit(c.bytes, c.lifetime); got != c.want {
+			t.Errorf("%d bytes, keyrings for %v: got %v, want %v", c.bytes, c.lifetime, got, c.want)
 		}
 	}
 }

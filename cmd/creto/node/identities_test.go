@@ -46,7 +46,7 @@ func (c *cluster) registerLink(cc *grpc.ClientConn, issuerKey *nhi.PrivateKey, l
 	l.Ledger, l.Tenant, l.Nonce = c.LedgerID, c.Tenant, must(nhi.NewID(rand.Reader))
 	l.NotBefore = time.Now().Add(-time.Minute).UnixMilli()
 	if l.Expires == 0 {
-		l.Expires = time.Now().Add(time.Hour).UnixMilli()
+		l.Expires = c.Clock.Now().Add(time.Hour).UnixMilli()
 	}
 	body, signature, id, err := registry.SignLink(issuerKey, l)
 	if err != nil {

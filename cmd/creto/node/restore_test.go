@@ -113,6 +113,12 @@ func (s *savedCluster) sign(t *testing.T, statement []byte) *ledger.SignedContin
 // begin finishes the restore, starts the cluster, and returns it.
 func (s *savedCluster) begin(t *testing.T, dir string, r *offline.RestoreResult) *cluster {
 	t.Helper()
+	return s.beginWith(t, DevConfig{Dir: dir, Nodes: 1}, r)
+}
+
+func (s *savedCluster) beginWith(t *testing.T, cfg DevConfig, r *offline.RestoreResult) *cluster {
+	t.Helper()
+	dir := cfg.Dir
 	raw, err := r.Statement.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +132,7 @@ func (s *savedCluster) begin(t *testing.T, dir string, r *offline.RestoreResult)
 		t.Fatal(err)
 	}
 	private(t, filepath.Join(dir, "tenant"))
-	return startDev(t, DevConfig{Dir: dir, Nodes: 1})
+	return startDev(t, cfg)
 }
 
 func private(t *testing.T, dir string) {

@@ -124,8 +124,11 @@ func (e *eventService) GetEvent(ctx context.Context, req *cretov1.GetEventReques
 		resp.Read = info
 		resp.Event, err = e.s.eventView(snap, t, stored, viewOptions{
 			// Who may see leaves and not what events say gets the rest: without the payload, its digest in the leaf is all there is.
-			payload: payload, evidence: true,
+			payload: payload, evidence: !req.GetWithoutSignature(),
 		})
+		if err == nil && stored.Signature != nil {
+			resp.Event.KeyId = stored.Signature.Key[:]
+		}
 		if err != nil || !req.GetWithAddenda() || !hasReadableAddenda(stored) {
 			return err
 		}
@@ -180,6 +183,9 @@ func (s *Server) eventView(snap *ledger.Snapshot, t ledger.Tenant, e *ledger.Sto
 		v.Payload, v.Detail = e.Payload, e.Detail
 	}
 	if o.evidence && e.Signature != nil {
+		if err := snap.LoadSignature(e); err != nil {
+			return nil, err
+		}
 		v.KeyId, v.Signature = e.Signature.Key[:], e.Signature.Signature
 		if e.Signature.Batch {
 			p, err := snap.BatchProof(t, e.Signature, e.Position)
@@ -422,7 +428,7 @@ func (e *eventService) TailEvents(req *cretov1.TailEventsRequest, stream grpc.Se
 				if !ok {
 					continue
 				}
-				v, err := e.s.eventView(snap, t, stored, viewOptions{payload: req.GetWithPayload(), evidence: req.GetWithPayload()})
+				v, err := e.s.eventView(snap, t, stored, viewOptions{payload: req.GetWithPayload(), evidence: req.GetWithPayload() && !req.GetWithoutSignatures()})
 				if err != nil {
 					return err
 				}

@@ -81,8 +81,8 @@ func (s *Server) Run(ctx context.Context) error {
 	if w := s.remoteBackups.writer; w != nil {
 		task("remote backups", w.Run)
 	}
-	if s.backups != nil {
-		task("backups", s.backups.Run)
+	if s.disk.backups != nil {
+		task("backups", s.disk.backups.Run)
 	}
 	for _, b := range s.stripe {
 		task("billing through stripe", b.courier.Run)
@@ -90,6 +90,9 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.api != nil {
 		task("identity providers", func(ctx context.Context) error { return s.api.providers.watch(ctx, s.cfg.Alerts.After) })
 	}
+	task("disk growth", func(ctx context.Context) error {
+		return s.disk.growth.Run(ctx, func() uint64 { return s.raft.State().DiskFree }, s.log)
+	})
 	task("disk of the gateway", gatewayHost{s}.watchDisk)
 	task("removal", removals{s}.watch)
 	s.serve(task)

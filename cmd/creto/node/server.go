@@ -31,7 +31,6 @@ import (
 	"github.com/creto-systems/creto/internal/names/nameapi"
 	"github.com/creto-systems/creto/internal/ops/alerts"
 	"github.com/creto-systems/creto/internal/ops/archive"
-	"github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/internal/oversight/notify"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxapi"
@@ -147,9 +146,9 @@ type Server struct {
 
 	usageBatches *usageBatches
 	outbox       *outbox.Worker
-	backups      *backups.Scheduler // nil without a schedule
-	archiver     *archive.Archiver  // nil without an archive
-	alerts       *alerts.Watcher    // nil without mail
+	disk         dataDisk
+	archiver     *archive.Archiver // nil without an archive
+	alerts       *alerts.Watcher   // nil without mail
 
 	remoteBackups *remoteBackups
 	history       keyHistory
@@ -287,7 +286,7 @@ func (s *Server) open() error {
 	}
 	cfg := ledger.Config{
 		Dir: s.cfg.Path(datadir.StateDir), Kinds: s.domains.Kinds(), Logger: s.log, Tree: domains.Tree, Stopped: domains.Stopped, Level: s.opt.Level,
-		Damaged: s.stateDamaged, Failed: s.stateFailed, Skips: skips,
+		Damaged: s.stateDamaged, Failed: s.stateFailed, Skips: skips, LazySignatures: true,
 		Copies: func(ctx context.Context) error { return s.pins.Outdate(ctx) }, // nothing is purged before the pins are open
 	}
 	var objects bucket.Bucket
@@ -308,7 +307,10 @@ func (s *Server) open() error {
 	}
 	s.opened.Store(s.ledger)
 	if objects != nil {
-		s.archiver = archive.New(archive.Config{Log: s.ledger, Cluster: archiveCluster{s}, Bucket: objects, Reader: reader, KeepLocal: s.cfg.KeepLocal, Logger: s.log})
+		s.archiver = archive.New(archive.Config{
+			Log: s.ledger, Cluster: archiveCluster{s}, Bucket: objects, Reader: reader, Logger: s.log,
+			KeepLocal: s.cfg.KeepLocal, KeepSignatures: s.cfg.KeepSignatures,
+		})
 	}
 	if g, raw, err := s.ledger.Genesis(); err == nil && string(raw) != string(s.identity.Raw) {
 		return fmt.Errorf("the state store belongs to ledger %x (cluster %q), but the directory's genesis belongs to %x", ledger.LedgerID(raw), g.Cluster, s.identity.LedgerID)
@@ -424,6 +426,7 @@ func (s *Server) openConsensus() error {
 		MinFreePercent: s.cfg.Disk.MinFreePercent, Ballast: s.cfg.Disk.BallastBytes,
 		KeepLogBytes: s.cfg.RaftLog.KeepBytes, MaxLogBytes: s.cfg.RaftLog.MaxBytes, KeepLogTime: s.cfg.RaftLog.KeepFor,
 		TruncateInterval: s.cfg.RaftLog.Interval, SegmentBytes: s.cfg.RaftLog.FileBytes, LogAge: s.logAge,
+		Giving: func() bool { return s.pins.Giving() }, GrowLog: s.cfg.RaftLog.MayGrow(), // the pins are open before consensus runs
 	})
 	if err != nil {
 		return err

@@ -169,7 +169,7 @@ func (s *Service) findReversals(ctx context.Context, cl Client, h *verify.Comple
 			r.before = append(r.before, *l.Reverses)
 			return nil
 		}
-		e, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: h.Tenant[:], Index: *l.Reverses})
+		e, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: h.Tenant[:], Index: *l.Reverses, WithoutSignature: true})
 		if c := status.Code(err); c == codes.NotFound || c == codes.OutOfRange {
 			s.warn(UncheckedAdjustment, "reversed leaf %d has been pruned; if it was this customer's usage, its invoice needs an adjustment", *l.Reverses)
 			r.now = append(r.now, *l.Reverses)

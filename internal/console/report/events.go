@@ -135,7 +135,6 @@ func (r *Reader) searchEvents(ctx context.Context, q url.Values, cursor string, 
 	}
 	var views []*cretov1.EventView
 	req := &cretov1.ListEventsRequest{Tenant: r.tenant[:], Filter: filter, NewestFirst: true, Cursor: cursor, PageSize: uint32(max(size, minListSize))}
-	req.WithoutSignatures = true // they are most of an event, and no row shows them
 	for calls := 1; page.Next == ""; calls++ {
 		res, err := log.List(ctx, req)
 		if err != nil {
@@ -235,7 +234,7 @@ func (e Event) Amounts() map[string]Amount {
 
 // Event reads one event.
 func (r *Reader) Event(ctx context.Context, index uint64, decode BodyDecoder) (*Event, error) {
-	res, err := cretov1.NewEventServiceClient(r.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: r.tenant[:], Index: index})
+	res, err := cretov1.NewEventServiceClient(r.conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: r.tenant[:], Index: index, WithoutSignature: true})
 	if err != nil {
 		return nil, err
 	}

@@ -246,7 +246,7 @@ var endings = map[kind.State]string{
 
 // search adds the first accepted leaf whose body matches, or the last one if the filter has an end.
 func (f *fetcher) search(ctx context.Context, filter *cretov1.EventFilter, match func(body any) bool) (*record, error) {
-	req := &cretov1.ListEventsRequest{Tenant: f.Tenant[:], Filter: filter, WithPayload: true, NewestFirst: filter.GetToIndex() != 0, PageSize: 100}
+	req := &cretov1.ListEventsRequest{Tenant: f.Tenant[:], Filter: filter, WithPayload: true, WithoutSignatures: true, NewestFirst: filter.GetToIndex() != 0, PageSize: 100}
 	for v, err := range paging.Items(ctx, cretov1.NewEventServiceClient(f.Conn).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
 		if err != nil {
 			return nil, err

@@ -38,7 +38,7 @@ func History(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, 
 		if !f.Agent.IsZero() {
 			filter.Agent = f.Agent[:]
 		}
-		return acceptedEvents(ctx, conn, &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: filter, NewestFirst: true, WithoutSignatures: true})
+		return acceptedEvents(ctx, conn, &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: filter, NewestFirst: true})
 	}
 	return func(yield func(*Record, error) bool) {
 		resolutions, settlements := newEndings(events(kind.CallResolved, 0)), newEndings(events(kind.CallSettle, 0))
@@ -139,7 +139,7 @@ type Event struct {
 // read them. It ends after an error.
 func AcceptedEvents(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, f *cretov1.EventFilter, newestFirst bool) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		req := &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: f, NewestFirst: newestFirst, WithoutSignatures: true}
+		req := &cretov1.ListEventsRequest{Tenant: tenant[:], Filter: f, NewestFirst: newestFirst}
 		acceptedEvents(ctx, conn, req)(func(e event, err error) bool { return yield(Event{e.leaf, e.payload}, err) })
 	}
 }
@@ -149,6 +149,7 @@ func acceptedEvents(ctx context.Context, conn grpc.ClientConnInterface, req *cre
 	return func(yield func(event, error) bool) {
 		// Pages start small, because most searches end at one of the first events.
 		req.WithPayload = true
+		req.WithoutSignatures = true
 		for req.PageSize = 8; ; req.PageSize = min(4*req.PageSize, 250) {
 			page, err := cretov1.NewEventServiceClient(conn).ListEvents(ctx, req)
 			if err != nil {

@@ -69,7 +69,7 @@ func GetOpen(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, 
 
 // getReservation returns an accepted reservation.
 func getReservation(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id uint64) (*event, error) {
-	r, err := cretov1.NewEventServiceClient(conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: id})
+	r, err := cretov1.NewEventServiceClient(conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: id, WithoutSignature: true})
 	if err != nil {
 		return nil, fmt.Errorf("read call %d: %w", id, err)
 	}

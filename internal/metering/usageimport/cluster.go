@@ -122,7 +122,7 @@ func (c *Cluster) account(ctx context.Context, s subject) (nhi.ID, error) {
 // eachImport calls fn with every accepted import that has not been pruned.
 func (c *Cluster) eachImport(ctx context.Context, fn func(key nhi.Digest, e *nhi.Event)) error {
 	filter := &cretov1.EventFilter{Kind: kind.ImportUsage, Outcome: verify.OutcomeAccepted.String()}
-	req := &cretov1.ListEventsRequest{Tenant: c.Tenant[:], Filter: filter, PageSize: pageSize, WithPayload: true}
+	req := &cretov1.ListEventsRequest{Tenant: c.Tenant[:], Filter: filter, PageSize: pageSize, WithPayload: true, WithoutSignatures: true}
 	for view, err := range paging.Items(ctx, withTimeout(c, cretov1.NewEventServiceClient(c.Conn).ListEvents), req, (*cretov1.ListEventsResponse).GetEvents) {
 		if err != nil {
 			return err

@@ -43,8 +43,9 @@ var unmailedWarnings = map[string]string{
 }
 
 // escalating has the checks in which a warning can become a failure that stops work. That is mailed
-// too. The hosts of a cluster are alike, so each sends one mail for all nodes.
-var escalating = map[string]bool{"clock": true, "disk": true}
+// too. The hosts of a cluster are alike, so each sends one mail for all nodes. The forecast in capacity
+// is apart from disk, or its weeks-old mail would stand for the later warning.
+var escalating = map[string]bool{"clock": true, "disk": true, "capacity": true}
 
 // failureMark ends the name of an escalating check in the key of its failure.
 const failureMark = "!"

@@ -79,3 +79,41 @@ func TestDocsGiveEachReason(t *testing.T) {
 		}
 	}
 }
+
+func TestForecastIsMailedBeforeTheDiskWarning(t *testing.T) {
+	w := newWorld(t)
+	days, free := uint64(30), uint64(1000)
+	w.edit = func(st *cretov1.StatusResponse) {
+		st.DiskFreeBytes, st.DiskReserveBytes, st.DiskGrowthBytes, st.DiskDaysLeft = free, 100, 2<<30, days
+	}
+	w.want()
+	days = 29
+	w.want("Alert: capacity")
+	w.wantText("will be full by", "2.0 GiB a day", "`keep_local`", "larger disk")
+	free = 150
+	w.want("Alert: disk")
+	days, free = 400, 1000
+	w.want("Resolved: capacity, disk")
+}
+
+func TestSlowAndDeletedBackupsAreMailed(t *testing.T) {
+	w := newWorld(t)
+	var slow bool
+	var evicted int64
+	w.edit = func(st *cretov1.StatusResponse) {
+		now, every := w.now.UnixNano(), int64(3*time.Hour)
+		st.RemoteBackup = &cretov1.RemoteBackupStatus{Url: "s3://b", EveryNs: every, LastNs: now, ListedNs: now, Slow: slow}
+		if st.NodeId == "a" {
+			st.Backup = &cretov1.BackupStatus{EveryNs: every, LastNs: now, EvictedNs: evicted}
+		}
+	}
+	w.want()
+	slow = true
+	w.want("Alert: backup")
+	w.wantText("no longer hourly", "every 3 hours")
+	evicted = w.now.UnixNano()
+	w.want("Alert: backup a")
+	w.wantText("deleted local backups")
+	evicted -= int64(6 * time.Hour)
+	w.want("Resolved: backup a")
+}

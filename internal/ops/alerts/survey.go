@@ -61,7 +61,7 @@ func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
 	}
 	// A new leader knows nothing of the remote backups until it has listed them.
 	if b := s.leader.GetRemoteBackup(); b != nil && b.GetListedNs() == 0 {
-		s.skipped["backup/"], s.skipped["keyring/"] = true, true
+		s.skipped["backup/"], s.skipped["backup interval/"], s.skipped["keyring/"] = true, true, true
 	}
 	return s
 }

@@ -32,7 +32,7 @@ func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
 		for _, settings := range slices.Sorted(maps.Keys(addrs)) {
 			parts = append(parts, settings+" on "+strings.Join(addrs[settings], ", "))
 		}
-		c.warn("run `creto setup` and apply its updates; without setup, set the same `archive` and `keep_local` in every node.yaml, and restart one node at a time", "settings differ: %s", strings.Join(parts, "; "))
+		c.warn("run `creto setup` and apply its updates; without setup, set the same `archive`, `keep_local` and `keep_signatures` in every node.yaml, and restart one node at a time", "settings differ: %s", strings.Join(parts, "; "))
 	}
 
 	const fixError = "fix the cause in the message; nodes keep the events, and the leader retries"
@@ -65,12 +65,17 @@ func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
 }
 
 func archiveSettings(st *cretov1.ArchiveStatus) string {
-	switch keep := time.Duration(st.GetKeepLocalNs()); {
+	switch {
 	case st == nil:
 		return "no archive"
-	case keep == 0:
+	case st.GetKeepLocalNs() == 0:
 		return st.GetUrl() + " without keep_local"
+	case st.GetKeepSignaturesNs() == 0:
+		return fmt.Sprintf("%s with keep_local %dd", st.GetUrl(), daysUp(st.GetKeepLocalNs()))
 	default:
-		return fmt.Sprintf("%s with keep_local %dd", st.GetUrl(), (keep+day-1)/day) // eviction rounds up too
+		return fmt.Sprintf("%s with keep_local %dd and keep_signatures %dd", st.GetUrl(), daysUp(st.GetKeepLocalNs()), daysUp(st.GetKeepSignaturesNs()))
 	}
 }
+
+// daysUp rounds nanoseconds up to days, as eviction does.
+func daysUp(ns int64) int64 { return (ns + int64(day) - 1) / int64(day) }

@@ -32,6 +32,10 @@ func TestArchive(t *testing.T) {
 		{follower: idle, leader: status(2*day, "access denied"), want: []string{"failure: events have waited for 2 days: access denied"}},
 		{follower: idle, want: []string{"warning: settings differ: no archive on n1; s3://b with keep_local 30d on n0"}},
 		{follower: &settings{Url: "s3://c", KeepLocalNs: idle.GetKeepLocalNs()}, leader: idle, want: []string{"warning: settings differ"}},
+		{
+			follower: &settings{Url: "s3://b", KeepLocalNs: idle.GetKeepLocalNs(), KeepSignaturesNs: int64(2 * day)}, leader: idle,
+			want: []string{"warning: settings differ: s3://b with keep_local 30d on n1; s3://b with keep_local 30d and keep_signatures 2d on n0"},
+		},
 		{follower: &settings{Url: "s3://b"}, leader: status(0, "timeout"), want: []string{"warning: settings differ", "warning: the last attempt failed"}},
 	} {
 		var nodes []Node

@@ -108,6 +108,10 @@ func (r *Report) checkRemoteBackup(n Node) {
 	default:
 		c.ok("%s: %s; up to %d are kept", url, newest, b.GetKeep())
 	}
+	if b.GetSlow() {
+		c.about("interval").failing().addedIn(level.V7).warn(fixGrowth+"; or give the nodes a faster connection to the `backups` URL",
+			"backups are no longer hourly: they take so long that one starts every %s, and a restore can lose that much", span(every))
+	}
 	if count := b.GetOverdueKeyrings(); count > 0 {
 		r.check("keyring", "backup", Node{}).fail("let the nodes delete objects and their versions at the `backups` URL",
 			"keyrings at %s past the erasure deadline: %d", b.GetUrl(), count)
@@ -148,6 +152,12 @@ func (r *Report) checkBackup(n Node) {
 		c.warn("wait for the first one, which the node starts once it has a vote and a leader, or run `creto cluster backup`", "%s", newest)
 	default:
 		c.ok("%s: %s", newest, b.GetLastFile())
+	}
+	// A disk that is still too small evicts again within two intervals, or has a warning of its own.
+	if at := time.Unix(0, b.GetEvictedNs()); b.GetEvictedNs() != 0 && r.Now.Sub(at)+n.ClockOffset < 2*max(every, time.Hour) {
+		r.check("backup", "disk-filling", n).about("space").failing().addedIn(level.V7).warn(
+			"grow the volume, lower `backup.keep`, or move `backup.dir` to another volume",
+			"deleted local backups to leave room for the ledger, last on %s", date(at))
 	}
 	c = r.check("keyring", "backup", n)
 	if !b.GetKeyring() && n.Status.GetRemoteBackup() == nil {

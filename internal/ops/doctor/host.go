@@ -3,6 +3,7 @@ package doctor
 import (
 	"time"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -17,6 +18,7 @@ func (r *Report) checkHost(n Node, view *cretov1.StatusResponse) {
 		r.checkClock(n, view.GetTime().GetClocks())
 	}
 	r.checkDisk(n)
+	r.checkCapacity(n)
 	r.checkCertificates(n)
 	r.checkVaultTokens(n)
 	r.checkBackup(n)
@@ -75,5 +77,23 @@ func (r *Report) checkDisk(n Node) {
 		c.warn(fixDisk, "%s free; the node rejects events below %s", size(free), size(reserve))
 	default:
 		c.ok("%s free", size(free))
+	}
+}
+
+// capacityDays leaves time to order a disk, or to set up an archive.
+const capacityDays = 30
+
+const fixGrowth = "set `archive` and `keep_local` in creto.yaml, or lower `keep_local`, so that old events leave the nodes"
+
+// checkCapacity reports the node's forecast for its disk.
+func (r *Report) checkCapacity(n Node) {
+	growth, days := n.Status.GetDiskGrowthBytes(), n.Status.GetDiskDaysLeft()
+	switch c := r.check("capacity", "disk-filling", n); {
+	case growth == 0:
+	case days < capacityDays:
+		c.addedIn(level.V7).warn(fixGrowth+"; or move to a larger disk",
+			"the disk will be full by %s: it fills by %s a day", r.Now.UTC().AddDate(0, 0, int(days)+1).Format(time.DateOnly), size(growth))
+	default:
+		c.ok("the disk lasts %d more days at %s a day", days, size(growth))
 	}
 }

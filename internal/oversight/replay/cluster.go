@@ -117,7 +117,7 @@ type clusterLookup struct {
 func openCluster(ctx context.Context, c policy.Cluster) (l *clusterLookup, err error) {
 	l = &clusterLookup{ctx: ctx, events: cretov1.NewEventServiceClient(c.Conn), identities: cretov1.NewIdentityServiceClient(c.Conn)}
 	// A member's lists are narrowed to their own events without an error, but this read is refused.
-	_, err = l.events.GetEvent(ctx, &cretov1.GetEventRequest{Tenant: c.Tenant[:], WithAddenda: true})
+	_, err = l.events.GetEvent(ctx, &cretov1.GetEventRequest{Tenant: c.Tenant[:], WithAddenda: true, WithoutSignature: true})
 	if status.Code(err) == codes.PermissionDenied {
 		return nil, fmt.Errorf("read the arguments of all calls: %w", err)
 	}
@@ -209,7 +209,7 @@ func (l *clusterLookup) read(v *cretov1.EventView) (*entry, error) {
 		return e, nil
 	}
 	if len(v.GetAddenda()) == 0 { // an older server ignores with_addenda in a list
-		r, err := l.events.GetEvent(l.ctx, &cretov1.GetEventRequest{Tenant: l.tenant.GetTenant(), Index: e.Index, WithAddenda: true})
+		r, err := l.events.GetEvent(l.ctx, &cretov1.GetEventRequest{Tenant: l.tenant.GetTenant(), Index: e.Index, WithAddenda: true, WithoutSignature: true})
 		if err != nil {
 			return nil, err
 		}

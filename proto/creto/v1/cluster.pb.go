@@ -353,7 +353,12 @@ type StatusResponse struct {
 	// The identity providers that this node has checked. Binaries without feature level 7 report none.
 	IdentityProviders []*IdentityProviderStatus `protobuf:"bytes,83,rep,name=identity_providers,json=identityProviders,proto3" json:"identity_providers,omitempty"`
 	// When the cluster last recovered from quorum loss. 0 if it never has, or was restored since.
-	RecoveredNs   int64 `protobuf:"varint,84,opt,name=recovered_ns,json=recoveredNs,proto3" json:"recovered_ns,omitempty"`
+	RecoveredNs int64 `protobuf:"varint,84,opt,name=recovered_ns,json=recoveredNs,proto3" json:"recovered_ns,omitempty"`
+	// Bytes by which the free space has shrunk on a typical day of the last week. 0 if it has not, and
+	// during the node's first three days.
+	DiskGrowthBytes uint64 `protobuf:"varint,85,opt,name=disk_growth_bytes,json=diskGrowthBytes,proto3" json:"disk_growth_bytes,omitempty"`
+	// Days until the free space reaches the reserve at that rate. Valid if disk_growth_bytes is not 0.
+	DiskDaysLeft  uint64 `protobuf:"varint,86,opt,name=disk_days_left,json=diskDaysLeft,proto3" json:"disk_days_left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -731,6 +736,20 @@ func (x *StatusResponse) GetRecoveredNs() int64 {
 	return 0
 }
 
+func (x *StatusResponse) GetDiskGrowthBytes() uint64 {
+	if x != nil {
+		return x.DiskGrowthBytes
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetDiskDaysLeft() uint64 {
+	if x != nil {
+		return x.DiskDaysLeft
+	}
+	return 0
+}
+
 // IdentityProviderStatus is the result of a node's last check of an OpenID Connect provider.
 type IdentityProviderStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1034,7 +1053,9 @@ type RemoteBackupStatus struct {
 	// True if the URL is a directory on the file system of this node's data.
 	OnDataDisk bool `protobuf:"varint,9,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
 	// Why this node's last test of the bucket failed. Empty if it passed, and unset if none has run.
-	CheckError    *string `protobuf:"bytes,10,opt,name=check_error,json=checkError,proto3,oneof" json:"check_error,omitempty"`
+	CheckError *string `protobuf:"bytes,10,opt,name=check_error,json=checkError,proto3,oneof" json:"check_error,omitempty"`
+	// True from when every_ns exceeds 90 minutes until backups are hourly again.
+	Slow          bool `protobuf:"varint,11,opt,name=slow,proto3" json:"slow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1137,6 +1158,13 @@ func (x *RemoteBackupStatus) GetCheckError() string {
 		return *x.CheckError
 	}
 	return ""
+}
+
+func (x *RemoteBackupStatus) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
 }
 
 // AlertStatus is what a node knows about the mail that tells the admins of failures.
@@ -1295,9 +1323,11 @@ type ArchiveStatus struct {
 	// Why this node could not read an object for a query. Empty once it can.
 	ReadError string `protobuf:"bytes,8,opt,name=read_error,json=readError,proto3" json:"read_error,omitempty"`
 	// Why this node's last test of the bucket failed. Empty if it passed, and unset if none has run.
-	CheckError    *string `protobuf:"bytes,9,opt,name=check_error,json=checkError,proto3,oneof" json:"check_error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CheckError *string `protobuf:"bytes,9,opt,name=check_error,json=checkError,proto3,oneof" json:"check_error,omitempty"`
+	// Time that nodes keep signatures. 0 means as long as their events.
+	KeepSignaturesNs int64 `protobuf:"varint,10,opt,name=keep_signatures_ns,json=keepSignaturesNs,proto3" json:"keep_signatures_ns,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ArchiveStatus) Reset() {
@@ -1391,6 +1421,13 @@ func (x *ArchiveStatus) GetCheckError() string {
 		return *x.CheckError
 	}
 	return ""
+}
+
+func (x *ArchiveStatus) GetKeepSignaturesNs() int64 {
+	if x != nil {
+		return x.KeepSignaturesNs
+	}
+	return 0
 }
 
 // VaultTokenStatus is the result of a node's last attempt to renew a Vault token.
@@ -1491,7 +1528,9 @@ type BackupStatus struct {
 	// Number of files in the keyring directory that are older than the erasure deadline allows.
 	OverdueKeyrings uint32 `protobuf:"varint,6,opt,name=overdue_keyrings,json=overdueKeyrings,proto3" json:"overdue_keyrings,omitempty"`
 	// True if the backups are on the file system of the node's data.
-	OnDataDisk    bool `protobuf:"varint,7,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
+	OnDataDisk bool `protobuf:"varint,7,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
+	// When the node last deleted a backup to leave room for the ledger. 0 if it has not since its start.
+	EvictedNs     int64 `protobuf:"varint,8,opt,name=evicted_ns,json=evictedNs,proto3" json:"evicted_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1573,6 +1612,13 @@ func (x *BackupStatus) GetOnDataDisk() bool {
 		return x.OnDataDisk
 	}
 	return false
+}
+
+func (x *BackupStatus) GetEvictedNs() int64 {
+	if x != nil {
+		return x.EvictedNs
+	}
+	return 0
 }
 
 // TimeStatus describes the reliability of consensus time.
@@ -3647,7 +3693,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"done_bytes\x18\x03 \x01(\x04R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
 	"totalBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\x8d\x0f\n" +
+	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xdf\x0f\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -3703,7 +3749,9 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x06alerts\x18Q \x01(\v2\x15.creto.v1.AlertStatusR\x06alerts\x12.\n" +
 	"\x06reload\x18R \x01(\v2\x16.creto.v1.ReloadStatusR\x06reload\x12O\n" +
 	"\x12identity_providers\x18S \x03(\v2 .creto.v1.IdentityProviderStatusR\x11identityProviders\x12!\n" +
-	"\frecovered_ns\x18T \x01(\x03R\vrecoveredNs\"\x97\x01\n" +
+	"\frecovered_ns\x18T \x01(\x03R\vrecoveredNs\x12*\n" +
+	"\x11disk_growth_bytes\x18U \x01(\x04R\x0fdiskGrowthBytes\x12$\n" +
+	"\x0edisk_days_left\x18V \x01(\x04R\fdiskDaysLeft\"\x97\x01\n" +
 	"\x16IdentityProviderStatus\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
@@ -3730,7 +3778,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\toldest_ns\x18\x03 \x01(\x03R\boldestNs\x1a7\n" +
 	"\tHeldEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xc1\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd5\x02\n" +
 	"\x12RemoteBackupStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x19\n" +
 	"\bevery_ns\x18\x02 \x01(\x03R\aeveryNs\x12\x12\n" +
@@ -3744,7 +3792,8 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"onDataDisk\x12$\n" +
 	"\vcheck_error\x18\n" +
 	" \x01(\tH\x00R\n" +
-	"checkError\x88\x01\x01B\x0e\n" +
+	"checkError\x88\x01\x01\x12\x12\n" +
+	"\x04slow\x18\v \x01(\bR\x04slowB\x0e\n" +
 	"\f_check_error\"l\n" +
 	"\vAlertStatus\x12\x1e\n" +
 	"\n" +
@@ -3756,7 +3805,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\asummary\x18\x02 \x01(\tR\asummary\x12\x17\n" +
 	"\asent_ns\x18\x03 \x01(\x03R\x06sentNs\x12\x14\n" +
-	"\x05ended\x18\x04 \x01(\bR\x05ended\"\xb4\x02\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\"\xe2\x02\n" +
 	"\rArchiveStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\"\n" +
 	"\rkeep_local_ns\x18\x02 \x01(\x03R\vkeepLocalNs\x12\x15\n" +
@@ -3769,7 +3818,9 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"read_error\x18\b \x01(\tR\treadError\x12$\n" +
 	"\vcheck_error\x18\t \x01(\tH\x00R\n" +
-	"checkError\x88\x01\x01B\x0e\n" +
+	"checkError\x88\x01\x01\x12,\n" +
+	"\x12keep_signatures_ns\x18\n" +
+	" \x01(\x03R\x10keepSignaturesNsB\x0e\n" +
 	"\f_check_error\"\x8a\x01\n" +
 	"\x10VaultTokenStatus\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x1d\n" +
@@ -3777,7 +3828,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"expires_ns\x18\x02 \x01(\x03R\texpiresNs\x12\x15\n" +
 	"\x06end_ns\x18\x03 \x01(\x03R\x05endNs\x12\x16\n" +
 	"\x06ending\x18\x04 \x01(\bR\x06ending\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\"\xdc\x01\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\"\xfb\x01\n" +
 	"\fBackupStatus\x12\x19\n" +
 	"\bevery_ns\x18\x01 \x01(\x03R\aeveryNs\x12\x17\n" +
 	"\alast_ns\x18\x02 \x01(\x03R\x06lastNs\x12\x1b\n" +
@@ -3786,7 +3837,9 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\akeyring\x18\x05 \x01(\bR\akeyring\x12)\n" +
 	"\x10overdue_keyrings\x18\x06 \x01(\rR\x0foverdueKeyrings\x12 \n" +
 	"\fon_data_disk\x18\a \x01(\bR\n" +
-	"onDataDisk\"\x90\x03\n" +
+	"onDataDisk\x12\x1d\n" +
+	"\n" +
+	"evicted_ns\x18\b \x01(\x03R\tevictedNs\"\x90\x03\n" +
 	"\n" +
 	"TimeStatus\x12\x18\n" +
 	"\aquality\x18\x01 \x01(\tR\aquality\x12 \n" +

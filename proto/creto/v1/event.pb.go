@@ -750,6 +750,8 @@ type GetEventRequest struct {
 	Consistency Consistency            `protobuf:"varint,4,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
 	// If not 0, larger addenda are left out and listed in omitted_addenda.
 	MaxAddendumBytes uint32 `protobuf:"varint,5,opt,name=max_addendum_bytes,json=maxAddendumBytes,proto3" json:"max_addendum_bytes,omitempty"`
+	// Leaves out the signature and the batch proof, which a node may have to read from the archive.
+	WithoutSignature bool `protobuf:"varint,6,opt,name=without_signature,json=withoutSignature,proto3" json:"without_signature,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -817,6 +819,13 @@ func (x *GetEventRequest) GetMaxAddendumBytes() uint32 {
 		return x.MaxAddendumBytes
 	}
 	return 0
+}
+
+func (x *GetEventRequest) GetWithoutSignature() bool {
+	if x != nil {
+		return x.WithoutSignature
+	}
+	return false
 }
 
 type GetEventResponse struct {
@@ -1208,12 +1217,14 @@ func (x *ListEventsResponse) GetRead() *ReadInfo {
 }
 
 type TailEventsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Filter        *EventFilter           `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	WithPayload   bool                   `protobuf:"varint,3,opt,name=with_payload,json=withPayload,proto3" json:"with_payload,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Tenant      []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Filter      *EventFilter           `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	WithPayload bool                   `protobuf:"varint,3,opt,name=with_payload,json=withPayload,proto3" json:"with_payload,omitempty"`
+	// Leaves out the signatures that with_payload adds, which a node may have to read from the archive.
+	WithoutSignatures bool `protobuf:"varint,4,opt,name=without_signatures,json=withoutSignatures,proto3" json:"without_signatures,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *TailEventsRequest) Reset() {
@@ -1263,6 +1274,13 @@ func (x *TailEventsRequest) GetFilter() *EventFilter {
 func (x *TailEventsRequest) GetWithPayload() bool {
 	if x != nil {
 		return x.WithPayload
+	}
+	return false
+}
+
+func (x *TailEventsRequest) GetWithoutSignatures() bool {
+	if x != nil {
+		return x.WithoutSignatures
 	}
 	return false
 }
@@ -1331,13 +1349,14 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\x0fomitted_addenda\x18\x0e \x03(\v2'.creto.v1.EventView.OmittedAddendaEntryR\x0eomittedAddenda\x1aA\n" +
 	"\x13OmittedAddendaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xdc\x01\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x89\x02\n" +
 	"\x0fGetEventRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12!\n" +
 	"\fwith_addenda\x18\x03 \x01(\bR\vwithAddenda\x12A\n" +
 	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12,\n" +
-	"\x12max_addendum_bytes\x18\x05 \x01(\rR\x10maxAddendumBytes\"e\n" +
+	"\x12max_addendum_bytes\x18\x05 \x01(\rR\x10maxAddendumBytes\x12+\n" +
+	"\x11without_signature\x18\x06 \x01(\bR\x10withoutSignature\"e\n" +
 	"\x10GetEventResponse\x12)\n" +
 	"\x05event\x18\x01 \x01(\v2\x13.creto.v1.EventViewR\x05event\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe9\x03\n" +
@@ -1375,11 +1394,12 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\x06events\x18\x01 \x03(\v2\x13.creto.v1.EventViewR\x06events\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
 	"nextCursor\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x86\x01\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xb5\x01\n" +
 	"\x11TailEventsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12-\n" +
 	"\x06filter\x18\x02 \x01(\v2\x15.creto.v1.EventFilterR\x06filter\x12!\n" +
-	"\fwith_payload\x18\x03 \x01(\bR\vwithPayload*L\n" +
+	"\fwith_payload\x18\x03 \x01(\bR\vwithPayload\x12-\n" +
+	"\x12without_signatures\x18\x04 \x01(\bR\x11withoutSignatures*L\n" +
 	"\x06Height\x12\x16\n" +
 	"\x12HEIGHT_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10HEIGHT_SEQUENCED\x10\x01\x12\x14\n" +

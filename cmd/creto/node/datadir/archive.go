@@ -34,3 +34,18 @@ func CheckKeepLocal(keep time.Duration, archive string) error {
 	}
 	return nil
 }
+
+// CheckKeepSignatures checks a value of the setting keep_signatures, which can be 0.
+func CheckKeepSignatures(keep, keepLocal time.Duration) error {
+	switch {
+	case keep == 0:
+		return nil
+	case keepLocal == 0:
+		return errors.New("it needs keep_local; set that, or omit it to keep signatures on the nodes")
+	case keep < MinKeepLocal:
+		return errors.New("write at least 2d")
+	case keep > keepLocal:
+		return errors.New("it exceeds keep_local, and signatures leave with their events at the latest")
+	}
+	return nil
+}

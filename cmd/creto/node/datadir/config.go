@@ -136,6 +136,11 @@ type Config struct {
 	// Time that nodes keep events that are also in the archive, such as `30d`. At least `2d`.
 	// Requires `archive`. Use the same value on every node. Default: nodes keep everything.
 	KeepLocal time.Duration `yaml:"keep_local,omitempty"`
+	// Time that nodes keep the signatures of archived usage and approval events. From `2d` to
+	// `keep_local`. With it, coding clients' allowed tool calls also leave the nodes once their arguments
+	// have expired. Requires feature level 7. Default: `2d` in a cluster that was founded at that level;
+	// in an older one, neither leaves early.
+	KeepSignatures time.Duration `yaml:"keep_signatures,omitempty"`
 }
 
 // ListenConfig holds the listen addresses.
@@ -496,7 +501,8 @@ type BackupConfig struct {
 	KeyringDir string `yaml:"keyring_dir,omitempty"`
 	// Interval between backups. At least 1s. Default: `24h`.
 	Every time.Duration `yaml:"every,omitempty"`
-	// Number of this node's backups to keep. Default: `7`.
+	// Number of this node's backups to keep. In a cluster from setup that has `backups` and no
+	// `node.backup`, it is at most 1. Default: `7`.
 	Keep int `yaml:"keep,omitempty"`
 }
 
@@ -533,7 +539,8 @@ type RaftLogConfig struct {
 	KeepBytes int64 `yaml:"keep_bytes,omitempty"`
 	// Time to keep entries while the log is within `max_bytes`. Default: `30m`.
 	KeepFor time.Duration `yaml:"keep_for,omitempty"`
-	// Log size above which `keep_for` no longer applies. Default: the larger of 4 GiB and
+	// Log size above which `keep_for` no longer applies. Unless it is set, the log can exceed it
+	// during a state transfer, by up to half of the free space. Default: the larger of 4 GiB and
 	// `keep_bytes`.
 	MaxBytes int64 `yaml:"max_bytes,omitempty"`
 	// Size of a segment file. Compaction deletes whole segments and never the last one. Default: 80
@@ -541,7 +548,12 @@ type RaftLogConfig struct {
 	FileBytes int `yaml:"file_bytes,omitempty"`
 	// Interval between compaction checks. Default: `1m`.
 	Interval time.Duration `yaml:"interval,omitempty"`
+
+	defaultMax bool
 }
+
+// MayGrow reports whether MaxBytes is only the default, which a state transfer may exceed.
+func (c RaftLogConfig) MayGrow() bool { return c.defaultMax }
 
 // TransferConfig limits outgoing state transfers.
 type TransferConfig struct {
@@ -693,6 +705,11 @@ func (c *Config) EnsureDefaults() {
 			*n = v
 		}
 	}
+	// Setup's release 0.6 wrote these directories even with `backups`. Lowering the default here
+	// leaves its node.yaml as it is, so that an unchanged cluster has no update pending.
+	if c.Backups != "" && c.Backup == (BackupConfig{Dir: BackupDir, KeyringDir: KeyringDir}) && c.FromSetup() {
+		c.Backup.Keep = 1
+	}
 	if c.Backup.Dir != "" {
 		dur(&c.Backup.Every, 24*time.Hour)
 		if c.Backup.Keep == 0 {
@@ -702,6 +719,7 @@ func (c *Config) EnsureDefaults() {
 	dur(&c.Disk.ScrubInterval, 24*time.Hour)
 	size(&c.Disk.ScrubBytes, 16<<20)
 	size(&c.RaftLog.KeepBytes, 256<<20)
+	c.RaftLog.defaultMax = c.RaftLog.defaultMax || c.RaftLog.MaxBytes == 0
 	size(&c.RaftLog.MaxBytes, max(4<<30, c.RaftLog.KeepBytes))
 	dur(&c.RaftLog.KeepFor, 30*time.Minute)
 	size(&c.Transfer.RateBytes, 64<<20)

@@ -30,6 +30,10 @@ const (
 	RollupsDir     = "local/rollups"
 	BookFile       = "local/addresses.json"
 	AlertsFile     = "local/alerts.pb"
+	DiskGrowthFile = "local/disk-growth.json"
+	// Where `creto setup` puts scheduled backups by default.
+	BackupDir  = "backups/state"
+	KeyringDir = "backups/keyrings"
 
 	GatewayConfigFile = "gateway.yaml"
 	GatewayKeyFile    = "keys/gateway.key"

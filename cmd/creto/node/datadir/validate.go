@@ -172,6 +172,9 @@ func (c *Config) Validate() error {
 	if err := CheckKeepLocal(c.KeepLocal, c.Archive); err != nil {
 		bad("keep_local is %v: %w", c.KeepLocal, err)
 	}
+	if err := CheckKeepSignatures(c.KeepSignatures, c.KeepLocal); err != nil {
+		bad("keep_signatures is %v: %w", c.KeepSignatures, err)
+	}
 	if c.Disk.MinFreePercent < -1 || c.Disk.MinFreePercent > 90 || c.Disk.BallastBytes < -1 {
 		bad("disk.min_free_percent must be between -1 and 90, and disk.ballast_bytes must be -1 or a size")
 	}

@@ -62,6 +62,7 @@ func (h *handler) withTime(by *reader, m *cretov1.Meter) (definedMeter, error) {
 	}
 	resp, err := cretov1.NewEventServiceClient(h.Conn).GetEvent(by.ctx, &cretov1.GetEventRequest{
 		Tenant: by.tenant[:], Index: m.GetSinceIndex(), Consistency: cretov1.Consistency_CONSISTENCY_STALE,
+		WithoutSignature: true,
 	})
 	if err != nil {
 		return definedMeter{}, err

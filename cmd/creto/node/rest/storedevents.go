@@ -78,6 +78,7 @@ func (h *handler) openEvent(by *reader, entry *cretov1.EventView) (*storedEvent,
 	// This node has just listed the entry, so a stale read finds it.
 	resp, err := cretov1.NewEventServiceClient(h.Conn).GetEvent(by.ctx, &cretov1.GetEventRequest{
 		Tenant: by.tenant[:], Index: entry.GetIndex(), WithAddenda: true, Consistency: cretov1.Consistency_CONSISTENCY_STALE,
+		WithoutSignature: true,
 	})
 	if err != nil {
 		return nil, err

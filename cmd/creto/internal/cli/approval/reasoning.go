@@ -29,7 +29,7 @@ type reasons struct {
 // in the event that the server shows. That event must also name the same erasable arguments as p.
 func agentsReasons(ctx context.Context, cl *creto.Client, tenant nhi.ID, p *cretov1.Approval, signed *nhi.Digest) (reasons, error) {
 	request := p.GetRequestId()
-	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: request, WithAddenda: true})
+	r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: request, WithAddenda: true, WithoutSignature: true})
 	if err != nil {
 		return reasons{}, fmt.Errorf("fetch the agent's reason: %w", err)
 	}

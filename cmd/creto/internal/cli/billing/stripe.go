@@ -337,7 +337,7 @@ func newStripeSentCmd(env *cmdenv.Env) *cobra.Command {
 				rpc := cretov1.NewEventServiceClient(cl)
 				return cmdenv.PrintPages(env, limit, func(_ uint32, cursor string) (lines []lineView, next string, err error) {
 					r, err := rpc.ListEvents(ctx, &cretov1.ListEventsRequest{
-						Tenant: tenant, Filter: &cretov1.EventFilter{Kind: kind.StripeBatch, Outcome: "accepted"}, NewestFirst: true, WithPayload: true, PageSize: 100, Cursor: cursor,
+						Tenant: tenant, Filter: &cretov1.EventFilter{Kind: kind.StripeBatch, Outcome: "accepted"}, NewestFirst: true, WithPayload: true, WithoutSignatures: true, PageSize: 100, Cursor: cursor,
 					})
 					for _, e := range r.GetEvents() {
 						ev, err := nhi.DecodeEvent(e.GetPayload())

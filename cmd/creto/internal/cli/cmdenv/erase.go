@@ -34,7 +34,7 @@ authority key (--as).`,
 			}
 			return env.Act(c.Context(), ByAuthority, func(ctx context.Context, w *Actor) error {
 				tenant := w.Tenant()
-				e, err := cretov1.NewEventServiceClient(w.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: i})
+				e, err := cretov1.NewEventServiceClient(w.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: i, WithoutSignature: true})
 				// Whoever may not read the leaf may still have it erased: then the ledger alone decides.
 				switch state := e.GetEvent().GetAddendaState(); {
 				case err != nil || state == "present":

@@ -33,7 +33,7 @@ Requires the tenant's authority key (--as), and permission to read the event.`,
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 				tenant := w.Tenant()
-				r, err := cretov1.NewEventServiceClient(w.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: id})
+				r, err := cretov1.NewEventServiceClient(w.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: id, WithoutSignature: true})
 				if err != nil {
 					return err
 				}

@@ -283,7 +283,7 @@ func newEventGetCmd(env *cmdenv.Env) *cobra.Command {
 				return err
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-				r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: i, WithAddenda: addenda, Consistency: cmdenv.Consistency(stale)})
+				r, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: i, WithAddenda: addenda, Consistency: cmdenv.Consistency(stale), WithoutSignature: true})
 				if err != nil {
 					return err
 				}

@@ -181,7 +181,7 @@ func splitList(value string) []string { return strings.Fields(strings.ReplaceAll
 // forward puts events into the sink until ctx ends.
 func forward(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, kinds []string, sink *kafka.Sink) error {
 	fetch := func(index uint64) (*cretov1.EventView, error) {
-		resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index})
+		resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index, WithoutSignature: true})
 		return resp.GetEvent(), err
 	}
 	return followKinds(ctx, env, cl, tenant, sink.Next(), kinds, "records have no payer and no dimensions", func(p *cretov1.EventView, e eventView, withPayload bool) error {
@@ -208,7 +208,7 @@ func forward(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []by
 func followKinds(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, from uint64, kinds []string, consequence string,
 	add func(p *cretov1.EventView, e eventView, withPayload bool) error,
 ) error {
-	req := &cretov1.TailEventsRequest{Tenant: tenant, Filter: &cretov1.EventFilter{FromIndex: from}, WithPayload: true}
+	req := &cretov1.TailEventsRequest{Tenant: tenant, Filter: &cretov1.EventFilter{FromIndex: from}, WithPayload: true, WithoutSignatures: true}
 	if len(kinds) == 1 { // the server filters by one kind at most
 		req.Filter.Kind = kinds[0]
 	}

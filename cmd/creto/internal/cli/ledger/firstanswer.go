@@ -17,7 +17,7 @@ import (
 // Addenda are salted: events that have any never say the same.
 func firstAnswer(ctx context.Context, w *cmdenv.Actor, sent []byte, leaf uint64) (*creto.Result, bool) {
 	tenant := w.Tenant()
-	r, err := cretov1.NewEventServiceClient(w.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: leaf})
+	r, err := cretov1.NewEventServiceClient(w.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: leaf, WithoutSignature: true})
 	if err != nil {
 		return nil, false
 	}

@@ -76,7 +76,7 @@ func runForwardOCSF(ctx context.Context, env *cmdenv.Env, o *forwardOptions) err
 
 // fetchAddenda returns the addenda of an event that are neither erased nor pruned.
 func fetchAddenda(ctx context.Context, cl *creto.Client, tenant nhi.ID, index uint64) (addenda []nhi.Addendum, err error) {
-	resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: index, WithAddenda: true})
+	resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: index, WithAddenda: true, WithoutSignature: true})
 	switch status.Code(err) {
 	case codes.OutOfRange: // pruned
 		return nil, nil
@@ -107,7 +107,7 @@ func openDestination(ctx context.Context, env *cmdenv.Env, o *forwardOptions, te
 
 // checkSameHistory fails if the log no longer has the last delivered event at its index.
 func checkSameHistory(ctx context.Context, cl *creto.Client, tenant nhi.ID, last ocsf.Mark, cursor string) error {
-	resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: last.Index})
+	resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: last.Index, WithoutSignature: true})
 	switch code := status.Code(err); {
 	case code == codes.OutOfRange: // pruned
 		return nil

@@ -21,11 +21,6 @@ import (
 	"github.com/creto-systems/creto/nhi/keyfile"
 )
 
-const (
-	defaultBackupDir  = "backups/state"
-	defaultKeyringDir = "backups/keyrings"
-)
-
 // Settings are the files of a node that follow from the description, by relative path. They include
 // no identity and no state, so they can replace those of a running node.
 type Settings map[string][]byte
@@ -159,10 +154,11 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 		c.MCP.Tenant = cmp.Or(c.MCP.Tenant, r.Tenant)
 	}
 	c.Archive, c.KeepLocal, c.Backups = f.Archive, f.KeepLocal, f.Backups
-	if c.Backup.Dir == "" {
-		c.Backup.Dir = defaultBackupDir
+	c.KeepSignatures = f.KeepSignatures
+	// Each local backup is one more copy of the store on the data disk.
+	if f.Backups == "" || c.Backup != (datadir.BackupConfig{}) || !r.CreatedAfterRelease6() {
+		c.Backup.Dir, c.Backup.KeyringDir = cmp.Or(c.Backup.Dir, datadir.BackupDir), cmp.Or(c.Backup.KeyringDir, datadir.KeyringDir)
 	}
-	c.Backup.KeyringDir = cmp.Or(c.Backup.KeyringDir, defaultKeyringDir)
 	if f.TLS != nil {
 		c.APITLS = datadir.APITLSConfig{Cert: include("keys/tls.crt", f.TLS.CertFile), Key: include("keys/tls.key", f.TLS.KeyFile)}
 	}
@@ -201,7 +197,7 @@ func (s Settings) sum() string { return fmt.Sprintf("%x", sha256.Sum256(s[datadi
 
 // Write replaces the settings in dir. node.yaml comes last, so that it vouches for the others.
 func (s Settings) Write(dir string) error {
-	for _, sub := range []string{datadir.KeysDir, defaultBackupDir, defaultKeyringDir} {
+	for _, sub := range []string{datadir.KeysDir, datadir.BackupDir, datadir.KeyringDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			return err
 		}

@@ -183,6 +183,33 @@ func TestOnlyNewClustersGetTheNewDefaults(t *testing.T) {
 	}
 }
 
+func TestLocalBackupsByDefault(t *testing.T) {
+	const remote = "backups: s3://b?region=r\n"
+	for _, c := range []struct {
+		lines    string
+		released bool
+		keep     int
+	}{
+		{remote, false, 0},
+		{remote, true, 1},
+		{"", false, 7},
+		{"", true, 7},
+		{remote + "node: {backup: {every: 12h}}\n", false, 7},
+		{remote + "node: {backup: {dir: /mnt/backups}}\n", true, 7},
+		{remote + "node: {backup: {keep: 3}}\n", true, 3},
+	} {
+		f := orPanic(load(t, c.lines+`providers: [{name: p, url: "https://models.example.org/v1"}]`))
+		keys, dir := orPanic(recovery.NewData(rand.Reader)), t.TempDir()
+		keys.OutageGrace = !c.released
+		orPanic(0, orPanic(settingsOf(f, keys, 0)).Write(dir))
+		cfg := orPanic(datadir.LoadConfig(filepath.Join(dir, datadir.ConfigFile)))
+		cfg.EnsureDefaults()
+		if b := cfg.Backup; b.Keep != c.keep || (b.Dir == "") != (c.keep == 0) || (b.KeyringDir == "") != (c.keep == 0) {
+			t.Errorf("%q, released %t: got %+v, want to keep %d", c.lines, c.released, b, c.keep)
+		}
+	}
+}
+
 func TestSandboxNodeReadsItsSettings(t *testing.T) {
 	f := orPanic(load(t, `providers: [{name: p, url: "https://models.example.org/v1"}]
 sandboxes:

@@ -47,6 +47,9 @@ type Data struct {
 	Rotation *Rotation `json:"rotation,omitempty"`
 }
 
+// CreatedAfterRelease6 reports whether the cluster gets the defaults that are newer than release 0.6.
+func (r *Data) CreatedAfterRelease6() bool { return r.OutageGrace }
+
 // TrustedCAs returns the certificates of the CAs that the nodes can be using, in PEM.
 func (r *Data) TrustedCAs() []byte {
 	if r.Rotation == nil {

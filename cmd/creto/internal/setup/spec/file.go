@@ -52,6 +52,8 @@ type File struct {
 	Drain      Drain               `yaml:"drain"`
 	Node       datadir.Config      `yaml:"node"`
 
+	KeepSignatures time.Duration `yaml:"keep_signatures"`
+
 	LabelRepositories bool `yaml:"label_repositories"`
 
 	Path     string   `yaml:"-"` // of the file itself
@@ -260,7 +262,8 @@ func (f *File) validateArchive() error {
 		return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAtSecret("archive", err.Error()))
 	}
 	err := datadir.CheckKeepLocal(f.KeepLocal, f.Archive)
-	return f.Require(err == nil, "keep_local", "%v", err)
+	signaturesErr := datadir.CheckKeepSignatures(f.KeepSignatures, f.KeepLocal)
+	return cmp.Or(f.Require(err == nil, "keep_local", "%v", err), f.Require(signaturesErr == nil, "keep_signatures", "%v", signaturesErr))
 }
 
 func (f *File) validateBackups() error {
@@ -292,6 +295,7 @@ func (f *File) validateNode() error {
 		f.Require(n.Peers == nil, "node.peers", derived),
 		f.Require(n.Console.URL == "", "node.console.url", derived),
 		f.Require(n.Archive == "" && n.KeepLocal == 0, "node", "move archive and keep_local to the top level of the file"),
+		f.Require(n.KeepSignatures == 0, "node", "move keep_signatures to the top level of the file"),
 		f.Require(n.Backups == "", "node.backups", "move it to the top level of the file"),
 		f.Require(n.SPIFFE == datadir.SPIFFEConfig{}, "node.spiffe", "setup uses the cluster's own CA; use `creto init` with a Workload API"),
 	)
