@@ -250,6 +250,10 @@ type Kind struct {
 	// Gate can refuse an authorized event of any kind before its handler decides it. It is for a kind
 	// whose state limits all others, as a kill switch does. It is a pure function and may be nil.
 	Gate func(v View, ev *Event) *Decision
+	// Observe is called after every leaf of a tenant, of any kind, from the level Since. The view shows
+	// the leaf's effects, and hash is its leaf hash. Only the Writes and Timers of the result are used. It
+	// is a pure function and may be nil.
+	Observe func(v View, leaf *verify.Leaf, hash nhi.Digest, payload []byte) Decision
 	// DiscardRefused keeps the addenda of a refused event out of the store.
 	DiscardRefused bool
 

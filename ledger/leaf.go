@@ -54,7 +54,22 @@ func (a *apply) appendLeaf(ts *tenantState, leaf *verify.Leaf, payload, detail [
 	a.next++
 	a.used = true
 	a.markDirty(ts)
-	return hash, nil
+	return hash, a.notifyObservers(ts, leaf, hash, payload)
+}
+
+// notifyObservers applies the results of Kind.Observe.
+func (a *apply) notifyObservers(ts *tenantState, leaf *verify.Leaf, hash nhi.Digest, payload []byte) error {
+	for _, k := range a.observers {
+		if ts.Slot == SystemSlot || a.meta.Active < k.Since {
+			continue
+		}
+		if d := k.Observe(ts.view, leaf, hash, payload); len(d.Writes)+len(d.Timers) > 0 {
+			if err := a.perform(ts, k.handler, &Decision{Writes: d.Writes, Timers: d.Timers}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // post makes the leaf of an event findable.

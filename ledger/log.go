@@ -108,6 +108,7 @@ type Log struct {
 	skips    map[uint64]*skipOrder // by Raft index; never changed
 
 	finishing []*kindEntry // the kinds that have Finished
+	observers []*kindEntry // the kinds that have Observe
 
 	syncMu sync.Mutex // held by Sync, Durable and Close, before mu: a flush is not waited for while mu is held
 
@@ -258,6 +259,9 @@ func (l *Log) addKinds(kinds []Kind) error {
 			l.gates = append(l.gates, k.Gate)
 		}
 		l.kinds[k.Name] = &kindEntry{Kind: k, term: store.TextTerm(k.Name), handler: h}
+		if k.Observe != nil {
+			l.observers = append(l.observers, l.kinds[k.Name])
+		}
 		if k.Finished != nil {
 			l.finishing = append(l.finishing, l.kinds[k.Name])
 		}

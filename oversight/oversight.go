@@ -152,24 +152,27 @@ func (o *Oversight) Kinds() []ledger.Kind {
 
 // open says whether a leaf belongs to a request that can still change: all that was asked, voted and claimed stays until then.
 func open(v ledger.View, leaf *verify.Leaf, payload []byte) bool {
-	id := leaf.Index
-	if leaf.Kind != kind.Request {
-		ev, err := nhi.DecodeEvent(payload)
-		if err != nil {
-			return false
-		}
-		switch ev.Kind {
-		case kind.Vote:
-			id = refOf(ev.Body, kind.DecodeVoteBody, func(b *kind.VoteBody) uint64 { return b.Request })
-		case kind.Claim:
-			id = refOf(ev.Body, kind.DecodeClaimBody, func(b *kind.ClaimBody) uint64 { return b.Request })
-		case kind.Report:
-			id = refOf(ev.Body, kind.DecodeReportBody, func(b *kind.ReportBody) uint64 { return b.Request })
-		default:
-			id = refOf(ev.Body, kind.DecodeRefBody, func(b *kind.RefBody) uint64 { return b.Request })
-		}
+	return isOpen(v, requestOf(leaf, payload))
+}
+
+// requestOf returns the request that a leaf of feature level 1 is about, or 0 as refOf does.
+func requestOf(leaf *verify.Leaf, payload []byte) uint64 {
+	if leaf.Kind == kind.Request {
+		return leaf.Index
 	}
-	return isOpen(v, id)
+	ev, err := nhi.DecodeEvent(payload)
+	if err != nil {
+		return 0
+	}
+	switch ev.Kind {
+	case kind.Vote:
+		return refOf(ev.Body, kind.DecodeVoteBody, func(b *kind.VoteBody) uint64 { return b.Request })
+	case kind.Claim:
+		return refOf(ev.Body, kind.DecodeClaimBody, func(b *kind.ClaimBody) uint64 { return b.Request })
+	case kind.Report:
+		return refOf(ev.Body, kind.DecodeReportBody, func(b *kind.ReportBody) uint64 { return b.Request })
+	}
+	return refOf(ev.Body, kind.DecodeRefBody, func(b *kind.RefBody) uint64 { return b.Request })
 }
 
 func isOpen(v ledger.View, id uint64) bool {

@@ -7,10 +7,12 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/chaincost"
 	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/internal/evidence/controls"
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/internal/evidence/sandbox"
+	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
 )
@@ -45,6 +47,10 @@ var formats = []struct {
 	}},
 	{run.Magic, func(ctx context.Context, p *pass) (err error) {
 		p.result.Report, p.result.Run, err = run.Verify(ctx, p.input, p.trust, p.options.Options)
+		return err
+	}},
+	{control.Magic, func(_ context.Context, p *pass) (err error) {
+		p.result.Report, p.result.Controls, err = controls.Verify(p.input, p.trust, p.options.Options, nil)
 		return err
 	}},
 	{message.Magic, func(_ context.Context, p *pass) (err error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/chaincost"
 	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/internal/evidence/controls"
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/evidence/run"
@@ -60,6 +61,7 @@ type Verified struct {
 	Approval *approval.Summary  `json:"approval,omitempty"`
 	Sandbox  *sandbox.Summary   `json:"sandbox,omitempty"`
 	Run      *run.Summary       `json:"run,omitempty"`
+	Controls *controls.Summary  `json:"controls,omitempty"`
 	Message  *message.Summary   `json:"message,omitempty"`
 	Event    *approval.Event    `json:"approval_event,omitempty"`
 	Audit    *AuditSummary      `json:"audit,omitempty"`
@@ -81,6 +83,7 @@ func NewReport(program string, t *Trust, caution string, o verify.Options) *Repo
 func (r *Report) Add(file string, res Result) {
 	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Message: res.Message, Event: res.Event, Audit: res.Audit}
 	v.Run, v.Cost, v.Restores = res.Run, res.Cost, res.Restores
+	v.Controls = res.Controls
 	for _, earlier := range r.Files {
 		if v.Event != nil && earlier.Event != nil {
 			v.Event.Complete(earlier.Event)

@@ -35,6 +35,10 @@ func (v Verified) Text() string {
 		section(fmt.Sprintf("run %d:", v.Run.ID), lines)
 		b.WriteString("checks:\n")
 		lines = nil
+	} else if v.OK && v.Approval != nil { // what was approved matters before how it was checked
+		section(subject+":", lines)
+		b.WriteString("checks:\n")
+		lines = nil
 	}
 	for _, s := range r.Steps {
 		mark := "ok  "
@@ -92,13 +96,16 @@ func (v Verified) Headlines() (lines []string) {
 	if v.OK && v.Approval != nil {
 		lines = append(lines, v.Approval.Headline())
 	}
+	if v.OK && v.Controls != nil {
+		lines = append(lines, v.Controls.Headline())
+	}
 	if v.OK && v.Sandbox != nil {
 		lines = append(lines, v.Sandbox.Headline())
 	}
 	return lines
 }
 
-// Summary describes the call, approval, sandbox, run or message of a valid file.
+// Summary describes the call, approval, sandbox, run, control record or message of a valid file.
 // Other files have no lines.
 func (v Verified) Summary() (subject string, lines []string) {
 	switch {
@@ -111,6 +118,8 @@ func (v Verified) Summary() (subject string, lines []string) {
 		return "sandbox", v.Sandbox.Lines()
 	case v.Run != nil:
 		return "run", v.Run.Lines()
+	case v.Controls != nil:
+		return "control record", append(v.Controls.Lines(), v.Controls.FileLines()...)
 	case v.Message != nil:
 		return "message", v.Message.Lines()
 	case v.Event != nil:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/chaincost"
 	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/internal/evidence/controls"
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/evidence/run"
@@ -46,6 +47,7 @@ type Result struct {
 	Approval *approval.Summary  // set for the valid evidence of an approval
 	Sandbox  *sandbox.Summary   // set for the valid evidence of a sandbox
 	Run      *run.Summary       // set for the valid evidence of a run
+	Controls *controls.Summary  // set for a valid control record
 	Message  *message.Summary   // set for a valid message disclosure
 	Event    *approval.Event    // set for the valid proof of a request, vote, claim or report
 	Audit    *AuditSummary      // set for a valid audit directory

@@ -152,4 +152,6 @@ const (
 	CompactRows    = V7 // the rows of request IDs and of finished allowed actions do not repeat their leaves
 	EarlyEviction  = V7 // signatures and finished tool calls can leave the nodes, each at its own position
 	OwnerCallPrune = V7 // retention deletes the rows of a tool call that was left to its owner
+
+	ControlRecord = V7 // the ledger counts requests for a second person, changes to their rule, and gaps
 )

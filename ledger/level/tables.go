@@ -18,5 +18,6 @@ const (
 	ApproverTables   = 0x8c // oversight's second range
 	UpdateTables     = 0x90
 	AccessTables     = 0x92
-	UnassignedTables = 0x9c
+	ControlTables    = 0x9c
+	UnassignedTables = 0x9d
 )

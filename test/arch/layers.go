@@ -53,6 +53,9 @@ var productImports = [][2]string{
 	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
 	// A policy's tests give a request the effect that the egress proxy would.
 	{"internal/oversight/policy", "internal/sandboxd/egress/effect"},
+	// The control record counts changes to sign-in rules, groups and workloads.
+	{"internal/oversight/control/counter", "internal/access/kind"},
+	{"internal/oversight/control/counter", "internal/access/workload"},
 	// A replay follows the agents, delegations and accounts that sign-in creates.
 	{"internal/oversight/replay", "internal/access/kind"},
 	// A person asks with their login, and only for a budget that limits their own agents.
@@ -61,6 +64,9 @@ var productImports = [][2]string{
 	// A budget alert has the forecast, and goes to the people whose agents spend there.
 	{"internal/oversight/notify", "internal/access/owned"},
 	{"internal/oversight/notify", "internal/metering/budgets"},
+	// Changes to the control go to the auditors, who can have that role from a group.
+	{"internal/oversight/notify", "internal/access/kind"},
+	{"internal/oversight/notify", "internal/access/signin"},
 	// The directory says whom SCIM manages, and mail goes to the address of the latest sign-in.
 	{"internal/oversight/approvalapi", "internal/access/provision"},
 	{"internal/oversight/notify", "internal/access/provision"},

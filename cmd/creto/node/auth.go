@@ -185,6 +185,9 @@ var methods = map[string]rule{
 	cretov1.SupervisionService_ReportUncheckedTool_FullMethodName:  of(roles.IdentityRead), // see isGateway
 	cretov1.SupervisionService_ListSupervisionGaps_FullMethodName:  of(roles.EventRead),
 
+	cretov1.ControlService_StateControlRecord_FullMethodName: of(roles.LedgerProof),
+	cretov1.ControlService_ReadControlRecord_FullMethodName:  of(roles.LedgerProof),
+
 	cretov1.ActivityService_SearchToolCalls_FullMethodName: of(roles.ApprovalRead), // see activityReader
 
 	cretov1.ChannelService_ListChannels_FullMethodName: of(roles.PolicyRead),
@@ -308,6 +311,10 @@ func more(req any) []roles.Action {
 	}
 	if r, ok := req.(interface{ GetWithAddenda() bool }); ok && r.GetWithAddenda() {
 		out = append(out, roles.EventAddenda)
+	}
+	switch req.(type) {
+	case *cretov1.StateControlRecordRequest, *cretov1.ReadControlRecordRequest:
+		out = append(out, roles.EventPayload, roles.EventAddenda)
 	}
 	if _, ok := req.(*cretov1.WriteArchiveRequest); ok {
 		out = append(out, roles.EventSubmit)

@@ -24,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/internal/activity"
 	"github.com/creto-systems/creto/internal/oversight/budgetrequest"
+	"github.com/creto-systems/creto/internal/oversight/control/controlapi"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/cost"
@@ -171,6 +172,9 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	tools := newToolService(s)
 	cretov1.RegisterToolServiceServer(g, tools)
 	cretov1.RegisterSupervisionServiceServer(g, tools)
+	cretov1.RegisterControlServiceServer(g, &controlapi.Service{
+		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, Submit: s.submitAsNode, Now: s.now,
+	})
 	cretov1.RegisterActivityServiceServer(g, &activity.Service{
 		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, ReaderOf: activityReader,
 	})

@@ -7,11 +7,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/logquery"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
-	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // DefaultKeepSignatures applies to a cluster that was founded with level.EarlyEviction.
@@ -30,31 +27,18 @@ func (a *Archiver) SignaturesKept() (keep time.Duration, err error) {
 		if keep = a.KeepSignatures; keep != 0 {
 			return nil
 		}
-		founded, err := foundedWith(snap, level.EarlyEviction)
-		if founded {
-			keep = DefaultKeepSignatures
+		system, err := snap.View(ledger.Tenant{Slot: ledger.SystemSlot})
+		if err != nil {
+			return err
 		}
-		return err
+		return ledger.Guard(func() error {
+			if ledger.RaisedAt(system, level.EarlyEviction) == 0 {
+				keep = DefaultKeepSignatures
+			}
+			return nil
+		})
 	})
 	return keep, err
-}
-
-// foundedWith reports whether a ledger has had a feature level from its start. A later level comes
-// from an admin's event.
-func foundedWith(snap *ledger.Snapshot, want uint32) (bool, error) {
-	for e, err := range logquery.Events(snap, ledger.SystemSlot, ledger.Query{Kind: ledger.KindVersion}) {
-		if err != nil {
-			return false, err
-		}
-		var body ledger.VersionBody
-		if err := canon.Unmarshal(e.Payload, &body); err != nil {
-			return false, err
-		}
-		if body.Active == want {
-			return e.Leaf.Cause.Kind == verify.CauseCommand, nil
-		}
-	}
-	return false, nil
 }
 
 // evict takes each kind of eviction one segment further.

@@ -129,7 +129,7 @@ func (s *State) addArguments(d *cretov1.ApprovalDetail, a *oversight.Approval) {
 		d.Action.Parameters, d.SuggestedParameters = string(a.Action.Parameters), string(a.Suggested)
 		return
 	}
-	arguments, ok := s.salted(a.ID, a.Action.Arguments)
+	arguments, ok := s.SaltedAddendum(a.ID, a.Action.Arguments)
 	if d.ArgumentsErased = !ok; ok {
 		d.Action.Parameters, d.ArgumentsSalt = string(arguments.Data), arguments.Salt[:]
 	}

@@ -152,7 +152,7 @@ func (s *State) planSuggestion(p *proposal, supersedes uint64) (out plan, ok boo
 		out.action, ok = p.plain()
 		return out, ok && bytes.Equal(out.action.Parameters, old.Suggested), nil
 	}
-	if out.arguments, ok = s.salted(old.Denial, old.SuggestedArguments); !ok {
+	if out.arguments, ok = s.SaltedAddendum(old.Denial, old.SuggestedArguments); !ok {
 		return out, false, cmp.Or(s.err, errErased("the suggested arguments were erased; request the action without supersedes"))
 	}
 	out.action = p.withAddendum(old.SuggestedArguments)

@@ -65,12 +65,12 @@ func (s *State) addenda(index uint64, match func(nhi.Digest) bool) (out []nhi.Ad
 
 // Addendum returns an addendum of an event, or nil if the digest is zero or the addendum was erased.
 func (s *State) Addendum(index uint64, digest nhi.Digest) []byte {
-	a, _ := s.salted(index, digest)
+	a, _ := s.SaltedAddendum(index, digest)
 	return a.Data
 }
 
-// salted is Addendum with the salt.
-func (s *State) salted(index uint64, digest nhi.Digest) (a nhi.Addendum, ok bool) {
+// SaltedAddendum is Addendum with the salt.
+func (s *State) SaltedAddendum(index uint64, digest nhi.Digest) (a nhi.Addendum, ok bool) {
 	if digest == (nhi.Digest{}) {
 		return a, false
 	}
@@ -103,7 +103,7 @@ func (s *State) either(plain []byte, index uint64, digest nhi.Digest) (data []by
 	if digest == (nhi.Digest{}) {
 		return plain, false, nil
 	}
-	a, ok := s.salted(index, digest)
+	a, ok := s.SaltedAddendum(index, digest)
 	return a.Data, !ok && s.err == nil, s.err
 }
 

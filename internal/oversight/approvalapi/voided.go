@@ -71,7 +71,7 @@ var errUnreadable = errors.New("the addendum cannot be read")
 func (plaintext) Addendum(nhi.Digest) ([]byte, error) { return nil, errUnreadable }
 
 func (p plaintext) StoredAddendum(index uint64, digest nhi.Digest) ([]byte, error) {
-	if a, ok := p.s.salted(index, digest); ok {
+	if a, ok := p.s.SaltedAddendum(index, digest); ok {
 		return a.Data, nil
 	}
 	return nil, errUnreadable

@@ -9,6 +9,7 @@ import (
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/lib/segment"
+	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/internal/setuprun"
@@ -163,6 +164,8 @@ var table = map[string]Kind{
 		OCSF: "record/recorded a job of workload {name}[, started by {starters}]"},
 	gap.Kind: {Body: gap.Body{},
 		OCSF: "record/recorded the supervision gap {type} of {agent}[ in {client}]"},
+	control.StatementKind: {Body: struct{}{},
+		OCSF: "record/stated the counts of the control record"},
 	setuprun.Kind: {Body: setuprun.Body{},
 		OCSF: "record/recorded a run of setup[, running {running}]"},
 

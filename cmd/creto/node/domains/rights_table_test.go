@@ -68,6 +68,7 @@ var rightsTable = map[string]rightsRow{
 	"workload.exchange": {nobody, `{"name":"bound","index":$BINDING,"token":$DIGEST}`},
 	"workload.job":      {nobody, `{"name":"bound","agent":$SPARE,"token":$DIGEST,"claims":$DIGEST}`},
 	"supervision.gap":   {nobody, `{"agent":$SPARE,"type":"hook_missing"}`},
+	"control.statement": {nobody, `{}`},
 	"setup.run":         {optedIn, `{"seen":1000000000,"record":$DIGEST}`},
 	"workload.starters": {optedIn, `{"name":"bound","required":true}`},
 	"workload.unbind":   {deputies, `{"name":"bound"}`},

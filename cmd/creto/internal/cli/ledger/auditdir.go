@@ -20,9 +20,9 @@ import (
 
 // NewAuditCmd returns the `creto audit` command.
 func NewAuditCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("audit", "Build populations, samples and evidence packs for auditors",
+	return cmdenv.Group("audit", "Build control records, populations, samples and evidence packs for auditors",
 		"Each command writes a directory that `creto verify DIR` checks offline. They need the auditor role.",
-		newAuditPopulationCmd(env), newAuditSampleCmd(env), newAuditPackCmd(env))
+		newAuditControlsCmd(env), newAuditPopulationCmd(env), newAuditSampleCmd(env), newAuditPackCmd(env))
 }
 
 const auditInputHelp = `The directory includes the tenant's whole log for the period, because that is the proof of

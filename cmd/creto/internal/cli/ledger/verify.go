@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/audit"
 	"github.com/creto-systems/creto/internal/evidence"
 	"github.com/creto-systems/creto/internal/evidence/archivecopy"
+	"github.com/creto-systems/creto/internal/evidence/controls"
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/reconcile"
@@ -282,6 +283,16 @@ func verifyPath(ctx context.Context, env *cmdenv.Env, path string, t *verify.Tru
 	if reconcile.IsPack(path) {
 		return reconcile.VerifyPack(ctx, path, t, o)
 	}
+	if controls.IsDirectory(path) {
+		res, err := env.Verify(ctx, filepath.Join(path, controls.RecordFile), t, o)
+		if err != nil {
+			return res, err
+		}
+		if res.Controls == nil {
+			return res, fmt.Errorf("%s is not a control record", filepath.Join(path, controls.RecordFile))
+		}
+		return res, controls.CheckFiles(path, res.Report, res.Controls)
+	}
 	if !audit.IsDirectory(path) {
 		if archivecopy.Is(path) {
 			p := env.Progress("verifying "+filepath.Base(path), "segments")
@@ -310,6 +321,9 @@ func verifyHint(dirs ...string) string {
 func notProofHint(name string, d evidence.Document) string {
 	if dir := audit.Enclosing(name); dir != "" && (d == "" || d == evidence.Rendered) {
 		return "this file is part of an audit directory, which is verified as a whole; " + verifyHint(dir)
+	}
+	if dir := filepath.Dir(name); controls.IsDirectory(dir) {
+		return "this file is part of a control record, which is verified as a whole; " + verifyHint(dir)
 	}
 	return d.Hint(cmdenv.ShellQuote(name))
 }

@@ -1,0 +1,236 @@
+package node
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/evidence/controls"
+	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/internal/oversight/gap"
+	"github.com/creto-systems/creto/internal/oversight/origin"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+const pushCommand = "=git push --force\n\"origin\"; -main \u202e"
+
+// enforceShell sends shell commands to bob, and returns a team.
+func (e *evidenceTest) enforceShell() nhi.ID {
+	chain := kind.Chain{
+		Name: "one", Steps: []kind.Step{{Eligible: []nhi.ID{e.bob.id}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}},
+		MinAssurance: kind.AssuranceSession, BreakGlass: []nhi.ID{e.dee.id},
+	}
+	e.byAuthority(kind.Publish, &kind.PublishBody{
+		Hard: `@id("all") permit (principal, action, resource);`, Chains: must(kind.EncodeChains([]kind.Chain{chain})),
+		Soft: `@id("push") @oversight("one") forbid (principal, action == Action::"tool.Bash", resource) when { context.command like "*push*" };
+@id("rule-one") @oversight("one") forbid (principal, action == Action::"one", resource);`,
+	})
+	team := nhi.ID{0: 7}
+	e.byAuthority(meterkind.Account, &meterkind.AccountBody{ID: team, Type: "team"})
+	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "enforce", Groups: []string{"finance"}})
+	return team
+}
+
+func (e *evidenceTest) shell(command string) uint64 {
+	from := origin.Origin{Client: "claude-code", Directory: "/src", Repository: "example.test/shop", Branch: "main"}
+	r := must(e.agent.RequestApproval(e.t.Context(), &cretov1.RequestApprovalRequest{
+		Tenant: e.Tenant[:], IdempotencyKey: rand.Text(), ExecutionId: rand.Text(), Memory: from.References(),
+		Action: &cretov1.ApprovalAction{Operation: "tool.Bash", Parameters: string(must(json.Marshal(map[string]string{"command": command}))), Erasable: true},
+	}))
+	return r.GetDetail().GetApproval().GetRequestId()
+}
+
+func (e *evidenceTest) approvedPush() uint64 {
+	id := e.shell(pushCommand)
+	e.decide(e.bob, kind.AssuranceSession, kind.Approve, id)
+	e.report(id, e.claim(id), "executed")
+	return id
+}
+
+// controlRecord is a written directory.
+type controlRecord struct {
+	*controls.Summary
+	t   testing.TB
+	dir string
+}
+
+func (e *evidenceTest) controlRecord(r controls.Request) controlRecord {
+	e.t.Helper()
+	r.Tenant = e.Tenant
+	dir := filepath.Join(e.t.TempDir(), "record")
+	s, err := controls.Write(e.t.Context(), e.auditor, r, e.trust(e.admin), dir)
+	e.check(err)
+	return controlRecord{s, e.t, dir}
+}
+
+func (r controlRecord) read(name string) []byte { return must(os.ReadFile(filepath.Join(r.dir, name))) }
+
+// want compares some columns of a CSV file, with each row's cells joined by "|".
+func (r controlRecord) want(file, columns string, want ...string) {
+	r.t.Helper()
+	rows := must(csv.NewReader(bytes.NewReader(bytes.TrimPrefix(r.read(file), []byte("\ufeff")))).ReadAll())
+	var got []string
+	for _, row := range rows[1:] {
+		var cells []string
+		for _, column := range strings.Fields(columns) {
+			cells = append(cells, row[slices.Index(rows[0], column)])
+		}
+		got = append(got, strings.Join(cells, "|"))
+	}
+	if !slices.Equal(got, want) {
+		r.t.Errorf("%s: got\n%s\nwant\n%s", file, strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func TestControlRecord(t *testing.T) {
+	lane.Integration(t)
+	e := newEvidenceTest(t)
+	team := e.enforceShell()
+	e.enroll(e.dee)
+	e.approvedPush()
+	earlier := e.shell("git push earlier")
+	from := e.Clock.Now().UnixNano()
+
+	e.decide(e.bob, kind.AssuranceSession, kind.Approve, earlier)
+	e.approvedPush()
+	e.shell("ls")
+	late := e.open("one")
+	e.decide(e.bob, kind.AssuranceSession, kind.Deny, e.shell("git push denied"))
+	e.decide(e.dee, kind.AssurancePasskey, kind.BreakGlass, e.shell("git push now"))
+	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "record", Groups: []string{"finance"}})
+	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "enforce", Groups: []string{"finance"}, People: []nhi.ID{e.dee.id}})
+	e.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: e.cy.id, Roles: []roles.Role{roles.TenantAdmin}})
+	token := e.newToken(registry.TokenCreateBody{Agent: e.bot.id, Link: e.link, Account: e.Tenant, Actions: []string{"approval.*"}})
+	must(cretov1.NewSupervisionServiceClient(e.dial(0, token, false)).ReportSupervisionGap(t.Context(),
+		&cretov1.ReportSupervisionGapRequest{Tenant: e.Tenant[:], Type: gap.HookMissing, Client: "claude"}))
+	to := e.Clock.Now().UnixNano()
+	e.decide(e.bob, kind.AssuranceSession, kind.Approve, late)
+	e.approvedPush()
+
+	r := e.controlRecord(controls.Request{From: from, To: to})
+	r.want(controls.ApprovalsFile, "person agent arguments repository rules decision decided_by method outcome",
+		`ada|bot|'=git push --force\n"origin";' -main \u202e|example.test/shop|push|approved|bob|session|executed`,
+		`ada|bot|{"amount":500}||rule-one|approved|bob|session|approved`,
+		`ada|bot|git push denied|example.test/shop|push|denied|bob|session|denied`,
+		`ada|bot|git push now|example.test/shop|push|break-glass|dee|passkey|approved`)
+	r.want(controls.PeriodsFile, "supervision approvers approval_rules",
+		"||push, rule-one", "enforce|group finance|", "record|group finance|", "enforce|group finance, dee|")
+	r.want(controls.ChangesFile, "author weakens",
+		"the authority's key|lowered supervision", "the authority's key|widened the approvers", "the authority's key|added an admin")
+	r.want(controls.GapsFile, "type agent", "hook_missing|bot", "break-glass|bot")
+	if !r.Complete || bytes.Contains(r.read(controls.RecordFile), []byte("git push earlier")) {
+		t.Errorf("got %v, want a complete record without the earlier request", r.Warnings)
+	}
+	if *update {
+		const golden = "../../../internal/evidence/testdata/"
+		e.check(errors.Join(os.RemoveAll(golden+"controls"), os.CopyFS(golden+"controls", os.DirFS(r.dir))))
+		trust := must(cretov1.NewLedgerServiceClient(e.admin).GetTrust(t.Context(), &cretov1.GetTrustRequest{}))
+		e.check(os.WriteFile(golden+"controls-trust.txt", []byte(trust.GetTrust()), 0o644))
+	}
+
+	for range 100 {
+		e.shell("ls")
+	}
+	again := e.controlRecord(controls.Request{From: from, To: to})
+	if grown := len(again.read(controls.RecordFile)) - len(r.read(controls.RecordFile)); grown > 500 || again.Statement != r.Statement {
+		t.Errorf("got %d more bytes and statement %d after routine calls, want the same record and statement %d", grown, again.Statement, r.Statement)
+	}
+	bare := e.controlRecord(controls.Request{From: from, To: to, WithoutNames: true, WithoutArguments: true})
+	if file := bare.read(controls.RecordFile); bare.WithoutArguments != 3 || bytes.Contains(file, []byte("git push")) || bytes.Contains(file, []byte("\x63bob")) {
+		t.Errorf("got %d requests without arguments, want 3 and neither a command nor a name in the file", bare.WithoutArguments)
+	}
+	for _, role := range []roles.Role{roles.Billing, roles.Security} {
+		if err := controls.Download(t.Context(), e.withRole(role), controls.Request{Tenant: e.Tenant}, io.Discard); status.Code(err) != codes.PermissionDenied {
+			t.Errorf("%s: got %v, want PermissionDenied", role, err)
+		}
+	}
+}
+
+func TestControlRecordAfterEvictionErasureAndRetention(t *testing.T) {
+	lane.Volume(t)
+	a := newAgingTest(t)
+	a.enforceShell()
+	id := a.approvedPush()
+	last := a.detail(id).GetReportIndex()
+	a.byAuthority(ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: a.ada.id})
+	a.Clock.Advance(31 * testDay)
+	a.await("the eviction", func(st ledger.ArchiveStatus) bool { return st.EvictedTo > last })
+	eventually(t, "the erasure", func() bool { return a.detail(id).GetArgumentsErased() })
+	const columns = "person arguments_state decided_by outcome"
+	r := a.controlRecord(controls.Request{})
+	r.want(controls.ApprovalsFile, columns, a.ada.id.String()+"|erased or withheld|bob|executed")
+	if !r.Complete || a.reads.Load() != 0 {
+		t.Errorf("got %v and %d downloads, want a complete record without the archive", r.Warnings, a.reads.Load())
+	}
+
+	a.restore(t)
+	r = a.controlRecord(controls.Request{})
+	if r.want(controls.GapsFile, "type", "restore"); r.Complete {
+		t.Error("the record is complete despite the restore")
+	}
+
+	a.byAuthority(ledger.KindRetentionSet, &ledger.RetentionBody{Classes: []ledger.ClassDays{{Class: ledger.RetainApprovals, Days: 365}}})
+	a.Clock.Advance(340 * testDay)
+	eventually(t, "the pruning", func() bool {
+		_, err := cretov1.NewEventServiceClient(a.admin).GetEvent(t.Context(), &cretov1.GetEventRequest{Tenant: a.Tenant[:], Index: id, WithoutSignature: true})
+		return status.Code(err) == codes.OutOfRange
+	})
+	r = a.controlRecord(controls.Request{})
+	if r.want(controls.ApprovalsFile, columns, a.ada.id.String()+"|removed by retention|bob|executed"); len(r.Warnings) != 2 {
+		t.Errorf("got %q, want warnings about the restore and retention", r.Warnings)
+	}
+}
+
+func TestControlRecordOfAnUpgradedCluster(t *testing.T) {
+	lane.Integration(t)
+	supported := uint32(level.V6)
+	e := newEvidenceTestWith(t, DevConfig{Nodes: 1, edit: func(_ int, _ *datadir.Config, o *Options) { o.Level = supported }})
+	team := e.enforceShell()
+	for i := range 300 { // more than one statement adds
+		e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "enforce", Groups: []string{fmt.Sprint("group", i)}})
+	}
+	e.approvedPush()
+	if err := controls.Download(t.Context(), e.auditor, controls.Request{Tenant: e.Tenant}, io.Discard); status.Code(err) != codes.FailedPrecondition {
+		t.Errorf("got %v at level 6, want FailedPrecondition", err)
+	}
+	from := e.Clock.Now().UnixNano()
+	e.check(e.StopNode(0))
+	supported = level.ControlRecord
+	e.check(e.StartNode(t.Context(), 0))
+	order := e.sign(e.AdminKey, e.event(nhi.ID{}, e.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: supported}))
+	operator := cretov1.NewMaintenanceServiceClient(e.dial(0, "", true))
+	eventually(t, "level 7", func() bool {
+		_, _ = operator.Finalize(t.Context(), &cretov1.FinalizeRequest{Envelope: order}) // the download tells
+		return controls.Download(t.Context(), e.auditor, controls.Request{Tenant: e.Tenant}, io.Discard) == nil
+	})
+	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "off", Groups: []string{"group299"}})
+
+	r := e.controlRecord(controls.Request{From: from})
+	r.want(controls.PeriodsFile, "supervision approvers", "|", "enforce|group group299", "off|group group299")
+	r.want(controls.ChangesFile, "weakens", control.LoweredSupervision)
+	if r.want(controls.GapsFile, "type", "not counted"); r.Complete {
+		t.Error("the record is complete for a time before level 7")
+	}
+}

@@ -1,0 +1,212 @@
+package controls
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/internal/oversight/origin"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+const (
+	// maxWaitingRows is how many rows are held back to keep them in order behind an open request.
+	maxWaitingRows = 1000
+	// maxArguments is how many characters of a request's arguments a row has.
+	maxArguments = 4000
+)
+
+// requests assembles a row for each request from its links.
+type requests struct {
+	*deriver
+	open  map[uint64]*request
+	queue []*request // not written yet, in the order of the log
+}
+
+// request is a row that can still change.
+type request struct {
+	Approval
+	ended bool
+}
+
+func (q *requests) add(e *control.Entry, f *control.Facts) error {
+	r := q.open[e.Link.Request]
+	if e.Link.Opens() {
+		r = &request{Approval: q.describe(&e.Link, f)}
+		if err := r.addArguments(e); err != nil {
+			return err
+		}
+		q.open[r.Request], q.queue = r, append(q.queue, r)
+	}
+	if r == nil { // a late report does not change the outcome
+		return nil
+	}
+	r.Outcome = f.State
+	q.addDecision(r, &e.Link, f)
+	if state, _ := kind.ParseState(f.State); state.Final() {
+		r.ended = true
+		delete(q.open, r.Request)
+		q.flush(maxWaitingRows)
+	}
+	return nil
+}
+
+// flush writes the rows before the first open request. If more than limit rows have ended behind
+// that, it writes those too. A limit of 0 writes all.
+func (q *requests) flush(limit int) {
+	n := slices.IndexFunc(q.queue, func(r *request) bool { return !r.ended })
+	if n < 0 || limit == 0 {
+		n = len(q.queue)
+	}
+	for _, r := range q.queue[:n] {
+		q.write(r)
+	}
+	if q.queue = slices.Delete(q.queue, 0, n); len(q.queue)-len(q.open) <= limit {
+		return
+	}
+	q.queue = slices.DeleteFunc(q.queue, func(r *request) bool {
+		if r.ended {
+			q.write(r)
+		}
+		return r.ended
+	})
+}
+
+func (q *requests) write(r *request) {
+	s := q.summary
+	s.Approvals.add(r.Approval)
+	s.Decisions[r.Decision]++
+	switch r.ArgumentsState {
+	case argumentsPruned:
+		s.Pruned++
+	case argumentsAbsent:
+		s.WithoutArguments++
+	}
+	if r.Decision == breakGlass {
+		s.Gaps.add(Gap{Event: r.Request, From: r.DecidedAt, Type: breakGlass, Agent: r.Agent, Text: r.DecidedBy + " approved the request alone, as an emergency."})
+	}
+}
+
+func (q *requests) describe(l *control.Link, f *control.Facts) Approval {
+	var causes []string
+	for _, c := range f.Causes {
+		who := "not identified"
+		if !c.Human.IsZero() {
+			who = q.name(c.Human)
+		}
+		causes = append(causes, fmt.Sprintf("%s (%s)", who, c.Role))
+	}
+	return Approval{
+		Request: l.Request, Time: timeText(l.Time), Team: q.name(f.Team), Person: q.name(f.Subject), Agent: q.name(f.Actor),
+		Operation: visible(f.Operation), Resource: visible(f.Resource), Arguments: visible(f.Parameters), ArgumentsState: argumentsIncluded,
+		Rules: visible(strings.Join(f.Rules, ", ")), CausedBy: strings.Join(causes, ", "), Decision: undecided,
+		PersonID: f.Subject.String(), AgentID: f.Actor.String(), Leaf: fmt.Sprintf("%x", f.Leaf),
+	}
+}
+
+// Values of Approval.ArgumentsState.
+const (
+	argumentsIncluded  = "included"
+	argumentsShortened = "shortened"
+	argumentsAbsent    = "erased or withheld"
+	argumentsPruned    = "removed by retention"
+)
+
+// addArguments adds what a request's event and addenda say.
+func (r *request) addArguments(e *control.Entry) error {
+	if !e.Link.HasPayload() {
+		return nil
+	}
+	if len(e.Payload) == 0 {
+		r.ArgumentsState = argumentsPruned
+		return nil
+	}
+	ev, err := nhi.DecodeEvent(e.Payload)
+	if err != nil {
+		return err
+	}
+	body, err := kind.DecodeRequestBody(ev.Body)
+	if err != nil {
+		return err
+	}
+	from := origin.Decode(addendum(e, body.Memory))
+	r.Directory, r.Repository = visible(from.Directory), visible(from.Repository)
+	r.Branch, r.Client = visible(from.Branch), visible(from.Client)
+	arguments := body.Action.Parameters
+	if body.Action.Erasable() {
+		arguments = addendum(e, body.Action.Arguments)
+	}
+	if arguments == nil {
+		r.ArgumentsState = argumentsAbsent
+		return nil
+	}
+	text := []rune(commandOf(body.Action.Operation, arguments))
+	if len(text) > maxArguments {
+		text, r.ArgumentsState = text[:maxArguments], argumentsShortened
+	}
+	r.Arguments = visible(string(text))
+	return nil
+}
+
+func addendum(e *control.Entry, digest nhi.Digest) []byte {
+	for _, a := range e.Addenda {
+		if nhi.AddendumDigest(a) == digest {
+			return a.Data
+		}
+	}
+	return nil
+}
+
+// commandOf returns the command of a shell call, and otherwise all arguments as JSON.
+func commandOf(operation string, arguments []byte) string {
+	var members map[string]any // a struct would also accept "Command"
+	if operation == "tool.Bash" && json.Unmarshal(arguments, &members) == nil {
+		if command, ok := members["command"].(string); ok {
+			return command
+		}
+	}
+	return string(arguments)
+}
+
+// Values of Approval.Decision.
+const (
+	undecided  = "none"
+	approved   = "approved"
+	breakGlass = "break-glass"
+	denied     = "denied"
+)
+
+// afterApproval are the states that only an approval leads to. One command can pass through approved.
+var afterApproval = []string{"claimed", "executed", "failed", "unknown", "lapsed"}
+
+// addDecision takes the deciders from the link at which a request was approved or denied.
+func (q *requests) addDecision(r *request, l *control.Link, f *control.Facts) {
+	choices := []string{"approve", "break_glass"}
+	switch {
+	case f.State == denied:
+		r.Decision, choices = denied, []string{"deny", "edit", "respond"}
+	case f.State == approved, r.Decision == undecided && slices.Contains(afterApproval, f.State):
+		r.Decision = approved
+	default:
+		return
+	}
+	var names, ids, methods []string
+	for _, vote := range f.Votes {
+		if !slices.Contains(choices, vote.Choice) {
+			continue
+		}
+		method := vote.Assurance
+		if vote.Standing {
+			method = "standing grant"
+		}
+		names, ids, methods = append(names, q.name(vote.Human)), append(ids, vote.Human.String()), append(methods, method)
+		if vote.Choice == "break_glass" {
+			r.Decision = breakGlass
+		}
+	}
+	r.DecidedBy, r.DeciderIDs = strings.Join(names, ", "), strings.Join(ids, " ")
+	r.Method, r.DecidedAt = strings.Join(methods, ", "), timeText(l.Time)
+}

@@ -1,0 +1,155 @@
+package controls
+
+import (
+	_ "embed"
+	"fmt"
+	"html/template"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Summary is the report of a valid record. Its JSON form is stable.
+type Summary struct {
+	Tenant    string `json:"tenant"`
+	From      string `json:"from"`
+	To        string `json:"to"`
+	Statement uint64 `json:"statement,string"` // index of its leaf
+	StatedAt  string `json:"stated_at"`
+
+	// Complete is false if there are Warnings, each of which names something that the record lacks.
+	Complete bool     `json:"complete"`
+	Warnings []string `json:"warnings"`
+	Limits   []string `json:"-"` // what no record proves
+
+	Approvals        *Table[Approval] `json:"approvals"`
+	Decisions        map[string]int   `json:"decisions"`
+	WithoutArguments int              `json:"without_arguments"` // requests whose arguments were erased or withheld
+	Pruned           int              `json:"pruned"`            // requests that retention has removed
+
+	Periods   *Table[Period] `json:"periods"`
+	Changes   *Table[Change] `json:"changes"`
+	Weakening *Table[Change] `json:"weakening_changes"`
+	Gaps      *Table[Gap]    `json:"gaps"`
+
+	Files map[string]string `json:"files"` // SHA-256 of each derived file
+}
+
+var limits = []string{
+	"that a majority of the nodes counted honestly: only `creto audit pack` proves completeness against the operator",
+	"the approvers' signatures: `creto approval evidence REQUEST` has them",
+	"anything that ran where Creto could not see it, such as a coding agent that was started without the hook and without the gateway",
+	"that an action ran as it was approved, or where: its client reports both",
+	"the members of groups that the identity provider has not reported",
+	"names, which are erasable and stored outside the log; the CSV files also have IDs",
+}
+
+func (s *Summary) proved() []string {
+	scope := "every"
+	if !s.Complete {
+		scope = "apart from what is not proved below, every"
+	}
+	return []string{fmt.Sprintf("as counted by a quorum of the nodes, the record has %s request for a second person, change to the rule and recorded gap from %s to %s",
+		scope, s.From, s.To)}
+}
+
+// Headline says whether the record is complete.
+func (s *Summary) Headline() string {
+	if s.Complete {
+		return "the record is complete, as counted by a quorum of the nodes"
+	}
+	return "the record is incomplete: it cannot show " + strings.Join(s.Warnings, "; ")
+}
+
+// DecisionText counts the requests by their decision.
+func (s *Summary) DecisionText() string {
+	text := fmt.Sprintf("%d approved, %d denied, %d without a decision", s.Decisions[approved], s.Decisions[denied], s.Decisions[undecided])
+	if n := s.Decisions[breakGlass]; n > 0 {
+		text += fmt.Sprintf(", %d by break-glass", n)
+	}
+	return text
+}
+
+// maxLines is how many rows of a table Lines shows.
+const maxLines = 10
+
+// Lines returns the summary as aligned lines of text.
+func (s *Summary) Lines() (lines []string) {
+	add := func(label, format string, args ...any) {
+		lines = append(lines, fmt.Sprintf("%-9s %s", label, fmt.Sprintf(format, args...)))
+	}
+	addRows := func(count int, file string, row func(i int) string) {
+		for i := range min(count, maxLines) {
+			add("", "%.200s", row(i))
+		}
+		if count > maxLines {
+			add("", "%d more are in %s", count-maxLines, file)
+		}
+	}
+	add("period", "%s to %s", s.From, s.To)
+	add("requests", "%d needed a second person: %s", s.Approvals.Count, s.DecisionText())
+	addRows(s.Approvals.Count, ApprovalsFile, func(i int) string { return s.Approvals.Shown[i].line() })
+	if s.WithoutArguments > 0 {
+		add("", "the arguments of %d were erased or withheld", s.WithoutArguments)
+	}
+	add("changes", "%d, of which %d can weaken the control", s.Changes.Count, s.Weakening.Count)
+	addRows(s.Weakening.Count, ChangesFile, func(i int) string {
+		c := s.Weakening.Shown[i]
+		return fmt.Sprintf("%s %s %s", c.Time, c.Author, c.Text)
+	})
+	add("gaps", "%d", s.Gaps.Count)
+	addRows(s.Gaps.Count, GapsFile, func(i int) string {
+		g := s.Gaps.Shown[i]
+		return strings.TrimSpace(fmt.Sprintf("%s: %s %s", g.From, g.Text, g.Agent))
+	})
+	return lines
+}
+
+// FileLines lists the SHA-256 of each derived file, as sha256sum does.
+func (s *Summary) FileLines() (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(s.Files)) {
+		lines = append(lines, s.Files[name]+"  "+name)
+	}
+	return lines
+}
+
+func (a Approval) line() string {
+	decision := a.Decision + " by " + a.DecidedBy
+	if a.Decision == undecided {
+		decision = "no decision"
+	}
+	what := a.Arguments
+	if what == "" {
+		what = "(" + a.ArgumentsState + ")"
+	}
+	if a.Operation != "tool.Bash" {
+		what = a.Operation + " " + what
+	}
+	return fmt.Sprintf("%d: %.60s; for %s; %s; %s", a.Request, what, a.Person, decision, a.Outcome)
+}
+
+//go:embed report.html
+var pageText string
+
+// Style is the style sheet of Body.
+//
+//go:embed report.css
+var Style string
+
+var page = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("page").Funcs(template.FuncMap{
+		"style": func() template.CSS { return template.CSS(Style) },
+		"when":  func(t string) string { return strings.NewReplacer("T", " ", "Z", "").Replace(t) },
+	}).Parse(pageText))
+})
+
+func (s *Summary) writePage(w io.Writer) error { return page().Execute(w, s) }
+
+// Body returns the report as a part of another page.
+func (s *Summary) Body() (template.HTML, error) {
+	var b strings.Builder
+	err := page().ExecuteTemplate(&b, "body", s)
+	return template.HTML(b.String()), err
+}

@@ -1,0 +1,196 @@
+package controls
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"hash"
+	"io"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/lib/table"
+)
+
+// The files of a directory. All but the first are derived.
+const (
+	RecordFile    = "record.creto-control"
+	ReportFile    = "report.html"
+	ApprovalsFile = "approvals.csv"
+	PeriodsFile   = "periods.csv"
+	ChangesFile   = "changes.csv"
+	GapsFile      = "gaps.csv"
+)
+
+// maxShownRows is how many rows of a table a page has.
+const maxShownRows = 1000
+
+// Approval is a request that needed a second person.
+type Approval struct {
+	Request        uint64 `csv:"request"`
+	Time           string `csv:"requested_at"`
+	Team           string `csv:"team"`
+	Person         string `csv:"person"`
+	Agent          string `csv:"agent"`
+	Operation      string `csv:"operation"`
+	Resource       string `csv:"resource"`
+	Arguments      string `csv:"arguments"`
+	ArgumentsState string `csv:"arguments_state"`
+	Directory      string `csv:"directory"`
+	Repository     string `csv:"repository"`
+	Branch         string `csv:"branch"`
+	Client         string `csv:"client"`
+	Rules          string `csv:"rules"`
+	CausedBy       string `csv:"caused_by"`
+	Decision       string `csv:"decision"`
+	DecidedBy      string `csv:"decided_by"`
+	DecidedAt      string `csv:"decided_at"`
+	Method         string `csv:"method"`
+	Outcome        string `csv:"outcome"`
+	PersonID       string `csv:"person_id"`
+	AgentID        string `csv:"agent_id"`
+	DeciderIDs     string `csv:"decided_by_ids"`
+	Leaf           string `csv:"leaf_hash"`
+}
+
+// Period is a time in which a team's settings did not change. Without a team, it is that of a policy.
+type Period struct {
+	Team          string `csv:"team"`
+	From          string `csv:"from"`
+	To            string `csv:"to"`
+	Duration      string `csv:"duration"`
+	Supervision   string `csv:"supervision"`
+	Approvers     string `csv:"approvers"`
+	OtherPrograms bool   `csv:"other_programs"`
+	Rules         string `csv:"approval_rules"`
+	SetBy         string `csv:"set_by"`
+	Event         uint64 `csv:"event"`
+}
+
+// Change is a change to the rule, or to who decides.
+type Change struct {
+	Event    uint64 `csv:"event"`
+	Time     string `csv:"time"`
+	Author   string `csv:"author"`
+	Text     string `csv:"change"`
+	Weakens  string `csv:"weakens"`
+	Kind     string `csv:"kind"`
+	AuthorID string `csv:"author_id"`
+}
+
+// Gap is a sign that something escaped the control, or a time about which nothing is known.
+type Gap struct {
+	Event  uint64 `csv:"event"`
+	From   string `csv:"from"`
+	To     string `csv:"to"`
+	Type   string `csv:"type"`
+	Agent  string `csv:"agent"`
+	Client string `csv:"client"`
+	Text   string `csv:"description"`
+}
+
+// Table counts rows, writes them as CSV, and keeps the first ones for a page.
+type Table[R any] struct {
+	Count int `json:"rows"`
+	Shown []R `json:"-"`
+	out   io.Writer
+}
+
+func newTable[R any](f *files, name string) *Table[R] {
+	t := &Table[R]{out: f.open(name)}
+	var header []string
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[R]()) {
+		header = append(header, field.Tag.Get("csv"))
+	}
+	_, _ = io.WriteString(t.out, "\ufeff"+csvLine(header)) // the mark makes Excel read UTF-8
+	return t
+}
+
+func (t *Table[R]) add(row R) {
+	if t.Count++; t.Count <= maxShownRows {
+		t.Shown = append(t.Shown, row)
+	}
+	if t.out == nil {
+		return
+	}
+	value := reflect.ValueOf(row)
+	cells := make([]string, value.NumField())
+	for i := range cells {
+		cells[i] = fmt.Sprint(value.Field(i))
+	}
+	_, _ = io.WriteString(t.out, csvLine(cells)) // the writer's owner keeps its errors
+}
+
+// Omitted returns how many rows only the CSV file has.
+func (t *Table[R]) Omitted() int { return t.Count - len(t.Shown) }
+
+// csvLine quotes every cell, so that any language can derive the same bytes.
+func csvLine(cells []string) string {
+	for i, cell := range cells {
+		cells[i] = `"` + strings.ReplaceAll(table.SpreadsheetText(cell, ` "`), `"`, `""`) + `"`
+	}
+	return strings.Join(cells, ",") + "\r\n"
+}
+
+// files hashes the derived files, and passes them on.
+type files struct {
+	create func(name string) io.Writer // may be nil
+	hashes map[string]hash.Hash
+}
+
+func (f *files) open(name string) io.Writer {
+	if f.hashes == nil {
+		f.hashes = make(map[string]hash.Hash)
+	}
+	f.hashes[name] = sha256.New()
+	if f.create == nil {
+		return f.hashes[name]
+	}
+	return io.MultiWriter(f.hashes[name], f.create(name))
+}
+
+func (f *files) digests() map[string]string {
+	sums := make(map[string]string)
+	for name, h := range f.hashes {
+		sums[name] = fmt.Sprintf("%x", h.Sum(nil))
+	}
+	return sums
+}
+
+// visible escapes the characters that could hide or reorder text. The ranges are fixed, because
+// Unicode's categories differ between versions.
+func visible(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		switch {
+		case r == '\n':
+			b.WriteString(`\n`)
+		case r < 0x20, 0x7f <= r && r <= 0x9f, 0x200b <= r && r <= 0x200f, 0x2028 <= r && r <= 0x202e, 0x2060 <= r && r <= 0x2069, r == 0xfeff:
+			fmt.Fprintf(&b, `\u%04x`, r)
+		default:
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+func timeText(ns int64) string { return time.Unix(0, ns).UTC().Format("2006-01-02T15:04:05.000Z") }
+
+func startText(ns int64) string {
+	if ns == 0 {
+		return "the start of the log"
+	}
+	return timeText(ns)
+}
+
+func durationText(ns int64) string {
+	const day = 24 * time.Hour
+	d := time.Duration(ns)
+	switch {
+	case d >= 2*day:
+		return fmt.Sprintf("%d days", d/day)
+	case d >= time.Minute:
+		return d.Truncate(time.Second).String()
+	}
+	return d.Truncate(time.Millisecond).String()
+}
