@@ -152,6 +152,9 @@ func (w *Worker) takenJob(q *queue, ref Ref, batch *SentBody) (j *job, err error
 			q.takes[m.Take] = m.TakeTime
 			j = new(newJob(v, q, now))
 			w.load(v, j, ref, m, batch.Results)
+			if m.Former != nil {
+				j.Channel = *m.Former
+			}
 		}
 	})
 	return j, err

@@ -37,6 +37,8 @@ type Config struct {
 	// queue messages.
 	Undeliverable func(v ledger.View, at int64, m *Message) ledger.Decision
 	Tables        []ledger.Table
+	// Retired is called for a channel that an event replaces or removes. It can write Tables, and can be nil.
+	Retired func(v ledger.View, at int64, old Channel) []ledger.Write
 	// Urgent reports whether a message asks people to act. A rate limit on other updates of their
 	// subjects does not pause such messages. Only the worker calls it. It can be nil.
 	Urgent func(*Message) bool
@@ -118,6 +120,7 @@ func (o *Outbox) Decide(v ledger.View, ev *ledger.Event, stamp ledger.Stamp) led
 		if _, exists := GetChannel(v, b.Name); !exists && len(Channels(v)) >= MaxChannels {
 			return refuse(verify.OutcomeLimit, fmt.Sprintf("a tenant can have at most %d channels", MaxChannels))
 		}
+		o.retire(x, at, b.Name)
 		x.put(TableChannel, []byte(b.Name), Channel{Name: b.Name, Type: b.Type, Config: b.Config, Index: v.NextIndex()})
 		if s := GetStatus(v, b.Name); s.Disabled != 0 || s.LimitedUntil != 0 {
 			x.updateStatus(b.Name, func(s *Status) { s.Disabled, s.LimitedUntil = 0, 0 })
@@ -126,6 +129,7 @@ func (o *Outbox) Decide(v ledger.View, ev *ledger.Event, stamp ledger.Stamp) led
 		if _, exists := GetChannel(v, b.Name); !exists {
 			return noChannel(b.Name)
 		}
+		o.retire(x, at, b.Name)
 		x.delete(TableChannel, []byte(b.Name))
 		x.updateStatus(b.Name, func(s *Status) { *s = Status{Backlog: s.Backlog} })
 	case *TestBody:
@@ -153,6 +157,12 @@ func (o *Outbox) Decide(v ledger.View, ev *ledger.Event, stamp ledger.Stamp) led
 	}
 	o.changes.note(v.Tenant().ID)
 	return x.decision
+}
+
+func (o *Outbox) retire(x *txn, at int64, name string) {
+	if old, exists := GetChannel(x, name); exists && o.cfg.Retired != nil {
+		x.add(o.cfg.Retired(x, at, old)...)
+	}
 }
 
 func take(x *txn, at int64, b *TakeBody) {

@@ -3,10 +3,13 @@ package outbox
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
@@ -52,9 +55,7 @@ func Queue(v ledger.View, at int64, m Message, r Routing) (writes []ledger.Write
 	}
 	queue := func(m Message, route []string) {
 		m.Route = route
-		ledgerID, tenant := v.LedgerID(), v.Tenant().ID
-		sum := sha256.Sum256(slices.Concat([]byte("creto/outbox/id/v1\x00"), ledgerID[:], tenant[:], canon.MustMarshal(m)))
-		m.ID = [16]byte(sum[:])
+		m.ID = messageID(v, &m)
 		open := slices.IndexFunc(route, func(name string) bool { return GetStatus(v, name).Backlog < MaxBacklog })
 		writes = append(writes, putMessage(route[max(open, 0)], newRef(at, m.ID), &m))
 	}
@@ -68,15 +69,37 @@ func Queue(v ledger.View, at int64, m Message, r Routing) (writes []ledger.Write
 	return writes
 }
 
+// QueueFormer is Queue for a channel that was replaced or removed. The message has a queue of its own,
+// so its failures do not count against the channel's successor. Use it only from level.ControlRecord.
+func QueueFormer(v ledger.View, at int64, m Message, c Channel) ledger.Write {
+	c.Name = "former." + hex.EncodeToString(c.Config[:16])
+	m.Created, m.Until, m.Route, m.Former = at, cmp.Or(m.Until, at+int64(defaultLifetime)), []string{c.Name}, &c
+	m.ID = messageID(v, &m)
+	return putMessage(c.Name, newRef(at, m.ID), &m)
+}
+
+func messageID(v ledger.View, m *Message) [16]byte {
+	ledgerID, tenant := v.LedgerID(), v.Tenant().ID
+	sum := sha256.Sum256(slices.Concat([]byte("creto/outbox/id/v1\x00"), ledgerID[:], tenant[:], canon.MustMarshal(m)))
+	return [16]byte(sum[:])
+}
+
 func putMessage(channel string, r Ref, m *Message) ledger.Write {
 	return ledger.Write{Table: TableMessage, Key: messageKey(channel, r), Value: canon.MustMarshal(m)}
 }
 
-// Wrap returns kinds whose handlers can queue messages, and whose system leaves go to Config.Announce.
+// Wrap returns kinds whose handlers and observers can queue messages, and whose system leaves go to Config.Announce.
 func (o *Outbox) Wrap(kinds []ledger.Kind) []ledger.Kind {
 	kinds = slices.Clone(kinds)
 	for i := range kinds {
 		kinds[i].Handler = wrapped{kinds[i].Handler, o}
+		if observe := kinds[i].Observe; observe != nil {
+			kinds[i].Observe = func(v ledger.View, leaf *verify.Leaf, hash nhi.Digest, payload []byte) ledger.Decision {
+				d := observe(v, leaf, hash, payload)
+				o.complete(v, leaf.Time, &d)
+				return d
+			}
+		}
 	}
 	return kinds
 }

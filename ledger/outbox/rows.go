@@ -74,6 +74,8 @@ type Message struct {
 	FailingSince int64 `cbor:"17,keyasint,omitzero"` // start of the patience
 	Diverted     int64 `cbor:"18,keyasint,omitzero"` // when it last left a rate-limited channel
 	Limited      bool  `cbor:"19,keyasint,omitzero"` // it has left one in the current round
+
+	Former *Channel `cbor:"20,keyasint,omitempty"` // see QueueFormer
 }
 
 // Ref is a message's position in a channel's queue: its due time (8 bytes), then its ID.

@@ -22,6 +22,7 @@ import (
 type recipient struct {
 	id      nhi.ID // a human, or a keyed hash of a fixed address
 	address string // empty if the human has none
+	former  bool   // see person
 }
 
 // mac returns a keyed hash of strings under the channel's secret.
@@ -35,11 +36,11 @@ func (e *endpoint) mac(parts ...string) []byte {
 // are addressed to nobody.
 func (e *endpoint) recipients(n *notice) (out []recipient) {
 	for _, p := range n.people {
-		out = append(out, recipient{p.id, p.address})
+		out = append(out, recipient{p.id, p.address, p.former})
 	}
 	for _, to := range e.Settings.To {
 		if id := nhi.ID(e.mac("recipient", to)); len(n.Message.To) == 0 && !slices.Contains(n.Message.Reached, id) {
-			out = append(out, recipient{id, bareAddress(to)})
+			out = append(out, recipient{id: id, address: bareAddress(to)})
 		}
 	}
 	return out
@@ -90,6 +91,7 @@ func (s *Service) sendEmail(ctx context.Context, e *endpoint, n *notice) (report
 			report.Reached = append(report.Reached, to.id)
 		case failure != nil && failure.RateLimited:
 			limited = err
+		case failure != nil && failure.Permanent && to.former: // a leaver's closed mailbox is no fault of the channel
 		case failure != nil && failure.Permanent:
 			rejected = err
 		default:

@@ -97,7 +97,7 @@ func (s *Service) emailDecision(w http.ResponseWriter, r *http.Request, page *em
 		if req, err = readRequest(state, id); err != nil || !ok || entry.GetStatus() != "active" {
 			return errUnauthorized
 		}
-		if !hmac.Equal(normalizeCode(form.Get("code")), normalizeCode(e.decisionCode(req, recipient{human, bareAddress(entry.GetEmail())}))) {
+		if !hmac.Equal(normalizeCode(form.Get("code")), normalizeCode(e.decisionCode(req, recipient{id: human, address: bareAddress(entry.GetEmail())}))) {
 			return errUnauthorized
 		}
 		return nil

@@ -44,18 +44,24 @@ type person struct {
 	address string // empty if mail cannot reach them
 	page    string // of a threshold: the path in the tenant's console that they can open
 	mayAsk  bool   // of a threshold: it limits their own agents, and they can request more
+	former  bool   // the address or the role is no longer theirs, so the mailbox may be closed
 }
 
-// activePerson returns a person with their contact address, or else the address that their identity
-// provider last sent, or else their name if that is an address.
+// activePerson returns a person with their address.
 func activePerson(state *approvalapi.State, id nhi.ID) (person, bool) {
 	entry, ok := state.Approver(id)
 	if !ok || entry.GetStatus() != "active" {
 		return person{}, false
 	}
-	name := strings.TrimSuffix(entry.GetName(), names.Suffix(id))
-	claimed := cmp.Or(provision.GetProfile(state.View, id, state.Addendum).Email, state.Personal(id).SignInEmail)
-	return person{id: id, Approver: entry, address: bareAddress(cmp.Or(entry.GetEmail(), claimed, name))}, true
+	return person{id: id, Approver: entry, address: addressOf(state, id, entry.GetEmail())}, true
+}
+
+// addressOf returns a person's contact address, or else that of their registration, or else the one
+// that their identity provider last sent, or else their name if that is an address.
+func addressOf(state *approvalapi.State, id nhi.ID, contact string) string {
+	personal := state.Personal(id)
+	claimed := cmp.Or(provision.GetProfile(state.View, id, state.Addendum).Email, personal.SignInEmail)
+	return bareAddress(cmp.Or(contact, personal.Email, claimed, strings.TrimSuffix(personal.Name, names.Suffix(id))))
 }
 
 // reachable returns those of some people who are active and have an e-mail address.
@@ -73,6 +79,7 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 	switch m.Topic {
 	case outbox.KindTest:
 		n.title, n.summary = "Test message", "The notification channel "+d.Channel.Name+" works."
+	case topicControl: // describeControl needs the channel's configuration
 	case TopicThreshold:
 		if err := canon.Unmarshal(m.Data, &n.threshold); err != nil {
 			return nil, err

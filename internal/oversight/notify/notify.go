@@ -90,6 +90,9 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 	var e *endpoint
 	var n *notice
 	var unusable error
+	if d.Message.Topic == topicControl && d.Channel.Type != channel.Email { // its channel has changed type
+		return outbox.Report{Skipped: true}, nil
+	}
 	// The take has just been applied on this node, so its state is current.
 	err = s.cfg.Approvals.Read(ctx, d.Tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *approvalapi.State) error {
 		if e, unusable = openEndpoint(state, d.Channel); unusable == nil {
@@ -98,7 +101,9 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 		if unusable != nil || d.Channel.Type != channel.Email {
 			return nil
 		}
-		if fixed := len(e.Settings.To) > 0; n.threshold != nil {
+		if fixed := len(e.Settings.To) > 0; d.Message.Topic == topicControl {
+			unusable = n.describeControl(state, e)
+		} else if n.threshold != nil {
 			n.people = n.thresholdRecipients(state, fixed)
 		} else if n.expiring != nil && !fixed {
 			n.people = reachable(state, state.PeopleWith(roles.TenantAdmin, roles.Registrar))

@@ -71,7 +71,7 @@ func NewOutbox(o *oversight.Oversight) *outbox.Outbox {
 			}
 			return o.Undeliverable(v, at, m.Subject, p.Chain, p.Step)
 		},
-		Tables: o.Tables(),
+		Tables: append(o.Tables(), tableControl), Retired: retireChannel,
 		Urgent: func(m *outbox.Message) bool { return asksForVotes(m.Topic) || m.Topic == oversight.TopicBreakGlass },
 	})
 }

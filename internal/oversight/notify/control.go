@@ -1,0 +1,287 @@
+package notify
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/internal/oversight/control/counter"
+	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// setting is a configuration event. The zero value is a setting that was never made.
+type setting struct {
+	*control.Link
+	*control.Facts
+}
+
+type settingKey struct {
+	kind    string
+	subject nhi.ID
+}
+
+// controlMail builds the mail of a changeBatch.
+type controlMail struct {
+	*approvalapi.State
+	changeBatch
+	before    map[settingKey]setting // the settings when the batch began
+	since     []setting              // all later ones, also after the batch
+	overseers map[nhi.ID]bool        // the admins and auditors, then or now
+}
+
+// describeControl writes a batch's mail and finds its recipients. There are none if nothing changed.
+func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
+	m := &controlMail{State: state, before: make(map[settingKey]setting), overseers: make(map[nhi.ID]bool)}
+	if err := canon.Unmarshal(n.Message.Data, &m.changeBatch); err != nil {
+		return err
+	}
+	e.Settings.To = nil // the channel's fixed recipients need not be admins
+	hasSameCopy := func(c outbox.Channel) bool { return c.Index < m.To && m.sameChannel(n.Channel, c) }
+	if n.Message.Former != nil && slices.ContainsFunc(outbox.Channels(state.View), hasSameCopy) {
+		return nil
+	}
+	counter.Changes(state.View, announcedKinds, func(l *control.Link, f *control.Facts) {
+		if l.Index < m.From {
+			m.before[settingKey{l.Kind, f.Subject}] = setting{l, f}
+		} else {
+			m.since = append(m.since, setting{l, f})
+		}
+	})
+	people, unreachable := m.recipients(e)
+	weakening, other, err := m.changes()
+	all := slices.Concat(weakening, other)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	n.people, n.title = people, "Control changed"
+	n.summary = "The approval control of tenant " + n.Tenant.String() + " was changed."
+	heading := "Changes:\n"
+	if len(weakening) > 0 {
+		heading = "Other changes:\n"
+		n.title, n.details = "Control weakened", []string{"Changes that can weaken it:\n" + listChanges(weakening)}
+	}
+	if len(other) > 0 {
+		n.details = append(n.details, heading+listChanges(other))
+	}
+	if n.subject = n.title + ": " + display.Excerpt(all[0].text, 160); len(all) > 1 {
+		n.subject += fmt.Sprintf(" (and %d more)", len(all)-1)
+	}
+	first := slices.MinFunc(all, func(a, b announcement) int { return cmp.Compare(a.index, b.index) })
+	n.details = append(n.details, "For the full record, run:\ncreto audit controls --from "+first.time.Format(time.DateOnly)+" --out controls")
+	if len(unreachable) > 0 {
+		n.details = append(n.details, "These admins and auditors have no e-mail address, and were not told: "+display.Line(strings.Join(unreachable, ", "))+".")
+	}
+	return nil
+}
+
+// announcement is one change in words, beginning with its author.
+type announcement struct {
+	index uint64
+	time  time.Time
+	text  string
+}
+
+func listChanges(changes []announcement) string {
+	slices.SortFunc(changes, func(a, b announcement) int { return cmp.Compare(a.index, b.index) })
+	var lines []string
+	for _, c := range changes {
+		lines = append(lines, fmt.Sprintf("- %s UTC, event %d: %s.", c.time.Format(time.DateTime), c.index, display.Line(c.text)))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// changes describes the batch, in the words of the control record where that has them.
+func (m *controlMail) changes() (weakening, other []announcement, _ error) {
+	add := func(list *[]announcement, index uint64, at int64, author nhi.ID, text string) {
+		*list = append(*list, announcement{index, time.Unix(0, at).UTC(), m.name(author) + " " + text})
+	}
+	history, last := control.NewHistory(m.name), maps.Clone(m.before)
+	for _, s := range slices.Concat(slices.Collect(maps.Values(m.before)), m.since) {
+		if s.Index >= m.To {
+			break
+		}
+		var payload []byte
+		if s.HasPayload() {
+			payload = m.payload(s)
+		}
+		c, err := history.Add(s.Link, s.Facts, payload)
+		if err != nil {
+			return nil, nil, err
+		}
+		if s.Index < m.From {
+			continue
+		}
+		key := settingKey{s.Kind, s.Subject}
+		if text := m.news(last[key], s, c.Text); text != "" && len(c.Weakens) > 0 {
+			add(&weakening, s.Index, s.Time, s.Actor, text)
+		} else if text != "" {
+			add(&other, s.Index, s.Time, s.Actor, text)
+		}
+		last[key] = s
+	}
+	for _, index := range m.Disabled {
+		if leaf, ok := m.Leaf(index); ok {
+			verb := map[string]string{registry.KindSuspend: "suspended", registry.KindRevoke: "revoked"}[leaf.Kind]
+			add(&other, index, leaf.Time, leaf.Agent, verb+" the admin or auditor "+m.name(eventBody[registry.StatusBody](leaf.Event).ID))
+		}
+	}
+	if leaf, ok := m.Leaf(m.To - 1); ok && m.Retired != nil {
+		if leaf.Kind == outbox.KindRemove {
+			add(&other, leaf.Index, leaf.Time, leaf.Agent, "removed the channel "+m.Retired.Name)
+		} else if b := eventBody[outbox.SetBody](leaf.Event); !m.sameChannel(*m.Retired, outbox.Channel{Type: b.Type, Config: b.Config, Index: leaf.Index}) {
+			add(&other, leaf.Index, leaf.Time, leaf.Agent, "replaced the channel "+m.Retired.Name)
+		}
+	}
+	return weakening, other, nil
+}
+
+// news returns what to say about a setting, given the record's text. It is empty if the setting
+// changes neither the control nor who is told.
+func (m *controlMail) news(old, s setting, text string) string {
+	switch s.Kind {
+	case kind.Publish, access.GroupRoles:
+		if old.Link != nil && slices.Equal(m.body(old), m.body(s)) {
+			return ""
+		}
+	case control.KindSignIn:
+		if text == "changed the sign-in rules" { // the record's words if supervision is as before
+			return ""
+		}
+	case control.KindRoles:
+		if m.rolesOf(old, s.Subject)&overseerRoles == m.rolesOf(s, s.Subject)&overseerRoles {
+			return ""
+		}
+	case kind.SetApprover:
+		if was := m.address(old, s.Subject); m.overseers[s.Subject] && was != "" && was != m.address(s, s.Subject) {
+			return strings.TrimPrefix(text+"; changed the e-mail address of "+m.name(s.Subject), "; ")
+		}
+	}
+	return text
+}
+
+// recipients returns the admins and auditors, and the names of those without an address. It includes
+// those from when the batch began, at their address of then, so that removing a reader hides nothing.
+func (m *controlMail) recipients(e *endpoint) (people []person, unreachable []string) {
+	changed := make(map[settingKey]bool)
+	for _, s := range m.since {
+		changed[settingKey{s.Kind, s.Subject}] = true
+	}
+	groupRoles := eventBody[access.GroupRolesBody](m.payload(m.before[settingKey{kind: access.GroupRoles}]))
+	wasOverseer := func(id nhi.ID) bool {
+		who, err := registry.ResolveIdentity(ledger.RegistryView(m.View), id, m.From-1)
+		if err != nil || who.Status != registry.Active {
+			return false
+		}
+		held := ledger.RolesOf(m.View, who)
+		if key := (settingKey{control.KindRoles, id}); changed[key] {
+			held = m.rolesOf(m.before[key], id)
+		}
+		if !approver.RefusedByProvider(m.View, id) {
+			held |= groupRoles.Of(approver.Get(m.View, id).ClaimedGroups)
+		}
+		return held&overseerRoles != 0
+	}
+	for who := range humans(m.View) {
+		var current person
+		if who.Status == registry.Active && signin.RolesOf(m.View, who)&overseerRoles != 0 {
+			m.overseers[who.ID] = true
+			if current, _ = activePerson(m.State, who.ID); current.address != "" {
+				people = append(people, current)
+			} else {
+				unreachable = append(unreachable, m.name(who.ID))
+			}
+		}
+		if wasOverseer(who.ID) {
+			m.overseers[who.ID] = true
+			if address := m.address(m.before[settingKey{kind.SetApprover, who.ID}], who.ID); address != "" && address != current.address {
+				people = append(people, person{id: nhi.ID(e.mac("former", who.ID.String())), address: address, former: true})
+			}
+		}
+	}
+	return people, unreachable
+}
+
+// rolesOf returns the roles that a setting gave a person, or else those from their sign-in rule.
+func (m *controlMail) rolesOf(s setting, id nhi.ID) roles.Set {
+	if s.Link == nil {
+		return signin.GetPerson(m.View, id).Roles
+	}
+	return roles.SetOf(eventBody[ledger.RoleSetBody](m.payload(s)).Roles...)
+}
+
+// address returns where a person got mail under a setting of their contact.
+func (m *controlMail) address(s setting, id nhi.ID) string {
+	var contact kind.Contact
+	if s.Link != nil {
+		_ = json.Unmarshal(m.Addendum(s.Index, eventBody[kind.ApproverBody](m.payload(s)).Contact), &contact) // none, or erased
+	}
+	return addressOf(m.State, id, contact.Email)
+}
+
+func (m *controlMail) payload(s setting) []byte {
+	if s.Link == nil {
+		return nil
+	}
+	leaf, _ := m.Leaf(s.Index)
+	return leaf.Event
+}
+
+func (m *controlMail) body(s setting) []byte {
+	if ev, err := nhi.DecodeEvent(m.payload(s)); err == nil {
+		return ev.Body
+	}
+	return nil
+}
+
+// sameChannel reports whether two configurations send mail in the same way.
+func (m *controlMail) sameChannel(a, b outbox.Channel) bool {
+	x, errX := openEndpoint(m.State, a)
+	y, errY := openEndpoint(m.State, b)
+	return errX == nil && errY == nil && x.Settings.Equal(y.Settings) &&
+		x.Secrets.Password == y.Secrets.Password && x.Secrets.ClientSecret == y.Secrets.ClientSecret
+}
+
+func (m *controlMail) name(id nhi.ID) string {
+	if id == m.Tenant().AuthorityID {
+		return "the authority's key"
+	}
+	name := m.Personal(id).Name
+	if account, ok := meter.LookupAccount(m.View, id); ok && name == "" {
+		name = m.AccountName(account)
+	}
+	return cmp.Or(name, id.String())
+}
+
+// humans returns a tenant's people, whatever their status.
+func humans(v ledger.View) iter.Seq[*registry.Identity] {
+	const pageSize = 256
+	return func(yield func(*registry.Identity) bool) {
+		for after, more := (nhi.ID{}), true; more; {
+			page := registry.ListIdentities(ledger.RegistryView(v), after, pageSize, v.NextIndex())
+			for _, who := range page {
+				if after = who.ID; who.Type == registry.Human && !yield(who) {
+					return
+				}
+			}
+			more = len(page) == pageSize
+		}
+	}
+}
