@@ -165,6 +165,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{"internal/console/static", "test/{clients,console}/testdata"}, []string{"test/typescript/typescript_test.go"}},
 	{[]string{"internal/messaging/ratchet/testdata"}, []string{"test/messagepeer"}},
 	{[]string{"cmd/verifypage/{internal,wasm}", "internal/evidence/testdata"}, []string{"cmd/verifypage"}},
+	{[]string{"internal/evidence/testdata"}, []string{"test/python/python_test.go"}},
 	{[]string{"meter/testdata"}, []string{"meter/catalog"}},
 	{[]string{"test/compat/testdata"}, []string{"test/cluster/upgrade_test.go", "test/deploy"}},
 	{[]string{"test/*/testdata"}, []string{"test/python/lint_test.go"}},

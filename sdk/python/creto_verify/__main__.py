@@ -99,7 +99,7 @@ def _parser() -> argparse.ArgumentParser:
     p = _Parser(
         prog="creto_verify",
         description="Check proof, receipt, checkpoint, tlog-proof, consistency, completeness, fork-evidence and audit files, and the evidence of "
-        "model calls, tool actions and approvals, offline, against a trust file.",
+        "model calls, tool actions and approvals, and control records or their directories, offline, against a trust file.",
         epilog="Exit codes: 10 signature, 11 inclusion, 12 consistency, 13 untrusted, 14 malformed, 1 wrong command line. With "
         "several files, the first failure sets the code. Other formats are reported as UNSUPPORTED, with exit code 14.",
     )
@@ -108,8 +108,8 @@ def _parser() -> argparse.ArgumentParser:
     p.add_argument("-o", "--output", choices=("table", "json"), default="table", help="output format (default table)")
     p.add_argument("--tenant", type=_tenant, help="require a proof for this tenant")
     p.add_argument("--index", type=int, help="require a proof for this leaf index")
-    p.add_argument("--from", dest="begin", type=_time, help="require a completeness file that starts at this time (RFC 3339)")
-    p.add_argument("--to", dest="end", type=_time, help="require a completeness file that ends at this time (RFC 3339)")
+    p.add_argument("--from", dest="begin", type=_time, help="require a completeness file or control record that starts at this time (RFC 3339)")
+    p.add_argument("--to", dest="end", type=_time, help="require a completeness file or control record that ends at this time (RFC 3339)")
     p.add_argument("--max-age", type=_duration, help="maximum age of the proof's checkpoint, such as 24h")
     p.add_argument("--leaf", help="file containing the entry for a bare tlog-proof")
     p.add_argument("--audit", action="append", default=[], metavar="FILE", help="audit statement to check completeness files against (repeatable)")

@@ -7,7 +7,7 @@ A type is a scalar, an enum, another layout, `[type]` for an array, or `{type}` 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import cache
 from types import SimpleNamespace
 from typing import Any
@@ -131,7 +131,7 @@ _SIZES = {"id": 16, "digest": 32}
 
 @cache
 def _fields(layout: str) -> list[tuple[int, bool, str, str]]:
-    return [(int(key), bool(opt), name, kind) for key, opt, name, kind in re.findall(r"(\d+)(\??) (\w+):(\S+)", LAYOUTS[layout])]
+    return [(int(key), bool(opt), name, kind) for key, opt, name, kind in re.findall(r"(\d+)(\??) (\w+):(\S+)", layout)]
 
 
 def _zero(kind: str) -> Any:
@@ -139,16 +139,16 @@ def _zero(kind: str) -> Any:
     return _SCALARS[kind]() if kind in _SCALARS else {"[": [], "{": {}}.get(kind[0])
 
 
-def read(value: Any, kind: str, what: str = "") -> Any:
+def read(value: Any, kind: str, what: str = "", layouts: Mapping[str, str] = LAYOUTS) -> Any:
     """Check a decoded value against a type, and turn its maps into records. Raises DecodeError."""
     what = what or kind
-    if kind in LAYOUTS and isinstance(value, dict):
+    if kind in layouts and isinstance(value, dict):
         record, rest = Record(), dict(value)
-        for key, optional, name, inner in _fields(kind):
+        for key, optional, name, inner in _fields(layouts[kind]):
             field = f"{what}: field {key}"
             if key not in rest and not optional:
                 raise DecodeError(f"{field} is missing")
-            item = read(rest.pop(key), inner, field) if key in value else _zero(inner)
+            item = read(rest.pop(key), inner, field, layouts) if key in value else _zero(inner)
             if optional and key in value and not (any(item) if inner in _SIZES else item):
                 raise DecodeError(f"{field} is present although zero")
             setattr(record, name, item)
@@ -156,9 +156,9 @@ def read(value: Any, kind: str, what: str = "") -> Any:
             raise NewerFormatError(f"{what}: field {next(iter(rest))!r} is not known")
         return record
     if kind[0] == "[" and isinstance(value, list):
-        return [read(item, kind[1:-1], what) for item in value]
+        return [read(item, kind[1:-1], what, layouts) for item in value]
     if kind[0] == "{" and isinstance(value, dict):
-        return {read(key, "text", what): read(item, kind[1:-1], what) for key, item in value.items()}
+        return {read(key, "text", what): read(item, kind[1:-1], what, layouts) for key, item in value.items()}
     fits = kind == "any" or type(value) is _SCALARS.get(kind)
     if not fits or (kind == "uint" and value < 0) or (kind in _SIZES and len(value) != _SIZES[kind]):
         raise DecodeError(f"{what} is not of type {kind}")

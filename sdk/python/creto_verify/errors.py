@@ -18,6 +18,7 @@ OUT_OF_DATE = "trust-out-of-date"
 NOT_ASKED = "not-what-was-asked"
 TAMPERING = "tampering"
 INCOMPLETE = "incomplete"
+EXTRA_FILE = "extra-file"
 
 # The highest feature level whose content this verifier can interpret.
 MAX_FEATURE_LEVEL = 7

@@ -79,15 +79,12 @@ class Entry:
         require(self.proof.links or not self.leaf.link_id, f"the proof of {self} lacks the delegation chain")
 
 
-class Evidence:
-    """One verification of an evidence file. `content` is the file's map."""
+class Prover:
+    """Runs the steps of a file that contains event proofs."""
 
-    def __init__(self, report: Report, data: bytes, trust: Trust, asked: Asked) -> None:
+    def __init__(self, report: Report, trust: Trust, asked: Asked) -> None:
         self.report, self.trust, self.asked = report, trust, asked
         self.proven: list[Entry] = []
-        if hashlib.sha256(data[:-32]).digest() != data[-32:]:
-            raise StepError("file", EXIT_MALFORMED, DAMAGED, "the file's checksum does not match its content")
-        self.content = bodies.decode(data[data.index(b"\n") + 1 : -32], f"{report.kind} file")
 
     @property
     def level(self) -> int:
@@ -140,6 +137,16 @@ class Evidence:
         elif entry.kind in bodies.LAYOUTS:
             entry.body = bodies.read(proof.event.body, entry.kind)
         return entry
+
+
+class Evidence(Prover):
+    """One verification of an evidence file. `content` is the file's map."""
+
+    def __init__(self, report: Report, data: bytes, trust: Trust, asked: Asked) -> None:
+        super().__init__(report, trust, asked)
+        if hashlib.sha256(data[:-32]).digest() != data[-32:]:
+            raise StepError("file", EXIT_MALFORMED, DAMAGED, "the file's checksum does not match its content")
+        self.content = bodies.decode(data[data.index(b"\n") + 1 : -32], f"{report.kind} file")
 
     def conclude(self, subject: Entry, last: Entry) -> None:
         """Fill in the report's subject, time and keys."""

@@ -19,6 +19,7 @@ from .text import id_text, time_text
 from .trust import Trust
 
 ENDINGS = (".html", ".htm", ".json")
+CONTROL_RECORD = "record.creto-control"
 
 _STYLE = """
 :root{color-scheme:light}
@@ -38,7 +39,11 @@ code,td.k{font-family:ui-monospace,monospace;font-size:.87em}
 
 
 def file_hash(path: str | os.PathLike) -> tuple[int, str]:
-    """Size and SHA-256 of a file, read piece by piece."""
+    """Size and SHA-256 of a file, read piece by piece. For a directory, those of its control record, or (0, "") without one."""
+    if os.path.isdir(path):
+        path = os.path.join(path, CONTROL_RECORD)
+        if not os.path.isfile(path):
+            return 0, ""
     digest, size = hashlib.sha256(), 0
     with open(path, "rb") as file:
         while piece := file.read(1 << 20):

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from .errors import (
     DAMAGED,
     EXIT_OK,
+    EXTRA_FILE,
     INCOMPLETE,
     MALFORMED,
     NOT_ASKED,
@@ -24,6 +25,7 @@ _HINTS = {
     "still fails, the checkpoint was not endorsed by the parties you rely on",
     INCOMPLETE: "release 0.5 omits why a team or a large group could vote; export the file again "
     "with a current `creto approval evidence`, and tell the operator if that file fails too",
+    EXTRA_FILE: "move the file out of the directory and verify again",
     NOT_ASKED: "check the tenant, index and period that you requested",
     TAMPERING: "keep the file, your trust file and this report as evidence, fetch the proof "
     "again through another node, and tell the auditor and the operator's witnesses",
@@ -34,6 +36,7 @@ _MEANINGS = {
     MALFORMED: "the file cannot be read",
     OUT_OF_DATE: "the trust file does not cover this proof: it is out of date or for another cluster, too few of its keys signed, or the ledger was restored from an earlier head",
     INCOMPLETE: "the file lacks proofs that an earlier release does not export, so nothing is proved",
+    EXTRA_FILE: "the directory has a file that is not evidence",
     NOT_ASKED: "the file is not what was asked for",
     TAMPERING: "the file is intact but its proof is invalid, which is evidence of tampering",
 }
@@ -69,7 +72,7 @@ class Report:
     """The result of verifying one file.
 
     subject: of an event proof or receipt; period: of a completeness file; both as they stand in the JSON report, where integers that can exceed
-    2^53 are strings. summary: the JSON report's "call" or "approval"; facts: the same for people, as labels and values.
+    2^53 are strings. summary: the JSON report's "call", "approval" or "controls"; facts: the same for people, as labels and values.
     """
 
     file: str
@@ -136,7 +139,8 @@ class Report:
             out["test"] = True
         if self.unsupported:
             out["unsupported"] = True
-        for name, value in (("subject", self.subject), ("period", self.period), (self.kind, self.summary)):
+        summary_name = "controls" if self.kind == "control-record" else self.kind
+        for name, value in (("subject", self.subject), ("period", self.period), (summary_name, self.summary)):
             if value is not None and self.ok:
                 out[name] = value
         out["keys"] = [{"role": k.role, "name": k.name, "id": k.id, **({"time": k.time} if k.time else {})} for k in self.keys]

@@ -11,7 +11,7 @@ import re
 import time
 from typing import BinaryIO
 
-from . import approval, audit, call, checkpoints, completeness, eventproof, fork, receipt
+from . import approval, audit, call, checkpoints, completeness, control, eventproof, fork, receipt
 from .asked import Asked
 from .errors import (
     DAMAGED,
@@ -26,6 +26,7 @@ from .errors import (
     UnsupportedError,
 )
 from .note import MAX_NOTE, parse_note
+from .page import CONTROL_RECORD
 from .prooffile import MAGIC, MAX_FILE, TLOG_PROOF_MAGIC, parse_container, parse_tlog_proof
 from .report import Report
 from .trust import Trust
@@ -40,14 +41,23 @@ _NEWER = (
 
 
 def verify_file(path: str | os.PathLike, trust: Trust, **asked) -> Report:
-    """Verify the file at path under trust; keyword arguments are the fields of Asked. Raises OSError alone."""
+    """Verify the file, or the control record's directory, at path under trust; keyword arguments are the fields of Asked. Raises OSError alone."""
     asked.setdefault("now", time.time_ns())
     report = Report(os.fspath(path))
-    if os.path.isdir(path):  # such as an audit pack, a reconciliation pack or an archive
+    directory = os.path.isdir(path)
+    if directory:
+        path = os.path.join(path, CONTROL_RECORD)
+    if directory and not os.path.isfile(path):  # such as an audit pack, a reconciliation pack or an archive
         report.fail(UnsupportedError("of a directory"))
         return report
     with open(path, "rb") as file:
         verify_stream(report, file, trust, Asked(**asked))
+    if directory and report.ok:
+        try:
+            control.check_directory(report, report.file)
+        except StepError as err:
+            report.facts = []
+            report.fail(err)
     return report
 
 
@@ -87,6 +97,9 @@ class _Checker:
             elif start.startswith(approval.MAGIC):
                 self.report.kind = "approval"
                 approval.check(self.report, _read(file, approval.MAX_FILE), self.trust, self.asked)
+            elif start.startswith(control.MAGIC):
+                self.report.kind = control.KIND
+                control.check(self.report, file, self.trust, self.asked)
             elif start.startswith(MAGIC):
                 self._proof_file(_read(file, MAX_FILE))
             elif start.startswith(completeness.MAGIC):

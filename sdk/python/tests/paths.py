@@ -33,6 +33,14 @@ def vectors(test: unittest.TestCase, name: str) -> Path:
     return path
 
 
+def evidence_testdata(test: unittest.TestCase, name: str) -> Path:
+    """A file of the project's internal/evidence/testdata."""
+    path = _above("internal", "evidence", "testdata", name)
+    if path is None:
+        missing(test, f"no internal/evidence/testdata/{name} above this folder")
+    return path
+
+
 def conformance(test: unittest.TestCase, name: str) -> Path:
     """A file of the folder shared/conformance, or of $CRETO_CONFORMANCE."""
     folder = os.environ.get("CRETO_CONFORMANCE")
