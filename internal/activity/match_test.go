@@ -8,8 +8,8 @@ import (
 
 func TestMatch(t *testing.T) {
 	const arguments = `{"command":"cd api\nRM -rf \"prod.env\" 顧客名簿","content":"format notes.txt",` +
-		`"edits":[{"filePath":"/src/a.go"}],"id":12345678901234567890,"none":null}`
-	words, files := Values([]byte(arguments)), Values([]byte(arguments), fileArguments...)
+		`"edits":[{"filePath":"/src/a.go"}],"id":12345678901234567890,"none":null,"glob":"**/.npmrc","uri":"file:///srv/re\u0301sume\u0301.pdf"}`
+	values := Values([]byte(arguments))
 	for search, want := range map[string][2]bool{
 		"":                     {true, true},
 		"-rf rm":               {true, true}, // after an escaped line break
@@ -17,14 +17,16 @@ func TestMatch(t *testing.T) {
 		".env":                 {true, true},
 		"名簿":                   {true, true},
 		"src/a.go":             {true, true},
-		"notes.txt":            {true, false},
-		"12345678901234567890": {true, false},
-		"rmat":                 {false, false},
+		"notes.txt":            {true, true},
+		".npmrc":               {true, true},
+		"srv/résumé.pdf":       {true, true},
+		"12345678901234567890": {true, true},
+		"rmat":                 {false, true},
 		"rm absent":            {false, false},
 		"command":              {false, false},
 		"nil":                  {false, false},
 	} {
-		if got := [2]bool{Match(search, words), Match(search, files)}; got != want {
+		if got := [2]bool{Match(search, values), contains(search, values)}; got != want {
 			t.Errorf("%q: got %v as words and as a file, want %v", search, got, want)
 		}
 	}

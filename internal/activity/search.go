@@ -48,14 +48,13 @@ var Outcomes = []string{
 	"expired", "cancelled", "withdrawn", "lapsed",
 }
 
-// afterApproval are the states of a request whose approval was not withdrawn.
-var afterApproval = []string{"approved", "claimed", "executed", "failed", "unknown", "lapsed"}
-
 // Reader is the caller of a search.
 type Reader struct {
 	OwnOnly  bool // the request was narrowed to the caller's agents
 	All      bool // the caller may read all arguments
 	Requests bool // the caller may read the arguments of every stored request
+	// Account is that of the caller's token, if the request was narrowed to its agent.
+	Account nhi.ID
 	// Reads reports whether the caller may read an event as their own.
 	Reads func(*ledger.StoredEvent) (bool, error)
 }
@@ -75,7 +74,7 @@ func (s *Service) SearchToolCalls(ctx context.Context, req *cretov1.SearchToolCa
 	err := s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
 		reader := s.ReaderOf(ctx, state)
 		state.TakeTurns(ctx, caller)
-		res.Read, res.OwnOnly = state.Info, reader.OwnOnly
+		res.Read, res.OwnOnly, res.HasDecisions = state.Info, reader.OwnOnly, true
 		one := &search{state: state, reader: reader, req: req, res: res}
 		if err := one.parseFilters(); err != nil {
 			return err
@@ -95,17 +94,20 @@ type search struct {
 	req    *cretov1.SearchToolCallsRequest
 	res    *cretov1.SearchToolCallsResponse
 
-	query ledger.Query // ToIndex falls as the search proceeds
-	team  nhi.ID
-	bytes int // of the arguments read so far
+	query         ledger.Query // ToIndex falls as the search proceeds
+	team, decider nhi.ID
+	bytes         int // of the arguments read so far
 }
 
 func (s *search) parseFilters() (err error) {
 	if outcome := s.req.GetOutcome(); outcome != "" && !slices.Contains(Outcomes, outcome) {
 		return status.Errorf(codes.InvalidArgument, "outcome %q is unknown; use one of %s", outcome, strings.Join(Outcomes, ", "))
 	}
-	if strings.Contains(s.req.GetPath(), "*") { // it would silently find nothing
-		return status.Error(codes.InvalidArgument, "the file filter does not expand *; give a part of the path, such as .js")
+	if name := s.req.GetDecision(); name != "" && !slices.Contains(Decisions, name) {
+		return status.Errorf(codes.InvalidArgument, "decision %q is unknown; use one of %s", name, strings.Join(Decisions, ", "))
+	}
+	if strings.ContainsAny(s.req.GetPath(), "*?") { // it would silently find nothing
+		return status.Error(codes.InvalidArgument, "the file filter does not expand * or ?; give a part of the path, such as .js")
 	}
 	for _, filter := range []string{s.req.GetText(), s.req.GetPath(), s.req.GetWhere()} {
 		if n := len(termsOf(filter)); n > maxTerms {
@@ -119,15 +121,38 @@ func (s *search) parseFilters() (err error) {
 	if s.query.Agent, err = rpcarg.OptionalID("agent", s.req.GetAgent()); err != nil {
 		return err
 	}
-	who, err := registry.ResolveIdentity(ledger.RegistryView(s.state.View), s.query.Human, s.state.NextIndex())
-	if err == nil && who.Type == registry.Agent && !s.reader.OwnOnly { // it would seem to have done nothing
-		return status.Error(codes.InvalidArgument, "the person filter names an agent; use the agent's owner")
+	if s.decider, err = rpcarg.OptionalID("decided_by", s.req.GetDecidedBy()); err != nil {
+		return err
 	}
-	s.team, err = rpcarg.OptionalID("account", s.req.GetAccount())
-	return err
+	if s.team, err = rpcarg.OptionalID("account", s.req.GetAccount()); err != nil {
+		return err
+	}
+	if s.reader.OwnOnly { // an error would tell the caller which IDs exist
+		return nil
+	}
+	return s.checkIDs()
 }
 
-// selectRange converts the time range and the cursor to indexes, and notes what retention has pruned.
+// checkIDs refuses a filter that can match nothing, because its subject would seem to have done nothing.
+func (s *search) checkIDs() error {
+	for _, id := range []nhi.ID{s.query.Human, s.decider, s.query.Agent} {
+		if id.IsZero() {
+			continue
+		}
+		switch who, err := registry.ResolveIdentity(ledger.RegistryView(s.state.View), id, s.state.NextIndex()); {
+		case err != nil:
+			return status.Errorf(codes.InvalidArgument, "no person or agent has the ID %s", id)
+		case who.Type == registry.Agent && (id == s.query.Human || id == s.decider):
+			return status.Error(codes.InvalidArgument, "the person filter names an agent; use the agent's owner")
+		}
+	}
+	if _, exists := meter.LookupAccount(s.state.View, s.team); !exists && !s.team.IsZero() {
+		return status.Errorf(codes.InvalidArgument, "no team or account has the ID %s", s.team)
+	}
+	return nil
+}
+
+// selectRange converts the time range and the cursor to indexes, and notes what was pruned or not recorded.
 func (s *search) selectRange() (err error) {
 	log, tenant, q, res := s.state.Log(), s.state.Tenant(), &s.query, s.res
 	from, to := s.req.GetFromTimeNs(), cmp.Or(s.req.GetToTimeNs(), math.MaxInt64)
@@ -144,6 +169,9 @@ func (s *search) selectRange() (err error) {
 		return err
 	}
 	res.TotalEvents = q.ToIndex - q.FromIndex
+	if err := s.noteUnrecorded(from, to, q.FromIndex); err != nil {
+		return err
+	}
 	if cursor := s.req.GetCursor(); cursor != "" {
 		var before uint64
 		if _, err := fmt.Sscanf(cursor+"\n", cursorFormat+"\n", &before, &res.Matched, &res.Searched, &res.Hidden, &res.Erased); err != nil {
@@ -210,7 +238,7 @@ func (s *search) examine(e *ledger.StoredEvent) error {
 			return err
 		}
 	}
-	if !s.wantsOutcome(e.Leaf, outcome) {
+	if !s.wants(e, outcome) {
 		return nil
 	}
 	action, err := s.open(e)
@@ -230,7 +258,7 @@ func (s *search) examine(e *ledger.StoredEvent) error {
 		return nil
 	}
 	s.res.Matched++
-	s.res.Calls = append(s.res.Calls, s.describe(e.Leaf, action, from, outcome))
+	s.res.Calls = append(s.res.Calls, s.describe(e, action, from, outcome))
 	return nil
 }
 
@@ -253,16 +281,6 @@ func (s *search) outcome(leaf *verify.Leaf) (name string, stored bool) {
 		return "denied", false
 	}
 	return "refused", false
-}
-
-func (s *search) wantsOutcome(leaf *verify.Leaf, outcome string) bool {
-	switch s.req.GetOutcome() {
-	case "allowed":
-		return leaf.Outcome.Code.Accepted() && !oversight.NeededApproval(s.state.View, leaf.Index)
-	case "approved":
-		return slices.Contains(afterApproval, outcome) && oversight.NeededApproval(s.state.View, leaf.Index)
-	}
-	return s.req.GetOutcome() == "" || s.req.GetOutcome() == outcome
 }
 
 // open returns a call's action with its decrypted arguments, which are nil if they are gone.
@@ -303,16 +321,23 @@ func (s *search) originOf(e *ledger.StoredEvent) origin.Origin {
 
 func (s *search) matches(a display.Request) bool {
 	words, path := s.req.GetText(), s.req.GetPath()
-	return (path == "" || Match(path, Values(a.Parameters, fileArguments...))) &&
-		(words == "" || Match(words, a.Operation+"\n"+a.Resource+"\n"+Values(a.Parameters)))
+	if words+path == "" {
+		return true
+	}
+	values := Values(a.Parameters)
+	return (path == "" || contains(path, values)) && (words == "" || Match(words, a.Operation+"\n"+a.Resource+"\n"+values))
 }
 
-func (s *search) describe(leaf *verify.Leaf, action display.Request, from origin.Origin, outcome string) *cretov1.ToolCall {
+func (s *search) describe(e *ledger.StoredEvent, action display.Request, from origin.Origin, outcome string) *cretov1.ToolCall {
+	leaf, decided := e.Leaf, s.decisionOf(e, outcome)
 	call := &cretov1.ToolCall{
 		Index: leaf.Index, TimeNs: leaf.Time, Operation: action.Operation, Summary: summarize(action),
 		AgentId: leaf.Agent.String(), AgentName: s.state.Name(leaf.Agent), Outcome: outcome,
 		Client: display.Line(from.Client), ClientVersion: display.Line(from.Version), Directory: display.Line(from.Directory),
-		Repository: display.Line(from.Repository), Branch: display.Line(from.Branch),
+		Repository: display.Line(from.Repository), Branch: display.Line(from.Branch), Decision: decided.name, Rules: decided.rules,
+	}
+	for _, person := range decided.people {
+		call.DecidedBy = append(call.DecidedBy, s.state.Name(person))
 	}
 	// A refused event can name another agent's delegation.
 	chain, err := registry.Walk(ledger.RegistryView(s.state.View), leaf.Link, s.state.NextIndex())

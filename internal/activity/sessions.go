@@ -15,7 +15,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// maxSessions is the most groups that a cost query returns.
+// maxSessions is the most groups, and the most accounts, that a cost query returns.
 const maxSessions = 10_000
 
 // Session is the usage of one session ID in a period. Started, Person and Agent are those
@@ -45,9 +45,13 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 	}
 	const day = int64(24 * time.Hour)
 	s.Cursor, s.From = "", cmp.Or(s.From, (cmp.Or(s.To, time.Now().UnixNano())/day-1)*day)
+	var topAccounts uint32
+	if s.Team != nil { // findStart needs the accounts that were in the team
+		topAccounts = maxSessions
+	}
 	cost, err := price(ctx, &cretov1.QueryCostRequest{
 		Tenant: s.Tenant, Owner: s.Person, Account: s.Team, FromTimeNs: s.From, ToTimeNs: s.To,
-		GroupBy: []string{kind.DimSession}, AtTimeOfUse: true, TopAccounts: new(uint32), TopLinks: new(uint32),
+		GroupBy: []string{kind.DimSession}, AtTimeOfUse: true, TopAccounts: &topAccounts, TopLinks: new(uint32),
 		TopGroups: new(uint32(min(offset+s.Limit+2, maxSessions))), // also the next page's first, and usage without a session
 	})
 	if err != nil {
@@ -64,7 +68,7 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 	}
 	for _, group := range groups {
 		session := Session{ID: group.Values[0], Cost: group.Amount, Currency: cost.Currency}
-		if err := s.findStart(ctx, &session); err != nil {
+		if err := s.findStart(ctx, &session, cost.Accounts); err != nil {
 			return nil, err
 		}
 		page = append(page, session)
@@ -72,21 +76,43 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 	return page, nil
 }
 
-func (s *Search) findStart(ctx context.Context, session *Session) error {
+// firstCall returns a session's first model call, or nil. Clients choose session IDs, so with a team
+// it skips the calls that none of the team's accounts made.
+func (s *Search) firstCall(ctx context.Context, session string, accounts []*cretov1.AccountCost) (*verify.Leaf, error) {
 	person := s.Person
 	if s.Team != nil { // a manager cannot select events by person
 		person = nil
 	}
-	res, err := cretov1.NewEventServiceClient(s.Conn).ListEvents(ctx, &cretov1.ListEventsRequest{
-		Tenant: s.Tenant, PageSize: 1, Consistency: cretov1.Consistency_CONSISTENCY_STALE,
+	req := &cretov1.ListEventsRequest{
+		Tenant: s.Tenant, Consistency: cretov1.Consistency_CONSISTENCY_STALE,
 		WithPayload: true, WithoutSignatures: true, // the form that the finance role may use
-		Filter: &cretov1.EventFilter{Kind: kind.CallReserve, Session: session.ID, Human: person, FromTimeNs: s.From, ToTimeNs: s.To},
-	})
-	if err != nil || len(res.Events) == 0 {
-		return err
+		Filter: &cretov1.EventFilter{Kind: kind.CallReserve, Session: session, Human: person, FromTimeNs: s.From, ToTimeNs: s.To},
 	}
-	leaf, err := verify.DecodeLeaf(res.Events[0].Leaf)
-	if err != nil {
+	for _, size := range []uint32{1, rpcarg.MaxPageSize} { // nearly always, the first call is the team's
+		req.PageSize = size
+		res, err := cretov1.NewEventServiceClient(s.Conn).ListEvents(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range res.Events {
+			leaf, err := verify.DecodeLeaf(e.Leaf)
+			if err != nil || s.Team == nil {
+				return leaf, err
+			}
+			if slices.ContainsFunc(accounts, func(a *cretov1.AccountCost) bool { return names.ToID(a.Account) == leaf.Account }) {
+				return leaf, nil
+			}
+		}
+		if res.NextCursor == "" { // a page can be empty if its call is hidden from a manager
+			break
+		}
+	}
+	return nil, nil
+}
+
+func (s *Search) findStart(ctx context.Context, session *Session, accounts []*cretov1.AccountCost) error {
+	leaf, err := s.firstCall(ctx, session.ID, accounts)
+	if err != nil || leaf == nil {
 		return err
 	}
 	session.Started, session.StartedNs, session.Agent = formatTime(leaf.Time), leaf.Time, leaf.Agent

@@ -196,20 +196,23 @@ func (c *Console) searchPage(template string, p page) handler {
 
 // resolvePerson returns a search's filters with an ID in place of any name that the type-ahead offers.
 func (c *Console) resolvePerson(r *request, sessions bool) (url.Values, error) {
-	filters, name := maps.Clone(r.Form), strings.TrimSpace(r.Form.Get("person"))
-	if name == "" {
-		return filters, nil
+	filters := maps.Clone(r.Form)
+	for _, field := range []string{"person", "decided_by"} {
+		name := strings.TrimSpace(r.Form.Get(field))
+		if name == "" {
+			continue
+		}
+		person, found, err := c.findIdentity(r, name)
+		switch {
+		case err != nil:
+			return nil, err
+		case !found:
+			return nil, failure(http.StatusBadRequest, "No person that you can see is named %q. Check the name.", name)
+		case sessions && person != r.Human && r.OwnOnly(roles.MeterSplit) && filters.Get("team") == "":
+			return nil, failure(http.StatusBadRequest, "To see another person's sessions, also enter a team that you manage.")
+		}
+		filters.Set(field, person.String())
 	}
-	person, found, err := c.findIdentity(r, name)
-	switch {
-	case err != nil:
-		return nil, err
-	case !found:
-		return nil, failure(http.StatusBadRequest, "No person that you can see is named %q. Check the name.", name)
-	case sessions && person != r.Human && r.OwnOnly(roles.MeterSplit) && filters.Get("team") == "":
-		return nil, failure(http.StatusBadRequest, "To see another person's sessions, also enter a team that you manage.")
-	}
-	filters.Set("person", person.String())
 	return filters, nil
 }
 

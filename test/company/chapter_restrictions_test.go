@@ -29,6 +29,7 @@ func restrictionsStay(t *testing.T, c *company) {
 	ivo.signIn(t)
 	wantText(t, iris.tryLogin(t).stderr, `whose supervision is off, although your group "engineering" has enforce`)
 	wantText(t, o.authority.try(t, "doctor", "--tenant-only").stdout, `in the team of group "interns"`)
+	wantText(t, iris.try(t, "activity").stderr, `Not recorded: the shell commands and file edits of "interns"`)
 
 	t.Log("Her team begins to enforce, and her next session has the hook without a new login.")
 	o.edit(t, plain, strict)

@@ -5,6 +5,7 @@ package company
 import (
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,7 +52,26 @@ func searchForCommand(t *testing.T, c *company) {
 	if !strings.Contains(approved, forcePush) || strings.Contains(approved, command) {
 		t.Errorf("want the force-push that ran after an approval, and no allowed call:\n%s", approved)
 	}
+	var calls []struct {
+		Decision  string
+		DecidedBy []string `json:"decided_by"`
+		Rules     []string
+	}
+	ida.cretoJSON(t, &calls, "activity", "--outcome", "approved", "--person", address("ada"))
+	for _, call := range calls {
+		if call.Decision != "approved" || len(call.DecidedBy) == 0 || slices.Contains(call.DecidedBy, address("ada")) || len(call.Rules) == 0 {
+			t.Fatalf("got %+v, want a second person and a rule", call)
+		}
+	}
+	approver, rule := calls[0].DecidedBy[0], calls[0].Rules[0]
+	wantText(t, ida.creto(t, "activity", "--decided-by", approver, "--rule", rule, "-o", "csv", "--details"), ",approved,"+approver+",", rule)
+	wantText(t, ida.browser.Post(t, c.console("/activity"), url.Values{"decision": {"approved"}, "rule": {rule}}).Body, approver)
+	if r := ida.try(t, "activity", "--team", ada.id); r.code == 0 || !strings.Contains(r.stderr, "no team or account") {
+		t.Errorf("want an ID that is no team refused:\n%s", r)
+	}
 	ada.signIn(t)
+	wantText(t, ada.try(t, "agent", "timeline", "--session", sessions[1]).stderr, "a login shows only")
+	wantText(t, ada.browser.Get(t, c.console("/timeline?session="+sessions[1])).Body, "You cannot see other people")
 	wantFound(ada, ada)
 	if r := finance.try(t, "activity", command); r.code == 0 || r.stdout != "" {
 		t.Errorf("want finance refused:\n%s", r)

@@ -32,7 +32,12 @@ func isGateway(ctx context.Context) bool {
 func activityReader(ctx context.Context, state *approvalapi.State) activity.Reader {
 	own := owndata.State{View: state.View, Snapshot: state.Log(), Now: state.Log().Time()}
 	viewers := ctx.Value(callKey{}).(*call).viewersIn(own)
+	var account nhi.ID
+	if owner, ok := viewerOf(ctx).(owndata.Owner); ok {
+		account = owner.Account
+	}
 	return activity.Reader{
+		Account: account,
 		OwnOnly: viewerOf(ctx) != nil, All: allows(ctx, roles.EventAddenda), Requests: allows(ctx, roles.ApprovalRead),
 		Reads: func(e *ledger.StoredEvent) (bool, error) {
 			for _, viewer := range viewers {

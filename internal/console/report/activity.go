@@ -14,18 +14,21 @@ import (
 // Activity is a page of sessions, or one step of a search of tool calls.
 type Activity struct {
 	activity.Search
-	Rows     []activity.Session
-	Name     func(nhi.ID) string // of the people and agents in Rows
-	Outcomes []string            // of the filter
+	Rows []activity.Session
+	Name func(nhi.ID) string // of the people and agents in Rows
+
+	Outcomes, Decisions []string // of the filters
+	details             bool     // the export has the decisions and origins
 }
 
 // Activity reads a period's sessions, or else its tool calls.
 func (r *Reader) Activity(ctx context.Context, q url.Values, from, to int64, sessions bool) (a *Activity, err error) {
-	a = &Activity{Outcomes: activity.Outcomes, Search: activity.Search{
+	a = &Activity{Outcomes: activity.Outcomes, Decisions: activity.Decisions, details: q.Get("details") != "", Search: activity.Search{
 		Conn: r.conn, Tenant: r.tenant[:], From: from, To: to, Limit: pageSize, Cursor: q.Get("cursor"),
 		Words: q.Get("q"), File: q.Get("file"), Where: q.Get("where"), Outcome: q.Get("outcome"),
+		Decision: q.Get("decision"), Rule: strings.TrimSpace(q.Get("rule")),
 	}}
-	err = a.Select(ctx, strings.TrimSpace(q.Get("person")), strings.TrimSpace(q.Get("team")),
+	err = a.Select(ctx, strings.TrimSpace(q.Get("person")), strings.TrimSpace(q.Get("decided_by")), strings.TrimSpace(q.Get("team")),
 		func(ctx context.Context, name string) (nhi.ID, error) { return r.resolve(ctx, names.Identity, name) },
 		func(ctx context.Context, name string) (nhi.ID, error) { return r.resolve(ctx, names.Account, name) })
 	switch {
@@ -55,10 +58,10 @@ func (r *Reader) Activity(ctx context.Context, q url.Values, from, to int64, ses
 // Export returns the tool calls. The file's name says if some could not be searched.
 func (a *Activity) Export(string) (*Export, error) {
 	e := newExport("tool-calls")
-	e.Header, e.Rows = a.CSV()
+	e.Header, e.Rows = a.CSV(a.details)
 	if a.Last == nil {
 		return nil, InputError("Sessions have no export. Run creto activity --sessions -o json.")
-	} else if a.Last.Hidden+a.Last.Erased > 0 || a.Last.PrunedBeforeNs > 0 {
+	} else if a.Last.Hidden+a.Last.Erased > 0 || a.Last.PrunedBeforeNs > 0 || len(a.Last.UnrecordedTeams) > 0 {
 		e.Name += "-some-not-searched"
 	}
 	return e, nil

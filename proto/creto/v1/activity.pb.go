@@ -27,9 +27,10 @@ type SearchToolCallsRequest struct {
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Each word must start a word of the operation or of an argument's value, in any case.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// Part of a path in a command, a patch or an argument that names a file.
+	// Part of a path. It can be anywhere in any argument's value, in any case.
 	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	// As in ToolCall. "allowed" selects every call that needed no approval.
+	// As in ToolCall. "allowed" selects every call that needed no approval, and "approved" every
+	// call that a second person approved, whatever happened next.
 	Outcome string `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// The person at the root of the delegation chain.
 	Owner []byte `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
@@ -42,7 +43,13 @@ type SearchToolCallsRequest struct {
 	PageSize   uint32 `protobuf:"varint,10,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	Cursor     string `protobuf:"bytes,11,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Each word must start a word of the call's repository, branch, directory or client.
-	Where         string `protobuf:"bytes,12,opt,name=where,proto3" json:"where,omitempty"`
+	Where string `protobuf:"bytes,12,opt,name=where,proto3" json:"where,omitempty"`
+	// As in ToolCall.
+	Decision string `protobuf:"bytes,13,opt,name=decision,proto3" json:"decision,omitempty"`
+	// A person whose vote decided the call.
+	DecidedBy []byte `protobuf:"bytes,14,opt,name=decided_by,json=decidedBy,proto3" json:"decided_by,omitempty"`
+	// The ID of a rule that decided the call, or that asked for a decision.
+	Rule          string `protobuf:"bytes,15,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -161,6 +168,27 @@ func (x *SearchToolCallsRequest) GetWhere() string {
 	return ""
 }
 
+func (x *SearchToolCallsRequest) GetDecision() string {
+	if x != nil {
+		return x.Decision
+	}
+	return ""
+}
+
+func (x *SearchToolCallsRequest) GetDecidedBy() []byte {
+	if x != nil {
+		return x.DecidedBy
+	}
+	return nil
+}
+
+func (x *SearchToolCallsRequest) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
 type SearchToolCallsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Calls []*ToolCall            `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
@@ -179,8 +207,12 @@ type SearchToolCallsResponse struct {
 	// If not 0, retention has pruned calls of the range before this time.
 	PrunedBeforeNs int64 `protobuf:"varint,9,opt,name=pruned_before_ns,json=prunedBeforeNs,proto3" json:"pruned_before_ns,omitempty"`
 	// True if the caller's roles limited the search to their own agents.
-	OwnOnly       bool      `protobuf:"varint,10,opt,name=own_only,json=ownOnly,proto3" json:"own_only,omitempty"`
-	Read          *ReadInfo `protobuf:"bytes,11,opt,name=read,proto3" json:"read,omitempty"`
+	OwnOnly bool      `protobuf:"varint,10,opt,name=own_only,json=ownOnly,proto3" json:"own_only,omitempty"`
+	Read    *ReadInfo `protobuf:"bytes,11,opt,name=read,proto3" json:"read,omitempty"`
+	// The selected teams whose supervision was off in the time range, so that hooks recorded no calls.
+	UnrecordedTeams []*UnrecordedTeam `protobuf:"bytes,12,rep,name=unrecorded_teams,json=unrecordedTeams,proto3" json:"unrecorded_teams,omitempty"`
+	// False on a node of release 0.6 or earlier, which ignores decision, decided_by and rule.
+	HasDecisions  bool `protobuf:"varint,13,opt,name=has_decisions,json=hasDecisions,proto3" json:"has_decisions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +324,83 @@ func (x *SearchToolCallsResponse) GetRead() *ReadInfo {
 	return nil
 }
 
+func (x *SearchToolCallsResponse) GetUnrecordedTeams() []*UnrecordedTeam {
+	if x != nil {
+		return x.UnrecordedTeams
+	}
+	return nil
+}
+
+func (x *SearchToolCallsResponse) GetHasDecisions() bool {
+	if x != nil {
+		return x.HasDecisions
+	}
+	return false
+}
+
+// UnrecordedTeam is a team whose supervision was off.
+type UnrecordedTeam struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	AccountId string                 `protobuf:"bytes,1,opt,name=account_id,json=accountId,proto3" json:"account_id,omitempty"`
+	// The ID if the name was erased.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// True if supervision was on for a part of the time range.
+	Partly        bool `protobuf:"varint,3,opt,name=partly,proto3" json:"partly,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnrecordedTeam) Reset() {
+	*x = UnrecordedTeam{}
+	mi := &file_creto_v1_activity_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnrecordedTeam) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnrecordedTeam) ProtoMessage() {}
+
+func (x *UnrecordedTeam) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_activity_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnrecordedTeam.ProtoReflect.Descriptor instead.
+func (*UnrecordedTeam) Descriptor() ([]byte, []int) {
+	return file_creto_v1_activity_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *UnrecordedTeam) GetAccountId() string {
+	if x != nil {
+		return x.AccountId
+	}
+	return ""
+}
+
+func (x *UnrecordedTeam) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UnrecordedTeam) GetPartly() bool {
+	if x != nil {
+		return x.Partly
+	}
+	return false
+}
+
 // ToolCall is an action that an agent submitted to policy.
 type ToolCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -313,13 +422,21 @@ type ToolCall struct {
 	Directory     string `protobuf:"bytes,11,opt,name=directory,proto3" json:"directory,omitempty"`
 	Repository    string `protobuf:"bytes,12,opt,name=repository,proto3" json:"repository,omitempty"`
 	Branch        string `protobuf:"bytes,13,opt,name=branch,proto3" json:"branch,omitempty"`
+	// By a second person: approved, break-glass or denied. By the agent's owner: owner-confirmed,
+	// owner-always or owner-denied. owner-prompted means that the client said it would ask the owner,
+	// and no answer is recorded. Otherwise policy-allowed, policy-denied or none.
+	Decision string `protobuf:"bytes,14,opt,name=decision,proto3" json:"decision,omitempty"`
+	// The names of the people whose votes decided.
+	DecidedBy []string `protobuf:"bytes,15,rep,name=decided_by,json=decidedBy,proto3" json:"decided_by,omitempty"`
+	// The IDs of the rules that decided the call, or that asked for a decision.
+	Rules         []string `protobuf:"bytes,16,rep,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ToolCall) Reset() {
 	*x = ToolCall{}
-	mi := &file_creto_v1_activity_proto_msgTypes[2]
+	mi := &file_creto_v1_activity_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -331,7 +448,7 @@ func (x *ToolCall) String() string {
 func (*ToolCall) ProtoMessage() {}
 
 func (x *ToolCall) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_activity_proto_msgTypes[2]
+	mi := &file_creto_v1_activity_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -344,7 +461,7 @@ func (x *ToolCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolCall.ProtoReflect.Descriptor instead.
 func (*ToolCall) Descriptor() ([]byte, []int) {
-	return file_creto_v1_activity_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_activity_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ToolCall) GetIndex() uint64 {
@@ -438,11 +555,32 @@ func (x *ToolCall) GetBranch() string {
 	return ""
 }
 
+func (x *ToolCall) GetDecision() string {
+	if x != nil {
+		return x.Decision
+	}
+	return ""
+}
+
+func (x *ToolCall) GetDecidedBy() []string {
+	if x != nil {
+		return x.DecidedBy
+	}
+	return nil
+}
+
+func (x *ToolCall) GetRules() []string {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
 var File_creto_v1_activity_proto protoreflect.FileDescriptor
 
 const file_creto_v1_activity_proto_rawDesc = "" +
 	"\n" +
-	"\x17creto/v1/activity.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xb4\x03\n" +
+	"\x17creto/v1/activity.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\x9f\x04\n" +
 	"\x16SearchToolCallsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1c\n" +
 	"\x04text\x18\x02 \x01(\tB\b\xbaH\x05r\x03(\x80\bR\x04text\x12\x1c\n" +
@@ -458,7 +596,11 @@ const file_creto_v1_activity_proto_rawDesc = "" +
 	"\tpage_size\x18\n" +
 	" \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
 	"\x06cursor\x18\v \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x06cursor\x12\x1e\n" +
-	"\x05where\x18\f \x01(\tB\b\xbaH\x05r\x03(\x80\bR\x05where\"\x81\x03\n" +
+	"\x05where\x18\f \x01(\tB\b\xbaH\x05r\x03(\x80\bR\x05where\x12#\n" +
+	"\bdecision\x18\r \x01(\tB\a\xbaH\x04r\x02\x18 R\bdecision\x12&\n" +
+	"\n" +
+	"decided_by\x18\x0e \x01(\fB\a\xbaH\x04z\x02\x18\x10R\tdecidedBy\x12\x1c\n" +
+	"\x04rule\x18\x0f \x01(\tB\b\xbaH\x05r\x03(\x80\bR\x04rule\"\xeb\x03\n" +
 	"\x17SearchToolCallsResponse\x12(\n" +
 	"\x05calls\x18\x01 \x03(\v2\x12.creto.v1.ToolCallR\x05calls\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
@@ -472,7 +614,14 @@ const file_creto_v1_activity_proto_rawDesc = "" +
 	"\x10pruned_before_ns\x18\t \x01(\x03R\x0eprunedBeforeNs\x12\x19\n" +
 	"\bown_only\x18\n" +
 	" \x01(\bR\aownOnly\x12&\n" +
-	"\x04read\x18\v \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xfb\x02\n" +
+	"\x04read\x18\v \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12C\n" +
+	"\x10unrecorded_teams\x18\f \x03(\v2\x18.creto.v1.UnrecordedTeamR\x0funrecordedTeams\x12#\n" +
+	"\rhas_decisions\x18\r \x01(\bR\fhasDecisions\"[\n" +
+	"\x0eUnrecordedTeam\x12\x1d\n" +
+	"\n" +
+	"account_id\x18\x01 \x01(\tR\taccountId\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06partly\x18\x03 \x01(\bR\x06partly\"\xcc\x03\n" +
 	"\bToolCall\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x17\n" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\x12\x19\n" +
@@ -491,7 +640,11 @@ const file_creto_v1_activity_proto_rawDesc = "" +
 	"\n" +
 	"repository\x18\f \x01(\tR\n" +
 	"repository\x12\x16\n" +
-	"\x06branch\x18\r \x01(\tR\x06branch2i\n" +
+	"\x06branch\x18\r \x01(\tR\x06branch\x12\x1a\n" +
+	"\bdecision\x18\x0e \x01(\tR\bdecision\x12\x1d\n" +
+	"\n" +
+	"decided_by\x18\x0f \x03(\tR\tdecidedBy\x12\x14\n" +
+	"\x05rules\x18\x10 \x03(\tR\x05rules2i\n" +
 	"\x0fActivityService\x12V\n" +
 	"\x0fSearchToolCalls\x12 .creto.v1.SearchToolCallsRequest\x1a!.creto.v1.SearchToolCallsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
@@ -507,23 +660,25 @@ func file_creto_v1_activity_proto_rawDescGZIP() []byte {
 	return file_creto_v1_activity_proto_rawDescData
 }
 
-var file_creto_v1_activity_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_creto_v1_activity_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_creto_v1_activity_proto_goTypes = []any{
 	(*SearchToolCallsRequest)(nil),  // 0: creto.v1.SearchToolCallsRequest
 	(*SearchToolCallsResponse)(nil), // 1: creto.v1.SearchToolCallsResponse
-	(*ToolCall)(nil),                // 2: creto.v1.ToolCall
-	(*ReadInfo)(nil),                // 3: creto.v1.ReadInfo
+	(*UnrecordedTeam)(nil),          // 2: creto.v1.UnrecordedTeam
+	(*ToolCall)(nil),                // 3: creto.v1.ToolCall
+	(*ReadInfo)(nil),                // 4: creto.v1.ReadInfo
 }
 var file_creto_v1_activity_proto_depIdxs = []int32{
-	2, // 0: creto.v1.SearchToolCallsResponse.calls:type_name -> creto.v1.ToolCall
-	3, // 1: creto.v1.SearchToolCallsResponse.read:type_name -> creto.v1.ReadInfo
-	0, // 2: creto.v1.ActivityService.SearchToolCalls:input_type -> creto.v1.SearchToolCallsRequest
-	1, // 3: creto.v1.ActivityService.SearchToolCalls:output_type -> creto.v1.SearchToolCallsResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 0: creto.v1.SearchToolCallsResponse.calls:type_name -> creto.v1.ToolCall
+	4, // 1: creto.v1.SearchToolCallsResponse.read:type_name -> creto.v1.ReadInfo
+	2, // 2: creto.v1.SearchToolCallsResponse.unrecorded_teams:type_name -> creto.v1.UnrecordedTeam
+	0, // 3: creto.v1.ActivityService.SearchToolCalls:input_type -> creto.v1.SearchToolCallsRequest
+	1, // 4: creto.v1.ActivityService.SearchToolCalls:output_type -> creto.v1.SearchToolCallsResponse
+	4, // [4:5] is the sub-list for method output_type
+	3, // [3:4] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_activity_proto_init() }
@@ -538,7 +693,7 @@ func file_creto_v1_activity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_activity_proto_rawDesc), len(file_creto_v1_activity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,8 +19,8 @@ import (
 // NewActivityCmd returns "creto activity".
 func NewActivityCmd(env *cmdenv.Env) *cobra.Command {
 	var s activity.Search
-	var person, team, from, to string
-	var sessions bool
+	var person, decider, team, from, to string
+	var sessions, details bool
 	var limit uint16
 	c := &cobra.Command{
 		Use: "activity [WORDS...]", Short: "Search agents' tool calls, or list their sessions",
@@ -28,6 +28,7 @@ func NewActivityCmd(env *cmdenv.Env) *cobra.Command {
 word of the tool's name or arguments. Quote words that start with a dash.
 Standard error says what was not searched.`,
 		Example: `  creto activity "git push --force" --from 30d -o csv
+  creto activity --outcome approved --from 30d -o csv --details
   creto activity --sessions --team payments --from 7d`,
 		Args: cobra.ArbitraryArgs, Annotations: map[string]string{cmdenv.WritesCSV: "true"},
 		RunE: func(c *cobra.Command, args []string) (err error) {
@@ -35,13 +36,13 @@ Standard error says what was not searched.`,
 			if limit == 0 && env.Settings.Output == "table" && !env.Settings.Quiet {
 				s.Limit = 50
 			}
-			if sessions && (s.Words+s.File+s.Where+s.Outcome != "" || env.Settings.Output == cmdenv.CSV) {
-				return cmdenv.UsageError(errors.New("--sessions cannot be combined with words, --file, --where, --outcome or -o csv"))
+			if sessions && (s.Words+s.File+s.Where+s.Outcome+s.Decision+s.Rule+decider != "" || env.Settings.Output == cmdenv.CSV) {
+				return cmdenv.UsageError(errors.New("--sessions cannot be combined with words, --file, --where, --outcome, --decision, --decided-by, --rule or -o csv"))
 			}
 			if s.From, s.To, err = cmdenv.TimeRange(from, to); err != nil {
 				return err
 			}
-			if err := s.Select(c.Context(), person, team, env.ResolveIdentity, env.ResolveAccount); err != nil {
+			if err := s.Select(c.Context(), person, decider, team, env.ResolveIdentity, env.ResolveAccount); err != nil {
 				return err
 			}
 			return env.LongCall(c.Context(), func(ctx context.Context, client *creto.Client, tenant []byte, progress func(done, total uint64)) error {
@@ -52,14 +53,18 @@ Standard error says what was not searched.`,
 						return creto.Answer(ctx, client, cretov1.NewCostServiceClient(client).StreamCost, req, progress)
 					})
 				}
-				return printToolCalls(ctx, env, &s, progress)
+				return printToolCalls(ctx, env, &s, details, progress)
 			})
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&s.File, "file", "", "only calls whose path or command contains this part of a path")
+	f.StringVar(&s.File, "file", "", "only calls with an argument that contains this part of a path")
 	f.StringVar(&s.Where, "where", "", "only calls whose repository, branch, directory or client has these words")
-	f.StringVar(&s.Outcome, "outcome", "", "only calls with this outcome, such as allowed, approved or denied")
+	f.StringVar(&s.Outcome, "outcome", "", "only calls with this outcome, such as allowed, denied, or approved by a second person")
+	f.StringVar(&s.Decision, "decision", "", "only calls with this decision: "+strings.Join(activity.Decisions, ", "))
+	f.StringVar(&decider, "decided-by", "", "only calls that this person approved, confirmed or denied")
+	f.StringVar(&s.Rule, "rule", "", "only calls that the rule with this ID allowed, denied or held")
+	f.BoolVar(&details, "details", false, "with -o csv, add the decision, who decided, the rules and where the call ran")
 	f.StringVar(&person, "person", "", "only the agents of this person; finance needs the ID, which -o json shows")
 	f.StringVar(&team, "team", "", "only this team or account")
 	f.StringVar(&from, "from", "", "start: a UTC date, a time, or a duration before now such as 7d (default for --sessions: the previous UTC day)")
@@ -71,14 +76,14 @@ Standard error says what was not searched.`,
 }
 
 // printToolCalls prints a table also after an error, so that the search can continue from its cursor.
-func printToolCalls(ctx context.Context, env *cmdenv.Env, s *activity.Search, progress func(done, total uint64)) error {
+func printToolCalls(ctx context.Context, env *cmdenv.Env, s *activity.Search, details bool, progress func(done, total uint64)) error {
 	err := s.Run(ctx, progress)
 	if err != nil && (s.Last == nil || env.Settings.Output != "table") {
 		return err
 	}
 	defer printNotes(env, s)
 	if env.Settings.Output == cmdenv.CSV && !env.Settings.Quiet {
-		header, rows := s.CSV()
+		header, rows := s.CSV(details)
 		return table.WriteCSV(env.Stdout(), header, rows)
 	}
 	return errors.Join(err, cmdenv.PrintList(env, s.Calls))

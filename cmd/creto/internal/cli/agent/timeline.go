@@ -134,6 +134,9 @@ tenant's time zone. Pass a row's index to "creto event get" for the event itself
 				if err != nil {
 					return err
 				}
+				if o.session != "" { // a colleague's session would seem to be empty
+					env.Settings.SayOwnOnly(env.Err, "your own agent's sessions")
+				}
 				return printTimeline(env, rows, zone)
 			})
 		},
