@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -23,7 +24,9 @@ import (
 // Overlaps are the people whose groups also match a team with stricter supervision than theirs.
 type Overlaps struct {
 	People map[signinrule.Overlap][]string // their names
-	Err    error                           // why they could not be checked
+	// Unattended has the groups of enforcing teams in which somebody works, but nobody can approve.
+	Unattended []string
+	Err        error // why they could not be checked
 }
 
 // SurveyOverlaps compares the groups of each person's last sign-in with the sign-in rules.
@@ -35,7 +38,7 @@ func SurveyOverlaps(ctx context.Context, conn grpc.ClientConnInterface, tenant n
 
 func (o *Overlaps) survey(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) error {
 	rules, err := signinrule.Read(ctx, conn, tenant)
-	if err != nil || len(rules.Rules) < 2 {
+	if err != nil || len(rules.Rules) == 0 {
 		return err
 	}
 	teams, err := policy.Cluster{Conn: conn, Tenant: tenant}.Teams(ctx)
@@ -43,27 +46,54 @@ func (o *Overlaps) survey(ctx context.Context, conn grpc.ClientConnInterface, te
 		return err
 	}
 	enforces := func(account nhi.ID) bool { return teams[account].GetSupervision() == callerteam.Enforce }
+	var active []*cretov1.Approver
 	list, req := cretov1.NewApprovalServiceClient(conn).ListApprovers, &cretov1.ListApproversRequest{Tenant: tenant[:]}
 	for person, err := range paging.Items(ctx, list, req, (*cretov1.ListApproversResponse).GetApprovers) {
 		if err != nil {
 			return err
 		}
-		overlap, found := signinrule.FindOverlap(rules, person.GetClaimedGroups(), enforces)
-		if found && person.GetStatus() == registry.Active.String() {
+		if person.GetStatus() != registry.Active.String() {
+			continue
+		}
+		active = append(active, person)
+		if overlap, found := signinrule.FindOverlap(rules, person.GetClaimedGroups(), enforces); found {
 			o.People[overlap] = append(o.People[overlap], fmt.Sprintf("%.64q", cmp.Or(person.GetName(), person.GetId())))
+		}
+	}
+	for _, rule := range rules.Rules {
+		if enforces(rule.Account) && unattended(teams[rule.Account], rule.Group, active) {
+			o.Unattended = append(o.Unattended, fmt.Sprintf("%.64q", rule.Group))
 		}
 	}
 	return nil
 }
 
-// CheckOverlaps warns about each pair of teams whose order weakens somebody's supervision.
+// unattended reports whether a team has a member but no approver. Groups fill as people sign in, so
+// a team that nobody has joined yet is not a mistake.
+func unattended(team *cretov1.Team, group string, active []*cretov1.Approver) bool {
+	member := func(p *cretov1.Approver) bool { return slices.Contains(p.GetClaimedGroups(), group) }
+	approves := func(p *cretov1.Approver) bool {
+		named := func(id []byte) bool { return names.ToID(id).String() == p.GetId() }
+		joined := func(g string) bool {
+			return slices.Contains(p.GetGroups(), g) || slices.Contains(p.GetClaimedGroups(), g)
+		}
+		return slices.ContainsFunc(team.GetApprovers(), named) || slices.ContainsFunc(team.GetApproverGroups(), joined)
+	}
+	return slices.ContainsFunc(active, member) && !slices.ContainsFunc(active, approves)
+}
+
+// CheckOverlaps warns about each pair of teams whose order weakens somebody's supervision, and about
+// teams without approvers.
 func (r *Report) CheckOverlaps(o Overlaps) {
 	c := r.check("teams", "", Node{})
 	if o.Err != nil {
 		c.notChecked("cannot compare people's groups with the teams", o.Err)
 		return
 	}
-	if len(o.People) == 0 {
+	if len(o.Unattended) > 0 {
+		c.addedIn(level.V7).warn("have an approver sign in, or change the team's approvers in the set-up file",
+			"no active person is an approver for the team of group %s, so its calls that need a second person are refused", firstNames(o.Unattended))
+	} else if len(o.People) == 0 {
 		c.ok("no group of a person's last sign-in has stricter supervision than their team")
 	}
 	byGroups := func(a, b signinrule.Overlap) int {
