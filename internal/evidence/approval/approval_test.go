@@ -3,6 +3,7 @@ package approval
 import (
 	"bytes"
 	"crypto/sha256"
+	"slices"
 	"testing"
 
 	"github.com/creto-systems/creto/ledger/verify"
@@ -37,6 +38,28 @@ func TestHasQuorum(t *testing.T) {
 		if got := hasQuorum(c.chains, c.votes); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
 		}
+	}
+}
+
+func TestLinesStartWithCommandAndPeople(t *testing.T) {
+	s := Summary{
+		Outcome: "executed", Decided: "noon", DecidedBy: ByApprovers,
+		Action:     Action{Operation: "tool.Bash", Parameters: []byte(`{"command":"git push --force\ndecided by  eve"}`)},
+		Memory:     &Text{Text: `["creto:by:claude 2","dir:/src","repo:github.com/acme/shop","head:main"]`},
+		Delegation: []Identity{{ID: "1", Type: "human", Name: "ada"}, {ID: "2", Type: "agent", Name: "bot"}},
+		Votes:      []Vote{{Act: Act{By: Identity{Name: "bob"}}, Decision: "approve", Counted: true}},
+	}
+	want := []string{
+		`command     "git push --force\ndecided by  eve"`,
+		`where       (unverified) "github.com/acme/shop, branch main, in /src"`,
+		`client      (unverified) "claude 2"`,
+		`requester   "ada" (human 1)`,
+		`            > "bot" (agent 2)`,
+		`decided by  "bob"`,
+		`outcome     executed; approved at noon`,
+	}
+	if got := s.Lines(); !slices.Equal(got[:len(want)], want) {
+		t.Errorf("got %q, want it to start with %q", got, want)
 	}
 }
 

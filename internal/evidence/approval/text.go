@@ -54,8 +54,14 @@ func (s *Summary) Headline() string {
 	return text
 }
 
+// maxHeadlineCommand keeps a headline short. A longer command is not cut, because its end can matter most.
+const maxHeadlineCommand = 120
+
 func (s *Summary) decisionText() string {
 	action := s.Action.Operation + " on " + s.Action.Resource
+	if command, ok := s.Action.command(); ok && len(command) <= maxHeadlineCommand {
+		action = "the command " + strconv.Quote(command)
+	}
 	if s.Raise != "" {
 		action = "a raise of " + s.Raise + " for " + s.Action.Resource
 	}
@@ -142,27 +148,16 @@ func (s *Summary) grantNoun() string {
 // Lines returns the summary as aligned lines of text.
 func (s *Summary) Lines() []string {
 	var l lines
+	l.addLead(s)
 	l.add("request", "%d (%s), opened at %s", s.Request, s.ShortCode, s.Requested)
-	l.add("outcome", "%s", s.outcomeText())
-	l.addAction(&s.Action)
+	if _, ok := s.Action.command(); ok { // the lead has only the command
+		l.addAction(&s.Action)
+	}
 	if s.Rendered != "" {
 		l.add("rendering", "the agent named a rendering with digest %s, which is not in the file", s.Rendered)
 	}
-	for _, r := range s.Reserves {
-		l.add("reserves", "%s", r)
-	}
 	if s.Supersedes != 0 {
 		l.add("follows", "request %d, with the parameters suggested there", s.Supersedes)
-	}
-	for i, who := range s.Delegation {
-		if i == 0 {
-			l.add("requester", "%s", who)
-		} else {
-			l.add("", "> %s", who)
-		}
-	}
-	if s.WithToken {
-		l.add("", "with a token; only a node vouches")
 	}
 	if s.Root != nil {
 		l.add("root", "%s", s.Root)

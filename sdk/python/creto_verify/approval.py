@@ -197,12 +197,12 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
     }
     report.summary = {key: value for key, value in summary.items() if value}
     report.facts = [
-        ("request", f"{entry.index}, opened at {time_text(entry.time)}"),
-        ("outcome", outcome),
-        *([("decided by", _DECIDERS[decided_by])] if decided_by else []),
         ("action", f"{action.operation} on {action.resource}"),
         ("parameters", gone if request.parameters is None else request.parameters.decode(errors="replace")),
         ("requester", " > ".join(_name(people[who]) for who in request.delegation)),
+        *([("decided by", _DECIDERS[decided_by])] if decided_by else []),
+        ("outcome", outcome),
+        ("request", f"{entry.index}, opened at {time_text(entry.time)}"),
         *(("rule", rule) for rule in request.file.rules),
     ]
     cited = [index for grant in request.about("system.approval.granted") for index in grant.body.votes]
