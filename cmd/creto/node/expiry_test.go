@@ -130,10 +130,13 @@ func TestExpiryIsMailed(t *testing.T) {
 	c.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: c.approvers[1], Roles: []roles.Role{roles.TenantAdmin}})
 	c.surveyAfter(23 * day)
 	mail.Await(t, "a1@example.com", "1 service expires within 7 days: "+service.String())
+	mail.Await(t, "a1@example.com", "set the roles of")
 
 	c.addEmail(mail.SMTP, "platform@example.com")
+	c.drain()
 	c.surveyAfter(7 * day)
-	if mail.Await(t, "platform@example.com", "1 service expired"); len(mail.Messages(t)) != 2 {
-		t.Errorf("got %d mails, want one for each digest", len(mail.Messages(t)))
+	// The admin is also told of their new role, and through both configurations of the new channel.
+	if mail.Await(t, "platform@example.com", "1 service expired"); len(mail.Messages(t)) != 2+3 {
+		t.Errorf("got %d mails, want one for each digest and three about the control", len(mail.Messages(t)))
 	}
 }

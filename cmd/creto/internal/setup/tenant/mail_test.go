@@ -33,12 +33,16 @@ func TestMail(t *testing.T) {
 		r.describe("ada, cleo@example.org", testTeams("5000USD/month", "off"))
 		r.cfg.File = orPanic(spec.Load(writeTestFile(r.dir, "creto.yaml", string(orPanic(os.ReadFile(r.cfg.File.Path)))+mail)))
 	}
+	// The admins' mail about changes to the control comes at any time.
+	mails := func() []smtp.Mail {
+		return slices.DeleteFunc(relay.Mails(), func(m smtp.Mail) bool { return strings.HasPrefix(m.Subject, "[Creto] Control ") })
+	}
 	// want takes as many mails as it has patterns, in any order.
 	want := func(patterns ...string) {
 		t.Helper()
 		for len(patterns) > 0 {
-			r.await(fmt.Sprintf("a mail with one of %q", patterns), func() bool { return len(relay.Mails()) > seen })
-			m := relay.Mails()[seen]
+			r.await(fmt.Sprintf("a mail with one of %q", patterns), func() bool { return len(mails()) > seen })
+			m := mails()[seen]
 			seen++
 			got := m.To + " " + m.Subject + "\n" + m.Body
 			t.Log(got)
@@ -122,7 +126,7 @@ func TestMail(t *testing.T) {
 	describe("")
 	r.apply("remove the mail channel")
 	r.apply()
-	if mails := relay.Mails(); len(mails) > seen {
+	if mails := mails(); len(mails) > seen {
 		t.Errorf("got another mail: %+v", mails[seen])
 	}
 }
