@@ -30,6 +30,7 @@ var sections = []struct {
 	{"Tenant", "people", "People", readPeople},
 	{"Tenant", "policy", "Policy", readPolicy},
 	{"Tenant", "events", "Events", readEvents},
+	{"Tenant", "record", "Control record", readRecord},
 	{"Tenant", "verify", "Verify", signedIn},
 	{"Tenant", "cluster", "Cluster", signedIn},
 	{"Tenant", "account", "Account", signedIn},

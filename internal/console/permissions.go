@@ -37,6 +37,9 @@ var (
 	readDenials = permission{task: "reading denials", allows: func(s *session) bool {
 		return s.Can(roles.PolicyRead) || s.Roles.Has(roles.Member)
 	}}
+	readRecord = permission{task: "reading the control record", allows: func(s *session) bool {
+		return s.Can(roles.LedgerProof) && s.Can(roles.EventPayload) && s.Can(roles.EventAddenda)
+	}}
 	// A member reaches their own sandboxes from the timeline.
 	readSandboxes = permission{task: "listing sandboxes", allows: func(s *session) bool {
 		return s.Can(roles.SandboxRead)

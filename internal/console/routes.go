@@ -68,6 +68,9 @@ func (c *Console) privateRoutes() {
 	c.private("GET /events/{index}/proof", readProofs, c.eventProof)
 	c.private("GET /events/{index}/evidence", readProofs, c.eventEvidence)
 	c.private("GET /denials", readDenials, c.showDenials)
+	c.private("GET /record", readRecord, recordPages{c}.show)
+	c.private("GET /record/download", readRecord, recordPages{c}.download)
+	c.private("GET /record/style.css", signedIn, serveRecordStyle)
 	c.private("GET /sandboxes", readSandboxes, c.sandboxesPage)
 	c.private("GET /sandboxes/{id}", readSandbox, c.sandboxPage)
 

@@ -54,6 +54,15 @@ func parseRange(period, first, last string, now time.Time) (Range, error) {
 	default:
 		return Range{}, inputErrorf("The period %q is unknown.", period)
 	}
+	r, err := parseDays(first, last, now)
+	if err == nil && r.To.Sub(r.From) > maxRangeDays*day {
+		return Range{}, inputErrorf("A report covers at most %d days.", maxRangeDays)
+	}
+	return r, err
+}
+
+// parseDays returns the range of two inclusive dates.
+func parseDays(first, last string, now time.Time) (Range, error) {
 	from, err := parseTime("first day", first)
 	if err != nil {
 		return Range{}, err
@@ -69,8 +78,6 @@ func parseRange(period, first, last string, now time.Time) (Range, error) {
 		return Range{}, InputError("The last day is before the first day.")
 	case r.From.After(now):
 		return Range{}, InputError("The first day is in the future.")
-	case r.To.Sub(r.From) > maxRangeDays*day:
-		return Range{}, inputErrorf("A report covers at most %d days.", maxRangeDays)
 	}
 	return r, nil
 }
