@@ -120,6 +120,10 @@ func TestControlChangesAreMailed(t *testing.T) {
 	c.supervise("enforce")
 	c.closeBatch()
 	t.Log(c.wantMails(c.relay, "elsewhere", "[Creto] Control changed: ", "from off to enforce"))
+
+	c.byAuthority(registry.KindResume, &registry.StatusBody{ID: c.approvers[2], Reason: "test"})
+	c.closeBatch()
+	c.wantMails(c.relay, "a2 elsewhere", "resumed the admin or auditor "+c.approvers[2].String())
 	if hooks, status := hook.received(), c.status("mail"); len(hooks) > 0 || status.LastError != "" {
 		t.Errorf("got %d webhooks and the error %q, want neither", len(hooks), status.LastError)
 	}

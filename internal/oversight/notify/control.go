@@ -137,10 +137,9 @@ func (m *controlMail) changes() (weakening, other []announcement, _ error) {
 		}
 		last[key] = s
 	}
-	for _, index := range m.Disabled {
+	for _, index := range m.Statuses {
 		if leaf, ok := m.Leaf(index); ok {
-			verb := map[string]string{registry.KindSuspend: "suspended", registry.KindRevoke: "revoked"}[leaf.Kind]
-			add(&other, index, leaf.Time, leaf.Agent, verb+" the admin or auditor "+m.name(eventBody[registry.StatusBody](leaf.Event).ID))
+			add(&other, index, leaf.Time, leaf.Agent, statusVerbs[leaf.Kind]+" the admin or auditor "+m.name(eventBody[registry.StatusBody](leaf.Event).ID))
 		}
 	}
 	if leaf, ok := m.Leaf(m.To - 1); ok && m.Retired != nil {

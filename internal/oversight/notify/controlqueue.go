@@ -48,7 +48,7 @@ var announcedKinds = []string{kind.Publish, kind.SetTeam, kind.SetApprover, cont
 type changeBatch struct {
 	From     uint64          `cbor:"1,keyasint,omitzero"`
 	To       uint64          `cbor:"2,keyasint,omitzero"`
-	Disabled []uint64        `cbor:"3,keyasint,omitempty"` // the events that suspended or revoked an admin or auditor
+	Statuses []uint64        `cbor:"3,keyasint,omitempty"` // the events that suspended, resumed or revoked an admin or auditor
 	Retired  *outbox.Channel `cbor:"4,keyasint,omitempty"` // what the last event replaced or removed
 }
 
@@ -121,8 +121,8 @@ func (announcer) Expire(v ledger.View, _ ledger.Timer, at ledger.Stamp) ledger.D
 // gather adds an accepted leaf to the open batch, if it can be a change.
 func (a announcer) gather(v ledger.View, leaf *verify.Leaf, payload []byte, d *ledger.Decision) {
 	ofChannel := leaf.Kind == outbox.KindSet || leaf.Kind == outbox.KindRemove
-	disables := (leaf.Kind == registry.KindSuspend || leaf.Kind == registry.KindRevoke) && disablesOverseer(v, leaf, payload)
-	if !ofChannel && !disables && !slices.Contains(announcedKinds, leaf.Kind) {
+	ofStatus := statusVerbs[leaf.Kind] != "" && changesOverseer(v, leaf, payload)
+	if !ofChannel && !ofStatus && !slices.Contains(announcedKinds, leaf.Kind) {
 		return
 	}
 	row := loadControlRow(v, leaf.Time)
@@ -133,8 +133,8 @@ func (a announcer) gather(v ledger.View, leaf *verify.Leaf, payload []byte, d *l
 	if row.Count++; row.Count == 1 {
 		row.Batch.From, row.Due = leaf.Index, leaf.Time+int64(batchWindow)
 	}
-	if disables {
-		row.Batch.Disabled = append(row.Batch.Disabled, leaf.Index)
+	if ofStatus {
+		row.Batch.Statuses = append(row.Batch.Statuses, leaf.Index)
 	}
 	full := ofChannel || row.Count == maxBatchChanges
 	if d.Timers = append(d.Timers, a.timer(row.Due, full)); full {
@@ -144,10 +144,13 @@ func (a announcer) gather(v ledger.View, leaf *verify.Leaf, payload []byte, d *l
 	}
 }
 
-// disablesOverseer reports whether a suspension or revocation has changed the status of an admin or auditor.
-func disablesOverseer(v ledger.View, leaf *verify.Leaf, payload []byte) bool {
+// statusVerbs has the kinds that change an identity's status.
+var statusVerbs = map[string]string{registry.KindSuspend: "suspended", registry.KindResume: "resumed", registry.KindRevoke: "revoked"}
+
+// changesOverseer reports whether an event has changed the status of an admin or auditor.
+func changesOverseer(v ledger.View, leaf *verify.Leaf, payload []byte) bool {
 	who, err := registry.ResolveIdentity(ledger.RegistryView(v), eventBody[registry.StatusBody](payload).ID, leaf.Index)
-	return err == nil && who.Type == registry.Human && who.Status != registry.Active && who.Since == leaf.Index && signin.RolesOf(v, who)&overseerRoles != 0
+	return err == nil && who.Type == registry.Human && who.Since == leaf.Index && signin.RolesOf(v, who)&overseerRoles != 0
 }
 
 // eventBody decodes the body of an accepted event. It is zero if there is no payload.
