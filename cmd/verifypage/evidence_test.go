@@ -134,10 +134,12 @@ func testSummaries(t *testing.T, c *chromium) {
 		{recorded + "valid.creto-sandbox", recorded + "cluster-trust.txt"},
 		{recorded + "valid.creto-run", recorded + "run-trust.txt"},
 		{"testdata/hello.creto-message", "testdata/trust.txt"},
+		{recorded + "controls/record.creto-control", recorded + "controls-trust.txt"},
+		{recorded + "controls-aged/record.creto-control", recorded + "controls-aged-trust.txt"},
 		{recorded + "valid.creto-approval", recorded + "cluster-trust.txt"},
 	} {
 		res := must(evidence.VerifyFile(t.Context(), tt.file, must(evidence.ReadTrust(tt.trust)).Trust, evidence.Options{}))
-		v := evidence.Verified{Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Run: res.Run, Message: res.Message}
+		v := evidence.Verified{Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Run: res.Run, Message: res.Message, Controls: res.Controls}
 		_, want := v.Summary()
 		if verdict := c.verify(tt.trust, tt.file); !strings.HasPrefix(verdict, "PASS") || len(want) == 0 {
 			t.Errorf("%s: got %q and %d lines from the CLI, want PASS and a summary", tt.file, verdict, len(want))

@@ -47,7 +47,7 @@ type Result struct {
 	Approval *approval.Summary  // set for the valid evidence of an approval
 	Sandbox  *sandbox.Summary   // set for the valid evidence of a sandbox
 	Run      *run.Summary       // set for the valid evidence of a run
-	Controls *controls.Summary  // set for a valid control record
+	Controls *controls.Summary  `json:",omitempty"` // set for a valid control record
 	Message  *message.Summary   // set for a valid message disclosure
 	Event    *approval.Event    // set for the valid proof of a request, vote, claim or report
 	Audit    *AuditSummary      // set for a valid audit directory

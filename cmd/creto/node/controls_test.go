@@ -85,6 +85,16 @@ func (e *evidenceTest) controlRecord(r controls.Request) controlRecord {
 	return controlRecord{s, e.t, dir}
 }
 
+// keepRecord saves a record with -update, for the tests of the three verifiers.
+func (e *evidenceTest) keepRecord(r controlRecord, name string) {
+	if *update {
+		golden := "../../../internal/evidence/testdata/" + name
+		e.check(errors.Join(os.RemoveAll(golden), os.CopyFS(golden, os.DirFS(r.dir))))
+		trust := must(cretov1.NewLedgerServiceClient(e.admin).GetTrust(e.t.Context(), &cretov1.GetTrustRequest{}))
+		e.check(os.WriteFile(golden+"-trust.txt", []byte(trust.GetTrust()), 0o644))
+	}
+}
+
 func (r controlRecord) read(name string) []byte { return must(os.ReadFile(filepath.Join(r.dir, name))) }
 
 // want compares some columns of a CSV file, with each row's cells joined by "|".
@@ -118,7 +128,9 @@ func TestControlRecord(t *testing.T) {
 	e.shell("ls")
 	late := e.open("one")
 	e.decide(e.bob, kind.AssuranceSession, kind.Deny, e.shell("git push denied"))
-	e.decide(e.dee, kind.AssurancePasskey, kind.BreakGlass, e.shell("git push now"))
+	urgent := e.shell("git push now")
+	beforeBreakGlass := e.Clock.Now().UnixNano()
+	e.decide(e.dee, kind.AssurancePasskey, kind.BreakGlass, urgent)
 	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "record", Groups: []string{"finance"}})
 	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "enforce", Groups: []string{"finance"}, People: []nhi.ID{e.dee.id}})
 	e.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: e.cy.id, Roles: []roles.Role{roles.TenantAdmin}})
@@ -139,16 +151,11 @@ func TestControlRecord(t *testing.T) {
 		"||push, rule-one", "enforce|group finance|", "record|group finance|", "enforce|group finance, dee|")
 	r.want(controls.ChangesFile, "author weakens",
 		"the authority's key|lowered supervision", "the authority's key|widened the approvers", "the authority's key|added an admin")
-	r.want(controls.GapsFile, "type agent", "hook_missing|bot", "break-glass|bot")
+	r.want(controls.GapsFile, "type agent", "break-glass|bot", "hook_missing|bot")
 	if !r.Complete || bytes.Contains(r.read(controls.RecordFile), []byte("git push earlier")) {
 		t.Errorf("got %v, want a complete record without the earlier request", r.Warnings)
 	}
-	if *update {
-		const golden = "../../../internal/evidence/testdata/"
-		e.check(errors.Join(os.RemoveAll(golden+"controls"), os.CopyFS(golden+"controls", os.DirFS(r.dir))))
-		trust := must(cretov1.NewLedgerServiceClient(e.admin).GetTrust(t.Context(), &cretov1.GetTrustRequest{}))
-		e.check(os.WriteFile(golden+"controls-trust.txt", []byte(trust.GetTrust()), 0o644))
-	}
+	e.keepRecord(r, "controls")
 
 	for range 100 {
 		e.shell("ls")
@@ -161,6 +168,9 @@ func TestControlRecord(t *testing.T) {
 	if file := bare.read(controls.RecordFile); bare.WithoutArguments != 3 || bytes.Contains(file, []byte("git push")) || bytes.Contains(file, []byte("\x63bob")) {
 		t.Errorf("got %d requests without arguments, want 3 and neither a command nor a name in the file", bare.WithoutArguments)
 	}
+	afterRequest := e.controlRecord(controls.Request{From: beforeBreakGlass, To: to})
+	afterRequest.want(controls.ApprovalsFile, "request")
+	afterRequest.want(controls.GapsFile, "type", "break-glass", "hook_missing")
 	for _, role := range []roles.Role{roles.Billing, roles.Security} {
 		if err := controls.Download(t.Context(), e.withRole(role), controls.Request{Tenant: e.Tenant}, io.Discard); status.Code(err) != codes.PermissionDenied {
 			t.Errorf("%s: got %v, want PermissionDenied", role, err)
@@ -201,6 +211,7 @@ func TestControlRecordAfterEvictionErasureAndRetention(t *testing.T) {
 	if r.want(controls.ApprovalsFile, columns, a.ada.id.String()+"|removed by retention|bob|executed"); len(r.Warnings) != 2 {
 		t.Errorf("got %q, want warnings about the restore and retention", r.Warnings)
 	}
+	a.keepRecord(r, "controls-aged")
 }
 
 func TestControlRecordOfAnUpgradedCluster(t *testing.T) {

@@ -53,7 +53,9 @@ func (d *deriver) addName(n *control.Name) error {
 	if len(d.names) == maxNames {
 		return errors.New("the file has too many names")
 	}
-	d.names[n.ID] = visible(n.Name)
+	if !n.ID.IsZero() { // or a request without a team would get one
+		d.names[n.ID] = visible(n.Name)
+	}
 	return nil
 }
 
@@ -141,6 +143,8 @@ func (d *deriver) addGap(l *control.Link, f *control.Facts) {
 		return
 	case control.KindGap:
 		g.Type, g.Client, g.Text = f.State, f.Name, gapTexts[f.State]
+	case kind.Granted:
+		g.Type, g.Text = breakGlass, fmt.Sprintf("%s approved request %s alone, as an emergency.", d.name(f.Actor), f.Name)
 	case control.KindVoid:
 		g.Type, g.Text = "invalid signature", fmt.Sprintf("Event %s is void, because its signature is invalid.", f.Name)
 	default:

@@ -44,9 +44,13 @@ func (q *requests) add(e *control.Entry, f *control.Facts) error {
 	if r == nil { // a late report does not change the outcome
 		return nil
 	}
+	state, known := kind.ParseState(f.State)
+	if !known {
+		return fmt.Errorf("the state %q is unknown", f.State)
+	}
 	r.Outcome = f.State
 	q.addDecision(r, &e.Link, f)
-	if state, _ := kind.ParseState(f.State); state.Final() {
+	if state.Final() {
 		r.ended = true
 		delete(q.open, r.Request)
 		q.flush(maxWaitingRows)
@@ -84,9 +88,6 @@ func (q *requests) write(r *request) {
 		s.Pruned++
 	case argumentsAbsent:
 		s.WithoutArguments++
-	}
-	if r.Decision == breakGlass {
-		s.Gaps.add(Gap{Event: r.Request, From: r.DecidedAt, Type: breakGlass, Agent: r.Agent, Text: r.DecidedBy + " approved the request alone, as an emergency."})
 	}
 }
 

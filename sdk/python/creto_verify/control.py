@@ -103,7 +103,8 @@ class _Verifier(Prover):
                 return frame
             if len(self.table.names) == _MAX_NAMES:
                 raise _damaged("the file has too many names")
-            self.table.names[frame.id] = visible(frame.name)
+            if any(frame.id):  # or a request without a team would get one
+                self.table.names[frame.id] = visible(frame.name)
 
     def _prove_statement(self) -> Entry:
         intact = True
@@ -206,7 +207,7 @@ class _Verifier(Prover):
         if pruned:
             warnings.append(f"the arguments of {pruned} of the requests, whose events retention has removed")
         begin, end = _format_start(self.header.begin), format_time(self.header.end)
-        gaps = self.gaps + decisions["break-glass"]
+        gaps = self.gaps
         report.subject, report.as_of, report.epoch = stated.report.subject, stated.report.as_of, stated.report.epoch
         report.keys = [replace(key, role="node", name="") if key.role == "agent" else key for key in stated.report.keys]
         report.test = stated.report.test
@@ -287,4 +288,5 @@ def check_directory(report: Report, directory: str) -> None:
         raise StepError("files", EXIT_MALFORMED, EXTRA_FILE, f"{min(extra)!r} is not part of the record")
     report.passed("files", f"{APPROVALS} matches the record, and no file was added")
     report.summary["not_checked"].remove(APPROVALS)
+    report.caveat = f", except for {len(UNCHECKED_FILES)} files that only `creto verify` checks"
     report.facts[-1] = ("not checked", ", ".join(report.summary["not_checked"]))

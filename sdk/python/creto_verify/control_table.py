@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from .bodies import Record
+from .errors import DecodeError
 from .events import ZERO_ID
 from .text import id_text
 
@@ -25,6 +26,7 @@ MAX_WAITING_ROWS = 1000
 MAX_ARGUMENTS = 4000
 
 _OPEN_STATES = ("pending", "approved", "claimed")
+_FINAL_STATES = ("denied", "expired", "cancelled", "withdrawn", "executed", "failed", "unknown", "lapsed")
 _AFTER_APPROVAL = ("claimed", "executed", "failed", "unknown", "lapsed")
 _ORIGIN = {"client": "creto:by:", "directory": "dir:", "repository": "repo:", "branch": "head:"}
 _HIDDEN = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]")
@@ -131,6 +133,8 @@ class ApprovalsTable:
         row, state = self._open.get(link.request), facts.state
         if row is None:
             return
+        if state not in _OPEN_STATES + _FINAL_STATES:
+            raise DecodeError(f"the state {state!r} is unknown")
         row["outcome"] = state
         if state in ("approved", "denied") or (row["decision"] == "none" and state in _AFTER_APPROVAL):
             row |= self._decision_cells(link, facts)

@@ -89,6 +89,7 @@ class Report:
     failure: StepError | None = None
     summary: dict | None = None
     facts: list[tuple[str, str]] = field(default_factory=list)
+    caveat: str = ""  # follows the verdict in the text
 
     @property
     def ok(self) -> bool:
@@ -158,7 +159,7 @@ class Report:
         """The report for people, ending with a newline."""
         if self.unsupported:
             return _printable([f"{self.verdict}  {self.file}", f"  nothing was checked: {self.steps[-1].detail}"])
-        lines = [f"{self.verdict}  {self.file}  ({self.kind})"]
+        lines = [f"{self.verdict}  {self.file}  ({self.kind}){self.caveat}"]
         for s in self.steps:
             lines.append(f"  {'--  ' if s.skipped else 'ok  ' if s.ok else 'FAIL'} {s.name:<13} {s.detail}")
         if self.failure is not None:

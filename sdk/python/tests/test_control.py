@@ -90,6 +90,7 @@ class Directory(unittest.TestCase):
     def test_valid(self):
         code, text = self.run_main(self.dir, "--report", self.temp / "report.html")
         self.assertEqual(code, 0, text)
+        self.assertIn("except for 4 files", text.splitlines()[0])
         self.assertIn("not checked report.html, periods.csv, changes.csv, gaps.csv, names", text)
         self.assertNotRegex(text, r"(?m)^  ok .*(report\.html|(periods|changes|gaps)\.csv)")
         self.assertIn("not checked approvals.csv,", self.run_main(self.dir / RECORD)[1])
@@ -98,6 +99,12 @@ class Directory(unittest.TestCase):
         for name in ("approvals", "gaps"):
             with open(self.dir / f"{name}.csv", encoding="utf-8-sig", newline="") as file:
                 self.assertEqual(summary[name]["rows"], len(list(csv.DictReader(file))))
+
+    def test_after_eviction_erasure_restore_and_retention(self):
+        self.trust_path = evidence_testdata(self, "controls-aged-trust.txt")
+        code, text = self.run_main(evidence_testdata(self, "controls-aged"))
+        self.assertEqual(code, 0, text)
+        self.assertIn("INCOMPLETE", text)
 
     def test_other_directory_is_unsupported_with_a_report(self):
         code, text = self.run_main(self.temp, "--report", self.temp / "report.html")

@@ -83,6 +83,11 @@ func requestFacts(v ledger.View, leaf *verify.Leaf, payload []byte) []linked {
 	for _, vote := range r.Votes {
 		f.Votes = append(f.Votes, control.Vote{Human: vote.Human, Choice: vote.Choice.String(), Assurance: vote.Assurance.String(), Standing: vote.Standing})
 	}
+	// A break-glass is also a gap, which belongs to its own time and not to the request's.
+	if i := slices.IndexFunc(r.Votes, func(v oversight.Vote) bool { return v.Choice == kind.BreakGlass }); i >= 0 && leaf.Kind == kind.Granted {
+		emergency := control.Facts{Actor: r.Votes[i].Human, Subject: r.Agent, Name: strconv.FormatUint(id, 10)}
+		return []linked{f, {Facts: emergency}}
+	}
 	if id != leaf.Index {
 		return []linked{f}
 	}
