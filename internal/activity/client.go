@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/internal/oversight/origin"
@@ -76,6 +78,8 @@ func (s *Search) Select(ctx context.Context, person, decider, team string, ident
 		id, err := identity(ctx, filter.name)
 		if err != nil {
 			return err
+		} else if id.IsZero() { // the node would ignore the filter
+			return status.Errorf(codes.InvalidArgument, "no person has the ID %s", id)
 		}
 		*filter.id = id[:]
 	}
@@ -83,7 +87,9 @@ func (s *Search) Select(ctx context.Context, person, decider, team string, ident
 		return nil
 	}
 	id, err := account(ctx, team)
-	s.Team = id[:]
+	if s.Team = id[:]; err == nil && id.IsZero() {
+		return status.Errorf(codes.InvalidArgument, "no team or account has the ID %s", id)
+	}
 	return err
 }
 

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"context"
+
+	"github.com/creto-systems/creto/nhi"
 )
 
 func TestMatch(t *testing.T) {
@@ -46,5 +49,14 @@ func TestQueueSearchMatchesPrefixes(t *testing.T) {
 func TestRepeatedWordsCountOnce(t *testing.T) {
 	if got := termsOf(strings.Repeat("git GIT push ", 1000)); !slices.Equal(got, []string{"git", "push"}) {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestSelectRefusesTheZeroID(t *testing.T) {
+	zero := func(context.Context, string) (nhi.ID, error) { return nhi.ID{}, nil }
+	for _, names := range [][3]string{{"x"}, {1: "x"}, {2: "x"}} {
+		if err := new(Search).Select(t.Context(), names[0], names[1], names[2], zero, zero); err == nil {
+			t.Errorf("%q: got no error, so the filter would be dropped", names)
+		}
 	}
 }
