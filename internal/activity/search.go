@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -189,9 +190,15 @@ func (s *search) selectRange() (err error) {
 }
 
 func (s *search) run(ctx context.Context) error {
-	q, res := &s.query, s.res
+	q, res, start := &s.query, s.res, s.query.ToIndex
 	for n := 0; n < maxBatches && q.FromIndex < q.ToIndex && !s.full() && ctx.Err() == nil; n++ {
-		if err := s.readBatch(); err != nil {
+		err := s.readBatch()
+		if errors.Is(err, ledger.ErrArchive) {
+			if err = s.readUntilArchive(start); err == nil {
+				break
+			}
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -201,6 +208,23 @@ func (s *search) run(ctx context.Context) error {
 		res.NextCursor = fmt.Sprintf(cursorFormat, q.ToIndex, res.Matched, res.Searched, res.Hidden, res.Erased)
 	}
 	return nil
+}
+
+// readUntilArchive reads a failed batch call by call, because its newer calls can be on the node. It
+// fails only if the search has not moved from start, so the next request reports the archive's error.
+func (s *search) readUntilArchive(start uint64) (err error) {
+	q := &s.query
+	q.Limit = 1
+	for n := 0; n < batchSize && err == nil && q.FromIndex < q.ToIndex && !s.full(); n++ {
+		err = s.readBatch()
+	}
+	switch {
+	case !errors.Is(err, ledger.ErrArchive):
+		return err
+	case q.ToIndex < start:
+		return nil
+	}
+	return fmt.Errorf("older calls were not searched; start the search at a later date: %w", err)
 }
 
 func (s *search) full() bool {

@@ -37,12 +37,13 @@ const (
 // agentView is an agent's page.
 type agentView struct {
 	agentRow
-	Scopes        []agentScope
-	Keys          []agentKey // the newest first
-	Subagents     []agentRow
-	MoreSubagents bool
-	Recent        []activityRow // the newest first
-	StoppedBy     string        // who set the kill switch, if the person may know
+	Scopes         []agentScope
+	Keys           []agentKey // the newest first
+	Subagents      []agentRow
+	MoreSubagents  bool
+	Recent         []activityRow // the newest first
+	RecentArchived bool          // Recent is missing, because the archive cannot be read
+	StoppedBy      string        // who set the kill switch, if the person may know
 	// ExchangesTokens means that it has no API key. It is set only for somebody who can manage it.
 	ExchangesTokens bool
 
@@ -136,7 +137,9 @@ func (c *Console) agentPage(r *request, v *agentView) error {
 	if r.Opens("timeline") {
 		reader := &timeline.Reader{Conn: c.cfg.Conn, Tenant: r.Tenant, OmitLarge: true}
 		recent, err := reader.Page(r.Context(), timeline.Query{Identity: v.ID, Before: math.MaxInt64, Limit: maxRecent})
-		if err != nil {
+		if v.RecentArchived = isArchiveError(err); v.RecentArchived { // the page must still stop the agent
+			recent = new(timeline.Page)
+		} else if err != nil {
 			return err
 		}
 		for i := range slices.Backward(recent.Rows) {

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
+	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -15,6 +18,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/ledger"
 )
 
 // pageError is an error whose message is meant for the person.
@@ -33,7 +37,9 @@ var (
 	errNotFound    = failure(http.StatusNotFound, "This page does not exist, or it belongs to a tenant that you are not signed in to.")
 	errForbidden   = failure(http.StatusForbidden, "Your roles do not allow this. Ask a tenant admin for access.")
 	errUnavailable = failure(http.StatusServiceUnavailable, "The cluster did not answer. You are still signed in; try again in a moment.")
-	errInternal    = failure(http.StatusInternalServerError, "The console could not complete the request. The node's log has the details.")
+	errArchive     = failure(http.StatusServiceUnavailable,
+		"This needs older events from the archive, which cannot be read now. The cluster is working. Ask an operator to run creto doctor.")
+	errInternal = failure(http.StatusInternalServerError, "The console could not complete the request. The node's log has the details.")
 
 	errSignedOut = errors.New("not signed in")
 	// errResponded ends a handler whose response is already written.
@@ -51,6 +57,9 @@ var errorTitles = map[int]string{
 func explain(err error) *pageError {
 	if e, ok := errors.AsType[*pageError](err); ok {
 		return e
+	}
+	if isArchiveError(err) {
+		return errArchive
 	}
 	if step, ok := errors.AsType[*change.StepError](err); ok {
 		return explainStep(step)
@@ -77,6 +86,27 @@ func explain(err error) *pageError {
 		return failure(http.StatusBadRequest, "%s", sentence(st.Message()))
 	}
 	return errInternal
+}
+
+// isArchiveError reports whether the ledger, or a call to the API, could not read the archive.
+func isArchiveError(err error) bool {
+	return errors.Is(err, ledger.ErrArchive) || status.Code(err) == codes.Unavailable && strings.Contains(err.Error(), ledger.ErrArchive.Error())
+}
+
+// datedLists are the pages that need no archive for a recent "from".
+var datedLists = []string{"activity", "denials", "events", "sessions", "timeline"}
+
+// recentURL returns the requested list from yesterday on, or "" for another page.
+func (r *request) recentURL() string {
+	if r.session == nil || r.Method != http.MethodGet || !slices.Contains(datedLists, path.Base(r.URL.Path)) {
+		return ""
+	}
+	q := r.URL.Query()
+	for _, key := range []string{"to", "day", "before", "cursor", "format"} {
+		q.Del(key)
+	}
+	q.Set("from", time.Unix(0, r.Now).UTC().AddDate(0, 0, -1).Format(time.DateOnly))
+	return r.URL.Path + "?" + q.Encode()
 }
 
 // asInputError shows the person a library's own error. Errors of the API keep their meaning.
@@ -119,7 +149,11 @@ func (c *Console) fail(r *request, err error) {
 	if !ok {
 		title = "Request refused"
 	}
-	if r.scripted() || c.render(r, "error", page{Title: title, Status: e.Status, Data: e}) != nil {
+	data := struct{ Message, Recent string }{Message: e.Message}
+	if e == errArchive {
+		title, data.Recent = "Archive unavailable", r.recentURL()
+	}
+	if r.scripted() || c.render(r, "error", page{Title: title, Status: e.Status, Data: data}) != nil {
 		http.Error(r.w, e.Message, e.Status)
 	}
 }

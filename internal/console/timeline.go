@@ -49,7 +49,9 @@ func timelineOf(state *approvalapi.State, p *approvalPage) []timelineEntry {
 		if index == 0 {
 			return
 		}
-		if leaf, ok := state.Leaf(index); ok {
+		if _, err := state.Log().Leaf(state.Tenant().Slot, index); isArchiveError(err) {
+			entries = append(entries, timelineEntry{Time: p.Since, Who: who, What: what, Notes: []string{"At or before this time; the archive cannot be read now"}})
+		} else if leaf, ok := state.Leaf(index); ok {
 			entries = append(entries, timelineEntry{Time: leaf.Time, Who: who, What: what})
 		}
 	}

@@ -54,6 +54,8 @@ func TestEvictedDay(t *testing.T) {
 	admin := newViewer(t, d, "dev-owner")
 	admin.get("spend?period=month", 200, "3.00 USD")
 	admin.get("overview", 200, "Denials0 in the last 3 days")
+	admin.get("events", 503, "Archive unavailable", "Show yesterday and today")
+	admin.get("agents/"+do("agent show coder -q"), 200, "Stop agent", "Recent activity is not shown")
 	if got := do(cost); got != wantCost {
 		t.Errorf("got the cost %s without the archive, want %s", got, wantCost)
 	}

@@ -133,7 +133,9 @@ func validText(err error) string { return strings.ToValidUTF8(err.Error(), "?") 
 
 func tenantArchive(snap *ledger.Snapshot, t ledger.Tenant) (*cretov1.TenantArchive, error) {
 	st, err := snap.ArchiveStatus(t.Slot)
-	return &cretov1.TenantArchive{ToIndex: st.To, Bytes: st.Bytes, WaitingNs: st.Waiting, EvictedToIndex: st.EvictedTo, Evicted: st.Evicted}, err
+	return &cretov1.TenantArchive{
+		ToIndex: st.To, Bytes: st.Bytes, WaitingNs: st.Waiting, EvictedToIndex: st.EvictedTo, Evicted: st.Evicted, SignaturesToIndex: st.SignaturesTo,
+	}, err
 }
 
 // archiveStatus returns nil if the node has no archive.

@@ -2,6 +2,8 @@ package node
 
 import (
 	"crypto/rand"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,9 +33,13 @@ const testDay = 24 * time.Hour
 type countedArchive struct {
 	ledger.Archive
 	reads *atomic.Int64
+	down  *atomic.Bool
 }
 
 func (a countedArchive) Read(name string) ([]byte, error) {
+	if a.down.Load() {
+		return nil, errors.New("the bucket is down")
+	}
 	a.reads.Add(1)
 	return a.Archive.Read(name)
 }
@@ -43,12 +49,13 @@ type agingTest struct {
 	*evidenceTest
 	cfg   DevConfig
 	reads atomic.Int64
+	down  atomic.Bool
 }
 
 func newAgingTest(t *testing.T) *agingTest {
 	a := new(agingTest)
 	a.cfg = DevConfig{Dir: t.TempDir(), Nodes: 1, Archive: "file://" + t.TempDir(), KeepLocal: 30 * testDay, edit: func(_ int, _ *datadir.Config, o *Options) {
-		o.editLedger = func(c *ledger.Config) { c.Archive = countedArchive{c.Archive, &a.reads} }
+		o.editLedger = func(c *ledger.Config) { c.Archive = countedArchive{c.Archive, &a.reads, &a.down} }
 	}}
 	a.evidenceTest = newEvidenceTestWith(t, a.cfg)
 	a.byAuthority(ledger.KindRetentionSet, &ledger.RetentionBody{Classes: []ledger.ClassDays{{Class: ledger.RetainArguments, Days: 90}}})
@@ -133,6 +140,14 @@ func TestOldToolCallLeavesTheNodes(t *testing.T) {
 	if a.detail(refund); a.reads.Load() != 0 {
 		t.Error("a call without a coding client has left the nodes")
 	}
+	a.agent = cretov1.NewApprovalServiceClient(a.dial(0, a.renewedToken(), false))
+	a.run(a.toolCall("today", claude))
+	a.down.Store(true)
+	partial := activity.Search{Conn: a.admin, Tenant: a.Tenant[:], Limit: 10}
+	if err := partial.Run(t.Context(), func(_, _ uint64) {}); len(partial.Calls) != 1 || !strings.Contains(fmt.Sprint(err), "older calls were not searched") {
+		t.Errorf("without the archive: got %v and %v, want today's call and an error", partial.Calls, err)
+	}
+	a.down.Store(false)
 	if diff := cmp.Diff(want, a.detail(hooked).GetApproval(), protocmp.Transform()); diff != "" || a.reads.Load() == 0 {
 		t.Errorf("got %d downloads, want the same request from the archive (-before +after):\n%s", a.reads.Load(), diff)
 	}
@@ -142,7 +157,6 @@ func TestOldToolCallLeavesTheNodes(t *testing.T) {
 	a.wantReleaseVerifies(released, hooked, "executed")
 	a.wantReleaseVerifies(released, unreported, "unknown")
 
-	a.agent = cretov1.NewApprovalServiceClient(a.dial(0, a.renewedToken(), false))
 	_, err := a.agent.ReportApproval(t.Context(), &cretov1.ReportApprovalRequest{Tenant: a.Tenant[:], RequestId: unreported, FencingToken: lateToken, Result: "executed"})
 	if err == nil || !strings.Contains(err.Error(), "NotFound") {
 		t.Errorf("a late report: got %v, want NotFound", err)

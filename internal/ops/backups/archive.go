@@ -36,6 +36,7 @@ func CheckArchive(ctx context.Context, snap *ledger.Snapshot, url string) (r Arc
 	if err != nil {
 		return r, err
 	}
+	r.Objects = len(needed)
 	store, err := bucket.Open(url)
 	if err != nil {
 		return r, err
@@ -51,7 +52,6 @@ func CheckArchive(ctx context.Context, snap *ledger.Snapshot, url string) (r Arc
 	for _, o := range listed {
 		sizes[o.Name] = o.Size
 	}
-	r.Objects = len(needed)
 	rand.Shuffle(len(needed), func(i, j int) { needed[i], needed[j] = needed[j], needed[i] })
 	for _, o := range needed {
 		switch size, ok := sizes[o.name]; {

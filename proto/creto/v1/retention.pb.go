@@ -245,9 +245,11 @@ type TenantArchive struct {
 	// Nodes have every event from this index on.
 	EvictedToIndex uint64 `protobuf:"varint,4,opt,name=evicted_to_index,json=evictedToIndex,proto3" json:"evicted_to_index,omitempty"`
 	// Number of events that have left the nodes for the archive.
-	Evicted       uint64 `protobuf:"varint,5,opt,name=evicted,proto3" json:"evicted,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Evicted uint64 `protobuf:"varint,5,opt,name=evicted,proto3" json:"evicted,omitempty"`
+	// Nodes have every signature from this index on. Proofs of earlier events can need the archive.
+	SignaturesToIndex uint64 `protobuf:"varint,6,opt,name=signatures_to_index,json=signaturesToIndex,proto3" json:"signatures_to_index,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *TenantArchive) Reset() {
@@ -311,6 +313,13 @@ func (x *TenantArchive) GetEvictedToIndex() uint64 {
 func (x *TenantArchive) GetEvicted() uint64 {
 	if x != nil {
 		return x.Evicted
+	}
+	return 0
+}
+
+func (x *TenantArchive) GetSignaturesToIndex() uint64 {
+	if x != nil {
+		return x.SignaturesToIndex
 	}
 	return 0
 }
@@ -1210,14 +1219,15 @@ const file_creto_v1_retention_proto_rawDesc = "" +
 	"\x15ForwardArchiveRequest\x12?\n" +
 	"\arequest\x18\x01 \x01(\v2\x1d.creto.v1.WriteArchiveRequestB\x06\xbaH\x03\xc8\x01\x01R\arequest\"T\n" +
 	"\x16ForwardArchiveResponse\x12:\n" +
-	"\bresponse\x18\x01 \x01(\v2\x1e.creto.v1.WriteArchiveResponseR\bresponse\"\xa3\x01\n" +
+	"\bresponse\x18\x01 \x01(\v2\x1e.creto.v1.WriteArchiveResponseR\bresponse\"\xd3\x01\n" +
 	"\rTenantArchive\x12\x19\n" +
 	"\bto_index\x18\x01 \x01(\x04R\atoIndex\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1d\n" +
 	"\n" +
 	"waiting_ns\x18\x03 \x01(\x03R\twaitingNs\x12(\n" +
 	"\x10evicted_to_index\x18\x04 \x01(\x04R\x0eevictedToIndex\x12\x18\n" +
-	"\aevicted\x18\x05 \x01(\x04R\aevicted\"y\n" +
+	"\aevicted\x18\x05 \x01(\x04R\aevicted\x12.\n" +
+	"\x13signatures_to_index\x18\x06 \x01(\x04R\x11signaturesToIndex\"y\n" +
 	"\x13GetRetentionRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12A\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\"\xf6\x02\n" +

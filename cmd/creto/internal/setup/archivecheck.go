@@ -5,14 +5,16 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
+	"github.com/creto-systems/creto/internal/lib/bucket"
 	remote "github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/ledger"
 )
 
 // testArchive checks the archive against the state of a restored node. An archive that this machine
-// cannot read is no error, because only the nodes need access to it.
+// cannot read is no error, because only the nodes need access to it, unless a node runs here.
 func (s restorer) testArchive(ctx context.Context, nodeDir string) error {
 	log, err := ledger.Open(offline.StateConfig(&datadir.Config{DataDir: nodeDir}))
 	if err != nil {
@@ -27,6 +29,8 @@ func (s restorer) testArchive(ctx context.Context, nodeDir string) error {
 	switch r, err := remote.CheckArchive(ctx, snap, s.File.Archive); {
 	case len(r.Bad) > 0:
 		return fmt.Errorf("the archive lacks what the backup refers to: %s; copy such objects back from a replica (%d found)", slices.Min(r.Bad), len(r.Bad))
+	case err != nil && r.Objects > 0 && bucket.Dir(s.File.Archive) != "" && slices.ContainsFunc(s.File.Nodes(), spec.OnThisMachine):
+		return fmt.Errorf("the backup refers to %d objects of the archive: %w", r.Objects, err)
 	case err != nil:
 		s.Print("The archive was not checked: %v. `creto doctor` reports its missing objects.", err)
 	case r.Objects == 0:

@@ -91,6 +91,8 @@ func describe(ctx context.Context, cl *creto.Client, tenant nhi.ID, d *cretov1.A
 	}
 	why, err := agentsReasons(ctx, cl, tenant, d.GetApproval(), signed)
 	switch {
+	case status.Code(err) == codes.OutOfRange && signed == nil: // a decided request outlives its event
+		v.ReasonsState = "removed by retention"
 	case status.Code(err) != codes.PermissionDenied:
 		v.Reasons, v.ReasonsState = why.text, why.state
 		return v, err

@@ -16,6 +16,8 @@ type archiveView struct {
 	Waiting   cmdenv.Instant `json:"oldest_waiting"`
 	EvictedTo cmdenv.Count   `json:"all_local_from_index"`
 	Evicted   cmdenv.Count   `json:"removed_from_nodes"`
+
+	SignaturesTo cmdenv.Count `json:"signatures_local_from_index,omitzero"`
 }
 
 func (v archiveView) QuietID() string { return v.To.String() }
@@ -25,7 +27,11 @@ func (v archiveView) String() string {
 	if v.To == 0 {
 		return "nothing is archived yet"
 	}
-	return "events before index " + v.To.String() + " are archived; " + v.Evicted.String() + " have left the nodes"
+	text := "events before index " + v.To.String() + " are archived; " + v.Evicted.String() + " have left the nodes"
+	if v.SignaturesTo > v.EvictedTo {
+		text += "; proofs before index " + v.SignaturesTo.String() + " can need the archive"
+	}
+	return text
 }
 
 // archiveViewOf returns nil for a tenant without an archive.
@@ -35,7 +41,7 @@ func archiveViewOf(a *cretov1.TenantArchive) *archiveView {
 	}
 	return &archiveView{
 		To: cmdenv.Count(a.GetToIndex()), Bytes: cmdenv.Count(a.GetBytes()), Waiting: cmdenv.InstantNs(a.GetWaitingNs()),
-		EvictedTo: cmdenv.Count(a.GetEvictedToIndex()), Evicted: cmdenv.Count(a.GetEvicted()),
+		EvictedTo: cmdenv.Count(a.GetEvictedToIndex()), Evicted: cmdenv.Count(a.GetEvicted()), SignaturesTo: cmdenv.Count(a.GetSignaturesToIndex()),
 	}
 }
 

@@ -40,7 +40,7 @@ start with "hex:" or "id:" are decoded as bytes.
 An event with a given --id takes effect at most once. Repeating the command returns the original
 result. Reusing the ID for a different event, or for any event with addenda, is a conflict. Each
 run signs different bytes, and the ledger records the first such mismatch, so scripts should sign
-once with --sign and retry with --envelope.`,
+once with --sign and retry with --envelope. The ledger forgets an ID when its event leaves the nodes.`,
 		Example: `  creto event submit --agent bot --kind usage --body '{"quantities": {"tokens": 3}}'
   creto event submit --agent bot --kind usage --body @usage.json --sign usage.envelope
   creto event submit --envelope usage.envelope`,

@@ -129,6 +129,7 @@ providers: [{name: p, url: "https://models.example.org/v1"}]
 		"archive: s3://key:hunter2@b":     "line 1: archive: the URL must not contain credentials",
 		"keep_local: 30d":                 `line 1: keep_local is "30d": it needs an archive`,
 		"archive: s3://b\nkeep_local: 1d": `line 2: keep_local is "1d": write at least 2d`,
+		"keep_signatures: 0d":             `line 1: keep_signatures is "0d": write at least 2d`,
 		"node: {archive: 's3://b'}":       "line 1: node: move archive",
 	} {
 		if _, err := load(lines); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {

@@ -263,6 +263,9 @@ func (f *File) validateArchive() error {
 	}
 	err := datadir.CheckKeepLocal(f.KeepLocal, f.Archive)
 	signaturesErr := datadir.CheckKeepSignatures(f.KeepSignatures, f.KeepLocal)
+	if written, _ := f.Written(); f.KeepSignatures == 0 && written["keep_signatures"] != nil { // it would select the default
+		signaturesErr = errors.New("write at least 2d; to keep signatures as long as their events, write the value of keep_local")
+	}
 	return cmp.Or(f.Require(err == nil, "keep_local", "%v", err), f.Require(signaturesErr == nil, "keep_signatures", "%v", signaturesErr))
 }
 
