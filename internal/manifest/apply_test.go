@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,12 +22,18 @@ import (
 type fakeLedger struct {
 	grpc.ClientConnInterface
 	accounts []*cretov1.Account
-	err      error // returned after an account is stored, like a lost response
+	name     string // of every account
+	err      error  // returned after an account is stored, like a lost response
 }
 
 func (l *fakeLedger) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
 	if r, ok := reply.(*cretov1.ListAccountsResponse); ok {
 		r.Accounts = l.accounts
+	}
+	if r, ok := reply.(*cretov1.GetNamesResponse); ok {
+		for _, a := range l.accounts {
+			r.Objects = append(r.Objects, &cretov1.NamedObject{Id: a.Id, Name: l.name})
+		}
 	}
 	return nil
 }
@@ -71,7 +78,7 @@ func TestApplyResumesAfterLostResponse(t *testing.T) {
 	}
 	plan(dir, 0)
 
-	exported, err := Export(t.Context(), l, tenant)
+	exported, err := Export(t.Context(), l, tenant, false)
 	if err != nil || len(exported.Accounts) != 2 {
 		t.Fatalf("Export = %+v, %v; want 2 accounts", exported, err)
 	}
@@ -80,4 +87,26 @@ func TestApplyResumesAfterLostResponse(t *testing.T) {
 		t.Fatal(err)
 	}
 	plan(out, 0)
+}
+
+func TestAmbiguousPathIsRefused(t *testing.T) {
+	tenant, first, second := nhi.ID{9}, nhi.ID{1}, nhi.ID{2}
+	l := &fakeLedger{name: "support", accounts: []*cretov1.Account{
+		{Id: first[:], Parent: tenant[:], Type: "team"}, {Id: second[:], Parent: tenant[:], Type: "team"},
+	}}
+	find := func(ids map[string]nhi.ID) (nhi.ID, error) {
+		spec := &Manifest{Accounts: map[string]*Account{"support": {Type: "team"}}, IDs: ids}
+		_, err := NewPlan(t.Context(), Config{Conn: l, Tenant: tenant}, spec)
+		return ids["support"], err
+	}
+	if _, err := find(map[string]nhi.ID{}); err == nil || !strings.Contains(err.Error(), second.String()) {
+		t.Errorf("got %v, want an error with both IDs", err)
+	}
+	if got, err := find(map[string]nhi.ID{"support": second}); got != second || err != nil {
+		t.Errorf("got %s and %v, want the file's ID", got, err)
+	}
+	l.accounts[1].ClosedIndex = 5
+	if got, err := find(map[string]nhi.ID{}); got != first || err != nil {
+		t.Errorf("got %s and %v, want the open account", got, err)
+	}
 }

@@ -13,22 +13,30 @@ import (
 
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Export returns a tenant's current configuration. Account paths are built from IDs, customers have
-// no personal data, and price books are identified by hash.
-func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (*Manifest, error) {
+// Export returns a tenant's current configuration. Customers have no personal data, and price books
+// are identified by hash. Account paths are built from IDs, unless readable asks for names and for
+// budgets in their currency.
+func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, readable bool) (*Manifest, error) {
 	current, err := listAccounts(ctx, conn, tenant)
 	if err != nil {
 		return nil, err
 	}
 	spec, ids := &Manifest{Accounts: make(map[string]*Account), Meters: make(map[string]*Meter)}, make(map[string]nhi.ID)
+	var named map[nhi.ID]string
+	if readable {
+		if named, err = spec.pathNames(ctx, conn, tenant, current); err != nil {
+			return nil, err
+		}
+	}
 	name := func(id nhi.ID) string {
 		full := ""
 		for id != tenant && current[id] != nil {
-			full = path.Join(id.String(), full)
+			full = path.Join(cmp.Or(named[id], id.String()), full)
 			id = nhi.ID(current[id].GetParent())
 		}
 		return full
@@ -87,7 +95,29 @@ func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (
 	if err := spec.exportBilling(ctx, conn, tenant, name); err != nil {
 		return nil, err
 	}
-	return spec, spec.exportSignIn(ctx, conn, tenant, name)
+	if err := spec.exportSignIn(ctx, conn, tenant, name); err != nil {
+		return nil, err
+	}
+	for _, q := range spec.Quotas {
+		if readable && spec.Meters[q.Meter] == nil {
+			q.writeAsBudget()
+		}
+	}
+	return spec, nil
+}
+
+// writeAsBudget reverses expandBudget, if a budget can express the quota.
+func (q *Quota) writeAsBudget() {
+	code, ok := money.Currency(q.Meter)
+	if !ok {
+		return
+	}
+	budget := *q
+	budget.Meter, budget.Period, budget.Limit = "", "", nil
+	budget.Budget = money.Amount(*q.Limit).String() + code + "/" + q.Period
+	if read := budget; read.expandBudget() == nil && read.name() == q.name() && *read.Limit == *q.Limit {
+		*q = budget
+	}
 }
 
 // exportBilling adds the customers, and the price books that are in force at some time.

@@ -63,9 +63,9 @@ type Meter struct {
 // Quota is the desired limit for one account, meter and period.
 type Quota struct {
 	Account    string   `json:"account,omitempty"` // path; none = the tenant
-	Meter      string   `json:"meter"`
-	Period     string   `json:"period"`
-	Limit      *uint64  `json:"limit"`
+	Meter      string   `json:"meter,omitempty"`
+	Period     string   `json:"period,omitempty"`
+	Limit      *uint64  `json:"limit,omitempty"`
 	Budget     string   `json:"budget,omitempty"` // such as 5USD/day, instead of meter, period and limit
 	Mode       string   `json:"mode,omitempty"`   // default block
 	Anchor     uint8    `json:"anchor,omitempty"`

@@ -73,11 +73,15 @@ type Config struct {
 	Prune  bool                // also remove the generated rules and the teams' sign-in rules that the files omit
 }
 
-// NewPlan compares a manifest from Load or Export with the ledger. It changes neither.
+// NewPlan compares a manifest from Load or Export with the ledger. It adds the accounts that it finds
+// by their paths to the manifest's IDs.
 func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	p := &Plan{ids: spec.IDs}
 	current, err := listAccounts(ctx, cfg.Conn, cfg.Tenant)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.findAccounts(ctx, cfg, spec, current); err != nil {
 		return nil, err
 	}
 	accounts, err := planAccounts(cfg.Tenant, spec, spec.IDs, current)

@@ -80,7 +80,8 @@ Keep price books in a subdirectory. Apply only proposes them; a second person ac
 The rules that setup or the console generated stay, and so do the sign-in rules of teams that the
 files omit. --prune removes them.
 
-creto.ids.yaml maps account paths to ledger IDs. Keep it with the other files.`
+An account is found by its path of names. creto.ids.yaml, which apply writes, overrides that with
+IDs. Keep it to follow accounts that are renamed, moved or erased.`
 
 const pruneHelp = "remove the generated rules and the teams' sign-in rules that the files omit"
 

@@ -17,11 +17,12 @@ import (
 // NewExportCmd returns the "export" command.
 func NewExportCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
+	var readable bool
 	c := &cobra.Command{
 		Use: "export", Short: "Export the tenant's configuration as YAML",
 		Long: `Export accounts, meters, quotas, customers, price books, channels, sandbox templates and the policy
 to a new directory for "creto diff" and "creto apply".
-Accounts are named by ID; to rename one, edit both ledger.yaml and creto.ids.yaml.
+Accounts are named by ID, unless you pass --names. A later erasure does not reach names in the files.
 Customers' personal data and secrets are omitted. Price books appear as hashes, because the ledger does not store their text.` + filesHelp,
 		Example: "  creto export -f quotas/ && creto diff -f quotas/",
 		Args:    cmdenv.NoArgs,
@@ -30,7 +31,7 @@ Customers' personal data and secrets are omitted. Price books appear as hashes, 
 				return cmdenv.UsageError(errors.New("--files is required"), "pass the name of a new directory")
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-				m, err := manifest.Export(ctx, cl, nhi.ID(tenant))
+				m, err := manifest.Export(ctx, cl, nhi.ID(tenant), readable)
 				if err != nil {
 					return err
 				}
@@ -47,5 +48,6 @@ Customers' personal data and secrets are omitted. Price books appear as hashes, 
 		},
 	}
 	c.Flags().StringVarP(&dir, "files", "f", "", "directory to create")
+	c.Flags().BoolVar(&readable, "names", false, "write accounts by name, and budgets as in 200USD/month")
 	return c
 }
