@@ -52,7 +52,9 @@ var chapters = []chapter{
 	{name: "a workload is renewed", story: workloadIsRenewed},
 	{name: "two people", story: twoPeople},
 	{name: "a team is renamed", story: teamIsRenamed},
+	{name: "weakening is announced", story: weakeningIsAnnounced},
 	{name: "a hook stops working", story: hookStopsWorking, leaves: missingHook},
+	{name: "the control record", story: controlRecord, leaves: missingHook},
 	{name: "the platform lead leaves", story: platformLeadLeaves, leaves: missingHook},
 }
 
