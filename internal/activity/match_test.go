@@ -1,10 +1,10 @@
 package activity
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
-	"context"
 
 	"github.com/creto-systems/creto/nhi"
 )

@@ -55,7 +55,7 @@ func newEvidenceTest(t *testing.T) *evidenceTest {
 	return newEvidenceTestWith(t, DevConfig{Nodes: 1})
 }
 
-func newEvidenceTestWith(t *testing.T, cfg DevConfig) *evidenceTest {
+func newEvidenceTestWith(t testing.TB, cfg DevConfig) *evidenceTest {
 	e := &evidenceTest{cluster: startDev(t, cfg)}
 	e.admin, e.service = e.dial(0, e.ReadToken, false), e.Servers()[0].newApprovalService()
 	e.keys, e.auditor = e.trust(e.admin), e.withRole(roles.Auditor)

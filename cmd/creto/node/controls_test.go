@@ -152,6 +152,9 @@ func TestControlRecord(t *testing.T) {
 	r.want(controls.ChangesFile, "author weakens",
 		"the authority's key|lowered supervision", "the authority's key|widened the approvers", "the authority's key|added an admin")
 	r.want(controls.GapsFile, "type agent", "break-glass|bot", "hook_missing|bot")
+	if page := string(r.read(controls.ReportFile)); r.Unenforced.Count != 1 || !strings.Contains(page, "<i>record</i> for ") {
+		t.Errorf("got %d times without enforcement, want the one with the supervision record in:\n%s", r.Unenforced.Count, page)
+	}
 	if !r.Complete || bytes.Contains(r.read(controls.RecordFile), []byte("git push earlier")) {
 		t.Errorf("got %v, want a complete record without the earlier request", r.Warnings)
 	}
@@ -243,5 +246,37 @@ func TestControlRecordOfAnUpgradedCluster(t *testing.T) {
 	r.want(controls.ChangesFile, "weakens", control.LoweredSupervision)
 	if r.want(controls.GapsFile, "type", "not counted"); r.Complete {
 		t.Error("the record is complete for a time before level 7")
+	}
+}
+
+// BenchmarkControlRecord compares the record of 100 approvals among 1,000 and 10,000 routine calls.
+func BenchmarkControlRecord(b *testing.B) {
+	measure := func(routine int) (size int, took time.Duration) {
+		e := newEvidenceTestWith(b, DevConfig{Nodes: 1})
+		defer e.Close()
+		e.enforceShell()
+		for range 100 {
+			e.approvedPush()
+			for range routine / 100 {
+				e.shell("ls")
+			}
+		}
+		size = len(e.controlRecord(controls.Request{}).read(controls.RecordFile)) // also waits for the statement's proof
+		var times []time.Duration
+		for range 9 {
+			start := time.Now()
+			e.controlRecord(controls.Request{})
+			times = append(times, time.Since(start))
+		}
+		slices.Sort(times)
+		return size, times[len(times)/2]
+	}
+	for b.Loop() {
+		smallSize, smallTime := measure(1000)
+		size, took := measure(10_000)
+		b.ReportMetric(float64(size)/1000, "KB")
+		b.ReportMetric(float64(took.Milliseconds()), "ms")
+		b.ReportMetric(float64(size)/float64(smallSize), "size-ratio")
+		b.ReportMetric(float64(took)/float64(smallTime), "time-ratio")
 	}
 }

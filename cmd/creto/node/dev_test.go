@@ -35,7 +35,7 @@ type cluster struct {
 	t testing.TB
 }
 
-func startDev(t *testing.T, cfg DevConfig) *cluster {
+func startDev(t testing.TB, cfg DevConfig) *cluster {
 	t.Helper()
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()

@@ -40,7 +40,8 @@ func newDeriver(h *control.Header, stated *control.Statement, proof *verify.Even
 		Tenant: proof.Tenant.String(), From: startText(h.From), To: timeText(h.To), Statement: leaf.Index, StatedAt: timeText(leaf.Time),
 		Warnings: []string{}, Limits: limits, Decisions: make(map[string]int),
 		Approvals: newTable[Approval](d.files, ApprovalsFile), Periods: newTable[Period](d.files, PeriodsFile),
-		Changes: newTable[Change](d.files, ChangesFile), Gaps: newTable[Gap](d.files, GapsFile), Weakening: new(Table[Change]),
+		Changes: newTable[Change](d.files, ChangesFile), Gaps: newTable[Gap](d.files, GapsFile),
+		Weakening: new(Table[Change]), Unenforced: new(Table[Period]),
 	}
 	d.requests = requests{deriver: d, open: make(map[uint64]*request)}
 	if stated.CountedFrom > h.From {
@@ -177,7 +178,9 @@ func (d *deriver) finish() error {
 	slices.SortStableFunc(d.periods, func(a, b *period) int { return strings.Compare(a.Team, b.Team) })
 	for _, p := range d.periods {
 		p.From, p.To, p.Duration = timeText(p.from), timeText(p.to), durationText(p.to-p.from)
-		s.Periods.add(p.Period)
+		if s.Periods.add(p.Period); p.Team != "" && p.Supervision != "enforce" {
+			s.Unenforced.add(p.Period)
+		}
 	}
 	if s.Pruned > 0 {
 		d.warn("the arguments of %d of the requests, whose events retention has removed", s.Pruned)

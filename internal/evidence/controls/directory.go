@@ -92,6 +92,7 @@ func IsDirectory(path string) bool {
 func CheckFiles(dir string, report *verify.Report, s *Summary) error {
 	const advice = "do not rely on this copy; ask for the original directory, and work on copies, because saving a file in a spreadsheet changes it"
 	report.OK = false
+	report.NotProved = slices.DeleteFunc(report.NotProved, func(limit string) bool { return limit == filesUnchecked })
 	err := container.Run(report, []container.Step{{Name: "files", Check: func() (string, error) {
 		entries, err := os.ReadDir(dir)
 		if err != nil {

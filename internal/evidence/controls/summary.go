@@ -34,12 +34,15 @@ type Summary struct {
 	Weakening *Table[Change] `json:"weakening_changes"`
 	Gaps      *Table[Gap]    `json:"gaps"`
 
+	Unenforced *Table[Period] `json:"unenforced_periods"` // in which a team's tool calls did not wait
+
 	Files map[string]string `json:"files"` // SHA-256 of each derived file
 }
 
 var limits = []string{
-	"that a majority of the nodes counted honestly: only `creto audit pack` proves completeness against the operator",
-	"the approvers' signatures: `creto approval evidence REQUEST` has them",
+	"that a majority of the nodes counted honestly: only an evidence pack proves completeness against the operator",
+	"the approvers' signatures: each request's evidence file has them",
+	"which calls ran while a team did not enforce: a search of its activity lists those that were recorded",
 	"anything that ran where Creto could not see it, such as a coding agent that was started without the hook and without the gateway",
 	"that an action ran as it was approved, or where: its client reports both",
 	"the members of groups that the identity provider has not reported",
@@ -102,7 +105,17 @@ func (s *Summary) Lines() (lines []string) {
 	add("gaps", "%d", s.Gaps.Count)
 	addRows(s.Gaps.Count, GapsFile, func(i int) string {
 		g := s.Gaps.Shown[i]
-		return strings.TrimSpace(fmt.Sprintf("%s: %s %s", g.From, g.Text, g.Agent))
+		if g.Agent != "" {
+			g.Text += " Agent: " + g.Agent
+		}
+		return g.From + ": " + g.Text
+	})
+	if s.Unenforced.Count > 0 {
+		add("rule off", "times in which a team's tool calls did not wait: %d", s.Unenforced.Count)
+	}
+	addRows(s.Unenforced.Count, PeriodsFile, func(i int) string {
+		p := s.Unenforced.Shown[i]
+		return fmt.Sprintf("%s: %s had the supervision %s for %s", p.From, p.Team, p.Supervision, p.Duration)
 	})
 	return lines
 }
@@ -125,9 +138,12 @@ func (a Approval) line() string {
 		what = "(" + a.ArgumentsState + ")"
 	}
 	if a.Operation != "tool.Bash" {
-		what = a.Operation + " " + what
+		what = fmt.Sprintf("%s %.40s %s", a.Operation, a.Resource, what)
 	}
-	return fmt.Sprintf("%d: %.60s; for %s; %s; %s", a.Request, what, a.Person, decision, a.Outcome)
+	if a.Outcome != a.Decision {
+		decision += "; " + a.Outcome
+	}
+	return fmt.Sprintf("%d: %.80s; for %s; %s", a.Request, what, a.Person, decision)
 }
 
 //go:embed report.html

@@ -24,6 +24,9 @@ import (
 // Kind is the kind of a record in a verification report.
 const Kind verify.FileKind = "control-record"
 
+// filesUnchecked is a limit of a record file that is verified without its directory.
+const filesUnchecked = "the report and the CSV files beside this file: verify their directory, or compare their SHA-256"
+
 var chainNames = [control.Chains]string{"earlier", "configuration", "requests"}
 
 // Verify verifies a record file and derives its report. create, which may be nil, returns a writer
@@ -39,7 +42,7 @@ func Verify(r io.Reader, t *verify.Trust, o verify.Options, create func(name str
 		return v.report, nil, err
 	}
 	s := v.derived.summary
-	v.report.Statement, v.report.NotProved = s.proved(), slices.Concat(s.Warnings, s.Limits)
+	v.report.Statement, v.report.NotProved = s.proved(), slices.Concat(s.Warnings, s.Limits, []string{filesUnchecked})
 	return v.report, s, nil
 }
 
