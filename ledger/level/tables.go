@@ -18,6 +18,5 @@ const (
 	ApproverTables   = 0x8c // oversight's second range
 	UpdateTables     = 0x90
 	AccessTables     = 0x92
-	ControlTables    = 0x9c
-	UnassignedTables = 0x9d
+	UnassignedTables = 0x9c // from here on, only internal packages have tables
 )

@@ -21,7 +21,7 @@ import (
 type Source interface {
 	// Name says who it is, in logs.
 	Name() string
-	// Pin returns the encoded manifest of state that reaches at least entry min, at most MaxManifest bytes.
+	// Pin returns the encoded manifest of state that reaches at least entry min, at most MaxManifestV2 bytes.
 	Pin(ctx context.Context, min uint64) ([]byte, error)
 	// Chunk returns a chunk of a file that the manifest lists.
 	Chunk(ctx context.Context, pin PinID, file nhi.Digest, chunk int) ([]byte, error)

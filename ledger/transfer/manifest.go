@@ -18,14 +18,15 @@ import (
 
 // Bounds of a manifest.
 const (
-	ChunkSize    = 1 << 20   // bytes; the last chunk of a file is shorter
-	MaxManifest  = 256 << 20 // bytes of its encoding: about four million files
-	maxFileSize  = 256 << 30 // bytes
-	maxNameBytes = 64
+	ChunkSize     = 1 << 20   // bytes; the last chunk of a file is shorter
+	MaxManifest   = 64 << 20  // bytes of its encoding in version 1
+	MaxManifestV2 = 256 << 20 // the same in version 2: about four million files
+	maxFileSize   = 256 << 30 // bytes
+	maxNameBytes  = 64
 )
 
 // Bounds of version 1, which is all that release 0.6 reads: state of about 2 TiB. Tests lower them.
-var maxV1Bytes, maxFiles = 64 << 20, 100_000
+var maxV1Bytes, maxFiles = MaxManifest, 100_000
 
 // PinID names a pinned copy on the node that holds it.
 type PinID [16]byte
@@ -111,7 +112,7 @@ func (m *Manifest) encodeToFit() ([]byte, error) {
 // DecodeManifest parses a manifest strictly, with names that stay inside a directory.
 func DecodeManifest(b []byte) (*Manifest, error) {
 	m := new(Manifest)
-	if err := canon.UnmarshalMax(b, m, MaxManifest); err != nil {
+	if err := canon.UnmarshalMax(b, m, MaxManifestV2); err != nil {
 		return nil, refuse("manifest does not parse: %v", err)
 	}
 	known, hashSize := m.V == 1 && len(m.Files) <= maxFiles && len(m.Pages) == 0, sha256.Size

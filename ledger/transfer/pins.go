@@ -107,7 +107,7 @@ func loadPin(dir string) (*pin, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := io.ReadAll(io.LimitReader(f, MaxManifest+1))
+	b, err := io.ReadAll(io.LimitReader(f, MaxManifestV2+1))
 	if err != nil {
 		return nil, err
 	}
@@ -192,8 +192,8 @@ func (p *Pins) Pin(ctx context.Context, min uint64) (encoded []byte, err error) 
 	if encoded, err = m.encodeToFit(); err != nil {
 		return nil, err
 	}
-	if len(encoded) > MaxManifest {
-		return nil, fmt.Errorf("manifest of %d bytes is larger than %d", len(encoded), MaxManifest)
+	if len(encoded) > MaxManifestV2 {
+		return nil, fmt.Errorf("manifest of %d bytes is larger than %d", len(encoded), MaxManifestV2)
 	}
 	if err := writeFile(filepath.Join(dir, "manifest"), encoded); err != nil {
 		return nil, err

@@ -102,7 +102,7 @@ func readManifest(path string) (*Manifest, error) {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, MaxManifest+1))
+	b, err := io.ReadAll(io.LimitReader(f, MaxManifestV2+1))
 	if err != nil {
 		return nil, err
 	}

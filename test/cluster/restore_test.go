@@ -290,7 +290,9 @@ func TestRaft34(t *testing.T) {
 	h.ok(h.Change(t.Context(), ledger.MemberPromote, h.Nodes[fresh].ID, ""))
 	h.more(l, 40, 30*time.Second)
 
-	// The lost hosts get power again. They are a majority of the old cluster, and must not serve as one.
+	// The lost hosts get power again, and must stop. Until they reach a survivor, they can serve calls as a
+	// majority of the old cluster, so the runbook cuts them off from clients.
+	h.ok(l.Stop(20 * time.Second))
 	for _, i := range lost {
 		h.ok(h.StartNode(i))
 	}

@@ -30,7 +30,6 @@ type controlTest struct {
 var controlTeam = nhi.ID{1}
 
 func newControlTest(t *testing.T, config DevConfig) *controlTest {
-	lane.Integration(t)
 	config.Nodes = 1
 	c := &controlTest{&channelTest{approvalTest: newApprovalTestOn(t, config)}, smtp.Start(t), make(map[*smtp.Server]int)}
 	for i, role := range []roles.Role{roles.TenantAdmin, roles.Auditor, roles.Approver} {
@@ -76,6 +75,7 @@ func (c *controlTest) wantMails(relay *smtp.Server, names string, texts ...strin
 }
 
 func TestControlChangesAreMailed(t *testing.T) {
+	lane.Integration(t)
 	c := newControlTest(t, DevConfig{})
 	hook, team := c.addWebhook("tickets"), controlTeam.String()
 	policy := &kind.PublishBody{Hard: `@id("all") permit (principal, action, resource);`}
@@ -130,6 +130,7 @@ func TestControlChangesAreMailed(t *testing.T) {
 }
 
 func TestManyControlChangesShareFewMails(t *testing.T) {
+	lane.Integration(t)
 	c := newControlTest(t, DevConfig{})
 	c.setRoles(1, roles.Approver)
 	c.closeBatch()
@@ -154,6 +155,7 @@ func TestManyControlChangesShareFewMails(t *testing.T) {
 }
 
 func TestChannelChangeIsMailedThroughTheOldChannel(t *testing.T) {
+	lane.Integration(t)
 	c, other := newControlTest(t, DevConfig{}), smtp.Start(t)
 	c.supervise("record")
 	c.addEmail(other.Addr)
@@ -191,6 +193,7 @@ func TestChannelChangeIsMailedThroughTheOldChannel(t *testing.T) {
 }
 
 func TestControlMailKnowsSettingsFromBeforeTheUpgrade(t *testing.T) {
+	lane.Integration(t)
 	supported := uint32(level.V6)
 	c := newControlTest(t, DevConfig{edit: func(_ int, _ *datadir.Config, o *Options) { o.Level = supported }})
 	c.supervise("enforce", "eng")

@@ -301,6 +301,8 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "SupervisionService.ReportUncheckedTool", as: token, req: &cretov1.ReportUncheckedToolRequest{Tenant: tenant, Token: make([]byte, 32)}},
 		{row: "SupervisionService.ListSupervisionGaps", as: token, req: &cretov1.ListSupervisionGapsRequest{Tenant: tenant}},
 		{row: "ActivityService.SearchToolCalls", as: token, req: &cretov1.SearchToolCallsRequest{Tenant: tenant}},
+		{row: "ControlService.StateControlRecord", as: token, req: &cretov1.StateControlRecordRequest{Tenant: tenant}},
+		{row: "ControlService.ReadControlRecord", as: token, req: &cretov1.ReadControlRecordRequest{Tenant: tenant, ToTimeNs: 1}},
 
 		{row: "MessageService.GetMailboxKeys", as: token, req: &cretov1.GetMailboxKeysRequest{Tenant: tenant, Agent: tenant}},
 		{row: "MessageService.FetchMessages", as: token, req: &cretov1.FetchMessagesRequest{Tenant: tenant, Agent: tenant}},

@@ -310,8 +310,8 @@ func (p *peerSource) Pin(ctx context.Context, min uint64) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(out)+len(m.GetManifest()) > transfer.MaxManifest {
-			return nil, fmt.Errorf("manifest is larger than %d bytes", transfer.MaxManifest)
+		if len(out)+len(m.GetManifest()) > transfer.MaxManifestV2 {
+			return nil, fmt.Errorf("manifest is larger than %d bytes", transfer.MaxManifestV2)
 		}
 		out = append(out, m.GetManifest()...)
 	}

@@ -85,7 +85,7 @@ func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
 		n.subject += fmt.Sprintf(" (and %d more)", len(all)-1)
 	}
 	first := slices.MinFunc(all, func(a, b announcement) int { return cmp.Compare(a.index, b.index) })
-	n.details = append(n.details, "For the full record, run:\ncreto audit controls --from "+first.time.Format(time.DateOnly)+" --out controls")
+	n.details = append(n.details, "For the control record, run:\ncreto audit controls --from "+first.time.Format(time.DateOnly)+" --out controls")
 	if len(unreachable) > 0 {
 		n.details = append(n.details, "These admins and auditors have no e-mail address, and were not told: "+display.Line(strings.Join(unreachable, ", "))+".")
 	}

@@ -162,7 +162,7 @@ func TestStoppedCluster(t *testing.T) {
 		"approval evidence 1", "approval list", "approval report 1 --token " + link[:32], "approval request pay x", "approval show 1", "cluster add " + id + " 127.0.0.1:1", "cluster promote " + id,
 		"cluster remove " + id, "cluster backup --out state-backup", "cluster drain", "cluster finalize", "cluster status", "cluster token", "cluster transfer", "cluster untaint 1", "delegation create --to " + id + " --scope usage:*",
 		"delegation revoke " + link, "erase leaf 1", "erase request 1", "erase status", "erase status 1", "erase subject " + id, "erase tenant " + id + " --yes",
-		"audit population all --out population", "audit pack --out pack", "key rotate human.key",
+		"audit population all --out population", "audit pack --out pack", "audit controls --out controls", "key rotate human.key",
 		"suite list", "suite dependents mldsa65-ed25519", "suite retire mldsa65-ed25519",
 		"cluster log-key add", "cluster log-key list", "cluster log-key retire",
 		"kek rotate " + link[:16], "kek status", "retention hold --reason x", "retention release " + id, "retention set usage=400", "retention show",

@@ -19,7 +19,7 @@ import (
 )
 
 // Table has a Row for each chain ‖ position, and the progress row under an empty key.
-const Table ledger.Table = level.ControlTables
+const Table ledger.Table = level.UnassignedTables
 
 // maxEarlierLinks is how many links one statement adds to control.Earlier.
 const maxEarlierLinks = 256
