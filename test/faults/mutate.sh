@@ -78,7 +78,7 @@ mutation apply-iterates-a-map ./meter 'TestOnTheLedger|TestLeaseOnTheLedger' led
 	$'	for i := range d.Writes {\n		w := &d.Writes[i]\n		a.x.Key' \
 	$'	all := make(map[int]bool)\n	for i := range d.Writes {\n		all[i] = true\n	}\n	for i := range all {\n		w := &d.Writes[i]\n		a.x.Key'
 mutation id-row-is-lost ./ledger TestTlog23SameRequestIsAnsweredOnce ledger/events.go \
-	$'		detail: d.Detail,\n	}\n	a.setRequest(rkey, &r)\n' $'		detail: d.Detail,\n	}\n	_ = r\n'
+	$'leaf.Index)\n		a.x.Set(rkey, a.row)\n' $'leaf.Index)\n'
 mutation runs-of-ids-are-new ./ledger/internal/store TestPrefetchChangesNoAnswer ledger/internal/store/txn.go \
 	'n >= minRun && !t.storesAny(keys[0], keys[n-1])' 'n >= minRun'
 mutation repeats-never-end ./consensus TestIdleLeaderRepeatsLittle consensus/repeats.go \
@@ -298,7 +298,7 @@ mutation any-command-is-skipped ./ledger 'TestSkip' ledger/skip.go \
 
 # --- truncation, transfer of state, membership
 mutation truncates-past-the-state ./consensus 'TestCut' consensus/truncate.go \
-	'case files[i].base > limit, young' 'case young'
+	'case files[i].base > limit, idle' 'case idle'
 mutation acknowledged-entries-are-forgotten ./consensus 'TestRaft11StaleEndBeyondTruncation' consensus/install.go \
 	'	if end > at.Index {' '	if end > at.Index && dir == "" {'
 mutation vote-is-forgotten ./consensus 'TestPrepareLogKeepsVote' consensus/install.go \

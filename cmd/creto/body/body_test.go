@@ -2,6 +2,7 @@ package body
 
 import (
 	"encoding/json"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -22,7 +23,7 @@ func TestEveryKindHasNames(t *testing.T) {
 		}
 	}
 	for _, kind := range Kinds() {
-		if len(fieldsOf(TypeOf(kind))) == 0 {
+		if typ := TypeOf(kind); len(fieldsOf(typ)) == 0 && typ != reflect.TypeFor[struct{}]() { // an empty body has nothing to name
 			t.Errorf("%s: its type has no fields with numbers", kind)
 		}
 	}
