@@ -107,7 +107,7 @@ full=$(leader)
 about "$full" 127.0.0.1:7401
 leave_free 150 "$full"
 alert CretoDiskFilling
-page 0 disk-filling "du -sh DIR/raft"
+page 0 disk-filling "du -sh DIR/*"
 page 0 disk-filling "creto event list"
 leave_free 64 "$full"
 alert CretoDiskFull
