@@ -293,6 +293,7 @@ func TestRaft34(t *testing.T) {
 	// The lost hosts get power again, and must stop. Until they reach a survivor, they can serve calls as a
 	// majority of the old cluster, so the runbook cuts them off from clients.
 	h.ok(l.Stop(20 * time.Second))
+	h.expected = []string{"shows that the cluster was recovered or changed without this node"}
 	for _, i := range lost {
 		h.ok(h.StartNode(i))
 	}
