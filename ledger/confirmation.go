@@ -27,6 +27,8 @@ type Confirmation struct {
 	Events  []nhi.Digest `cbor:"3,keyasint"` // see nhi.Event.ConfirmationDigest
 	Expires int64        `cbor:"4,keyasint"` // ns
 	Done    int          `cbor:"5,keyasint"` // how many of Events were accepted
+	// Requested is set once one of the events has accepted a change request.
+	Requested bool `cbor:"6,keyasint,omitzero"`
 }
 
 func confirmationKey(human nhi.ID, index uint64) []byte {
@@ -64,13 +66,39 @@ var confirmable = []string{
 	"quota.share", "workload.bind", "workload.unbind",
 }
 
-// Confirmable reports whether a [Confirmation] can authorize events of a kind at the highest level.
+// kindAcceptRequest is the first event of a change request's confirmation. Its handler refuses it
+// unless the tenant's authority allows change requests.
+const kindAcceptRequest = "change.accept"
+
+// confirmableOnRequest are the further kinds that a passkey can confirm after kindAcceptRequest.
+// Changing this list requires a new feature level.
+var confirmableOnRequest = []string{
+	"access.group_roles", "identity.join", "workload.starters",
+	"channel.remove", "channel.set", "channel.test", "sandbox.template", "sandbox.template.remove",
+	"meter.define", "meter.retire", "quota.correct", "quota.writeoff", "usage.import", "usage.reverse", "inference.reconcile",
+	"customer.assign", "customer.set", "plan.set", "subscription.cancel", "subscription.pause", "subscription.resume", "subscription.set",
+	"fund.close", "fund.open", "fund.topup",
+	"invoice.collect", "invoice.credit", "invoice.dispute", "invoice.issue", "invoice.pay", "invoice.void",
+	"stripe.cancel", "stripe.customer", "stripe.payer", "stripe.resolve", "stripe.set",
+}
+
+// Confirmable reports whether any [Confirmation] can authorize events of a kind at the highest level.
 func Confirmable(kind string) bool { return confirmableAt(level.Supported, kind) }
+
+// ConfirmableOnRequest is Confirmable for the confirmation of a change request.
+func ConfirmableOnRequest(kind string) bool {
+	return (&Confirmation{Requested: true}).covers(level.Supported, kind)
+}
+
+// covers reports whether the confirmation can authorize events of a kind.
+func (c *Confirmation) covers(active uint32, kind string) bool {
+	return confirmableAt(active, kind) || c.Requested && slices.Contains(confirmableOnRequest, kind)
+}
 
 func confirmableAt(active uint32, kind string) bool {
 	return slices.Contains(confirmable, kind) || kind == "book.activate" && active >= level.PriceApproval ||
 		active >= level.SelfService && slices.Contains([]string{"access.rules", "book.propose", "book.store", "team.managers"}, kind) ||
-		active >= level.Teams && kind == "team.set"
+		active >= level.Teams && kind == "team.set" || active >= level.ChangeRequests && kind == kindAcceptRequest
 }
 
 // confirmedBy returns the index of the confirming event that an event names.
@@ -89,7 +117,7 @@ func (a *Authority) throughConfirmation(v View, k *Kind, ev *nhi.Event, index ui
 		return ErrWrongSigner
 	}
 	c, ok := getRow[Confirmation](v, TableConfirmation, confirmationKey(ev.Agent, index))
-	if !ok || !confirmableAt(v.Active(), ev.Kind) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
+	if !ok || !c.covers(v.Active(), ev.Kind) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
 		return ErrNotConfirmed
 	}
 	if i := slices.Index(c.Events, ev.Gateway.Intent); i < 0 || i > c.Done {
@@ -109,8 +137,9 @@ func (c *Confirmation) allows(ev *nhi.Event, at int64) bool {
 }
 
 // advance records that a confirmation's next event was accepted.
-func (a *apply) advance(ts *tenantState, c *Confirmation) {
+func (a *apply) advance(ts *tenantState, c *Confirmation, kind string) {
 	c.Done++
+	c.Requested = c.Requested || kind == kindAcceptRequest
 	w := c.Write()
 	a.x.Set(store.RowKey(nil, byte(w.Table), ts.Slot, w.Key), w.Value)
 }

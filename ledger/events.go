@@ -444,7 +444,7 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 		}
 	}
 	if accepted && ev.Confirmed {
-		a.advance(ts, in.auth.Confirmation)
+		a.advance(ts, in.auth.Confirmation, ev.Kind)
 	}
 	if accepted && ev.Flagged != verify.OutcomeAccepted {
 		d.Outcome = verify.OutcomeAcceptedFlagged

@@ -120,7 +120,7 @@ type Decision struct {
 	Quantities []verify.Quantity // ascending by meter
 	Lease      *verify.LeaseRef
 	Reverses   *uint64 // a leaf that still stands, as View.Leaf tells
-	// EraseAddenda are the indices of leaves whose addenda and record keys are deleted (identity and admin kinds only).
+	// EraseAddenda are the indices of leaves whose addenda and record keys are deleted (identity and admin kinds, and see Kind.Transient).
 	EraseAddenda []uint64
 	// SetRoles replaces the roles of identities of the tenant. Only [DelegableRoles] are allowed.
 	SetRoles []RoleSetBody
@@ -256,6 +256,9 @@ type Kind struct {
 	Observe func(v View, leaf *verify.Leaf, hash nhi.Digest, payload []byte) Decision
 	// DiscardRefused keeps the addenda of a refused event out of the store.
 	DiscardRefused bool
+	// Transient lets the handler's timers erase the addenda of the kind's leaves. Such a Decision must
+	// have a leaf, which records the erasure.
+	Transient bool
 
 	// The next five functions are pure and may be nil. They are used from level.ToolControl.
 

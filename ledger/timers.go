@@ -96,9 +96,13 @@ func (a *apply) expire(slot uint32, t Timer) error {
 		return fmt.Errorf("%w: nobody knows timer %q", ErrIsolation, t.Name)
 	}
 	d := h.Expire(ts.view, t, a.now())
-	if len(d.EraseAddenda) > 0 {
-		return fmt.Errorf("%w: timer %q erases addenda", ErrIsolation, t.Name)
+	erased, firstLeaf := d.EraseAddenda, ts.tree.Size()
+	for _, index := range erased {
+		if len(d.Leaves) == 0 || !a.isTransient(ts, h, index) {
+			return fmt.Errorf("%w: timer %q erases addenda", ErrIsolation, t.Name)
+		}
 	}
+	d.EraseAddenda = nil
 	if err := a.perform(ts, h, &d); err != nil {
 		return fmt.Errorf("timer %q: %w", t.Name, err)
 	}
@@ -113,5 +117,20 @@ func (a *apply) expire(slot uint32, t Timer) error {
 			return fmt.Errorf("timer %q: %w", t.Name, err)
 		}
 	}
+	for _, index := range erased {
+		if err := a.erase(ts, index, firstLeaf); err != nil {
+			return fmt.Errorf("timer %q: %w", t.Name, err)
+		}
+	}
 	return nil
+}
+
+// isTransient reports whether a leaf has one of a handler's kinds with [Kind.Transient].
+func (a *apply) isTransient(ts *tenantState, h *handlerEntry, index uint64) bool {
+	leaf, ok := ts.view.Leaf(index)
+	if !ok {
+		return false
+	}
+	k := a.kinds[leaf.Kind]
+	return k != nil && k.Transient && k.handler == h
 }

@@ -34,6 +34,18 @@ type Signer struct {
 	Key *nhi.PrivateKey // nil for an owner who has no key
 	// Deputy marks a registrar or tenant admin who signs in place of the tenant's authority.
 	Deputy bool
+
+	// Requests, if set, replaces Key. Its events may take effect only when Flush is called.
+	Requests *creto.Agent
+	Flush    func() error
+}
+
+// flush returns when the signer's events so far have taken effect.
+func (s Signer) flush() error {
+	if s.Flush == nil {
+		return nil
+	}
+	return s.Flush()
 }
 
 // Manager manages the agents of one tenant.
@@ -69,6 +81,9 @@ func (m *Manager) conn() grpc.ClientConnInterface {
 }
 
 func (m *Manager) connect(ctx context.Context, as Signer, link nhi.LinkID) (*creto.Agent, error) {
+	if as.Requests != nil {
+		return as.Requests, nil
+	}
 	return creto.Connect(ctx, creto.AgentConfig{Client: m.Client, Tenant: m.Tenant, ID: as.ID, Signer: as.Key, Link: link})
 }
 

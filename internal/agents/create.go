@@ -120,7 +120,10 @@ func (m *Manager) Create(ctx context.Context, spec Spec) (_ *Profile, err error)
 	}
 	if p.Link.IsZero() {
 		defer func() {
-			if err != nil {
+			if err == nil {
+				return
+			}
+			if _, missing := m.identity(ctx, p.ID); status.Code(missing) != codes.NotFound { // a request can be rejected
 				err = &UnfinishedError{p.Name, err}
 			}
 		}()

@@ -11,6 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/creto-systems/creto/internal/change"
 	message "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
@@ -342,6 +345,12 @@ func (m *Manager) registerLink(ctx context.Context, authority *creto.Agent, from
 	if from.Key == nil {
 		return m.assignLink(ctx, change.SignedBy(authority), from, link)
 	}
+	if from.link == nil && m.Authority.Key == nil {
+		return nhi.LinkID{}, errors.New("a passkey cannot approve a delegation that its owner signs; name an owner who has no signing key, or pass --without-owner to renew")
+	}
+	if err := m.Authority.flush(); err != nil { // a parent can delegate only to a registered agent
+		return nhi.LinkID{}, err
+	}
 	raw, signature, id, err := registry.SignLink(from.Key, link)
 	if err != nil {
 		return id, err
@@ -376,6 +385,14 @@ func (m *Manager) checkDeputyScopes(scopes []registry.Scope) error {
 // newLink returns an unsigned link to the agent's current key that is valid for ttl of ledger time.
 func (m *Manager) newLink(ctx context.Context, ledger nhi.Digest, from *issuer, p *Profile, ttl time.Duration) (*registry.Link, error) {
 	r, err := m.identity(ctx, p.ID)
+	if status.Code(err) == codes.NotFound && m.Authority.Requests != nil && !p.remote { // the same request registers it
+		subject, readErr := readSigner(m.Store.KeyFile(p.Name))
+		now, err := m.now(ctx)
+		if err = cmp.Or(readErr, err); err != nil {
+			return nil, err
+		}
+		return m.linkTo(ledger, from, p.ID, subject.Key.Public().ID(), time.Unix(0, now), ttl), nil
+	}
 	if err != nil {
 		return nil, err
 	}

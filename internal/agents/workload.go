@@ -112,10 +112,15 @@ func (s Store) dropToken(name string) error {
 // keepToken stores a new token, or revokes it if the agent keeps none. The ledger still needs its
 // record, which has the agent's account and data class.
 func (m *Manager) keepToken(ctx context.Context, authority *creto.Agent, p *Profile, token string) error {
-	if !p.NoToken {
-		return m.Store.saveToken(p.Name, token)
+	if p.NoToken {
+		if err := revokeToken(ctx, change.SignedBy(authority), token); err != nil {
+			return err
+		}
 	}
-	return revokeToken(ctx, change.SignedBy(authority), token)
+	if err := m.Authority.flush(); err != nil || p.NoToken {
+		return err
+	}
+	return m.Store.saveToken(p.Name, token)
 }
 
 func revokeToken(ctx context.Context, to change.Submitter, token string) error {

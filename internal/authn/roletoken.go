@@ -3,14 +3,17 @@ package authn
 import (
 	"slices"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
 )
 
-// A role token is the short-lived token of a person's login with reading roles. It belongs to the
+// A role token is the short-lived token of a person's login with roles. It belongs to the
 // person, has no delegation, and names each role as an action.
 
 func roleAction(r roles.Role) string { return "role." + r.String() }
@@ -32,7 +35,7 @@ func RoleTokenRoles(t *registry.Token) (set roles.Set) {
 	if !t.Short || !t.Link.IsZero() {
 		return 0
 	}
-	for _, r := range roles.Reading.Roles() {
+	for _, r := range access.LoginRoles.Roles() {
 		if slices.Contains(t.Actions, roleAction(r)) {
 			set |= roles.SetOf(r)
 		}
@@ -42,11 +45,14 @@ func RoleTokenRoles(t *registry.Token) (set roles.Set) {
 
 // LoginRoles returns the roles that a role token can have for a person with some roles. The billing
 // role includes all that finance can do.
-func LoginRoles(held roles.Set) roles.Set {
+func LoginRoles(v ledger.View, person nhi.ID, held roles.Set) roles.Set {
 	if held.Has(roles.Billing) {
 		held |= roles.SetOf(roles.Finance)
 	}
-	return held & roles.Reading
+	if request.IsProposer(v, person) {
+		held |= roles.SetOf(roles.Proposer)
+	}
+	return held & access.LoginRoles
 }
 
 // currentRoles returns the roles of a role token that its person still has.
@@ -62,7 +68,7 @@ func (t *Tokens) currentRoles(v ledger.View, token *registry.Token) (held roles.
 		if err != nil {
 			return err
 		}
-		held = RoleTokenRoles(token) & LoginRoles(t.personRoles(v, who))
+		held = RoleTokenRoles(token) & LoginRoles(v, who.ID, t.personRoles(v, who))
 		return nil
 	})
 	return held, err

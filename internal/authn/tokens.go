@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -171,6 +172,12 @@ func agentTokenRoles(v ledger.View, token *registry.Token, now int64) (roles.Set
 			}
 			if identity.Has(roles.Developer) && readsOwnData(token) || identity.Has(roles.TenantAdmin) && slices.Contains(token.Actions, "sandbox.*") {
 				held |= roles.SetOf(roles.Agent)
+			}
+		}
+		// A listed person needs a login with the role, because their agents can use their other tokens.
+		if err == nil && who.Type != registry.Human && request.IsProposer(v, who.ID) {
+			if validity, err := ValidityOf(ledger.RegistryView(v), token, v.NextIndex(), now); err == nil && validity.Status == Live {
+				held |= roles.SetOf(roles.Proposer)
 			}
 		}
 		if slices.Contains(token.Actions, kind.InvoiceIssue) {

@@ -21,6 +21,8 @@ type Event struct {
 	Account nhi.ID         `cbor:"2,keyasint,omitzero"` // zero for the signer's default
 	Body    []byte         `cbor:"3,keyasint"`
 	Addenda []nhi.Addendum `cbor:"4,keyasint,omitempty"`
+	// ID is the idempotency key of an event in a change request. Without one, Bind draws it.
+	ID [16]byte `cbor:"5,keyasint,omitzero"`
 }
 
 // A Submitter commits or collects events.
@@ -64,4 +66,15 @@ func (p *Plan) Submit(_ context.Context, e Event) error {
 	}
 	p.Events = append(p.Events, e)
 	return nil
+}
+
+// Limits of a change request. Its confirmation has one more event, which accepts it.
+const (
+	MaxRequested    = MaxEvents - 1
+	MaxRequestBytes = nhi.MaxLargeAddendumBytes - 1<<10 // of the encoded events
+)
+
+// Requested is how a change request's events are sent.
+type Requested struct {
+	Events []Event `cbor:"1,keyasint"`
 }

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -36,7 +37,7 @@ func (p *Plan) Bind(ledgerID nhi.Digest, tenant, human nhi.ID) (*Bound, error) {
 func (b *Bound) event(i int, confirmation uint64) *nhi.Event {
 	e := b.Events[i]
 	id := sha256.Sum256(slices.Concat(b.Seed[:], []byte{byte(i)}))
-	ev := &nhi.Event{V: 1, LedgerID: b.Ledger, Tenant: b.Tenant, ID: [16]byte(id[:16]), Kind: e.Kind, Agent: b.Human, Account: e.Account, Body: e.Body}
+	ev := &nhi.Event{V: 1, LedgerID: b.Ledger, Tenant: b.Tenant, ID: cmp.Or(e.ID, [16]byte(id[:16])), Kind: e.Kind, Agent: b.Human, Account: e.Account, Body: e.Body}
 	for _, a := range e.Addenda {
 		ev.Addenda = append(ev.Addenda, nhi.AddendumDigest(a))
 	}

@@ -139,7 +139,7 @@ func (c *Console) propose(r *request, build func(*proposal) error) error {
 		return errNotConfirmed
 	}
 	for _, e := range p.Events {
-		if !ledger.Confirmable(e.Kind) {
+		if !ledger.ConfirmableOnRequest(e.Kind) {
 			return fmt.Errorf("a passkey cannot confirm %s", e.Kind)
 		}
 		if active < level.SelfService && slices.Contains(selfServiceKinds, e.Kind) {

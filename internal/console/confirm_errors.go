@@ -9,29 +9,12 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/review"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/registry"
 )
-
-// stepNames say what an event of each confirmable kind does.
-var stepNames = map[string]string{
-	"admin.read_token.add": "create the read token", "admin.read_token.remove": "remove the read token", "admin.role.set": "set the roles",
-	"identity.register": "register the identity", "identity.confirm": "confirm the identity", "identity.suspend": "suspend the identity",
-	"identity.resume": "resume the identity", "identity.revoke": "revoke the identity",
-	"delegation.assign": "create the delegation", "delegation.guard": "store the guard", "delegation.revoke": "revoke the delegation",
-	"token.create": "create the API key", "token.revoke": "revoke the API key",
-	"approver.invite": "create the invitation", "approver.passkey.revoke": "revoke the passkey", "approver.set": "set the groups and contact details",
-	"oversight.stop": "change the kill switch", "policy.publish": "publish the policy", "inference.resolve": "resolve the call",
-	"quota.account": "create the account", "quota.account.close": "close or reopen the account", "quota.account.move": "move the account",
-	"quota.grant": "grant the credit", "quota.raise": "raise the limit", "quota.set": "set the limit", "quota.share": "share the limit",
-	"workload.bind": "bind the workload", "workload.unbind": "unbind the workload", "book.activate": "approve the price book",
-	"book.propose": "propose the price book", "book.store": "store the price book", "access.rules": "set the sign-in rules", "team.managers": "set the managers",
-	"team.set": "set the team's supervision and approvers",
-}
-
-func stepName(kind string) string { return cmp.Or(stepNames[kind], kind) }
 
 const needsTenantAdmin = "Your roles do not allow this. It needs a tenant admin, in a tenant whose authority has run creto tenant set --delegated-admin."
 
@@ -65,13 +48,13 @@ func explainStep(e *change.StepError) *pageError {
 	if e.Step > 0 {
 		var done []string
 		for _, event := range e.Events[:e.Step] {
-			if name := stepName(event.Kind); !slices.Contains(done, name) {
+			if name := review.Action(event.Kind); !slices.Contains(done, name) {
 				done = append(done, name)
 			}
 		}
 		outcome = fmt.Sprintf("Completed %d of %d steps: %s.", e.Step, len(e.Events), strings.Join(done, ", "))
 	}
-	name := stepName(e.Events[e.Step].Kind)
+	name := review.Action(e.Events[e.Step].Kind)
 	if cause == errUnavailable { // the step may still be committed
 		return failure(cause.Status, "The cluster did not answer at step %d of %d (%s). Reload the page to see what was done.", e.Step+1, len(e.Events), name)
 	}

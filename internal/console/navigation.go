@@ -26,6 +26,7 @@ var sections = []struct {
 	{"Cost", "models", "Models", readModels},
 	{"Cost", "calls", "Unresolved calls", readSpend},
 	{"Cost", "invoices", "Invoices", readInvoices},
+	{"Tenant", "requests", "Change requests", confirmChanges},
 	{"Tenant", "teams", "Teams", readTeams},
 	{"Tenant", "people", "People", readPeople},
 	{"Tenant", "policy", "Policy", readPolicy},

@@ -68,6 +68,8 @@ var (
 	manageAgents = holding("creating, renewing or revoking agents", roles.TenantAdmin, roles.Registrar)
 	managePeople = holding("inviting or suspending people", roles.TenantAdmin, roles.Registrar)
 	resolveCalls = holding("resolving calls", roles.TenantAdmin)
+
+	confirmChanges = holding("confirming change requests", roles.TenantAdmin)
 )
 
 // reading allows a person who can do one of the actions, if only with their own data.

@@ -50,6 +50,15 @@ type proposedBook struct {
 	Own     bool // the person proposed it, and cannot approve it
 }
 
+// replacedBook returns the version of a book that is in force at a time. It is empty if none is stored.
+func replacedBook(c *Console, r *request, id string, at int64) (*price.Book, error) {
+	versions, err := invoicing.ListBookVersions(r.Context(), c.cfg.Conn, r.Tenant, id)
+	if err != nil || !versions.At(at).GetStored() {
+		return new(price.Book), err
+	}
+	return c.fetchBook(r, nhi.Digest(versions.At(at).GetSha256()))
+}
+
 func (c *Console) pricesPage(r *request) error {
 	pending, err := c.pendingBooks(r)
 	if err != nil {
@@ -57,20 +66,16 @@ func (c *Console) pricesPage(r *request) error {
 	}
 	var books []proposedBook
 	for _, b := range pending {
-		versions, err := invoicing.ListBookVersions(r.Context(), c.cfg.Conn, r.Tenant, b.GetId())
+		proposed, err := c.fetchBook(r, nhi.Digest(b.GetSha256()))
 		if err != nil {
 			return err
 		}
-		var compared [2]*price.Book
-		for i, version := range []*cretov1.PriceBook{versions.At(b.GetEffectiveNs()), b} {
-			if !version.GetStored() {
-				compared[i] = new(price.Book)
-			} else if compared[i], err = c.fetchBook(r, nhi.Digest(version.GetSha256())); err != nil {
-				return err
-			}
+		replaced, err := replacedBook(c, r, b.GetId(), b.GetEffectiveNs())
+		if err != nil {
+			return err
 		}
-		alone := r.Roles.Has(roles.TenantAdmin) && compared[0].Approval == price.OnePerson && compared[1].Approval == price.OnePerson
-		changes := modelprice.Diff(compared[0], compared[1])
+		alone := r.Roles.Has(roles.TenantAdmin) && replaced.Approval == price.OnePerson && proposed.Approval == price.OnePerson
+		changes := modelprice.Diff(replaced, proposed)
 		books = append(books, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes), !alone && bytes.Equal(b.GetProposedBy(), r.Human[:])})
 	}
 	return c.render(r, "prices", page{Title: "Prices", Section: "models", Data: books})

@@ -115,6 +115,11 @@ func (c *Console) privateRoutes() {
 	c.private("POST /people/{id}/confirm", changePeople, c.editPerson(c.confirmPerson))
 	c.private("POST /people/{id}/passkeys/revoke", changePeople, c.editPerson(c.revokePersonPasskey))
 
+	c.private("GET /requests", confirmChanges, requestPages{c}.list)
+	c.private("GET /requests/{id}", confirmChanges, requestPages{c}.show)
+	c.private("POST /requests/{id}/confirm", confirmChanges, requestPages{c}.accept)
+	c.private("POST /requests/{id}/reject", confirmChanges, requestPages{c}.reject)
+
 	c.private("GET /policy", readPolicy, c.policyPage)
 	c.private("GET /policy/history", readPolicy, c.policyHistoryPage)
 	c.private("GET /policy/try", readPolicy, c.policyTryPage)

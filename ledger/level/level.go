@@ -154,4 +154,6 @@ const (
 	OwnerCallPrune = V7 // retention deletes the rows of a tool call that was left to its owner
 
 	ControlRecord = V7 // the ledger counts requests for a second person, changes to their rule, and gaps
+
+	ChangeRequests = V7 // an admin's login or a proposer can send a change, which an admin's passkey confirms
 )

@@ -34,6 +34,8 @@ type AgentConfig struct {
 	Receipts *ReceiptStore
 	// Observe, if it is set, is told of each event that was sent and what became of it, before the caller is.
 	Observe func(payload []byte, r *Result)
+	// Submit, if it is set, sends events in place of Client.Submit. It returns one result for each.
+	Submit func(context.Context, *cretov1.SubmitRequest) ([]*Result, error)
 	// Random draws ids and nonces; nil = crypto/rand. Now is the clock of client times, which decide nothing; nil = time.Now.
 	Random io.Reader
 	Now    func() time.Time
@@ -278,7 +280,11 @@ func (a *Agent) request(signed []*Signed) *cretov1.SubmitRequest {
 }
 
 func (a *Agent) submit(ctx context.Context, r *cretov1.SubmitRequest) ([]*Result, error) {
-	out, err := a.c.Client.Submit(ctx, r)
+	send := a.c.Submit
+	if send == nil {
+		send = a.c.Client.Submit
+	}
+	out, err := send(ctx, r)
 	if err != nil {
 		return out, err
 	}

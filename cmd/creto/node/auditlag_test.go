@@ -22,12 +22,15 @@ import (
 // new writes but accepts a suspension, until the only running follower has caught up.
 func TestAuditLagLimit(t *testing.T) {
 	lane.Integration(t)
-	var stalled [3]atomic.Bool
+	var stalled, waiting [3]atomic.Bool
 	c := startDev(t, DevConfig{edit: func(i int, cfg *datadir.Config, o *Options) {
 		cfg.Limits.AuditLag = time.Minute
 		o.editAudit = func(a *audit.Config) {
 			paused := a.Paused
-			a.Paused = func() bool { return stalled[i].Load() || paused() }
+			a.Paused = func() bool {
+				waiting[i].Store(stalled[i].Load())
+				return waiting[i].Load() || paused()
+			}
 		}
 	}})
 	servers, leader := c.Servers(), c.Leader()
@@ -42,6 +45,8 @@ func TestAuditLagLimit(t *testing.T) {
 
 	stalled[follower].Store(true)
 	stalled[dead].Store(true)
+	// A step that is under way could still audit the next epoch.
+	eventually(t, "the followers' audits wait", func() bool { return waiting[follower].Load() && waiting[dead].Load() })
 	sealed := servers[leader].published.Sealed().Size
 	c.submit(cc, key, c.usage(service, 1))
 	eventually(t, "the leader audits a newer epoch", func() bool { return servers[leader].audit.Status().To > sealed })

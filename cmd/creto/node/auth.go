@@ -188,6 +188,11 @@ var methods = map[string]rule{
 	cretov1.ControlService_StateControlRecord_FullMethodName: of(roles.LedgerProof),
 	cretov1.ControlService_ReadControlRecord_FullMethodName:  of(roles.LedgerProof),
 
+	cretov1.ChangeService_RequestChange_FullMethodName:     of(roles.ChangeRequest),
+	cretov1.ChangeService_GetChange_FullMethodName:         of(roles.ChangeRequest),
+	cretov1.ChangeService_WithdrawChange_FullMethodName:    of(roles.ChangeRequest),
+	cretov1.ChangeService_GetChangeSettings_FullMethodName: of(roles.PolicyRead),
+
 	cretov1.ActivityService_SearchToolCalls_FullMethodName: of(roles.ApprovalRead), // see activityReader
 
 	cretov1.ChannelService_ListChannels_FullMethodName: of(roles.PolicyRead),

@@ -50,6 +50,9 @@ func nameAccess(ctx context.Context) nameapi.Access {
 	if !c.caller.local && !c.caller.principal.System {
 		held |= c.held.own
 	}
+	if held.Has(roles.Proposer) { // a configuration names people and customers
+		return nameapi.Access{Agents: true, People: true, Customers: true}
+	}
 	held &^= roles.SetOf(roles.Inference)
 	chargesBack := held.Has(roles.Billing) || held.Has(roles.Finance)
 	return nameapi.Access{

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/domains"
 	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -140,9 +141,9 @@ func (e *eventService) GetEvent(ctx context.Context, req *cretov1.GetEventReques
 	return resp, nil
 }
 
-// hasReadableAddenda is false for a channel, whose addendum holds secrets that no role may read.
+// hasReadableAddenda is false for a channel and a change request, whose addenda hold secrets that no role may read.
 func hasReadableAddenda(e *ledger.StoredEvent) bool {
-	return e.Erased == nil && e.Addenda > 0 && e.Leaf.Kind != outbox.KindSet
+	return e.Erased == nil && e.Addenda > 0 && e.Leaf.Kind != outbox.KindSet && e.Leaf.Kind != request.KindRequest
 }
 
 // mayListAddenda limits a caller who can read only their own data to the events that GetEvent allows.

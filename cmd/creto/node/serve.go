@@ -23,6 +23,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/internal/activity"
+	"github.com/creto-systems/creto/internal/change/changeapi"
 	"github.com/creto-systems/creto/internal/oversight/budgetrequest"
 	"github.com/creto-systems/creto/internal/oversight/control/controlapi"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
@@ -174,6 +175,9 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterSupervisionServiceServer(g, tools)
 	cretov1.RegisterControlServiceServer(g, &controlapi.Service{
 		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, Submit: s.submitAsNode, Now: s.now,
+	})
+	cretov1.RegisterChangeServiceServer(g, &changeapi.Service{
+		Approvals: s.newApprovalService(), Token: (&gatewayService{s: s}).token, Submit: s.submitAsNode, Kind: s.ledger.Kind, Result: whole, Now: s.now,
 	})
 	cretov1.RegisterActivityServiceServer(g, &activity.Service{
 		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, ReaderOf: activityReader,

@@ -29,7 +29,11 @@ func (s *Service) issueRoleToken(ctx context.Context, tenant, human nhi.ID, p Pe
 	if g.Token, err = registry.NewToken(rand.Reader, tenant); err != nil {
 		return nil, err
 	}
-	body := &kind.RoleTokenBody{Human: human, Token: sha256.Sum256([]byte(g.Token)), Roles: g.Roles.Roles()}
+	digest := sha256.Sum256([]byte(g.Token))
+	var body kind.Body = &kind.RoleTokenBody{Human: human, Token: digest, Roles: g.Roles.Roles()}
+	if kind.SenderRoles.Has(p.Role) {
+		body = &kind.SenderTokenBody{Human: human, Token: digest, Role: p.Role}
+	}
 	if _, err := s.submit(ctx, tenant, body); err != nil {
 		return nil, err
 	}
@@ -37,9 +41,20 @@ func (s *Service) issueRoleToken(ctx context.Context, tenant, human nhi.ID, p Pe
 }
 
 func (s *Service) chooseRoles(state State, human nhi.ID, p Person) (roles.Set, error) {
-	available := state.Active() >= level.ReadingRoles
+	needed := uint32(level.ReadingRoles)
+	if kind.SenderRoles.Has(p.Role) {
+		needed = level.ChangeRequests
+	}
+	available := state.Active() >= needed
 	held := signin.LoginRoles(state.View, human)
+	senderRoles := held & kind.SenderRoles
+	if p.Role == 0 { // a login that refreshes gets only reading roles
+		held &= roles.Reading
+	}
 	switch {
+	case p.Role == 0 && held == 0 && senderRoles != 0 && state.Active() >= level.ChangeRequests:
+		return 0, &Refusal{fmt.Sprintf("you are in no team, so you have no agent to log in with; run `creto login --role %s` with the same URL",
+			senderRoles.Roles()[0])}
 	case p.Role == 0 && held == 0 && !signin.TeamApprovedBy(state.View, p.Groups).IsZero():
 		return 0, &Refusal{"you are in no team, so you have no agent to log in with; " +
 			"to decide requests, sign in to the console at " + s.cfg.ConsoleURL}
@@ -48,8 +63,9 @@ func (s *Service) chooseRoles(state State, human nhi.ID, p Person) (roles.Set, e
 	case p.Role == 0:
 		return held, nil
 	case !available:
-		return 0, &Refusal{fmt.Sprintf("a login with a role requires feature level %d; ask an operator to run `creto cluster finalize`",
-			level.ReadingRoles)}
+		return 0, &Refusal{fmt.Sprintf("a login with a role requires feature level %d; ask an operator to run `creto cluster finalize`", needed)}
+	case !held.Has(p.Role) && kind.SenderRoles.Has(p.Role):
+		return 0, &Refusal{fmt.Sprintf("you do not have the %s role; the set-up file lists who has it, under admins and proposers", p.Role)}
 	case !held.Has(p.Role):
 		return 0, &Refusal{fmt.Sprintf("you do not have the %s role; ask to join a group that grants it", p.Role)}
 	}

@@ -25,6 +25,8 @@ const (
 	RoleToken  = "access.role_token"  // level.ReadingRoles
 
 	AcceptAgent = "access.accept_agent" // level.MCPAuthority
+
+	SenderToken = "access.sender_token" // level.ChangeRequests
 )
 
 // AccountType is the type of the personal accounts that sign-in creates and manages.
@@ -206,6 +208,8 @@ func Decode(kind string, raw []byte) (Body, error) {
 		b = new(GroupRolesBody)
 	case RoleToken:
 		b = new(RoleTokenBody)
+	case SenderToken:
+		b = new(SenderTokenBody)
 	case AcceptAgent:
 		b = new(AcceptAgentBody)
 	default:

@@ -91,3 +91,38 @@ func ParseReadingRole(name string) (roles.Role, error) {
 	}
 	return role, nil
 }
+
+// SenderRoles are the roles with which a login sends change requests. No group can grant them.
+const SenderRoles roles.Set = 1<<roles.TenantAdmin | 1<<roles.Proposer
+
+// LoginRoles are the roles that a login can have.
+const LoginRoles = roles.Reading | SenderRoles
+
+// SenderTokenBody is RoleTokenBody for one of SenderRoles. The token reads and sends change
+// requests, and no event can be signed for it.
+type SenderTokenBody struct {
+	Human nhi.ID     `cbor:"1,keyasint"`
+	Token nhi.Digest `cbor:"2,keyasint"` // SHA-256 of its text
+	Role  roles.Role `cbor:"3,keyasint"`
+}
+
+// Kind implements Body.
+func (*SenderTokenBody) Kind() string { return SenderToken }
+
+// Check implements Body.
+func (b *SenderTokenBody) Check() error {
+	if b.Human.IsZero() || b.Token == (nhi.Digest{}) || !SenderRoles.Has(b.Role) {
+		return errors.New("the person, token or role is missing")
+	}
+	return nil
+}
+
+// ParseLoginRole returns the role that a name stands for, if a login can have it.
+func ParseLoginRole(name string) (roles.Role, error) {
+	for _, role := range LoginRoles.Roles() {
+		if role.String() == name {
+			return role, nil
+		}
+	}
+	return 0, fmt.Errorf("a login cannot have the role %.64q; use tenant-admin, proposer, auditor, finance or investigator", name)
+}

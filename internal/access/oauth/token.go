@@ -111,7 +111,7 @@ func (r *request) parseRole() (err error) {
 	if r.isRefresh() || r.isMCPClient() {
 		return invalidRequest("a role needs a new sign-in; run `creto login --role NAME`")
 	}
-	if r.role, err = kind.ParseReadingRole(r.params.Get("role")); err != nil {
+	if r.role, err = kind.ParseLoginRole(r.params.Get("role")); err != nil {
 		return invalidRequest("%v", err)
 	}
 	return nil

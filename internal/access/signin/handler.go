@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approver"
@@ -22,7 +23,7 @@ func Kinds(m *meter.Meter) []ledger.Kind {
 	var kinds []ledger.Kind
 	for _, name := range []string{
 		kind.Rules, kind.Person, kind.Agent, kind.Token, kind.SignOut, kind.EndLogin, kind.GroupRoles, kind.RoleToken,
-		kind.AcceptAgent,
+		kind.AcceptAgent, kind.SenderToken,
 	} {
 		k := ledger.Kind{
 			Name: name, Since: level.Access, Handler: handler{m}, InApply: true, Nodes: name != kind.Rules, DiscardRefused: true, Check: checkBody,
@@ -39,6 +40,8 @@ func Kinds(m *meter.Meter) []ledger.Kind {
 			k.Since = level.ReadingRoles
 		case kind.AcceptAgent:
 			k.Since = level.MCPAuthority
+		case kind.SenderToken:
+			k.Since = level.ChangeRequests
 		}
 		kinds = append(kinds, k)
 	}
@@ -94,6 +97,8 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 		return h.issuePersonalToken(v, ev, at, b)
 	case *kind.RoleTokenBody:
 		return issueRoleToken(v, at, b)
+	case *kind.SenderTokenBody:
+		return issueRoleToken(v, at, &kind.RoleTokenBody{Human: b.Human, Token: b.Token, Roles: []roles.Role{b.Role}})
 	case *kind.AcceptAgentBody:
 		return acceptAgent(v, b)
 	case *kind.EndLoginBody:

@@ -47,7 +47,7 @@ func LoginRoles(v ledger.View, human nhi.ID) roles.Set {
 	if err != nil || !approver.Active(v, human) || approver.Get(v, human).Subject == (nhi.Digest{}) {
 		return 0
 	}
-	return authn.LoginRoles(ledger.RolesOf(v, who) | rolesOfGroups(v, human))
+	return authn.LoginRoles(v, human, ledger.RolesOf(v, who)|rolesOfGroups(v, human))
 }
 
 func setGroupRoles(v ledger.View, ev *ledger.Event, b *kind.GroupRolesBody) ledger.Decision {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -20,10 +21,14 @@ func (s *Service) RelayConfirmed(ctx context.Context, ev *nhi.Event, addenda []n
 	if err != nil {
 		return err
 	}
+	return confirmedError(ev.Kind, r)
+}
+
+func confirmedError(kind string, r edge.Result) error {
 	if r.State != ledger.Sequenced && r.State != ledger.Duplicate {
 		return ResultError(r)
 	}
-	if why := refusal.Decode(ev.Kind, r.Outcome, r.Detail); why != nil {
+	if why := refusal.Decode(kind, r.Outcome, r.Detail); why != nil {
 		return &ConfirmedRefusal{why}
 	}
 	return nil

@@ -203,6 +203,8 @@ var phrases = map[string]string{
 	"admin.tenant.delegate":       "changed whether admins can manage the tenant",
 	"admin.tenant.member_default": "changed the default role of people",
 	"admin.tenant.strict":         "changed the least-privilege setting",
+	"change.accept":               "confirmed change request NAME, which SUBJECT sent",
+	"change.settings":             "STATE change requests, with the proposers PEOPLE",
 	"channel.remove":              "removed the channel NAME",
 	"channel.set":                 "set the channel NAME",
 	"delegation.assign":           "delegated to SUBJECT without supervision",

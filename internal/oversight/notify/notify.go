@@ -90,7 +90,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 	var e *endpoint
 	var n *notice
 	var unusable error
-	if d.Message.Topic == topicControl && d.Channel.Type != channel.Email { // its channel has changed type
+	if (d.Message.Topic == topicControl || d.Message.Topic == topicChange) && d.Channel.Type != channel.Email { // its channel has changed type
 		return outbox.Report{Skipped: true}, nil
 	}
 	// The take has just been applied on this node, so its state is current.
@@ -103,6 +103,8 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 		}
 		if fixed := len(e.Settings.To) > 0; d.Message.Topic == topicControl {
 			unusable = n.describeControl(state, e)
+		} else if d.Message.Topic == topicChange {
+			n.describeChange(state, e, s.cfg.Approvals.ChangeURL(d.Tenant, d.Message.Subject))
 		} else if n.threshold != nil {
 			n.people = n.thresholdRecipients(state, fixed)
 		} else if n.expiring != nil && !fixed {

@@ -8,6 +8,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
@@ -120,6 +121,26 @@ var table = map[string]Kind{
 	access.RoleToken: {Body: access.RoleTokenBody{},
 		Timeline: "issue/Issued a token with reading roles to {human:identity}", Fallback: "a token with reading roles",
 		OCSF: "issue/issued a token with reading roles to {human}"},
+
+	access.SenderToken: {Body: access.SenderTokenBody{},
+		Timeline: "issue/Issued a token with the role {role} to {human:identity}", Fallback: "a token for change requests",
+		OCSF: "issue/issued a token with the role {role} to {human}"},
+
+	request.KindSettings: {Body: request.SettingsBody{},
+		Timeline: "change/Changed who can send change requests",
+		OCSF:     "replace/replaced the settings of change requests[, enabled {enabled}][, proposers {proposers}]"},
+	request.KindRequest: {Body: request.Body{},
+		Timeline: "record/Recorded a change request of {sender:identity}", Fallback: "a change request",
+		OCSF: "record/recorded a change request of {sender}"},
+	request.KindAccept: {Body: request.AcceptBody{},
+		Timeline: "confirm/Confirmed change request {request} of {sender:identity}", Fallback: "a change request",
+		OCSF: "confirm/confirmed change request {request} of {sender}"},
+	request.KindClose: {Body: request.CloseBody{},
+		Timeline: "close/Closed change request {request} as {state}[ by {by:identity}]", Fallback: "a change request",
+		OCSF: "close/closed change request {request} as {state}[, by {by}]"},
+	request.KindEnded: {Body: request.CloseBody{},
+		Timeline: "Change request {request} ended as {state}", Fallback: "A change request ended",
+		OCSF: "change request {request} ended as {state}"},
 
 	access.Profile: {Body: access.ProfileBody{},
 		Timeline: "record/Recorded a new user name or e-mail address of {human:identity}",

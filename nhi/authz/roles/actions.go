@@ -31,6 +31,8 @@ const (
 
 	UsageReconcile Action = "usage.reconcile" // record a comparison with a provider's files
 
+	ChangeRequest Action = "change.request" // send a change for an admin to confirm, and follow it
+
 	OwnData Action = "own.data" // submit events and read the caller's own records
 
 	ClusterStatus Action = "cluster.status"
@@ -47,7 +49,7 @@ func Actions() []Action {
 	return []Action{
 		Public, EventSubmit, UsageRecord, EventRead, EventPayload, EventAddenda, LedgerRead, LedgerProof, LedgerExport, IdentityRead, IdentityKey, MeterRead, MeterBilling, MeterSplit, InvoiceRead, PolicyRead,
 		ApprovalRead, ApproverRead, SandboxRead, ClusterStatus, ClusterChange, ClusterBackup, ClusterRenew, NodePeer, SandboxConnect, OwnData,
-		UsageReconcile,
+		UsageReconcile, ChangeRequest,
 	}
 }
 

@@ -52,7 +52,11 @@ const Investigator Role = 17
 // Monitor is the role of a monitoring certificate. It reads the cluster's status, and is never granted.
 const Monitor Role = 18
 
-const maxRole = Monitor
+// Proposer reads a tenant's configuration and sends change requests. The tenant's settings for change
+// requests list who has it, so it is never granted.
+const Proposer Role = 19
+
+const maxRole = Proposer
 
 // Reading are the roles that an identity provider's groups can grant and that a login can have.
 // They change nothing, except that Finance records a reconciliation.
@@ -62,7 +66,7 @@ var names = [...]string{
 	Operator: "operator", Security: "security", TenantAdmin: "tenant-admin", Billing: "billing", Developer: "developer", Approver: "approver",
 	Auditor: "auditor", Reader: "reader", Node: "node", Sandbox: "sandbox-node", Recorder: "recorder", Agent: "agent",
 	Inference: "inference", Registrar: "registrar", Member: "member", Finance: "finance",
-	Investigator: "investigator", Monitor: "monitor",
+	Investigator: "investigator", Monitor: "monitor", Proposer: "proposer",
 }
 
 func (r Role) String() string {

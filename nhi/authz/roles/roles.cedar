@@ -156,3 +156,16 @@ when {
 @id("inference")
 permit (principal in Role::"inference", action, resource is Tenant)
 when { action in [Action::"event.submit", Action::"identity.read", Action::"meter.read", Action::"meter.split"] };
+
+// A request changes nothing until an admin's passkey confirms it.
+@id("change-requests")
+permit (principal, action == Action::"change.request", resource is Tenant)
+when { principal in [Role::"tenant-admin", Role::"proposer"] };
+
+// A proposer reads what `creto diff` compares, and nothing that agents or people wrote.
+@id("proposer")
+permit (principal in Role::"proposer", action, resource is Tenant)
+when {
+  action in [Action::"event.read", Action::"ledger.read", Action::"identity", Action::"meter.read", Action::"meter.billing", Action::"policy",
+    Action::"sandbox.read"]
+};

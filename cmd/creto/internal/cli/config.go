@@ -135,6 +135,22 @@ func checkGatewayFile(env *cmdenv.Env, path string, nodeErr error) error {
 // EnvNames are the variables that `creto env` prints, in order.
 var EnvNames = []string{"addr", "ca", "cert", "key", "token", "tenant", "trust", "authority", "admin", "owner", "key_dir", "mailbox_dir", "api_url", "inference_url", "console_url"}
 
+// envValues returns the settings of a development cluster, or else the addresses of the login.
+func envValues(env *cmdenv.Env) (map[string]string, error) {
+	if ready := env.Settings.Ready; ready != nil {
+		return cmdenv.ReadySettings(ready), nil
+	}
+	cluster, err := env.FindDevCluster()
+	if err == nil {
+		return cmdenv.ReadySettings(&cluster.File), nil
+	}
+	if values := env.Settings.LoginAddresses(env.Getenv); values != nil {
+		env.Infof("these are the addresses of your login; for its token, run `creto auth token`")
+		return values, nil
+	}
+	return nil, cmdenv.LocalError(fmt.Errorf("no ready file, and %w", err), cmdenv.Explain(err).Hints...)
+}
+
 // envView is what `creto env` prints, for programs: variables with their values.
 type envView map[string]string
 
@@ -143,25 +159,23 @@ func (e envView) QuietID() string { return e["CRETO_TENANT"] }
 func newEnvCmd(env *cmdenv.Env) *cobra.Command {
 	var shell string
 	c := &cobra.Command{
-		Use: "env", Short: "Print the environment variables for a development cluster",
+		Use: "env", Short: "Print the environment variables for a development cluster or a login",
 		Long: `Print shell commands that set the addresses, certificates, tenant, read token, trust file and
 key files of a development cluster. The SDKs need these variables. Without --ready, the command
 finds your running development cluster. It refuses if the shell has an agent's token, or if another
 cluster's address, tenant or credentials are configured. It does replace the variables from an
-earlier "creto env".`,
+earlier "creto env".
+
+If no development cluster is running, it prints the addresses and the tenant of your login. It
+prints no token for a login, because commands would then stop using the login.`,
 		Example: `  eval "$(creto env)"
   creto env --ready dev.json --shell fish | source`,
 		Args: cmdenv.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			ready := env.Settings.Ready
-			if ready == nil {
-				cluster, err := env.FindDevCluster()
-				if err != nil {
-					return cmdenv.LocalError(fmt.Errorf("no ready file, and %w", err), cmdenv.Explain(err).Hints...)
-				}
-				ready = &cluster.File
+			values, err := envValues(env)
+			if err != nil {
+				return err
 			}
-			values := cmdenv.ReadySettings(ready)
 			// Only for -o itself: what a shell evaluates must not depend on CRETO_OUTPUT.
 			if env.Settings.From["output"] == "--output" && env.Settings.Output != "table" {
 				vars := make(envView)

@@ -7,6 +7,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/oversight/gap"
@@ -140,6 +141,12 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 		f.Name = bodyOf[outbox.SetBody](payload).Name
 	case outbox.KindRemove:
 		f.Name = bodyOf[outbox.RemoveBody](payload).Name
+	case request.KindAccept:
+		b := bodyOf[request.AcceptBody](payload)
+		f.Subject, f.Name = b.Sender, strconv.FormatUint(b.Request, 10)
+	case request.KindSettings:
+		b := bodyOf[request.SettingsBody](payload)
+		f.State, f.People = either(b.Enabled, "allowed", "forbade"), b.Proposers
 	case workload.KindBind:
 		b := bodyOf[workload.BindBody](payload)
 		f.Subject, f.Name = b.Agent, b.Name

@@ -36,7 +36,8 @@ CRETO_INFERENCE_URL is set and the scope allows model calls, it includes the set
 and Anthropic clients.
 
 The agent acts for the human given by --as or CRETO_OWNER, or for the agent given by --parent.
-The tenant's authority or a registrar signs too. "creto dev" provides both keys.
+The tenant's authority or a registrar signs too. "creto dev" provides both keys. With an admin's
+login, your passkey confirms instead, and the owner is you unless --as names another person.
 
 By default the agent can call models, record usage, reserve quota, request approvals, run
 sandboxes and exchange messages on its own account. It cannot change budgets or quotas.
@@ -49,8 +50,8 @@ Naming one also allows the agent to request, claim, report, cancel and comment o
 "creto run" then checks each tool call of a coding agent against policy, and the gateway
 refuses the result of a call that was not checked.
 
-The command is safe to repeat. It finishes an interrupted run, applies changed budgets and quotas,
-and returns the same token.`,
+The command is safe to repeat with the same key directory. It finishes an interrupted run, applies
+changed budgets and quotas, and returns the same token. Elsewhere it refuses the name.`,
 		Example: `  creto agent create bot --budget 5USD/day --data-class internal
   creto agent create coder --budget 5USD/day --supervised
   creto agent create reviewer --parent bot --quota tokens=200/day
@@ -108,7 +109,8 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 			return nil, f
 		}
 		if _, taken := errors.AsType[*names.TakenError](err); taken {
-			return nil, cmdenv.LocalError(err, "choose another name, or pass --allow-duplicate-name")
+			return nil, cmdenv.LocalError(err, "choose another name, or pass --allow-duplicate-name",
+				"if it is the same agent, `creto agent renew "+name+"` issues a token here, and `creto budget set` changes its budget")
 		}
 		if errors.Is(err, names.ErrPartial) {
 			return nil, &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err, Hints: []string{"connect as a registrar or tenant admin, or pass --allow-duplicate-name"}}

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -56,13 +57,16 @@ func (o *delegationOptions) issue(ctx context.Context, env *cmdenv.Env, hasParen
 	if err != nil {
 		return err
 	}
-	authority, err := o.readAuthority(ctx, env)
-	if err != nil {
-		return err
+	if o.byLogin(env) && delegation.Owner.ID.IsZero() && !hasParent && !o.withoutOwner {
+		delegation.Owner.ID = env.Settings.LoginPerson
 	}
-	return withManager(ctx, env, func(ctx context.Context, m *agents.Manager) error {
-		m.Store, m.Authority = store, authority
-		p, err := fn(ctx, m, delegation)
+	return o.withAuthority(ctx, env, func(ctx context.Context, m *agents.Manager, w *cmdenv.Actor) error {
+		var p *agents.Profile
+		m.Store = store
+		err := w.Together(func() (err error) {
+			p, err = fn(ctx, m, delegation)
+			return err
+		})
 		if err != nil {
 			return withHint(err)
 		}
@@ -95,6 +99,32 @@ func (o *delegationOptions) issue(ctx context.Context, env *cmdenv.Env, hasParen
 		fmt.Fprintf(env.Stdout(), "\n# For OpenAI and Anthropic clients. To set these: eval \"$(creto agent env %s)\"\n", p.Name)
 		return vars.print(env, "sh")
 	})
+}
+
+// byLogin reports whether an admin's passkey confirms the events. Here --as names an owner, not the signer.
+func (o *delegationOptions) byLogin(env *cmdenv.Env) bool {
+	return o.authority == "" && env.Settings.Authority == "" && env.Settings.LoginHasRole(roles.TenantAdmin)
+}
+
+// withAuthority calls fn with a manager that has the authority's key, or else sends w's change requests.
+func (o *delegationOptions) withAuthority(ctx context.Context, env *cmdenv.Env, fn func(_ context.Context, _ *agents.Manager, w *cmdenv.Actor) error) error {
+	if o.byLogin(env) {
+		return env.ActByRequest(ctx, func(ctx context.Context, w *cmdenv.Actor) error {
+			return fn(ctx, &agents.Manager{Client: w.Client, Tenant: w.Tenant(), Authority: requestSigner(w)}, w)
+		})
+	}
+	authority, err := o.readAuthority(ctx, env)
+	if err != nil {
+		return err
+	}
+	return withManager(ctx, env, func(ctx context.Context, m *agents.Manager) error {
+		m.Authority = authority
+		return fn(ctx, m, new(cmdenv.Actor))
+	})
+}
+
+func requestSigner(w *cmdenv.Actor) agents.Signer {
+	return agents.Signer{ID: w.ID(), Deputy: true, Requests: w.Agent, Flush: w.Flush}
 }
 
 func (o *delegationOptions) delegation(ctx context.Context, env *cmdenv.Env, hasParent bool) (d agents.Delegation, err error) {

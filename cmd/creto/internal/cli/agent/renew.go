@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -174,7 +175,7 @@ func (o *renewOptions) renewMany(ctx context.Context, env *cmdenv.Env, b agents.
 	if b.Delegation, err = o.delegation(ctx, env, false); err != nil {
 		return err
 	}
-	if !o.dryRun {
+	if !o.dryRun && !o.byLogin(env) {
 		if m.Authority, err = o.readAuthority(ctx, env); err != nil {
 			return err
 		}
@@ -183,7 +184,18 @@ func (o *renewOptions) renewMany(ctx context.Context, env *cmdenv.Env, b agents.
 	b.OpenKey = func(path string) (agents.Signer, error) { return readSigner(ctx, env, path, "human", "service") }
 	return env.CallUnbounded(ctx, func(ctx context.Context, client *creto.Client) error {
 		m.Client, m.Tenant = client, env.Settings.Tenant
-		outcomes, err := m.RenewMany(ctx, b)
+		w := new(cmdenv.Actor)
+		if o.byLogin(env) {
+			if w, err = env.RequestOn(ctx, client); err != nil {
+				return err
+			}
+			m.Authority, b.Timeout = requestSigner(w), time.Hour // each agent's renewal waits for the passkey
+		}
+		var outcomes []agents.Outcome
+		err := w.Together(func() (err error) {
+			outcomes, err = m.RenewMany(ctx, b)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -231,6 +243,7 @@ func (o *delegationOptions) readAuthority(ctx context.Context, env *cmdenv.Env) 
 		if o.authorityHint != "" {
 			hints = append(hints, o.authorityHint)
 		}
+		hints = append(hints, env.Settings.KeyHints(cmdenv.ByAuthority)...)
 		return agents.Signer{}, cmdenv.UsageError(errors.New("the tenant's authority key is required"), hints...)
 	}
 	return readSigner(ctx, env, path, "authority", "human", "service")

@@ -130,7 +130,9 @@ func NewApplyCmd(env *cmdenv.Env) *cobra.Command {
 per change. It is safe to run again. Resources that the files omit are left unchanged, but "policy"
 and "sign_in" each replace all rules. The plan names those that it removes.
 
-Signed by the tenant's authority or a tenant admin (--as).` + filesHelp,
+Signed by the tenant's authority or a tenant admin (--as). Without a key, an admin's login or a
+workload that the set-up file lists under "proposers" sends the changes as one request, which a
+tenant admin confirms in the console. With --no-wait, the command does not wait for that.` + filesHelp,
 		Example: "  creto apply -f quotas/\n  creto apply -f quotas/ --yes --reason 'ticket 4711'",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -186,18 +188,22 @@ func runPlan(ctx context.Context, env *cmdenv.Env, by *cmdenv.Actor, plan *manif
 	for _, c := range steps {
 		env.Infof("%s %s %s %s", c.Action, c.Resource, c.Name, cmp.Or(c.ToText, c.To))
 	}
-	if !yes {
+	if !yes && !env.SendsRequests(cmdenv.ByAuthority) { // otherwise the console asks
 		if err := confirm(ctx, env, len(steps)); err != nil {
 			return err
 		}
 	}
-	err = plan.Apply(ctx, manifest.ApplyConfig{
+	cfg := manifest.ApplyConfig{
 		Submitter:   by,
 		SaveIDs:     func(ids map[string]nhi.ID) error { return manifest.SaveIDs(dir, ids) },
 		StoreBook:   func(ctx context.Context, book *price.Book) { cmdenv.StoreBook(ctx, env, by, book) },
 		StepTimeout: env.Settings.Timeout,
-	})
-	if err != nil {
+	}
+	if env.SendsRequests(cmdenv.ByAuthority) {
+		// Nobody may confirm the request, and later runs find the accounts by their paths.
+		cfg.SaveIDs = func(map[string]nhi.ID) error { return nil }
+	}
+	if err := by.Together(func() error { return plan.Apply(ctx, cfg) }); err != nil {
 		return err
 	}
 	return printChanges(env, steps)

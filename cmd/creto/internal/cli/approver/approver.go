@@ -77,6 +77,10 @@ Signed by the tenant's authority or a tenant admin. A registrar can invite only 
 		if err != nil {
 			return err
 		}
+		if env.SendsRequests(cmdenv.ByAuthority) {
+			return cmdenv.UsageError(errors.New("a login cannot create an invitation, because any program on this machine could then read its link"),
+				"invite the person on the console's People page")
+		}
 		return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 			if change.Groups != nil && len(*change.Groups) > 0 && agents.OnlyRegistrar(ctx, w.Client, w.Tenant(), w.Key.ID) {
 				return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("a registrar cannot set groups"),

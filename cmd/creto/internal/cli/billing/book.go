@@ -82,15 +82,25 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 					return cmdenv.LocalOr(err)
 				}
 				known, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: body.SHA256[:]})
-				if b := known.GetBook(); err == nil && b.ActivatedIndex != nil && !b.GetStored() && invoicing.StoreBook(ctx, w, book) == nil {
-					b.Stored = true
-					return env.PrintObject(bookRowOf(b))
+				if b := known.GetBook(); err == nil && b.ActivatedIndex != nil && !b.GetStored() {
+					err := w.Together(func() error { return invoicing.StoreBook(ctx, w, book) })
+					if b.Stored = err == nil; b.Stored {
+						return env.PrintObject(bookRowOf(b))
+					} else if env.SendsRequests(cmdenv.ByActor) {
+						return err
+					}
 				}
-				r, err := invoicing.SignBook(ctx, w, kind.BookPropose, body)
+				var r *creto.Result
+				stored := known.GetBook().GetStored()
+				err = w.Together(func() (err error) {
+					if r, err = invoicing.SignBook(ctx, w, kind.BookPropose, body); err == nil && !stored {
+						stored = cmdenv.StoreBook(ctx, env, w, book)
+					}
+					return err
+				})
 				if err != nil {
 					return err
 				}
-				stored := cmdenv.StoreBook(ctx, env, w, book)
 				env.Infof("proposed but not in force yet; a second person with the billing role must review the file and run `creto price approve FILE`")
 				return env.PrintObject(proposedRow(book, w, r, stored))
 			})

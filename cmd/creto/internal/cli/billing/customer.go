@@ -112,21 +112,10 @@ customer.set on the root account.`,
 				return cmdenv.UsageError(err)
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				if len(args) == 0 {
-					body, err := kind.AccountBody{ID: b.Account, Type: "org"}.Encode()
-					if err != nil {
-						return err
-					}
-					if _, err := w.Do(ctx, kind.Account, body, append(cmdenv.NameAddendum(p.Name), creto.WithAccount(w.Tenant()))...); err != nil {
-						return err
-					}
-					env.ForgetNames()
+				if len(args) > 0 {
+					return setCustomer(ctx, env, w, &b, &p, nil)
 				}
-				err := setCustomer(ctx, env, w, &b, &p, nil)
-				if err != nil && len(args) == 0 {
-					env.Infof("account %q was created; to try again, name it: creto customer create %s …", p.Name, b.Account)
-				}
-				return err
+				return createWithAccount(ctx, env, w, &b, &p)
 			})
 		},
 	}
@@ -144,17 +133,49 @@ func newAccountID(ctx context.Context, env *cmdenv.Env, name string) (nhi.ID, er
 	return cmdenv.NewID()
 }
 
-// setCustomer signs a customer with the external ids that it has and those that are new.
-func setCustomer(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) error {
-	b.Externals = invoicing.ExternalDigests(w.Tenant(), p.ExternalIDs, known...)
-	body, err := b.Encode()
-	if err != nil {
-		return cmdenv.UsageError(err)
-	}
-	r, err := w.Do(ctx, kind.CustomerSet, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)
+// createWithAccount creates a customer's account, and then the customer.
+func createWithAccount(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CustomerBody, p *names.Personal) error {
+	body, err := kind.AccountBody{ID: b.Account, Type: "org"}.Encode()
 	if err != nil {
 		return err
 	}
+	var account, customer *creto.Result
+	err = w.Together(func() (err error) {
+		if account, err = w.Do(ctx, kind.Account, body, append(cmdenv.NameAddendum(p.Name), creto.WithAccount(w.Tenant()))...); err != nil {
+			return err
+		}
+		env.ForgetNames()
+		customer, err = signCustomer(ctx, w, b, p, nil)
+		return err
+	})
+	if err == nil {
+		return printCustomer(env, b, p, customer)
+	}
+	if account != nil && account.Index > 0 && account.Err() == nil {
+		env.Infof("account %q was created; to try again, name it: creto customer create %s …", p.Name, b.Account)
+	}
+	return err
+}
+
+func setCustomer(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) error {
+	r, err := signCustomer(ctx, w, b, p, known)
+	if err != nil {
+		return err
+	}
+	return printCustomer(env, b, p, r)
+}
+
+// signCustomer signs a customer with the external ids that it has and those that are new.
+func signCustomer(ctx context.Context, w *cmdenv.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) (*creto.Result, error) {
+	b.Externals = invoicing.ExternalDigests(w.Tenant(), p.ExternalIDs, known...)
+	body, err := b.Encode()
+	if err != nil {
+		return nil, cmdenv.UsageError(err)
+	}
+	return w.Do(ctx, kind.CustomerSet, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)
+}
+
+func printCustomer(env *cmdenv.Env, b *kind.CustomerBody, p *names.Personal, r *creto.Result) error {
 	return env.PrintObject(customerView{
 		ID: b.ID.String(), Account: b.Account.String(), Currency: b.Currency, Zone: b.Zone, Name: p.Name, Email: p.Email, Address: p.Address, TaxID: p.TaxID,
 		ExternalIDs: p.ExternalIDs, Digests: cmdenv.Map(b.Externals, func(d nhi.Digest) string { return hex.EncodeToString(d[:]) }), Since: cmdenv.Count(r.Index),

@@ -295,14 +295,17 @@ func publishVersion(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, book 
 	if err != nil {
 		return bookRow{}, cmdenv.LocalError(err)
 	}
-	r, err := invoicing.SignBook(ctx, w, kind.BookPropose, body)
+	var r *creto.Result
+	err = w.Together(func() (err error) {
+		if r, err = invoicing.SignBook(ctx, w, kind.BookPropose, body); err != nil {
+			return err
+		}
+		// Nobody has a file of this version, so it must not be approved without its text.
+		return invoicing.StoreBook(ctx, w, book)
+	})
 	if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeExists {
 		return bookRow{}, cmdenv.LocalError(errors.New("an earlier version had exactly these prices and this effective time"), "pass a later --effective time")
 	} else if err != nil {
-		return bookRow{}, err
-	}
-	// Nobody has a file of this version, so it must not be approved without its text.
-	if err := invoicing.StoreBook(ctx, w, book); err != nil {
 		return bookRow{}, err
 	}
 	row := proposedRow(book, w, r, true)

@@ -77,6 +77,9 @@ func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err
 	}
 	added := addedView{Name: name, Type: o.channelType}
 	if o.channelType == channel.Webhook && o.config.Secrets.SigningSecret == "" {
+		if env.Settings.NoWait && env.SendsRequests(cmdenv.ByAuthority) {
+			return cmdenv.ErrMustWait
+		}
 		added.Secret = channel.NewSecret()
 		o.config.Secrets.SigningSecret = added.Secret
 	}

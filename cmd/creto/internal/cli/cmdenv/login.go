@@ -107,7 +107,7 @@ func (s *Settings) chooseSession(getenv func(string) string, c *cobra.Command) {
 }
 
 var errNoTeam = &session.Refusal{
-	Reason: "your login has reading roles but no agent, because you are in no team",
+	Reason: "your login has roles but no agent, because you are in no team",
 	Fix:    "ask to join a team's group, and run `creto login` again",
 }
 
@@ -372,7 +372,21 @@ func (s *Settings) explainLogin(f *Failure) {
 	case denied:
 		f.Hints = append(f.Hints, "you are connected as the personal agent of your login, which reads only its own data; if it has lost access, run `creto login`")
 		if code == codes.PermissionDenied {
-			f.Hints = append(f.Hints, "if you have the auditor, finance or investigator role, run `creto login --role NAME`")
+			f.Hints = append(f.Hints, "if you have the tenant-admin, auditor, finance or investigator role, run `creto login --role NAME`")
 		}
 	}
+}
+
+// LoginAddresses returns the settings that name the cluster of the stored login, or nil.
+func (s *Settings) LoginAddresses(getenv func(string) string) map[string]string {
+	store, err := s.LoginStore(getenv)
+	if err != nil {
+		return nil
+	}
+	r, err := store.Active().Load()
+	if err != nil || s.LoginUnusedReason(getenv, r) != "" {
+		return nil
+	}
+	d := r.Grant.Details
+	return map[string]string{"api_url": r.Server.URL, "tenant": d.Tenant, "inference_url": d.InferenceURL, "console_url": r.Server.URL + "/console/"}
 }

@@ -47,6 +47,7 @@ type Settings struct {
 	Output         string
 	Timeout        time.Duration
 	Quiet          bool
+	NoWait         bool // for the confirmation of a change request
 
 	warnings []string // about values in ConfigFile
 
@@ -181,6 +182,7 @@ func (s *Settings) Flags(root *cobra.Command) {
 	OneOf(root, "output", formats...)
 	f.String("agent", "", "act as this agent: use its key, delegation and account")
 	f.BoolVarP(&s.Quiet, "quiet", "q", false, "print ids only")
+	f.BoolVar(&s.NoWait, "no-wait", false, "print a change request and return, instead of waiting for an admin to confirm it")
 	f.StringVar(&s.ConfigFile, "config", "", "configuration file [CRETO_CONFIG] (default creto/config.yaml in the user's configuration folder)")
 	f.StringVar(&s.ReadyFile, "ready", "", "ready file with the connection settings of a development cluster [CRETO_READY]")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -67,13 +68,27 @@ func (s *Settings) signerFile(by Role) (path, setting string) {
 	return "", "as"
 }
 
+var errNoKey = errors.New("no signing key")
+
 // Signer reads the key file of the identity that signs.
 func (env *Env) Signer(ctx context.Context, by Role) (keyfile.Key, *nhi.PrivateKey, error) {
 	path, setting := env.Settings.signerFile(by)
 	if path == "" {
-		return keyfile.Key{}, nil, UsageError(errors.New("no signing key"), "pass --agent NAME or --as KEYFILE, or set CRETO_"+strings.ToUpper(setting))
+		hints := []string{"pass --agent NAME or --as KEYFILE, or set CRETO_" + strings.ToUpper(setting)}
+		return keyfile.Key{}, nil, UsageError(errNoKey, append(hints, env.Settings.KeyHints(by)...)...)
 	}
 	return env.ReadKey(ctx, path)
+}
+
+// KeyHints says how somebody who has no key runs a command on a company's cluster.
+func (s *Settings) KeyHints(by Role) []string {
+	switch {
+	case by == ByActor:
+		return nil
+	case by == ByAdmin, s.LoginHasRole(roles.TenantAdmin): // the login has not been enough
+		return []string{hintRecovery}
+	}
+	return []string{hintAdminLogin}
 }
 
 // HasSigner reports whether the settings name a key for a role.
@@ -181,15 +196,30 @@ type Actor struct {
 	Signer *nhi.PrivateKey
 	Client *creto.Client
 	last   *held // the last event that its authority held back or flagged
+
+	requester *requester // nil if Signer is a registered key
 }
 
 // Act connects as the identity that signs, in the tenant of its key file, or else of the settings.
+// With an admin's login and no key, each submission becomes a change request; see [Actor.Together].
 func (env *Env) Act(ctx context.Context, by Role, fn func(ctx context.Context, w *Actor) error) error {
+	if env.SendsRequests(by) {
+		return env.ActByRequest(ctx, fn)
+	}
 	return act(ctx, env, by, env.Call, fn)
 }
 
 // ActUnbounded is [Env.Act] without a time limit.
 func ActUnbounded(ctx context.Context, env *Env, by Role, fn func(ctx context.Context, w *Actor) error) error {
+	if env.SendsRequests(by) {
+		return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
+			w, err := env.ActOn(ctx, c, by)
+			if err != nil {
+				return err
+			}
+			return env.ExplainAuthority(ctx, w, fn(ctx, w))
+		})
+	}
 	return act(ctx, env, by, env.CallUnbounded, fn)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/suites"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -166,6 +167,7 @@ func storedKeyFile(env *cmdenv.Env, name string) (string, error) {
 // other error the key may be registered, and the file stays; next is what to do with it then.
 func dropRefused(err error, path, next string) error {
 	_, refused := errors.AsType[*creto.RefusedError](err)
+	refused = refused || errors.Is(err, change.ErrNotMade)
 	switch status.Code(err) {
 	case codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied, codes.NotFound:
 		refused = true

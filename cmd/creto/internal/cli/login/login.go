@@ -17,7 +17,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/authz/roles"
 )
 
 // NewLoginCmd returns the login command.
@@ -34,24 +33,27 @@ If you are in no team, commands use your auditor, finance and investigator roles
 your agent can use your login, so a role needs --role. That login lasts an hour, or until the next
 "creto login", and does not refresh. "creto run" keeps acting as your agent.
 
+With --role tenant-admin, a command that changes the tenant prints a link and a code. The page shows
+the change, and your passkey confirms it. A proposer can send the changes of "creto apply".
+
 The command opens the browser that BROWSER names, or the system's. Over SSH or without a display,
 it prints a code to enter on another device. For a private CA, set SSL_CERT_FILE.
 
 Tokens last at most an hour and refresh automatically. The operating system's keyring protects the
 refresh credential. Without one, or with CRETO_CREDENTIAL_STORE=file, it is in a file that only
 you can read.`,
-		Example: "  creto login https://creto.example.com\n  creto login https://creto.example.com --device\n  creto login --role auditor",
+		Example: "  creto login https://creto.example.com\n  creto login https://creto.example.com --device\n  creto login https://creto.example.com --role tenant-admin",
 		Args:    cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) error {
-			if _, err := access.ParseReadingRole(role); err != nil && c.Flags().Changed("role") {
+			if _, err := access.ParseLoginRole(role); err != nil && c.Flags().Changed("role") {
 				return cmdenv.UsageError(fmt.Errorf("--role: %w", err))
 			}
 			return login(c.Context(), env, args, device, role)
 		},
 	}
 	c.Flags().BoolVar(&device, "device", false, "sign in by entering a code on another device")
-	c.Flags().StringVar(&role, "role", "", "use this role of yours for an hour: auditor, finance or investigator")
-	cmdenv.OneOf(c, "role", strings.Split(roles.Reading.String(), ",")...)
+	c.Flags().StringVar(&role, "role", "", "use this role of yours for an hour: tenant-admin, proposer, auditor, finance or investigator")
+	cmdenv.OneOf(c, "role", strings.Split(access.LoginRoles.String(), ",")...)
 	return cmdenv.NoDiscovery(c)
 }
 

@@ -86,14 +86,8 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 	if path == "-" {
 		path = "stdin"
 	}
-	key, signer, err := env.Signer(ctx, cmdenv.ByAuthority)
-	if err != nil {
-		return err
-	}
 	return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
-		connectCtx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
-		defer cancel()
-		w, err := env.ActAs(connectCtx, c, key, signer)
+		w, err := env.ActOn(ctx, c, cmdenv.ByAuthority)
 		if err != nil {
 			return err
 		}
@@ -107,10 +101,13 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 		imported := plan.New()
 		if !o.dryRun {
 			bar := env.Progress("importing", "events")
-			imported, err = plan.Send(ctx, w.Agent, env.Settings.Timeout, bar.Set)
+			err = w.Together(func() (err error) {
+				imported, err = plan.Send(ctx, w.Agent, env.Settings.Timeout, bar.Set)
+				return err
+			})
 			bar.Done()
 		}
-		if err != nil && imported > 0 {
+		if err != nil && imported > 0 && !env.SendsRequests(cmdenv.ByAuthority) { // a request's error has the count
 			env.Infof("imported %d of %d new events; run the command again to continue", imported, plan.New())
 		}
 		if err != nil {

@@ -38,7 +38,8 @@ type File struct {
 	SignIn     *SignIn             `yaml:"sign_in"`
 	Mail       *Mail               `yaml:"mail"`
 	Admins     []string            `yaml:"admins"`
-	Prices     string              `yaml:"prices"` // a file or a URL
+	Proposers  []string            `yaml:"proposers"` // people, and workloads of the teams
+	Prices     string              `yaml:"prices"`    // a file or a URL
 	Providers  []Provider          `yaml:"providers"`
 	MCPServers []MCPServer         `yaml:"mcp_servers"`
 	Admission  string              `yaml:"admission"` // Load sets the default
@@ -104,7 +105,7 @@ func Load(path string) (*File, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),
-		f.validateTeams(), f.validateSandboxes(), f.validateWorkloads(),
+		f.validateTeams(), f.validateSandboxes(), f.validateWorkloads(), f.validateProposers(),
 		f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
 		return nil, err
 	}

@@ -66,6 +66,8 @@ type run struct {
 	teams      *teamAccounts
 	stateNames map[string]string // for the items of a renamed team, their names in the state file
 	people     map[string]string // the value of each personItem that the plan changes
+
+	newWorkloads map[string]bool // whose agents the plan creates or replaces
 }
 
 // Plan has the changes that the tenant needs. Close it after use.
@@ -149,7 +151,8 @@ func (p *Plan) planItems(ctx context.Context) (changes []string, err error) {
 	var items []*planItem
 	for _, plan := range []func(context.Context) ([]*planItem, error){
 		t.planSettings, t.planRetention, t.planGateway, t.planPrices, t.planMail,
-		t.planRemovedTemplates, t.planTeams, t.planTemplates, t.planRoles, t.planAdmins, t.planWorkloads, t.planPeople,
+		t.planRemovedTemplates, t.planTeams, t.planTemplates, t.planRoles, t.planAdmins, t.planWorkloads, t.planRequests,
+		t.planPeople,
 	} {
 		more, err := plan(ctx)
 		if err != nil {

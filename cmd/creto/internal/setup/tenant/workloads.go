@@ -26,6 +26,7 @@ const (
 
 func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
 	var listed []string
+	t.newWorkloads = make(map[string]bool)
 	for i, team := range t.File.Teams {
 		for j, w := range team.Workloads {
 			key := fmt.Sprintf("teams[%d].workloads[%d]", i, j)
@@ -42,6 +43,7 @@ func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
 			}
 			items, listed = append(items, item), append(listed, w.Name)
 			if len(item.steps) > 0 {
+				t.newWorkloads[w.Name] = true
 				continue
 			}
 			renewal, err := t.planRenewal(ctx, item, team)

@@ -29,6 +29,7 @@ var harmless = []string{
 	"budget.request", "token.create", "workload.exchange", access.Job, gap.Kind, setuprun.Kind, control.StatementKind,
 	access.Profile, access.SCIMGroup, access.RoleToken, access.AcceptAgent, access.Connect, access.RotateTokens, access.Disconnect,
 	"approver.session", "approver.signout", "approver.away", "approver.invite", "approver.enroll", "approver.passkey.revoke",
+	access.SenderToken, "change.", "system.change.",
 	"sandbox.sample", "sandbox.usage",
 	"system.approval.", "system.inference.", "system.lease.", "system.message.", "system.quota.threshold",
 }

@@ -1,0 +1,232 @@
+// Package changeapi implements ChangeService, through which logins and proposers send change requests.
+package changeapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/request"
+	"github.com/creto-systems/creto/internal/change/review"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// StateStale is the state in the API of a waiting request that can no longer be confirmed.
+const StateStale = "stale"
+
+// codeAlphabet has no characters that look alike. Its size divides 256.
+const (
+	codeAlphabet = "23456789ABCDEFGHJKLMNPQRSTUVWXYZ"
+	codeLength   = 4
+)
+
+// Service implements cretov1.ChangeServiceServer.
+type Service struct {
+	cretov1.UnsafeChangeServiceServer
+	Approvals *approvalapi.Service
+	// Token returns the caller's token.
+	Token func(ctx context.Context, tenant nhi.ID) (*registry.Token, error)
+	// Submit commits an event that this node signs.
+	Submit func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
+	Kind   func(name string) (ledger.Kind, bool)
+	Result func(edge.Result) *cretov1.Result
+	Now    func() int64 // the ledger's clock, in Unix nanoseconds
+}
+
+// RequestChange implements cretov1.ChangeServiceServer.
+func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeRequest) (*cretov1.RequestChangeResponse, error) {
+	tenant := nhi.ID(req.GetTenant())
+	token, err := s.Token(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	var sent change.Requested
+	if err := canon.UnmarshalMax(req.GetEvents(), &sent, change.MaxRequestBytes); err != nil {
+		return nil, status.Errorf(codes.InvalidArgument, "events: %v", err)
+	}
+	plan := &review.Plan{Events: sent.Events, Seen: req.GetSeenTreeSize()}
+	body := &request.Body{Sender: token.Agent, Proposed: true, Expires: s.Now() + int64(request.MaxLifetime)}
+	if authn.RoleTokenRoles(token).Has(roles.TenantAdmin) {
+		// Any program on the admin's machine can use the login, so the terminal must show a code.
+		body.Proposed, body.Expires, plan.Code = false, token.Until, newCode()
+	}
+	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
+		plan.Seen = min(plan.Seen, state.NextIndex())
+		return s.check(state, body, plan)
+	})
+	if err != nil {
+		return nil, err
+	}
+	addendum, digest := approvalapi.NewAddendum(canon.MustMarshal(plan))
+	body.Plan = digest
+	r, err := s.submit(ctx, tenant, request.KindRequest, body, addendum)
+	if err != nil {
+		return nil, err
+	}
+	url := s.Approvals.ChangeURL(tenant, r.Index)
+	return &cretov1.RequestChangeResponse{Id: r.Index, Url: url, Code: plan.Code, ExpiresNs: body.Expires}, nil
+}
+
+func newCode() string {
+	code := make([]byte, codeLength)
+	rand.Read(code) // never fails
+	for i, b := range code {
+		code[i] = codeAlphabet[int(b)%len(codeAlphabet)]
+	}
+	return string(code)
+}
+
+// check refuses a request that no admin could confirm.
+func (s *Service) check(state *approvalapi.State, body *request.Body, plan *review.Plan) error {
+	if state.Active() < level.ChangeRequests {
+		return status.Errorf(codes.FailedPrecondition,
+			"change requests require feature level %d; upgrade all nodes, then run creto cluster finalize", level.ChangeRequests)
+	}
+	if why := request.Obstacle(state.View, body); why != "" {
+		return status.Error(codes.FailedPrecondition, why)
+	}
+	if n := len(plan.Events); n == 0 || n > change.MaxRequested {
+		return status.Errorf(codes.InvalidArgument, "a change request has 1 to %d events, not %d", change.MaxRequested, n)
+	}
+	ids := make(map[[16]byte]bool)
+	for i, e := range plan.Events {
+		if err := review.CheckKind(e.Kind, body.Proposed); err != nil {
+			return status.Error(codes.FailedPrecondition, err.Error())
+		}
+		if ids[e.ID] && e.ID != [16]byte{} {
+			return status.Errorf(codes.InvalidArgument, "event %d repeats an event ID", i+1)
+		}
+		ids[e.ID] = true
+		if err := s.checkEvent(state, body.Sender, e); err != nil {
+			return status.Errorf(codes.InvalidArgument, "event %d (%s): %v", i+1, e.Kind, err)
+		}
+	}
+	if _, err := review.Describe(state, plan.Events, s.Now()); err != nil {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	return nil
+}
+
+// checkEvent applies the checks that need no state.
+func (s *Service) checkEvent(state *approvalapi.State, sender nhi.ID, e change.Event) error {
+	ev := &nhi.Event{V: 1, LedgerID: state.LedgerID(), Tenant: state.Tenant().ID, ID: [16]byte{1}, Kind: e.Kind, Agent: sender, Account: e.Account, Body: e.Body}
+	for _, a := range e.Addenda {
+		ev.Addenda = append(ev.Addenda, nhi.AddendumDigest(a))
+	}
+	if _, err := ev.Encode(); err != nil {
+		return err
+	}
+	if k, _ := s.Kind(e.Kind); k.Check != nil {
+		return k.Check(ev)
+	}
+	return nil
+}
+
+func (s *Service) submit(ctx context.Context, tenant nhi.ID, kind string, body any, addenda ...nhi.Addendum) (edge.Result, error) {
+	r, err := s.Submit(ctx, tenant, kind, canon.MustMarshal(body), addenda)
+	if err != nil {
+		return r, err
+	}
+	if r.State != ledger.Sequenced && r.State != ledger.Duplicate {
+		return r, errors.Join(fmt.Errorf("%s was not recorded: %s", kind, r.State), r.Err)
+	}
+	if why := refusal.Decode(kind, r.Outcome, r.Detail); why != nil {
+		return r, status.Error(codes.FailedPrecondition, why.Text())
+	}
+	return r, nil
+}
+
+// readOwn calls fn with a request that the caller sent.
+func (s *Service) readOwn(ctx context.Context, tenant nhi.ID, id uint64, fn func(*approvalapi.State, *request.Request) error) error {
+	token, err := s.Token(ctx, tenant)
+	if err != nil {
+		return err
+	}
+	return s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
+		r := request.Get(state.View, id)
+		if r == nil || r.Body.Sender != token.Agent {
+			return status.Errorf(codes.NotFound, "you have sent no change request %d in the last 30 days", id)
+		}
+		return fn(state, r)
+	})
+}
+
+// GetChange implements cretov1.ChangeServiceServer.
+func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) (*cretov1.GetChangeResponse, error) {
+	resp := new(cretov1.GetChangeResponse)
+	err := s.readOwn(ctx, nhi.ID(req.GetTenant()), req.GetId(), func(state *approvalapi.State, r *request.Request) error {
+		resp.State, resp.Read = string(r.State), state.Info
+		if !r.By.IsZero() {
+			resp.DecidedBy = cmp.Or(state.Personal(r.By).Name, r.By.String())
+		}
+		switch r.State {
+		case request.Waiting:
+			plan, err := review.Open(state, r)
+			if err != nil {
+				return err
+			}
+			if resp.Reason = plan.Obstacle(state, r); resp.Reason != "" {
+				resp.State = StateStale
+			}
+		case request.Done:
+			committed, err := review.Committed(state, r)
+			for _, e := range committed {
+				resp.Results = append(resp.Results, s.Result(resultOf(e)))
+			}
+			return err
+		}
+		return nil
+	})
+	return resp, err
+}
+
+func resultOf(e *ledger.StoredEvent) (r edge.Result) {
+	r.State, r.Kind, r.Index, r.LeafHash = ledger.Sequenced, e.Leaf.Kind, e.Index, verify.LeafHash(e.Raw)
+	r.Time, r.Quality, r.Outcome, r.Detail = e.Leaf.Time, e.Leaf.Quality, e.Leaf.Outcome.Code, e.Detail
+	return r
+}
+
+// WithdrawChange implements cretov1.ChangeServiceServer.
+func (s *Service) WithdrawChange(ctx context.Context, req *cretov1.WithdrawChangeRequest) (*cretov1.WithdrawChangeResponse, error) {
+	tenant := nhi.ID(req.GetTenant())
+	var withdrawn bool
+	err := s.readOwn(ctx, tenant, req.GetId(), func(_ *approvalapi.State, r *request.Request) error {
+		withdrawn = r.State == request.Withdrawn
+		return nil
+	})
+	if err == nil && !withdrawn {
+		_, err = s.submit(ctx, tenant, request.KindClose, &request.CloseBody{Request: req.GetId(), State: request.Withdrawn})
+	}
+	return new(cretov1.WithdrawChangeResponse), err
+}
+
+// GetChangeSettings implements cretov1.ChangeServiceServer.
+func (s *Service) GetChangeSettings(ctx context.Context, req *cretov1.GetChangeSettingsRequest) (*cretov1.GetChangeSettingsResponse, error) {
+	resp := new(cretov1.GetChangeSettingsResponse)
+	err := s.Approvals.Current(ctx, nhi.ID(req.GetTenant()), func(state *approvalapi.State) error {
+		settings := request.Settings(state.View)
+		resp.Enabled, resp.Read = settings.Enabled, state.Info
+		for _, id := range settings.Proposers {
+			resp.Proposers = append(resp.Proposers, id[:])
+		}
+		return nil
+	})
+	return resp, err
+}

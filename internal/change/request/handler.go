@@ -1,0 +1,192 @@
+package request
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+)
+
+// Limits of requests. Changing one requires a new feature level.
+const (
+	// MaxLifetime is how long a proposer's request can wait.
+	MaxLifetime = 7 * 24 * time.Hour
+	// MaxWaiting is how many requests of one sender can wait.
+	MaxWaiting = 20
+
+	kept = 30 * 24 * time.Hour // a request's row, after its end
+
+	timerEnd    = "change.end"    // Ref is the row's key
+	timerDelete = "change.delete" // Ref is the row's key
+)
+
+// Announce returns the writes that tell the admins of a proposer's new request.
+type Announce func(v ledger.View, r *Request) []ledger.Write
+
+// Kinds returns the event kinds of this package.
+func Kinds(announce Announce) (kinds []ledger.Kind) {
+	for _, name := range []string{KindSettings, KindRequest, KindAccept, KindClose} {
+		k := ledger.Kind{
+			Name: name, Since: level.ChangeRequests, Handler: handler{announce}, InApply: true, DiscardRefused: true,
+			Nodes: name == KindRequest || name == KindClose,
+			Check: func(ev *nhi.Event) error {
+				_, err := decode(ev)
+				return err
+			},
+		}
+		if name == KindRequest {
+			k.Transient, k.LargeAddendum = true, planOf
+		}
+		kinds = append(kinds, k)
+	}
+	return kinds
+}
+
+func planOf(ev *nhi.Event) nhi.Digest {
+	var b Body
+	_ = canon.Unmarshal(ev.Body, &b) // Check reports a malformed body
+	return b.Plan
+}
+
+type handler struct{ announce Announce }
+
+func (handler) Name() string { return "change" }
+
+func (handler) Tables() []ledger.Table { return []ledger.Table{table} }
+
+func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	decoded, err := decode(ev.Event)
+	if err != nil {
+		return meter.Refuse(verify.OutcomeInvalid, "the body is invalid")
+	}
+	switch b := decoded.(type) {
+	case *SettingsBody:
+		return setSettings(v, ev, b)
+	case *AcceptBody:
+		return accept(v, ev, at.Time, b)
+	}
+	if !ev.SignerSystem || ev.Signer.Role != registry.RoleVoter {
+		return meter.Refuse(verify.OutcomeUnauthorized, "only a server can record a change request")
+	}
+	if b, ok := decoded.(*Body); ok {
+		return h.open(v, at.Time, b)
+	}
+	return closeRequest(v, at.Time, decoded.(*CloseBody))
+}
+
+// setSettings is for the authority alone, because a passkey signs whatever a node asks for.
+func setSettings(v ledger.View, ev *ledger.Event, b *SettingsBody) ledger.Decision {
+	if ev.Signer == nil || ev.SignerSystem || ev.Signer.Type != registry.Authority {
+		return meter.Refuse(verify.OutcomeUnauthorized, "only the tenant's authority can allow change requests or name proposers")
+	}
+	for _, id := range b.Proposers {
+		if _, err := registry.ResolveIdentity(ledger.RegistryView(v), id, v.NextIndex()); err != nil {
+			return meter.Refuse(verify.OutcomeNotFound, "the proposer "+id.String()+" is not registered")
+		}
+	}
+	return ledger.Decision{Writes: []ledger.Write{{Table: table, Key: []byte{settingsPrefix}, Value: canon.MustMarshal(b)}}}
+}
+
+// Obstacle returns why a request can be neither sent nor confirmed now, or "".
+func Obstacle(v ledger.View, b *Body) string {
+	sender, err := registry.ResolveIdentity(ledger.RegistryView(v), b.Sender, v.NextIndex())
+	switch {
+	case !Settings(v).Enabled:
+		return "this tenant does not allow change requests; an operator allows them by running `creto setup`, or `creto tenant set --change-requests`"
+	case !ledger.DelegatedAdmin(v):
+		return "this tenant's admins cannot confirm changes until its authority has run `creto tenant set --delegated-admin`"
+	case err != nil || sender.Status != registry.Active:
+		return "the sender is suspended or revoked"
+	case b.Proposed && !IsProposer(v, b.Sender):
+		return "the sender is not a proposer"
+	case !b.Proposed && !ledger.RolesOf(v, sender).Has(roles.TenantAdmin):
+		return "the sender is not a tenant admin"
+	}
+	return ""
+}
+
+func (h handler) open(v ledger.View, at int64, b *Body) ledger.Decision {
+	if why := Obstacle(v, b); why != "" {
+		return meter.Refuse(verify.OutcomeUnauthorized, why)
+	}
+	waiting := 0
+	for _, other := range AllWaiting(v) {
+		if other.Body.Sender == b.Sender {
+			waiting++
+		}
+	}
+	if waiting >= MaxWaiting {
+		return meter.Refuse(verify.OutcomeLimit, fmt.Sprintf("%d of your change requests are waiting; an admin can confirm or reject them in the console", waiting))
+	}
+	r := &Request{ID: v.NextIndex(), Body: *b, Created: at, State: Waiting}
+	r.Body.Expires = max(at, min(b.Expires, at+int64(MaxLifetime)))
+	d := r.save(timerEnd, r.Body.Expires)
+	if b.Proposed {
+		d.Writes = append(d.Writes, h.announce(v, r)...)
+	}
+	return d
+}
+
+func accept(v ledger.View, ev *ledger.Event, at int64, b *AcceptBody) ledger.Decision {
+	if !ev.Confirmed || !ledger.ByTenantAdmin(v, ev) {
+		return meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin's passkey can confirm a change request")
+	}
+	r := Get(v, b.Request)
+	switch {
+	case r == nil || r.Body.Sender != b.Sender:
+		return meter.Refuse(verify.OutcomeNotFound, "the change request does not exist")
+	case r.State != Waiting:
+		return meter.Refuse(verify.OutcomeConflict, "the change request is already "+string(r.State))
+	case at >= r.Body.Expires:
+		return meter.Refuse(verify.OutcomeConflict, "the change request has expired")
+	case !r.Body.Proposed && ev.Agent != b.Sender:
+		return meter.Refuse(verify.OutcomeConflict, "only the admin who sent this change request can confirm it")
+	}
+	if why := Obstacle(v, &r.Body); why != "" {
+		return meter.Refuse(verify.OutcomeConflict, why)
+	}
+	r.State, r.By = Confirmed, ev.Agent
+	r.Confirmation, _ = nhi.ConfirmationIndex(ev.Gateway.Token)
+	return r.save(timerEnd, at+int64(kind.ConfirmationLife))
+}
+
+// closeRequest leaves the erasure to the timer, which is the one way in which every request ends.
+func closeRequest(v ledger.View, at int64, b *CloseBody) ledger.Decision {
+	r := Get(v, b.Request)
+	switch {
+	case r == nil:
+		return meter.Refuse(verify.OutcomeNotFound, "the change request does not exist")
+	case b.State == Done && r.State != Confirmed, b.State != Done && r.State != Waiting:
+		return meter.Refuse(verify.OutcomeConflict, "the change request is already "+string(r.State))
+	case b.State == Rejected:
+		r.By = b.By
+	}
+	r.State, r.Closed = b.State, v.NextIndex()
+	return r.save(timerEnd, at)
+}
+
+func (handler) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.Decision {
+	if t.Name == timerDelete {
+		return ledger.Decision{Writes: []ledger.Write{{Table: table, Key: t.Ref, Delete: true}}}
+	}
+	r := Get(v, binary.BigEndian.Uint64(t.Ref[1:]))
+	switch r.State {
+	case Waiting:
+		r.State, r.Closed = Expired, v.NextIndex()
+	case Confirmed:
+		r.State, r.Closed = Done, v.NextIndex()
+	}
+	d := r.save(timerDelete, at.Time+int64(kept))
+	d.Leaves = []ledger.SystemLeaf{{Kind: KindEnded, Agent: r.Body.Sender, Body: canon.MustMarshal(CloseBody{Request: r.ID, State: r.State})}}
+	d.EraseAddenda = []uint64{r.ID}
+	return d
+}

@@ -1,0 +1,176 @@
+package review
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/timeline/kinds"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// event is an event with its decoded body, which is a pointer to a struct.
+type event struct {
+	change.Event
+	body any
+}
+
+func decode(e change.Event) (*event, error) {
+	body := reflect.New(reflect.TypeOf(kinds.Of(e.Kind).Body)).Interface()
+	return &event{e, body}, canon.UnmarshalMax(e.Body, body, nhi.MaxPayloadBytes)
+}
+
+// name returns the name that the event gives to an identity or an account.
+func (e *event) name() string {
+	var p names.Personal
+	for _, a := range e.Addenda {
+		if json.Unmarshal(a.Data, &p) == nil {
+			break
+		}
+	}
+	return p.Name
+}
+
+// subject identifies what the event changes. It is empty if the event only adds something.
+func (e *event) subject(tenant nhi.ID) string {
+	d := descriptions[e.Kind]
+	if d.family == "" || d.flags&named != 0 && e.name() == "" {
+		return ""
+	}
+	parts := []string{d.family}
+	for _, field := range d.key {
+		value := reflect.ValueOf(e.body).Elem().FieldByName(field).Interface()
+		if id, ok := value.(nhi.ID); ok {
+			value = cmp.Or(id, tenant) // both stand for the root account
+		}
+		parts = append(parts, fmt.Sprint(value))
+	}
+	if d.flags&named != 0 {
+		parts = append(parts, strings.ToLower(e.name()))
+	}
+	return strings.Join(parts, "\x00")
+}
+
+// logged returns the accepted event at an index, or nil.
+func logged(state *approvalapi.State, index uint64) *event {
+	leaf, ok := state.Leaf(index)
+	if !ok || !leaf.Outcome.Code.Accepted() {
+		return nil
+	}
+	signed, err := nhi.DecodeEvent(leaf.Event)
+	if err != nil {
+		return nil
+	}
+	stored := change.Event{Kind: signed.Kind, Account: signed.Account, Body: signed.Body}
+	for _, digest := range signed.Addenda {
+		if a, ok := state.SaltedAddendum(index, digest); ok {
+			stored.Addenda = append(stored.Addenda, a)
+		}
+	}
+	if e, err := decode(stored); err == nil {
+		return e
+	}
+	return nil
+}
+
+// latest is the last event about a subject.
+type latest struct {
+	*event
+	index uint64
+}
+
+// lastChanges finds the last event about the subject of each of some events, from an index on.
+func lastChanges(state *approvalapi.State, events []*event, from uint64) map[string]latest {
+	tenant := state.Tenant().ID
+	wanted, families := make(map[string]bool), make(map[string]bool)
+	for _, e := range events {
+		if subject := e.subject(tenant); subject != "" {
+			wanted[subject], families[descriptions[e.Kind].family] = true, true
+		}
+	}
+	var indexes []uint64
+	for kind, d := range descriptions {
+		if families[d.family] {
+			indexes = append(indexes, ledger.IndexesOfKind(state.View, kind, from, math.MaxInt)...)
+		}
+	}
+	slices.Sort(indexes)
+	found := make(map[string]latest)
+	for _, index := range slices.Backward(indexes) {
+		if e := logged(state, index); e != nil && wanted[e.subject(tenant)] {
+			found[e.subject(tenant)] = latest{e, index}
+			delete(wanted, e.subject(tenant))
+		}
+		if len(wanted) == 0 {
+			break
+		}
+	}
+	return found
+}
+
+// staleness names a later change to something that the plan changes, or returns "".
+func (p *Plan) staleness(state *approvalapi.State) string {
+	var events []*event
+	for _, e := range p.Events {
+		if decoded, err := decode(e); err == nil { // the node decoded each before it stored the plan
+			events = append(events, decoded)
+		}
+	}
+	later := slices.Collect(maps.Values(lastChanges(state, events, p.Seen)))
+	if len(later) == 0 {
+		return ""
+	}
+	first := slices.MinFunc(later, func(a, b latest) int { return cmp.Compare(a.index, b.index) })
+	return fmt.Sprintf("event %d (%s) has since changed the same thing", first.index, Action(first.Kind))
+}
+
+// inState returns the body that gives what an event changes its current value, or nil if there is
+// none. known is false if only the log has that value. Sign-in also changes the values that it reads.
+func inState(v ledger.View, e *event, now int64) (body any, known bool) {
+	switch b := e.body.(type) {
+	case *meterkind.QuotaBody:
+		counters, _ := meter.New().QueryQuota(v, b.Account, b.Meter, nhi.LinkID{}, now) // a new account has none
+		for _, c := range counters {
+			if q := c.Quota; c.Account == b.Account && !c.FromAbove && q.Period == b.Period {
+				return quotaBody(b, q), true
+			}
+		}
+		return nil, true
+	case *meterkind.MoveAccountBody:
+		account, _ := meter.LookupAccount(v, b.Account)
+		return &meterkind.MoveAccountBody{Account: b.Account, Parent: account.Parent}, true
+	case *ledger.RoleSetBody:
+		if who, err := registry.ResolveIdentity(ledger.RegistryView(v), b.ID, v.NextIndex()); err == nil {
+			return &ledger.RoleSetBody{ID: b.ID, Roles: ledger.RolesOf(v, who).Roles()}, true
+		}
+		return nil, true
+	}
+	return nil, false
+}
+
+func quotaBody(b *meterkind.QuotaBody, q meter.Quota) *meterkind.QuotaBody {
+	old := &meterkind.QuotaBody{
+		Account: b.Account, Meter: b.Meter, Period: q.Period, Limit: q.Limit, Mode: q.Mode, Thresholds: q.Thresholds,
+		Until: q.Until, Last: q.Last, Burst: q.Burst, Each: q.Each, Beyond: q.Beyond,
+	}
+	if q.Anchor > 1 || b.Anchor == 1 { // 0 and 1 mean the same
+		old.Anchor = uint8(q.Anchor)
+	}
+	if q.Carry != (meterkind.Carry{}) {
+		old.Carry = &q.Carry
+	}
+	return old
+}
