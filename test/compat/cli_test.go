@@ -47,6 +47,8 @@ func TestCommandsAndFlags(t *testing.T) {
 
 var (
 	referenceSection = regexp.MustCompile("(?s)\n###? (Global flags|creto [^\n]+)\n\n```text\n(.*?)\n```\n")
+	sharedSection    = regexp.MustCompile("(?s)\n## Shared flags\n.*?```text\n(.*?)\n```\n")
+	sharedNames      = regexp.MustCompile(`\n\nShared flags: (.*)`)
 	wrappedLine      = regexp.MustCompile(`\n {7,}`)
 	flagLine         = regexp.MustCompile(`(?m)^  (?:-(\w),|   ) (--[\w-]+)(?: (\S+))?  +(.*)$`)
 	// flagDefault matches the values that pflag appends, but not prose such as "(default: all)".
@@ -57,15 +59,27 @@ var (
 // The global flags come first, so that a command's own flag of the same name replaces them.
 func flagTables(t *testing.T, reference string) map[string]string {
 	t.Helper()
-	sections := referenceSection.FindAllStringSubmatch(wrappedLine.ReplaceAllString(reference, " "), -1)
+	reference = wrappedLine.ReplaceAllString(reference, " ")
+	shared := make(map[string]string)
+	if section := sharedSection.FindStringSubmatch(reference); section != nil {
+		for _, m := range flagLine.FindAllStringSubmatch(section[1], -1) {
+			shared[m[2]] = m[0]
+		}
+	}
+	sections := referenceSection.FindAllStringSubmatch(reference, -1)
 	if len(sections) != 1+strings.Count(reference, "## creto ") || sections[0][1] != "Global flags" {
 		t.Fatal("cannot find the global flags and every command in the CLI reference")
 	}
 	tables := make(map[string]string)
 	for _, s := range sections[1:] {
-		_, own, _ := strings.Cut(s[2], "\nFlags:\n")
+		_, own, _ := strings.Cut(sharedNames.ReplaceAllString(s[2], ""), "\nFlags:\n")
 		own, _, _ = strings.Cut(own, "\nExamples:\n")
 		table := sections[0][2] + "\n" + strings.TrimRight(own, "\n")
+		if names := sharedNames.FindStringSubmatch(s[2]); names != nil {
+			for name := range strings.SplitSeq(names[1], ", ") {
+				table = strings.TrimRight(table, "\n") + "\n" + shared[name]
+			}
+		}
 		if len(flagLine.FindAllString(table, -1)) != 1+strings.Count(strings.TrimSpace(table), "\n") {
 			t.Fatalf("%s: cannot parse its flags:\n%s", s[1], table)
 		}
