@@ -38,8 +38,11 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// outageRow is | `method` | `CODE` | `CODE` | `CODE` | … | of docs/operations/outage.md.
-var outageRow = regexp.MustCompile("(?m)^\\| `([^`]+)`( stale)? \\| `([A-Z_0-9]+)` \\| `([A-Z_0-9]+)` \\| `([A-Z_0-9]+)` \\|")
+var (
+	// outageRow is | `method`, `method` stale | `CODE` | … | of docs/operations/outage.md, or a row of notes without a code.
+	outageRow  = regexp.MustCompile("(?m)^\\| (`[A-Z][^|]+) \\|(?: `([A-Z_0-9]+)` \\|)?")
+	outageName = regexp.MustCompile("`([^`*]+)`( stale)?(?:,|$)")
+)
 
 // outageCall is one row: who asks, and what.
 type outageCall struct {
@@ -451,16 +454,21 @@ func testOutage(t *testing.T, checkLatency bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := make(map[string][3]string)
-	for _, m := range outageRow.FindAllStringSubmatch(string(text), -1) {
-		want[m[1]+m[2]] = [3]string{m[3], m[4], m[5]}
+	want := make(map[string]string) // empty or absent for UNAVAILABLE
+	for _, row := range outageRow.FindAllStringSubmatch(string(text), -1) {
+		for _, m := range outageName.FindAllStringSubmatch(row[1], -1) {
+			if _, ok := want[m[1]+m[2]]; ok {
+				t.Errorf("docs/operations/outage.md lists %s twice", m[1]+m[2])
+			}
+			want[m[1]+m[2]] = row[2]
+		}
 	}
 	for _, led := range []bool{false, true} {
 		t.Run(map[bool]string{false: "follower", true: "leader"}[led], func(t *testing.T) { outage(t, led, checkLatency, want) })
 	}
 }
 
-func outage(t *testing.T, led, checkLatency bool, want map[string][3]string) {
+func outage(t *testing.T, led, checkLatency bool, want map[string]string) {
 	// The page is about the timers of a default configuration.
 	c := startDev(t, DevConfig{Raft: datadir.RaftConfig{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second}, configure: archiveIn(t.TempDir())})
 	i := c.Leader()
@@ -477,7 +485,7 @@ func outage(t *testing.T, led, checkLatency bool, want map[string][3]string) {
 	}
 	for m := range methods {
 		if !covered[m] {
-			t.Errorf("%s has no row in docs/operations/outage.md and no call here", m)
+			t.Errorf("%s has no call here to check docs/operations/outage.md", m)
 		}
 	}
 	for row := range want {
@@ -501,7 +509,7 @@ func outage(t *testing.T, led, checkLatency bool, want map[string][3]string) {
 	if !checkLatency {
 		eventually(t, "the node to notice the outage", func() bool { return c.Servers()[i].raft.State().Leader.ID == "" })
 	}
-	for column, at := range []time.Duration{3 * time.Second, 10 * time.Second, 10 * time.Minute} {
+	for _, at := range []time.Duration{3 * time.Second, 10 * time.Second, 10 * time.Minute} {
 		if at == 10*time.Minute {
 			c.Clock.Advance(at - time.Since(gone))
 		} else {
@@ -526,7 +534,7 @@ func outage(t *testing.T, led, checkLatency bool, want map[string][3]string) {
 		}
 		all.Wait()
 		for _, row := range slices.Sorted(maps.Keys(got)) {
-			if w := want[row][column]; w != got[row] {
+			if w := cmp.Or(want[row], "UNAVAILABLE"); w != got[row] {
 				t.Errorf("after %v: %s: got %s, docs/operations/outage.md says %q", at, row, got[row], w)
 			}
 		}
