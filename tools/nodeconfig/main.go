@@ -19,8 +19,6 @@ import (
 //go:embed intro.md.txt
 var intro string
 
-const tableHeader = "| Key | Type | Default | Description |\n|---|---|---|---|\n"
-
 var scalarNames = map[string]string{
 	"string": "string", "bool": "boolean", "int": "integer", "int64": "integer",
 	"time.Duration": "duration", "nhi.ID": "ID", "[]string": "list of strings", "[]nhi.ID": "list of IDs",
@@ -29,6 +27,7 @@ var scalarNames = map[string]string{
 // A setting is one key of node.yaml.
 type setting struct {
 	key, kind, comment string
+	structName         string // the Go type that has the children
 	children           []setting
 }
 
@@ -42,26 +41,29 @@ func main() {
 		fmt.Fprintf(os.Stderr, "nodeconfig: %s: %v\n", os.Args[1], err)
 		os.Exit(1)
 	}
-	fmt.Print(intro, "\n## General\n\n", tableHeader)
+	fmt.Print(intro, "\n## General\n\n")
 	for _, s := range settings {
 		if s.children == nil {
-			printRows(s)
+			printItems(s)
 		}
 	}
 	for _, s := range settings {
 		if s.children != nil {
-			fmt.Printf("\n## %s\n\n%s\n%s", s.key, s.comment, tableHeader)
-			printRows(s.children...)
+			fmt.Printf("\n## %s\n\n%s\n", s.key, s.comment)
+			printItems(s.children...)
 		}
 	}
 }
 
-func printRows(settings ...setting) {
-	for _, s := range settings {
-		line := strings.NewReplacer("\n", " ", "|", `\|`).Replace(strings.TrimSpace(s.comment))
-		description, value, _ := strings.Cut(line, " Default: ")
-		fmt.Printf("| `%s` | %s | %s | %s |\n", s.key, s.kind, strings.TrimSuffix(value, "."), description)
-		printRows(s.children...)
+func printItems(settings ...setting) {
+	for i, s := range settings {
+		fmt.Printf("- `%s` (%s): %s", s.key, s.kind, strings.ReplaceAll(strings.TrimSpace(s.comment), "\n", " "))
+		if i > 0 && s.kind == "map" && s.structName == settings[i-1].structName {
+			fmt.Printf(" Each entry takes the keys of `%s`.\n", settings[i-1].key)
+			continue
+		}
+		fmt.Println()
+		printItems(s.children...)
 	}
 }
 
@@ -109,6 +111,7 @@ func settingsOf(structs map[string]*ast.StructType, name, prefix string) ([]sett
 		if scalar, ok := scalarNames[types.ExprString(field.Type)]; ok {
 			s.kind = scalar
 		} else if child := types.ExprString(element); structs[child] != nil {
+			s.structName = child
 			var err error
 			if s.children, err = settingsOf(structs, child, s.key+separator); err != nil {
 				return nil, err

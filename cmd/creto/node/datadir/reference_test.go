@@ -29,7 +29,7 @@ func TestDocumentedDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	checked := 0
-	row := regexp.MustCompile("(?m)^[|] `(\\w+)[.](\\w+)` [|] \\w+ [|] (?:`(\\S+)`|(\\d+) MiB) [|]")
+	row := regexp.MustCompile("(?m)^- `(\\w+)[.](\\w+)` [(]\\w+[)]: .* Default: (?:`(\\S+)`|(\\d+) MiB)[.]$")
 	for _, m := range row.FindAllStringSubmatch(string(page), -1) {
 		section, key, value := m[1], m[2], m[3]
 		if keys, _ := defaults[section].(map[string]any); keys[key] == nil {
