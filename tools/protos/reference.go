@@ -107,10 +107,11 @@ func (r reference) message(method protoreflect.MethodDescriptor, role string, m 
 	}
 	delete(r.types, localName(m))
 	separator := "\n\n"
-	if m.Fields().Len() == 0 {
-		separator = " "
+	fields := fieldList(m)
+	if strings.Count(fields, "\n") == 1 && comment(m) == "" { // one item needs no list
+		separator, fields = " ", strings.TrimPrefix(fields, "- ")
 	}
-	return "\n" + strings.TrimSpace(label+": "+summary(m)) + separator + fieldList(m)
+	return "\n" + strings.TrimSpace(label+": "+summary(m)) + separator + fields
 }
 
 // addTypes adds a section for each message and enum, including nested ones.

@@ -29,9 +29,13 @@ func TestCLIReference(t *testing.T) {
 	}
 	fmt.Fprintf(&page, "\n## Global flags\n\n```text\n%s```\n", top.PersistentFlags().FlagUsagesWrapped(100))
 	page.WriteString("\n## Settings\n\nFlags override the environment, which overrides the configuration file.\n\n")
-	page.WriteString("| Setting | Variable | Meaning |\n|---|---|---|\n")
+	page.WriteString("| Setting | Variable | Meaning or global flag |\n|---|---|---|\n")
 	for _, s := range cmdenv.SettingTable {
-		fmt.Fprintf(&page, "| `%s` | `%s` | %s |\n", s.Name, s.Env, s.Usage)
+		meaning := s.Usage
+		if f := top.PersistentFlags().Lookup(strings.ReplaceAll(s.Name, "_", "-")); f != nil && strings.HasPrefix(f.Usage, s.Usage) {
+			meaning = "`--" + f.Name + "`"
+		}
+		fmt.Fprintf(&page, "| `%s` | `%s` | %s |\n", s.Name, s.Env, meaning)
 	}
 	shared := sharedFlags(top)
 	page.WriteString("\n## Shared flags\n\nA command has one of these if it names it after \"Shared flags\".\n")
@@ -45,7 +49,7 @@ func TestCLIReference(t *testing.T) {
 	clitest.Golden(t, "../../../../docs/reference/cli.md", page.String())
 }
 
-// sharedFlags returns the flags with a long description that at least three commands have. If a name
+// sharedFlags returns the flags that three commands have, or two with a long description. If a name
 // has several descriptions, it takes the one that is repeated most.
 func sharedFlags(top *cobra.Command) *pflag.FlagSet {
 	uses := make(map[string][]*pflag.Flag)
@@ -53,8 +57,8 @@ func sharedFlags(top *cobra.Command) *pflag.FlagSet {
 		if c := queue[0]; c.IsAvailableCommand() {
 			queue = append(queue, c.Commands()...)
 			c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-				// A description that refers to --from needs that flag beside it.
-				if !f.Hidden && f.Shorthand == "" && len(strings.Fields(f.Usage)) > 4 && !strings.HasSuffix(f.Usage, " --from") {
+				// A description that refers to another flag's format needs that flag beside it.
+				if !f.Hidden && f.Shorthand == "" && len(strings.Fields(f.Usage)) > 4 && !strings.Contains(f.Usage, " as --") {
 					uses[flagHelp(f)] = append(uses[flagHelp(f)], f)
 				}
 			})
@@ -64,7 +68,8 @@ func sharedFlags(top *cobra.Command) *pflag.FlagSet {
 	slices.SortStableFunc(lines, func(a, b string) int { return len(uses[b])*len(b) - len(uses[a])*len(a) })
 	shared := &pflag.FlagSet{SortFlags: true}
 	for _, line := range lines {
-		if f := uses[line][0]; len(uses[line]) >= 3 && shared.Lookup(f.Name) == nil {
+		f, n := uses[line][0], len(uses[line])
+		if (n > 2 || n == 2 && len(strings.Fields(f.Usage)) >= 15) && shared.Lookup(f.Name) == nil {
 			shared.AddFlag(f)
 		}
 	}
@@ -115,6 +120,7 @@ func sharedNotes(t *testing.T, top *cobra.Command) []sharedNote {
 		{"Contents of audit directories", "audit pack", "The directory includes", 1},
 		{"Output of watch commands", "quota watch", "On a terminal", 1},
 		{"Price tiers", "usage cost", "Price tiers apply", 1},
+		{"Changing members", "cluster add", "Requires an admin key", 1},
 		{"Signing identity changes", "identity resume", "Signed by", 1},
 		{"Signing wallet and contract changes", "wallet close", "Signed by", 1},
 	} {

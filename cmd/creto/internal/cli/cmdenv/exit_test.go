@@ -2,6 +2,8 @@ package cmdenv
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -104,9 +106,14 @@ With ` + "`-o json` or `-o jsonl`" + ` the last line of stderr is the error as o
 	fmt.Fprintf(&b, "| %d | The state machine returned an error: the log holds the evidence. | yes |\n", consensus.ExitStateMachine)
 	fmt.Fprintf(&b, "| %d | The node is no longer a member of the cluster. | no |\n", consensus.ExitRemoved)
 	fmt.Fprintf(&b, "| %d | The node's state diverged from the majority. Replace the node. | no |\n", consensus.ExitDiverged)
-	b.WriteString("\n[Event outcomes](../formats.md) map to the codes below. The `approval` commands use 5 for expired and closed, and 7 if no policy requires approval.\n\n| outcome | code |\n|---|---|\n")
+	b.WriteString("\n[Event outcomes](../formats.md) map to the codes below. The `approval` commands use 5 for expired and closed, and 7 if no policy requires approval.\n\n| code | outcomes |\n|---|---|\n")
+	outcomes := make(map[int][]string)
 	for c := verify.OutcomeCode(0); !strings.HasPrefix(c.String(), "outcome-"); c++ {
-		fmt.Fprintf(&b, "| %s | %d |\n", c, exitOfOutcome(c))
+		code := int(exitOfOutcome(c))
+		outcomes[code] = append(outcomes[code], c.String())
+	}
+	for _, code := range slices.Sorted(maps.Keys(outcomes)) {
+		fmt.Fprintf(&b, "| %d | %s |\n", code, strings.Join(outcomes[code], ", "))
 	}
 	return b.String()
 }
