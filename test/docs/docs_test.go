@@ -2,6 +2,7 @@ package docs
 
 import (
 	"errors"
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -64,16 +65,18 @@ func TestClaims(t *testing.T) {
 func TestEvidenceChecker(t *testing.T) {
 	checker := evidenceChecker{targets: makefile(t), tests: make(map[string]map[string]bool)}
 	for evidence, want := range map[string]struct{ gated, invalid bool }{
-		"test/docs: TestClaims":      {gated: true},
-		"test/docs: TestSignInGuide": {gated: true},
-		"test/docs: TestKeycloak":    {},
-		"test/docs: TestKeycloak*":   {},
-		"test/docs: Test*":           {gated: true},
-		"make fuzz":                  {},
-		"README.md":                  {},
-		"test/docs: TestClaim":       {invalid: true},
-		"make nothing":               {invalid: true},
-		"nothing.md":                 {invalid: true},
+		"test/docs: TestClaims":               {gated: true},
+		"test/docs: TestSignInGuide":          {gated: true},
+		"test/docs: TestKeycloak":             {},
+		"test/docs: TestKeycloak*":            {},
+		"test/docs: Test*":                    {gated: true},
+		"make fuzz":                           {},
+		"README.md":                           {},
+		"test/docs: TestClaim":                {invalid: true},
+		"test/docs: TestKeycloak, TestClaims": {gated: true},
+		"test/docs: TestClaims, TestClaim":    {invalid: true},
+		"make nothing":                        {invalid: true},
+		"nothing.md":                          {invalid: true},
 	} {
 		if gated, err := checker.check(evidence); gated != want.gated || (err != nil) != want.invalid {
 			t.Errorf("%s: got gated %t and error %v, want %+v", evidence, gated, err, want)
@@ -95,11 +98,22 @@ func (c evidenceChecker) check(evidence string) (gated bool, err error) {
 		}
 		return false, nil
 	}
-	dir, name, ok := strings.Cut(evidence, ": ")
+	dir, names, ok := strings.Cut(evidence, ": ")
 	if !ok {
 		_, err := os.Stat(filepath.Join(root, filepath.FromSlash(evidence)))
 		return false, err
 	}
+	for name := range strings.SplitSeq(names, ", ") {
+		inGate, err := c.checkTest(dir, name)
+		if err != nil {
+			return false, fmt.Errorf("%s: %w", name, err)
+		}
+		gated = gated || inGate
+	}
+	return gated, nil
+}
+
+func (c evidenceChecker) checkTest(dir, name string) (gated bool, err error) {
 	m := goName.FindStringSubmatch(name)
 	if m == nil {
 		return false, errors.New("not the name of a test, fuzz target or benchmark")
