@@ -4,12 +4,10 @@ package company
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 
@@ -71,10 +69,5 @@ func (c *company) startJob(t *testing.T) modelClient {
 // jobToken exchanges the JWT of a CI job that has these claims.
 func (c *company) jobToken(t *testing.T, claims jwt.MapClaims) string {
 	t.Helper()
-	maps.Copy(claims, jwt.MapClaims{"iss": githubIssuer, "aud": c.url, "sub": "repo:acme/app:ref:refs/heads/main", "exp": time.Now().Add(time.Hour).Unix()})
-	identity, err := c.directory.oidc.Keypair.SignJWT(claims)
-	expect.NoError(t, err)
-	job := c.newShell("job", "CRETO_API_URL="+c.url, "CRETO_TENANT="+c.tenant, "CRETO_IDENTITY_TOKEN_FILE=jwt")
-	job.write(t, "jwt", identity)
-	return strings.TrimSpace(job.creto(t, "auth", "token"))
+	return strings.TrimSpace(c.newJob(t, "job", claims).creto(t, "auth", "token"))
 }

@@ -51,6 +51,7 @@ var chapters = []chapter{
 	{name: "restrictions stay", story: restrictionsStay},
 	{name: "a workload is renewed", story: workloadIsRenewed},
 	{name: "two people", story: twoPeople},
+	{name: "an admin's commands", story: adminCommands},
 	{name: "a team is renamed", story: teamIsRenamed},
 	{name: "weakening is announced", story: weakeningIsAnnounced},
 	{name: "a hook stops working", story: hookStopsWorking, leaves: missingHook},

@@ -52,6 +52,8 @@ type company struct {
 	people   map[string]*person // by name
 	operator *operator
 	admin    *person
+	// withoutKeys means that nobody runs `creto setup --export`, so the checks cannot run.
+	withoutKeys bool
 
 	evidence  evidence // of the first chapter
 	lostCalls []string // request IDs that a restore has removed from the ledger
@@ -79,7 +81,9 @@ func startCompany(t testing.TB, s size, edits ...func(*company)) *company {
 	c.operator.storedRecovery = readFile(t, c.operator.path("creto.recovery"))
 	c.startHosts(t, c.hosts...)
 	printed := c.operator.creto(t, "setup", "creto.yaml", "--yes")
-	c.operator.exportKeys(t)
+	if !c.withoutKeys {
+		c.operator.exportKeys(t)
+	}
 
 	c.admin = c.newPerson("platform-lead", "")
 	c.admin.acceptInvitation(t, printed)

@@ -339,6 +339,14 @@ func more(req any) []roles.Action {
 	return out
 }
 
+// moreFor is more for one caller. A proposer can ask for the addenda of one event, and GetEvent decides by its kind.
+func (g *guard) moreFor(h held, on roles.Resource, req any) []roles.Action {
+	if _, one := req.(*cretov1.GetEventRequest); one && h.allow(g.engine, roles.ChangeRequest, on) {
+		return nil
+	}
+	return more(req)
+}
+
 // maxToken bounds a bearer token, in bytes.
 const maxToken = authn.MaxTokenSize
 
@@ -599,7 +607,7 @@ func (g *guard) allowRequest(ctx context.Context, c caller, method string, req a
 	case !ok:
 		return held{}, on, notFound() // also to who could only hand something in there
 	}
-	for _, a := range more(req) {
+	for _, a := range g.moreFor(h, on, req) {
 		if !h.allow(g.engine, a, on) {
 			return held{}, on, g.denied(method, a, h)
 		}

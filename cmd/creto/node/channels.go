@@ -26,7 +26,9 @@ func (s *Server) openChannels() error {
 	s.channels = notify.New(notify.Config{
 		Approvals: s.newApprovalService(), Commit: s.commitOutbox, Dialer: dialer, Origin: s.consoleOrigin(), Logger: s.log,
 		Log: s.ledger, Leading: s.raft.Leading,
-		MayReadSettings: func(ctx context.Context) bool { return allows(ctx, roles.EventAddenda) },
+		MayReadSettings: func(ctx context.Context) bool {
+			return allows(ctx, roles.EventAddenda) || allows(ctx, roles.ChangeRequest)
+		},
 	})
 	s.outbox = s.domains.Outbox.NewWorker(outbox.WorkerConfig{
 		Log: s.ledger, Leading: s.raft.Leading, Now: s.clock.Now, Commit: s.commitOutbox, Send: s.channels.Send, Logger: s.log,

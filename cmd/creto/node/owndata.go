@@ -7,6 +7,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/ledger"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -33,7 +34,7 @@ func (g *guard) ownDataOnly(h held, on roles.Resource, method string, req any) b
 	if (h.own|h.token)&owndata.RolesFor(method) == 0 || !h.allow(g.engine, roles.OwnData, on) {
 		return false
 	}
-	for _, action := range append(more(req), methods[method].action) {
+	for _, action := range append(g.moreFor(h, on, req), methods[method].action) {
 		if !h.allow(g.engine, action, on) {
 			return true
 		}
@@ -164,7 +165,9 @@ func mayReadPayloads(ctx context.Context) bool {
 func mayReadPayload(ctx context.Context, snap *ledger.Snapshot, t ledger.Tenant, e *ledger.StoredEvent) (bool, error) {
 	// An approver verifies the signed request before voting. GetApproval shows the same action.
 	request := e.Leaf.Kind == oversightkind.Request && e.Leaf.Outcome.Code.Accepted()
-	if mayReadPayloads(ctx) || request && allows(ctx, roles.ApprovalRead) {
+	// A proposer compares its files with these events, which no other method shows whole.
+	configuration := e.Leaf.Kind == meterkind.CustomerSet || e.Leaf.Kind == oversightkind.Publish
+	if mayReadPayloads(ctx) || request && allows(ctx, roles.ApprovalRead) || configuration && allows(ctx, roles.ChangeRequest) {
 		return true, nil
 	}
 	if !allows(ctx, roles.OwnData) {

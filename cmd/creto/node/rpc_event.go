@@ -122,6 +122,9 @@ func (e *eventService) GetEvent(ctx context.Context, req *cretov1.GetEventReques
 		if err != nil {
 			return err
 		}
+		if req.GetWithAddenda() && !payload && viewerOf(ctx) == nil && !allows(ctx, roles.EventAddenda) { // see guard.moreFor
+			return refuse(KindDenied, "permission denied: a proposer reads the addenda only of customers and policies")
+		}
 		resp.Read = info
 		resp.Event, err = e.s.eventView(snap, t, stored, viewOptions{
 			// Who may see leaves and not what events say gets the rest: without the payload, its digest in the leaf is all there is.

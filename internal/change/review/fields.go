@@ -1,7 +1,6 @@
 package review
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -18,7 +17,9 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/channel"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -113,6 +114,10 @@ func (w *walker) walkStruct(name string, v reflect.Value, u unit) {
 		u = unit{meter: f.String()}
 	} else if f := v.FieldByName("Currency"); f.Kind() == reflect.String {
 		u = unit{currency: f.String()}
+	} else if f := v.FieldByName("Customer"); f.IsValid() {
+		if c, _, ok := customer.LookupCustomer(w.state.View, f.Interface().(nhi.ID), w.state.NextIndex()); ok {
+			u = unit{currency: c.Currency}
+		}
 	}
 	for f, value := range v.Fields() {
 		if !f.IsExported() {
@@ -199,7 +204,10 @@ func (w *walker) amount(n uint64, u unit) string {
 		}
 		return strconv.FormatUint(n, 10)
 	}
-	return fmt.Sprintf("%d (in the smallest unit of %s)", n, cmp.Or(u.currency, "the customer's currency"))
+	if u.currency != "" {
+		return price.Major(n, u.currency).Fixed(price.CurrencyPlaces(u.currency)) + " " + u.currency
+	}
+	return fmt.Sprintf("%d (in the smallest unit of the currency)", n)
 }
 
 // addendum lists an addendum's fields if it is a JSON object, and otherwise its text.

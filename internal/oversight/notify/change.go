@@ -37,5 +37,5 @@ func (n *notice) describeChange(state *approvalapi.State, e *endpoint, url strin
 	n.subject = n.title + " from " + sender + " needs your confirmation"
 	n.summary = sender + " proposes a change to the configuration. Nothing changes until a tenant admin confirms it with a passkey."
 	until := time.Unix(0, r.Body.Expires).UTC().Format("2006-01-02 15:04 MST")
-	n.details = []string{"Review it before " + until + ":\n" + url}
+	n.details, n.link = []string{"Review it before " + until + ":"}, url
 }

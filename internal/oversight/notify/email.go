@@ -127,6 +127,9 @@ func (s *Service) compose(e *endpoint, n *notice, to recipient) (*mail.Msg, erro
 	for _, paragraph := range n.details {
 		body.WriteString("\n" + defang(paragraph) + "\n")
 	}
+	if n.link != "" {
+		body.WriteString(n.link + "\n")
+	}
 	var reader person // zero for a fixed recipient
 	if i := slices.IndexFunc(n.people, func(p person) bool { return p.id == to.id }); i >= 0 {
 		reader = n.people[i]

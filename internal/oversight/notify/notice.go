@@ -36,6 +36,7 @@ type notice struct {
 	title, summary string
 	details        []string // paragraphs after the summary
 	subject        string   // of a mail, if it is not the title; it can hold names
+	link           string   // of a mail, after the details
 }
 
 type person struct {

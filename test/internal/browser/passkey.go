@@ -39,6 +39,12 @@ func (b *Browser) AcceptInvitation(t testing.TB, link string) Page {
 // Confirm submits a form and answers its passkey prompt.
 func (b *Browser) Confirm(t testing.TB, address string, form url.Values) Page {
 	t.Helper()
+	return b.Post(t, address, b.Sign(t, address, form))
+}
+
+// Sign is Confirm without the last step. It returns the form that commits the change.
+func (b *Browser) Sign(t testing.TB, address string, form url.Values) url.Values {
+	t.Helper()
 	var prompt struct {
 		Challenge []byte
 		State     json.RawMessage
@@ -46,7 +52,7 @@ func (b *Browser) Confirm(t testing.TB, address string, form url.Values) Page {
 	form.Set("passkey", "prepare")
 	expect.NoError(t, json.Unmarshal([]byte(b.Post(t, address, form).Body), &prompt))
 	form.Set("passkey", marshal(t, object{"state": prompt.State, "assertion": b.passkey.Sign(prompt.Challenge)}))
-	return b.Post(t, address, form)
+	return form
 }
 
 // SignInWithPasskey returns the response to a sign-in. userHandle is the tenant's ID and the person's.

@@ -1,0 +1,147 @@
+//go:build linux
+
+package company
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// notForAdmins has the commands of the guides that an admin's login does not run, and why.
+var notForAdmins = map[string]string{
+	"dev":               "it starts a development cluster",
+	"delegation create": "its issuer signs it, and only the authority can delegate an administrative action",
+	"budget request":    "an engineer asks for themselves",
+	"invoice collect":   "it needs Stripe",
+	"channel manifest":  "it needs Slack",
+}
+
+// adminGuides runs each command of eight guides. Programs that record usage have their own credentials.
+func adminGuides(t *testing.T, c *company, deputy *person) {
+	admin, ran := c.admin, ""
+	change := func(command string, shown ...string) string {
+		t.Helper()
+		ran += "\n" + command
+		return admin.change(t, command, shown...)
+	}
+	run := func(command string, printed ...string) string {
+		t.Helper()
+		ran += "\n" + command
+		return strings.TrimSpace(admin.start(t, strings.Fields(command)...).wantEnd(t, 0, printed...))
+	}
+
+	// Agents and usage.
+	wantText(t, change("agent create bot --quota tokens=1000/day", "|Name|bot|", "|Limit|1000|", "The sender gets this API key"), "creto-api-")
+	run("agent create bot --quota tokens=1000/day", "creto-api-")
+	index := run("usage add tokens=900 --dim model=small --agent bot -q")
+	admin.start(t, "usage", "add", "tokens=200", "--agent", "bot").wantEnd(t, 4)
+	run("event list --kind usage --from 1h", "bot")
+	change("usage reverse "+index+" --reason bytes", "|Index|"+index+"|")
+	run("usage query --from 24h --group-by agent")
+	run("quota get bot", "1000")
+	c.people["ada"].login(t)
+	change("agent create crawler --as ada@example.com --account research", "|Issuer|ada@example.com (")
+	change("agent renew crawler")
+	change("agent renew --expiring-within 400d --owner ada@example.com --without-owner")
+	run("agent renew --expiring-within 30d --dry-run")
+	sub := admin.send(t, strings.Fields("agent create reviewer --parent bot --quota tokens=500/24h")...)
+	admin.confirm(t, sub)
+	sub.next() // for its token, after its parent has delegated
+	admin.confirm(t, sub)
+	sub.wantEnd(t, 0)
+	run("usage add tokens=50 --agent reviewer")
+	run("agent list", "reviewer")
+	run("agent show crawler", "ada@example.com")
+	change("agent revoke crawler", "Revoke the identity", "crawler (")
+	change("identity create --type service --name shop-app --out shop.key --plain", "can sign in its name")
+	run("identity show shop-app")
+	change("token create --agent shop-app --out usage-token", "The sender gets this API key")
+	run("env", "CRETO_API_URL")
+
+	// Meters and budgets.
+	change("account create --name acme")
+	change("quota set acme images 3 --period total", "|Period|total|")
+	change("customer create acme --name acme --currency USD --external-id cus_1", "cus_1")
+	change("meter define boxes --unit box --kind box --property n")
+	change("meter define boxes --unit box --kind box --property n --negative", "|Version|1|2|", "|Negative|not set|yes|")
+	change("plan set max --currency USD --fee base=99 --included boxes=1000", "99.00 USD")
+	admin.write(t, "history.csv", "id,time,type,subject,n\nh1,2025-03-10,box,cus_1,7\nh2,2025-03-11,box,cus_1,2\n")
+	run("usage import history.csv --dry-run")
+	change("usage import history.csv", "|Account|acme (")
+	run("meter query boxes --from 2025-03-01 --to 2025-04-01 -q", "9")
+	change("budget set bot 5USD/day --threshold 80", "|Limit|5.00 USD|")
+	change("budget set bot 9USD/day", "|Limit|5.00 USD|9.00 USD|", "|Thresholds|80|not set|")
+	change("budget raise bot +2USD --for 4h --reason launch", "|By|2.00 USD|")
+	run("budget get --agent bot", "11")
+	change("budget remove bot")
+
+	// Prices need a second person.
+	admin.write(t, "models.json", readFile(t, c.operator.path("prices.json")))
+	run("price import models.json --from litellm", "charges")
+	proposed := change("price add-model birch --input 3 --output 15 -q", "Propose the price book", "|birch|")
+	wantText(t, deputy.change(t, "price approve "+proposed, "Approve the price book", "|birch|"), "active")
+	run("price show "+proposed, "birch")
+	book := "id: boxes\ncurrency: USD\neffective: 2025-01-01\ncharges:\n  - {id: boxes, meter: boxes, tiers: [{price: 2}]}\n"
+	admin.write(t, "prices.yaml", book)
+	deputy.write(t, "prices.yaml", book)
+	change("price publish prices.yaml")
+	own := admin.send(t, "price", "approve", "prices.yaml")
+	admin.wantRefused(t, own.page+"/confirm", admin.browser.Sign(t, own.page+"/confirm", map[string][]string{"code": {own.code}}), "Could not approve the price book")
+	own.wantEnd(t, 2, "refused")
+	deputy.change(t, "price approve prices.yaml")
+	ran += "\nprice approve"
+
+	// Billing. The subscription starts in a month that has ended.
+	change("customer create --name Globex --currency USD", "Create the account", "Set the customer")
+	run("customer show Globex")
+	change("subscription create acme max --start 2025-03-01", "|Start|2025-03-01 00:00:00 UTC|")
+	run("invoice run --period 2025-03 --book boxes --out drafts")
+	change("invoice run --period 2025-03 --book boxes --customer acme --issue --tax VAT=19 --out invoices", "Issue the invoice", "117.81 USD")
+	run("ledger trust --out trust.txt")
+	run("invoice verify invoices/INV-000001.json --trust trust.txt")
+	change("invoice pay INV-000001")
+	run("ledger export --to 0s --payloads --out log.creto-complete")
+	run("usage cost --book models --from 2026-01")
+	run("usage statement --book models " + time.Now().UTC().Format("2006-01"))
+	change("account create --name retail")
+	change("account move Globex --to retail", "|Parent|not set|retail (")
+	change("wallet create Globex 500 --price 450", "500.00 USD")
+	run("wallet list --customer Globex")
+	change("stripe link Globex cus_123 --payments-only")
+	change("role set ada@example.com billing member", "|Roles|member|billing, member|")
+	admin.start(t, "tenant", "set", "--strict").wantEnd(t, 1, "creto setup --export")
+	ran += "\ntenant set"
+
+	// Policies and channels.
+	run("policy init payments")
+	run("policy test")
+	run("policy explain pay invoice:7 --agent bot")
+	run("policy replay --dir policy --since 7d")
+	run("policy show --out current")
+	admin.write(t, "current/hard.cedar", readFile(t, admin.path("current/hard.cedar"))+"\n@id(\"no-wire\") forbid (principal, action == Action::\"wire\", resource);\n")
+	change("policy publish --dir current", "no-wire")
+	change("agent create payer --scope wire")
+	admin.start(t, "approval", "request", "wire", "invoice:7", "--agent", "payer").wantEnd(t, 2, "no-wire")
+	ran += "\napproval request"
+	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer receiver.Close()
+	change("channel add webhook tickets --url "+receiver.URL, receiver.URL, "a secret, not shown")
+	change("channel test tickets")
+	run("channel list", "tickets")
+	change("channel remove tickets")
+	change("approver set ada@example.com --email ada@example.org", "ada@example.org")
+
+	commands := regexp.MustCompile(`(?m)(?:^|\(|\| )creto ([a-z]+(?: [a-z][a-z-]+)?)`)
+	for _, guide := range strings.Fields("usage meters billing budgets llm-prices policies channels agents") {
+		for _, m := range commands.FindAllStringSubmatch(readFile(t, "../../docs/guides/"+guide+".md"), -1) {
+			group, _, _ := strings.Cut(m[1], " ")
+			if !strings.Contains(ran, "\n"+m[1]) && notForAdmins[m[1]] == "" && notForAdmins[group] == "" {
+				t.Errorf("%s.md has `creto %s`, which no admin has run with a login", guide, m[1])
+			}
+		}
+	}
+}
