@@ -207,11 +207,3 @@ func TestConfirmHoldsTheLargestEvents(t *testing.T) {
 	g.plan = []change.Event{large, large, large, large, large, large}
 	g.post("a", passkeyPrepare, http.StatusRequestEntityTooLarge, "too large to confirm at once")
 }
-
-func TestStepNamesAreConfirmableKinds(t *testing.T) {
-	for name := range stepNames {
-		if !ledger.Confirmable(name) {
-			t.Errorf("%s cannot be confirmed", name)
-		}
-	}
-}

@@ -55,6 +55,8 @@ var notReads = map[string]bool{
 	cretov1.ApprovalService_CancelApproval_FullMethodName:          true,
 	cretov1.ApprovalService_CommentOnApproval_FullMethodName:       true,
 	cretov1.ToolService_PrepareApproval_FullMethodName:             true, // the first step of a write
+	cretov1.ChangeService_RequestChange_FullMethodName:             true,
+	cretov1.ChangeService_WithdrawChange_FullMethodName:            true,
 	cretov1.ControlService_StateControlRecord_FullMethodName:       true,
 	cretov1.ControlService_ReadControlRecord_FullMethodName:        true, // answers as of the statement that it names
 	cretov1.SupervisionService_ReportSupervisionGap_FullMethodName: true,

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/oversight/channel"
@@ -249,7 +251,8 @@ func fieldLabel(name string) string {
 	words := strings.Fields(wordStart().ReplaceAllString(name, "$1 $2"))
 	for i, word := range words {
 		if i == 0 {
-			words[i] = strings.ToUpper(word[:1]) + word[1:]
+			first, size := utf8.DecodeRuneInString(word)
+			words[i] = string(unicode.ToUpper(first)) + word[size:]
 		} else if word != strings.ToUpper(word) {
 			words[i] = strings.ToLower(word)
 		}

@@ -51,6 +51,7 @@ system.skipped.signed system.tenant.restored system.time system.time.tainted sys
 system.update.enrolled system.version time.anchor time.clear time.dissent token.create usage
 usage.external usage.import workload.bind workload.exchange workload.job
 quota.account.rename system.approval.causes supervision.gap setup.run control.statement
+access.sender_token change.accept change.close change.request system.change.ended
 `
 
 func TestEveryKindIsClassified(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -129,8 +130,9 @@ var rules = map[string]func(*event) rule{
 		say("Turned delegated administration off", "creto tenant set --delegated-admin=false"),
 		say("Turned delegated administration on", "creto tenant set --delegated-admin")),
 
-	access.Rules:      always("Changed the sign-in rules", reapply),
-	access.GroupRoles: always("Changed the roles that groups grant", reapply),
+	access.Rules:         always("Changed the sign-in rules", reapply),
+	access.GroupRoles:    always("Changed the roles that groups grant", reapply),
+	request.KindSettings: always("Changed who can send change requests", "run creto setup, or repeat creto tenant set --change-requests"),
 	access.Person: ifKnown("The identity provider changed the groups of {human:identity}",
 		"have them sign in again, or run creto identity suspend {human} until they can"),
 	access.SignOut: ifKnown("Ended a token of {token:token}", "creto token revoke {token}"),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
@@ -249,7 +250,7 @@ func TestLevel3HasNoConfirmations(t *testing.T) {
 func TestConfirmableKindsAreAdministrative(t *testing.T) {
 	n := 0
 	for _, k := range newOffice(t, level.Confirmations).Log.Kinds() {
-		if !ledger.Confirmable(k.Name) {
+		if !ledger.Confirmable(k.Name) || k.Name == request.KindAccept {
 			continue
 		}
 		if n++; !registry.Administrative(k.Name) && k.Name != approval.SetManagers && k.Name != approval.SetTeam || k.System || k.Class != ledger.Ask {

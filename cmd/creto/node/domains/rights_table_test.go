@@ -59,6 +59,12 @@ var rightsTable = map[string]rightsRow{
 	"access.sign_out":    {nobody, `{"token":$DIGEST}`},
 	"access.token":       {nobody, `{"human":$OWNER,"agent":$SPARE,"token":$DIGEST,"provider":"https://id.example.com"}`},
 
+	"access.sender_token": {nobody, `{"human":$OWNER,"token":$DIGEST,"role":3}`},
+	"change.accept":       {nobody, `{"request":1,"sender":$OWNER}`},
+	"change.close":        {nobody, `{"request":1,"state":"done"}`},
+	"change.request":      {nobody, `{"sender":$OWNER,"plan":$DIGEST,"expires":$SOON}`},
+	"change.settings":     {nobody, `{"enabled":true}`},
+
 	"access.accept_agent":  {nobody, `{"human":$OWNER,"agent":$SPARE}`},
 	"access.connect":       {nobody, `{"human":$OWNER,"server":"s"}`},
 	"access.disconnect":    {nobody, `{"human":$OWNER,"server":"s"}`},

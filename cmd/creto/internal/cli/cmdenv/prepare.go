@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 )
 
 // Prepare resolves the settings, and the names in them, before a command runs.
@@ -32,8 +33,9 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 		if err := s.useAgent(f.Value.String()); err != nil {
 			return err
 		}
-	} else if f := c.Flags().Lookup("agent"); f != nil && f.Changed {
-		// The command has its own --agent, such as a filter. That agent need not be stored here.
+	} else if f := c.Flags().Lookup("agent"); f != nil && f.Changed && !s.LoginHasRole(roles.TenantAdmin) {
+		// The command has its own --agent, such as a filter. That agent need not be stored here, and
+		// an admin's login reads more than its token.
 		_, _ = s.loadAgent(f.Value.String())
 	}
 	if c.Annotations[ShowsBad] != "" || c.Annotations[LocalOnly] != "" && s.From["account"] != "--account" {
