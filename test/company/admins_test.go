@@ -18,7 +18,10 @@ import (
 // TestAdmins gives two admins only their logins and passkeys. Nobody exports a key.
 func TestAdmins(t *testing.T) {
 	lane.E2E(t)
-	c := startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t), func(c *company) { c.withoutKeys = true })
+	c := startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t), func(c *company) {
+		c.withoutKeys = true
+		c.operator.edit(t, "node:\n", "node:\n  channels: {allow_networks: [127.0.0.0/8]}\n")
+	})
 	c.operator.edit(t, "admins: [", "admins: [deputy@example.com, ")
 	deputy := c.newPerson("deputy", "")
 	deputy.acceptInvitation(t, c.operator.creto(t, "setup", "creto.yaml", "--yes"))

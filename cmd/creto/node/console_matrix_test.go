@@ -68,7 +68,7 @@ func (s *memberTenant) adaPath(t *testing.T, route string, request uint64) strin
 		"/sandboxes/{id}", fmt.Sprint("/sandboxes/", agent.claim),
 		"/teams/{account}", "/teams/"+s.team.String(),
 		// The tenant has none of these.
-		"/grants/{id}", "/grants/1", "{server}", "wiki", "{number}", "INV-1", "{hash}", strings.Repeat("0", 64),
+		"/grants/{id}", "/grants/1", "/requests/{id}", "/requests/1", "{server}", "wiki", "{number}", "INV-1", "{hash}", strings.Repeat("0", 64),
 	).Replace(route)
 	if strings.Contains(path, "{") {
 		t.Fatalf("adaPath has no record for the route %s", route)

@@ -178,11 +178,15 @@ func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) 
 		}
 		switch r.State {
 		case request.Waiting:
-			plan, err := review.Open(state, r)
-			if err != nil {
+			switch plan, err := review.Open(state, r); {
+			case errors.Is(err, review.ErrErased):
+				resp.Reason = err.Error()
+			case err != nil:
 				return err
+			default:
+				resp.Reason = plan.Obstacle(state, r)
 			}
-			if resp.Reason = plan.Obstacle(state, r); resp.Reason != "" {
+			if resp.Reason != "" {
 				resp.State = StateStale
 			}
 		case request.Done:

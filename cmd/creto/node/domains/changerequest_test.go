@@ -78,14 +78,16 @@ func TestRequestsAreLimitedAndExpire(t *testing.T) {
 	}
 	p.Want(verify.OutcomeLimit, p.sendRequest(p.id, false))
 
-	p.Tick(2 * time.Hour)
+	p.Advance(2 * time.Hour)
+	p.Tick()
 	p.WithView(p.Tenant, func(v ledger.View) {
 		if r := request.Get(v, id); r.State != request.Expired || len(request.AllWaiting(v)) > 0 {
 			t.Errorf("got a request that is %s and %d that wait, want all expired", r.State, len(request.AllWaiting(v)))
 		}
 	})
 	p.Want(verify.OutcomeConflict, p.relay(p.acceptRequest(id, p.id)[0]))
-	p.Tick(31 * 24 * time.Hour)
+	p.Advance(31 * 24 * time.Hour)
+	p.Tick()
 	p.WithView(p.Tenant, func(v ledger.View) {
 		if kept := request.Recent(v, 1); len(kept) > 0 {
 			t.Errorf("request %d is still stored", kept[0].ID)
