@@ -3,7 +3,6 @@ package authn
 import (
 	"slices"
 
-	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
@@ -35,7 +34,7 @@ func RoleTokenRoles(t *registry.Token) (set roles.Set) {
 	if !t.Short || !t.Link.IsZero() {
 		return 0
 	}
-	for _, r := range access.LoginRoles.Roles() {
+	for _, r := range (roles.Reading | roles.Sending).Roles() {
 		if slices.Contains(t.Actions, roleAction(r)) {
 			set |= roles.SetOf(r)
 		}
@@ -52,7 +51,7 @@ func LoginRoles(v ledger.View, person nhi.ID, held roles.Set) roles.Set {
 	if request.IsProposer(v, person) {
 		held |= roles.SetOf(roles.Proposer)
 	}
-	return held & access.LoginRoles
+	return held & (roles.Reading | roles.Sending)
 }
 
 // currentRoles returns the roles of a role token that its person still has.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/change"
-	"github.com/creto-systems/creto/internal/change/review"
+	"github.com/creto-systems/creto/internal/console/changereview"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -48,13 +48,13 @@ func explainStep(e *change.StepError) *pageError {
 	if e.Step > 0 {
 		var done []string
 		for _, event := range e.Events[:e.Step] {
-			if name := review.Action(event.Kind); !slices.Contains(done, name) {
+			if name := changereview.Action(event.Kind); !slices.Contains(done, name) {
 				done = append(done, name)
 			}
 		}
 		outcome = fmt.Sprintf("Completed %d of %d steps: %s.", e.Step, len(e.Events), strings.Join(done, ", "))
 	}
-	name := review.Action(e.Events[e.Step].Kind)
+	name := changereview.Action(e.Events[e.Step].Kind)
 	if cause == errUnavailable { // the step may still be committed
 		return failure(cause.Status, "The cluster did not answer at step %d of %d (%s). Reload the page to see what was done.", e.Step+1, len(e.Events), name)
 	}

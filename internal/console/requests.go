@@ -12,7 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/change"
 	changerequest "github.com/creto-systems/creto/internal/change/request"
-	"github.com/creto-systems/creto/internal/change/review"
+	"github.com/creto-systems/creto/internal/console/changereview"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -27,7 +27,7 @@ type changeRequest struct {
 	*changerequest.Request
 	Sender, DecidedBy string
 	// These are set while it waits.
-	plan     *review.Plan
+	plan     *changereview.Plan
 	Summary  string
 	Obstacle string // why this admin cannot confirm it
 }
@@ -39,13 +39,13 @@ func readRequest(r *request, state *approvalapi.State, stored *changerequest.Req
 	if stored.State != changerequest.Waiting {
 		return cr, nil
 	}
-	if cr.plan, err = review.Open(state, stored); errors.Is(err, review.ErrErased) {
+	if cr.plan, err = changereview.Open(state, stored); errors.Is(err, changereview.ErrErased) {
 		cr.Obstacle = err.Error()
 		return cr, nil
 	} else if err != nil {
 		return nil, err
 	}
-	if cr.Summary = sentenceCase(review.Action(cr.plan.Events[0].Kind)); len(cr.plan.Events) > 1 {
+	if cr.Summary = sentenceCase(changereview.Action(cr.plan.Events[0].Kind)); len(cr.plan.Events) > 1 {
 		cr.Summary += fmt.Sprintf(", and %s", plural(len(cr.plan.Events)-1, "more step"))
 	}
 	cr.Obstacle = cr.plan.Obstacle(state, stored)
@@ -106,7 +106,7 @@ func (c requestPages) accept(r *request) error {
 		return c.withRequest(r, func(state *approvalapi.State, cr *changeRequest) (err error) {
 			switch id = cr.ID; {
 			case cr.State == changerequest.Confirmed && cr.By == r.Human && !checkCode: // a repeated post finishes it
-				cr.plan, err = review.Open(state, cr.Request)
+				cr.plan, err = changereview.Open(state, cr.Request)
 			case cr.State != changerequest.Waiting:
 				err = failure(http.StatusConflict, "This request is already %s. Reload the page.", cr.State)
 			case cr.Obstacle != "":

@@ -10,7 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/modelprice"
 	changerequest "github.com/creto-systems/creto/internal/change/request"
-	"github.com/creto-systems/creto/internal/change/review"
+	"github.com/creto-systems/creto/internal/console/changereview"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -21,7 +21,7 @@ import (
 
 // requestStep is one event of a waiting request.
 type requestStep struct {
-	review.Step
+	changereview.Step
 	Title  string
 	Diffs  []fileDiff          // of a policy
 	Prices []modelprice.Change // of a price book
@@ -41,19 +41,19 @@ func (c requestPages) show(r *request) error {
 		Steps     []requestStep
 		Committed []committedStep
 	}
-	var steps []review.Step
+	var steps []changereview.Step
 	err := c.withRequest(r, func(state *approvalapi.State, cr *changeRequest) (err error) {
 		if data.changeRequest = cr; cr.plan != nil {
 			data.NeedsCode = cr.plan.Code != ""
-			steps, err = review.Describe(state, cr.plan.Events, r.Now)
+			steps, err = changereview.Describe(state, cr.plan.Events, r.Now)
 			return err
 		}
 		if cr.State != changerequest.Confirmed && cr.State != changerequest.Done {
 			return nil
 		}
-		leaves, err := review.Committed(state, cr.Request)
+		leaves, err := changereview.Committed(state, cr.Request)
 		for _, e := range leaves {
-			data.Committed = append(data.Committed, committedStep{e.Index, sentenceCase(review.Action(e.Leaf.Kind)), e.Leaf.Outcome.Code.String()})
+			data.Committed = append(data.Committed, committedStep{e.Index, sentenceCase(changereview.Action(e.Leaf.Kind)), e.Leaf.Outcome.Code.String()})
 		}
 		return err
 	})
@@ -98,7 +98,7 @@ func (c requestPages) comparePolicy(r *request, step *requestStep, body *kind.Pu
 
 // comparePrices lists how a book differs from the version that it would replace. Its text is in the
 // request, or is stored.
-func (c requestPages) comparePrices(r *request, step *requestStep, body *meterkind.BookBody, all []review.Step) error {
+func (c requestPages) comparePrices(r *request, step *requestStep, body *meterkind.BookBody, all []changereview.Step) error {
 	var text bytes.Buffer
 	for _, other := range all {
 		if part, ok := other.Body.(*meterkind.BookTextBody); ok && part.SHA256 == body.SHA256 {

@@ -23,7 +23,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/internal/activity"
-	"github.com/creto-systems/creto/internal/change/changeapi"
+	"github.com/creto-systems/creto/internal/console/changeapi"
 	"github.com/creto-systems/creto/internal/oversight/budgetrequest"
 	"github.com/creto-systems/creto/internal/oversight/control/controlapi"
 	"github.com/creto-systems/creto/internal/oversight/expiry"

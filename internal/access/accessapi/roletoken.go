@@ -31,7 +31,7 @@ func (s *Service) issueRoleToken(ctx context.Context, tenant, human nhi.ID, p Pe
 	}
 	digest := sha256.Sum256([]byte(g.Token))
 	var body kind.Body = &kind.RoleTokenBody{Human: human, Token: digest, Roles: g.Roles.Roles()}
-	if kind.SenderRoles.Has(p.Role) {
+	if roles.Sending.Has(p.Role) {
 		body = &kind.SenderTokenBody{Human: human, Token: digest, Role: p.Role}
 	}
 	if _, err := s.submit(ctx, tenant, body); err != nil {
@@ -42,12 +42,12 @@ func (s *Service) issueRoleToken(ctx context.Context, tenant, human nhi.ID, p Pe
 
 func (s *Service) chooseRoles(state State, human nhi.ID, p Person) (roles.Set, error) {
 	needed := uint32(level.ReadingRoles)
-	if kind.SenderRoles.Has(p.Role) {
+	if roles.Sending.Has(p.Role) {
 		needed = level.ChangeRequests
 	}
 	available := state.Active() >= needed
 	held := signin.LoginRoles(state.View, human)
-	senderRoles := held & kind.SenderRoles
+	senderRoles := held & roles.Sending
 	if p.Role == 0 { // a login that refreshes gets only reading roles
 		held &= roles.Reading
 	}
@@ -64,7 +64,7 @@ func (s *Service) chooseRoles(state State, human nhi.ID, p Person) (roles.Set, e
 		return held, nil
 	case !available:
 		return 0, &Refusal{fmt.Sprintf("a login with a role requires feature level %d; ask an operator to run `creto cluster finalize`", needed)}
-	case !held.Has(p.Role) && kind.SenderRoles.Has(p.Role):
+	case !held.Has(p.Role) && roles.Sending.Has(p.Role):
 		return 0, &Refusal{fmt.Sprintf("you do not have the %s role; the set-up file lists who has it, under admins and proposers", p.Role)}
 	case !held.Has(p.Role):
 		return 0, &Refusal{fmt.Sprintf("you do not have the %s role; ask to join a group that grants it", p.Role)}

@@ -92,13 +92,10 @@ func ParseReadingRole(name string) (roles.Role, error) {
 	return role, nil
 }
 
-// SenderRoles are the roles with which a login sends change requests. No group can grant them.
-const SenderRoles roles.Set = 1<<roles.TenantAdmin | 1<<roles.Proposer
-
 // LoginRoles are the roles that a login can have.
-const LoginRoles = roles.Reading | SenderRoles
+const LoginRoles = roles.Reading | roles.Sending
 
-// SenderTokenBody is RoleTokenBody for one of SenderRoles. The token reads and sends change
+// SenderTokenBody is RoleTokenBody for one of roles.Sending. The token reads and sends change
 // requests, and no event can be signed for it.
 type SenderTokenBody struct {
 	Human nhi.ID     `cbor:"1,keyasint"`
@@ -111,7 +108,7 @@ func (*SenderTokenBody) Kind() string { return SenderToken }
 
 // Check implements Body.
 func (b *SenderTokenBody) Check() error {
-	if b.Human.IsZero() || b.Token == (nhi.Digest{}) || !SenderRoles.Has(b.Role) {
+	if b.Human.IsZero() || b.Token == (nhi.Digest{}) || !roles.Sending.Has(b.Role) {
 		return errors.New("the person, token or role is missing")
 	}
 	return nil

@@ -62,6 +62,9 @@ const maxRole = Proposer
 // They change nothing, except that Finance records a reconciliation.
 const Reading Set = 1<<Auditor | 1<<Finance | 1<<Investigator
 
+// Sending are the roles with which a login sends change requests. No group can grant them.
+const Sending Set = 1<<TenantAdmin | 1<<Proposer
+
 var names = [...]string{
 	Operator: "operator", Security: "security", TenantAdmin: "tenant-admin", Billing: "billing", Developer: "developer", Approver: "approver",
 	Auditor: "auditor", Reader: "reader", Node: "node", Sandbox: "sandbox-node", Recorder: "recorder", Agent: "agent",

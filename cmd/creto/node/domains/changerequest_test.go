@@ -8,7 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/change/request"
-	"github.com/creto-systems/creto/internal/change/review"
+	"github.com/creto-systems/creto/internal/console/changereview"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -106,7 +106,7 @@ func TestAnAdminsLoginSendsWhatTheirKeySigns(t *testing.T) {
 	var got []string
 	for kind, row := range rightsTable {
 		administrative := row.who == admins || strings.Contains(row.who, optedIn) || row.who == billers
-		if administrative && review.CheckKind(kind, false) != nil {
+		if administrative && changereview.CheckKind(kind, false) != nil {
 			got = append(got, kind)
 		}
 	}

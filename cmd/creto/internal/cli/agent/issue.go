@@ -109,7 +109,7 @@ func (o *delegationOptions) byLogin(env *cmdenv.Env) bool {
 // withAuthority calls fn with a manager that has the authority's key, or else sends w's change requests.
 func (o *delegationOptions) withAuthority(ctx context.Context, env *cmdenv.Env, fn func(_ context.Context, _ *agents.Manager, w *cmdenv.Actor) error) error {
 	if o.byLogin(env) {
-		return env.ActByRequest(ctx, func(ctx context.Context, w *cmdenv.Actor) error {
+		return (cmdenv.Requests{Env: env}).Act(ctx, func(ctx context.Context, w *cmdenv.Actor) error {
 			return fn(ctx, &agents.Manager{Client: w.Client, Tenant: w.Tenant(), Authority: requestSigner(w)}, w)
 		})
 	}

@@ -186,7 +186,7 @@ func (o *renewOptions) renewMany(ctx context.Context, env *cmdenv.Env, b agents.
 		m.Client, m.Tenant = client, env.Settings.Tenant
 		w := new(cmdenv.Actor)
 		if o.byLogin(env) {
-			if w, err = env.RequestOn(ctx, client); err != nil {
+			if w, err = (cmdenv.Requests{Env: env}).Actor(ctx, client); err != nil {
 				return err
 			}
 			m.Authority, b.Timeout = requestSigner(w), time.Hour // each agent's renewal waits for the passkey

@@ -188,7 +188,7 @@ func runPlan(ctx context.Context, env *cmdenv.Env, by *cmdenv.Actor, plan *manif
 	for _, c := range steps {
 		env.Infof("%s %s %s %s", c.Action, c.Resource, c.Name, cmp.Or(c.ToText, c.To))
 	}
-	if !yes && !env.SendsRequests(cmdenv.ByAuthority) { // otherwise the console asks
+	if !yes && !env.Settings.SendsRequests(cmdenv.ByAuthority) { // otherwise the console asks
 		if err := confirm(ctx, env, len(steps)); err != nil {
 			return err
 		}
@@ -199,7 +199,7 @@ func runPlan(ctx context.Context, env *cmdenv.Env, by *cmdenv.Actor, plan *manif
 		StoreBook:   func(ctx context.Context, book *price.Book) { cmdenv.StoreBook(ctx, env, by, book) },
 		StepTimeout: env.Settings.Timeout,
 	}
-	if env.SendsRequests(cmdenv.ByAuthority) {
+	if env.Settings.SendsRequests(cmdenv.ByAuthority) {
 		// Nobody may confirm the request, and later runs find the accounts by their paths.
 		cfg.SaveIDs = func(map[string]nhi.ID) error { return nil }
 	}

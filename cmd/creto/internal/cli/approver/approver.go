@@ -77,7 +77,7 @@ Signed by the tenant's authority or a tenant admin. A registrar can invite only 
 		if err != nil {
 			return err
 		}
-		if env.SendsRequests(cmdenv.ByAuthority) {
+		if env.Settings.SendsRequests(cmdenv.ByAuthority) {
 			return cmdenv.UsageError(errors.New("a login cannot create an invitation, because any program on this machine could then read its link"),
 				"invite the person on the console's People page")
 		}

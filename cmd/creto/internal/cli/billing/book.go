@@ -86,7 +86,7 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 					err := w.Together(func() error { return invoicing.StoreBook(ctx, w, book) })
 					if b.Stored = err == nil; b.Stored {
 						return env.PrintObject(bookRowOf(b))
-					} else if env.SendsRequests(cmdenv.ByActor) {
+					} else if env.Settings.SendsRequests(cmdenv.ByActor) {
 						return err
 					}
 				}

@@ -174,7 +174,7 @@ func runSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client, month tim
 
 // billingSigner returns the identity that --as names, or else the tenant's authority.
 func billingSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client) (*creto.Agent, error) {
-	actor, err := env.ActOn(ctx, cl, cmdenv.ByAuthority)
+	actor, err := (cmdenv.Requests{Env: env}).ActorOrSigner(ctx, cl, cmdenv.ByAuthority)
 	if err != nil {
 		return nil, err
 	}

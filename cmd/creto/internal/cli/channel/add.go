@@ -77,7 +77,7 @@ func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err
 	}
 	added := addedView{Name: name, Type: o.channelType}
 	if o.channelType == channel.Webhook && o.config.Secrets.SigningSecret == "" {
-		if env.Settings.NoWait && env.SendsRequests(cmdenv.ByAuthority) {
+		if env.Settings.NoWait && env.Settings.SendsRequests(cmdenv.ByAuthority) {
 			return cmdenv.ErrMustWait
 		}
 		added.Secret = channel.NewSecret()

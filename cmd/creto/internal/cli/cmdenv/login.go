@@ -42,6 +42,7 @@ type shortLived struct {
 	own        map[names.Kind]string // the IDs of a login's agent and account
 	roles      []string              // of a login with a role token
 	workload   bool
+	applies    bool // the command is `creto apply`
 	otherAgent bool // the command has --agent, so the token's account is no default
 	background bool // the command refreshes the token itself
 
@@ -73,6 +74,7 @@ func (s *Settings) chooseSession(getenv func(string) string, c *cobra.Command) {
 		return
 	}
 	l.mu, l.otherAgent = new(sync.Mutex), c.Flags().Changed("agent")
+	l.applies = c.CommandPath() == "creto apply"
 	if s.IsWorkload() {
 		if s.credentialSetting() == "" {
 			l.source, l.problem = s.WorkloadSource(getenv)

@@ -40,11 +40,13 @@ var errSent = &Failure{Code: ExitOK, Err: errors.New("the change request was sen
 
 // SendsRequests reports whether a command's events go to an admin for confirmation, because it has a
 // suitable login and no key. A workload tries that only for `creto apply`.
-func (env *Env) SendsRequests(by Role) bool {
-	s := &env.Settings
-	asWorkload := s.shortLived.workload && env.Command == "creto apply"
+func (s *Settings) SendsRequests(by Role) bool {
+	asWorkload := s.shortLived.workload && s.shortLived.applies
 	return by != ByAdmin && !s.HasSigner(by) && (s.LoginHasRole(roles.TenantAdmin) || s.LoginHasRole(roles.Proposer) || asWorkload)
 }
+
+// Requests makes actors whose events become change requests.
+type Requests struct{ *Env }
 
 // requester turns the events of an Actor into change requests.
 type requester struct {
@@ -58,10 +60,10 @@ type requester struct {
 	results    []*creto.Result // of events; Flush fills them in
 }
 
-// ActByRequest is [Env.Act] for a caller whose events become change requests.
-func (env *Env) ActByRequest(ctx context.Context, fn func(context.Context, *Actor) error) error {
+// Act is [Env.Act] for a caller whose events become change requests.
+func (env Requests) Act(ctx context.Context, fn func(context.Context, *Actor) error) error {
 	return env.CallUnbounded(ctx, func(command context.Context, c *creto.Client) error {
-		w, err := env.RequestOn(command, c)
+		w, err := env.Actor(command, c)
 		if err != nil {
 			return err
 		}
@@ -77,10 +79,10 @@ func (env *Env) ActByRequest(ctx context.Context, fn func(context.Context, *Acto
 	})
 }
 
-// ActOn returns who acts on a connection that the command has already.
-func (env *Env) ActOn(ctx context.Context, c *creto.Client, by Role) (*Actor, error) {
-	if env.SendsRequests(by) {
-		return env.RequestOn(ctx, c)
+// ActorOrSigner returns who acts on a connection that the command has already.
+func (env Requests) ActorOrSigner(ctx context.Context, c *creto.Client, by Role) (*Actor, error) {
+	if env.Settings.SendsRequests(by) {
+		return env.Actor(ctx, c)
 	}
 	key, signer, err := env.Signer(ctx, by) // it can ask for a passphrase, so the time limit starts afterwards
 	if err != nil {
@@ -91,9 +93,9 @@ func (env *Env) ActOn(ctx context.Context, c *creto.Client, by Role) (*Actor, er
 	return env.ActAs(connect, c, key, signer)
 }
 
-// RequestOn returns an Actor whose events become change requests. It signs with a key of no value, so
+// Actor returns an Actor whose events become change requests. It signs with a key of no value, so
 // that commands need no second way to build their events. Only the events' contents are sent.
-func (env *Env) RequestOn(command context.Context, c *creto.Client) (*Actor, error) {
+func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, error) {
 	s := &env.Settings
 	ctx, cancel := context.WithTimeout(command, s.Timeout)
 	defer cancel()
@@ -114,7 +116,7 @@ func (env *Env) RequestOn(command context.Context, c *creto.Client) (*Actor, err
 	if id.IsZero() {
 		id = s.Tenant // a workload's events get the name of the admin who confirms them
 	}
-	r := &requester{env: env, command: command, Sender: change.Sender{Conn: c, Tenant: s.Tenant, Seen: t.GetRead().GetTreeSize(), Timeout: s.Timeout}}
+	r := &requester{env: env.Env, command: command, Sender: change.Sender{Conn: c, Tenant: s.Tenant, Seen: t.GetRead().GetTreeSize(), Timeout: s.Timeout}}
 	w := &Actor{Key: keyfile.Key{Role: registry.Human.String(), Tenant: s.Tenant, ID: id}, Signer: key, Client: c, requester: r}
 	w.Agent, err = creto.NewAgent(creto.AgentConfig{
 		Client: c, Signer: key, ID: id, Tenant: s.Tenant, Link: s.Link, LedgerID: nhi.Digest(t.GetLedgerId()), Submit: r.submit, Observe: w.observe,

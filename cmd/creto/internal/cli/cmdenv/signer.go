@@ -203,17 +203,17 @@ type Actor struct {
 // Act connects as the identity that signs, in the tenant of its key file, or else of the settings.
 // With an admin's login and no key, each submission becomes a change request; see [Actor.Together].
 func (env *Env) Act(ctx context.Context, by Role, fn func(ctx context.Context, w *Actor) error) error {
-	if env.SendsRequests(by) {
-		return env.ActByRequest(ctx, fn)
+	if env.Settings.SendsRequests(by) {
+		return (Requests{Env: env}).Act(ctx, fn)
 	}
 	return act(ctx, env, by, env.Call, fn)
 }
 
 // ActUnbounded is [Env.Act] without a time limit.
 func ActUnbounded(ctx context.Context, env *Env, by Role, fn func(ctx context.Context, w *Actor) error) error {
-	if env.SendsRequests(by) {
+	if env.Settings.SendsRequests(by) {
 		return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
-			w, err := env.ActOn(ctx, c, by)
+			w, err := (Requests{Env: env}).ActorOrSigner(ctx, c, by)
 			if err != nil {
 				return err
 			}

@@ -119,7 +119,7 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 		}()
 		o.CSV = f
 	}
-	if env.Settings.HasSigner(cmdenv.ByAuthority) || env.SendsRequests(cmdenv.ByAuthority) {
+	if env.Settings.HasSigner(cmdenv.ByAuthority) || env.Settings.SendsRequests(cmdenv.ByAuthority) {
 		err = cmdenv.ActUnbounded(ctx, env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) (err error) {
 			o.Client, o.Tenant, o.Signer = w.Client, w.Tenant(), w.Agent
 			result, err = o.Run(ctx)

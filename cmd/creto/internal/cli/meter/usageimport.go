@@ -87,7 +87,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 		path = "stdin"
 	}
 	return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
-		w, err := env.ActOn(ctx, c, cmdenv.ByAuthority)
+		w, err := (cmdenv.Requests{Env: env}).ActorOrSigner(ctx, c, cmdenv.ByAuthority)
 		if err != nil {
 			return err
 		}
@@ -107,7 +107,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 			})
 			bar.Done()
 		}
-		if err != nil && imported > 0 && !env.SendsRequests(cmdenv.ByAuthority) { // a request's error has the count
+		if err != nil && imported > 0 && !env.Settings.SendsRequests(cmdenv.ByAuthority) { // a request's error has the count
 			env.Infof("imported %d of %d new events; run the command again to continue", imported, plan.New())
 		}
 		if err != nil {

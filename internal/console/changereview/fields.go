@@ -1,4 +1,4 @@
-package review
+package changereview
 
 import (
 	"crypto/sha256"

@@ -14,7 +14,7 @@ import (
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/change/request"
-	"github.com/creto-systems/creto/internal/change/review"
+	"github.com/creto-systems/creto/internal/console/changereview"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
@@ -61,7 +61,7 @@ func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeR
 	if err := canon.UnmarshalMax(req.GetEvents(), &sent, change.MaxRequestBytes); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "events: %v", err)
 	}
-	plan := &review.Plan{Events: sent.Events, Seen: req.GetSeenTreeSize()}
+	plan := &changereview.Plan{Events: sent.Events, Seen: req.GetSeenTreeSize()}
 	body := &request.Body{Sender: token.Agent, Proposed: true, Expires: s.Now() + int64(request.MaxLifetime)}
 	if authn.RoleTokenRoles(token).Has(roles.TenantAdmin) {
 		// Any program on the admin's machine can use the login, so the terminal must show a code.
@@ -94,7 +94,7 @@ func newCode() string {
 }
 
 // check refuses a request that no admin could confirm.
-func (s *Service) check(state *approvalapi.State, body *request.Body, plan *review.Plan) error {
+func (s *Service) check(state *approvalapi.State, body *request.Body, plan *changereview.Plan) error {
 	if state.Active() < level.ChangeRequests {
 		return status.Errorf(codes.FailedPrecondition,
 			"change requests require feature level %d; upgrade all nodes, then run creto cluster finalize", level.ChangeRequests)
@@ -107,7 +107,7 @@ func (s *Service) check(state *approvalapi.State, body *request.Body, plan *revi
 	}
 	ids := make(map[[16]byte]bool)
 	for i, e := range plan.Events {
-		if err := review.CheckKind(e.Kind, body.Proposed); err != nil {
+		if err := changereview.CheckKind(e.Kind, body.Proposed); err != nil {
 			return status.Error(codes.FailedPrecondition, err.Error())
 		}
 		if ids[e.ID] && e.ID != [16]byte{} {
@@ -118,7 +118,7 @@ func (s *Service) check(state *approvalapi.State, body *request.Body, plan *revi
 			return status.Errorf(codes.InvalidArgument, "event %d (%s): %v", i+1, e.Kind, err)
 		}
 	}
-	if _, err := review.Describe(state, plan.Events, s.Now()); err != nil {
+	if _, err := changereview.Describe(state, plan.Events, s.Now()); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
 	return nil
@@ -178,8 +178,8 @@ func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) 
 		}
 		switch r.State {
 		case request.Waiting:
-			switch plan, err := review.Open(state, r); {
-			case errors.Is(err, review.ErrErased):
+			switch plan, err := changereview.Open(state, r); {
+			case errors.Is(err, changereview.ErrErased):
 				resp.Reason = err.Error()
 			case err != nil:
 				return err
@@ -190,7 +190,7 @@ func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) 
 				resp.State = StateStale
 			}
 		case request.Done:
-			committed, err := review.Committed(state, r)
+			committed, err := changereview.Committed(state, r)
 			for _, e := range committed {
 				resp.Results = append(resp.Results, s.Result(resultOf(e)))
 			}

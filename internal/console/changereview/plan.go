@@ -1,6 +1,6 @@
-// Package review describes the events of a change request to the admin who confirms it. It reads
+// Package changereview describes the events of a change request to the admin who confirms it. It reads
 // only their bodies and addenda, so the sender has no say in the description.
-package review
+package changereview
 
 import (
 	"errors"
