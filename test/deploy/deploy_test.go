@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	deployGuide = "docs/guides/deploy.md"
+	deployGuide = "docs/handbook/deploy.md"
 	setupPage   = "docs/reference/setup.md"
 	replacePage = "docs/runbooks/replace-a-node.md"
 	restorePage = "docs/runbooks/restore.md"

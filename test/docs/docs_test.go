@@ -257,7 +257,7 @@ func TestFences(t *testing.T) {
 
 // test/deploy runs the guide's file.
 func TestReadmeShowsTheGuidesFile(t *testing.T) {
-	if got, want := FencedScript(read(t, "README.md"), "yaml"), FencedScript(read(t, "docs/guides/deploy.md"), "yaml"); got != want || got == "" {
+	if got, want := FencedScript(read(t, "README.md"), "yaml"), FencedScript(read(t, "docs/handbook/deploy.md"), "yaml"); got != want || got == "" {
 		t.Errorf("got the file\n%s\nwant that of the deployment guide:\n%s", got, want)
 	}
 }

@@ -16,19 +16,18 @@ import (
 )
 
 const (
-	teamsGuide = "docs/guides/teams.md"
+	teamsPage  = "docs/reference/teams.md"
 	seatsGuide = "docs/guides/seats.md"
 )
 
-// TestTeamsGuide checks that setup accepts the guide's teams. test/company runs teams like them.
+// TestTeamsGuide checks that setup accepts the reference's teams. TestHandbook runs the handbook's.
 func TestTeamsGuide(t *testing.T) {
 	lane.E2E(t)
-	first, others, found := strings.Cut(FencedScript(read(t, teamsGuide), "yaml"), "mcp_servers:\n")
+	_, others, found := strings.Cut(FencedScript(read(t, teamsPage), "yaml"), "mcp_servers:\n")
 	parts := strings.Split(others, "teams:")
 	if !found || len(parts) != 3 {
-		t.Fatalf("%s lacks one of its three examples", teamsGuide)
+		t.Fatalf("%s lacks one of its two examples", teamsPage)
 	}
-	wantSetupAccepts(t, first, true)
 	for _, teams := range parts[1:] {
 		wantSetupAccepts(t, "mcp_servers:\n"+parts[0]+"teams:"+teams, true)
 	}
