@@ -60,7 +60,7 @@ var products = map[string]product{
 		code: []string{"oversight", "internal/oversight", "internal/evidence/approval", cli + "{approval,approver,channel,hook,mcp}"},
 		tests: []string{
 			scripts + "{agent,approval,approvalnames,approver,budget,channel,decisions,inputfiles,message,raise,starters,strict,supervised}.txt",
-			guides + "{approvals,audit,channels,configuration,console,mcp,policies,sandbox-egress,totals,verify}.md",
+			guides + "{approvals,channels,configuration,console,mcp,policies,sandbox-egress,totals,verify}.md",
 			serverPackage + "/{act,approval*,calltokens,channels*,enforcer,sandboxapprove,signin*}_test.go", cli + "goapprovals_test.go",
 			"test/{cluster/approval,cluster/backlog,docs/calltokens_guide,docs/frameworks_guide,invariants/quota,python/approvals}_test.go",
 			"test/clients/{supervised,written}_test.go", "test/docs/inference_guide_test.go",
@@ -99,7 +99,7 @@ var products = map[string]product{
 	"audit": {
 		code: []string{"internal/{audit,ocsf}"},
 		tests: []string{
-			scripts + "{audit,forward*,message_billing}.txt", guides + "{audit,siem}.md", "test/{company,deploy}",
+			scripts + "{audit,forward*,message_billing}.txt", guides + "siem.md", "test/{company,deploy}",
 			serverPackage + "/audit_test.go", "test/inference/{faults,sites}_test.go",
 		},
 	},
@@ -141,9 +141,12 @@ var readers = []struct{ files, tests []string }{
 	{[]string{scripts + "*.txt", "test/compat/testdata/*/scripts.tar.gz"}, []string{"cmd/creto/released_test.go"}},
 	{[]string{"docs/runbooks"}, []string{"test/{deploy,ops}"}},
 	{[]string{"docs/operations/proxies.md"}, []string{"test/company/proxies_test.go"}},
+	{[]string{"docs/handbook"}, []string{"test/company/handbook_test.go"}},
+	{[]string{guides + "{agents,billing,budgets,channels,llm-prices,meters,policies,usage}.md"}, []string{"test/company/admins*_test.go"}},
+	{[]string{guides + "seats.md", "docs/reference/teams.md"}, []string{"test/docs/teams_test.go"}},
 	{[]string{guides + "billing.md", "test/fakes/stripe"}, []string{"test/docs/billing_guide_test.go"}},
 	{[]string{guides + "clouds.md"}, []string{"test/docs/clouds_guide_test.go"}},
-	{[]string{guides + "deploy.md", "docs/reference/setup.md", "docs/operations"}, []string{"test/deploy", "test/docs/airgap_test.go"}},
+	{[]string{"docs/handbook/deploy.md", "docs/reference/setup.md", "docs/operations"}, []string{"test/deploy", "test/docs/airgap_test.go"}},
 	{[]string{guides + "call-tokens.md"}, []string{"test/docs/calltokens_guide_test.go"}},
 	{[]string{guides + "frameworks.md"}, []string{"test/docs/frameworks_guide_test.go"}},
 	{[]string{guides + "grpc-quota.md"}, []string{"test/docs/grpc_guide_test.go"}},
