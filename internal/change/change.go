@@ -77,4 +77,6 @@ const (
 // Requested is how a change request's events are sent.
 type Requested struct {
 	Events []Event `cbor:"1,keyasint"`
+	// Earlier are the requests that the same command has sent. Their events do not make this one stale.
+	Earlier []uint64 `cbor:"2,keyasint,omitempty"`
 }

@@ -31,6 +31,8 @@ type Sender struct {
 	Tenant  nhi.ID
 	Seen    uint64        // the size of the log before the caller read it
 	Timeout time.Duration // of each call
+
+	sent []uint64
 }
 
 // EventsOf returns the events of a submission without their signatures.
@@ -60,7 +62,7 @@ func EventsOf(req *cretov1.SubmitRequest) (events []Event, _ error) {
 
 // Split divides events among as few requests as their limits allow.
 func Split(events []Event) (requests [][]Event) {
-	const envelope = 16 // bytes of Requested besides its events
+	const envelope = 4 << 10 // bytes of Requested besides its events
 	size := 0
 	for _, e := range events {
 		n := len(canon.MustMarshal(e))
@@ -77,8 +79,12 @@ func Split(events []Event) (requests [][]Event) {
 func (s *Sender) Send(ctx context.Context, events []Event) (*cretov1.RequestChangeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	req := &cretov1.RequestChangeRequest{Tenant: s.Tenant[:], Events: canon.MustMarshal(Requested{events}), SeenTreeSize: s.Seen}
-	return cretov1.NewChangeServiceClient(s.Conn).RequestChange(ctx, req)
+	req := &cretov1.RequestChangeRequest{Tenant: s.Tenant[:], Events: canon.MustMarshal(Requested{events, s.sent}), SeenTreeSize: s.Seen}
+	r, err := cretov1.NewChangeServiceClient(s.Conn).RequestChange(ctx, req)
+	if err == nil {
+		s.sent = append(s.sent, r.GetId())
+	}
+	return r, err
 }
 
 // Await waits until a request has ended, and returns who confirmed it and the results of its first
@@ -123,6 +129,8 @@ func (s *Sender) poll(ctx context.Context, sent *cretov1.RequestChangeResponse) 
 		switch {
 		case err == nil && r.GetState() != "waiting" && r.GetState() != "confirmed":
 			return r, nil
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
 		case err != nil && !(creto.Unavailable(err) && time.Now().Before(expires)):
 			return nil, err
 		}

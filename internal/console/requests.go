@@ -132,7 +132,9 @@ func (c requestPages) accept(r *request) error {
 			c.cfg.Logger.Warn("a confirmed change request was not closed", "request", id, "err", err)
 		}
 	}
-	if err != nil {
+	if step, failed := errors.AsType[*change.StepError](err); failed && step.Step > 0 { // the page does not list the first event
+		return &change.StepError{Events: step.Events[1:], Step: step.Step - 1, Err: step.Err}
+	} else if err != nil {
 		return err
 	}
 	return c.done(r, r.Path("/requests/")+r.PathValue("id"), "The change was made.")

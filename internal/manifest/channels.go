@@ -17,8 +17,10 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/oversight/channel"
+	"github.com/creto-systems/creto/internal/setuprun"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 const maxSecretSize = 4096
@@ -149,11 +151,22 @@ func (p *Plan) planChannels(ctx context.Context, cfg Config, spec *Manifest) ([]
 		}})
 	}
 	for _, c := range current {
-		if spec.Channels[c.GetName()] == nil {
+		if spec.Channels[c.GetName()] == nil && !keptBySetup(ctx, cfg, c) {
 			plan = append(plan, Change{Diff: Diff{Extra, "channel", c.GetName(), channelText(c.GetType(), c.Settings), ""}})
 		}
 	}
 	return plan, nil
+}
+
+// keptBySetup reports whether a channel is the one that `creto setup` keeps for its mail. If it cannot
+// tell, the channel is listed as extra.
+func keptBySetup(ctx context.Context, cfg Config, c channel.Info) bool {
+	if c.GetName() != "mail" || c.GetType() != channel.Email {
+		return false
+	}
+	req := &cretov1.ListEventsRequest{Tenant: cfg.Tenant[:], Filter: &cretov1.EventFilter{Kind: setuprun.Kind}, PageSize: 1}
+	r, _ := cretov1.NewEventServiceClient(cfg.Conn).ListEvents(ctx, req)
+	return len(r.GetEvents()) > 0
 }
 
 // exportChannels adds the channels that the caller may read, without secrets.

@@ -59,6 +59,12 @@ func OpenFunds(v ledger.View, customer nhi.ID, index uint64) []nhi.ID {
 	return nil
 }
 
+// LookupFund returns a fund as of an index.
+func LookupFund(v ledger.View, id nhi.ID, index uint64) (*Fund, bool) {
+	f, _, ok := funds.At(v, id[:], index)
+	return f, ok
+}
+
 // fundAt returns a fund that another row names.
 func fundAt(v ledger.View, id nhi.ID, index uint64) (*Fund, uint64) {
 	f, since, ok := funds.At(v, id[:], index)

@@ -60,6 +60,7 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	change("identity create --type service --name shop-app --out shop.key --plain", "can sign in its name")
 	run("identity show shop-app")
 	change("token create --agent shop-app --out usage-token", "The sender gets this API key")
+	change("token revoke usage-token", "an API key of shop-app (")
 	run("env", "CRETO_API_URL")
 
 	// Meters and budgets.
@@ -77,7 +78,11 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	change("budget set bot 9USD/day", "|Limit|5.00 USD|9.00 USD|", "|Thresholds|80|not set|")
 	change("budget raise bot +2USD --for 4h --reason launch", "|By|2.00 USD|")
 	run("budget get --agent bot", "11")
-	change("budget remove bot")
+	change("budget remove bot", "Remove the limit", "|Limit|9.00 USD|not set|")
+	change("meter define images --unit image --scale 2 --group-by model", "|Group by|model, provider|model|")
+	change("quota set bot images 12.5", "|Limit|12.5 image|")
+	change("kill-switch set --all --reason drill", "Stop all agents")
+	change("kill-switch clear --all --reason drill", "Clear the kill switch of all agents")
 
 	// Prices need a second person.
 	admin.write(t, "models.json", readFile(t, c.operator.path("prices.json")))
@@ -100,7 +105,8 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	run("customer show Globex")
 	change("subscription create acme max --start 2025-03-01", "|Start|2025-03-01 00:00:00 UTC|")
 	run("invoice run --period 2025-03 --book boxes --out drafts")
-	change("invoice run --period 2025-03 --book boxes --customer acme --issue --tax VAT=19 --out invoices", "Issue the invoice", "117.81 USD")
+	change("invoice run --period 2025-03 --book boxes --customer acme --issue --tax VAT=19 --out invoices", "Issue the invoice", "|Document / VAT 19%|18.81 USD|", "117.81 USD")
+	change("invoice credit INV-000001 --amount 4.20 --reason goodwill", "|Amount|4.20 USD|")
 	run("ledger trust --out trust.txt")
 	run("invoice verify invoices/INV-000001.json --trust trust.txt")
 	change("invoice pay INV-000001")
@@ -110,7 +116,7 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	change("account create --name retail")
 	change("account move Globex --to retail", "|Parent|the root account|retail (")
 	change("wallet create Globex 500 --price 450", "500.00 USD")
-	run("wallet list --customer Globex")
+	change("wallet top-up "+run("wallet list --customer Globex -q")+" 200", "of Globex (", "|Amount|200.00 USD|")
 	change("stripe link Globex cus_123 --payments-only")
 	change("role set ada@example.com billing member", "|Roles|member|billing, member|")
 	admin.start(t, "tenant", "set", "--strict").wantEnd(t, 1, "creto setup --export")

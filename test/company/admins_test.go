@@ -79,6 +79,24 @@ func onlyWhatWasShown(t *testing.T, c *company, deputy *person) {
 		admin.wantLimit(t, "research", "calls", 5)
 	})
 
+	t.Run("what a request relies on changes", func(t *testing.T) {
+		admin.change(t, "meter define hours --unit h --scale 2")
+		scaled := admin.send(t, "quota", "set", "research", "hours", "12.5")
+		deputy.change(t, "meter define hours --unit h")
+		scaled.wantEnd(t, 2, "(define the meter) has since changed")
+
+		admin.change(t, "account create --name web")
+		created := admin.send(t, "account", "create", "--name", "web", "--parent", "research")
+		deputy.change(t, "account move web --to research")
+		created.wantEnd(t, 2, "the same path")
+
+		left := deputy.send(t, "quota", "set", "research", "calls", "6", "--no-wait")
+		left.wantEnd(t, 0)
+		deputy.creto(t, "logout")
+		deputy.wantRefused(t, left.page+"/confirm", url.Values{"passkey": {"prepare"}, "code": {left.code}}, "the login that sent it has ended")
+		deputy.loginAs(t, "tenant-admin")
+	})
+
 	t.Run("a rejected agent", func(t *testing.T) {
 		r := admin.send(t, "agent", "create", "twice")
 		admin.browser.Post(t, r.page+"/reject", nil)
@@ -91,6 +109,7 @@ func loginAlone(t *testing.T, c *company) {
 	admin, ada := c.admin, c.people["ada"]
 	admin.start(t, "erase", "subject", "deputy@example.com").wantEnd(t, 1, "a passkey cannot confirm", "creto setup --export")
 	admin.start(t, "cluster", "finalize").wantEnd(t, 1, "creto setup --export")
+	admin.start(t, "cluster", "status").wantEnd(t, 2, "creto setup --export")
 	admin.start(t, "approver", "invite", "stranger").wantEnd(t, 1, "People page")
 	admin.start(t, "agent", "create", "lost", "--no-wait").wantEnd(t, 1, "run it without --no-wait")
 	admin.start(t, "run", "--", "true").wantEnd(t, 1, "an agent's API token is required")
@@ -166,6 +185,9 @@ func ciProposes(t *testing.T, c *company, deputy *person) {
 	admin.wantRefused(t, first.page+"/confirm", late, "already done")
 	second.wantEnd(t, 2, "has since changed the same thing")
 	checkout(files).wantApplied(t)
+	if diff := checkout(files).start(t, "diff").end(t); strings.Contains(diff.stdout, "mail") {
+		t.Errorf("setup's own channel is a difference:\n%s", diff)
+	}
 	if n := strings.Count(admin.creto(t, "account", "list"), "indexer"); n != 1 {
 		t.Errorf("got %d accounts named indexer, want 1", n)
 	}
@@ -185,6 +207,20 @@ func ciProposes(t *testing.T, c *company, deputy *person) {
 		admin.confirm(t, r)
 		r.wantEnd(t, 0)
 		checkout(many).wantApplied(t)
+	})
+
+	t.Run("the second part relies on the first", func(t *testing.T) {
+		many := "meters:\n  visits: {unit: visit}\naccounts:\n"
+		quotas := "quotas:\n"
+		for i := range 100 {
+			many += fmt.Sprintf("  store%d: {type: project}\n", i)
+			quotas += fmt.Sprintf("  - {account: store%d, meter: visits, period: day, limit: 5}\n", i)
+		}
+		r := checkout(many+quotas).send(t, "apply")
+		admin.confirm(t, r)
+		r.next()
+		admin.confirm(t, r)
+		r.wantEnd(t, 0)
 	})
 
 	t.Run("a person proposes", func(t *testing.T) {

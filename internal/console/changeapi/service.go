@@ -61,11 +61,12 @@ func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeR
 	if err := canon.UnmarshalMax(req.GetEvents(), &sent, change.MaxRequestBytes); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "events: %v", err)
 	}
-	plan := &changereview.Plan{Events: sent.Events, Seen: req.GetSeenTreeSize()}
+	plan := &changereview.Plan{Events: sent.Events, Seen: req.GetSeenTreeSize(), Earlier: sent.Earlier}
 	body := &request.Body{Sender: token.Agent, Proposed: true, Expires: s.Now() + int64(request.MaxLifetime)}
 	if authn.RoleTokenRoles(token).Has(roles.TenantAdmin) {
 		// Any program on the admin's machine can use the login, so the terminal must show a code.
-		body.Proposed, body.Expires, plan.Code = false, token.Until, newCode()
+		plan.Code, plan.Token = newCode(), token.ID
+		body.Proposed, body.Expires = false, token.Until
 	}
 	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
 		plan.Seen = min(plan.Seen, state.NextIndex())

@@ -1,20 +1,17 @@
 package changereview
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
-	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/customer"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	oversight "github.com/creto-systems/creto/oversight/kind"
 )
 
 // Step describes one event.
@@ -52,30 +49,31 @@ func CheckKind(kind string, proposer bool) error {
 // Describe returns a step for each event. It fails if it cannot show all of an event. The kinds must
 // have passed CheckKind.
 func Describe(state *approvalapi.State, events []change.Event, now int64) ([]Step, error) {
-	d := &describer{state: state, created: make(map[nhi.ID]string)}
-	var decoded, fromLog []*event
+	d := &describer{state: state, created: make(map[nhi.ID]string), meters: make(map[string]*meterkind.MeterBody)}
+	var decoded []*event
+	var fromLog []string
 	for i, raw := range events {
 		e, err := decode(raw)
 		if err != nil {
 			return nil, fmt.Errorf("event %d (%s) cannot be described: %w", i+1, raw.Kind, err)
 		}
 		decoded = append(decoded, e)
-		d.noteNewName(e)
+		d.noteNew(e)
 		if _, known := inState(state.View, e, now); !known && descriptions[e.Kind].flags&replaces != 0 {
-			fromLog = append(fromLog, e)
+			fromLog = append(fromLog, e.subject(state.Tenant().ID))
 		}
 	}
-	earlier := lastChanges(state, fromLog, 0)
+	earlier := lastChanges(state, fromLog, 0, nil)
 	var steps []Step
 	for i, e := range decoded {
 		rows, err := d.fields(e)
 		if err != nil {
 			return nil, fmt.Errorf("event %d (%s) cannot be described: %w", i+1, e.Kind, err)
 		}
-		step := Step{Kind: e.Kind, Action: Action(e.Kind), Body: e.body, Warning: warning(e)}
+		step := Step{Kind: e.Kind, Action: actionOf(e), Body: e.body, Warning: warning(e)}
 		old := earlier[e.subject(state.Tenant().ID)].event
 		if body, _ := inState(state.View, e, now); body != nil {
-			old = &event{change.Event{Kind: e.Kind}, body}
+			old = &event{Event: change.Event{Kind: e.Kind}, body: body}
 		}
 		var oldRows []field
 		if step.HasOld = old != nil && old.Kind == e.Kind; step.HasOld {
@@ -87,6 +85,33 @@ func Describe(state *approvalapi.State, events []change.Event, now int64) ([]Ste
 		steps = append(steps, step)
 	}
 	return steps, nil
+}
+
+// actionOf is Action for the kinds whose meaning depends on a field that can be absent.
+func actionOf(e *event) string {
+	switch b := e.body.(type) {
+	case *oversight.StopBody:
+		whom := either(b.Agent.IsZero(), "all agents", "the agent")
+		return either(b.Resume, "clear the kill switch of "+whom, "stop "+whom+" with the kill switch")
+	case *meterkind.CloseAccountBody:
+		return either(b.Reopen, "reopen the account", "close the account")
+	case *meterkind.QuotaBody:
+		return either(b.Mode == meterkind.Remove, "remove the limit", Action(e.Kind))
+	case *meterkind.CreditBody:
+		return either(b.Void != 0, "take back the credit", Action(e.Kind))
+	case *meterkind.CallSettleBody:
+		return either(b.Cost == 0 && len(b.Quantities) == 0, "resolve the call as not billed", Action(e.Kind))
+	case *oversight.JoinBody:
+		return either(b.Different, "state that two identities are different people", "state that two identities are one person")
+	}
+	return Action(e.Kind)
+}
+
+func either(condition bool, yes, no string) string {
+	if condition {
+		return yes
+	}
+	return no
 }
 
 // sideBySide pairs fields by their names. It omits none, even if names repeat.
@@ -121,58 +146,4 @@ func warning(e *event) string {
 		return "The sender gets this token, and can read the tenant with it until it expires."
 	}
 	return ""
-}
-
-// describer names what events refer to.
-type describer struct {
-	state   *approvalapi.State
-	created map[nhi.ID]string // the names of the identities, accounts and customers that the request creates
-}
-
-func (d *describer) noteNewName(e *event) {
-	var id nhi.ID
-	name := e.name()
-	switch b := e.body.(type) {
-	case *registry.RegisterBody:
-		id = b.ID
-	case *meterkind.AccountBody:
-		id, name = b.ID, strings.TrimPrefix(d.accountPath(b.Parent)+"/"+name, "/")
-	case *meterkind.CustomerBody:
-		id = b.ID
-	default:
-		return
-	}
-	if _, taken := d.created[id]; !taken {
-		d.created[id] = name
-	}
-}
-
-// label returns the name of an ID and its first characters, because names need not be unique. What
-// exists keeps its name, whatever the request calls it.
-func (d *describer) label(id nhi.ID) string {
-	v := d.state.View
-	if id == v.Tenant().ID {
-		return "the root account"
-	}
-	name := cmp.Or(d.state.Personal(id).Name, d.accountPath(id))
-	if c, since, ok := customer.LookupCustomer(v, id, v.NextIndex()); ok {
-		name = cmp.Or(d.state.PersonalAt(since).Name, d.accountPath(c.Account))
-	}
-	if name == "" {
-		return id.String()
-	}
-	return fmt.Sprintf("%s (%.8s)", name, id)
-}
-
-// accountPath returns an account's path of names, or the name of something that the request creates.
-func (d *describer) accountPath(id nhi.ID) string {
-	account, ok := meter.LookupAccount(d.state.View, id)
-	switch {
-	case !ok:
-		return d.created[id]
-	case id == d.state.Tenant().ID:
-		return ""
-	}
-	name := cmp.Or(d.state.AccountName(account), id.String())
-	return strings.TrimPrefix(d.accountPath(account.Parent)+"/"+name, "/")
 }

@@ -2,11 +2,9 @@ package changereview
 
 import (
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
-	"net/url"
 	"reflect"
 	"slices"
 	"strconv"
@@ -16,12 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
-	"github.com/creto-systems/creto/internal/oversight/channel"
-	"github.com/creto-systems/creto/ledger/outbox"
-	"github.com/creto-systems/creto/meter/catalog"
-	"github.com/creto-systems/creto/meter/customer"
-	"github.com/creto-systems/creto/meter/money"
-	"github.com/creto-systems/creto/meter/price"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -29,11 +22,6 @@ import (
 
 // field is one value of an event.
 type field struct{ name, value string }
-
-// amountFields are in the unit of the nearest meter, or in the smallest unit of a currency.
-var amountFields = []string{
-	"Amount", "Beyond", "Burst", "By", "Each", "Excess", "Limit", "Max", "Min", "Over", "Price", "RolloverMax", "TopUpBelow", "TopUpTo", "Total",
-}
 
 // earliestTime tells times in nanoseconds from counts and durations. It is in 1973.
 const earliestTime = 1e17
@@ -48,14 +36,24 @@ type walker struct {
 	fields []field
 }
 
-// unit is what amounts are counted in.
-type unit struct{ meter, currency string }
+type removedLimit struct {
+	Account nhi.ID
+	Meter   string
+	Period  meterkind.Period
+	Reason  string
+}
 
 // fields lists an event's body, its addenda and the account that it names.
 func (d *describer) fields(e *event) ([]field, error) {
 	w := &walker{describer: d, event: e}
 	switch b := e.body.(type) {
 	case *oversight.PublishBody: // the console shows a policy as a difference of texts
+	case *meterkind.QuotaBody:
+		if b.Mode == meterkind.Remove { // its limit of 0 means nothing
+			w.walk("", reflect.ValueOf(removedLimit{b.Account, b.Meter, b.Period, b.Reason}), unit{})
+		} else {
+			w.walk("", reflect.ValueOf(b), unit{})
+		}
 	case *registry.AssignLinkBody:
 		link, err := registry.DecodeLink(b.Body)
 		if err != nil {
@@ -112,26 +110,27 @@ func (w *walker) walk(name string, v reflect.Value, u unit) {
 }
 
 func (w *walker) walkStruct(name string, v reflect.Value, u unit) {
-	if f := v.FieldByName("Meter"); f.Kind() == reflect.String {
-		u = unit{meter: f.String()}
-	} else if f := v.FieldByName("Currency"); f.Kind() == reflect.String {
-		u = unit{currency: f.String()}
-	} else if f := v.FieldByName("Customer"); f.IsValid() {
-		if c, _, ok := customer.LookupCustomer(w.state.View, f.Interface().(nhi.ID), w.state.NextIndex()); ok {
-			u = unit{currency: c.Currency}
-		}
-	}
+	u = w.unitOf(v, u)
 	for f, value := range v.Fields() {
 		if !f.IsExported() {
 			continue
 		}
 		label := join(name, fieldLabel(f.Name))
-		number := reflect.Indirect(value)
+		var measured string
+		if number := reflect.Indirect(value); number.IsValid() && number.CanUint() {
+			measured, _ = w.measure(v.Type(), f.Name, number.Uint(), u)
+		}
 		switch {
-		case number.Kind() == reflect.Uint64 && slices.Contains(amountFields, f.Name):
+		case measured != "":
 			if !value.IsZero() || f.Name == "Limit" || f.Name == "Amount" { // a limit of 0 forbids everything
-				w.add(label, w.amount(number.Uint(), u))
+				w.add(label, measured)
 			}
+		case f.Name == "Quantities" && value.Type() == reflect.TypeFor[map[string]uint64]():
+			quantities := value.Interface().(map[string]uint64)
+			for _, meter := range slices.Sorted(maps.Keys(quantities)) {
+				w.add(join(label, meter), w.amount(quantities[meter], unit{meter: meter}))
+			}
+		case v.Type() == reflect.TypeFor[registry.RegisterBody]() && f.Name == "Possession": // the key's signature of this event
 		case v.Type() == reflect.TypeFor[registry.Link]() && value.Kind() == reflect.Int64:
 			w.add(label, timeText(time.UnixMilli(value.Int())))
 		case v.Type() == reflect.TypeFor[registry.Link]() && slices.Contains([]string{"V", "Ledger", "Tenant", "Nonce"}, f.Name):
@@ -170,10 +169,14 @@ func (w *walker) scalar(v reflect.Value) (string, bool) {
 	switch x := v.Interface().(type) {
 	case nhi.ID:
 		return w.label(x), true
+	case nhi.Digest:
+		return w.digestLabel(x), true
+	case nhi.LinkID:
+		return w.linkLabel(x), true
 	case []byte:
 		return fmt.Sprintf("%d bytes with the SHA-256 %.8x", len(x), sha256.Sum256(x)), true
 	case bool:
-		return map[bool]string{true: "yes", false: "no"}[x], true
+		return either(x, "yes", "no"), true
 	case string:
 		if text, ok := strings.CutPrefix(x, "account:"); ok { // a delegation's resource
 			if id, err := nhi.ParseID(text); err == nil {
@@ -194,56 +197,6 @@ func (w *walker) scalar(v reflect.Value) (string, bool) {
 		return fmt.Sprintf("%x", v.Interface()), true
 	}
 	return fmt.Sprint(v.Interface()), v.CanInt() || v.CanUint() || v.CanFloat() || v.Kind() == reflect.String
-}
-
-func (w *walker) amount(n uint64, u unit) string {
-	if currency, ok := money.Currency(u.meter); ok {
-		return money.Format(n, currency)
-	}
-	if u.meter != "" {
-		if d, ok := catalog.Lookup(w.state.View, u.meter, w.state.NextIndex()); ok && d.Scale > 0 {
-			return fmt.Sprintf("%d (in units of 10^-%d %s)", n, d.Scale, d.Unit)
-		}
-		return strconv.FormatUint(n, 10)
-	}
-	if u.currency != "" {
-		return price.Major(n, u.currency).Fixed(price.CurrencyPlaces(u.currency)) + " " + u.currency
-	}
-	return fmt.Sprintf("%d (in the smallest unit of the currency)", n)
-}
-
-// addendum lists an addendum's fields if it is a JSON object, and otherwise its text.
-func (w *walker) addendum(data []byte) error {
-	if w.event.Kind == outbox.KindSet {
-		return w.channelConfig(data)
-	}
-	var object map[string]any
-	if json.Unmarshal(data, &object) != nil {
-		w.add("Text", strings.ToValidUTF8(string(data), "\uFFFD"))
-		return nil
-	}
-	for _, key := range slices.Sorted(maps.Keys(object)) {
-		w.walk(fieldLabel(strings.ReplaceAll(key, "_", " ")), reflect.ValueOf(object).MapIndex(reflect.ValueOf(key)), unit{})
-	}
-	return nil
-}
-
-// channelConfig lists a channel's settings, and which secrets it has.
-func (w *walker) channelConfig(data []byte) error {
-	var c channel.Config
-	if json.Unmarshal(data, &c) != nil {
-		return fmt.Errorf("the configuration of a %s event is not valid", outbox.KindSet) // the cause could quote a secret
-	}
-	w.walk("", reflect.ValueOf(c.Settings), unit{})
-	if u, err := url.Parse(c.Secrets.WebhookURL); err == nil && u.Host != "" {
-		w.add("Host of the webhook", u.Host)
-	}
-	for f, value := range reflect.ValueOf(c.Secrets).Fields() {
-		if !value.IsZero() {
-			w.add(fieldLabel(f.Name), "(a secret, not shown or compared)")
-		}
-	}
-	return nil
 }
 
 // fieldLabel turns a name such as TopUpBelow into "Top up below".

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math"
 	"reflect"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/catalog"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -26,11 +26,13 @@ import (
 type event struct {
 	change.Event
 	body any
+	// confirmation is the token of a logged event that a passkey confirmed.
+	confirmation nhi.Digest
 }
 
 func decode(e change.Event) (*event, error) {
 	body := reflect.New(reflect.TypeOf(kinds.Of(e.Kind).Body)).Interface()
-	return &event{e, body}, canon.UnmarshalMax(e.Body, body, nhi.MaxPayloadBytes)
+	return &event{Event: e, body: body}, canon.UnmarshalMax(e.Body, body, nhi.MaxPayloadBytes)
 }
 
 // name returns the name that the event gives to an identity or an account.
@@ -81,6 +83,7 @@ func logged(state *approvalapi.State, index uint64) *event {
 		}
 	}
 	if e, err := decode(stored); err == nil {
+		e.confirmation = leaf.Token
 		return e
 	}
 	return nil
@@ -92,13 +95,13 @@ type latest struct {
 	index uint64
 }
 
-// lastChanges finds the last event about the subject of each of some events, from an index on.
-func lastChanges(state *approvalapi.State, events []*event, from uint64) map[string]latest {
-	tenant := state.Tenant().ID
+// lastChanges finds the last event about each of some subjects, from an index on. It ignores the
+// events of some confirmations.
+func lastChanges(state *approvalapi.State, subjects []string, from uint64, ignored []nhi.Digest) map[string]latest {
 	wanted, families := make(map[string]bool), make(map[string]bool)
-	for _, e := range events {
-		if subject := e.subject(tenant); subject != "" {
-			wanted[subject], families[descriptions[e.Kind].family] = true, true
+	for _, subject := range subjects {
+		if family, _, _ := strings.Cut(subject, "\x00"); family != "" {
+			wanted[subject], families[family] = true, true
 		}
 	}
 	var indexes []uint64
@@ -110,31 +113,19 @@ func lastChanges(state *approvalapi.State, events []*event, from uint64) map[str
 	slices.Sort(indexes)
 	found := make(map[string]latest)
 	for _, index := range slices.Backward(indexes) {
-		if e := logged(state, index); e != nil && wanted[e.subject(tenant)] {
-			found[e.subject(tenant)] = latest{e, index}
-			delete(wanted, e.subject(tenant))
+		e := logged(state, index)
+		if e == nil || slices.Contains(ignored, e.confirmation) {
+			continue
+		}
+		if subject := e.subject(state.Tenant().ID); wanted[subject] {
+			found[subject] = latest{e, index}
+			delete(wanted, subject)
 		}
 		if len(wanted) == 0 {
 			break
 		}
 	}
 	return found
-}
-
-// staleness names a later change to something that the plan changes, or returns "".
-func (p *Plan) staleness(state *approvalapi.State) string {
-	var events []*event
-	for _, e := range p.Events {
-		if decoded, err := decode(e); err == nil { // the node decoded each before it stored the plan
-			events = append(events, decoded)
-		}
-	}
-	later := slices.Collect(maps.Values(lastChanges(state, events, p.Seen)))
-	if len(later) == 0 {
-		return ""
-	}
-	first := slices.MinFunc(later, func(a, b latest) int { return cmp.Compare(a.index, b.index) })
-	return fmt.Sprintf("event %d (%s) has since changed the same thing", first.index, Action(first.Kind))
 }
 
 // inState returns the body that gives what an event changes its current value, or nil if there is
@@ -147,6 +138,11 @@ func inState(v ledger.View, e *event, now int64) (body any, known bool) {
 			if q := c.Quota; c.Account == b.Account && !c.FromAbove && q.Period == b.Period {
 				return quotaBody(b, q), true
 			}
+		}
+		return nil, true
+	case *meterkind.MeterBody: // the standard meters are not in the log
+		if d, ok := catalog.Lookup(v, b.Name, v.NextIndex()); ok && !d.Retired {
+			return &d.MeterBody, true
 		}
 		return nil, true
 	case *meterkind.MoveAccountBody:

@@ -12,13 +12,16 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // Plan is the addendum of a request. No role can read it through the API.
 type Plan struct {
-	Events []change.Event `cbor:"1,keyasint"`
-	Seen   uint64         `cbor:"2,keyasint"`           // the size of the log that the sender read
-	Code   string         `cbor:"3,keyasint,omitempty"` // that the admin must enter
+	Events  []change.Event `cbor:"1,keyasint"`
+	Seen    uint64         `cbor:"2,keyasint"`           // the size of the log that the sender read
+	Code    string         `cbor:"3,keyasint,omitempty"` // that the admin must enter
+	Token   nhi.Digest     `cbor:"4,keyasint,omitzero"`  // of an admin's login, with which the request ends
+	Earlier []uint64       `cbor:"5,keyasint,omitempty"` // see change.Requested
 }
 
 // ErrErased means that a request's events are no longer stored.
@@ -41,6 +44,12 @@ func Open(state *approvalapi.State, r *request.Request) (*Plan, error) {
 func (p *Plan) Obstacle(state *approvalapi.State, r *request.Request) string {
 	if why := request.Obstacle(state.View, &r.Body); why != "" {
 		return why
+	}
+	if p.Token != (nhi.Digest{}) {
+		login, err := registry.ResolveToken(ledger.RegistryView(state.View), p.Token, state.NextIndex())
+		if err != nil || login.EndedBy != 0 {
+			return "the login that sent it has ended"
+		}
 	}
 	return p.staleness(state)
 }

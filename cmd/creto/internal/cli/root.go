@@ -40,7 +40,8 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 	}
 	env.ExplainDiscovery(f)
 	if status.Code(err) == codes.PermissionDenied && env.Settings.Cert == "" && strings.HasPrefix(env.Command, "creto cluster") {
-		f.Hints = append([]string{"cluster operations need an admin certificate: pass --cert and --key"}, f.Hints...)
+		f.Hints = append([]string{"cluster operations need an admin certificate: pass --cert and --key",
+			"for a cluster from setup, `creto setup --export DIR` writes one from the recovery file"}, f.Hints...)
 	}
 	if cmdenv.Interrupted(ctx, err) {
 		f = &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("interrupted"), Hints: f.Hints, Silent: f.Silent}
@@ -81,6 +82,9 @@ To try it, start a development cluster. Other commands find it:
   creto agent create bot --quota tokens=1000/day
   creto usage add tokens=900 --agent bot
   creto dev stop
+
+On a company's cluster, run "creto login URL --role tenant-admin". A command that a tenant admin
+signs then needs no key: it prints a link, and you confirm the change with your passkey.
 
 Exit codes: ` + cmdenv.ExitSummary(),
 		Version:       cmdenv.BuildVersion().Version,

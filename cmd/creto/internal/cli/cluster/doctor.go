@@ -116,7 +116,8 @@ that created the cluster. --strict-all makes no exception.`,
 func surveyCluster(ctx context.Context, env *cmdenv.Env) ([]doctor.Node, error) {
 	if len(env.Settings.Addrs) == 0 || env.Settings.CA == "" {
 		return nil, cmdenv.UsageError(errors.New("no cluster and no node directory"),
-			"pass --addr, --ca, --cert and --key to check a cluster, or --dir to check a node on this machine")
+			"pass --addr, --ca, --cert and --key to check a cluster, or --dir to check a node on this machine",
+			"with a login, pass --tenant-only; for the nodes of a cluster from setup, `creto setup --export DIR` writes an admin's certificate")
 	}
 	var dialing sync.Mutex // env is not safe for concurrent use
 	nodes := doctor.Survey(ctx, env.Settings.Addrs, min(env.Settings.Timeout, doctorTimeout), func(ctx context.Context, addr string, opts ...grpc.CallOption) (*cretov1.StatusResponse, error) {

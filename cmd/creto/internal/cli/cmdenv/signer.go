@@ -83,6 +83,8 @@ func (env *Env) Signer(ctx context.Context, by Role) (keyfile.Key, *nhi.PrivateK
 // KeyHints says how somebody who has no key runs a command on a company's cluster.
 func (s *Settings) KeyHints(by Role) []string {
 	switch {
+	case by == ByActor && s.LoginHasRole(roles.TenantAdmin):
+		return []string{"only the signer's own key can do this, not an admin's passkey; `creto agent create` gives an agent its delegation"}
 	case by == ByActor:
 		return nil
 	case by == ByAdmin, s.LoginHasRole(roles.TenantAdmin): // the login has not been enough

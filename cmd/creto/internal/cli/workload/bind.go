@@ -100,7 +100,7 @@ func bind(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *workload.Bin
 	}
 	if revokeTokens {
 		if m.Store, err = env.Settings.KeyStore(); err == nil {
-			err = m.DropTokens(ctx, w.Agent, b.Agent)
+			err = w.Together(func() error { return m.DropTokens(ctx, w.Agent, b.Agent) })
 		}
 		if err != nil {
 			return fmt.Errorf("the workload is bound, but static tokens may remain; repeat the command: %w", err)
