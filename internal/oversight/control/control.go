@@ -73,7 +73,7 @@ type Facts struct {
 
 	Operation  string       `cbor:"8,keyasint,omitempty"`
 	Resource   string       `cbor:"9,keyasint,omitempty"`
-	Parameters string       `cbor:"10,keyasint,omitempty"` // only of a budget request
+	Parameters string       `cbor:"10,keyasint,omitempty"` // what a budget request asks for, in words
 	Rules      []string     `cbor:"11,keyasint,omitempty"`
 	Causes     []kind.Cause `cbor:"12,keyasint,omitempty"`
 	Votes      []Vote       `cbor:"13,keyasint,omitempty"`

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"time"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
@@ -16,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -100,11 +102,20 @@ func requestFacts(v ledger.View, leaf *verify.Leaf, payload []byte) []linked {
 	f.Operation, f.Resource = r.Action.Operation, r.Action.Resource
 	f.Rules, f.Causes = r.Policies, r.Causes
 	if leaf.Kind == kind.BudgetRequest {
-		f.Parameters = string(r.Action.Parameters)
+		f.Parameters = raiseText(&bodyOf[kind.BudgetRequestBody](payload).Raise)
 	} else {
 		f.Payload = leaf.Payload
 	}
 	return []linked{f}
+}
+
+// raiseText says what a budget request asks for. It is part of the record's format.
+func raiseText(b *kind.BudgetRaise) string {
+	amount := strconv.FormatInt(b.By, 10) + " " + b.Meter
+	if currency, ok := money.Currency(b.Meter); ok {
+		amount = money.Format(uint64(b.By), currency)
+	}
+	return "raise by " + amount + " (period: " + b.Period + ") until " + time.Unix(0, b.Until).UTC().Format(time.RFC3339)
 }
 
 func teamOf(v ledger.View, account nhi.ID) nhi.ID {

@@ -160,7 +160,9 @@ func readOwner(ctx context.Context, env *cmdenv.Env, text string) (agents.Signer
 		return owner, readErr
 	}
 	id, err := env.ResolveIdentity(ctx, text)
-	if _, unknown := errors.AsType[*names.NotFoundError](err); unknown {
+	if _, unknown := errors.AsType[*names.NotFoundError](err); unknown && env.Settings.LoginHasRole(roles.TenantAdmin) {
+		return owner, fmt.Errorf("--as: %w", err) // with a login, it is hardly meant as a file
+	} else if unknown {
 		return owner, readErr
 	}
 	if err != nil {

@@ -227,7 +227,11 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModel
 		env.Infof("dev-owner approved the price of %s; a restart with --dir keeps it unless the content of --prices has changed", names)
 	} else {
 		env.Infof("proposed but not in force yet; a second person with the billing role must review `creto price show %s --diff` and run:", row.SHA256)
-		env.Infof("  creto price approve %s --as NAME", row.SHA256)
+		signer := " --as NAME"
+		if env.Settings.SendsRequests(cmdenv.ByAuthority) { // a second admin uses their own login
+			signer = ""
+		}
+		env.Infof("  creto price approve %s%s", row.SHA256, signer)
 	}
 	return env.PrintObject(row)
 }
