@@ -92,8 +92,8 @@ func TestTenantHasItsLength(t *testing.T) {
 		}
 		spine := method == cretov1.LedgerService_GetHeads_FullMethodName || method == cretov1.LedgerService_GetConsistency_FullMethodName
 		for size, ok := range map[int]bool{0: spine, 1: false, 15: false, 16: true, 17: false, 32: false} {
-			if ok && (rule.action == roles.UsageRecord || rule.action == roles.UsageReconcile || rule.action == roles.InvoiceRead) {
-				continue // 16 zeros are the system log, which has no usage or invoices
+			if ok && (rule.action == roles.UsageRecord || rule.action == roles.UsageReconcile || rule.action == roles.InvoiceRead || rule.action == roles.ChangeRequest) {
+				continue // 16 zeros are the system log, which has no usage, invoices or change requests
 			}
 			_, _, err := g.allowRequest(t.Context(), caller{local: true}, method, make(tenantOf, size))
 			if refused, _ := errors.AsType[*Error](err); ok && err != nil || !ok && (refused == nil || refused.Kind != KindInvalid) {
