@@ -44,7 +44,7 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	run("usage query --from 24h --group-by agent")
 	run("quota get bot", "1000")
 	c.people["ada"].login(t)
-	admin.start(t, "agent", "create", "crawler", "--as", "nobody@example.com").wantEnd(t, 3, "is not an id or a known name")
+	admin.start(t, "agent", "create", "crawler", "--as", "nobody@example.com").wantEnd(t, 1, "is not an id or a known name")
 	change("agent create crawler --as ada@example.com --account research", "|Issuer|ada@example.com (")
 	change("agent renew crawler")
 	change("agent renew --expiring-within 400d --owner ada@example.com --without-owner")
