@@ -156,4 +156,10 @@ const (
 	ControlRecord = V7 // the ledger counts requests for a second person, changes to their rule, and gaps
 
 	ChangeRequests = V7 // an admin's login or a proposer can send a change, which an admin's passkey confirms
+
+	CustomerAccounts = V7 // a token can charge the accounts below its own, and its agent can create a limited number
+	WorkloadEdits    = V7 // a workload's binding can change, and its tokens follow its newest delegation
+	SubAgents        = V7 // a workload's token can start a sub-agent with a part of its rights
+	ChainApprovers   = V7 // members of a group that a chain names can sign in
+	VoidedTotals     = V7 // a voided request does not count in a running total
 )
