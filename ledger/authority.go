@@ -117,7 +117,8 @@ func (au *authority) check(a *Authority, v View, k *Kind, ev *nhi.Event, at int6
 		return
 	}
 	if a.Token != nil {
-		if err := k.permitted(v, ev, func(ev *nhi.Event) error { return a.Token.Allows(ev, at) }); err != nil {
+		token := k.tokenFor(v, a.Token, ev, tree)
+		if err := k.permitted(v, ev, func(ev *nhi.Event) error { return token.Allows(ev, at) }); err != nil {
 			refuse(err)
 			return
 		}

@@ -48,6 +48,22 @@ func (a *Authority) maySignForTokens(v View, k *Kind) bool {
 	return true
 }
 
+// tokenFor returns the token as it applies to an event. That has the event's account or delegation in
+// place of its own where the token may use those.
+func (k *Kind) tokenFor(v View, token *registry.Token, ev *nhi.Event, tree registry.Tree) *registry.Token {
+	if ev.Account == token.Account && ev.Link == token.Link {
+		return token
+	}
+	adapted := *token // the cache shares the original
+	if token.HasSubaccounts() && v.Active() >= level.CustomerAccounts && token.Reaches(ev.Account, tree) {
+		adapted.Account = ev.Account
+	}
+	if k.OtherLink && token.Short && v.Active() >= level.WorkloadEdits && !token.Link.IsZero() && !ev.Link.IsZero() {
+		adapted.Link = ev.Link
+	}
+	return &adapted
+}
+
 // maxCachedTokens bounds a tokenCache, at about 1 KiB each.
 const maxCachedTokens = 4096
 

@@ -230,6 +230,9 @@ type Kind struct {
 	TokensSince uint32
 	// Relayed means that a service with the inference role may sign it for the holder of a token.
 	Relayed bool
+	// OtherLink means that a short-lived token can sign it under another delegation of its agent, from
+	// level.WorkloadEdits. The handler must then check the token's own delegation too.
+	OtherLink bool
 	// OtherAction returns an action that also permits an event where its token or delegation lacks the
 	// kind itself, or "". It is a pure function and may be nil.
 	OtherAction func(v View, ev *nhi.Event) string

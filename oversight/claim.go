@@ -86,6 +86,9 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 			Reason: kind.ReasonScope, Hint: "the delegation chain does not cover the action or what it reserves: " + err.Error(),
 		})
 	}
+	if refused := o.checkLaterDelegation(v, ev, &r.requestRow, at.Time); refused != nil {
+		return *refused
+	}
 	if refused := o.start(v, ev, at, r, b.Call, b.Conversation); refused != nil {
 		return *refused
 	}

@@ -9,7 +9,6 @@ package agents
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -66,13 +65,6 @@ func submit(ctx context.Context, as *creto.Agent, kind string, b body, addenda .
 }
 
 // nameAddendum returns the addendum that names an event's identity or account.
-func nameAddendum(name string) nhi.Addendum {
-	var a nhi.Addendum
-	a.Data, _ = json.Marshal(names.Personal{Name: name}) // strings always have an encoding
-	rand.Read(a.Salt[:])                                 // never fails
-	return a
-}
-
 func (m *Manager) conn() grpc.ClientConnInterface {
 	if m.Conn != nil {
 		return m.Conn
@@ -153,5 +145,5 @@ func (m *Manager) ensureIdentityAt(ctx context.Context, authority *creto.Agent, 
 	if err != nil {
 		return err
 	}
-	return submit(ctx, authority, registry.KindRegister, registration, nameAddendum(name))
+	return submit(ctx, authority, registry.KindRegister, registration, names.NewAddendum(name))
 }

@@ -281,7 +281,7 @@ func (m *Manager) ensureAccount(ctx context.Context, to change.Submitter, p *Pro
 		if parent != m.Tenant {
 			b.Parent = parent
 		}
-		if err := change.Submit(ctx, to, kind.Account, b.Parent, &b, nameAddendum(p.Name)); err != nil {
+		if err := change.Submit(ctx, to, kind.Account, b.Parent, &b, names.NewAddendum(p.Name)); err != nil {
 			return fmt.Errorf("create account: %w", err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/subaccount"
 	message "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -30,6 +31,27 @@ const DefaultTTL = 90 * 24 * time.Hour
 
 // InferenceActions allows model calls. It does not allow inference.resolve, which must be named.
 const InferenceActions = "inference.*"
+
+// ActionSubAgent lets a workload's token start sub-agents.
+const ActionSubAgent = "subagent.start"
+
+// KindSubAgent is the event with which it does so. See package workload.
+const KindSubAgent = "delegation.subagent"
+
+// optionalActions are those that a token has only if its delegation names them.
+var optionalActions = []string{registry.ActionSubaccounts, subaccount.ActionCreate, ActionSubAgent}
+
+// WithOptionalActions returns a token's sorted actions with exactly those optional ones that scopes name.
+func WithOptionalActions(actions []string, scopes []registry.Scope) []string {
+	actions = slices.DeleteFunc(slices.Clone(actions), func(action string) bool { return slices.Contains(optionalActions, action) })
+	for _, action := range optionalActions {
+		if slices.ContainsFunc(scopes, func(s registry.Scope) bool { return slices.Contains(s.Actions, action) }) {
+			actions = append(actions, action)
+		}
+	}
+	slices.Sort(actions)
+	return actions
+}
 
 // approvalActions are the events with which an agent requests and uses approvals.
 var approvalActions = []string{oversight.Cancel, oversight.Claim, oversight.Comment, oversight.Report, oversight.Request}
@@ -71,7 +93,7 @@ func impliesApprovals(scopes []registry.Scope) bool {
 			switch family, _, _ := strings.Cut(action, "."); family {
 			case "*", "approval":
 				return false
-			case "usage", "quota", "inference", "sandbox":
+			case "usage", "quota", "inference", "sandbox", "subaccount", "subagent":
 			default:
 				operation = operation || !isMessaging(action)
 			}
@@ -154,6 +176,11 @@ func (d Delegation) check() error {
 	if _, err := meter.ParseDataClass(d.DataClass); err != nil && d.DataClass != "" {
 		return err
 	}
+	return d.CheckScopes()
+}
+
+// CheckScopes returns why no delegation can have the scopes.
+func (d Delegation) CheckScopes() error {
 	for _, s := range d.Scopes {
 		// Encoding a placeholder link validates the scope before anything is written.
 		s.Resource, s.Actions = cmp.Or(s.Resource, "*"), slices.Compact(slices.Sorted(slices.Values(s.Actions)))
@@ -322,7 +349,7 @@ func (m *Manager) createToken(ctx context.Context, to change.Submitter, p *Profi
 	}
 	if err := change.Submit(ctx, to, registry.KindTokenCreate, nhi.ID{}, &registry.TokenCreateBody{
 		Token: sha256.Sum256([]byte(token)), Agent: p.ID, Link: id, Account: p.Account,
-		Actions: tokenActions(p), Expires: time.UnixMilli(link.Expires).UnixNano(),
+		Actions: WithOptionalActions(tokenActions(p), link.Scopes), Expires: time.UnixMilli(link.Expires).UnixNano(),
 	}); err != nil {
 		return "", fmt.Errorf("create token: %w", err)
 	}

@@ -42,6 +42,8 @@ type Info struct {
 	index     uint64 // of its registration
 	suspended bool   // the identity itself
 	dropped   bool   // its newest token was revoked or replaced
+
+	startedByToken bool // it is a workload's sub-agent
 }
 
 // infoOf returns what an identity alone says. An agent that the authority registered without a key
@@ -182,6 +184,11 @@ func (m *Manager) addDelegation(ctx context.Context, info *Info, held *cretov1.L
 	last, err := registry.DecodeLink(info.Chain[len(info.Chain)-1].GetBody())
 	if err != nil {
 		return err
+	}
+	if last.ByToken() {
+		info.Personal = false
+		info.startedByToken = true
+		return nil
 	}
 	if !last.Origin.SignIn() && !info.Account.IsZero() {
 		// An administrator can also delegate to a personal agent, so the account decides.

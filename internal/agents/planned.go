@@ -22,6 +22,11 @@ type Issued struct {
 	Agent nhi.ID
 	Token string
 	Link  *registry.Link // the delegation, with which the token expires
+
+	// A workload's binding needs the token's delegation, account and actions.
+	LinkID  nhi.LinkID
+	Account nhi.ID
+	Actions []string
 }
 
 // CreateKeyless creates a top-level agent that has an API token but no signing key.
@@ -52,7 +57,7 @@ func (m *Manager) CreateKeyless(ctx context.Context, to change.Submitter, spec S
 	_, accountExists := accounts.Get(p.Account)
 	from := &issuer{Signer: Signer{ID: spec.Owner.ID}}
 	link := m.linkTo(nhi.Digest(tenant.GetLedgerId()), from, p.ID, nhi.KeyID{}, time.Unix(0, tenant.GetRead().GetTimeNs()), spec.TTL)
-	link.Scopes = withSupervision(from.scopesFor(p.Account, spec.Scopes), nil, p.Account, spec.Supervised)
+	link.Scopes = spec.ScopesOn(p.Account)
 	if err = m.checkDeputyScopes(link.Scopes); err == nil && accountExists {
 		err = m.checkRegistrarQuotas(ctx, p, spec.Quotas)
 	}
@@ -61,13 +66,45 @@ func (m *Manager) CreateKeyless(ctx context.Context, to change.Submitter, spec S
 	}
 
 	registration := &registry.RegisterBody{ID: p.ID, Type: registry.Agent}
-	if err := change.Submit(ctx, to, registry.KindRegister, nhi.ID{}, registration, nameAddendum(p.Name)); err != nil {
+	if err := change.Submit(ctx, to, registry.KindRegister, nhi.ID{}, registration, names.NewAddendum(p.Name)); err != nil {
 		return nil, fmt.Errorf("register identity: %w", err)
 	}
 	if err := m.ensureAccount(ctx, to, p, parent, accountExists, spec.Quotas); err != nil {
 		return nil, err
 	}
 	return m.assign(ctx, to, from, p, link)
+}
+
+// Reassign gives an agent from CreateKeyless a delegation with another owner or scope, and a new
+// token. The agent keeps its identity and account. Its earlier tokens work until they expire.
+func (m *Manager) Reassign(ctx context.Context, to change.Submitter, id nhi.ID, d Delegation) (*Issued, error) {
+	if err := cmp.Or(d.check(), m.checkAssignable(ctx, d.Owner.ID)); err != nil {
+		return nil, err
+	}
+	info, err := m.Get(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	p, err := m.remoteProfile(ctx, info, d.DataClass)
+	if err != nil {
+		return nil, err
+	}
+	old, _, err := m.link(ctx, p.Link)
+	if err != nil {
+		return nil, err
+	}
+	from := &issuer{Signer: Signer{ID: d.Owner.ID}}
+	link, err := m.newLink(ctx, old.Ledger, from, p, d.TTL)
+	if err != nil {
+		return nil, err
+	}
+	link.Scopes = d.ScopesOn(p.Account)
+	return m.assign(ctx, to, from, p, link)
+}
+
+// ScopesOn returns the scopes that a top-level agent with an account gets.
+func (d Delegation) ScopesOn(account nhi.ID) []registry.Scope {
+	return withSupervision(new(issuer).scopesFor(account, d.Scopes), nil, account, d.Supervised)
 }
 
 // checkAssignable returns why an administrator cannot name a person as the owner of a new agent.
@@ -91,7 +128,9 @@ func (m *Manager) assign(ctx context.Context, to change.Submitter, from *issuer,
 		return nil, fmt.Errorf("create delegation: %w", err)
 	}
 	token, err := m.createToken(ctx, to, p, id, link)
-	return &Issued{p.ID, token, link}, err
+	return &Issued{
+		Agent: p.ID, Token: token, Link: link, LinkID: id, Account: p.Account, Actions: WithOptionalActions(tokenActions(p), link.Scopes),
+	}, err
 }
 
 // Extend issues a delegation on the same terms as the agent's current one, and a new token. The
@@ -180,7 +219,7 @@ func (m *Manager) ReplaceToken(ctx context.Context, to change.Submitter, info In
 		return nil, err
 	}
 	token, err := m.createToken(ctx, to, p, p.Link, link)
-	return &Issued{p.ID, token, link}, err
+	return &Issued{Agent: p.ID, Token: token, Link: link}, err
 }
 
 // Revoke revokes an agent's identity unless it is revoked already. That ends its tokens and the

@@ -80,6 +80,8 @@ func (info Info) CheckRenewable() error {
 		return fmt.Errorf("agent %q is revoked", info.Name)
 	case info.Personal:
 		return errPersonal
+	case info.startedByToken:
+		return fmt.Errorf("agent %q is a workload's sub-agent, which its parent renews whenever it starts it", info.Name)
 	case len(info.Chain) > 1:
 		return fmt.Errorf("agent %q is a sub-agent, so its parent's key must sign; renew it on the machine that has the files of both", info.Name)
 	case len(info.Chain) == 0 || info.Account.IsZero() || CheckName(info.Name) != nil:

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/names"
@@ -34,7 +35,10 @@ func (c *Console) newAgentPage(r *request) error {
 	if err := c.checkManagesAgents(r); err != nil {
 		return err
 	}
-	return c.render(r, "agent_new", page{Title: "New agent", Section: "agents", Data: struct{}{}})
+	return c.render(r, "agent_new", page{Title: "New agent", Section: "agents", Data: struct {
+		Issuers  []string
+		Audience string
+	}{c.cfg.WorkloadIssuers[r.Tenant], c.cfg.URL}})
 }
 
 func (c *Console) createAgent(r *request) error {
@@ -47,9 +51,17 @@ func (c *Console) createAgent(r *request) error {
 		if err != nil {
 			return nil, err
 		}
+		selector, err := workloadSelector(r, c.cfg.WorkloadIssuers[r.Tenant], c.cfg.URL)
+		if err != nil {
+			return nil, err
+		}
 		issued, err := c.agentManager(r).CreateKeyless(r.Context(), p, spec)
 		if _, taken := errors.AsType[*names.TakenError](err); taken {
 			return nil, failure(http.StatusBadRequest, "%s Choose another name.", sentence(err.Error()))
+		}
+		if err == nil && selector != nil {
+			err = workload.Bind(r.Context(), p, name, *selector, issued, false)
+			issued.Token = ""
 		}
 		return issued, asInputError(err)
 	})
@@ -59,6 +71,9 @@ func (c *Console) createAgent(r *request) error {
 	// The ledger cannot compare names, so somebody can have taken this one during the passkey prompt.
 	_, key.NameTaken = errors.AsType[*names.TakenError](names.CheckAvailable(r.Context(), c.cfg.Conn, r.Tenant, name, key.Agent))
 	key.Summary = "The agent " + name + " was created."
+	if key.Token == "" {
+		key.Variables = "CRETO_API_URL=" + c.cfg.URL + "\nCRETO_IDENTITY_AUDIENCE=" + c.cfg.URL + "\nCRETO_TENANT=" + r.Tenant.String()
+	}
 	return c.render(r, "agent#agent-key", page{Data: key})
 }
 
@@ -137,6 +152,7 @@ type issuedKey struct {
 	ModelCalls bool   // the scope allows them
 	Settings   string // of model clients; empty if the tenant names no gateway
 	NameTaken  bool
+	Variables  string // that a new workload needs
 }
 
 // issueAgentKey confirms the plan that build makes, and returns the key that it creates.

@@ -67,6 +67,8 @@ type Config struct {
 	Status func(context.Context) (*cretov1.StatusResponse, error)
 	// Gateway describes a tenant's inference gateway in this process, or returns nil. It may be nil.
 	Gateway func(tenant nhi.ID) *models.Status
+	// WorkloadIssuers has the issuers of JWTs that the node trusts, by tenant.
+	WorkloadIssuers map[nhi.ID][]string
 	// MCPTenant is the tenant that the node's MCP gateway serves, or zero. Its new teams can call tools.
 	MCPTenant nhi.ID
 	// MCPServers returns the names of that gateway's servers. It may be nil.

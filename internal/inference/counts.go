@@ -62,6 +62,7 @@ func (g *Gateway) getToken(ctx context.Context, x *exchange, req *cretov1.GetTok
 		x.caller.settlements.Wait(ctx, g.accounting.Flush)
 	}
 	req.Tenant, req.Id = g.tenant[:], x.caller.Token[:]
+	req.Customer = x.caller.customer
 	if err := retry(ctx, func() (err error) {
 		r, err = cretov1.NewInferenceServiceClient(g.client).GetToken(ctx, req)
 		return err

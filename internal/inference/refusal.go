@@ -117,7 +117,7 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 			"Calls are priced in %s, but one of the budgets that apply to this agent is only in another currency. Set it in %[1]s too; `creto budget get --agent NAME` lists the budgets.", asked.Currency)
 	}
 	if why.Meter == nil {
-		if _, e := g.lookUpCaller(ctx, x.caller.Token); e != nil && !e.Retry {
+		if _, e := g.lookUpCaller(ctx, x.caller.key()); e != nil && !e.Retry {
 			return e
 		}
 	}

@@ -3,17 +3,20 @@ package inference
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/inference/accounting"
 	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -47,12 +50,21 @@ type spender struct {
 	spareLimit  spares.Limit
 }
 
+// callerKey identifies a caller. Each customer of a token has its own budgets and spares.
+type callerKey struct {
+	token    nhi.Digest
+	customer string
+}
+
+func (c *caller) key() callerKey { return callerKey{c.Token, c.customer} }
+
 // caller is the holder of a token. The ledger checks the token again for every reservation, so a
 // cached caller has no authority of its own.
 type caller struct {
 	accounting.Caller
-	class kind.DataClass
-	login bool // the token is short-lived, like that of creto login
+	customer string // the ID by which the application named Account, if that is not the token's
+	class    kind.DataClass
+	login    bool // the token is short-lived, like that of creto login
 	*spender
 	supervised atomic.Bool // set once the cluster records actions
 	ownLogin   atomic.Bool // of its team
@@ -134,7 +146,7 @@ func (c *caller) noteValid() {
 // callers caches the tokens that were valid when last seen, and briefly those that are revoked.
 type callers struct {
 	mu      sync.Mutex
-	byToken map[nhi.Digest]*caller
+	byKey   map[callerKey]*caller
 	revoked map[nhi.Digest]revocation
 	// spenders is keyed without the token, because a refresh replaces it in the middle of a conversation.
 	spenders map[accounting.Caller]*spender
@@ -164,18 +176,18 @@ func (s *callers) noteRevoked(token nhi.Digest, why string) {
 	s.revoked[token] = revocation{why, time.Now().Add(tokenMaxAge)}
 }
 
-func (s *callers) get(token nhi.Digest) *caller {
+func (s *callers) get(key callerKey) *caller {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.byToken[token]
+	return s.byKey[key]
 }
 
-// add returns the cached caller with the same token if there is one, and otherwise caches c.
+// add returns the cached caller with the same key if there is one, and otherwise caches c.
 func (s *callers) add(c *caller) *caller {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byToken == nil || len(s.byToken) >= maxCachedTokens {
-		s.byToken = map[nhi.Digest]*caller{}
+	if s.byKey == nil || len(s.byKey) >= maxCachedTokens {
+		s.byKey = map[callerKey]*caller{}
 	}
 	if s.spenders == nil || len(s.spenders) >= maxCachedTokens {
 		s.spenders = map[accounting.Caller]*spender{}
@@ -184,14 +196,16 @@ func (s *callers) add(c *caller) *caller {
 	c.spender = cmp.Or(s.spenders[key], new(spender))
 	s.spenders[key] = c.spender
 	c.spares.Caller, c.spares.Limit = c.Caller, &c.spareLimit
-	s.byToken[c.Token] = cmp.Or(s.byToken[c.Token], c)
-	return s.byToken[c.Token]
+	if old := s.byKey[c.key()]; old == nil || old.Account != c.Account { // an admin can give a customer another account
+		s.byKey[c.key()] = c
+	}
+	return s.byKey[c.key()]
 }
 
-func (s *callers) forget(token nhi.Digest) {
+func (s *callers) forget(key callerKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.byToken, token)
+	delete(s.byKey, key)
 }
 
 // apiKey returns the first Creto token in the headers that clients use for a key, or "".
@@ -230,26 +244,32 @@ func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Erro
 	if !ok || tenant != g.tenant {
 		return nil, invalidKey(unknownKey)
 	}
-	if c := g.callers.get(id); c != nil && !fresh {
-		if !c.spares.HasReady() { // checkSpares removes those of a token that has ended
-			c.recheck(r.Context(), func() { _, _ = g.lookUpCaller(g.upstream, id) }) // it updates the cache
+	customers := r.Header.Values(customerHeader)
+	if len(customers) > 1 || len(customers) == 1 && (customers[0] == "" || len(customers[0]) > subaccount.MaxID || !utf8.ValidString(customers[0])) {
+		return nil, invalidCustomer(fmt.Sprintf("send it once, with an ID of 1 to %d ASCII characters", subaccount.MaxID))
+	}
+	key := callerKey{id, r.Header.Get(customerHeader)}
+	if c := g.callers.get(key); c != nil && !fresh {
+		if !c.spares.HasReady() || c.customer != "" { // checkSpares removes those of a token that has ended
+			c.recheck(r.Context(), func() { _, _ = g.lookUpCaller(g.upstream, key) }) // it updates the cache
 		}
-		if g.callers.get(id) != nil {
+		if g.callers.get(key) != nil {
 			return c, nil
 		}
 	}
 	if why := g.callers.revocation(id); why != "" {
 		return nil, invalidKey(why)
 	}
-	return g.lookUpCaller(r.Context(), id)
+	return g.lookUpCaller(r.Context(), key)
 }
 
-func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wire.Error) {
+func (g *Gateway) lookUpCaller(ctx context.Context, key callerKey) (*caller, *wire.Error) {
 	ctx, cancel := context.WithTimeout(ctx, g.config.Wait)
 	defer cancel()
+	id := key.token
 	var r *cretov1.GetTokenResponse
 	err := retry(ctx, func() (err error) {
-		r, err = cretov1.NewInferenceServiceClient(g.client).GetToken(ctx, &cretov1.GetTokenRequest{Tenant: g.tenant[:], Id: id[:]})
+		r, err = cretov1.NewInferenceServiceClient(g.client).GetToken(ctx, &cretov1.GetTokenRequest{Tenant: g.tenant[:], Id: id[:], Customer: key.customer})
 		return err
 	})
 	t := r.GetToken()
@@ -257,20 +277,25 @@ func (g *Gateway) lookUpCaller(ctx context.Context, id nhi.Digest) (*caller, *wi
 	case err != nil:
 		return nil, g.unavailable(err)
 	case t == nil:
-		g.callers.forget(id)
+		g.callers.forget(key)
 		return nil, invalidKey(unknownKey)
 	case t.GetStatus() != authn.Live:
 		why := strings.TrimSuffix(t.GetStatus()+": "+t.GetReason(), ": ")
 		if t.GetStatus() == authn.Revoked { // unlike a suspension, it is not undone
 			g.callers.noteRevoked(id, why)
 		}
-		g.callers.forget(id)
+		g.callers.forget(key)
 		return nil, invalidKey(why)
 	case len(t.GetAccount()) == 0 || !(&registry.Token{Actions: t.GetActions()}).Covers(kind.CallReserve):
 		return nil, permanent(http.StatusForbidden, "permission_denied",
 			"The API key must be bound to an account and allow inference.*. Issue one with `creto agent create` or `creto agent renew`.")
+	case key.customer != "" && len(r.GetCustomerAccount()) == 0:
+		g.callers.forget(key)
+		return nil, invalidCustomer(cmp.Or(r.GetCustomerRefusal(), "the cluster's nodes do not support it yet"))
 	}
 	c := &caller{Caller: accounting.NewCaller(id[:], t.GetAgent(), t.GetAccount(), t.GetLinkId()), class: kind.TokenDataClass(t.GetActions())}
+	c.customer = key.customer
+	copy(c.Account[:], r.GetCustomerAccount())
 	c.login = t.GetUntilNs()-r.GetRead().GetTimeNs() <= int64(registry.MaxShortTokenLife) && r.GetFeatureLevel() >= level.BudgetRequests
 	c = g.callers.add(c)
 	c.inRun.Store(r.GetRun() != 0)
@@ -284,4 +309,11 @@ const unknownKey = "missing or invalid. Use an agent's Creto token, not a provid
 
 func invalidKey(why string) *wire.Error {
 	return permanent(http.StatusUnauthorized, "invalid_api_key", "The API key is %s.", why)
+}
+
+// customerHeader names the customer whose account a call is charged to.
+const customerHeader = "Creto-Customer"
+
+func invalidCustomer(why string) *wire.Error {
+	return permanent(http.StatusBadRequest, "invalid_customer", "The %s header is refused: %s.", customerHeader, why)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -87,4 +88,12 @@ func Fetch(ctx context.Context, cl grpc.ClientConnInterface, tenant []byte, inde
 	}
 	p.Erased = len(ev.Addenda) > 0
 	return p, nil
+}
+
+// NewAddendum returns the addendum that names what its event creates.
+func NewAddendum(name string) nhi.Addendum {
+	var a nhi.Addendum
+	a.Data, _ = json.Marshal(Personal{Name: name}) // strings always have an encoding
+	rand.Read(a.Salt[:])                           // never fails
+	return a
 }

@@ -88,16 +88,10 @@ func CheckNewName(ctx context.Context, c policy.Cluster, name string, self nhi.I
 
 // CreateAccount submits the account of a new team. A zero parent is the tenant.
 func CreateAccount(ctx context.Context, to change.Submitter, account, parent nhi.ID, name string) error {
-	return change.Submit(ctx, to, meter.Account, nhi.ID{}, meter.AccountBody{ID: account, Type: AccountType, Parent: parent}, nameAddendum(name))
+	return change.Submit(ctx, to, meter.Account, nhi.ID{}, meter.AccountBody{ID: account, Type: AccountType, Parent: parent}, names.NewAddendum(name))
 }
 
 // Rename submits the new name of a team's account.
 func Rename(ctx context.Context, to change.Submitter, account nhi.ID, name string) error {
-	return change.Submit(ctx, to, meter.RenameAccount, nhi.ID{}, meter.RenameAccountBody{Account: account}, nameAddendum(name))
-}
-
-func nameAddendum(name string) nhi.Addendum {
-	personal, _ := json.Marshal(names.Personal{Name: name}) // strings always have an encoding
-	addendum, _ := approvalapi.NewAddendum(personal)
-	return addendum
+	return change.Submit(ctx, to, meter.RenameAccount, nhi.ID{}, meter.RenameAccountBody{Account: account}, names.NewAddendum(name))
 }

@@ -93,6 +93,27 @@ func StateLink(env *Env, l *Link) (id nhi.LinkID, writes []Write, err error) {
 	return id, env.linkWrites(l, id, body, via, LinkEvidence{RegisteredBy: l.Origin.By}), nil
 }
 
+// ByToken reports whether the link's issuer asked for it with a token, and so did not sign it.
+func (l *Link) ByToken() bool { return !l.isRoot() && l.IssuerKey == nhi.KeyID{} }
+
+// StateChildLink returns the rows that register a link for which [Link.ByToken] holds. The caller
+// has authenticated the holder of parent, which must be valid.
+func StateChildLink(env *Env, parent *Chain, l *Link) ([]Write, error) {
+	if !l.ByToken() {
+		return nil, bad("issuer key")
+	}
+	body, err := l.Encode()
+	if err != nil {
+		return nil, err
+	}
+	id := LinkIDOf(body)
+	_, via, err := extend(parent, id, l, env.Tree, nil)
+	if err != nil {
+		return nil, err
+	}
+	return env.linkWrites(l, id, body, via, LinkEvidence{RegisteredBy: l.Issuer}), nil
+}
+
 // activeIdentity resolves a party of a root link, which must be active and have one of the types.
 func (e *Env) activeIdentity(id nhi.ID, wrongType Code, types ...Type) (*Identity, error) {
 	who, err := ResolveIdentity(e.View, id, e.Index)

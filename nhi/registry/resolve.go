@@ -325,7 +325,7 @@ func VerifyChain(v View, leaf nhi.LinkID, asOf uint64, keys *nhi.KeyCache) (*Cha
 		return nil, err
 	}
 	for i, id := range c.IDs {
-		if c.Links[i].Origin != nil {
+		if c.Links[i].Origin != nil || c.Links[i].ByToken() {
 			continue // it has no signatures; the event that registered it is signed
 		}
 		e, err := ResolveEvidence(v, id)

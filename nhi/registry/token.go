@@ -66,6 +66,20 @@ func (t *Token) Allows(ev *nhi.Event, at int64) error {
 	return nil
 }
 
+// ActionSubaccounts lets a token that is bound to an account also use the accounts below it. A token
+// must name it, so that no wildcard gains it.
+const ActionSubaccounts = "subaccount.charge"
+
+// HasSubaccounts reports whether the token names [ActionSubaccounts] and is bound to an account.
+func (t *Token) HasSubaccounts() bool {
+	return !t.Account.IsZero() && slices.Contains(t.Actions, ActionSubaccounts)
+}
+
+// Reaches reports whether the token can be used for an account.
+func (t *Token) Reaches(account nhi.ID, tree Tree) bool {
+	return t.Account.IsZero() || account == t.Account || t.HasSubaccounts() && tree != nil && tree.IsDescendant(account, t.Account)
+}
+
 // Covers reports whether the token is for events of a kind.
 func (t *Token) Covers(kind string) bool {
 	return slices.ContainsFunc(t.Actions, func(a string) bool { return actionIn(kind, a) })

@@ -32,7 +32,7 @@ func (s *Server) approvalConfig() approvalapi.Config {
 		Oversight: s.domains.Oversight, Tokens: newTokenIssuer(s), Delegation: signin.DelegationOf, Roster: s.names.Roster,
 		SubmitForToken: func(ctx context.Context, tenant nhi.ID, token *registry.Token, e approvalapi.Event) (*cretov1.Result, error) {
 			return g.submitForToken(ctx, tenant, token, tokenEvent{
-				key: e.Key, kind: e.Kind, account: token.Account, body: e.Body, intent: e.Intent, addenda: e.Addenda,
+				key: e.Key, kind: e.Kind, account: token.Account, link: e.Link, body: e.Body, intent: e.Intent, addenda: e.Addenda,
 			})
 		},
 	}

@@ -18,5 +18,5 @@ func (s *Server) newBudgetService() cretov1.BudgetServiceServer {
 		intent := sha256.Sum256(slices.Concat(e.Account[:], e.Body))
 		return g.submitForToken(ctx, tenant, token, tokenEvent{key: e.Key, kind: e.Kind, account: e.Account, body: e.Body, intent: intent})
 	}
-	return budgetapi.New(budgetapi.Config{Reads: s, Meter: s.domains.Meter, Token: g.token, Submit: submit})
+	return budgetapi.New(budgetapi.Config{Reads: s, Meter: s.domains.Meter, Token: g.token, Submit: submit, CustomerAccount: g.customerAccount})
 }

@@ -47,6 +47,10 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface, providers map[nhi.ID]
 	cfg.Secret, cfg.Providers, cfg.Enroll = s.logKeys.Secret, providers, access.Enroll
 	cfg.BeforeSignIn = directory.BeforeSignIn
 	cfg.Connections, cfg.Access, cfg.MCPTenant = connections, access, s.cfg.MCP.Tenant
+	cfg.WorkloadIssuers = make(map[nhi.ID][]string)
+	for _, trusted := range s.cfg.WorkloadIssuers {
+		cfg.WorkloadIssuers[trusted.Tenant] = append(cfg.WorkloadIssuers[trusted.Tenant], trusted.Issuer)
+	}
 	cfg.MCPServers = func() []string {
 		if g := (mcpHost{s}).gateway(); g != nil {
 			return g.ServerNames()

@@ -55,7 +55,7 @@ func (c *call) ownerIn(v ledger.View) (owndata.Owner, bool) {
 	if err != nil {
 		return owndata.Owner{}, false
 	}
-	owner := owndata.Owner{ID: token.Agent, Link: token.Link, Account: token.Account}
+	owner := owndata.Owner{ID: token.Agent, Link: token.Link, Account: token.Account, Subaccounts: token.HasSubaccounts()}
 	if token.Link.IsZero() && slices.Contains(token.Actions, "sandbox.*") {
 		who, err := registry.ResolveIdentity(ledger.RegistryView(v), token.Agent, v.NextIndex())
 		owner.SandboxAdmin = err == nil && who.Type != registry.Agent && ledger.RolesOf(v, who).Has(roles.TenantAdmin)

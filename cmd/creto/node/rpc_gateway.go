@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/level"
@@ -46,7 +47,15 @@ func (g *gatewayService) Record(ctx context.Context, req *cretov1.RecordRequest)
 	var places []int             // of payloads in the request
 	out := make([]*cretov1.Result, len(req.GetUsage()))
 	for i, u := range req.GetUsage() {
-		p, a, err := g.event(token, active, tenant, u)
+		var p []byte
+		var a []nhi.Addendum
+		u, err := g.withCustomerAccount(ctx, tenant, token, u)
+		if _, refused := errors.AsType[*subaccount.Error](err); err != nil && !refused {
+			return nil, err
+		}
+		if err == nil {
+			p, a, err = g.event(token, active, tenant, u)
+		}
 		if err != nil {
 			out[i] = &cretov1.Result{
 				State: cretov1.Result_STATE_INVALID, Outcome: verify.OutcomeInvalid.String(), OutcomeCode: uint32(verify.OutcomeInvalid), Reason: err.Error(),
@@ -189,7 +198,8 @@ func accountUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bo
 	}
 	switch n := len(u.GetAccount()); {
 	case n == len(nhi.ID{}):
-		if e.Account = nhi.ID(u.GetAccount()); !t.Account.IsZero() && e.Account != t.Account {
+		// Apply checks whether the account is below the token's.
+		if e.Account = nhi.ID(u.GetAccount()); !t.Account.IsZero() && e.Account != t.Account && !t.HasSubaccounts() {
 			return fmt.Errorf("the token can charge only account %s", t.Account)
 		}
 	case n != 0:
@@ -207,7 +217,7 @@ func externalUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened b
 	case len(u.GetAccount()) > 0:
 		return nil, errors.New("specify either an account or an external ID, not both")
 	case !t.Covers(kind.ExternalUsage) || !t.Account.IsZero() && t.Account != e.Tenant:
-		return nil, errors.New("the token does not allow usage.external on the tenant's root account")
+		return nil, errors.New("the token does not allow usage.external on the tenant's root account; a workload needs customers in its entry")
 	}
 	e.Kind, e.Account = kind.ExternalUsage, e.Tenant
 	sort, text := kind.ExternalCustomer, u.GetExternalCustomer()

@@ -12,12 +12,14 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/internal/spares"
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -32,6 +34,8 @@ type inferenceService struct {
 	now   func() int64
 	// stableFor returns how long the cluster has been available without interruption.
 	stableFor func() time.Duration
+	// customerAccount is gatewayService.customerAccount.
+	customerAccount func(ctx context.Context, tenant nhi.ID, token *registry.Token, customerID string) (nhi.ID, error)
 }
 
 // ListCalls returns one page of open model calls.
@@ -124,6 +128,7 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 		return nil, status.Errorf(codes.InvalidArgument, "currency %q is not an ISO 4217 code such as USD", req.GetCurrency())
 	}
 	resp := new(cretov1.GetTokenResponse)
+	var mayCreate *registry.Token // set if the customer has no account yet
 	err := s.reads.View(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, info *cretov1.ReadInfo) error {
 		resp.Read, resp.FeatureLevel = info, v.Active()
 		rows, now := ledger.RegistryView(v), max(info.GetTimeNs(), s.now())
@@ -151,10 +156,23 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 		if conversation := req.GetConversation(); len(conversation) == len(nhi.Digest{}) {
 			resp.LastActionIndex, _ = oversight.LastInConversation(v, token.Agent, nhi.Digest(conversation))
 		}
+		account := cmp.Or(token.Account, v.Tenant().ID)
+		if req.GetCustomer() != "" && validity.Status == authn.Live {
+			customer, refused := subaccount.Resolve(v, token, req.GetCustomer())
+			if refused != nil {
+				resp.CustomerRefusal = refused.Text
+				if refused.Creatable {
+					mayCreate = token
+				}
+				return nil
+			}
+			account = customer
+			resp.CustomerAccount = customer[:]
+		}
 		if req.GetCurrency() == "" {
 			return nil
 		}
-		room, limited, err := s.meter.Room(v, cmp.Or(token.Account, v.Tenant().ID), token.Link, budget, now)
+		room, limited, err := s.meter.Room(v, account, token.Link, budget, now)
 		if limited {
 			resp.Remaining = &room
 		}
@@ -166,5 +184,25 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 	if err != nil {
 		return nil, err
 	}
+	// Only a gateway has seen the token itself. Other callers know no more than its digest.
+	if mayCreate == nil || !isGateway(ctx) {
+		return resp, nil
+	}
+	account, err := s.customerAccount(ctx, nhi.ID(req.GetTenant()), mayCreate, req.GetCustomer())
+	if refused, ok := errors.AsType[*subaccount.Error](err); ok {
+		resp.CustomerRefusal = refused.Text
+		return resp, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp.CustomerAccount = account[:]
+	resp.CustomerRefusal = ""
 	return resp, nil
+}
+
+// isGateway reports whether the caller has the inference role.
+func isGateway(ctx context.Context) bool {
+	c, ok := ctx.Value(callKey{}).(*call)
+	return ok && (c.held.own | c.held.token).Has(roles.Inference)
 }

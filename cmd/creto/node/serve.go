@@ -164,6 +164,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterGatewayServiceServer(g, &gatewayService{s: s})
 	cretov1.RegisterInferenceServiceServer(g, &inferenceService{
 		reads: s, logs: snapshots{s}, meter: s.domains.Meter, now: s.now, stableFor: func() time.Duration { return s.raft.StableFor() },
+		customerAccount: (&gatewayService{s: s}).customerAccount,
 	})
 	cretov1.RegisterBudgetServiceServer(g, s.newBudgetService())
 	cretov1.RegisterApprovalServiceServer(g, s.newApprovalService())

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 
@@ -15,6 +16,7 @@ type tokenEvent struct {
 	key     string // idempotency key, scoped to the token's agent
 	kind    string
 	account nhi.ID
+	link    nhi.LinkID // zero means the token's
 	body    []byte
 	intent  nhi.Digest // what makes a retry the same event
 	addenda []nhi.Addendum
@@ -23,7 +25,7 @@ type tokenEvent struct {
 // submitForToken signs one event for a token's holder and commits it. The result may have no receipt.
 func (g *gatewayService) submitForToken(ctx context.Context, tenant nhi.ID, token *registry.Token, ev tokenEvent) (*cretov1.Result, error) {
 	e := &nhi.Event{
-		V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Kind: ev.kind, Agent: token.Agent, Link: token.Link, Account: ev.account,
+		V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Kind: ev.kind, Agent: token.Agent, Link: cmp.Or(ev.link, token.Link), Account: ev.account,
 		ID: gatewayID(tenant, token.Agent, ev.key), ClientTime: g.s.now(), Body: ev.body, Gateway: &nhi.Gateway{Token: token.ID, Intent: ev.intent},
 	}
 	rand.Read(e.Nonce[:]) // never fails

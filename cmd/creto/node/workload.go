@@ -2,9 +2,13 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
 
 	"github.com/creto-systems/creto/internal/access/workloadapi"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // openWorkloads wires token exchange to the node.
@@ -18,6 +22,10 @@ func (s *Server) openWorkloads() {
 	cfg := workloadapi.Config{Read: accessReader(s), Submit: s.submitAsNode, Now: s.now}
 	cfg.People = func(ctx context.Context, tenant nhi.ID, user string) ([]nhi.ID, error) {
 		return s.names.People(ctx, tenant, user)
+	}
+	cfg.SubmitForToken = func(ctx context.Context, tenant nhi.ID, token *registry.Token, kind string, body []byte, addenda []nhi.Addendum) (*cretov1.Result, error) {
+		event := tokenEvent{key: rand.Text(), kind: kind, account: token.Account, body: body, intent: sha256.Sum256(body), addenda: addenda}
+		return (&gatewayService{s: s}).submitForToken(ctx, tenant, token, event)
 	}
 	for _, i := range s.cfg.WorkloadIssuers {
 		cfg.Issuers = append(cfg.Issuers, workloadapi.Issuer{

@@ -76,6 +76,13 @@ type Grant struct {
 	Roles roles.Set
 }
 
+// SubAgent is a workload's request for a sub-agent.
+type SubAgent struct {
+	Name   string
+	Scope  []string // actions, each of which the parent must have
+	Budget string   // such as 5USD/day; optional
+}
+
 // Refusal means that the caller has no access, and that a retry will not change that. Its message is
 // for the caller.
 type Refusal struct{ Message string }

@@ -62,6 +62,8 @@ type Config struct {
 	BeforeSignIn func(ctx context.Context, tenant nhi.ID, who *openid.Identity) error
 	// Exchange turns a workload's JWT into a token. If it is nil, that grant type is unsupported.
 	Exchange func(ctx context.Context, tenant nhi.ID, jwt string) (*accessapi.Grant, error)
+	// StartSubAgent turns a workload's token into one of a sub-agent. It may be nil.
+	StartSubAgent func(ctx context.Context, tenant nhi.ID, token string, sub accessapi.SubAgent) (*accessapi.Grant, error)
 	// LacksServer reports whether the tenant's MCP gateway is known not to have a server. It may be nil.
 	LacksServer func(tenant nhi.ID, name string) bool
 	Logger      *slog.Logger

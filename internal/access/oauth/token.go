@@ -2,16 +2,19 @@ package oauth
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/openid"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // The identifiers of RFC 8693.
@@ -121,7 +124,16 @@ func (s *Server) exchangeGrant(r *request) (*tokenResponse, error) {
 	if err := r.require("subject_token", "subject_token_type"); err != nil {
 		return nil, err
 	}
+	exchange := s.cfg.Exchange
 	switch given, wanted := r.params.Get("subject_token_type"), r.params.Get("requested_token_type"); {
+	case r.params.Has("subagent"):
+		sub := accessapi.SubAgent{Name: r.params.Get("subagent"), Scope: strings.Fields(r.params.Get("scope")), Budget: r.params.Get("budget")}
+		if given != tokenTypeAccess || len(sub.Scope) == 0 || s.cfg.StartSubAgent == nil {
+			return nil, invalidRequest("subagent requires scope, and its parent's token with the subject_token_type %s", tokenTypeAccess)
+		}
+		exchange = func(ctx context.Context, tenant nhi.ID, token string) (*accessapi.Grant, error) {
+			return s.cfg.StartSubAgent(ctx, tenant, token, sub)
+		}
 	case given != tokenTypeJWT && given != tokenTypeID:
 		return nil, invalidRequest("subject_token_type must be %s or %s", tokenTypeJWT, tokenTypeID)
 	case wanted != "" && wanted != tokenTypeAccess:
@@ -129,7 +141,7 @@ func (s *Server) exchangeGrant(r *request) (*tokenResponse, error) {
 	case r.params.Has("actor_token"):
 		return nil, invalidRequest("actor_token is not supported")
 	}
-	grant, err := s.cfg.Exchange(r.Context(), r.tenant, r.params.Get("subject_token"))
+	grant, err := exchange(r.Context(), r.tenant, r.params.Get("subject_token"))
 	if err != nil {
 		return nil, err
 	}

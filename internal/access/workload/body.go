@@ -45,7 +45,8 @@ type Selector struct {
 	Claims   []Claim `cbor:"4,keyasint,omitempty"` // ascending by name
 }
 
-// BindBody creates a binding. The authority, a tenant admin or a registrar signs it.
+// BindBody creates a binding. The authority, a tenant admin or a registrar signs it. From
+// level.WorkloadEdits, an event whose own account is Account replaces the agent's binding of that name.
 type BindBody struct {
 	Name     string     `cbor:"1,keyasint"`
 	Selector Selector   `cbor:"2,keyasint"`

@@ -7,9 +7,11 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -31,6 +33,10 @@ func Kinds() []ledger.Kind {
 		{Name: KindExchange, Since: level.Access, Handler: handler{}, Check: check, Nodes: true},
 		{Name: KindStarters, Since: level.JobStarters, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true},
 		{Name: access.Job, Since: level.JobStarters, Handler: handler{}, Check: check, Nodes: true, DiscardRefused: true},
+		{
+			Name: agents.KindSubAgent, Right: ledger.WorkRight(), Since: level.SubAgents, Class: ledger.Ask, Handler: handler{}, Check: check, Tokens: true,
+			OtherAction: func(ledger.View, *nhi.Event) string { return agents.ActionSubAgent },
+		},
 	}
 }
 
@@ -47,6 +53,8 @@ func decodeBody(ev *nhi.Event) (body, error) {
 		b = new(StartersBody)
 	case access.Job:
 		b = new(jobBody)
+	case agents.KindSubAgent:
+		b = new(SubAgentBody)
 	default:
 		return nil, fmt.Errorf("unknown kind %q", ev.Kind)
 	}
@@ -61,6 +69,8 @@ func (handler) Tables() []ledger.Table {
 	return []ledger.Table{
 		tableWorkloads, approver.TableAddenda,
 		ledger.Table(registry.TableShortToken), ledger.Table(registry.TableTokenEnd), ledger.Table(registry.TableRegistration),
+		ledger.Table(registry.TableIdentity), ledger.Table(registry.TableLink), ledger.Table(registry.TableEvidence),
+		ledger.Table(registry.TableByParent), ledger.Table(registry.TableBySubject),
 	}
 }
 
@@ -72,6 +82,9 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	decoded, err := decodeBody(ev.Event)
 	if err != nil {
 		return ledger.Decision{Outcome: verify.OutcomeInvalid}
+	}
+	if b, ok := decoded.(*SubAgentBody); ok {
+		return startSubAgent(v, ev, b, at)
 	}
 	if ev.Kind == KindExchange || ev.Kind == access.Job {
 		if !ev.SignerSystem || ev.Signer.Type != registry.Node || ev.Signer.Role != registry.RoleVoter {
@@ -89,7 +102,11 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	switch b := decoded.(type) {
 	case *BindBody:
 		byPerson := v.Active() >= level.Causes && ev.Signer.Type == registry.Human
-		return bind(v, &Binding{Body: *b, Index: v.NextIndex(), By: ev.Signer.ID, Rank: rank, ByPerson: byPerson}, at)
+		binding := &Binding{Body: *b, Index: v.NextIndex(), By: ev.Signer.ID, Rank: rank, ByPerson: byPerson}
+		if v.Active() >= level.WorkloadEdits && !b.Account.IsZero() && ev.Account == b.Account {
+			return rebind(v, binding, at)
+		}
+		return bind(v, binding, at)
 	case *StartersBody:
 		if rank < registry.RankTenantAdmin { // a registrar could map their own CI user to a colleague
 			return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
@@ -135,6 +152,33 @@ func bind(v ledger.View, b *Binding, at ledger.Stamp) ledger.Decision {
 	return ledger.Decision{Writes: writes}
 }
 
+// rebind replaces the binding of the same name and agent, and leaves its tokens.
+func rebind(v ledger.View, b *Binding, at ledger.Stamp) ledger.Decision {
+	old, ok := Get(v, b.Body.Name)
+	if !ok || old.Body.Agent != b.Body.Agent {
+		return bind(v, b, at)
+	}
+	if b.Rank < old.Rank {
+		return refusedRank.decision()
+	}
+	removed := old.remove(v)
+	d := bind(meter.Ahead(v, removed), b, at)
+	if d.Outcome.Accepted() {
+		d.Writes = append(removed, d.Writes...)
+	}
+	return d
+}
+
+// remove returns the deletions of the binding and its indexes.
+func (b *Binding) remove(v ledger.View) []ledger.Write {
+	writes := []ledger.Write{remove(bindingKey(b.Body.Name)), remove(b.Body.Selector.key()), remove(b.Body.subjectKey())}
+	setKey, names := claimSetOf(v, &b.Body.Selector)
+	if names.Bindings--; names.Bindings == 0 {
+		return append(writes, remove(setKey))
+	}
+	return append(writes, set(setKey, canon.MustMarshal(names)))
+}
+
 func unbind(v ledger.View, name string, signer registry.Rank, at ledger.Stamp) ledger.Decision {
 	b, ok := Get(v, name)
 	if !ok {
@@ -143,15 +187,7 @@ func unbind(v ledger.View, name string, signer registry.Rank, at ledger.Stamp) l
 	if signer != registry.RankAuthority && rankOf(v, b.Body.Agent) >= registry.RankProtected {
 		return refusedPrivileged.decision()
 	}
-	writes := []ledger.Write{
-		remove(bindingKey(name)), remove(b.Body.Selector.key()), remove(b.Body.subjectKey()), remove(hashedKey(prefixCount, name)),
-	}
-	setKey, names := claimSetOf(v, &b.Body.Selector)
-	if names.Bindings--; names.Bindings == 0 {
-		writes = append(writes, remove(setKey))
-	} else {
-		writes = append(writes, set(setKey, canon.MustMarshal(names)))
-	}
+	writes := append(b.remove(v), remove(hashedKey(prefixCount, name)))
 
 	var tokens []nhi.Digest
 	prefix := hashedKey(prefixToken, name)
@@ -175,23 +211,30 @@ func exchange(v ledger.View, body *ExchangeBody, at ledger.Stamp) ledger.Decisio
 	if refused != nil {
 		return refused.decision()
 	}
-	pruned, count := b.pruneTokens(v, at.Time)
-	if count >= MaxLiveTokens {
-		return refusedTokens.decision()
-	}
 	issued := Issued{Link: chain.ID(), Expires: min(at.Time+registry.MaxShortTokenLife, chain.Exp)}
-	d := signin.IssueToken(v, at, b.Body.token(body.Token, issued.Link, issued.Expires))
+	d := b.issue(v, at, b.Body.token(body.Token, issued.Link, issued.Expires))
 	if !d.Outcome.Accepted() {
 		return d
 	}
-	key := binary.BigEndian.AppendUint64(hashedKey(prefixToken, body.Name), uint64(issued.Expires))
-	d.Writes = append(append(d.Writes, pruned...),
-		set(append(key, body.Token[:]...), []byte{}), set(hashedKey(prefixCount, body.Name), canon.MustMarshal(count+1)))
 	if b.ByPerson {
 		maker := registry.Provenance{Maker: b.By, Made: b.Index, Binding: true}
 		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.SetTokenProvenance(body.Token, maker)...)...)
 	}
 	d.Detail = canon.MustMarshal(issued)
+	return d
+}
+
+// issue decides a token that ends when the binding is removed.
+func (b *Binding) issue(v ledger.View, at ledger.Stamp, token *registry.TokenCreateBody) ledger.Decision {
+	pruned, count := b.pruneTokens(v, at.Time)
+	if count >= MaxLiveTokens {
+		return refusedTokens.decision()
+	}
+	d := signin.IssueToken(v, at, token)
+	if d.Outcome.Accepted() {
+		d.Writes = append(append(d.Writes, pruned...),
+			set(tokenKey(b.Body.Name, token.Expires, token.Token), []byte{}), set(hashedKey(prefixCount, b.Body.Name), canon.MustMarshal(count+1)))
+	}
 	return d
 }
 

@@ -20,6 +20,7 @@ var (
 		"only the authority, a registrar, or a tenant admin to whom the authority has delegated can change bindings"}
 	refusedPrivileged = &Refusal{verify.OutcomeUnauthorized,
 		"the agent has a privileged role, or its delegation or token has an administrative action; the authority must sign for its bindings"}
+	refusedRank         = &Refusal{verify.OutcomeUnauthorized, "somebody with more rights made this binding, so only they can change it"}
 	refusedNameTaken    = &Refusal{verify.OutcomeExists, "a different binding has this name; unbind it first or choose another name"}
 	refusedSameSelector = &Refusal{verify.OutcomeExists, "another binding has the same issuer, audience, subject and claims; unbind it first"}
 	refusedClaimSets    = &Refusal{verify.OutcomeLimit,

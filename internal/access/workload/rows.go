@@ -2,6 +2,7 @@ package workload
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -25,6 +26,7 @@ const (
 
 	prefixStarters     = 'u' // H(name) → Starters
 	prefixUnidentified = 'j' // H(name) → index of a job
+	prefixSubAgent     = 'a' // agent, sub-agent → nothing
 )
 
 // Binding is a stored binding.
@@ -54,6 +56,10 @@ func hashedKey(prefix byte, parts ...any) []byte {
 }
 
 func bindingKey(name string) []byte { return append([]byte{prefixBinding}, name...) }
+
+func tokenKey(name string, expires int64, token nhi.Digest) []byte {
+	return append(binary.BigEndian.AppendUint64(hashedKey(prefixToken, name), uint64(expires)), token[:]...)
+}
 
 func (s *Selector) key() []byte { return hashedKey(prefixSelector, s.Issuer, s.required(), s.Audience) }
 

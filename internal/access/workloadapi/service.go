@@ -32,6 +32,8 @@ type Config struct {
 	Read    func(ctx context.Context, tenant nhi.ID, fn func(accessapi.State) error) error
 	Submit  func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
 	Now     func() int64 // the ledger's clock, in Unix nanoseconds
+	// SubmitForToken signs an event for a token's holder, on the token's account.
+	SubmitForToken func(ctx context.Context, tenant nhi.ID, token *registry.Token, kind string, body []byte, addenda []nhi.Addendum) (*cretov1.Result, error)
 	// People returns those who are not revoked, and whose name or address matches a CI user.
 	People func(ctx context.Context, tenant nhi.ID, user string) ([]nhi.ID, error)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -120,7 +121,7 @@ func (b *Board) update(ctx context.Context, s State) error {
 // administrative lists the prefixes of the kinds that can change budgets other than those of their own
 // account and delegation, or who owns them.
 var administrative = []string{
-	kind.Account, kind.Set, kind.Raise, kind.Credit, kind.Correct, kind.Share, kind.WriteOff,
+	kind.Account, subaccount.KindCreate, kind.Set, kind.Raise, kind.Credit, kind.Correct, kind.Share, kind.WriteOff,
 	"admin.role.", "delegation.", "identity.", "meter.", "usage.reverse",
 	"system.recovered", "system.restored", "system.tenant.", "system.void", oversightkind.SetManagers,
 }

@@ -6,11 +6,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -31,10 +33,6 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	if err != nil {
 		return nil, err
 	}
-	account, err := accountOf(token, req.GetAccount())
-	if err != nil {
-		return nil, invalid(err)
-	}
 	var u unit
 	if err := s.view(ctx, tenant, func(v ledger.View) (err error) {
 		u, err = reserveUnit(v, req)
@@ -53,6 +51,10 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	body, err := kind.ReserveBody{Meter: u.meter, Want: amount, Min: amount, TTL: int64(ttl)}.Encode()
 	if err != nil {
 		return nil, invalid(err)
+	}
+	account, err := s.accountOf(ctx, tenant, token, req.GetAccount())
+	if err != nil {
+		return nil, err
 	}
 	// The prefix lets a caller use one key for a reservation and for the usage of the same job.
 	r, err := s.Submit(ctx, tenant, token, Event{Key: kind.Reserve + "\x00" + req.GetIdempotencyKey(), Kind: kind.Reserve, Account: account, Body: body})
@@ -90,7 +92,21 @@ func (s *service) spender(ctx context.Context, tenant nhi.ID, action string) (*r
 	return token, err
 }
 
-func accountOf(token *registry.Token, text string) (nhi.ID, error) {
+// accountOf returns the account that a request names by its ID or by a customer's, or else the token's.
+func (s *service) accountOf(ctx context.Context, tenant nhi.ID, token *registry.Token, text string) (nhi.ID, error) {
+	customerID, ok := strings.CutPrefix(text, subaccount.Prefix)
+	if !ok {
+		account, err := parseAccount(token, text)
+		return account, invalid(err)
+	}
+	account, err := s.CustomerAccount(ctx, tenant, token, customerID)
+	if _, refused := errors.AsType[*subaccount.Error](err); refused {
+		return account, invalid(err)
+	}
+	return account, err
+}
+
+func parseAccount(token *registry.Token, text string) (nhi.ID, error) {
 	if text == "" {
 		if token.Account.IsZero() {
 			return nhi.ID{}, errors.New("an account is required, in the request or in the token")
@@ -101,7 +117,7 @@ func accountOf(token *registry.Token, text string) (nhi.ID, error) {
 	switch {
 	case err != nil:
 		return account, fmt.Errorf("account %q is not an ID; use the 26 letters and digits that the CLI prints", text)
-	case !token.Account.IsZero() && account != token.Account:
+	case !token.Account.IsZero() && account != token.Account && !token.HasSubaccounts(): // Apply checks those
 		return account, fmt.Errorf("the token can charge only account %s", token.Account)
 	}
 	return account, nil
@@ -126,7 +142,7 @@ func (s *service) lease(ctx context.Context, tenant nhi.ID, token *registry.Toke
 	err = s.view(ctx, tenant, func(v ledger.View) error {
 		var ok bool
 		lease, ok = meter.LookupLease(v, id)
-		if !ok || !lease.ByToken || lease.Holder != token.Agent || !token.Account.IsZero() && lease.Account != token.Account {
+		if !ok || !lease.ByToken || lease.Holder != token.Agent || !token.Reaches(lease.Account, meter.Tree{View: v}) {
 			return status.Errorf(codes.NotFound, "reservation %d does not exist, or was not made with a token of this agent and account", id)
 		}
 		u.meter = lease.Meter

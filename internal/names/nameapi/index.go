@@ -12,7 +12,9 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -28,7 +30,8 @@ var erasureKinds = []string{registry.KindErase, ledger.KindErased, ledger.KindEr
 
 // createsNames reports whether events of a kind can create a named object.
 func createsNames(name string) bool {
-	return name == kind.Account || name == kind.RenameAccount || name == kind.CustomerSet || strings.HasPrefix(name, "identity.") || strings.HasPrefix(name, signInPrefix)
+	named := []string{kind.Account, kind.RenameAccount, kind.CustomerSet, subaccount.KindCreate, agents.KindSubAgent}
+	return slices.Contains(named, name) || strings.HasPrefix(name, "identity.") || strings.HasPrefix(name, signInPrefix)
 }
 
 type object struct {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/lib/segment"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -84,7 +85,7 @@ func plus(a, b uint64) uint64 { return min(a+b, kind.MaxAmount) }
 // add counts an accepted event.
 func (s *spending) add(e *segment.Event, body []byte) error {
 	switch e.Leaf.Kind {
-	case kind.Account:
+	case kind.Account, subaccount.KindCreate:
 		var b kind.AccountBody
 		if err := canon.Unmarshal(body, &b); err != nil {
 			return err

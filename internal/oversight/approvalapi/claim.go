@@ -41,6 +41,9 @@ func (s *Service) ClaimApproval(ctx context.Context, req *cretov1.ClaimApprovalR
 		if found.State == kind.StatePending && found.RestoredTo() != 0 {
 			e.Key = "" // the refusal must not use up the execution ID, which the agent needs once it is approved again
 		}
+		if state.Active() >= level.WorkloadEdits && a.token.Short { // the agent may have been renewed while it waited
+			e.Link = found.Link
+		}
 		if state.Active() >= level.ToolControl {
 			body.Call, body.Conversation = kind.CallDigest(req.GetCallId()), kind.CallDigest(req.GetConversation())
 		}

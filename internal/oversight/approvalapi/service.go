@@ -32,6 +32,7 @@ type Event struct {
 	Body    []byte
 	Intent  nhi.Digest // what makes a retry the same event
 	Addenda []nhi.Addendum
+	Link    nhi.LinkID // replaces the token's delegation, unless it is zero
 }
 
 // Config names the service's dependencies. The caller of an RPC is authorized before it runs.

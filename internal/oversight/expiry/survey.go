@@ -140,7 +140,7 @@ func (s *survey) link(id nhi.LinkID) *link {
 	}
 	l.ends, l.parent = r.Link.Expires*int64(time.Millisecond), r.Link.Parent
 	l.lifetime = time.Duration(l.ends - r.Time)
-	l.issuer, l.selfRenewing = r.Link.Issuer, r.Link.Origin.SignIn()
+	l.issuer, l.selfRenewing = r.Link.Issuer, r.Link.Origin.SignIn() || r.Link.ByToken()
 	// A link that its parent cuts short is not short-lived by design.
 	if !l.parent.IsZero() && s.link(l.parent).ends == l.ends {
 		l.lifetime = s.link(l.parent).lifetime

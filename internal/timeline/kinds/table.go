@@ -8,12 +8,14 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/internal/setuprun"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/timecert"
@@ -179,6 +181,10 @@ var table = map[string]Kind{
 		OCSF: "unbind/unbound workload {name}"},
 	workload.KindExchange: {Body: workload.ExchangeBody{},
 		OCSF: "issue/issued a token to workload {name}"},
+	agents.KindSubAgent: {Body: workload.SubAgentBody{},
+		OCSF: "issue/started the sub-agent {agent} of workload {name}"},
+	subaccount.KindCreate: {Body: meter.AccountBody{},
+		OCSF: "create/created the customer account {id} below {parent}"},
 	workload.KindStarters: {Body: workload.StartersBody{},
 		OCSF: "set/set how workload {name} identifies who starts its jobs"},
 	access.Job: {Body: access.JobBody{},

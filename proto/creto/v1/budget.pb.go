@@ -843,6 +843,7 @@ type ReserveRequest struct {
 	// settled.
 	TtlSeconds uint32 `protobuf:"varint,6,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`
 	// ID of the account to charge, as printed by the CLI. Optional if the token is bound to one.
+	// A token with subaccount.charge can pass "customer:" and the application's ID of a customer.
 	Account string `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
@@ -1403,7 +1404,7 @@ const file_creto_v1_budget_proto_rawDesc = "" +
 	"tenantText\x12*\n" +
 	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\",\n" +
 	"\x14DeleteBudgetResponse\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"\xc4\x02\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"\xc5\x02\n" +
 	"\x0eReserveRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x123\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tB\n" +
@@ -1412,8 +1413,8 @@ const file_creto_v1_budget_proto_rawDesc = "" +
 	"\bcurrency\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\bcurrency\x12\x1d\n" +
 	"\x05meter\x18\x05 \x01(\tB\a\xbaH\x04r\x02\x18@R\x05meter\x12*\n" +
 	"\vttl_seconds\x18\x06 \x01(\rB\t\xbaH\x06*\x04\x18\x80\xa3\x05R\n" +
-	"ttlSeconds\x12!\n" +
-	"\aaccount\x18\a \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\aaccount\x12(\n" +
+	"ttlSeconds\x12\"\n" +
+	"\aaccount\x18\a \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\aaccount\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"\xda\x01\n" +
 	"\x0fReserveResponse\x12%\n" +

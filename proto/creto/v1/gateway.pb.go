@@ -41,6 +41,7 @@ type Usage struct {
 	Intent []byte `protobuf:"bytes,6,opt,name=intent,proto3" json:"intent,omitempty"`
 	// The payer's external ID, used instead of account. Usage for an unknown ID is held until the ID
 	// is mapped. The token must allow usage.external and must not be bound to an account.
+	// For a token with subaccount.charge, external_customer names an account below the token's.
 	//
 	// Types that are valid to be assigned to External:
 	//

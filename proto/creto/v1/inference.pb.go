@@ -580,7 +580,10 @@ type GetTokenRequest struct {
 	// Digests of the IDs of tool calls, to look up among the actions of the token's agent.
 	ToolCalls [][]byte `protobuf:"bytes,5,rep,name=tool_calls,json=toolCalls,proto3" json:"tool_calls,omitempty"`
 	// Digest of a conversation's ID, to look up in the same way.
-	Conversation  []byte `protobuf:"bytes,6,opt,name=conversation,proto3" json:"conversation,omitempty"`
+	Conversation []byte `protobuf:"bytes,6,opt,name=conversation,proto3" json:"conversation,omitempty"`
+	// The application's ID of the customer whom the call is for. If the token may create accounts,
+	// a gateway's request creates the customer's.
+	Customer      string `protobuf:"bytes,7,opt,name=customer,proto3" json:"customer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -657,6 +660,13 @@ func (x *GetTokenRequest) GetConversation() []byte {
 	return nil
 }
 
+func (x *GetTokenRequest) GetCustomer() string {
+	if x != nil {
+		return x.Customer
+	}
+	return ""
+}
+
 type GetTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent if the tenant has no such token.
@@ -678,9 +688,13 @@ type GetTokenResponse struct {
 	// The ID of the run that the token was issued for. 0 means none.
 	Run uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
 	// True if the team of the token's account has own_login.
-	OwnLogin      bool `protobuf:"varint,10,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OwnLogin bool `protobuf:"varint,10,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
+	// The account of the request's customer. remaining then covers that account's path.
+	CustomerAccount []byte `protobuf:"bytes,11,opt,name=customer_account,json=customerAccount,proto3" json:"customer_account,omitempty"`
+	// Why the token cannot charge the request's customer.
+	CustomerRefusal string `protobuf:"bytes,12,opt,name=customer_refusal,json=customerRefusal,proto3" json:"customer_refusal,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetTokenResponse) Reset() {
@@ -783,6 +797,20 @@ func (x *GetTokenResponse) GetOwnLogin() bool {
 	return false
 }
 
+func (x *GetTokenResponse) GetCustomerAccount() []byte {
+	if x != nil {
+		return x.CustomerAccount
+	}
+	return nil
+}
+
+func (x *GetTokenResponse) GetCustomerRefusal() string {
+	if x != nil {
+		return x.CustomerRefusal
+	}
+	return ""
+}
+
 var File_creto_v1_inference_proto protoreflect.FileDescriptor
 
 const file_creto_v1_inference_proto_rawDesc = "" +
@@ -854,7 +882,7 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a=\n" +
 	"\x0fHoldBoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xfd\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa3\x02\n" +
 	"\x0fGetTokenRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x17\n" +
 	"\x02id\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x02id\x12#\n" +
@@ -863,7 +891,8 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"count_keys\x18\x04 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h\x10R\tcountKeys\x12.\n" +
 	"\n" +
 	"tool_calls\x18\x05 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h R\ttoolCalls\x12+\n" +
-	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\"\xef\x02\n" +
+	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\x12$\n" +
+	"\bcustomer\x18\a \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\bcustomer\"\xc5\x03\n" +
 	"\x10GetTokenResponse\x12%\n" +
 	"\x05token\x18\x01 \x01(\v2\x0f.creto.v1.TokenR\x05token\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12!\n" +
@@ -877,7 +906,9 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\x11last_action_index\x18\b \x01(\x04R\x0flastActionIndex\x12\x10\n" +
 	"\x03run\x18\t \x01(\x04R\x03run\x12\x1b\n" +
 	"\town_login\x18\n" +
-	" \x01(\bR\bownLoginB\f\n" +
+	" \x01(\bR\bownLogin\x12)\n" +
+	"\x10customer_account\x18\v \x01(\fR\x0fcustomerAccount\x12)\n" +
+	"\x10customer_refusal\x18\f \x01(\tR\x0fcustomerRefusalB\f\n" +
 	"\n" +
 	"_remaining2\x9b\x01\n" +
 	"\x10InferenceService\x12D\n" +

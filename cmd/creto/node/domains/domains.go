@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/internal/oversight/toolinput"
 	"github.com/creto-systems/creto/internal/setuprun"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -92,7 +93,7 @@ func killSwitched(v ledger.View, members []nhi.ID) bool {
 func (d *Domains) Kinds() []ledger.Kind {
 	kinds := slices.Concat(d.endingRequests(d.Meter.Kinds()), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), withKillSwitch(d.Oversight.Kinds()), d.Sandbox.Kinds(), d.Messaging.Kinds())
 	people := d.endingRequests(slices.Concat(signin.Kinds(d.Meter), provision.Kinds(d.Meter)))
-	return slices.Concat(d.Outbox.Wrap(withRuns(withTopics(kinds))), d.Outbox.Wrap(expiry.EventKinds()), d.Outbox.Kinds(), update.Kinds(), d.Outbox.Wrap(people), consent.Kinds(), workload.Kinds(), gap.Kinds(), d.Outbox.Wrap(notify.AnnounceChanges(counter.Kinds())), setuprun.Kinds(), d.Outbox.Wrap(request.Kinds(notify.AnnounceRequest)), sandboxtoken.Kinds(d.Sandbox))
+	return slices.Concat(d.Outbox.Wrap(withRuns(withTopics(kinds))), d.Outbox.Wrap(expiry.EventKinds()), d.Outbox.Kinds(), update.Kinds(), d.Outbox.Wrap(people), consent.Kinds(), workload.Kinds(), subaccount.Kinds(), gap.Kinds(), d.Outbox.Wrap(notify.AnnounceChanges(counter.Kinds())), setuprun.Kinds(), d.Outbox.Wrap(request.Kinds(notify.AnnounceRequest)), sandboxtoken.Kinds(d.Sandbox))
 }
 
 // Authorizer returns what asks a tenant's published policy about an event.

@@ -62,7 +62,8 @@ var (
 )
 
 // Plain resolves with what the ledger knows of itself. An account's id names that account. Under a token for usage.external the ledger finds out whom
-// anything else names, and keeps what an unknown name has used. Any other token that charges one account only charges it under whatever
+// anything else names, and keeps what an unknown name has used. A token with subaccounts
+// names one of its agent's customers. Any other token that charges one account only charges it under whatever
 // name. A code is the name of a meter, whose quantity is the property "value", a whole number, or 1 without it. Other properties are
 // recorded as dimensions.
 type Plain struct {
@@ -82,6 +83,10 @@ func (p Plain) Payer(_ context.Context, tenant nhi.ID, by *registry.Token, sort 
 		}
 	}
 	switch {
+	case by.HasSubaccounts() && err == nil && (p.NoAccount == nil || !p.NoAccount(tenant, id)):
+		return Payer{Account: id}, nil
+	case by.HasSubaccounts() && external != "":
+		return Payer{Sort: sort, External: external}, nil
 	case !by.Account.IsZero():
 		return Payer{Account: by.Account}, nil
 	case err == nil:

@@ -13,13 +13,17 @@ import (
 	"github.com/creto-systems/creto/internal/agents"
 )
 
-// Workload is a team's agent for CI jobs, which get its tokens with their platform's JWT.
+// Workload is a team's agent for a service or for CI jobs, which get its tokens with their platform's JWT.
 type Workload struct {
 	Name    string            `yaml:"name"`
 	Owner   string            `yaml:"owner"`  // a person's name or ID
 	Issuer  string            `yaml:"issuer"` // Load sets the default
 	Subject string            `yaml:"subject"`
 	Claims  map[string]string `yaml:"claims"`
+
+	Scope     []string `yaml:"scope"` // actions in addition to the team's
+	Limits    `yaml:",inline"`
+	Customers *Customers `yaml:"customers"`
 
 	Starter      string            `yaml:"starter"` // StarterRequired, StarterOptional, or empty for the default
 	StarterClaim string            `yaml:"starter_claim"`
@@ -96,7 +100,7 @@ func (f *File) validateWorkloads() error {
 			err := cmp.Or(agents.CheckName(w.Name), selector.Review())
 			configured := slices.ContainsFunc(f.Node.WorkloadIssuers, func(c datadir.WorkloadIssuerConfig) bool { return c.Issuer == w.Issuer })
 			issuer, badIssuer := url.Parse(w.Issuer)
-			errs = append(errs, f.Require(err == nil, key, "%v", err), f.validateStarters(key, w),
+			errs = append(errs, f.Require(err == nil, key, "%v", err), f.validateStarters(key, w), f.validateRights(key, &team, w),
 				f.Require(configured || badIssuer == nil && issuer.Host != "", key+".issuer", "write the issuer's URL, or give its keys in node.workload_issuers"),
 				f.Require(!taken[w.Name], key+".name", "give each workload a different name"),
 				f.Require(w.Owner != "", key+".owner", "name the person who is responsible for this agent"))

@@ -2,16 +2,19 @@ package tenant
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -30,23 +33,29 @@ func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
 	for i, team := range t.File.Teams {
 		for j, w := range team.Workloads {
 			key := fmt.Sprintf("teams[%d].workloads[%d]", i, j)
-			item, binding, err := t.planWorkload(ctx, key, team, w)
+			p, err := t.planWorkload(ctx, key, team, w)
 			if err != nil {
 				return nil, err
 			}
-			starters, err := t.planStarters(ctx, key, w, binding)
+			item := p.item
+			listed = append(listed, w.Name)
+			starters, err := t.planStarters(ctx, key, w, p.binding)
 			if err != nil {
 				return nil, err
 			}
-			if binding != nil || len(item.steps) > 0 { // otherwise it waits for its owner
-				items = append(items, starters)
+			if p.binding != nil || p.creates { // otherwise it waits for its owner
+				limits, err := t.planWorkloadAccount(ctx, key, team, w, p)
+				if err != nil {
+					return nil, fmt.Errorf("read the account of the %s: %w", item.name, err)
+				}
+				items = append(append(items, starters), limits...)
 			}
-			items, listed = append(items, item), append(listed, w.Name)
+			items = append(items, item)
+			t.newWorkloads[w.Name] = p.creates
 			if len(item.steps) > 0 {
-				t.newWorkloads[w.Name] = true
 				continue
 			}
-			renewal, err := t.planRenewal(ctx, item, team)
+			renewal, err := t.planRenewal(ctx, item, p.rights)
 			if err != nil {
 				return nil, fmt.Errorf("read the %s: %w", item.name, err)
 			}
@@ -92,37 +101,72 @@ func (t *run) planWorkloadRemoval(ctx context.Context, key, name string) (*planI
 	return item, r.GetBindings()[0], nil
 }
 
-// planWorkload replaces the agent of a workload that has changed. Its successor keeps its account.
-// It also returns the binding that the cluster has, which can be nil.
-func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w spec.Workload) (*planItem, *cretov1.WorkloadBinding, error) {
+// workloadPlan is what a run does about one workload's agent.
+type workloadPlan struct {
+	item    *planItem
+	binding *cretov1.WorkloadBinding // that the cluster has; can be nil
+	rights  agents.Delegation
+	creates bool // the item registers a new agent
+}
+
+// planWorkload edits a workload that has changed. Below level.WorkloadEdits it replaces the agent,
+// whose successor keeps its account.
+func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w spec.Workload) (*workloadPlan, error) {
 	item, binding, err := t.planWorkloadRemoval(ctx, key, w.Name)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
+	active := t.info.GetActiveLevel()
+	if active < level.WorkloadEdits && (w.Customers != nil || slices.Contains(w.Scope, agents.ActionSubAgent)) {
+		return nil, t.File.ErrorAt(key, "customers and sub-agents need feature level %d; upgrade every node and run setup with --finalize", level.WorkloadEdits)
+	}
+	p := &workloadPlan{item: item, binding: binding, rights: t.File.Delegation(&team, &w, active)}
 	owners, _, err := t.findPeople(ctx, key+".owner", []string{w.Owner})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if len(owners) == 0 { // a mistyped name must not end the running jobs
 		item.file, item.steps = t.state.Applied[item.name].File, nil
-		return item, binding, nil
+		return p, nil
 	}
-	scope, supervised := team.WithSandboxes([]string{agents.InferenceActions}), team.Supervision != spec.SupervisionOff
+	p.rights.Owner.ID = owners[0]
+	p.rights.TTL = workloadTTL
 	selector := w.Selector(t.File.URL)
-	item.file = fmt.Sprintf("%q %s %q %t %q", team.Name, owners[0], scope, supervised, selector)
-	if last := t.state.Applied[item.name]; binding != nil && item.file == last.File && item.cluster == last.Cluster && !last.Started {
+	item.file = fmt.Sprintf("%q %s %q %t %q", team.Name, owners[0], p.rights.Scopes[0].Actions, *p.rights.Supervised, selector)
+	if w.Customers != nil {
+		item.file += fmt.Sprintf(" %d", w.Customers.Create)
+	}
+	last := t.state.Applied[item.name]
+	// A run that was interrupted while it created the agent has not recorded its ID.
+	own := binding != nil && item.cluster == names.ToID(binding.GetAgent()).String() && (item.cluster == last.Cluster || last.Started)
+	switch {
+	case binding != nil && item.file == last.File && item.cluster == last.Cluster && !last.Started:
 		if binding.GetProblem() != "" {
 			t.waiting = append(t.waiting, t.File.ErrorAt(key, "%s", binding.GetProblem()))
 		}
 		item.steps = nil
-		return item, binding, nil
+	case own && active >= level.WorkloadEdits:
+		item.steps = nil
+		item.add(func(ctx context.Context) error { return t.editWorkload(ctx, p, selector) },
+			"change the %s: team %s, owned by %s, %s; its running jobs keep their earlier rights for up to an hour", item.name, team.Name, w.Owner, describeRights(p.rights))
+	default:
+		p.creates = true
+		agent := agents.Spec{Name: w.Name, ParentAccount: t.teams.of(team.Name), Delegation: p.rights}
+		item.add(func(ctx context.Context) error { return t.createWorkload(ctx, agent, selector) },
+			"create the %s in team %s, owned by %s, %s", item.name, team.Name, w.Owner, describeRights(p.rights))
 	}
-	agent := agents.Spec{Name: w.Name, ParentAccount: t.teams.of(team.Name), Delegation: agents.Delegation{
-		Owner: agents.Signer{ID: owners[0]}, Scopes: []registry.Scope{{Actions: scope}}, Supervised: &supervised, TTL: workloadTTL,
-	}}
-	item.add(func(ctx context.Context) error { return t.createWorkload(ctx, agent, selector) },
-		"create the %s in team %s, owned by %s", item.name, team.Name, w.Owner)
-	return item, binding, nil
+	return p, nil
+}
+
+func describeRights(d agents.Delegation) string {
+	text := "with the scope " + strings.Join(d.Scopes[0].Actions, " ")
+	if *d.Supervised {
+		text += ", supervised"
+	}
+	if len(d.Scopes) > 1 {
+		text += fmt.Sprintf(", which can create %d customers' accounts", d.Scopes[1].Caps[subaccount.CapName])
+	}
+	return text
 }
 
 func (t *run) agents() *agents.Manager {
@@ -131,14 +175,14 @@ func (t *run) agents() *agents.Manager {
 
 // planRenewal extends the delegation of an unchanged workload before it ends. The agent, its binding
 // and its running jobs stay. A delegation with other actions than the file gives is only reported.
-func (t *run) planRenewal(ctx context.Context, workload *planItem, team spec.Team) (*planItem, error) {
+func (t *run) planRenewal(ctx context.Context, workload *planItem, rights agents.Delegation) (*planItem, error) {
 	item := &planItem{name: "renewal of the " + workload.name, always: true}
 	id, missing := nhi.ParseID(workload.cluster)
 	if missing != nil || workload.cluster != t.state.Applied[workload.name].Cluster { // it is not setup's agent
 		return item, nil
 	}
 	info, due, err := t.agents().DueForRenewal(ctx, id, renewalMargin)
-	if err == nil && len(info.Chain) > 0 && !hasActionsOf(team, info.Chain[0]) {
+	if err == nil && len(info.Chain) > 0 && !hasActionsOf(rights, info.Chain[0]) {
 		t.keep("scope or supervision of the " + workload.name)
 		return item, nil
 	}
@@ -151,40 +195,40 @@ func (t *run) planRenewal(ctx context.Context, workload *planItem, team spec.Tea
 	return item, err
 }
 
-// hasActionsOf reports whether a delegation allows exactly what setup gives a team's workloads.
-func hasActionsOf(team spec.Team, stored *cretov1.Link) bool {
+// hasActionsOf reports whether a delegation allows exactly what the file gives a workload.
+func hasActionsOf(rights agents.Delegation, stored *cretov1.Link) bool {
 	link, err := registry.DecodeLink(stored.GetBody())
-	if err != nil {
-		return false
+	return err == nil && slices.Equal(actionsOf(rights.ScopesOn(nhi.ID{1})), actionsOf(link.Scopes))
+}
+
+func actionsOf(scopes []registry.Scope) (actions []string) {
+	for _, scope := range scopes {
+		actions = append(actions, scope.Actions...)
 	}
-	want := team.WithSandboxes([]string{agents.InferenceActions})
-	want = append(want, agents.ImpliedActions(want)...)
-	if team.Supervision != spec.SupervisionOff {
-		want = append(want, agents.SupervisedActions()...)
-	}
-	var have []string
-	for _, scope := range link.Scopes {
-		have = append(have, scope.Actions...)
-	}
-	slices.Sort(want)
-	slices.Sort(have)
-	return slices.Equal(slices.Compact(want), slices.Compact(have))
+	slices.Sort(actions)
+	return slices.Compact(actions)
 }
 
 func (t *run) createWorkload(ctx context.Context, agent agents.Spec, selector workload.Selector) error {
-	m := t.agents()
-	issued, err := m.CreateKeyless(ctx, change.SignedBy(t.authority), agent)
+	authority := change.SignedBy(t.authority)
+	issued, err := t.agents().CreateKeyless(ctx, authority, agent)
 	if err != nil {
 		return err
 	}
-	token, err := m.NewestToken(ctx, issued.Agent)
-	if err != nil {
-		return err
-	}
-	bind := &workload.BindBody{Name: agent.Name, Selector: selector, Agent: issued.Agent, Link: token.Link, Account: token.Account, Actions: token.Actions}
-	if err := t.submit(ctx, workload.KindBind, bind); err != nil {
+	if err := workload.Bind(ctx, authority, agent.Name, selector, issued, false); err != nil {
 		return err
 	}
 	t.printf("Give the jobs of %s these variables: CRETO_API_URL=%s CRETO_IDENTITY_AUDIENCE=%[2]s CRETO_TENANT=%s", agent.Name, t.File.URL, t.id)
-	return t.submit(ctx, registry.KindTokenRevoke, &registry.TokenRevokeBody{Token: sha256.Sum256([]byte(issued.Token))})
+	return nil
+}
+
+// editWorkload binds the workload to a new delegation, so that no later token can fall back to an
+// earlier one with more rights.
+func (t *run) editWorkload(ctx context.Context, p *workloadPlan, selector workload.Selector) error {
+	authority := change.SignedBy(t.authority)
+	issued, err := t.agents().Reassign(ctx, authority, names.ToID(p.binding.GetAgent()), p.rights)
+	if err != nil {
+		return err
+	}
+	return workload.Bind(ctx, authority, p.binding.GetName(), selector, issued, true)
 }

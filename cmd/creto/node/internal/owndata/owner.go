@@ -26,6 +26,8 @@ type Owner struct {
 	Link    nhi.LinkID // the delegation that the caller's token is bound to, if any
 	Account nhi.ID     // the account that the caller's token is bound to, if any
 
+	// Subaccounts is set for a token that can also use the accounts below its own.
+	Subaccounts bool
 	// SandboxAdmin is set for a token that can kill any sandbox. It can also get any sandbox.
 	SandboxAdmin bool
 }
@@ -41,7 +43,12 @@ func (o Owner) is(id []byte) bool { return bytes.Equal(id, o.ID[:]) }
 
 // owns reports whether a record of an agent and an optional account belongs to the owner.
 func (o Owner) owns(agent, account nhi.ID) bool {
-	return agent == o.ID && (o.Account.IsZero() || account.IsZero() || account == o.Account)
+	return agent == o.ID && (o.Account.IsZero() || o.Subaccounts || account.IsZero() || account == o.Account)
+}
+
+// reaches reports whether the caller's token, if any, can be used for an account.
+func (o Owner) reaches(v ledger.View, account nhi.ID) bool {
+	return o.Account.IsZero() || account == o.Account || o.Subaccounts && meter.Tree{View: v}.IsDescendant(account, o.Account)
 }
 
 // IsParty reports whether the owner is the sender or the recipient of a message.
@@ -129,7 +136,7 @@ func (o Owner) hasAuthority(s State, grants func(*registry.Chain) bool) bool {
 }
 
 func (o Owner) mayUseAccount(s State, account nhi.ID) bool {
-	return (o.Account.IsZero() || account == o.Account) &&
+	return o.reaches(s.View, account) &&
 		o.hasAuthority(s, func(c *registry.Chain) bool { return c.CoversAccount(account, meter.Tree{View: s.View}) })
 }
 

@@ -198,7 +198,7 @@ func (o Owner) getQuota(s State, r *cretov1.GetQuotaRequest) bool {
 			return false
 		}
 		// Try the named link first, which may be older than the newest maxLinks.
-		named := Owner{ID: o.ID, Link: nhi.LinkID(r.GetLinkId()), Account: o.Account}
+		named := Owner{ID: o.ID, Link: nhi.LinkID(r.GetLinkId()), Account: o.Account, Subaccounts: o.Subaccounts}
 		if o.Link.IsZero() && named.mayUseAccount(s, idOf(r.GetAccount())) {
 			return true
 		}
@@ -228,14 +228,19 @@ func isMoneyMeter[V any](_ V, _ State, r *cretov1.GetMeterRequest) bool {
 	return ok
 }
 
-func (o Owner) queryUsage(_ State, r *cretov1.QueryUsageRequest) bool {
-	return narrow(&r.Agent, o.ID) && (o.Account.IsZero() || narrow(&r.Account, o.Account))
+func (o Owner) queryUsage(s State, r *cretov1.QueryUsageRequest) bool {
+	return narrow(&r.Agent, o.ID) && o.narrowAccount(s, &r.Account)
+}
+
+// narrowAccount sets an empty filter to the token's account, and reports whether the token reaches it.
+func (o Owner) narrowAccount(s State, field *[]byte) bool {
+	return o.Account.IsZero() || narrow(field, o.Account) || o.reaches(s.View, idOf(*field))
 }
 
 // queryCost allows only stored books. With tiers of its own choice, an agent could infer the
 // tenant's total usage from its share.
-func (o Owner) queryCost(_ State, r *cretov1.QueryCostRequest) bool {
-	return r.GetBook() == "" && narrow(&r.Agent, o.ID) && (o.Account.IsZero() || narrow(&r.Account, o.Account))
+func (o Owner) queryCost(s State, r *cretov1.QueryCostRequest) bool {
+	return r.GetBook() == "" && narrow(&r.Agent, o.ID) && o.narrowAccount(s, &r.Account)
 }
 
 func (o Owner) getLease(s State, r *cretov1.GetLeaseRequest) bool {

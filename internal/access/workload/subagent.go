@@ -1,0 +1,137 @@
+package workload
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// MaxSubAgents bounds the delegations directly below one delegation, because none is ever deleted.
+// A sub-agent that is started again with the same rights has the same delegation.
+const MaxSubAgents = 1000
+
+// SubAgentBody registers a sub-agent's delegation, or issues a token under it. A node signs it for a
+// token of the parent. The first delegation also registers the sub-agent, whose name is an addendum.
+type SubAgentBody struct {
+	Name  string     `cbor:"1,keyasint"` // of the binding that the parent's token is from
+	Agent nhi.ID     `cbor:"2,keyasint"`
+	Link  []byte     `cbor:"3,keyasint"`          // the body of the delegation, for which registry.Link.ByToken holds
+	Token nhi.Digest `cbor:"4,keyasint,omitzero"` // SHA-256 of its text; zero to register
+}
+
+// Encode returns the canonical body.
+func (b *SubAgentBody) Encode() ([]byte, error) { return encode(b) }
+
+func (b *SubAgentBody) check() error {
+	link, err := registry.DecodeLink(b.Link)
+	if err != nil {
+		return err
+	}
+	if !link.ByToken() || link.Subject != b.Agent || link.SubjectKey != (nhi.KeyID{}) {
+		return errors.New("a sub-agent needs a delegation to it without keys")
+	}
+	return checkName(b.Name)
+}
+
+var (
+	refusedParent = &Refusal{verify.OutcomeUnauthorized,
+		"only a workload's token with " + agents.ActionSubAgent + " can start a sub-agent; add that action to the workload's scope"}
+	refusedSubAgentID = &Refusal{verify.OutcomeExists, "the ID belongs to an identity that is not this agent's sub-agent"}
+	refusedSubAgents  = &Refusal{verify.OutcomeLimit,
+		fmt.Sprintf("the agent has started sub-agents with %d different names, scopes or budgets; reuse one of them", MaxSubAgents)}
+)
+
+// BindingOf returns the binding that a token or its parent is from, if it may start sub-agents.
+func BindingOf(v ledger.View, token *registry.Token) (found *Binding, _ *Refusal) {
+	v.Scan(tableWorkloads, bindingKey(""), nil, false, func(_, value []byte) bool {
+		if b := decodeRow[Binding](value); b.mayStart(v, token) {
+			found = b
+		}
+		return found == nil
+	})
+	if found == nil {
+		return nil, refusedParent
+	}
+	return found, nil
+}
+
+func (b *Binding) mayStart(v ledger.View, token *registry.Token) bool {
+	_, issued := v.Get(tableWorkloads, tokenKey(b.Body.Name, token.Until, token.ID))
+	return issued && slices.Contains(token.Actions, agents.ActionSubAgent)
+}
+
+// startSubAgent gives the sub-agent a token that can do no more than its parent's, and ends with it.
+func startSubAgent(v ledger.View, ev *ledger.Event, body *SubAgentBody, at ledger.Stamp) ledger.Decision {
+	b, ok := Get(v, body.Name)
+	parent := ev.Token
+	if !ok || parent == nil || ev.Chain == nil || !b.mayStart(v, parent) {
+		return refusedParent.decision()
+	}
+	link, _ := registry.DecodeLink(body.Link) // check has decoded it
+	if link.Parent != ev.Link {
+		return refusedHolder.decision()
+	}
+	id := registry.LinkIDOf(body.Link)
+	if body.Token == (nhi.Digest{}) {
+		return registerSubAgent(v, ev.Chain, link, id, at)
+	}
+	d := b.issue(v, at, &registry.TokenCreateBody{
+		Token: body.Token, Agent: body.Agent, Link: id, Account: parent.Account, Expires: parent.Until,
+		Actions: agents.WithOptionalActions(parent.Actions, link.Scopes),
+	})
+	if d.Outcome.Accepted() { // whoever cannot approve the parent's requests cannot approve the sub-agent's
+		causes := registry.TokenProvenance(ledger.RegistryView(v), parent.ID)
+		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.SetTokenProvenance(body.Token, causes)...)...)
+	}
+	return d
+}
+
+// registerSubAgent registers a delegation, and its subject if that is new.
+func registerSubAgent(v ledger.View, parent *registry.Chain, link *registry.Link, id nhi.LinkID, at ledger.Stamp) (d ledger.Decision) {
+	env := ledger.RegistryEnv(v, at.Time)
+	if _, err := registry.ResolveLink(env.View, id, env.Index); err == nil { // a concurrent request was first
+		return d
+	}
+	if refused := CheckRoom(v, link.Parent); refused != nil {
+		return refused.decision()
+	}
+	env.Tree = meter.Tree{View: v}
+	stated, err := registry.StateChildLink(env, parent, link)
+	if err != nil {
+		return ledger.RegistryRefusal(err)
+	}
+	d.Writes = ledger.RegistryWrites(stated...)
+	key := slices.Concat([]byte{prefixSubAgent}, parent.Holder[:], link.Subject[:])
+	if _, known := v.Get(tableWorkloads, key); known {
+		return d
+	}
+	registered, err := registry.RegisterWithoutKey(env, link.Subject, registry.Agent)
+	if err != nil {
+		return refusedSubAgentID.decision()
+	}
+	d.Writes = append(append(d.Writes, ledger.RegistryWrites(registered...)...), set(key, []byte{}))
+	d.SetRoles = []ledger.RoleSetBody{{ID: link.Subject, Roles: []roles.Role{roles.Agent}}}
+	d.Bump = ledger.BumpEntities
+	return d
+}
+
+// CheckRoom refuses another delegation below one that has MaxSubAgents.
+func CheckRoom(v ledger.View, parent nhi.LinkID) *Refusal {
+	n := 0
+	v.Scan(ledger.Table(registry.TableByParent), parent[:], nil, false, func(_, _ []byte) bool {
+		n++
+		return n < MaxSubAgents
+	})
+	if n >= MaxSubAgents {
+		return refusedSubAgents
+	}
+	return nil
+}
