@@ -171,17 +171,17 @@ forbid (principal, action == Action::"pay", resource) when { context.amount > 50
 	return invitation
 }
 
-// langGraphAgent is a run of the LangGraph example.
+// langGraphAgent is a run of testdata/payment.py.
 type langGraphAgent struct {
 	cmd *exec.Cmd
 	out *bufio.Reader
 }
 
-// startAgent runs the example, always with the same thread ID.
+// startAgent runs the agent, always with the same thread ID.
 func (p *firstPath) startAgent(t *testing.T, python string) *langGraphAgent {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, python, "../../sdk/python/examples/langgraph_payment.py", "invoice-1042")
+	cmd := exec.CommandContext(ctx, python, "testdata/payment.py", "invoice-1042")
 	cmd.Env = append(p.pythonEnviron(), "CRETO_TOKEN="+p.creto(t, "agent", "env", "payer", "--api", "-q"))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()

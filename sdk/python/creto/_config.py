@@ -52,6 +52,7 @@ class Config:
     key: Key | None = field(repr=False)
     token_file: Path | None = None
     workload: Workload | None = None
+    ca_file: StrPath | None = None
 
 
 def load(
@@ -105,18 +106,20 @@ def load(
         )
     # "-" is the token's tenant. With it, a node reports an invalid token as such.
     needs_tenant = tenant or workload or token.startswith(READ_TOKEN_PREFIX)
+    ca_file = ca_file or env.get("CRETO_CA")
     return Config(
         urls=nodes,
         tenant=_id("tenant (CRETO_TENANT)", tenant) if needs_tenant else "-",
         account="" if account is None else _id("account", account),
         link=link,
-        tls=_tls(nodes, ca_file or env.get("CRETO_CA")),
+        tls=_tls(nodes, ca_file),
         timeout=timeout,
         attempt_timeout=attempt_timeout,
         token=token,
         key=key,
         token_file=token_file,
         workload=workload,
+        ca_file=ca_file,
     )
 
 
@@ -151,23 +154,27 @@ def _workload() -> Workload | None:
 
 def _urls(urls: str | Sequence[str]) -> list[str]:
     listed = urls.split(",") if isinstance(urls, str) else urls
-    nodes = [url.strip().rstrip("/") for url in listed if url.strip()]
+    nodes = [url for url in listed if url.strip()]
     if not nodes:
         raise ConfigurationError("no node URL; pass urls or set CRETO_API_URL")
-    for number, node in enumerate(nodes, 1):
-        try:
-            url = httpx.URL(node)
-        except httpx.InvalidURL:
-            url = httpx.URL()
-        extras = url.userinfo or "?" in node or "#" in node or (url.port or 0) > 65535
-        if url.scheme not in ("http", "https") or not url.host or extras:
-            # The URL is left out because it may hold a password.
-            raise ConfigurationError(f"node URL {number} is not of the form https://HOST:PORT")
-        if url.scheme == "http" and not _is_loopback(url.host):
-            raise ConfigurationError(f"node URL {node} would expose the token; use https")
-        if url.path.endswith("/v1"):  # as `creto dev` prints it; request paths add it again
-            nodes[number - 1] = node.removesuffix("/v1")
-    return nodes
+    return [check_url(node, f"node URL {number}") for number, node in enumerate(nodes, 1)]
+
+
+def check_url(text: str, name: str) -> str:
+    """Return a base URL that may be sent a token."""
+    text = text.strip().rstrip("/")
+    try:
+        url = httpx.URL(text)
+    except httpx.InvalidURL:
+        url = httpx.URL()
+    extras = url.userinfo or "?" in text or "#" in text or (url.port or 0) > 65535
+    if url.scheme not in ("http", "https") or not url.host or extras:
+        # The URL is left out because it may hold a password.
+        raise ConfigurationError(f"{name} is not of the form https://HOST:PORT")
+    if url.scheme == "http" and not _is_loopback(url.host):
+        raise ConfigurationError(f"{name}, {text}, would expose the token; use https")
+    # `creto dev` prints URLs with /v1, and request paths add it again.
+    return text.removesuffix("/v1") if url.path.endswith("/v1") else text
 
 
 def _is_loopback(host: str) -> bool:

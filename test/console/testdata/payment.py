@@ -1,4 +1,4 @@
-"""A LangGraph agent whose payment waits for approval. See docs/guides/frameworks.md."""
+"""A LangGraph agent whose payment waits for approval. Its model is a script."""
 
 import sys
 import uuid

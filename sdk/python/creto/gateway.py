@@ -1,0 +1,127 @@
+"""Model calls through the inference gateway, with a token that renews itself.
+
+`python -m creto.gateway` prints a current token, for programs that run a command to get their key.
+"""
+
+from __future__ import annotations
+
+import os
+import ssl
+import sys
+from collections.abc import AsyncGenerator, Generator, Mapping
+from typing import Any
+
+import anyio.to_thread
+import httpx
+import httpx2
+
+from ._config import check_url
+from ._transport import http_options, run
+from .client import AsyncClient, Client
+from .errors import ConfigurationError, CretoError
+
+__all__ = ["Gateway"]
+
+# Model clients refuse to start without a key, or look for a provider's key in the environment.
+_PLACEHOLDER_KEY = "replaced-by-creto"
+
+
+class Gateway:
+    """Supplies the arguments of model clients, as in `Anthropic(**gateway.anthropic())`."""
+
+    url: str
+    """The gateway's base URL, without /v1."""
+
+    def __init__(
+        self,
+        client: Client | AsyncClient | None = None,
+        *,
+        url: str | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
+        """This reads local files but sends no request.
+
+        Args:
+            client: Its token is used. Default: one configured by the environment.
+            url: Default: CRETO_INFERENCE_URL, or /inference at the client's first URL.
+            headers: Added to every model call.
+        """
+        client = client or Client()
+        self._config, self._credentials = client._config, client._operations._nodes.credentials
+        own = isinstance(client._http, httpx.Client)
+        self._http: Any = client._http if own else httpx.Client(**http_options(self._config))
+        url = url or os.environ.get("CRETO_INFERENCE_URL") or f"{self._config.urls[0]}/inference"
+        self.url = check_url(url, "the gateway's URL (CRETO_INFERENCE_URL)")
+        self.headers = dict(headers or {})
+
+    def anthropic(self) -> dict[str, Any]:
+        """Return arguments for `anthropic.Anthropic` or LangChain's `ChatAnthropic`."""
+        return self._arguments("", httpx2.Client)
+
+    def async_anthropic(self) -> dict[str, Any]:
+        """Return arguments for `anthropic.AsyncAnthropic`."""
+        return self._arguments("", httpx2.AsyncClient)
+
+    def openai(self) -> dict[str, Any]:
+        """Return arguments for `openai.OpenAI` or LangChain's `ChatOpenAI`."""
+        return self._arguments("/v1", httpx2.Client)
+
+    def async_openai(self) -> dict[str, Any]:
+        """Return arguments for `openai.AsyncOpenAI`."""
+        return self._arguments("/v1", httpx2.AsyncClient)
+
+    def _arguments(self, path: str, http_client: Any) -> dict[str, Any]:
+        # Proxy variables would send a plain loopback request, and its token, to another machine.
+        secure = httpx.URL(self.url).scheme == "https"
+        http = http_client(
+            auth=_Auth(self), headers=self.headers, verify=self._tls(), trust_env=secure
+        )
+        return {"base_url": self.url + path, "api_key": _PLACEHOLDER_KEY, "http_client": http}
+
+    def _tls(self) -> ssl.SSLContext:
+        """Trust the public CAs and the cluster's, since a gateway can have either certificate."""
+        context = httpx.create_ssl_context()
+        if ca_file := self._config.ca_file:
+            try:
+                context.load_verify_locations(ca_file)
+            except OSError as error:
+                raise ConfigurationError(f"cannot load CA file {ca_file}: {error}") from None
+        return context
+
+    def _token(self, refused: str = "") -> str:
+        return run(self._http, self._credentials.get(refused))
+
+
+class _Auth(httpx2.Auth):  # type: ignore[misc]  # mypy skips httpx2
+    """Sends the current token. A refused request is repeated once if there is a newer one."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+
+    def sync_auth_flow(self, request: Any) -> Generator[Any, Any, None]:
+        token = self._gateway._token()
+        response = yield self._authorize(request, token)
+        if response.status_code == 401 and (fresh := self._gateway._token(token)) != token:
+            yield self._authorize(request, fresh)
+
+    async def async_auth_flow(self, request: Any) -> AsyncGenerator[Any, Any]:
+        token = await anyio.to_thread.run_sync(self._gateway._token)
+        response = yield self._authorize(request, token)
+        if response.status_code == 401:
+            fresh = await anyio.to_thread.run_sync(self._gateway._token, token)
+            if fresh != token:
+                yield self._authorize(request, fresh)
+
+    def _authorize(self, request: Any, token: str) -> Any:
+        if not str(request.url).startswith(str(httpx2.URL(f"{self._gateway.url}/"))):
+            raise ConfigurationError(f"this HTTP client calls only {self._gateway.url}")
+        request.headers.pop("X-Api-Key", None)
+        request.headers["Authorization"] = f"Bearer {token}"
+        return request
+
+
+if __name__ == "__main__":
+    try:
+        print(Client().api_key())
+    except CretoError as error:
+        sys.exit(f"cannot get a Creto token: {error}")
