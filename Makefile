@@ -188,6 +188,7 @@ HOST_PACKAGES_DIR ?= $(CACHE)/host-packages
 KEYCLOAK_DIR      ?= $(CACHE)/keycloak
 KUBERNETES_DIR    ?= $(CACHE)/kubernetes
 MAILPIT_DIR       ?= $(CACHE)/mailpit
+NODEJS_DIR        ?= $(CACHE)/nodejs
 SEAWEEDFS_DIR     ?= $(CACHE)/seaweedfs
 VAULT_DIR         ?= $(CACHE)/vault
 VDE_DIR           ?= $(CACHE)/vde
@@ -237,7 +238,7 @@ system-tools: tools usage-clients model-clients message-peer python-frameworks b
 	@tools/pinned.sh go tools github.com/stripe/stripe-mock
 	-@tools/pinned.sh npm bin/claude test/company/testdata/claude --ignore-scripts
 
-long-deps: build python-env system-tools coding-agents keycloak llama seaweedfs vault vde vm-kernel
+long-deps: build python-env system-tools coding-agents claude-agent keycloak llama seaweedfs vault vde vercel-ai vm-kernel
 	-$(MAKE) fips
 	-@tools/pinned.sh pip bin/clients/litellm internal/pricebook/litellm/testdata/requirements.txt
 	-@tools/pinned.sh pip bin/clients/presidio test/docs/testdata/presidio.txt
@@ -247,7 +248,7 @@ long-deps: build python-env system-tools coding-agents keycloak llama seaweedfs 
 # Third-party software. If something cannot be installed, its tests report a missing prerequisite.
 
 .PHONY: python-env python-frameworks browser-env typescript-env usage-clients model-clients message-peer \
-	coding-agents host-packages mailpit keycloak kubernetes helm llama idp mcp-packages seaweedfs vault vde vm-kernel sandbox-kernel
+	claude-agent vercel-ai coding-agents host-packages mailpit keycloak kubernetes helm llama idp mcp-packages seaweedfs vault vde vm-kernel sandbox-kernel
 
 python-env: ## install the Python SDK's pinned dependencies in bin/clients/sdk
 	-@tools/pinned.sh venv bin/clients/sdk sdk/python/requirements-dev.txt
@@ -257,6 +258,17 @@ python-frameworks: ## install the agent frameworks that the Python adapters are 
 	-@tools/pinned.sh pip bin/clients/uv test/python/testdata/uv.txt
 	-@tools/pinned.sh uv bin/clients/frameworks test/python/testdata/frameworks.txt
 	-@tools/pinned.sh uv bin/clients/crewai test/python/testdata/crewai.txt
+
+# The Claude Agent SDK includes Claude Code, which takes 330 MB.
+claude-agent:
+	-@tools/pinned.sh pip bin/clients/uv test/python/testdata/uv.txt
+	-@tools/pinned.sh uv bin/clients/claude-agent test/python/testdata/claude-agent.txt
+
+# Vercel's AI SDK, and the Node.js 22 that it needs.
+vercel-ai:
+	-@tools/pinned.sh npm bin/ai test/typescript/testdata/ai --ignore-scripts
+	-@deploy/packages/install-tools.sh '$(NODEJS_DIR)' nodejs=22.22.3 icu=78.3 libgcc=16.2.0 libstdcxx=16.2.0 \
+		libuv=1.52.1 libzlib=1.3.2 openssl=3.6.5 && ln -sfn '$(NODEJS_DIR)' bin/ai/node
 
 browser-env: ## install the browser tests' pinned packages in bin/browser
 	-@tools/pinned.sh npm bin/browser test/console/testdata

@@ -20,6 +20,9 @@ func Python(t testing.TB) string {
 // and Agent Framework) or "crewai", or calls [Missing]. Put sdk/python on its PYTHONPATH.
 func FrameworkPython(t testing.TB, name string) string {
 	t.Helper()
+	if name == "claude-agent" { // only the long lane installs it
+		return venvPython(t, name, name)
+	}
 	return venvPython(t, name, "python-frameworks")
 }
 

@@ -220,7 +220,12 @@ func (s shell) run(t *testing.T, name string, args ...string) string {
 
 func (s shell) nodeTest(t *testing.T, files ...string) {
 	t.Helper()
-	out := s.run(t, "node", append([]string{"--test", "--test-reporter=tap"}, files...)...)
+	s.nodeTestWith(t, "node", files...)
+}
+
+func (s shell) nodeTestWith(t *testing.T, node string, files ...string) {
+	t.Helper()
+	out := s.run(t, node, append([]string{"--test", "--test-reporter=tap"}, files...)...)
 	summary := allPassed.FindString(out)
 	if summary == "" {
 		t.Fatalf("node ran no tests or skipped some:\n%s", out)

@@ -5,10 +5,13 @@
 
 from __future__ import annotations
 
+import json
 import os
+import shlex
 import ssl
 import sys
 from collections.abc import AsyncGenerator, Generator, Mapping
+from pathlib import Path
 from typing import Any
 
 import anyio.to_thread
@@ -24,6 +27,13 @@ __all__ = ["Gateway"]
 
 # Model clients refuse to start without a key, or look for a provider's key in the environment.
 _PLACEHOLDER_KEY = "replaced-by-creto"
+_CLAUDE_OVERRIDES = (
+    "ANTHROPIC_API_KEY",
+    "ANTHROPIC_AUTH_TOKEN",
+    "CLAUDE_CODE_USE_BEDROCK",
+    "CLAUDE_CODE_USE_FOUNDRY",
+    "CLAUDE_CODE_USE_VERTEX",
+)
 
 
 class Gateway:
@@ -69,6 +79,29 @@ class Gateway:
     def async_openai(self) -> dict[str, Any]:
         """Return arguments for `openai.AsyncOpenAI`."""
         return self._arguments("/v1", httpx2.AsyncClient)
+
+    def claude_agent(self) -> dict[str, Any]:
+        """Return the `env` and `settings` of `ClaudeAgentOptions`.
+
+        Claude Code calls the model from its own process, and runs this module to get each token.
+        """
+        config = self._config
+        jwt_file = config.workload if isinstance(config.workload, Path) else ""
+        env = {
+            "ANTHROPIC_BASE_URL": self.url,
+            "ANTHROPIC_CUSTOM_HEADERS": "\n".join(f"{k}: {v}" for k, v in self.headers.items()),
+            # These would take precedence over the helper and the gateway.
+            **dict.fromkeys(_CLAUDE_OVERRIDES, ""),
+            "CRETO_API_URL": ",".join(config.urls),
+            "CRETO_TENANT": "" if config.tenant == "-" else config.tenant,
+            "CRETO_TOKEN": "" if config.token_file else config.token,
+            "CRETO_TOKEN_FILE": str(config.token_file or ""),
+            "CRETO_IDENTITY_TOKEN_FILE": str(jwt_file),
+        }
+        if config.ca_file:
+            env["CRETO_CA"] = env["NODE_EXTRA_CA_CERTS"] = os.path.abspath(config.ca_file)
+        helper = shlex.join([sys.executable, "-m", "creto.gateway"])
+        return {"env": env, "settings": json.dumps({"apiKeyHelper": helper})}
 
     def _arguments(self, path: str, http_client: Any) -> dict[str, Any]:
         # Proxy variables would send a plain loopback request, and its token, to another machine.

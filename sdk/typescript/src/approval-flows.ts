@@ -26,6 +26,22 @@ interface ApprovalClient {
 export function requireApproval<Args extends [object, ...unknown[]], Result>(
   client: ApprovalClient, fn: (...args: Args) => Result, options: RequireApprovalOptions<Args>,
 ): (...args: Args) => Promise<Awaited<Result>> {
+  const gate = createGate(client, fn, options);
+  return function (this: unknown, ...args: Args): Promise<Awaited<Result>> {
+    return gate.run(this, args);
+  };
+}
+
+/** The two halves of requireApproval, for a framework that must know beforehand whether a call waits. */
+export interface Gate<Args, Result> {
+  /** Opens or finds a call's request. An allowed call is recorded, so pass the result to run. */
+  open(args: Args): Promise<Approval>;
+  run(self: unknown, args: Args, opened?: Approval): Promise<Awaited<Result>>;
+}
+
+export function createGate<Args extends [object, ...unknown[]], Result>(
+  client: ApprovalClient, fn: (...args: Args) => Result, options: RequireApprovalOptions<Args>,
+): Gate<Args, Result> {
   if (typeof fn !== "function") throw new InvalidRequestError("requireApproval takes a function");
   checkOptions(options, {
     operation: "string", resource: "derived", run: "derived", reason: "derived", amounts: "string", idempotencyKey: "derived",
@@ -34,7 +50,7 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
   const { operation = fn.name, ttlSeconds, followEdits = true, timeoutMs, onQuestion, signal } = options;
   if (!operation) throw new InvalidRequestError("the function has no name", { hint: "pass operation" });
 
-  return async function (this: unknown, ...args: Args): Promise<Awaited<Result>> {
+  function describe(args: Args): { origin: ClaimApprovalOptions; request: RequestApprovalOptions } {
     const derive = (name: "resource" | "run" | "reason" | "idempotencyKey" | "callId" | "conversation"): string | undefined => {
       const option = options[name];
       return typeof option === "function" ? option(...args) : option;
@@ -46,11 +62,20 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
       idempotencyKey: scopeKey(derive("idempotencyKey"), origin.conversation), ttlSeconds, record: true, ...origin,
       once: options.once ?? origin.callId !== undefined,
     };
+    return { origin, request };
+  }
+
+  async function open(args: Args): Promise<Approval> {
+    return client.requestApproval(operation, escapeNames(toArguments(args[0])), describe(args).request);
+  }
+
+  async function run(self: unknown, args: Args, opened?: Approval): Promise<Awaited<Result>> {
+    const { origin, request } = describe(args);
     const resumable = request.idempotencyKey !== undefined;
     // A private copy, so that the caller cannot change the arguments between the claim and the run.
     let parameters = escapeNames(toArguments(args[0]));
     let input = structuredClone(args[0]);
-    let approval = await client.requestApproval(operation, parameters, request);
+    let approval = opened ?? await client.requestApproval(operation, parameters, request);
     for (;;) {
       approval = await awaitDecision(client, approval, { timeoutMs, onQuestion, signal }, resumable);
       if (approval.outcome !== "edited" || !followEdits) {
@@ -58,7 +83,7 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
           if (!(error instanceof ApprovalPendingError)) throw error;
           approval = error.approval; // a restore voided the approval
         });
-        if (claim) return await claim.run(() => fn.apply(this, [input, ...args.slice(1)] as Args));
+        if (claim) return await claim.run(() => fn.apply(self, [input, ...args.slice(1)] as Args));
         continue;
       }
       if (!approval.suggestedArguments) throw new ApprovalEditedError(approval, "was edited, and the suggestion has been erased");
@@ -73,7 +98,8 @@ export function requireApproval<Args extends [object, ...unknown[]], Result>(
         throw new AlreadyClaimedError(edited, "was edited, and the edit was already used", "already_claimed");
       });
     }
-  };
+  }
+  return { open, run };
 }
 
 /** Keeps conversations apart whose provider gives their tool calls the same IDs. */

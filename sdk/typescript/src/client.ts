@@ -63,6 +63,11 @@ export class Client {
     return this.#api.credentials.get(options.signal);
   }
 
+  /** @internal */
+  get transport(): Transport {
+    return this.#api;
+  }
+
   /** Records usage if every quota and budget allows it. Call it before doing the work. */
   async record(amounts: Readonly<Record<string, Quantity>>, options: RecordOptions = {}): Promise<Recorded> {
     checkOptions(options, { cost: "any", currency: "string", dims: "any", ...WRITE_OPTIONS });

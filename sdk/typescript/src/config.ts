@@ -74,7 +74,7 @@ export function resolveConfig(options: ClientOptions): Config {
 }
 
 /** Treats an empty variable as unset, as the CLI does. */
-function env(name: string): string | undefined {
+export function env(name: string): string | undefined {
   return process.env[name] || undefined;
 }
 
@@ -84,19 +84,22 @@ function parseUrls(urls: string | readonly string[]): string[] {
     throw new ConfigurationError("no node URL", { hint: "pass urls or set CRETO_API_URL" });
   }
   // Errors give the position, because a malformed URL can hold a password.
-  return list.map((text, i) => {
-    const url = URL.canParse(text) ? new URL(text) : undefined;
-    if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash) {
-      throw new ConfigurationError(`node URL ${i + 1} must have the form https://HOST:PORT`);
-    }
-    if (url.protocol === "http:" && !isLoopback(url)) {
-      throw new ConfigurationError(`node URL ${url.origin} would send the token unencrypted`, {
-        hint: "use https, or http on loopback only",
-      });
-    }
-    // creto dev prints URLs with /v1, which request paths add again.
-    return url.origin + url.pathname.replace(/\/+$/, "").replace(/\/v1$/, "");
-  });
+  return list.map((text, i) => parseUrl(text, `node URL ${i + 1}`));
+}
+
+/** Returns a base URL that may be sent a token. */
+export function parseUrl(text: string, name: string): string {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash) {
+    throw new ConfigurationError(`${name} must have the form https://HOST:PORT`);
+  }
+  if (url.protocol === "http:" && !isLoopback(url)) {
+    throw new ConfigurationError(`${name}, ${url.origin}, would send the token unencrypted`, {
+      hint: "use https, or http on loopback only",
+    });
+  }
+  // creto dev prints URLs with /v1, which request paths add again.
+  return url.origin + url.pathname.replace(/\/+$/, "").replace(/\/v1$/, "");
 }
 
 function isLoopback(url: URL): boolean {

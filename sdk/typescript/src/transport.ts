@@ -73,6 +73,10 @@ export class Transport {
     });
   }
 
+  get urls(): readonly string[] {
+    return this.#config.urls;
+  }
+
   begin({ signal }: CallOptions, holdMs = 0): Call {
     return { deadline: performance.now() + this.#config.timeoutMs + holdMs, signal, holdMs };
   }

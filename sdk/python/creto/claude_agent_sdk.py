@@ -1,0 +1,191 @@
+"""Approvals for the Claude Agent SDK: a hook defers a tool call until people decide.
+
+Resuming the session grants nothing: the tool reads the decision from the cluster, and claims it
+for its actual arguments.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import hashlib
+import inspect
+import json
+import re
+from collections.abc import Callable, Sequence
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any
+
+import anyio.to_thread
+import pydantic
+from claude_agent_sdk import (
+    ClaudeAgentOptions,
+    HookMatcher,
+    ResultMessage,
+    SdkMcpTool,
+    create_sdk_mcp_server,
+)
+
+from ._approvals import Approvals, OnQuestion
+from ._gate import REFUSALS, Call, Gate, Options, already_ran, connect_async, not_run
+from ._origin import Memo, Origin
+from ._transport import Steps, run_async
+from .approval import Approval
+from .errors import ConfigurationError, CretoError, InvalidRequestError
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+__all__ = ["ApprovalServer", "ApprovalTool", "approval_tool"]
+
+# The current call's session and ID.
+_current: ContextVar[tuple[str, str]] = ContextVar("creto_call")
+
+
+def approval_tool(
+    operation: str | None = None, /, **options: Unpack[Options]
+) -> Callable[[Callable[..., Any]], ApprovalTool]:
+    """Use this instead of `@tool`, on a function with annotated arguments and a docstring.
+
+    The function returns text, a JSON value or a result with "content". The options are those of
+    `creto.require_approval`. The idempotency key defaults to the session and tool call IDs, and a
+    refusal becomes the tool's result. A tool whose edited arguments need another approval waits
+    inside the run.
+    """
+    return lambda function: ApprovalTool(function, operation, options)
+
+
+class ApprovalServer:
+    """An in-process MCP server whose tools need approval."""
+
+    def __init__(self, name: str, tools: Sequence[ApprovalTool]) -> None:
+        self._name = name
+        self._tools = {f"mcp__{name}__{tool.function.__name__}": tool for tool in tools}
+        # Claude Code replaces other characters, and the hook would then miss the calls.
+        if not all(re.fullmatch(r"[A-Za-z0-9_-]+", full_name) for full_name in self._tools):
+            raise ConfigurationError("server and tool names may have only A-Z, a-z, 0-9, _ and -")
+
+    def add_to(self, options: ClaudeAgentOptions) -> ClaudeAgentOptions:
+        """Return a copy of the options with this server and its hook. Call it for each query."""
+        if not isinstance(options.mcp_servers, dict):
+            raise ConfigurationError("mcp_servers must be a dict, not a file")
+        handlers = {name: _Handler(tool) for name, tool in self._tools.items()}
+        server = create_sdk_mcp_server(self._name, tools=[h.sdk_tool() for h in handlers.values()])
+        hooks = dict(options.hooks or {})
+        own = [HookMatcher(name, [handler.before]) for name, handler in handlers.items()]
+        hooks["PreToolUse"] = [*hooks.get("PreToolUse", ()), *own]
+        servers = {**options.mcp_servers, self._name: server}
+        return dataclasses.replace(options, mcp_servers=servers, hooks=hooks)
+
+    async def wait(
+        self,
+        result: ResultMessage,
+        *,
+        timeout: float | None = None,
+        on_question: OnQuestion | None = None,
+    ) -> Approval:
+        """Wait until the result's deferred call is decided, and return its request.
+
+        Then resume the session. A call that is still pending is deferred again.
+        """
+        use = result.deferred_tool_use
+        if use is None or (tool := self._tools.get(use.name)) is None:
+            raise InvalidRequestError(f"the result has no deferred call of server {self._name}")
+        approval = await tool.find(result.session_id, use.id, use.input)
+        async with connect_async(tool.client) as (http, approvals):
+            return (await run_async(http, approvals.await_any([approval], timeout, on_question)))[0]
+
+
+class ApprovalTool(Gate):
+    """A tool for ApprovalServer, from `approval_tool`."""
+
+    @functools.cached_property
+    def schema(self) -> type[pydantic.BaseModel]:
+        fields: dict[str, Any] = {
+            name: (self.hints.get(name, Any), ... if p.default is p.empty else p.default)
+            for name, p in self.signature.parameters.items()
+        }
+        return pydantic.create_model(self.function.__name__, **fields)
+
+    async def find(self, session: str, call_id: str, given: dict[str, Any]) -> Approval:
+        """Open or find the request that the tool will use."""
+        token = _current.set((session, call_id))
+        try:
+            call = Call(self, (), dict(self.schema.model_validate(given)))
+            async with connect_async(self.client) as (http, approvals):
+                return await run_async(http, self._check(approvals, call, given))
+        finally:
+            _current.reset(token)
+
+    def _check(self, approvals: Approvals, call: Call, given: Any) -> Steps[Approval]:
+        approval = yield from self.check(approvals, call)
+        if approval.outcome == "pending":
+            yield from self.check_resumable(approvals, approval, call, given)
+        return approval
+
+    async def run(self, session: str, call_id: str, given: dict[str, Any]) -> Any:
+        token = _current.set((session, call_id))
+        try:
+            call = functools.partial(self.wrap(), **dict(self.schema.model_validate(given)))
+            if inspect.iscoroutinefunction(self.function):
+                return await call()
+            return await anyio.to_thread.run_sync(call)
+        finally:
+            _current.reset(token)
+
+    def origin(self, call: Call) -> Origin:
+        digest = hashlib.sha256(repr(_current.get()).encode()).hexdigest()
+        return Origin(f"claude-agent-sdk/{digest}", conversation=_current.get()[0])
+
+    def call_id(self) -> str:
+        return _current.get()[1]
+
+    def refuse(self, error: CretoError) -> dict[str, Any]:
+        if not isinstance(error, REFUSALS):
+            raise error
+        return _text(not_run(error)) | {"is_error": not already_ran(error)}
+
+
+class _Handler:
+    """Serves one tool in one query. The SDK gives the call's ID to the hook, but not to the tool."""
+
+    def __init__(self, tool: ApprovalTool) -> None:
+        self._tool = tool
+        self._passed: Memo[list[tuple[str, str]]] = Memo()
+        """The calls that the hook let through, by their input."""
+
+    def sdk_tool(self) -> SdkMcpTool[Any]:
+        function, schema = self._tool.function, self._tool.schema.model_json_schema()
+        return SdkMcpTool(function.__name__, inspect.getdoc(function) or "", schema, self.call)
+
+    async def before(self, event: Any, _id: str | None, _context: Any) -> Any:
+        session, call_id, given = event["session_id"], event["tool_use_id"], event["tool_input"]
+        try:
+            approval = await self._tool.find(session, call_id, given)
+        except CretoError as error:
+            return _decision("deny", not_run(error))
+        except pydantic.ValidationError as error:
+            return _decision("deny", str(error))
+        if approval.outcome == "pending":
+            return _decision("defer", f"approval request {approval.id} is not decided yet")
+        key = json.dumps(given, sort_keys=True)
+        self._passed.put(key, [*(self._passed.get(key) or ()), (session, call_id)])
+        return _decision("allow", "the tool checks its approval")  # it also reports a denial
+
+    async def call(self, given: dict[str, Any]) -> dict[str, Any]:
+        if not (calls := self._passed.get(json.dumps(given, sort_keys=True))):
+            raise ConfigurationError("This call was not run: Creto's hook did not see this input")
+        # The latest, because another hook may have stopped an earlier call.
+        result = await self._tool.run(*calls.pop(), given)
+        if isinstance(result, dict) and "content" in result:
+            return result
+        return _text(result if isinstance(result, str) else json.dumps(result, default=str))
+
+
+def _decision(decision: str, reason: str) -> dict[str, Any]:
+    output = {"permissionDecision": decision, "permissionDecisionReason": reason}
+    return {"hookSpecificOutput": {"hookEventName": "PreToolUse", **output}}
+
+
+def _text(text: str) -> dict[str, Any]:
+    return {"content": [{"type": "text", "text": text}]}
