@@ -17,8 +17,8 @@ func TestOversight22CrashAndResume(t *testing.T) {
 func TestApprovalsAndAdapters(t *testing.T) {
 	lane.System(t)
 	python := lane.FrameworkPython(t, "frameworks")
-	pytestApprovals(t, python, "test_core.py", "test_frameworks.py", "test_erasure.py")
-	typeCheck(t, python, "langgraph", "openai_agents", "agent_framework")
+	pytestApprovals(t, python, "test_core.py", "test_frameworks.py", "test_erasure.py", "test_gateway.py")
+	typeCheck(t, python, "creto/gateway.py", "creto/langgraph.py", "creto/openai_agents.py", "creto/agent_framework.py")
 }
 
 // TestAdaptersWithReleasedServer checks that the release's nodes find earlier requests for this SDK.
@@ -36,7 +36,24 @@ func TestCrewAI(t *testing.T) {
 	lane.System(t)
 	python := lane.FrameworkPython(t, "crewai")
 	pytestApprovals(t, python, "test_crewai.py")
-	typeCheck(t, python, "crewai")
+	typeCheck(t, python, "creto/crewai.py", "examples/crewai_refund.py")
+}
+
+func TestClaudeAgentSDK(t *testing.T) {
+	lane.Long(t)
+	if !lane.Offline(t, "PYTHONPYCACHEPREFIX") {
+		return
+	}
+	python := lane.FrameworkPython(t, "claude-agent")
+	pytestApprovals(t, python, "test_claude_agent_sdk.py")
+	typeCheck(t, python, "creto/claude_agent_sdk.py", "examples/claude_agent_sdk_refund.py")
+}
+
+// TestExampleTypes checks the files that import the most, which takes mypy minutes.
+func TestExampleTypes(t *testing.T) {
+	lane.Long(t)
+	typeCheck(t, lane.FrameworkPython(t, "frameworks"), "creto/pydantic_ai.py", "examples/pydantic_ai_refund.py",
+		"examples/langgraph_refund.py", "examples/openai_agents_refund.py", "examples/agent_framework_refund.py")
 }
 
 // pytestApprovals runs files of sdk/python/tests/approvals in one process, with one cluster.
@@ -61,13 +78,10 @@ func pytestApprovalsWith(t *testing.T, binary, python string, files ...string) {
 	t.Log(run(t, home, "env", args...))
 }
 
-// typeCheck runs mypy on adapters and their examples, with the packages that python has.
-func typeCheck(t *testing.T, python string, adapters ...string) {
+// typeCheck runs mypy on files of the SDK, with the packages that python has.
+func typeCheck(t *testing.T, python string, files ...string) {
 	t.Helper()
 	cache := filepath.Join(filepath.Dir(python), "..", "mypy-cache")
 	args := []string{"-m", "mypy", "--python-executable", python, "--cache-dir", cache}
-	for _, name := range adapters {
-		args = append(args, "creto/"+name+".py", "examples/"+name+"_payment.py")
-	}
-	run(t, filepath.Join(repository(t), "sdk", "python"), lane.Python(t), args...)
+	run(t, filepath.Join(repository(t), "sdk", "python"), lane.Python(t), append(args, files...)...)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // needsFramework matches the files that are type-checked with the adapters' tests.
-var needsFramework = regexp.MustCompile(`^(examples/\w+_payment\.py|creto/(agent_framework|crewai|langgraph|openai_agents)\.py)`)
+var needsFramework = regexp.MustCompile(`^(examples/\w+_refund\.py|creto/(agent_framework|claude_agent_sdk|crewai|gateway|langgraph|openai_agents|pydantic_ai)\.py)`)
 
 // TestLint runs ruff on the files that ruff.toml selects, and mypy on the SDK's source among them.
 func TestLint(t *testing.T) {

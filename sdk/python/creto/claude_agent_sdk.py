@@ -69,10 +69,10 @@ class ApprovalServer:
         """Return a copy of the options with this server and its hook. Call it for each query."""
         if not isinstance(options.mcp_servers, dict):
             raise ConfigurationError("mcp_servers must be a dict, not a file")
-        handlers = {name: _Handler(tool) for name, tool in self._tools.items()}
-        server = create_sdk_mcp_server(self._name, tools=[h.sdk_tool() for h in handlers.values()])
+        query = _Query(self._tools)
+        server = create_sdk_mcp_server(self._name, tools=[query.sdk_tool(n) for n in self._tools])
         hooks = dict(options.hooks or {})
-        own = [HookMatcher(name, [handler.before]) for name, handler in handlers.items()]
+        own = [HookMatcher(f"^{name}$", [query.before]) for name in self._tools]
         hooks["PreToolUse"] = [*hooks.get("PreToolUse", ()), *own]
         servers = {**options.mcp_servers, self._name: server}
         return dataclasses.replace(options, mcp_servers=servers, hooks=hooks)
@@ -146,38 +146,48 @@ class ApprovalTool(Gate):
         return _text(not_run(error)) | {"is_error": not already_ran(error)}
 
 
-class _Handler:
-    """Serves one tool in one query. The SDK gives the call's ID to the hook, but not to the tool."""
+class _Query:
+    """The hook and the tools of one query. The SDK gives a call's ID only to the hook."""
 
-    def __init__(self, tool: ApprovalTool) -> None:
-        self._tool = tool
+    def __init__(self, tools: dict[str, ApprovalTool]) -> None:
+        self._tools = tools
         self._passed: Memo[list[tuple[str, str]]] = Memo()
-        """The calls that the hook let through, by their input."""
+        """The calls that the hook let through, by their tool and input."""
+        self._deferred: dict[tuple[Any, ...], str] = {}
+        """The ID of each turn's deferred call."""
 
-    def sdk_tool(self) -> SdkMcpTool[Any]:
-        function, schema = self._tool.function, self._tool.schema.model_json_schema()
-        return SdkMcpTool(function.__name__, inspect.getdoc(function) or "", schema, self.call)
+    def sdk_tool(self, name: str) -> SdkMcpTool[Any]:
+        function, schema = self._tools[name].function, self._tools[name].schema.model_json_schema()
+        handler = functools.partial(self._call, name)
+        return SdkMcpTool(function.__name__, inspect.getdoc(function) or "", schema, handler)
 
     async def before(self, event: Any, _id: str | None, _context: Any) -> Any:
-        session, call_id, given = event["session_id"], event["tool_use_id"], event["tool_input"]
+        name, given = event["tool_name"], event["tool_input"]
+        session, call_id = event["session_id"], event["tool_use_id"]
+        turn = (session, event.get("prompt_id"), event.get("agent_id"))
+        # Claude Code defers one call and drops the others, so they must not open requests.
+        if self._deferred.get(turn, call_id) != call_id:
+            return _decision("deny", "Another call waits for approval. Repeat this one afterwards.")
+        self._deferred.pop(turn, None)
         try:
-            approval = await self._tool.find(session, call_id, given)
+            approval = await self._tools[name].find(session, call_id, given)
         except CretoError as error:
             return _decision("deny", not_run(error))
         except pydantic.ValidationError as error:
             return _decision("deny", str(error))
         if approval.outcome == "pending":
+            self._deferred[turn] = call_id
             return _decision("defer", f"approval request {approval.id} is not decided yet")
-        key = json.dumps(given, sort_keys=True)
+        key = json.dumps([name, given], sort_keys=True)
         self._passed.put(key, [*(self._passed.get(key) or ()), (session, call_id)])
         return _decision("allow", "the tool checks its approval")  # it also reports a denial
 
-    async def call(self, given: dict[str, Any]) -> dict[str, Any]:
-        if not (calls := self._passed.get(json.dumps(given, sort_keys=True))):
+    async def _call(self, name: str, given: dict[str, Any]) -> dict[str, Any]:
+        if not (calls := self._passed.get(json.dumps([name, given], sort_keys=True))):
             raise ConfigurationError("This call was not run: Creto's hook did not see this input")
         # The latest, because another hook may have stopped an earlier call.
-        result = await self._tool.run(*calls.pop(), given)
-        if isinstance(result, dict) and "content" in result:
+        result = await self._tools[name].run(*calls.pop(), given)
+        if isinstance(result, dict) and isinstance(result.get("content"), list):
             return result
         return _text(result if isinstance(result, str) else json.dumps(result, default=str))
 

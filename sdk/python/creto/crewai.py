@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from crewai.execution import get_execution_uuid
 from crewai.flow import Flow, HumanFeedbackPending, PendingFeedbackContext
+from crewai.llms.providers.openai.completion import OpenAICompletion
+from openai import AsyncOpenAI, OpenAI
 
 from ._gate import REFUSALS, Call, F, Gate, Options, connect, not_run
 from ._origin import Origin
@@ -19,7 +21,9 @@ from .errors import CretoError
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["ApprovalProvider", "require_approval"]
+    from .gateway import Gateway
+
+__all__ = ["ApprovalProvider", "gateway_llm", "require_approval"]
 
 
 def require_approval(
@@ -33,6 +37,20 @@ def require_approval(
     """
     decorator: Callable[[F], F] = _ToolGate.decorator(operation, options)
     return decorator
+
+
+def gateway_llm(gateway: Gateway, model: str, **options: Any) -> OpenAICompletion:
+    """Return an LLM that calls the gateway's OpenAI API. `options` are OpenAICompletion's."""
+
+    # The public client_params cannot give the two clients different HTTP clients.
+    class GatewayCompletion(OpenAICompletion):
+        def _build_sync_client(self) -> Any:
+            return OpenAI(**self._get_client_params() | gateway.openai())
+
+        def _build_async_client(self) -> Any:
+            return AsyncOpenAI(**self._get_client_params() | gateway.async_openai())
+
+    return GatewayCompletion(model=model, api_key="replaced-by-creto", **options)
 
 
 def _origin(run_id: str) -> Origin:

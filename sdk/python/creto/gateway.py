@@ -65,15 +65,19 @@ class Gateway:
         self.headers = dict(headers or {})
 
     def anthropic(self) -> dict[str, Any]:
-        """Return arguments for `anthropic.Anthropic` or LangChain's `ChatAnthropic`."""
+        """Return arguments for `anthropic.Anthropic`."""
         return self._arguments("", httpx2.Client)
 
     def async_anthropic(self) -> dict[str, Any]:
         """Return arguments for `anthropic.AsyncAnthropic`."""
         return self._arguments("", httpx2.AsyncClient)
 
+    def langchain_anthropic(self) -> dict[str, Any]:
+        """Return arguments for `ChatAnthropic`, which makes blocking and asynchronous calls."""
+        return self.anthropic() | {"http_async_client": self.async_anthropic()["http_client"]}
+
     def openai(self) -> dict[str, Any]:
-        """Return arguments for `openai.OpenAI` or LangChain's `ChatOpenAI`."""
+        """Return arguments for `openai.OpenAI`."""
         return self._arguments("/v1", httpx2.Client)
 
     def async_openai(self) -> dict[str, Any]:

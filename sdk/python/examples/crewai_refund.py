@@ -12,11 +12,10 @@ for name in ("CREWAI_DISABLE_TELEMETRY", "CREWAI_DISABLE_VERSION_CHECK", "OTEL_S
     os.environ.setdefault(name, "true")
 
 from crewai import Agent, Crew, Task  # noqa: E402
-from crewai.llms.providers.openai.completion import OpenAICompletion  # noqa: E402
 from crewai.tools import tool  # noqa: E402
 
 import creto  # noqa: E402
-from creto.crewai import require_approval  # noqa: E402
+from creto.crewai import gateway_llm, require_approval  # noqa: E402
 from creto.gateway import Gateway  # noqa: E402
 
 client = creto.Client()
@@ -31,7 +30,7 @@ def refund(customer: str, amount: int) -> str:
     return f"Refunded {amount} cents to {customer}."
 
 
-llm = OpenAICompletion(model=os.environ["MODEL"], client_params=Gateway(client).openai())
+llm = gateway_llm(Gateway(client), os.environ["MODEL"])
 agent = Agent(role="Support", goal="Help customers", backstory="A clerk.", llm=llm, tools=[refund])
 task = Task(description=sys.argv[1], expected_output="The result.", agent=agent)
 print("agent:", Crew(agents=[agent], tasks=[task], tracing=False).kickoff())

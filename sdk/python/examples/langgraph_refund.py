@@ -31,7 +31,8 @@ def refund(customer: str, amount: int) -> str:
     return f"Refunded {amount} cents to {customer}."
 
 
-chat = ChatAnthropic(model=os.environ["MODEL"], max_tokens=1024, **Gateway(client).anthropic())
+gateway = Gateway(client)
+chat = ChatAnthropic(model=os.environ["MODEL"], max_tokens=1024, **gateway.langchain_anthropic())
 
 
 def model(state: MessagesState) -> dict[str, list[AnyMessage]]:

@@ -2,10 +2,8 @@
 
 import json
 import os
-import runpy
 import socket
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import httpx
 import pytest
@@ -101,17 +99,3 @@ def unreachable(bot):
 def background():
     with ThreadPoolExecutor() as pool:
         yield pool.submit
-
-
-@pytest.fixture
-def check_example(cluster, bot, background, capsys, monkeypatch):
-    def check(name):
-        monkeypatch.setattr("sys.argv", [name])
-        approved = background(lambda: cluster.approve(*cluster.pending(bot)))
-        runpy.run_path(str(Path(__file__).parents[2] / "examples" / f"{name}_payment.py"))
-        approved.result()
-        output = capsys.readouterr().out
-        assert output.count("paid 60000 EUR cents to acme") == 1
-        assert "agent: Sent 60000 EUR cents to acme." in output
-
-    return check

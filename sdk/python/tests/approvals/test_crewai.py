@@ -120,7 +120,3 @@ def test_flow_runs_only_the_approved_call_and_only_once(cluster, bot, tmp_path):
     with pytest.raises(creto.AlreadyClaimedError):
         replay.resume()
     assert paid == [900]
-
-
-def test_example(check_example):
-    check_example("crewai")

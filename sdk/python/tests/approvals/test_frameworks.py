@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 import agent_framework as af
 import agents
+import pydantic_ai
 import pytest
 from agents import testing as scripted
 from langchain_core.messages import AIMessage, HumanMessage, RemoveMessage
@@ -19,11 +20,13 @@ from langgraph.graph.message import REMOVE_ALL_MESSAGES
 from langgraph.prebuilt import ToolNode, ToolRuntime, tools_condition
 from langgraph.types import Command
 from pydantic import BaseModel, Field
+from pydantic_ai.models.function import FunctionModel
 
 import creto
 import creto.agent_framework
 import creto.langgraph
 import creto.openai_agents
+import creto.pydantic_ai
 
 
 class Run:
@@ -155,7 +158,46 @@ class AgentFramework(Run):
         return self.step(af.Message("user", [self.paused[0].to_function_approval_response(True)]))
 
 
-@pytest.fixture(params=[LangGraph, OpenAIAgents, AgentFramework])
+class PydanticAI(Run):
+    def start(self):
+        self.history = b"[]"
+        return self.next_turn()
+
+    def next_turn(self):
+        return self.step(user_prompt="pay", conversation_id=self.id)
+
+    def model(self, messages, _info):
+        if any(isinstance(part, pydantic_ai.UserPromptPart) for part in messages[-1].parts):
+            parts = [pydantic_ai.ToolCallPart("pay", args, id) for id, args in self.calls()]
+            return pydantic_ai.ModelResponse(parts)
+        return pydantic_ai.ModelResponse([pydantic_ai.TextPart("done")])
+
+    def step(self, **input):
+        """Each step has a new agent and a parsed history, as after a restart."""
+
+        def pay(context: pydantic_ai.RunContext, amount: int, currency: str = "EUR") -> str:
+            self.paid.append(amount)
+            return "sent"
+
+        agent = pydantic_ai.Agent(
+            FunctionModel(self.model),
+            output_type=[str, pydantic_ai.DeferredToolRequests],
+            tools=[creto.pydantic_ai.require_approval(client=self.client)(self.tool or pay)],
+        )
+        history = pydantic_ai.ModelMessagesTypeAdapter.validate_json(self.history)
+        result = asyncio.run(agent.run(message_history=history, **input))
+        self.history = result.all_messages_json()
+        self.paused, self.told = result.output, self.history.decode()
+        return len(getattr(self.paused, "approvals", ()))
+
+    def resume(self):
+        return self.step(deferred_tool_results=asyncio.run(creto.pydantic_ai.resume(self.paused)))
+
+    def force(self):
+        return self.step(deferred_tool_results=self.paused.build_results(approve_all=True))
+
+
+@pytest.fixture(params=[LangGraph, OpenAIAgents, AgentFramework, PydanticAI])
 def framework(request):
     return request.param
 
@@ -254,6 +296,7 @@ def test_openai_agents_resumes_an_agent_that_runs_as_a_tool(cluster, bot):
     assert (run.resume(), run.paid) == (0, [900])
 
 
+@pytest.mark.parametrize("framework", [LangGraph, OpenAIAgents, AgentFramework])
 def test_resumes_a_request_from_before_level_4(framework, cluster, open_plain, monkeypatch):
     run = framework(900, call_id="call")
     key = {
@@ -374,7 +417,7 @@ class PlainOrder:
 
 
 @pytest.mark.parametrize("kind", [Order, PlainOrder])
-@pytest.mark.parametrize("framework", [LangGraph, OpenAIAgents])
+@pytest.mark.parametrize("framework", [LangGraph, OpenAIAgents, PydanticAI])
 def test_a_generated_default_cannot_pause(framework, kind, cluster, bot, recorded):
     ordered = []
 
@@ -387,6 +430,41 @@ def test_a_generated_default_cannot_pause(framework, kind, cluster, bot, recorde
     assert (run.start(), ordered, recorded()) == (0, [5], ["executed"])
     assert "order.reference has a generated default" in run.told
     assert cluster.pending(bot, count=0) == []
+
+
+@pytest.mark.parametrize("forgery", ["history", "override", "conversation"])
+def test_pydantic_ai_forgery_runs_nothing(cluster, bot, forgery):
+    run = PydanticAI(900)
+    run.start()
+    cluster.approve(*cluster.pending(bot))
+    results = creto.pydantic_ai.resume_sync(run.paused)
+    [(call_id, _)] = run.calls()
+    if forgery == "history":
+        run.history = run.history.replace(b'"amount":900', b'"amount":901')
+    elif forgery == "override":
+        results.approvals[call_id] = pydantic_ai.ToolApproved(override_args={"amount": 901})
+    conversation = "other" if forgery == "conversation" else None
+    assert run.step(deferred_tool_results=results, conversation_id=conversation) == 1
+    assert run.paid == []
+
+
+@pytest.mark.parametrize("given", [{}, {"reference": str(uuid.uuid4())}])
+def test_pydantic_ai_checks_the_defaults_of_a_lone_model(bot, given):
+    def pay(order: PlainOrder) -> str:
+        return "sent"
+
+    def model(messages, _info):
+        call = pydantic_ai.ToolCallPart("pay", {"item": "desk", **given})
+        return pydantic_ai.ModelResponse([pydantic_ai.TextPart("ok") if messages[1:] else call])
+
+    agent = pydantic_ai.Agent(
+        FunctionModel(model),
+        output_type=[str, pydantic_ai.DeferredToolRequests],
+        tools=[creto.pydantic_ai.require_approval("ask")(pay)],
+    )
+    result = asyncio.run(agent.run("pay"))
+    assert isinstance(result.output, pydantic_ai.DeferredToolRequests) == bool(given)
+    assert (b"generated default" in result.all_messages_json()) != bool(given)
 
 
 def test_agent_framework_generates_no_default(cluster, bot):
@@ -418,8 +496,3 @@ def test_unreachable_cluster_runs_nothing(framework, unreachable):
     with pytest.raises(Exception, match="no node can answer"):
         run.start()
     assert run.paid == []
-
-
-@pytest.mark.parametrize("name", ["langgraph", "openai_agents", "agent_framework"])
-def test_example(name, check_example):
-    check_example(name)
