@@ -10,13 +10,14 @@ import os
 import re
 import ssl
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import httpx
 
 from ._signing import Key
+from ._steps import Steps
 from ._values import format_id, id_bytes
 from .errors import ConfigurationError, InvalidRequestError
 
@@ -36,7 +37,15 @@ class GitHubActions:
     bearer: str = field(repr=False)
 
 
-Workload = Path | GitHubActions  # the source of a workload's JWT
+@dataclass(frozen=True)
+class SubAgent:
+    """What a sub-agent asks for in exchange for its parent's token."""
+
+    parent_token: Callable[[], Steps[str]]
+    form: dict[str, str]
+
+
+Workload = Path | GitHubActions | SubAgent  # the source of what is exchanged for a token
 
 
 @dataclass(frozen=True)

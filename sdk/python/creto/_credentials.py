@@ -10,7 +10,7 @@ from pathlib import Path
 
 import httpx
 
-from ._config import Config, Workload, is_token, read_token
+from ._config import Config, GitHubActions, SubAgent, Workload, is_token, read_token
 from ._responses import JSON
 from ._steps import EXTERNAL, Steps
 from .errors import AuthenticationError, ConfigurationError, CretoError, UnavailableError
@@ -72,11 +72,14 @@ class Credentials:
 
     def _exchange(self, workload: Workload, has_token: bool) -> Steps[str]:
         timeout = min(self._config.timeout, _REFRESH_TIMEOUT) if has_token else self._config.timeout
-        form = {
-            "grant_type": "urn:ietf:params:oauth:grant-type:token-exchange",
-            "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
-            "subject_token": (yield from _identity_token(workload, timeout)),
-        }
+        form = {"grant_type": "urn:ietf:params:oauth:grant-type:token-exchange"}
+        if isinstance(workload, SubAgent):
+            form |= workload.form
+            form["subject_token_type"] = "urn:ietf:params:oauth:token-type:access_token"
+            form["subject_token"] = yield from workload.parent_token()
+        else:
+            form["subject_token_type"] = "urn:ietf:params:oauth:token-type:jwt"
+            form["subject_token"] = yield from _identity_token(workload, timeout)
         sent = time.time()
         answer = yield from self._post(form, timeout)
         token, lifetime = answer["access_token"], answer["expires_in"]
@@ -96,7 +99,7 @@ def exchange_error(status: int, problem: JSON) -> CretoError:
     return error
 
 
-def _identity_token(workload: Workload, timeout: float) -> Steps[str]:
+def _identity_token(workload: Path | GitHubActions, timeout: float) -> Steps[str]:
     if isinstance(workload, Path):
         if jwt := read_token(workload, _MAX_JWT):
             return jwt

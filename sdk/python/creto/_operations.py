@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import urllib.parse
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -44,6 +45,17 @@ def _meter_filter(meter: str | None) -> str:
     return "" if meter is None else values.meter_name(meter)
 
 
+def _customer_id(customer: str | None) -> str:
+    return "" if customer is None else values.text("customer", customer, 1, 512)
+
+
+def _account_path(customer: str | None, own: str) -> str:
+    """Return what names a customer's account in a URL, or else the client's own."""
+    if customer is None:
+        return own
+    return "customer:" + urllib.parse.quote(_customer_id(customer), safe="")
+
+
 def _billable_fields(response: Any) -> JSON:
     """Select the fields that determine a call's price. Generated content stays in this process."""
     if hasattr(response, "model_dump"):
@@ -83,12 +95,14 @@ class Operations:
         cost: Money | None = None,
         currency: str = "USD",
         dims: Mapping[str, str] | None = None,
+        customer: str | None = None,
         idempotency_key: str | None = None,
     ) -> Steps[Recorded]:
         """Record usage, or raise LimitExceededError if a quota or budget has too little left.
 
         `quantities` maps meters to whole units, and `cost` draws on budgets. `dims` are permanent
-        labels, so keep personal data out of them.
+        labels, so keep personal data out of them. `customer` is your own ID of the customer whose
+        account is charged.
         """
         amounts = {
             values.meter_name(meter): values.quantity(f"the quantity of {meter}", n)
@@ -107,9 +121,10 @@ class Operations:
         }
         if not 1 <= len(amounts) <= 32 or len(labels) > 16:
             raise InvalidRequestError("usage must have 1 to 32 meters and at most 16 dimensions")
+        payer = _customer_id(customer)
         self._check_can_write()
         with _idempotent(idempotency_key) as key:
-            return _recorded((yield from self._writer.record(amounts, labels, key)), key)
+            return _recorded((yield from self._writer.record(amounts, labels, key, payer)), key)
 
     def record_response(
         self, response: Any, *, provider: str, idempotency_key: str | None = None
@@ -132,12 +147,18 @@ class Operations:
             return _recorded(answer["results"][0], key)
 
     def reserve(
-        self, meter: str, amount: int, *, ttl: int = 600, idempotency_key: str | None = None
+        self,
+        meter: str,
+        amount: int,
+        *,
+        ttl: int = 600,
+        customer: str | None = None,
+        idempotency_key: str | None = None,
     ) -> Steps[Hold[int]]:
         """Reserve all of `amount` for `ttl` seconds, or raise LimitExceededError."""
         units = values.quantity("amount", amount)
         grant = yield from self._reserve(
-            Unit(values.meter_name(meter)), units, ttl, idempotency_key
+            Unit(values.meter_name(meter)), units, ttl, customer, idempotency_key
         )
         return Hold(self._writer, grant, units, lambda spent: values.quantity("spent", spent))
 
@@ -147,21 +168,24 @@ class Operations:
         *,
         currency: str = "USD",
         ttl: int = 600,
+        customer: str | None = None,
         idempotency_key: str | None = None,
     ) -> Steps[Hold[Decimal]]:
         """Reserve an amount of money for `ttl` seconds, or raise BudgetExceededError."""
         unit, units = Unit(values.money_meter(currency), currency), values.to_units(amount)
-        grant = yield from self._reserve(unit, units, ttl, idempotency_key)
+        grant = yield from self._reserve(unit, units, ttl, customer, idempotency_key)
         return Hold(self._writer, grant, values.from_units(units), values.to_units)
 
-    def _reserve(self, unit: Unit, units: int, ttl: int, given_key: str | None) -> Steps[Grant]:
+    def _reserve(
+        self, unit: Unit, units: int, ttl: int, customer: str | None, given_key: str | None
+    ) -> Steps[Grant]:
         if units == 0:
             raise InvalidRequestError("the amount to reserve must be positive")
         if not 1 <= values.quantity("ttl", ttl) <= _MAX_TTL:
             raise InvalidRequestError(f"ttl must be from 1 to {_MAX_TTL} seconds")
         self._check_can_write()
         with _idempotent(given_key) as key:
-            grant = yield from self._writer.reserve(unit, units, ttl, key)
+            grant = yield from self._writer.reserve(unit, units, ttl, key, _customer_id(customer))
             if grant.duplicate:  # a settled reservation must not authorize spending again
                 lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
                 if lease["state"] != "open":
@@ -188,11 +212,13 @@ class Operations:
             own = yield from self._nodes.call("GET", f"{self._tenant}/budgets")
             self._link, self._account, self._scope_token = own["link_id"], own["account"], token
 
-    def quotas(self, meter: str | None = None) -> Steps[list[Quota]]:
-        """Return every quota that limits the client's account and delegation."""
+    def quotas(
+        self, meter: str | None = None, *, customer: str | None = None
+    ) -> Steps[list[Quota]]:
+        """Return every quota that limits the delegation, and the client's or a customer's account."""
         yield from self._find_account()
         params = {"meter": _meter_filter(meter), "link_id_text": self._link}
-        path = f"{self._tenant}/accounts/{self._account}/quotas"
+        path = f"{self._tenant}/accounts/{_account_path(customer, self._account)}/quotas"
         answer = yield from self._nodes.call("GET", path, params=params)
         quotas = []
         for counter in answer["counters"]:
@@ -212,9 +238,10 @@ class Operations:
             quotas.append(quota)
         return quotas
 
-    def budgets(self) -> Steps[list[Budget]]:
-        """Return every budget that limits the client's account and delegation."""
-        scope = f"/accounts/{self._config.account}" if self._config.account else ""
+    def budgets(self, *, customer: str | None = None) -> Steps[list[Budget]]:
+        """Return every budget that limits the delegation, and the client's or a customer's account."""
+        account = _account_path(customer, self._config.account)
+        scope = f"/accounts/{account}" if account else ""
         params = {"link_id": self._config.link} if self._config.link else None
         answer = yield from self._nodes.call("GET", f"{self._tenant}{scope}/budgets", params=params)
         return [

@@ -14,6 +14,7 @@ from ._config import Config
 from ._responses import JSON, detail, result_error, state
 from ._transport import Nodes, Steps
 from ._values import from_ns, from_units, id_bytes
+from .errors import ConfigurationError
 
 
 @dataclass(frozen=True)
@@ -42,22 +43,25 @@ class TokenWriter:
         self._tenant = f"/v1/tenants/{config.tenant}"
         self._account = {"account": config.account} if config.account else {}
 
-    def record(self, quantities: dict[str, int], dims: dict[str, str], key: str) -> Steps[JSON]:
+    def record(
+        self, quantities: dict[str, int], dims: dict[str, str], key: str, customer: str
+    ) -> Steps[JSON]:
         amounts = [{"meter": meter, "n": str(n)} for meter, n in quantities.items()]
-        body = {"usage": [{"id": key, "quantities": amounts, "dims": dims, **self._account}]}
+        payer = {"external_customer": customer} if customer else self._account
+        body = {"usage": [{"id": key, "quantities": amounts, "dims": dims, **payer}]}
         answer = yield from self._nodes.call(
             "POST", f"{self._tenant}/usage", params={"receipts": "false"}, body=body
         )
         result: JSON = answer["results"][0]
         return result
 
-    def reserve(self, unit: Unit, units: int, ttl: int, key: str) -> Steps[Grant]:
+    def reserve(self, unit: Unit, units: int, ttl: int, key: str, customer: str) -> Steps[Grant]:
         body = {
             "idempotency_key": key,
             "amount": unit.format(units),
             "ttl_seconds": ttl,
             **({"currency": unit.currency} if unit.currency else {"meter": unit.meter}),
-            **self._account,
+            **({"account": f"customer:{customer}"} if customer else self._account),
         }
         answer = yield from self._nodes.call("POST", f"{self._tenant}/reservations", body=body)
         expires_at = from_ns(answer["expires_at_ns"])
@@ -68,6 +72,11 @@ class TokenWriter:
         yield from self._nodes.call("POST", path, body={"amount": grant.unit.format(units)})
 
 
+def _refuse_customer(customer: str) -> None:
+    if customer:
+        raise ConfigurationError("customer requires a token; use a client without sign=True")
+
+
 class KeyWriter:
     def __init__(self, config: Config, nodes: Nodes, key: signing.Key) -> None:
         self._config, self._nodes, self._key = config, nodes, key
@@ -75,10 +84,14 @@ class KeyWriter:
         self._encoder: signing.EventEncoder | None = None
         self._settle_prefix = uuid.uuid4().hex
 
-    def record(self, quantities: dict[str, int], dims: dict[str, str], key: str) -> Steps[JSON]:
+    def record(
+        self, quantities: dict[str, int], dims: dict[str, str], key: str, customer: str
+    ) -> Steps[JSON]:
+        _refuse_customer(customer)
         return self._submit("usage", signing.usage_body(quantities, dims), key)
 
-    def reserve(self, unit: Unit, units: int, ttl: int, key: str) -> Steps[Grant]:
+    def reserve(self, unit: Unit, units: int, ttl: int, key: str, customer: str) -> Steps[Grant]:
+        _refuse_customer(customer)
         body = signing.reserve_body(unit.meter, units, ttl * 10**9)
         # As with a token, a reservation and a usage record can have the same key.
         result = yield from self._submit("quota.reserve", body, f"quota.reserve\0{key}")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import copy
+import dataclasses
 import functools
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Concatenate, ParamSpec, TypeVar
@@ -9,18 +11,20 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 import httpx
 
 from ._approvals import Approvals
-from ._config import StrPath, load
+from ._config import StrPath, SubAgent, load
 from ._execution import Execution
 from ._hold import Amount, Hold
 from ._operations import Operations
 from ._sandboxes import Sandboxes, Session
 from ._transport import Steps, http_options, run, run_async
 from .claim import AsyncClaim, Claim
+from .errors import InvalidRequestError
 from .reservation import AsyncReservation, Reservation
 from .sandbox import Sandbox, SandboxRequest
 
 P = ParamSpec("P")
 T = TypeVar("T")
+C = TypeVar("C", bound="_Base")
 
 
 class _Operations(Approvals, Sandboxes):
@@ -139,6 +143,30 @@ class _Base:
         )
         self._operations = _Operations(self._config)
         self._open()
+
+    def subagent(self: C, name: str, scope: Sequence[str], *, budget: str | None = None) -> C:
+        """Return a client of a sub-agent, whose token renews itself. This sends no request.
+
+        The sub-agent has only the actions in `scope`, which must be part of this workload's. It
+        charges this agent's account. `budget`, such as "5USD/day", is a further limit.
+        """
+        if isinstance(scope, str) or not scope:
+            raise InvalidRequestError('scope must be a list of actions, such as ["inference.*"]')
+        form = {"subagent": name, "scope": " ".join(scope)}
+        if budget is not None:
+            form["budget"] = budget
+        child = copy.copy(self)
+        child._config = dataclasses.replace(
+            self._config,
+            workload=SubAgent(self._operations.api_key, form),
+            token="",
+            token_file=None,
+            key=None,
+            link="",
+        )
+        child._operations = _Operations(child._config)
+        child._open()
+        return child
 
     def _open(self) -> None:
         raise NotImplementedError

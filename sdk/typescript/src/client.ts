@@ -5,7 +5,7 @@ import type {
   Approval, AskHumanOptions, AwaitApprovalOptions, Claim, ClaimApprovalOptions, RequestApprovalOptions, RequireApprovalOptions,
 } from "./approval-types.js";
 import { Approvals } from "./approvals.js";
-import { READ_TOKEN_PREFIX, resolveConfig, type Scope } from "./config.js";
+import { type Config, READ_TOKEN_PREFIX, resolveConfig, type Scope } from "./config.js";
 import { ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError } from "./errors.js";
 import type { Fields } from "./fields.js";
 import { AWAIT_OPTIONS, CALL_OPTIONS, checkOptions, RANGE_OPTIONS, RESERVE_OPTIONS, WRITE_OPTIONS } from "./options.js";
@@ -18,8 +18,8 @@ import { SigningWriter } from "./signing-writer.js";
 import { TokenWriter } from "./token-writer.js";
 import { type Call, Transport } from "./transport.js";
 import type {
-  Budget, CallOptions, ClientOptions, Cost, CostQuery, ModelResponse, Money, Quantity, Quota, QuotaQuery,
-  Recorded, RecordOptions, ReserveBudgetOptions, ReserveOptions, UsageQuery, UsageRow, WriteOptions,
+  Budget, CallOptions, ClientOptions, Cost, CostQuery, CustomerOptions, ModelResponse, Money, Quantity, Quota, QuotaQuery,
+  Recorded, RecordOptions, ReserveBudgetOptions, ReserveOptions, SubAgentOptions, UsageQuery, UsageRow, WriteOptions,
 } from "./types.js";
 import {
   currencyOf, formatMoney, moneyMeter, parseMoney, toCurrency, toEntries, toMeter, toQuantity, toText,
@@ -32,8 +32,12 @@ const MAX_DIM_BYTES = 128;
 const MAX_KEY_BYTES = 512;
 const MAX_TTL_SECONDS = 86_400;
 
+/** Passes a sub-agent's settings to the constructor without making them a public option. */
+const subAgentConfigs = new WeakMap<ClientOptions, Config>();
+
 /** A client of Creto's HTTP API. Create one and share it; calls may run concurrently. */
 export class Client {
+  readonly #config: Config;
   readonly #api: Transport;
   readonly #writer: Writer;
   readonly #approvals: Approvals;
@@ -45,7 +49,8 @@ export class Client {
 
   /** Reads the options, environment and credential files. It sends no request. */
   constructor(options: ClientOptions = {}) {
-    const config = resolveConfig(options);
+    const config = subAgentConfigs.get(options) ?? resolveConfig(options);
+    this.#config = config;
     const { agent } = config;
     this.#api = new Transport(config);
     this.#account = config.account;
@@ -68,9 +73,22 @@ export class Client {
     return this.#api;
   }
 
+  /**
+   * Returns a client of a sub-agent, whose token renews itself. It has only the actions in scope, which
+   * must be part of this workload's, and charges this agent's account. This sends no request.
+   */
+  subagent(name: string, scope: readonly string[], options: SubAgentOptions = {}): Client {
+    checkOptions({ name, scope }, { name: "string", scope: "strings" });
+    checkOptions(options, { budget: "string" });
+    const form = { subagent: name, scope: scope.join(" "), ...(options.budget === undefined ? {} : { budget: options.budget }) };
+    const key = {};
+    subAgentConfigs.set(key, { ...this.#config, token: "", agent: undefined, workload: { parentToken: () => this.apiKey(), form } });
+    return new Client(key);
+  }
+
   /** Records usage if every quota and budget allows it. Call it before doing the work. */
   async record(amounts: Readonly<Record<string, Quantity>>, options: RecordOptions = {}): Promise<Recorded> {
-    checkOptions(options, { cost: "any", currency: "string", dims: "any", ...WRITE_OPTIONS });
+    checkOptions(options, { cost: "any", currency: "string", dims: "any", customer: "string", ...WRITE_OPTIONS });
     const quantities = new Map<string, bigint>();
     for (const [meter, n] of toEntries(amounts, "quantities", MAX_QUANTITIES)) {
       quantities.set(toQuantityMeter(meter, "pass cost instead"), toQuantity(n, meter));
@@ -85,7 +103,7 @@ export class Client {
       dims.set(name, toText(value, `dimension ${name}`, 0, MAX_DIM_BYTES));
     }
     return this.#write(options, async (call, key) =>
-      toRecorded(await this.#writer.record(call, { key, quantities, dims }), key));
+      toRecorded(await this.#writer.record(call, { key, quantities, dims, customer: this.#customer(options) }), key));
   }
 
   /**
@@ -131,20 +149,20 @@ export class Client {
 
   /** Returns the quotas of the account, its ancestors and the delegation chain. */
   async quotas(query: QuotaQuery = {}): Promise<Quota[]> {
-    checkOptions(query, { meter: "string", ...CALL_OPTIONS });
+    checkOptions(query, { meter: "string", customer: "string", ...CALL_OPTIONS });
     const call = this.#api.begin(query);
     const parameters = new URLSearchParams(query.meter === undefined ? {} : { meter: toMeter(query.meter) });
     const { account, linkId } = await this.#findScope(call);
     if (linkId) parameters.set("link_id", linkId);
-    const path = this.#api.path(`/accounts/${account}/quotas?${parameters.toString()}`);
+    const path = this.#api.path(`/accounts/${this.#customerPath(query) ?? account}/quotas?${parameters.toString()}`);
     const quotas = readQuotas(await this.#api.request(call, path));
     return quotas.filter(({ meter }) => meter === query.meter || currencyOf(meter) === undefined);
   }
 
   /** Returns the budgets of the account, its ancestors and the delegation chain. */
-  async budgets(options: CallOptions = {}): Promise<Budget[]> {
-    checkOptions(options, CALL_OPTIONS);
-    return readBudgets(await this.#budgets(this.#api.begin(options)));
+  async budgets(options: CustomerOptions = {}): Promise<Budget[]> {
+    checkOptions(options, { customer: "string", ...CALL_OPTIONS });
+    return readBudgets(await this.#budgets(this.#api.begin(options), this.#customerPath(options)));
   }
 
   /** Returns sums of usage. An agent sees only its own. */
@@ -285,9 +303,20 @@ export class Client {
     return this.#scope;
   }
 
-  #budgets(call: Call): Promise<Fields> {
-    const account = this.#account === undefined ? "" : `/accounts/${this.#account}`;
-    return this.#api.request(call, this.#api.path(`${account}/budgets`));
+  #budgets(call: Call, account = this.#account): Promise<Fields> {
+    return this.#api.request(call, this.#api.path(account === undefined ? "/budgets" : `/accounts/${account}/budgets`));
+  }
+
+  #customer({ customer }: CustomerOptions): string | undefined {
+    if (customer === undefined) return undefined;
+    this.#refuseSigning("requests for a customer");
+    return toText(customer, "customer", 1, MAX_KEY_BYTES);
+  }
+
+  /** Returns what names a customer's account in a URL. */
+  #customerPath(options: CustomerOptions): string | undefined {
+    const customer = this.#customer(options);
+    return customer === undefined ? undefined : `customer:${encodeURIComponent(customer)}`;
   }
 
   async #reserve<Amount, Actual>(
@@ -300,7 +329,7 @@ export class Client {
     const units = parse(amount);
     if (units === 0n) throw new InvalidRequestError("amount must be more than zero");
     return this.#write(options, async (call, key) => {
-      const lease = await this.#writer.reserve(call, { ...unit, key, amount: units, ttlSeconds });
+      const lease = await this.#writer.reserve(call, { ...unit, key, amount: units, ttlSeconds, customer: this.#customer(options) });
       // With a random key the lease is this call's own, and the caller needs it to settle.
       if (lease.state !== "open" && options.idempotencyKey !== undefined) {
         throw new ConflictError(`the idempotency key belongs to reservation ${lease.id}, which is ${lease.state}`, {

@@ -29,7 +29,10 @@ export interface Scope {
 }
 
 /** The source of a workload's JWT: a file, or the GitHub Actions runner. */
-export type Workload = { file: string } | { url: URL; bearer: string };
+export type JwtSource = { file: string } | { url: URL; bearer: string };
+
+/** What is exchanged for a token: a JWT, or the token of a sub-agent's parent with what it asks for. */
+export type Workload = JwtSource | { parentToken: () => Promise<string>; form: Record<string, string> };
 
 export interface Config {
   urls: string[];

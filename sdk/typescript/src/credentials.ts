@@ -1,6 +1,6 @@
 // Supplies tokens that change while a client runs: from a file, or exchanged for a workload's JWT.
 
-import { checkToken, type Config, readText, type Workload } from "./config.js";
+import { checkToken, type Config, type JwtSource, readText, type Workload } from "./config.js";
 import { ConfigurationError, CretoError, UnavailableError } from "./errors.js";
 import { Fields } from "./fields.js";
 
@@ -8,6 +8,8 @@ import { Fields } from "./fields.js";
 const MIN_EXCHANGE_INTERVAL_MS = 10_000;
 /** Limits how long a refresh delays a call whose token is still valid. */
 const REFRESH_TIMEOUT_MS = 5000;
+
+const TOKEN_TYPE = "urn:ietf:params:oauth:token-type:";
 
 /** Posts a form to the token endpoint. */
 type PostForm = (form: URLSearchParams, timeoutMs: number) => Promise<Fields>;
@@ -61,11 +63,10 @@ export class Credentials {
   }
 
   async #exchange(workload: Workload, timeoutMs: number): Promise<void> {
-    const form = new URLSearchParams({
-      grant_type: "urn:ietf:params:oauth:grant-type:token-exchange",
-      subject_token_type: "urn:ietf:params:oauth:token-type:jwt",
-      subject_token: await identityToken(workload, timeoutMs),
-    });
+    const subject = "parentToken" in workload
+      ? { ...workload.form, subject_token_type: `${TOKEN_TYPE}access_token`, subject_token: await workload.parentToken() }
+      : { subject_token_type: `${TOKEN_TYPE}jwt`, subject_token: await identityToken(workload, timeoutMs) };
+    const form = new URLSearchParams({ grant_type: "urn:ietf:params:oauth:grant-type:token-exchange", ...subject });
     const sent = Date.now();
     const response = (await this.#post(form, timeoutMs)).require("access_token", "expires_in");
     const lifetimeMs = Number(response.integer("expires_in")) * 1000;
@@ -88,7 +89,7 @@ async function untilAborted(work: Promise<void>, signal: AbortSignal | undefined
   signal?.throwIfAborted();
 }
 
-async function identityToken(workload: Workload, timeoutMs: number): Promise<string> {
+async function identityToken(workload: JwtSource, timeoutMs: number): Promise<string> {
   if ("file" in workload) {
     const jwt = readText(workload.file);
     if (!jwt) throw new ConfigurationError(`${workload.file} (CRETO_IDENTITY_TOKEN_FILE) does not contain a JWT`);

@@ -7,10 +7,10 @@ import type { Lease, ReserveRequest, Unit, Usage, Writer } from "./writer.js";
 export class TokenWriter implements Writer {
   constructor(private readonly api: Transport, private readonly account: string | undefined) {}
 
-  async record(call: Call, { key, quantities, dims }: Usage): Promise<EventResult> {
+  async record(call: Call, { key, quantities, dims, customer }: Usage): Promise<EventResult> {
     const usage = {
       id: key,
-      account: this.account,
+      ...(customer === undefined ? { account: this.account } : { external_customer: customer }),
       quantities: [...quantities].map(([meter, n]) => ({ meter, n: String(n) })),
       dims: Object.fromEntries(dims),
     };
@@ -19,10 +19,10 @@ export class TokenWriter implements Writer {
   }
 
   async reserve(call: Call, request: ReserveRequest): Promise<Lease> {
-    const { key, meter, currency, amount, ttlSeconds } = request;
+    const { key, meter, currency, amount, ttlSeconds, customer } = request;
     const response = await this.api.request(call, this.api.path("/reservations"), {
       idempotency_key: key,
-      account: this.account,
+      account: customer === undefined ? this.account : `customer:${customer}`,
       amount: formatAmount(amount, request),
       ttl_seconds: ttlSeconds,
       ...(currency === undefined ? { meter } : { currency }),

@@ -43,7 +43,17 @@ export interface WriteOptions extends CallOptions {
   idempotencyKey?: string | undefined;
 }
 
-export interface RecordOptions extends WriteOptions {
+export interface CustomerOptions extends CallOptions {
+  /** Your own ID of a customer, whose account is used instead of the client's. */
+  customer?: string | undefined;
+}
+
+export interface SubAgentOptions {
+  /** A limit in addition to the parent's, such as "5USD/day". */
+  budget?: string | undefined;
+}
+
+export interface RecordOptions extends WriteOptions, CustomerOptions {
   /** Money to charge to the budget along with the quantities. */
   cost?: Money | undefined;
   /** ISO 4217 currency of cost. Default: USD. */
@@ -52,7 +62,7 @@ export interface RecordOptions extends WriteOptions {
   dims?: Readonly<Record<string, string>> | undefined;
 }
 
-export interface ReserveOptions extends WriteOptions {
+export interface ReserveOptions extends WriteOptions, CustomerOptions {
   /** How long the reservation may be spent, up to 86,400. Default: 600. */
   ttlSeconds?: number | undefined;
 }
@@ -62,7 +72,7 @@ export interface ReserveBudgetOptions extends ReserveOptions {
   currency?: string | undefined;
 }
 
-export interface QuotaQuery extends CallOptions {
+export interface QuotaQuery extends CustomerOptions {
   /** Default: every meter except money. */
   meter?: string | undefined;
 }

@@ -5,6 +5,7 @@ export interface Usage {
   key: string;
   quantities: Map<string, bigint>;
   dims: Map<string, string>;
+  customer: string | undefined;
 }
 
 /** What a reservation counts. Amounts of money are in billionths. */
@@ -17,6 +18,7 @@ export interface ReserveRequest extends Unit {
   key: string;
   amount: bigint;
   ttlSeconds: number;
+  customer: string | undefined;
 }
 
 export interface Lease {
