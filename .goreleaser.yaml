@@ -91,6 +91,7 @@ nfpms:
       - {dst: /usr/share/creto, type: dir}
       - {src: bin/package/share/prometheus, dst: /usr/share/creto/prometheus, type: tree}
       - {src: bin/package/share/grafana, dst: /usr/share/creto/grafana, type: tree}
+      - {src: bin/package/share/proto, dst: /usr/share/creto/proto, type: tree}
       - {src: bin/package/share/verify.html, dst: /usr/share/creto/verify.html}
       - {src: bin/package/share/docs, dst: /usr/share/doc/creto, type: tree}
       # Minimal systems drop /usr/share/doc, so the notices are elsewhere.

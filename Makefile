@@ -80,7 +80,7 @@ generate: ## regenerate code from proto/, and the reference pages
 	$(GO) test ./cmd/creto/internal/cli ./cmd/creto/internal/cli/cmdenv -run 'CLIReference|ExitTable' -update
 
 clean: ## remove build and demo output
-	rm -rf bin dist proto/.deps demo-out
+	rm -rf bin dist demo-out
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
@@ -226,6 +226,7 @@ cli-deps: build
 e2e-deps: build python-env
 	@command -v buf >/dev/null || tools/pinned.sh go tools github.com/bufbuild/buf/cmd/buf
 	@command -v grpcurl >/dev/null || tools/pinned.sh go tools github.com/fullstorydev/grpcurl/cmd/grpcurl
+	-@tools/pinned.sh pip bin/clients/grpc test/company/testdata/grpc.txt
 	@tools/pinned.sh go test/witness/testdata/tools tool
 	$(GO) run ./test/cluster/prebuild
 

@@ -1,11 +1,8 @@
-# Everything is local: buf asks no registry. proto/.deps holds buf/validate, copied from the module cache by `make generate`.
+# Everything is local: buf asks no registry. `make generate` copies buf/validate from the module cache.
 version: v2
-modules:
-  - path: .
-    includes:
-      - creto
-  - path: .deps/protovalidate
 lint:
+  ignore:
+    - buf
   use:
     - STANDARD
   except:

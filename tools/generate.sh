@@ -17,7 +17,7 @@ mkdir -p bin/tools
 # This module has no Go packages, so `go mod tidy` would remove a pin in go.mod.
 protovalidate=github.com/bufbuild/protovalidate@v1.2.2
 go -C tools mod download $protovalidate
-validate=$(go -C tools list -m -f '{{.Dir}}' $protovalidate)/proto/protovalidate
+validate=$(go -C tools list -m -f '{{.Dir}}' $protovalidate)
 go build -C tools -ldflags=-s -o ../bin/tools/ ./protos ./openapi3 ./nodeconfig
 tools/pinned.sh go . $(go list tool | grep /protoc-gen- | sort)
 
@@ -33,19 +33,19 @@ emit() {
 	fi
 }
 
+# With this unchanged copy, users compile the API with protoc alone.
+emit proto/buf/validate/validate.proto cat "$validate/proto/protovalidate/buf/validate/validate.proto"
+emit proto/buf/validate/LICENSE cat "$validate/LICENSE"
+
 if [[ -z $mode ]]; then
-	# The module cache is read-only; a copy keeps buf's workspace inside the repository and removable.
-	deps=proto/.deps/protovalidate/buf/validate
-	mkdir -p "$deps"
-	install -m 644 "$validate/buf/validate/validate.proto" "$deps/"
 	tools/pinned.sh go tools github.com/bufbuild/buf/cmd/buf
 	(cd proto && ../bin/tools/buf lint --path creto)
 fi
 
 if [[ $mode == --check ]]; then
-	bin/tools/protos -check proto "$validate"
+	bin/tools/protos -check proto
 else
-	bin/tools/protos proto "$validate"
+	bin/tools/protos proto
 fi
 rest=cmd/creto/node/rest
 emit $rest/openapi3.json bin/tools/openapi3 proto/creto/v1/openapi.swagger.json $rest/openapi3.overlay.yaml

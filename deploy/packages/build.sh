@@ -28,6 +28,7 @@ work=bin/package
 stage() {
 	mkdir -p $work/{share/{prometheus,grafana,systemd},units,notices}
 	cp -R docs $work/share
+	cp --parents proto/creto/v1/*.proto proto/buf/validate/* $work/share
 	cp deploy/prometheus/{prometheus,creto.rules}.yaml $work/share/prometheus
 	cp deploy/grafana/*.json $work/share/grafana
 	cp deploy/systemd/*.service $work/share/systemd

@@ -33,7 +33,7 @@ func (c *Console) readChecklist(r *request) (list *checklist, err error) {
 		l := checklist{Admin: r.Roles.Has(roles.TenantAdmin), Dev: c.cfg.Dev != nil && c.cfg.Dev.Tenant == r.Tenant, Gateway: c.gatewayURL(r, state.View) != ""}
 		person := signin.GetPerson(state.View, r.Human)
 		if c.cfg.Providers[r.Tenant] != nil {
-			if l.Login = c.origin.String(); len(c.cfg.Providers) > 1 {
+			if l.Login = c.origin.String(); r.Tenant != c.cfg.DefaultTenant {
 				l.Login += " --tenant " + r.Tenant.String()
 			}
 			l.Personal, l.LoggedIn = l.Gateway && person.Rule != "", !person.Agent.IsZero()

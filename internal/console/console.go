@@ -59,6 +59,8 @@ type Config struct {
 	// same on every node. When it changes, those sign-ins must start again.
 	Secret    func() []byte
 	Providers map[nhi.ID]*openid.Provider // by tenant
+	// DefaultTenant is the one of Providers that the sign-in page offers if no tenant is named.
+	DefaultTenant nhi.ID
 	// Enroll creates or updates a person whom a sign-in rule admits. It is required with Providers.
 	Enroll func(context.Context, nhi.ID, accessapi.Person) (nhi.ID, error)
 	// BeforeSignIn applies SCIM provisioning to a person whom the provider has identified. It may be nil.

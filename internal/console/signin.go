@@ -62,11 +62,11 @@ type signInView struct {
 
 func (c *Console) signInPage(r *request) (err error) {
 	view := signInView{Next: safeNext(r.URL.Query().Get("next")), Tenant: strings.TrimSpace(r.URL.Query().Get("tenant"))}
-	// The page lists no tenants. It takes one from the requested page, or asks unless only one has a provider.
+	// The page lists no tenants. It takes one from the requested page, or else the default one.
 	linked, _, _ := strings.Cut(strings.TrimPrefix(view.Next, Prefix+"t/"), "/")
-	named := cmp.Or(view.Tenant, linked)
+	named := cmp.Or(view.Tenant, linked, c.cfg.DefaultTenant.String())
 	for tenant := range c.cfg.Providers {
-		if tenant.String() == named || named == "" && len(c.cfg.Providers) == 1 {
+		if tenant.String() == named {
 			view.SSOTenant = tenant.String()
 			view.SSODown = emergencyPages{c}.providerIsDown(tenant)
 		}
@@ -125,5 +125,9 @@ func (c *Console) signOut(r *request) error {
 		return err
 	}
 	c.setCookie(r, sessionCookie, "", 0)
-	return c.done(r, Prefix+"signin", "You are signed out.")
+	next := Prefix + "signin"
+	if r.Tenant != c.cfg.DefaultTenant && c.cfg.Providers[r.Tenant] != nil {
+		next += "?tenant=" + r.Tenant.String()
+	}
+	return c.done(r, next, "You are signed out.")
 }

@@ -13,8 +13,8 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// maxNameBytes is the length of the longest name or path that NameService looks up.
-const maxNameBytes = 4096
+// MaxNameBytes is the length of the longest name or path that NameService looks up.
+const MaxNameBytes = 4096
 
 // Lookup returns a directory that can resolve one name or path. With a server that lacks
 // NameService, it reads all names.
@@ -24,7 +24,7 @@ func Lookup(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, k
 
 func lookup(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, name string, similar bool) (*Directory, error) {
 	d := newDirectory(kind)
-	if name == "" || len(name) > maxNameBytes || !utf8.ValidString(name) {
+	if name == "" || len(name) > MaxNameBytes || !utf8.ValidString(name) {
 		return d, nil
 	}
 	r, err := cretov1.NewNameServiceClient(conn).LookupName(ctx,

@@ -29,6 +29,9 @@ import (
 // restFile says which methods have which paths over HTTP; FOLDER is what run is given.
 const restFile = "FOLDER/creto/v1/rest.yaml"
 
+// importsDir has the third-party files that the sources import. Their Go code is in other modules.
+const importsDir = "buf"
+
 // plugins are `tool` lines of go.mod, each with its parameters.
 var plugins = []struct{ name, options string }{
 	{"protoc-gen-go", "paths=source_relative"},
@@ -54,7 +57,7 @@ func run(ctx context.Context, folder string, includes []string, check bool) erro
 		if err != nil {
 			return err
 		}
-		if e.IsDir() && strings.HasPrefix(e.Name(), ".") {
+		if e.IsDir() && (strings.HasPrefix(e.Name(), ".") || e.Name() == importsDir) {
 			return fs.SkipDir
 		}
 		name, err := filepath.Rel(folder, path)

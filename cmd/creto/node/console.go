@@ -45,6 +45,7 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface, providers map[nhi.ID]
 	}
 	// Every voter has the log key. The console derives its own key from it.
 	cfg.Secret, cfg.Providers, cfg.Enroll = s.logKeys.Secret, providers, access.Enroll
+	cfg.DefaultTenant = s.cfg.Console.DefaultTenant()
 	cfg.BeforeSignIn = directory.BeforeSignIn
 	cfg.Connections, cfg.Access, cfg.MCPTenant = connections, access, s.cfg.MCP.Tenant
 	cfg.MCPServers = func() []string {

@@ -69,6 +69,8 @@ type wrapper struct {
 	reserve func(ctx context.Context, tenant nhi.ID) (_ context.Context, end func(), err error)
 	// authorizeOwner checks and narrows a request that only the agent or member role permits.
 	authorizeOwner func(ctx context.Context, c *call, tenant nhi.ID, method string, req any) (owndata.Viewer, error)
+	// resolveAccount returns the account that a name in a request means to its caller.
+	resolveAccount func(ctx context.Context, c *call, tenant nhi.ID, method string, req any, name string) (nhi.ID, error)
 	// largeAddendum returns the digest of the addendum that may be large, or zero.
 	largeAddendum func(ev *nhi.Event) nhi.Digest
 	// record commits the leaf of an administrative act, before its handler is called.
@@ -250,8 +252,15 @@ func (s *callStream) RecvMsg(m any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Authorization, limits and handlers read only the bytes form of an ID.
-	if err := textid.Resolve(m); err != nil {
+	accountName, err := textid.TakeAccountName(m)
+	if err == nil {
+		err = textid.Resolve(m)
+	}
+	if err != nil {
 		return &Error{Kind: KindInvalid, Message: err.Error(), Cause: err}
+	}
+	if methods[s.method].on == onTenant {
+		textid.DefaultTenant(m, s.call.caller.token)
 	}
 	g := s.wrapper.guard
 	applied, now := g.applied(), time.Now()
@@ -276,6 +285,15 @@ func (s *callStream) RecvMsg(m any) error {
 	s.last, s.applied, s.checked = m, applied, now
 	if s.long {
 		s.request = m
+	}
+	if accountName != "" {
+		tenant := nhi.ID(m.(interface{ GetTenant() []byte }).GetTenant())
+		account, err := s.wrapper.resolveAccount(s.ctx, &s.call, tenant, s.method, m, accountName)
+		if err != nil {
+			s.wrapper.denials.of(s.ctx, s.call.caller, s.method, m, err)
+			return err
+		}
+		textid.SetAccount(m, account)
 	}
 	if err := s.wrapper.check(s.method, m); err != nil {
 		return err

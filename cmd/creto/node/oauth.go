@@ -17,8 +17,9 @@ import (
 func newOAuth(s *Server, providers map[nhi.ID]*openid.Provider, access *accessapi.Service, directory *scim.Server) *oauth.Server {
 	return oauth.New(oauth.Config{
 		Origin: s.consoleOrigin(), Providers: providers, Secret: s.logKeys.Secret, Ledger: access, Logger: s.log,
-		Cluster:  func() (oauth.Cluster, error) { return describeCluster(s) },
-		Exchange: s.workloads.Exchange, BeforeSignIn: directory.BeforeSignIn,
+		DefaultTenant: s.cfg.Console.DefaultTenant(),
+		Cluster:       func() (oauth.Cluster, error) { return describeCluster(s) },
+		Exchange:      s.workloads.Exchange, BeforeSignIn: directory.BeforeSignIn,
 		LacksServer: func(tenant nhi.ID, name string) bool {
 			g := mcpHost{s}.gateway()
 			return g != nil && tenant == s.cfg.MCP.Tenant && g.Problem() == "" && !slices.Contains(g.ServerNames(), name)

@@ -78,7 +78,8 @@ func newFixture(t testing.TB) *fixture {
 	config := openid.Config{Issuer: provider.URL, ClientID: "creto", GroupsClaim: "groups", ClientSecret: func() (string, error) { return "SECRET", nil }}
 	f.server = New(Config{
 		Origin: "https://creto.test", Providers: map[nhi.ID]*openid.Provider{tenant: openid.New(config), otherTenant: openid.New(config)},
-		Secret: func() []byte { return make([]byte, 32) }, Ledger: f, Logger: slog.New(slog.NewTextHandler(&f.log, nil)),
+		DefaultTenant: tenant,
+		Secret:        func() []byte { return make([]byte, 32) }, Ledger: f, Logger: slog.New(slog.NewTextHandler(&f.log, nil)),
 		Cluster: func() (Cluster, error) { return Cluster{Addrs: []string{"node:7400"}}, nil },
 	})
 	t.Cleanup(func() {

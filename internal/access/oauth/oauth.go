@@ -54,6 +54,8 @@ type Config struct {
 	// Origin is the console's scheme and host. It may be empty if there are no providers.
 	Origin    string
 	Providers map[nhi.ID]*openid.Provider // by tenant
+	// DefaultTenant is the one of Providers that a client gets if it names no tenant.
+	DefaultTenant nhi.ID
 	// Secret returns the console's secret. When it changes, everybody must sign in again.
 	Secret  func() []byte
 	Ledger  Ledger
@@ -193,17 +195,13 @@ func (s *Server) provider(r *request) (*openid.Provider, error) {
 		"tenant %s has no identity provider; check the tenant ID, or ask an operator to add it to console.oidc in node.yaml", r.tenant)
 }
 
-// defaultMetadata lists no tenants, so that strangers do not learn them.
+// defaultMetadata describes only the default tenant, so that strangers do not learn the others.
 func (s *Server) defaultMetadata(r *request) error {
-	switch len(s.cfg.Providers) {
-	case 0:
+	if len(s.cfg.Providers) == 0 {
 		return failure(http.StatusNotFound, "invalid_request", "single sign-on is not configured; ask an operator to set console.oidc in node.yaml")
-	case 1:
-		for r.tenant = range s.cfg.Providers {
-		}
-		return s.metadata(r)
 	}
-	return invalidRequest("several tenants use single sign-on here; pass your tenant's ID with --tenant")
+	r.tenant = s.cfg.DefaultTenant
+	return s.metadata(r)
 }
 
 func (s *Server) metadata(r *request) error {

@@ -33,6 +33,8 @@ const (
 	maxMatches = 1000
 )
 
+var errNoNames = status.Error(codes.PermissionDenied, "cluster roles and inference gateways may not read a tenant's names; use a token of the tenant")
+
 // Access says which names a caller may see.
 type Access struct {
 	Agents    bool // agents, services and accounts, except those below; without it, requests are denied
@@ -184,6 +186,15 @@ func (s *Service) Taken(ctx context.Context, tenant nhi.ID, name string) (by []n
 	return by, err
 }
 
+// Accounts returns the accounts that have a name or path, among the names that access covers.
+func (s *Service) Accounts(ctx context.Context, tenant nhi.ID, name string, access Access) (matches []names.Entry, err error) {
+	if !access.Agents {
+		return nil, errNoNames
+	}
+	err = s.query(ctx, tenant, names.Account, access, func(q *query) { matches = q.matches(name, false) })
+	return matches, err
+}
+
 // authorize returns the caller's access, and whether it covers only some names of a kind.
 func (s *Service) authorize(ctx context.Context, kind names.Kind, byID bool) (a Access, partial bool, err error) {
 	a = s.cfg.Access(ctx)
@@ -191,7 +202,7 @@ func (s *Service) authorize(ctx context.Context, kind names.Kind, byID bool) (a 
 	case kind != names.Identity && kind != names.Account && kind != names.Customer:
 		return a, false, status.Errorf(codes.InvalidArgument, "kind %q is unknown: use identity, account or customer", kind)
 	case !a.Agents:
-		return a, false, status.Error(codes.PermissionDenied, "cluster roles and inference gateways may not read a tenant's names; use a token of the tenant")
+		return a, false, errNoNames
 	case kind == names.Customer && !a.Customers:
 		return a, false, status.Error(codes.PermissionDenied, "reading customers' names requires event.addenda or invoice.read")
 	}

@@ -1,5 +1,7 @@
 """Client for Creto: usage, quotas, budgets, approvals, sandboxes and encrypted messages."""
 
+import pkgutil as _pkgutil
+
 from ._gate import require_approval
 from .approval import Approval, Comment, Outcome
 from .claim import AsyncClaim, Claim
@@ -59,6 +61,9 @@ from .models import (
 )
 from .reservation import AsyncReservation, Reservation
 from .sandbox import AsyncProcess, AsyncSandbox, Process, Sandbox
+
+# protoc writes the gRPC clients to creto/v1 in a directory of the user's, which this package would hide.
+__path__ = _pkgutil.extend_path(__path__, __name__)
 
 __all__ = [
     "ActionMismatchError",

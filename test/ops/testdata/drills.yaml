@@ -233,6 +233,8 @@ runbooks:
     - test/company.TestCompany
     - test/deploy.TestChangesUnderLoad
     - cmd/creto/internal/setup.TestRotateAndRestore
+  second-tenant.md:
+    - test/company.TestSecondTenant
   state-unproven.md:
     - test/ops.TestAlertDrills
     - cmd/creto/node.TestStateTransfer

@@ -29,6 +29,8 @@ const (
 	RetiredKEKPrefix = "keys/retired-kek-"
 	// ProviderPrefix begins the names of a provider's files.
 	ProviderPrefix = "keys/provider-"
+	// OtherTenantPrefix begins the secrets of other tenants' identity providers.
+	OtherTenantPrefix = "keys/other-tenant-"
 )
 
 // Files are a node's settings, by their slash-separated path in its directory.
@@ -119,7 +121,7 @@ func (f Files) current(dir string) (Files, error) {
 
 // RemoveUnused deletes the keys in dir that earlier settings had, and these do not.
 func (f Files) RemoveUnused(dir string) (err error) {
-	for _, prefix := range []string{RetiredKEKPrefix, ProviderPrefix} {
+	for _, prefix := range []string{RetiredKEKPrefix, ProviderPrefix, OtherTenantPrefix} {
 		names, _ := fs.Glob(os.DirFS(dir), prefix+"*") // the pattern is valid
 		for _, name := range names {
 			if _, used := f[name]; !used {

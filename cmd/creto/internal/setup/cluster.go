@@ -1,14 +1,18 @@
 package setup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/passphrase"
 	"github.com/creto-systems/creto/ledger/level"
@@ -115,6 +119,21 @@ func (c *cluster) awaitLeader(ctx context.Context) (leader hosts.Probe, err erro
 		return nil
 	})
 	return leader, err
+}
+
+func (c *cluster) bundleFile() string { return filepath.Join(c.dir, "bundle.pem") }
+
+// saveBundle writes the CA certificates that clients of the nodes' own ports need, if they have changed.
+func (c *cluster) saveBundle() error {
+	bundle := c.recovery.TrustedCAs()
+	if saved, err := boundedfile.Read(c.bundleFile(), spec.MaxKeySize); err == nil && bytes.Equal(saved, bundle) {
+		return nil
+	}
+	if err := durable.Replace(c.bundleFile(), bundle, 0o644); err != nil {
+		return err
+	}
+	c.Log("Wrote %s, the cluster's CA certificate. gRPC clients of the nodes' own ports need it.", c.bundleFile())
+	return nil
 }
 
 // saveTrust writes the cluster's public keys, and keeps them and the voters' addresses in the recovery file.

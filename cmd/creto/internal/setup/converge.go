@@ -183,7 +183,7 @@ func (s *Setup) finish(ctx context.Context, members *membership) error {
 	if err != nil {
 		return err
 	}
-	if err := s.saveTrust(ctx, leader); err != nil {
+	if err := errors.Join(s.saveTrust(ctx, leader), s.saveBundle()); err != nil {
 		return err
 	}
 	s.findings = slices.Concat(s.findings, s.tenantFindings, s.checkBuckets(ctx), s.checkArchive(leader.Status.GetArchive()))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -17,8 +16,6 @@ import (
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
-
-func (s rotation) bundleFile() string { return filepath.Join(s.dir, "bundle.pem") }
 
 // activateCA moves the nodes' certificates to the new CA. It stops first, because a client that has
 // only the old bundle then cannot connect.

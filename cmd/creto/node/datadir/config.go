@@ -402,6 +402,7 @@ type ConsoleConfig struct {
 	SinglePort bool `yaml:"single_port,omitempty"`
 	// OpenID Connect providers, at most one per tenant. The redirect URI is
 	// `URL/console/oidc/TENANT/callback`. In a tenant without one, people sign in with passkeys.
+	// The first is the default for `creto login` and the sign-in page.
 	OIDC []OIDCConfig `yaml:"oidc,omitempty"`
 }
 

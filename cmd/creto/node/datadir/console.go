@@ -19,6 +19,15 @@ func (c *ConsoleConfig) Origin() string {
 	return origin
 }
 
+// DefaultTenant returns the tenant of a sign-in that names none, or zero if there is no provider.
+// It is the first, so that adding a tenant changes nothing for the people of that one.
+func (c *ConsoleConfig) DefaultTenant() nhi.ID {
+	if len(c.OIDC) == 0 {
+		return nhi.ID{}
+	}
+	return c.OIDC[0].Tenant
+}
+
 func parseOrigin(text string) (string, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" {

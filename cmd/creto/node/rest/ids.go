@@ -5,6 +5,9 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 
 	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/nhi"
@@ -40,7 +43,10 @@ func isText(parameter string) bool {
 // named are the collections whose members have names and no ids.
 var named = map[string]bool{"invoices": true, "meters": true, "plans": true, "processes": true, "sandbox-templates": true}
 
-const tenantSegment = 3 // "", v1, tenants, tenant
+const (
+	tenantSegment  = 3 // "", v1, tenants, tenant
+	accountSegment = 5 // then accounts, account
+)
 
 func hasTenant(parts []string) bool {
 	return len(parts) > tenantSegment && parts[tenantSegment-1] == "tenants"
@@ -75,13 +81,17 @@ func rewrite(r *http.Request, token string) (tenant nhi.ID, err error) {
 	if hasTenant(parts) && parts[tenantSegment] == "-" {
 		parts[tenantSegment] = tenant.String()
 	}
+	query := r.URL.Query()
+	if name, ok := accountName(r.Method, parts); ok {
+		query.Add("account_text", name)
+		parts = append(parts[:accountSegment], "", parts[len(parts)-1])
+	}
 	for i := range parts {
 		if i == 0 || !named[parts[i-1]] {
 			parts[i] = asBytes(parts[i])
 		}
 	}
 	r.URL.Path, r.URL.RawPath = strings.Join(parts, "/"), ""
-	query := r.URL.Query()
 	for name, values := range query {
 		if isText(name) {
 			continue
@@ -92,6 +102,22 @@ func rewrite(r *http.Request, token string) (tenant nhi.ID, err error) {
 	}
 	r.URL.RawQuery = query.Encode()
 	return tenant, nil
+}
+
+// accountName returns the name or path of names that a read of quotas or budgets has in place of an
+// account's ID, as in accounts/support/refunds/quotas.
+func accountName(method string, parts []string) (string, bool) {
+	last := len(parts) - 1
+	if method != http.MethodGet || last <= accountSegment || !hasTenant(parts) || parts[accountSegment-1] != "accounts" {
+		return "", false
+	}
+	if parts[last] != "quotas" && parts[last] != "budgets" {
+		return "", false
+	}
+	name := strings.Join(parts[accountSegment:last], "/")
+	id, err := runtime.Bytes(asBytes(name))
+	isID := err == nil && len(id) == len(nhi.ID{})
+	return name, !isID && utf8.ValidString(name)
 }
 
 // asBytes returns base64 of an id or digest in text, and everything else as it is.

@@ -27,7 +27,7 @@ func NewLoginCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "login [URL]", Short: "Sign in with your company's identity provider",
 		Long: `Sign in to the cluster whose console is at URL. Afterwards, "creto run" and other commands act as
 your personal agent, unless another cluster or credential is configured. URL defaults to that of
-your previous login. Pass --tenant if the cluster has several tenants.
+your previous login. Pass --tenant for any tenant but the cluster's first.
 
 If you are in no team, commands use your auditor, finance and investigator roles instead. In a team,
 your agent can use your login, so a role needs --role. That login lasts an hour, or until the next

@@ -52,6 +52,9 @@ func (s *Set) CompleteNode(i int, dir string) error {
 // nodeSettings returns the settings of host i, and the source of each file that it has copied. list is
 // LiteLLM's price list, or nil.
 func nodeSettings(f *spec.File, r *recovery.Data, i int, list []byte) (_ Settings, sources map[string]string, _ error) {
+	if j := slices.IndexFunc(f.OtherTenants, func(c datadir.OIDCConfig) bool { return c.Tenant == r.Tenant }); j >= 0 {
+		return nil, nil, f.ErrorAt(fmt.Sprintf("other_tenants[%d].tenant", j), "this is the file's own tenant, whose provider is sign_in")
+	}
 	s := Settings{}
 	sources = map[string]string{}
 	var errs []error
@@ -175,6 +178,12 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 			oidc.OutageGrace = cmp.Or(oidc.OutageGrace, openid.MaxOutageGrace)
 		}
 		c.Console.OIDC = append([]datadir.OIDCConfig{oidc}, c.Console.OIDC[min(1, len(c.Console.OIDC)):]...)
+	}
+	for _, other := range f.OtherTenants { // after the file's own tenant, which stays the default
+		prefix := nodeupdate.OtherTenantPrefix + other.Tenant.String()
+		other.ClientSecretFile = include(prefix+"-oidc-secret", other.ClientSecretFile)
+		other.SCIMTokenFile = include(prefix+"-scim-token", other.SCIMTokenFile)
+		c.Console.OIDC = append(c.Console.OIDC, other)
 	}
 	// The file's author cannot know the tenant's ID before the first run.
 	c.WorkloadIssuers, c.Stripe = slices.Clone(c.WorkloadIssuers), slices.Clone(c.Stripe)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/inference/cloudauth"
@@ -52,7 +53,10 @@ func Check(ctx context.Context, f *File, prices []byte, laterRun bool) (notes []
 		p.checkCertificate(time.Now())
 	}
 	if f.SignIn != nil {
-		p.checkSignIn(ctx)
+		p.checkSignIn(ctx, "sign_in", "node.console.oidc", f.OIDC())
+	}
+	for i, other := range f.OtherTenants {
+		p.checkSignIn(ctx, otherTenantKey(i), otherTenantKey(i), other)
 	}
 	for i, d := range f.Providers {
 		p.checkProvider(ctx, fmt.Sprintf("providers[%d]", i), d.DeploymentConfig)
@@ -159,9 +163,9 @@ func (p *preflight) get(ctx context.Context, key, address string, authorize func
 	return resp.StatusCode, body, err
 }
 
-func (p *preflight) checkSignIn(ctx context.Context) {
-	const key = "sign_in.issuer"
-	settings := p.OIDC()
+// checkSignIn checks the identity provider at the key entry. Its scopes are under scopesKey.
+func (p *preflight) checkSignIn(ctx context.Context, entry, scopesKey string, settings datadir.OIDCConfig) {
+	key := entry + ".issuer"
 	var discovery struct {
 		Issuer string
 		Scopes []string `json:"scopes_supported"`
@@ -182,7 +186,7 @@ func (p *preflight) checkSignIn(ctx context.Context) {
 	}
 	for _, scope := range settings.Scopes { // providers need not list all that they accept
 		if len(discovery.Scopes) > 0 && !slices.Contains(discovery.Scopes, scope) {
-			p.note(key, "the provider does not list the scope %q; if sign-in fails, change scopes in node.console.oidc", scope)
+			p.note(key, "the provider does not list the scope %q; if sign-in fails, change scopes in %s", scope, scopesKey)
 		}
 	}
 	cfg := openid.Config{Issuer: settings.Issuer, ClientID: settings.ClientID, Scopes: settings.Scopes, RedirectURI: p.URL}
@@ -196,14 +200,14 @@ func (p *preflight) checkSignIn(ctx context.Context) {
 	// A provider authenticates the client before it looks at the code.
 	_, _, err := provider.Redeem(ctx, "creto-setup-check", openid.Attempt{Verifier: strings.Repeat("0", 43)})
 	if e, ok := errors.AsType[*openid.Error](err); ok && (e.Code == "invalid_client" || e.Status == http.StatusUnauthorized && e.Code != "invalid_grant") {
-		p.problem("sign_in", "%v; check client_secret_file and client_id against the provider's registration; if another admin has replaced the secret, copy their file", e)
+		p.problem(entry, "%v; check client_secret_file and client_id against the provider's registration; if another admin has replaced the secret, copy their file", e)
 		return
 	}
 	_, err = provider.StartDevice(ctx)
 	if e, ok := errors.AsType[*openid.Error](err); ok && e.Code == "invalid_scope" {
-		p.problem("sign_in.client_id", "%v; allow these scopes for the client, or change scopes in node.console.oidc", e)
+		p.problem(entry+".client_id", "%v; allow these scopes for the client, or change scopes in %s", e, scopesKey)
 	} else if err != nil {
-		p.note("sign_in.client_id", "cannot start a device login: %v; without the device authorization grant, `creto login` needs a browser on the same machine", err)
+		p.note(entry+".client_id", "cannot start a device login: %v; without the device authorization grant, `creto login` needs a browser on the same machine", err)
 	}
 }
 

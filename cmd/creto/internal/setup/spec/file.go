@@ -30,6 +30,11 @@ const (
 	MaxListSize = litellm.MaxSize
 )
 
+const (
+	issuerAdvice   = "write the provider's issuer URL, such as https://login.example.org"
+	clientIDAdvice = "write the ID of the client that you registered at the provider"
+)
+
 // File describes a cluster. docs/reference/setup.md lists its keys.
 type File struct {
 	URL        string              `yaml:"url"` // an origin, without a trailing slash
@@ -56,6 +61,9 @@ type File struct {
 	KeepSignatures time.Duration `yaml:"keep_signatures"`
 
 	LabelRepositories bool `yaml:"label_repositories"`
+
+	// OtherTenants has the identity providers of tenants that setup does not manage.
+	OtherTenants []datadir.OIDCConfig `yaml:"other_tenants"`
 
 	Path     string   `yaml:"-"` // of the file itself
 	Warnings []string `yaml:"-"`
@@ -106,7 +114,7 @@ func Load(path string) (*File, error) {
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),
 		f.validateTeams(), f.validateSandboxes(), f.validateWorkloads(), f.validateProposers(),
-		f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
+		f.validateOtherTenants(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -160,11 +168,13 @@ func (f *File) OIDC() (c datadir.OIDCConfig) {
 		c = f.Node.Console.OIDC[0]
 	}
 	if c.Scopes == nil {
-		c.Scopes = []string{"profile", "email"}
+		c.Scopes = defaultScopes()
 	}
 	c.Issuer, c.ClientID, c.ClientSecretFile = f.SignIn.Issuer, f.SignIn.ClientID, f.SignIn.ClientSecretFile
 	return c
 }
+
+func defaultScopes() []string { return []string{"profile", "email"} }
 
 // OwnsKEK reports whether the nodes use the recovery file's key-encryption key.
 func (f *File) OwnsKEK() bool { return len(f.Node.KEKs) == 0 }
@@ -205,6 +215,10 @@ func (f *File) validateFiles() error {
 	if f.SignIn != nil {
 		file("sign_in.client_secret_file", &f.SignIn.ClientSecretFile, false)
 		file("sign_in.scim_token_file", &f.SignIn.SCIMTokenFile, false)
+	}
+	for i := range f.OtherTenants {
+		file(otherTenantKey(i)+".client_secret_file", &f.OtherTenants[i].ClientSecretFile, false)
+		file(otherTenantKey(i)+".scim_token_file", &f.OtherTenants[i].SCIMTokenFile, false)
 	}
 	if f.Mail != nil {
 		file("mail.password_file", &f.Mail.PasswordFile, false)
@@ -248,8 +262,8 @@ func (f *File) validatePeople() error {
 	}
 	if s := f.SignIn; s != nil {
 		u, err := url.Parse(s.Issuer)
-		errs = append(errs, f.Require(err == nil && u.Host != "", "sign_in.issuer", "write the provider's issuer URL, such as https://login.example.org"),
-			f.Require(s.ClientID != "", "sign_in.client_id", "write the ID of the client that you registered at the provider"))
+		errs = append(errs, f.Require(err == nil && u.Host != "", "sign_in.issuer", issuerAdvice),
+			f.Require(s.ClientID != "", "sign_in.client_id", clientIDAdvice))
 		if s.OutageGrace != nil {
 			err := openid.CheckOutageGrace(*s.OutageGrace)
 			errs = append(errs, f.Require(err == nil, "sign_in.outage_grace", "%v", err))

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
 const suffix = "_text"
@@ -46,6 +47,23 @@ func Resolve(request any) error {
 		m.Clear(text)
 	}
 	return nil
+}
+
+// DefaultTenant gives a request that has a tenant_text field, but names no tenant, that of an
+// agent's or a login's token. Call it after [Resolve]. The guard still checks the token.
+func DefaultTenant(request any, token []byte) {
+	r, ok := request.(interface {
+		proto.Message
+		GetTenant() []byte
+		GetTenantText() string
+	})
+	if !ok || len(r.GetTenant()) > 0 {
+		return
+	}
+	if tenant, _, ok := registry.ParseToken(string(token)); ok {
+		m := r.ProtoReflect()
+		m.Set(m.Descriptor().Fields().ByName("tenant"), protoreflect.ValueOfBytes(tenant[:]))
+	}
 }
 
 func decodeField(m protoreflect.Message, text, target protoreflect.FieldDescriptor) (protoreflect.Value, error) {

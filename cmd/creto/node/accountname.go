@@ -1,0 +1,91 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/creto-systems/creto/cmd/creto/node/internal/owndata"
+	"github.com/creto-systems/creto/cmd/creto/node/internal/textid"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/names/nameapi"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// maxCandidates is how many accounts the error for an ambiguous name lists.
+const maxCandidates = 5
+
+// resolveAccount returns the account that a name or path means to the caller of a quota or budget
+// read. The guard has allowed the request. An account that the caller may not read does not match,
+// so it gets the same error as a missing one and makes no name ambiguous.
+func (s *Server) resolveAccount(ctx context.Context, c *call, tenant nhi.ID, method string, req any, name string) (nhi.ID, error) {
+	access := nameAccess(ctx)
+	// Finance reads a customer's quota by its account's name, although it cannot list customers.
+	access.Customers = access.Customers || access.Personal
+	if c.held.ownOnly {
+		access = nameapi.Access{Agents: true, Personal: true, Customers: true} // ownAccounts limits the matches
+	}
+	matches, err := s.names.Accounts(ctx, tenant, name, access)
+	if err == nil && c.held.ownOnly {
+		matches, err = s.ownAccounts(ctx, c, tenant, method, req, matches)
+	}
+	if err != nil {
+		return nhi.ID{}, err
+	}
+	switch len(matches) {
+	case 0:
+		return nhi.ID{}, &Error{
+			Kind: KindNotFound, Message: fmt.Sprintf("no account that you can read is named %.80q", name),
+			Hint: "pass the account's ID, its name, or a path such as support/refunds",
+		}
+	case 1:
+		return matches[0].ID, nil
+	}
+	var candidates []string
+	for _, e := range matches[:min(len(matches), maxCandidates)] {
+		candidates = append(candidates, e.String())
+	}
+	return nhi.ID{}, &Error{
+		Kind: KindInvalid, Message: fmt.Sprintf("account name %.80q is ambiguous: %d matches", name, len(matches)),
+		Hint: "pass a longer path or an ID: " + strings.Join(candidates, ", "),
+	}
+}
+
+// ownAccounts keeps the accounts for which the agent or member role permits the request. It drops
+// their paths, which name other accounts.
+func (s *Server) ownAccounts(ctx context.Context, c *call, tenant nhi.ID, method string, req any, matches []names.Entry) (own []names.Entry, err error) {
+	// The search for the name has caught up with the leader.
+	err = s.tenantRead(ctx, tenant[:], cretov1.Consistency_CONSISTENCY_STALE, func(snap *ledger.Snapshot, t ledger.Tenant, _ *cretov1.ReadInfo) error {
+		v, err := snap.View(t)
+		if err != nil {
+			return err
+		}
+		state := owndata.State{View: v, Snapshot: snap, Now: max(snap.Time(), s.now())}
+		// An agent that is bound to no account may charge any whose ID it knows, so it must not learn IDs.
+		viewers := slices.DeleteFunc(c.viewersIn(state), func(viewer owndata.Viewer) bool {
+			owner, ok := viewer.(owndata.Owner)
+			return ok && owner.Account.IsZero()
+		})
+		for _, e := range matches {
+			for _, viewer := range viewers {
+				trial := proto.Clone(req.(proto.Message)) // Authorize can change it
+				textid.SetAccount(trial, e.ID)
+				ok, err := viewer.Authorize(state, method, trial)
+				if err != nil {
+					return err
+				}
+				if ok {
+					own = append(own, names.Entry{ID: e.ID, Type: e.Type})
+					break
+				}
+			}
+		}
+		return nil
+	})
+	return own, err
+}
