@@ -65,13 +65,24 @@ func readHandbook(t *testing.T, pages ...string) *handbook {
 				t.Errorf("%s.md has %q, want only a company's cluster and logins", page, banned)
 			}
 		}
-		for _, m := range fencedBlock.FindAllStringSubmatch(text, -1) {
-			h.fences = append(h.fences, &fence{page: page, info: m[1], text: m[2]})
-		}
+		h.addPage(page, text)
 	}
 	if words > handbookMaxWords {
 		t.Errorf("the handbook has %d words, want at most %d", words, handbookMaxWords)
 	}
+	return h
+}
+
+func (h *handbook) addPage(page, text string) {
+	for _, m := range fencedBlock.FindAllStringSubmatch(text, -1) {
+		h.fences = append(h.fences, &fence{page: page, info: m[1], text: m[2]})
+	}
+}
+
+// readPage returns a handbook of one other page, which is named like guides/grpc-quota.
+func readPage(t *testing.T, page string) *handbook {
+	h := new(handbook)
+	h.addPage(page, readFile(t, "../../docs/"+page+".md"))
 	return h
 }
 
@@ -105,7 +116,12 @@ func (h *handbook) wantAllRun(t *testing.T) {
 // are replaced. It returns the output and the confirmed pages, which must have the wanted parts.
 func (h *handbook) run(t *testing.T, text string, want ...string) string {
 	t.Helper()
-	f := h.take(t, text)
+	return h.runFence(t, h.take(t, text), want...)
+}
+
+// runFence is run for a fence that the caller has taken, and may have edited.
+func (h *handbook) runFence(t *testing.T, f *fence, want ...string) string {
+	t.Helper()
 	p := h.people[strings.TrimPrefix(f.info, "sh ")]
 	if p == nil {
 		t.Fatalf("%s.md has a fence marked %q, want sh and a person:\n%s", f.page, f.info, f.text)

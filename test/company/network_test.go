@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -81,6 +82,7 @@ func (c *company) writeCertificate(t testing.TB, ips ...net.IP) *x509.CertPool {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	expect.NoError(t, err)
 	template := &x509.Certificate{
+		Subject:  pkix.Name{CommonName: "localhost"}, // curl refuses an issuer without a name
 		DNSNames: []string{"localhost"}, IPAddresses: ips, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
 	}
 	certDER, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)

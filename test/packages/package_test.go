@@ -26,7 +26,7 @@ func TestPackages(t *testing.T) {
 
 	t.Run("Archive", func(t *testing.T) {
 		sh := in(t, unpacked)
-		sh.run(`ls creto-sandbox-init verify.html LICENSE systemd/creto.service prometheus/creto.rules.yaml grafana/creto.json docs/runbooks/backup.md`)
+		sh.run(`ls creto-sandbox-init verify.html LICENSE systemd/creto.service prometheus/creto.rules.yaml grafana/creto.json proto/buf/validate/LICENSE proto/creto/v1/meter.proto docs/runbooks/backup.md`)
 		notices := sh.run(`cat THIRD_PARTY_NOTICES`)
 		modules := sh.run(`go version -m creto creto-sandbox-init | awk '$1 == "dep" { print $2, $3 }'`)
 		for module := range strings.SplitSeq(modules, "\n") {

@@ -23,7 +23,6 @@ import (
 
 func TestMetadata(t *testing.T) {
 	f := newFixture(t)
-	f.want(f.get(Prefix+"metadata"), 400, "invalid_request", "--tenant")
 	f.want(f.get(endpoint(otherTenant, "metadata")), 200, "", `"https://creto.test`+endpoint(otherTenant, "device")+`"`)
 	delete(f.server.cfg.Providers, otherTenant)
 	f.want(f.get(endpoint(otherTenant, "metadata")), 404, "invalid_request", "console.oidc")
@@ -40,6 +39,13 @@ func TestMetadata(t *testing.T) {
 	f.want(f.post("device", "client_id", ClientID), 400, "unauthorized_client", "use a browser")
 	f.server.cfg.Providers = nil
 	f.want(f.get(Prefix+"metadata"), 404, "invalid_request", "console.oidc")
+}
+
+func TestMetadataOfSeveralTenants(t *testing.T) {
+	f := newFixture(t)
+	if r := f.want(f.get(Prefix+"metadata"), 200, "", tenant.String()); strings.Contains(r.body, otherTenant.String()) {
+		t.Errorf("got %s, want only the default tenant", r.body)
+	}
 }
 
 func TestBadRequests(t *testing.T) {

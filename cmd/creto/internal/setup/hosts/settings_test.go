@@ -237,3 +237,44 @@ func TestNodesMayReachOnlyTheMailRelay(t *testing.T) {
 		t.Errorf("got %+v, want only the relay", got)
 	}
 }
+
+func TestOtherTenants(t *testing.T) {
+	const signIn = "sign_in: {issuer: 'https://id.example.org', client_id: c}\n"
+	keys, other := orPanic(recovery.NewData(rand.Reader)), nhi.ID{7}
+	entry := func(tenant nhi.ID) string {
+		return "  - {tenant: " + tenant.String() + ", issuer: 'https://other.example.org', client_id: d, client_secret_file: git.token}\n"
+	}
+	settings := func(lines string) (Settings, error) {
+		f, err := load(t, lines)
+		if err != nil {
+			return nil, err
+		}
+		return settingsOf(f, keys, 0)
+	}
+	s, node := orPanic(settings(signIn+"other_tenants:\n"+entry(other))), t.TempDir()
+	console := orPanic(datadir.ParseConfig(s[datadir.ConfigFile])).Console
+	if len(console.OIDC) != 2 || console.DefaultTenant() != keys.Tenant || console.OIDC[1].Tenant != other {
+		t.Fatalf("got the providers %+v, want the file's own tenant and then the other", console.OIDC)
+	}
+	orPanic(0, s.Write(node))
+	secret := filepath.Join(node, console.OIDC[1].ClientSecretFile)
+	if got := string(orPanic(os.ReadFile(secret))); got != "the-token" {
+		t.Errorf("got the secret %q, want a copy of the file", got)
+	}
+	orPanic(0, orPanic(settings(signIn)).Write(node))
+	if Exists(secret) {
+		t.Error("the node keeps the secret of a tenant that the file no longer lists")
+	}
+
+	for lines, want := range map[string]string{
+		"other_tenants:\n" + entry(other):                         "add sign_in",
+		signIn + "other_tenants:\n" + entry(keys.Tenant):          "the file's own tenant",
+		signIn + "other_tenants:\n" + entry(other) + entry(other): "line 4: other_tenants[1].tenant",
+		signIn + "other_tenants: [{client_id: d}]":                "creto tenant create",
+		signIn + "other_tenants: [{tenant: TENANT}]":              "line 2",
+	} {
+		if _, err := settings(lines); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", lines, err, want)
+		}
+	}
+}

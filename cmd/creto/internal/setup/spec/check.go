@@ -55,9 +55,7 @@ func Check(ctx context.Context, f *File, prices []byte, laterRun bool) (notes []
 	if f.SignIn != nil {
 		p.checkSignIn(ctx, "sign_in", "node.console.oidc", f.OIDC())
 	}
-	for i, other := range f.OtherTenants {
-		p.checkSignIn(ctx, otherTenantKey(i), otherTenantKey(i), other)
-	}
+	p.checkOtherTenants(ctx)
 	for i, d := range f.Providers {
 		p.checkProvider(ctx, fmt.Sprintf("providers[%d]", i), d.DeploymentConfig)
 	}

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/url"
@@ -30,4 +31,17 @@ func (f *File) validateOtherTenants() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkOtherTenants only adds notes. Other people run those providers, and their mistakes must not
+// delay a change such as the removal of an admin.
+func (p *preflight) checkOtherTenants(ctx context.Context) {
+	others := &preflight{File: p.File, laterRun: p.laterRun}
+	for i, settings := range p.OtherTenants {
+		others.checkSignIn(ctx, otherTenantKey(i), otherTenantKey(i), settings)
+	}
+	p.notes = append(p.notes, others.notes...)
+	for _, problem := range others.problems {
+		p.notes = append(p.notes, problem.Error())
+	}
 }
