@@ -126,7 +126,7 @@ func (c *Console) signOut(r *request) error {
 	}
 	c.setCookie(r, sessionCookie, "", 0)
 	next := Prefix + "signin"
-	if r.Tenant != c.cfg.DefaultTenant && c.cfg.Providers[r.Tenant] != nil {
+	if r.session != nil && r.Tenant != c.cfg.DefaultTenant && c.cfg.Providers[r.Tenant] != nil {
 		next += "?tenant=" + r.Tenant.String()
 	}
 	return c.done(r, next, "You are signed out.")

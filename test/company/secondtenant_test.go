@@ -92,6 +92,7 @@ func TestSecondTenant(t *testing.T) {
 
 	t.Run("signing out keeps the tenant", func(t *testing.T) {
 		wantText(t, vic.browser.Post(t, c.url+"/console/signout", nil).Body, "/console/oidc/"+second.tenant+"/signin")
+		wantText(t, vic.browser.Post(t, c.url+"/console/signout", nil).Body, "You are signed out") // without a session
 	})
 
 	t.Run("its provider does not stop setup", func(t *testing.T) {

@@ -222,6 +222,9 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 		return cmdenv.UsageError(errors.New("--inference-url is not the gateway of your login"),
 			"pass that gateway's token with --token-file, or set CRETO_USE_LOGIN=always to send it your login's token")
 	}
+	if url == "" {
+		o.suggestOwnLogin(o.hadOwnLogin) // the person's team may need no gateway
+	}
 	if url == "" && !o.ownLogin {
 		return cmdenv.LocalError(errors.New("the tenant names no inference gateway"),
 			"ask your administrator to set sign_in.inference_url, or set CRETO_INFERENCE_URL (and CRETO_USE_LOGIN=always for a login)", ownLoginHint)

@@ -134,7 +134,7 @@ func printLogin(env *cmdenv.Env, r *session.Record) error {
 	}
 	fmt.Fprintf(env.Stdout(), "Your agent is %s.\n", cmp.Or(d.AgentName, d.Agent))
 	warnIfUnused(env, r)
-	if d.InferenceURL == "" {
+	if d.InferenceURL == "" && !d.OwnLogin {
 		env.Infof("warning: this tenant names no inference gateway; ask your administrator to set sign_in.inference_url")
 		env.Infof("next: creto budget get")
 		return nil
