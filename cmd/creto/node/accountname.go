@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/internal/textid"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/names/nameapi"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -24,6 +25,11 @@ const maxCandidates = 5
 // read. The guard has allowed the request. An account that the caller may not read does not match,
 // so it gets the same error as a missing one and makes no name ambiguous.
 func (s *Server) resolveAccount(ctx context.Context, c *call, tenant nhi.ID, method string, req any, name string) (nhi.ID, error) {
+	if customerID, ok := strings.CutPrefix(name, subaccount.Prefix); ok {
+		if token, err := (&gatewayService{s: s}).token(ctx, tenant); err == nil && token.HasSubaccounts() {
+			return s.ownCustomer(ctx, tenant, token, customerID)
+		}
+	}
 	access := nameAccess(ctx)
 	// Finance reads a customer's quota by its account's name, although it cannot list customers.
 	access.Customers = access.Customers || access.Personal

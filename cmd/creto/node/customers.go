@@ -75,3 +75,15 @@ func (g *gatewayService) withCustomerAccount(ctx context.Context, tenant nhi.ID,
 	u.External = nil
 	return u, nil
 }
+
+// ownCustomer returns the account that a read means by a customer's ID. It creates none.
+func (s *Server) ownCustomer(ctx context.Context, tenant nhi.ID, token *registry.Token, customerID string) (account nhi.ID, err error) {
+	err = s.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, _ *cretov1.ReadInfo) error {
+		var refused *subaccount.Error
+		if account, refused = subaccount.Resolve(v, token, customerID); refused != nil {
+			return refuse(KindNotFound, "%s", refused.Text)
+		}
+		return nil
+	})
+	return account, err
+}

@@ -19,7 +19,6 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -199,10 +198,4 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 	resp.CustomerAccount = account[:]
 	resp.CustomerRefusal = ""
 	return resp, nil
-}
-
-// isGateway reports whether the caller has the inference role.
-func isGateway(ctx context.Context) bool {
-	c, ok := ctx.Value(callKey{}).(*call)
-	return ok && (c.held.own | c.held.token).Has(roles.Inference)
 }

@@ -50,7 +50,7 @@ func ReadDir(dir string) (*Source, error) {
 		return nil, err
 	}
 	s.Hard, s.Soft, s.Chains, s.Totals = string(hard), string(soft), string(chains), string(totals)
-	return s, nil
+	return s, s.AddGroupChains()
 }
 
 func checkNoMisnamedTotals(dir string) error {

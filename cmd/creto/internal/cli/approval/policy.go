@@ -53,6 +53,8 @@ Approval chains are written in YAML:
         timeout: 1h            # after this, the next step's approvers can also vote
         remind: 30m            # time between reminders
 
+A chain "group.NAME" needs no definition: one member of that group approves within a day.
+
 See docs/reference/policies.md for actions and context fields, and docs/guides/totals.md
 for limits on sums, such as payments per day.`
 
@@ -80,7 +82,7 @@ func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
 		}
 		*f.to = string(text)
 	}
-	return s, nil
+	return s, s.AddGroupChains()
 }
 
 func (p *policyFiles) compile(env *cmdenv.Env, resolve policy.Resolver) (*policy.Policy, error) {

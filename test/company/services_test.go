@@ -1,0 +1,368 @@
+//go:build linux
+
+package company
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+const clusterIssuer = "https://k8s.example.org"
+
+// services is a company whose refund agent runs in a pod.
+type services struct {
+	*company
+	pod     *shell
+	python  string
+	finance *person
+}
+
+// TestServices follows the frameworks guide with real LangGraph. The service has only the JWT of its
+// pod, and nobody exports a key.
+func TestServices(t *testing.T) {
+	lane.System(t)
+	lane.Program(t, "grpcurl")
+	s := &services{python: lane.FrameworkPython(t, "frameworks")}
+	s.company = startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
+		c.withoutKeys = true
+		keys, err := c.directory.oidc.Keypair.JWKS()
+		expect.NoError(t, err)
+		c.operator.write(t, "k8s.jwks", string(keys))
+		c.operator.edit(t, "node:\n", fmt.Sprintf("node:\n  workload_issuers: [{issuer: %q, jwks_file: %q}]\n", clusterIssuer, c.operator.path("k8s.jwks")))
+	})
+	s.followGuide(t)
+
+	t.Run("refunds", s.refundsCustomers)
+	t.Run("MCP and gRPC", s.usesMCPAndGRPC)
+	t.Run("an edit while finance decides", s.isEdited)
+	t.Run("a model budget for each customer", s.callsModelsForCustomers)
+	t.Run("only its own customers", s.keepsToItsCustomers)
+	t.Run("a sub-agent", s.startsSubAgent)
+	t.Run("an invoice", s.billsCustomer)
+	t.Run("a service from the console", s.isCreatedInConsole)
+	t.Run("a narrower entry", s.isNarrowed)
+}
+
+func (s *services) followGuide(t *testing.T) {
+	h := readPage(t, "guides/frameworks")
+	h.c = s.company
+	h.people = map[string]*person{"admin": s.admin, "operator": {shell: s.operator.shell}}
+	s.people["ada"].login(t)
+	entry := "    " + strings.ReplaceAll(strings.TrimSpace(h.fenceOf(t, "yaml")), "\n", "\n    ")
+	s.operator.edit(t, "teams:\n", "teams:\n  - name: support\n    group: support\n    budget: 1000USD/month\n"+entry+"\n")
+	h.run(t, "creto setup", "3 for each customer", "can create 10000 customers' accounts")
+	h.run(t, "creto policy publish")
+	h.wantAllRun(t)
+
+	s.finance = s.hireInto(t, "fay", "finance-approvers")
+	s.finance.signIn(t)
+	s.finance.acceptInvitation(t, s.admin.browser.Confirm(t, s.console("/people/"+s.finance.id+"/invite"), url.Values{}).Body)
+	s.evidence.start(t, s.company, s.invite(t, "auditor", "auditor"))
+
+	s.pod = s.newPod(t, "refunds")
+	example := readFile(t, "../../sdk/python/examples/langgraph_refund.py")
+	tool := regexp.MustCompile(`(?s)@tool\n.*?\n\n\n`)
+	s.pod.write(t, "agent.py", tool.ReplaceAllLiteralString(example, h.fenceOf(t, "python")+"\n\n"))
+	s.providers["anthropic"].SetPlan(proposeRefund)
+}
+
+// newPod returns a shell that has only the JWT of a Kubernetes service account.
+func (s *services) newPod(t *testing.T, account string) *shell {
+	identity, err := s.directory.oidc.Keypair.SignJWT(jwt.MapClaims{
+		"iss": clusterIssuer, "aud": []string{s.url}, "sub": "system:serviceaccount:prod:" + account, "exp": time.Now().Add(time.Hour).Unix(),
+		"kubernetes.io": object{"namespace": "prod", "serviceaccount": object{"name": account}},
+	})
+	expect.NoError(t, err)
+	sdk, err := filepath.Abs("../../sdk/python")
+	expect.NoError(t, err)
+	pod := s.newShell("pod-"+account, "CRETO_API_URL="+s.url, "CRETO_TENANT="+s.tenant, "CRETO_IDENTITY_TOKEN_FILE=jwt",
+		"PYTHONPATH="+sdk, "PYTHONDONTWRITEBYTECODE=1", "MODEL="+provider.Claude)
+	pod.write(t, "jwt", identity)
+	return pod
+}
+
+var refundPrompt = regexp.MustCompile(`Refund (\d+) USD to (\w+)`)
+
+// proposeRefund plays a model that calls the tool once, and then repeats its refusal, if any.
+func proposeRefund(_ string, body []byte) provider.Script {
+	m := refundPrompt.FindSubmatch(body)
+	switch {
+	case strings.Contains(string(body), "Not refunded"):
+		return provider.Script{Text: "Not refunded."}
+	case m == nil || strings.Contains(string(body), "tool_result"):
+		return provider.Script{}
+	}
+	return provider.Script{Tool: "refund", Arguments: fmt.Sprintf(`{"customer": %q, "amount": %s00}`, m[2], m[1])}
+}
+
+func (s *services) pythonIn(ctx context.Context, pod *shell, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, s.python, args...)
+	cmd.Dir = pod.home
+	cmd.Env = pod.env
+	return cmd
+}
+
+// run gives a program a client of the SDK, and returns what it prints. attempt prints a call's error.
+func (s *services) run(t *testing.T, pod *shell, program string) string {
+	t.Helper()
+	const start = "import creto\nclient = creto.Client()\n" +
+		"def attempt(call):\n    try:\n        call()\n        print('ok')\n    except creto.CretoError as e:\n        print(type(e).__name__, e)\n"
+	r := runCommand(t, pod.owner+"$ python\n"+program, s.pythonIn(t.Context(), pod, "-c", start+program))
+	if r.code != 0 {
+		t.Fatal(r)
+	}
+	return r.stdout
+}
+
+// refund runs the agent until it ends or waits. If it waits, refund stops it and returns the request.
+func (s *services) refund(t *testing.T, thread, prompt string) (printed, request string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	var output, stderr strings.Builder
+	cmd := s.pythonIn(ctx, s.pod.with("THREAD="+thread), "agent.py", prompt)
+	cmd.Stderr = &stderr
+	pipe, err := cmd.StdoutPipe()
+	expect.NoError(t, err)
+	expect.NoError(t, cmd.Start())
+	for lines := bufio.NewScanner(io.TeeReader(pipe, &output)); lines.Scan(); {
+		if rest, ok := strings.CutPrefix(lines.Text(), "waiting for approval "); ok {
+			request = strings.Fields(rest)[0]
+			cancel()
+		}
+	}
+	if err := cmd.Wait(); err != nil && request == "" {
+		t.Fatalf("%s: %v\n%s%s", prompt, err, &output, &stderr)
+	}
+	return output.String(), request
+}
+
+func (s *services) token(t *testing.T, pod *shell) string {
+	t.Helper()
+	return strings.TrimSpace(pod.creto(t, "auth", "token"))
+}
+
+// apply edits the set-up file and runs setup, which must then find nothing more to do.
+func (s *services) apply(t *testing.T, from, to string, shown ...string) {
+	t.Helper()
+	s.operator.edit(t, from, to)
+	wantText(t, s.operator.creto(t, "setup", "creto.yaml", "--yes"), shown...)
+	wantText(t, s.operator.creto(t, "setup", "creto.yaml"), "matches")
+}
+
+func (s *services) refundsCustomers(t *testing.T) {
+	printed, _ := s.refund(t, "small", "Refund 20 USD to acme.")
+	wantText(t, printed, "refunded 2000 cents to acme")
+
+	_, request := s.refund(t, "large", "Refund 600 USD to acme.")
+	wantText(t, s.finance.decide(t, request, "approve"), "refund 600.00 USD to acme")
+	printed, _ = s.refund(t, "large", "Refund 600 USD to acme.")
+	wantText(t, printed, "refunded 60000 cents to acme")
+	s.evidence.verifyApproval(t, request, "fay@example.com")
+
+	s.run(t, s.pod, `client.record({"refunds": 1}, customer="acme")`)
+	printed, _ = s.refund(t, "fourth", "Refund 20 USD to acme.")
+	if printed != "agent: Not refunded.\n" {
+		t.Errorf("a fourth refund printed %q, want a refusal", printed)
+	}
+	printed, _ = s.refund(t, "other", "Refund 20 USD to globex.")
+	wantText(t, printed, "refunded 2000 cents to globex")
+}
+
+func (s *services) usesMCPAndGRPC(t *testing.T) {
+	token := s.token(t, s.pod)
+	bearer := roundTripper(func(r *http.Request) (*http.Response, error) {
+		r.Header.Set("Authorization", "Bearer "+token)
+		return s.transport.RoundTrip(r)
+	})
+	_, err := callTool(t.Context(), &mcp.StreamableClientTransport{Endpoint: s.url + "/mcp/wiki", HTTPClient: &http.Client{Transport: bearer}}, "whoami")
+	expect.NoError(t, err)
+	if calls := s.wiki.Calls(); calls != 1 {
+		t.Errorf("the MCP tool ran %d times, want 1", calls)
+	}
+
+	call := exec.CommandContext(t.Context(), "grpcurl", "-cacert", s.operator.path("cluster/bundle.pem"), "-H", "authorization: Bearer "+token,
+		"-d", `{"account_text": "customer:globex", "meter": "refunds"}`, s.hosts[0].grpcAddr(t), "creto.v1.MeterService/GetQuota")
+	wantText(t, runCommand(t, "$ grpcurl", call).String(), `"limit": "3"`, `"remaining": "2"`)
+	wantText(t, s.run(t, s.pod, `print(client.quotas("refunds", customer="acme")[0].remaining, "left")`), "0 left")
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
+	return f(r.Clone(r.Context()))
+}
+
+func (s *services) isEdited(t *testing.T) {
+	agent := s.admin.creto(t, "agent", "list", "-q")
+	running := s.modelsAt(s.hosts[0], s.token(t, s.pod))
+	_, request := s.refund(t, "slow", "Refund 700 USD to initech.")
+
+	s.apply(t, "scope: [refund]", "scope: [refund, subagent.start]", "change the workload refunds")
+	if after := s.admin.creto(t, "agent", "list", "-q"); after != agent {
+		t.Errorf("the agents are %q after the edit, want %q", after, agent)
+	}
+	running.gpt(t, "Hello.").wantAnswer(t)
+
+	// The restarted worker has a token under the new delegation.
+	s.finance.decide(t, request, "approve")
+	printed, _ := s.refund(t, "slow", "Refund 700 USD to initech.")
+	wantText(t, printed, "refunded 70000 cents to initech")
+	s.evidence.verifyApproval(t, request)
+}
+
+func (s *services) callsModelsForCustomers(t *testing.T) {
+	s.apply(t, "create: 10000,", "create: 10000, budget: 1USD/month,", "200.00 USD, 1.00 USD for each customer")
+	models := s.modelsAt(s.hosts[0], s.token(t, s.pod))
+	as := func(customer string) modelClient {
+		m := models
+		m.header = "Creto-Customer: " + customer
+		return m
+	}
+	for range 3 { // the later calls use spares
+		as("hooli").gpt(t, "Hello.").wantAnswer(t)
+		as("acme").gpt(t, "Hello.").wantAnswer(t)
+	}
+	expect.Eventually(t, "each customer is charged its own calls", func() error {
+		const used = `print([client.budgets(customer=c)[0].used for c in ("hooli", "acme", "globex")])`
+		printed := s.run(t, s.pod, used)
+		m := regexp.MustCompile(`^\[Decimal\('(0\.0*[1-9]\d*)'\), Decimal\('([\d.]+)'\), Decimal\('0\.00'\)\]`).FindStringSubmatch(printed)
+		if m == nil || m[1] != m[2] {
+			return fmt.Errorf("got %s", printed)
+		}
+		return nil
+	})
+
+	s.admin.change(t, "budget set customer:hooli 0USD/month")
+	expect.Until(t, "the customer's budget refuses", func() bool { return as("hooli").gpt(t, "Hello.").status != http.StatusOK })
+	as("acme").gpt(t, "Hello.").wantAnswer(t)
+	models.gpt(t, "Hello.").wantAnswer(t)
+	as("two words").gpt(t, "Hello.").want(t, http.StatusBadRequest, "invalid customer ID")
+
+	person := s.modelsAt(s.hosts[0], s.people["ada"].token)
+	person.header = "Creto-Customer: acme"
+	person.gpt(t, "Hello.").want(t, http.StatusBadRequest, "the token cannot name a customer")
+}
+
+func (s *services) keepsToItsCustomers(t *testing.T) {
+	// The agent has created four accounts.
+	s.apply(t, "create: 10000", "create: 5")
+	team := strings.TrimSpace(s.admin.creto(t, "account", "list", "-o", "json"))
+	research := find(t, team, `"id": "(\w+)",[^}]*"name": "research"`)
+	printed := s.run(t, s.pod, fmt.Sprintf(`
+attempt(lambda: client.reserve("refunds", 1, customer="a/b?c").settle(1))
+print(client.quotas("refunds", customer="a/b?c")[0].used)
+attempt(lambda: client.record({"refunds": 1}, customer="sixth"))
+attempt(lambda: client.quotas(customer="sixth"))
+other = creto.Client(account=%q)
+attempt(lambda: other.record({"refunds": 1}))
+attempt(lambda: other.reserve("refunds", 1))
+attempt(lambda: other.quotas())
+`, research))
+	find(t, printed, `^ok\n1\nInvalidRequestError .*limit of 5 accounts.*\nNotFoundError .*\n(DeniedError .*\n){3}$`)
+
+	// A CloudEvent's subject is a customer too, and is never charged to the agent in its place.
+	post := func(subject string) reply {
+		events := modelClient{transport: s.transport, url: s.url + "/v1", key: s.token(t, s.pod)}
+		return events.post(t, "/events", object{"specversion": "1.0", "source": "app", "id": subject, "type": "refunds", "subject": subject})
+	}
+	post("globex").want(t, http.StatusOK)
+	wantText(t, post("sixth").body, "limit of 5 accounts")
+	wantText(t, s.run(t, s.pod, `print(client.quotas("refunds", customer="globex")[0].used, "used")`), "2 used")
+}
+
+func (s *services) startsSubAgent(t *testing.T) {
+	printed := s.run(t, s.pod, `
+checker = client.subagent("checker", ["inference.*"], budget="2USD/day")
+print(checker.api_key())
+attempt(lambda: checker.request_approval("refund", {"customer": "acme", "amount": 1}))
+attempt(lambda: checker.record({"refunds": 1}, customer="acme"))
+attempt(lambda: checker.subagent("deeper", ["inference.*"]).api_key())
+attempt(lambda: client.subagent("payer", ["wire"]).api_key())
+print([str(b.limit) for b in checker.budgets() if b.level == "delegation"])
+print(client.subagent("clerk", ["refund"]).request_approval("refund", {"customer": "acme", "amount": 90000}).id)
+`)
+	find(t, printed, `\nDeniedError .*\nInvalidRequestError .*\nAuthenticationError .*subagent.start.*\nAuthenticationError .*lacks "wire".*\n\['2.00'\]\n`)
+	checker := s.modelsAt(s.hosts[0], strings.Fields(printed)[0])
+	checker.gpt(t, "Hello.").wantAnswer(t)
+	wantText(t, s.admin.creto(t, "agent", "list"), "refunds:checker", "refunds:clerk")
+
+	request := find(t, printed, `(\d+)\n$`)
+	wantText(t, s.finance.decide(t, request, "approve"), "refunds:clerk")
+	s.evidence.verifyApproval(t, request, "ada@example.com")
+
+	s.admin.change(t, "identity suspend refunds")
+	expect.Until(t, "the sub-agent stops with its parent", func() bool { return checker.gpt(t, "Hello.").status != http.StatusOK })
+	s.admin.change(t, "identity resume refunds")
+}
+
+func (s *services) billsCustomer(t *testing.T) {
+	admin := s.admin
+	admin.change(t, "customer create customer:acme --name Acme --currency USD")
+	from := time.Now().UTC().Format(time.RFC3339Nano)
+	models := s.modelsAt(s.hosts[0], s.token(t, s.pod))
+	models.header = "Creto-Customer: acme"
+	models.gpt(t, "Hello.").wantAnswer(t)
+	expect.Until(t, "the call is settled", func() bool {
+		return strings.Contains(admin.try(t, "invoice", "make", "--customer", "Acme", "--from", from).stdout, provider.GPT)
+	})
+	to := time.Now().UTC().Format(time.RFC3339Nano)
+	admin.creto(t, "invoice", "make", "--customer", "Acme", "--from", from, "--to", to, "--out", "acme.json")
+	admin.change(t, "invoice issue acme.json")
+	customer := s.newShell("acme")
+	admin.creto(t, "invoice", "download", "acme.json", "--out", customer.home)
+	customer.write(t, "trust.txt", readFile(t, s.operator.path("cluster/trust.txt")))
+	wantText(t, customer.creto(t, "invoice", "verify", "INV-000001.json", "--trust", "trust.txt"), "PASS")
+	wantText(t, readFile(t, customer.path("INV-000001.json")), provider.GPT)
+}
+
+func (s *services) isCreatedInConsole(t *testing.T) {
+	wantText(t, s.admin.read(t, s.console("/agents/new")), "A workload's JWT from "+clusterIssuer)
+	form := url.Values{"name": {"digest"}, "team": {"support"}, "days": {"90"}, "subject": {"system:serviceaccount:prod:digest"}, "passkey": {"prepare"}}
+	s.admin.wantRefused(t, s.console("/agents"), form, "Choose the workload's issuer")
+	form.Del("passkey")
+	form.Set("issuer", clusterIssuer)
+	page := s.admin.browser.Confirm(t, s.console("/agents"), form).Body
+	wantText(t, page, "it has no API key", "CRETO_TENANT="+s.tenant)
+	if strings.Contains(page, "creto-api-") {
+		t.Errorf("the page shows a key:\n%s", page)
+	}
+	pod := s.newPod(t, "digest")
+	s.modelsAt(s.hosts[0], s.token(t, pod)).gpt(t, "Hello.").wantAnswer(t)
+	find(t, s.run(t, pod, `attempt(lambda: client.record({"refunds": 1}, customer="acme"))`), `^InvalidRequestError `)
+}
+
+func (s *services) isNarrowed(t *testing.T) {
+	const action = `"refund", {"customer": "acme", "amount": 80000}`
+	request := strings.TrimSpace(s.run(t, s.pod, "print(client.request_approval("+action+").id)"))
+	s.finance.decide(t, request, "approve")
+	child := s.modelsAt(s.hosts[0], strings.TrimSpace(s.run(t, s.pod, `print(client.subagent("checker", ["inference.*"]).api_key())`)))
+
+	s.apply(t, "scope: [refund, subagent.start]", "scope: [lookup]")
+	claim := "attempt(lambda: client.claim_approval(" + request + `, {"customer": "acme", "amount": 80000}))`
+	wantText(t, s.run(t, s.pod, claim), "current delegation does not cover the action")
+
+	s.apply(t, ", quotas: {refunds: 3/day}", "", "remove the limit of the workload refunds for refunds/day")
+	wantText(t, s.run(t, s.pod, `attempt(lambda: client.record({"refunds": 1}, customer="acme"))`), "ok")
+
+	child.gpt(t, "Hello.").wantAnswer(t)
+	s.admin.change(t, "workload unbind refunds")
+	expect.Until(t, "the sub-agent's token ends with the binding", func() bool { return child.gpt(t, "Hello.").status != http.StatusOK })
+}
