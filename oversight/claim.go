@@ -70,7 +70,7 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 	if stop, ok := Stopped(v, r.Members); ok {
 		return refuseStopped(stop)
 	}
-	if t := r.tally(v); !prompted && !r.quorum(&t) && (!r.byBreakGlass() || !mayDecide(v, r.status.BreakGlass)) {
+	if !prompted && !r.approvalHolds(v) {
 		return refuse(verify.OutcomeRevoked, kind.Refusal{
 			Reason: kind.ReasonApproverGone, State: r.status.State, Hint: r.lostQuorumHint(),
 		})
@@ -106,6 +106,12 @@ func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp
 		r.timers = append(r.timers, ledger.Timer{Due: s.ReportBy, Name: timerReport, Ref: requestKey(r.id)})
 	}
 	return o.accept(v, r, at.Time, s.claimed())
+}
+
+// approvalHolds reports whether the votes that approved a request still count.
+func (r *request) approvalHolds(v ledger.View) bool {
+	t := r.tally(v)
+	return r.quorum(&t) || r.byBreakGlass() && mayDecide(v, r.status.BreakGlass)
 }
 
 // ofOtherConversation reports whether a claim comes from outside the request's conversation. Some

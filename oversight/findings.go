@@ -22,6 +22,8 @@ type findings struct {
 	Suggestions []suggestion `cbor:"3,keyasint,omitempty"` // from level.Causes
 
 	Hooked bool `cbor:"4,keyasint,omitzero"` // a coding client made an allowed call; from level.EarlyEviction
+
+	Counted bool `cbor:"5,keyasint,omitzero"` // a claim relies on its request's shares; from level.VoidedTotals
 }
 
 // findingsOf returns an event's findings. Only the edge writes them, so it panics if they are malformed:
@@ -37,7 +39,7 @@ func findingsOf(ev *ledger.Event) (f findings) {
 }
 
 func (f *findings) encode() (string, error) {
-	if len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 && !f.Hooked {
+	if len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 && !f.Hooked && !f.Counted {
 		return "", nil
 	}
 	b := canon.MustMarshal(f)
@@ -116,11 +118,10 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	if v.Active() < level.ToolControl {
 		return q.Decide(&q.Request), "", nil
 	}
-	d, totals, err := o.evaluateTotals(v, q)
+	d, f, err := o.evaluateTotals(v, q)
 	if err != nil {
 		return authz.Decision{}, "", err
 	}
-	f := findings{Totals: totals}
 	d.Policies = DecidingRules(q.Action, &d)
 	switch {
 	case ev.Kind != kind.Request || d.Outcome != authz.NeedsOversight:

@@ -80,3 +80,26 @@ func (o *Oversight) Voids(v ledger.View, request uint64, policy *authz.Bundle, e
 	d, _, err := o.Evaluate(v, &nhi.Event{Kind: kind.Claim, Agent: r.Agent, Link: r.Link, Account: r.Account, Body: body}, chain, e)
 	return err == nil && d.Outcome != authz.Allow, err
 }
+
+// RequestGuards compiles the guards of the delegation under which a request was made.
+func RequestGuards(v ledger.View, request uint64, link nhi.LinkID) (guards []*authz.Guard, err error) {
+	if link.IsZero() {
+		return nil, nil
+	}
+	chain, err := registry.ResolveChain(ledger.RegistryView(v), link, request)
+	if err != nil {
+		return nil, err
+	}
+	for _, digest := range chain.Guards {
+		text, err := registry.ResolveGuard(ledger.RegistryView(v), digest, v.NextIndex())
+		if err != nil {
+			return nil, err
+		}
+		guard, err := authz.CompileGuard([]byte(text))
+		if err != nil {
+			return nil, err
+		}
+		guards = append(guards, guard)
+	}
+	return guards, nil
+}

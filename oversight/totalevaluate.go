@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -55,17 +56,17 @@ func argumentText(req *authz.Request, field string) (string, bool) {
 //
 // A claim sees the values that its request saw, so that later actions cannot void an approval. If
 // the request's amount no longer counts, the claim is counted as a new action.
-func (o *Oversight) evaluateTotals(v ledger.View, q *Question) (authz.Decision, []byte, error) {
+func (o *Oversight) evaluateTotals(v ledger.View, q *Question) (d authz.Decision, f findings, err error) {
 	totals := declaredTotals(v)
 	if len(totals) == 0 {
-		return q.Decide(&q.Request), nil, nil
+		return q.Decide(&q.Request), f, nil
 	}
 	var held []share
 	if q.Claimed != 0 {
 		held = sharesOf(v, q.Claimed)
 	}
 	values := make(map[string]authz.Value)
-	var findings []totalFinding
+	var added []totalFinding
 	for i := range totals {
 		t := &totals[i]
 		if !t.Counts(q.Action.Operation) {
@@ -74,33 +75,37 @@ func (o *Oversight) evaluateTotals(v ledger.View, q *Question) (authz.Decision, 
 		denied := authz.Decision{Outcome: authz.Deny, Policies: []string{kind.TotalPolicy(t.Name)}}
 		amount, group, err := TotalInput(t, &q.Request)
 		if err != nil {
-			return denied, nil, nil
+			return denied, findings{}, nil
 		}
 		id, err := counterID(v, q, t, group)
 		if err != nil {
-			return authz.Decision{}, nil, fmt.Errorf("read total %q: %w", t.Name, err)
+			return authz.Decision{}, findings{}, fmt.Errorf("read total %q: %w", t.Name, err)
 		}
 		c := loadCounter(v, id)
 		if j := slices.IndexFunc(held, func(s share) bool {
 			return s.Counter == id && s.Bucket.Amount == amount && c.bucket(s.Bucket.End) != nil
 		}); j >= 0 {
 			values[t.Name] = authz.Long(held[j].Value)
+			f.Counted = v.Active() >= level.VoidedTotals
 			continue
 		}
-		value := c.value() + amount
+		voided := o.voidedHolders(v, q, id)
+		value := c.valueWithout(v, voided) + amount
 		if value > maxTotal {
-			return denied, nil, nil
+			return denied, findings{}, nil
 		}
 		values[t.Name] = authz.Long(value)
 		low, high := q.Engine.TotalRange(&q.Request, q.Guards, t.Name, value)
-		findings = append(findings, totalFinding{Counter: id, Amount: amount, Low: low, High: min(high, maxTotal), Period: t.Period, Window: t.Window})
+		added = append(added, totalFinding{
+			Counter: id, Amount: amount, Low: low, High: min(high, maxTotal), Period: t.Period, Window: t.Window, Voided: voided,
+		})
 	}
 	q.Request.Reserve(authz.KeyTotals, authz.Record(values))
-	d := q.Decide(&q.Request)
-	if d.Outcome == authz.Deny || len(findings) == 0 {
-		return d, nil, nil
+	d = q.Decide(&q.Request)
+	if d.Outcome != authz.Deny && len(added) > 0 {
+		f.Totals = canon.MustMarshal(added)
 	}
-	return d, canon.MustMarshal(findings), nil
+	return d, f, nil
 }
 
 // counterID identifies the counter of an action. It leaves out the operations and the period, so

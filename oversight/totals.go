@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -18,6 +19,7 @@ import (
 //	1 ‖ counter           → buckets
 //	1 ‖ counter ‖ request → a refund that the buckets do not include yet
 //	2 ‖ request           → the shares of an unclaimed request
+//	3 ‖ counter ‖ request → nothing, while that request has a share; from level.VoidedTotals
 const TableTotal ledger.Table = 0x4f
 
 const (
@@ -35,6 +37,8 @@ func declaredTotalsKey() []byte            { return []byte{0} }
 func counterKey(counter nhi.Digest) []byte { return append([]byte{1}, counter[:]...) }
 func sharesKey(request uint64) []byte      { return append([]byte{2}, requestKey(request)...) }
 
+func holdersPrefix(counter nhi.Digest) []byte { return append([]byte{3}, counter[:]...) }
+
 // totalFinding tells Apply to add an amount to a counter. The verdict holds only if the counter is
 // then between Low and High.
 type totalFinding struct {
@@ -44,6 +48,7 @@ type totalFinding struct {
 	High    int64       `cbor:"4,keyasint"`
 	Period  kind.Period `cbor:"5,keyasint,omitempty"`
 	Window  int64       `cbor:"6,keyasint,omitzero"`
+	Voided  []uint64    `cbor:"7,keyasint,omitempty"` // requests to take out first; from level.VoidedTotals
 }
 
 // bucket is the part of a total that stops counting at one time.
@@ -94,6 +99,19 @@ func (c *counter) bucket(end int64) *bucket {
 func (c *counter) value() (sum int64) {
 	for _, b := range c.buckets {
 		sum += b.Amount
+	}
+	return sum
+}
+
+// valueWithout returns the value without the shares of some unclaimed requests.
+func (c *counter) valueWithout(v ledger.View, requests []uint64) int64 {
+	sum := c.value()
+	for _, request := range requests {
+		for _, s := range sharesOf(v, request) {
+			if s.Counter == c.id && c.bucket(s.Bucket.End) != nil {
+				sum -= s.Bucket.Amount
+			}
+		}
 	}
 	return sum
 }
@@ -153,9 +171,11 @@ func (o *Oversight) countAction(v ledger.View, ev *ledger.Event, at int64, d led
 	accepted := d.Outcome == verify.OutcomeAccepted
 	if accepted && ev.Kind == kind.Claim {
 		request := refOf(ev.Body, kind.DecodeClaimBody, func(b *kind.ClaimBody) uint64 { return b.Request })
-		if len(sharesOf(v, request)) > 0 { // they can no longer be refunded
-			d.Writes = append(d.Writes, ledger.Write{Table: TableTotal, Key: sharesKey(request), Delete: true})
+		shares := sharesOf(v, request)
+		if len(shares) == 0 && findingsOf(ev).Counted { // another action has taken them out as void
+			return ledger.Decision{Stale: true}
 		}
+		d.Writes = append(d.Writes, deleteShares(v, request, shares)...) // they can no longer be refunded
 	}
 	encoded := findingsOf(ev).Totals
 	if len(encoded) == 0 || !accepted && !isNotNeeded(d) {
@@ -166,17 +186,27 @@ func (o *Oversight) countAction(v ledger.View, ev *ledger.Event, at int64, d led
 		return refuseInvalid(err)
 	}
 	shares := make([]share, len(findings))
+	var voided []uint64
 	for i, f := range findings {
 		c := loadCounter(v, f.Counter)
-		s := share{Counter: f.Counter, Bucket: bucket{End: o.bucketEnd(v, &f, at), Amount: f.Amount}, Value: c.value() + f.Amount}
+		s := share{Counter: f.Counter, Bucket: bucket{End: o.bucketEnd(v, &f, at), Amount: f.Amount}}
+		s.Value = c.valueWithout(v, f.Voided) + f.Amount
 		if s.Value < f.Low || s.Value > f.High {
 			return ledger.Decision{Stale: true}
 		}
 		d.Timers = append(d.Timers, c.add(s.Bucket)...)
 		d.Writes, shares[i] = append(d.Writes, c.writes()...), s
+		voided = append(voided, f.Voided...)
+	}
+	slices.Sort(voided)
+	for _, request := range slices.Compact(voided) {
+		d.Writes = append(d.Writes, refundShares(v, request)...)
 	}
 	if ev.Verdict.Outcome == ledger.VerdictNeedsOversight {
 		d.Writes = append(d.Writes, ledger.Write{Table: TableTotal, Key: sharesKey(v.NextIndex()), Value: canon.MustMarshal(shares)})
+		for _, key := range holderKeys(v, v.NextIndex(), shares) {
+			d.Writes = append(d.Writes, ledger.Write{Table: TableTotal, Key: key})
+		}
 	}
 	d.KeepWrites = !accepted
 	return d
@@ -197,20 +227,45 @@ func sharesOf(v ledger.View, request uint64) []share {
 	return *decodeRow[[]share](TableTotal, key, value)
 }
 
-// refundTotals returns the amounts of a request that has just ended without a claim. Each refund is
-// its own row, because one decision can end several requests that share a counter.
-func (r *request) refundTotals(v ledger.View) (writes []ledger.Write) {
-	if !r.status.State.Final() || r.status.Claim != 0 {
-		return nil
-	}
-	shares := sharesOf(v, r.id)
-	if len(shares) == 0 {
+// holderKeys returns the keys that list a request under the counters of its shares.
+func holderKeys(v ledger.View, request uint64, shares []share) (keys [][]byte) {
+	if v.Active() < level.VoidedTotals {
 		return nil
 	}
 	for _, s := range shares {
+		keys = append(keys, append(holdersPrefix(s.Counter), requestKey(request)...))
+	}
+	return keys
+}
+
+// deleteShares forgets which part of the counters belongs to a request.
+func deleteShares(v ledger.View, request uint64, shares []share) []ledger.Write {
+	if len(shares) == 0 {
+		return nil
+	}
+	writes := []ledger.Write{deletion(TableTotal, sharesKey(request))}
+	for _, key := range holderKeys(v, request, shares) {
+		writes = append(writes, deletion(TableTotal, key))
+	}
+	return writes
+}
+
+// refundTotals returns the amounts of a request that has just ended without a claim.
+func (r *request) refundTotals(v ledger.View) []ledger.Write {
+	if !r.status.State.Final() || r.status.Claim != 0 {
+		return nil
+	}
+	return refundShares(v, r.id)
+}
+
+// refundShares takes a request's amounts out of their counters. Each refund is its own row, because
+// one decision can refund several requests that share a counter.
+func refundShares(v ledger.View, request uint64) (writes []ledger.Write) {
+	shares := sharesOf(v, request)
+	for _, s := range shares {
 		if loadCounter(v, s.Counter).bucket(s.Bucket.End) != nil {
-			writes = append(writes, ledger.Write{Table: TableTotal, Key: append(counterKey(s.Counter), requestKey(r.id)...), Value: canon.MustMarshal(s.Bucket)})
+			writes = append(writes, ledger.Write{Table: TableTotal, Key: append(counterKey(s.Counter), requestKey(request)...), Value: canon.MustMarshal(s.Bucket)})
 		}
 	}
-	return append(writes, ledger.Write{Table: TableTotal, Key: sharesKey(r.id), Delete: true})
+	return append(writes, deleteShares(v, request, shares)...)
 }

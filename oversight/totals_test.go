@@ -23,7 +23,11 @@ type totalsWorld struct {
 }
 
 func newTotalsWorld(t *testing.T, change func(*kind.Total)) *totalsWorld {
-	w := &totalsWorld{newWorldAt(t, level.ToolControl), kind.Total{
+	return newTotalsWorldAt(t, level.ToolControl, change)
+}
+
+func newTotalsWorldAt(t *testing.T, active uint32, change func(*kind.Total)) *totalsWorld {
+	w := &totalsWorld{newWorldAt(t, active), kind.Total{
 		Name: "paid", Operations: []string{"pay"}, Amount: "amount", GroupBy: []string{"payee"}, Scope: kind.ScopePerson, Window: int64(24 * time.Hour),
 	}}
 	if change != nil {
@@ -37,7 +41,7 @@ func (w *totalsWorld) policyBody() *kind.PublishBody {
 	const pay = ` forbid (principal, action == Action::"pay", resource) when `
 	b := w.publishBody(hardText+`@id("most")`+pay+`{ context.totals.paid > 1000 };`,
 		`@id("sum") @oversight("payments")`+pay+`{ context.totals.paid > 100 };
-		@id("large-sum") @oversight("payments")`+pay+`{ context.totals.paid > 500 };`, w.chain("payments", 1, "bob"))
+		@id("large-sum") @oversight("payments")`+pay+`{ context.totals.paid > 500 };`, w.chain("payments", 1, "bob", "erin"))
 	var err error
 	if b.Totals, err = kind.EncodeTotals([]kind.Total{w.total}); err != nil {
 		w.t.Fatal(err)

@@ -34,6 +34,7 @@ type approvalPage struct {
 	Arguments   display.Arguments
 	Suggestion  []display.Parameter
 	Reasons     []approvalapi.Reason
+	Totals      []display.Total
 	History     approvalapi.History
 	Always      []*kind.StandingBody // what the owner can always allow
 	EditsPolicy bool
@@ -153,6 +154,7 @@ func (c *Console) showApproval(r *request) error {
 		}
 		if !r.scripted() {
 			p.Summary, p.Reasons = state.Summary(p.Approval), state.Reasons(p.Approval)
+			p.Totals = state.Totals(p.Approval)
 			if p.Options.Vote {
 				p.Always = state.AlwaysOffer(p.Approval)
 			}

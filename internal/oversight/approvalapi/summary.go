@@ -17,6 +17,16 @@ func (s *State) Summary(a *oversight.Approval) display.Summary {
 	return display.Summarize(s.Displayed(a))
 }
 
+// Totals returns the running totals that the rules of an unclaimed request read.
+func (s *State) Totals(a *oversight.Approval) (totals []display.Total) {
+	for _, t := range oversight.RequestTotals(s.View, a) {
+		if total, read := display.DescribeTotal(s.Displayed(a), &t.Total, t.Value); read {
+			totals = append(totals, total)
+		}
+	}
+	return totals
+}
+
 // Displayed returns a request with the names and declarations that its summary needs.
 func (s *State) Displayed(a *oversight.Approval) display.Request {
 	r := display.Request{Agent: s.Name(a.Agent), Operation: a.Action.Operation, Resource: a.Action.Resource, Rules: s.rules(a), Memory: s.memory(a)}

@@ -52,15 +52,8 @@ func (s *State) evaluator(a *oversight.Approval, policy *authz.Bundle) (e oversi
 	if chain, err = registry.ResolveChain(ledger.RegistryView(s.View), a.Link, a.ID); err != nil {
 		return e, nil, err
 	}
-	for _, digest := range chain.Guards {
-		text, err := registry.ResolveGuard(ledger.RegistryView(s.View), digest, s.NextIndex())
-		guard, invalid := authz.CompileGuard([]byte(text))
-		if err := errors.Join(err, invalid); err != nil {
-			return e, nil, err
-		}
-		e.Guards = append(e.Guards, guard)
-	}
-	return e, chain, nil
+	e.Guards, err = oversight.RequestGuards(s.View, a.ID, a.Link)
+	return e, chain, err
 }
 
 // plaintext is the ledger.Plaintext of a claim that is never submitted.

@@ -60,11 +60,17 @@ type amount struct {
 	text, raw    string // such as "600.00 EUR" and "60000"
 	currencyFrom string // the parameter that names the same currency, if any
 	usualScale   bool   // the value is in whole or in minor units
+	unit         unit
 }
 
 // read returns the amount, or why the declaration does not apply. It never rounds.
 func (u unit) read(members object) (a amount, problem string) {
-	a.raw = string(members.at(u.path))
+	return u.format(string(members.at(u.path)), members)
+}
+
+// format is read for any JSON value. members supplies the currency.
+func (u unit) format(raw string, members object) (a amount, problem string) {
+	a.raw, a.unit = raw, u
 	number := numberSyntax.FindStringSubmatch(strings.Trim(a.raw, `"`))
 	if number == nil {
 		return a, "it is not a plain number"

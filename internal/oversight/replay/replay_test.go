@@ -258,3 +258,22 @@ func FuzzArguments(f *testing.F) {
 		}
 	})
 }
+
+func TestOpenRequestMayHaveBeenVoid(t *testing.T) {
+	v := must(compile(policy.Bundle(&kind.PublishBody{
+		Hard:   permit + `@id("limit") forbid (principal, action == Action::"pay", resource) when { context.totals.paid > 10 };`,
+		Totals: must(policy.EncodeTotals("- {name: paid, operations: [pay], amount: amount, scope: tenant, window: 1h}")),
+	})))
+	c := &call{entry: &entry{Leaf: &verify.Leaf{}}, principal: &principal{}}
+	read := func(totals *totals) (a answer) {
+		totals.read(v, c, &authz.Request{Action: "pay", Context: map[string]authz.Value{"amount": authz.Long(6)}}, &a)
+		return a
+	}
+	for open, want := range map[bool]Reason{true: UnknownTotal, false: ""} {
+		totals := newTotals("UTC")
+		totals.count(c, read(totals).shares, open)
+		if got := read(totals).doubt; got != want {
+			t.Errorf("first request open: %t: got the doubt %q, want %q", open, got, want)
+		}
+	}
+}

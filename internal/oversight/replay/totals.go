@@ -107,7 +107,8 @@ func (t *totals) read(v *version, c *call, req *authz.Request, a *answer) bool {
 		}
 		values[total.Name], a.shares = authz.Long(value), append(a.shares, s)
 		low, high := v.engine.TotalRange(req, c.Guards, total.Name, value)
-		if !exact && (low > amount || high < math.MaxInt64) {
+		// From level 7, the server leaves out open requests that are void, and the log does not name them.
+		if !exact && (low > amount || high < math.MaxInt64) || low > amount && value-t.unclaimed(s.counter, c.Time) < low {
 			a.doubt = UnknownTotal
 		}
 		if high < math.MaxInt64 && (c.Time < t.unknownUntil[total.Name] || c.Time < t.missed+reach(*total)) {
@@ -117,6 +118,18 @@ func (t *totals) read(v *version, c *call, req *authz.Request, a *answer) bool {
 	a.plainTotals = req.Arguments == nil && len(values) > 0
 	req.Reserve(authz.KeyTotals, authz.Record(values))
 	return counted
+}
+
+// unclaimed returns what the open requests add to a counter at a time.
+func (t *totals) unclaimed(counter nhi.Digest, at int64) (sum int64) {
+	for _, r := range t.open {
+		for _, s := range r.shares {
+			if s.counter == counter && s.end > at {
+				sum += s.amount
+			}
+		}
+	}
+	return sum
 }
 
 // owner returns whose total an action counts toward.
