@@ -72,6 +72,8 @@ type Config struct {
 	Ancestors func(v ledger.View, account nhi.ID) []nhi.ID
 	// Notifier is optional. It is used from feature level 3.
 	Notifier Notifier
+	// GroupRoles is optional. It is used from level.ChainApprovers.
+	GroupRoles GroupRoles
 	// ParseTool is optional. It describes the input of a tool.* action to policies, as context.parsed.
 	ParseTool func(req *authz.Request) (authz.Value, bool)
 	// ParseToolWithout is ParseTool without some entries of context.parsed.commands. It also returns those
@@ -107,6 +109,9 @@ func New(cfg Config) *Oversight {
 	}
 	if cfg.Notifier != nil {
 		o.tables = append(o.tables, cfg.Notifier.Tables()...)
+	}
+	if cfg.GroupRoles != nil {
+		o.tables = append(o.tables, cfg.GroupRoles.Tables()...)
 	}
 	return o
 }
@@ -246,7 +251,7 @@ func (o *Oversight) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) led
 	}
 	switch ev.Kind {
 	case kind.Publish:
-		return decidePublish(v, ev, at)
+		return o.decidePublish(v, ev, at)
 	case kind.Request:
 		return o.countAction(v, ev, at.Time, o.decideRequest(v, ev, at))
 	case kind.Vote:

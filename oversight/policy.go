@@ -138,7 +138,7 @@ func bundleOf(b *kind.PublishBody) authz.Bundle {
 	return authz.Bundle{Hard: []byte(b.Hard), Soft: []byte(b.Soft), Chains: b.Chains, Totals: b.Totals}
 }
 
-func decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+func (o *Oversight) decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodePublishBody(ev.Body)
 	if err == nil {
 		_, err = kind.DecodeTotals(b.Totals)
@@ -173,14 +173,14 @@ func decidePublish(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Deci
 		Chains: b.Chains,
 	}
 	key := requestKey(v.NextIndex())
-	return ledger.Decision{
+	return o.followChains(v, chains, ledger.Decision{
 		Detail: canon.MustMarshal(kind.Published{Epoch: row.Epoch, Digest: row.Digest}),
 		Writes: append([]ledger.Write{
 			{Table: TablePolicy, Key: key, Value: canon.MustMarshal(row)},
 			{Table: TableText, Key: key, Value: canon.MustMarshal(textRow{Hard: b.Hard, Soft: b.Soft})},
 		}, declareTotals(v, b.Totals)...),
 		Bump: ledger.BumpPolicy,
-	}
+	})
 }
 
 // human returns an identity of the tenant if it is a human's.

@@ -20,12 +20,14 @@ type accountView struct {
 	AwayUnsigned   bool // the absence does not apply to chains that require a passkey
 	SubstituteName string
 	Tomorrow       string
+	PersonURL      string // of the page on which an admin invites the person
 	CanConnect     bool   // to an MCP server
 	Next           string // the page to open after adding a passkey, or ""
 }
 
 func (c *Console) accountPage(r *request) error {
 	view := accountView{Tomorrow: time.Unix(0, r.Now).UTC().AddDate(0, 0, 1).Format(time.DateOnly), Next: r.Form.Get("next")}
+	view.PersonURL = c.origin.String() + r.Path("/people/"+r.Human.String())
 	view.CanConnect = r.Tenant == c.cfg.MCPTenant || len(c.accounts(r)) > 0
 	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(s *approvalapi.State) error {
 		entry := approver.Get(s.View, r.Human)

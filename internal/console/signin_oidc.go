@@ -127,15 +127,15 @@ func (c *Console) finishOIDC(r *request) error {
 	return c.startSession(r, tenant, session, state.Next)
 }
 
-// applyRules creates a person without an invitation if their groups have a sign-in rule or a role.
-// At their later sign-ins it updates the roles that the rules grant.
+// applyRules creates a person without an invitation if their groups have a sign-in rule or a role, or
+// approve. At their later sign-ins it updates the roles that the rules grant.
 func (c *Console) applyRules(r *request, tenant nhi.ID, p *openid.Provider, who *openid.Identity) error {
 	var applies bool
 	err := c.readAnonymously(r, tenant, errNotLinked, func(s *approvalapi.State) error {
 		if human, linked := approver.Find(s.View, approver.BySubject, kind.SubjectDigest(tenant, p.Issuer, who.Subject)); linked {
 			applies = signin.GetPerson(s.View, human).Created
 		} else {
-			applies = len(signin.Rules(s.View).Rules) > 0 || len(signin.GroupRoles(s.View).Groups) > 0
+			applies = len(signin.Rules(s.View).Rules) > 0 || len(signin.GroupRoles(s.View).Groups) > 0 || signin.Approves(s.View, who.Groups)
 		}
 		return nil
 	})

@@ -55,7 +55,7 @@ func (s *Service) chooseRoles(state State, human nhi.ID, p Person) (roles.Set, e
 	case p.Role == 0 && held == 0 && senderRoles != 0 && state.Active() >= level.ChangeRequests:
 		return 0, &Refusal{fmt.Sprintf("you are in no team, so you have no agent to log in with; run `creto login --role %s` with the same URL",
 			senderRoles.Roles()[0])}
-	case p.Role == 0 && held == 0 && !signin.TeamApprovedBy(state.View, p.Groups).IsZero():
+	case p.Role == 0 && held == 0 && signin.Approves(state.View, p.Groups):
 		return 0, &Refusal{"you are in no team, so you have no agent to log in with; " +
 			"to decide requests, sign in to the console at " + s.cfg.ConsoleURL}
 	case p.Role == 0 && (held == 0 || !available):

@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approver"
@@ -40,13 +41,20 @@ func ChangeGroups(m *meter.Meter, v ledger.View, ev *ledger.Event, at ledger.Sta
 		d.Writes = entry.Writes(v, b.Human)
 	}
 	p := GetPerson(v, b.Human)
-	if p.Rule == b.Rule {
-		return d
-	}
 	old, rule := Rules(v).Find(p.Rule), Rules(v).Find(b.Rule)
-	if rulesSetRoles(v, b.Human, p) {
-		p.Roles = rolesOf(rule)
+	want, approverOnly := rolesOf(rule), b.Rule == "" && v.Active() >= level.ChainApprovers
+	if approverOnly {
+		want = memberIf(Approves(v, b.Groups))
+	}
+	if (p.Rule != b.Rule || approverOnly && p.Roles != want) && rulesSetRoles(v, b.Human, p) {
+		p.Roles = want
 		d.SetRoles, d.Bump = []ledger.RoleSetBody{{ID: b.Human, Roles: p.Roles.Roles()}}, ledger.BumpEntities
+	}
+	if p.Rule == b.Rule {
+		if len(d.SetRoles) > 0 {
+			d.Writes = append(d.Writes, setRow(personKey(b.Human), p))
+		}
+		return d
 	}
 	p.Rule = b.Rule
 	followed := false

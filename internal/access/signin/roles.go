@@ -24,7 +24,7 @@ func GroupRoles(v ledger.View) *kind.GroupRolesBody {
 
 // Admits reports whether the members of some groups can sign in without an invitation.
 func Admits(v ledger.View, groups []string) bool {
-	return Rules(v).Match(groups) != nil || GroupRoles(v).Of(groups) != 0 || !TeamApprovedBy(v, groups).IsZero()
+	return Rules(v).Match(groups) != nil || GroupRoles(v).Of(groups) != 0 || Approves(v, groups)
 }
 
 // RolesOf returns the roles of a signed-in person: their own, and those that their groups grant.

@@ -15,7 +15,7 @@ import (
 )
 
 // tenantKinds can change every profile.
-var tenantKinds = []string{ledger.KindTenantStrict, ledger.KindTenantMemberDefault, "access.group_roles", kind.RenameAccount}
+var tenantKinds = []string{ledger.KindTenantStrict, ledger.KindTenantMemberDefault, "access.group_roles", "policy.publish", kind.RenameAccount}
 
 // profileKinds are prefixes. Like the kinds that create names, they change only the objects that they
 // mention and the identities joined to those.

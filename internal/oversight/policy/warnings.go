@@ -77,7 +77,7 @@ func (d directory) stepWarnings(chain kind.Chain) (warnings []string) {
 		where := fmt.Sprintf("chain %q step %d", chain.Name, i+1)
 		for _, group := range step.Groups {
 			if len(d.members(group)) == 0 {
-				warnings = append(warnings, fmt.Sprintf("%s: group %q has no members; see `creto approver list`", where, group))
+				warnings = append(warnings, fmt.Sprintf("%s: group %q has no members yet; check its name, and have them sign in to the console once", where, group))
 			}
 		}
 		asked := Asked{Step: step}

@@ -63,7 +63,7 @@ func New() *Domains {
 	o := oversight.New(oversight.Config{
 		PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{},
 		ParseTool: toolinput.Parse, ParseToolWithout: toolinput.ParseWithout, RaiseBudget: performer{m}.raiseBudget,
-		InRun: inRun, Reassigned: signin.Reassigned, NamesClient: origin.NamesClient,
+		InRun: inRun, Reassigned: signin.Reassigned, NamesClient: origin.NamesClient, GroupRoles: signin.ChainRoles{},
 	})
 	return &Domains{
 		Meter:     m,
