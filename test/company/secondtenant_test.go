@@ -69,7 +69,9 @@ func TestSecondTenant(t *testing.T) {
 			t.Fatal(r)
 		}
 		rounds++
-		admin.change(t, fmt.Sprint("quota set design calls ", rounds))
+		change := admin.send(t, "quota", "set", "design", "calls", fmt.Sprint(rounds))
+		admin.confirm(t, change)
+		change.wantEnd(t, 0, "Confirmed by subsidiary-lead")
 		if r := uma.tryLogin(t, "--tenant", second.tenant); r.code != 0 {
 			t.Fatal(r)
 		}

@@ -94,7 +94,7 @@ func TestAccountNames(t *testing.T) {
 	}
 
 	for _, tt := range []struct{ token, path, status, want string }{
-		{boundToken, "-/accounts/support/refunds/quotas?meter=tickets", "200", `"11"`},
+		{boundToken, "-/accounts/support%2Frefunds/quotas?meter=tickets", "200", `"11"`},
 		{boundToken, "-/accounts/%2Fsupport%2Frefunds/quotas", "200", `"11"`},
 		{boundToken, "-/accounts/" + base64.URLEncoding.EncodeToString(refunds[:]) + "/quotas", "200", `"11"`},
 		{boundToken, "-/accounts/refunds/budgets", "200", refunds.String()},

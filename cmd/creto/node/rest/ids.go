@@ -105,7 +105,7 @@ func rewrite(r *http.Request, token string) (tenant nhi.ID, err error) {
 }
 
 // accountName returns the name or path of names that a read of quotas or budgets has in place of an
-// account's ID, as in accounts/support/refunds/quotas.
+// account's ID, as in accounts/support%2Frefunds/quotas. The parts are decoded, so a path has several.
 func accountName(method string, parts []string) (string, bool) {
 	last := len(parts) - 1
 	if method != http.MethodGet || last <= accountSegment || !hasTenant(parts) || parts[accountSegment-1] != "accounts" {

@@ -11,6 +11,11 @@ paths:
   /v1/trust: {get: {security: []}}
   /v1/spine/heads: {get: {security: [{}, {token: []}]}}
   /v1/spine/consistency: {get: {security: [{}, {token: []}]}}
+  /v1/tenants/{tenant}/accounts/{account}/quotas:
+    get: &accountName
+      description: The account can also be a name, or a path of names such as support/refunds.
+  /v1/tenants/{tenant}/accounts/{account}/budgets:
+    get: *accountName
 
   /v1/openapi.json:
     get:
