@@ -49,7 +49,7 @@ func TestClaudeAgentSDK(t *testing.T) {
 	typeCheck(t, python, "creto/claude_agent_sdk.py", "examples/claude_agent_sdk_refund.py")
 }
 
-// TestExampleTypes checks the files that import the most, which takes mypy minutes.
+// TestExampleTypes checks the files whose imports would slow the system lane.
 func TestExampleTypes(t *testing.T) {
 	lane.Long(t)
 	typeCheck(t, lane.FrameworkPython(t, "frameworks"), "creto/pydantic_ai.py", "examples/pydantic_ai_refund.py",

@@ -31,8 +31,8 @@ def refund(customer: str, amount: int) -> str:
     return f"Refunded {amount} cents to {customer}."
 
 
-gateway = Gateway(client)
-chat = ChatAnthropic(model=os.environ["MODEL"], max_tokens=1024, **gateway.langchain_anthropic())
+gateway = Gateway(client).langchain_anthropic()
+chat = ChatAnthropic(model_name=os.environ["MODEL"], max_tokens_to_sample=1024, **gateway)
 
 
 def model(state: MessagesState) -> dict[str, list[AnyMessage]]:

@@ -64,7 +64,7 @@ export class Client {
   }
 
   /** @internal */
-  get transport(): Transport {
+  transport(): Transport {
     return this.#api;
   }
 

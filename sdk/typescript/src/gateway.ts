@@ -24,7 +24,7 @@ export interface GatewaySettings {
 /** Returns settings whose fetch sends the client's current token, and only to the gateway. */
 export function gatewaySettings(client: Client, options: GatewayOptions = {}): GatewaySettings {
   checkOptions(options, { url: "string", headers: "any" }, ConfigurationError);
-  const { credentials, urls: [node = ""] } = client.transport;
+  const { credentials, urls: [node = ""] } = client.transport();
   const url = parseUrl(options.url ?? env("CRETO_INFERENCE_URL") ?? `${node}/inference`, "the gateway's URL (CRETO_INFERENCE_URL)");
   const headers = new Headers(options.headers);
 

@@ -131,6 +131,12 @@ def test_the_token_goes_only_to_the_gateway(node):
     assert node.calls == []
 
 
+def test_model_clients_keep_their_own_timeouts(node):
+    gateway = Gateway()
+    assert anthropic.Anthropic(**gateway.anthropic()).timeout == anthropic.DEFAULT_TIMEOUT
+    assert openai.OpenAI(**gateway.openai()).timeout == openai.DEFAULT_TIMEOUT
+
+
 def test_url(node, monkeypatch):
     monkeypatch.setenv("CRETO_INFERENCE_URL", "https://gateway.invalid/v1/")
     assert Gateway().url == "https://gateway.invalid"
@@ -138,6 +144,6 @@ def test_url(node, monkeypatch):
         Gateway(url="http://gateway.invalid")
 
 
-def test_trusts_the_clients_ca(node, tmp_path):
+def test_missing_ca_file(node, tmp_path):
     with pytest.raises(creto.ConfigurationError, match="cannot load CA file"):
         Gateway(creto.Client(ca_file=tmp_path / "missing.pem")).openai()
