@@ -69,7 +69,7 @@ export class Client {
   }
 
   /** @internal */
-  get transport(): Transport {
+  transport(): Transport {
     return this.#api;
   }
 
