@@ -20,6 +20,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -93,7 +94,7 @@ func (s *services) newPod(t *testing.T, account string) *shell {
 	sdk, err := filepath.Abs("../../sdk/python")
 	expect.NoError(t, err)
 	pod := s.newShell("pod-"+account, "CRETO_API_URL="+s.url, "CRETO_TENANT="+s.tenant, "CRETO_IDENTITY_TOKEN_FILE=jwt",
-		"PYTHONPATH="+sdk, "PYTHONDONTWRITEBYTECODE=1", "MODEL="+provider.Claude)
+		"PYTHONPATH="+sdk, devtest.BytecodeEnv(), "MODEL="+provider.Claude)
 	pod.write(t, "jwt", identity)
 	return pod
 }
@@ -172,7 +173,7 @@ func (s *services) refundsCustomers(t *testing.T) {
 	wantText(t, printed, "refunded 2000 cents to acme")
 
 	_, request := s.refund(t, "large", "Refund 600 USD to acme.")
-	wantText(t, s.finance.decide(t, request, "approve"), "refund 600.00 USD to acme")
+	wantText(t, s.finance.decide(t, request, "approve"), "wants to refund 600.00 USD")
 	printed, _ = s.refund(t, "large", "Refund 600 USD to acme.")
 	wantText(t, printed, "refunded 60000 cents to acme")
 	s.evidence.verifyApproval(t, request, "fay@example.com")
@@ -321,7 +322,7 @@ func (s *services) billsCustomer(t *testing.T) {
 	models.header = "Creto-Customer: acme"
 	models.gpt(t, "Hello.").wantAnswer(t)
 	expect.Until(t, "the call is settled", func() bool {
-		return strings.Contains(admin.try(t, "invoice", "make", "--customer", "Acme", "--from", from).stdout, provider.GPT)
+		return regexp.MustCompile(`items +[1-9]`).MatchString(admin.try(t, "invoice", "make", "--customer", "Acme", "--from", from).stdout)
 	})
 	to := time.Now().UTC().Format(time.RFC3339Nano)
 	admin.creto(t, "invoice", "make", "--customer", "Acme", "--from", from, "--to", to, "--out", "acme.json")

@@ -19,7 +19,7 @@ func newOAuth(s *Server, providers map[nhi.ID]*openid.Provider, access *accessap
 		Origin: s.consoleOrigin(), Providers: providers, Secret: s.logKeys.Secret, Ledger: access, Logger: s.log,
 		DefaultTenant: s.cfg.Console.DefaultTenant(),
 		Cluster:       func() (oauth.Cluster, error) { return describeCluster(s) },
-		Exchange:      s.workloads.Exchange, BeforeSignIn: directory.BeforeSignIn,
+		Exchange:      s.workloads.Exchange, StartSubAgent: s.workloads.StartSubAgent, BeforeSignIn: directory.BeforeSignIn,
 		LacksServer: func(tenant nhi.ID, name string) bool {
 			g := mcpHost{s}.gateway()
 			return g != nil && tenant == s.cfg.MCP.Tenant && g.Problem() == "" && !slices.Contains(g.ServerNames(), name)
