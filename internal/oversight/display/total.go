@@ -21,7 +21,7 @@ var totalScopes = map[kind.TotalScope]string{
 type Total struct {
 	Name   string
 	Value  string // such as "1,491.00 USD"
-	Covers string // such as "this day, for this agent, with the same customer"
+	Covers string // such as "in one calendar day, for this agent, with the same customer"
 }
 
 // DescribeTotal formats the value of a running total. It returns false if none of the request's rules
@@ -31,7 +31,7 @@ func DescribeTotal(r Request, t *kind.Total, value int64) (Total, bool) {
 	if !slices.ContainsFunc(r.Rules, func(rule Rule) bool { return read.MatchString(rule.Text) }) {
 		return Total{}, false
 	}
-	covers := "this " + string(t.Period)
+	covers := "in one calendar " + string(t.Period)
 	if t.Period == "" {
 		covers = "in " + windowText(time.Duration(t.Window))
 	}
