@@ -38,14 +38,16 @@ func TestAccountNames(t *testing.T) {
 	refunds := create(support, "refunds", 11)
 	create(sales, "refunds", 21)
 	create(sales, "a name that is longer than an ID", 22)
+	s.byAuthority(meterkind.CustomerSet, &meterkind.CustomerBody{ID: newID(t), Account: create(sales, "Acme", 23), Currency: "EUR"})
 
-	service := func(role roles.Role, account nhi.ID) string {
+	service := func(role roles.Role) nhi.ID {
 		id, _ := s.register(s.reader, registry.Service)
 		s.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: id, Roles: []roles.Role{role}})
-		return s.newToken(registry.TokenCreateBody{Agent: id, Account: account})
+		return id
 	}
-	boundToken := service(roles.Agent, refunds)
-	bound, unbound := s.dial(0, boundToken, false), s.dial(0, service(roles.Agent, nhi.ID{}), false)
+	boundToken := s.newToken(registry.TokenCreateBody{Agent: service(roles.Agent), Account: refunds})
+	bound := s.dial(0, boundToken, false)
+	unbound := s.dial(0, s.newToken(registry.TokenCreateBody{Agent: service(roles.Agent)}), false)
 	const unknown = "no account that you can read is named"
 	for _, tt := range []struct {
 		who  string
@@ -61,6 +63,8 @@ func TestAccountNames(t *testing.T) {
 		{"reader", s.reader, "refunds", codes.InvalidArgument, `"refunds" is ambiguous: 2 matches`},
 		{"reader", s.reader, "/refunds", codes.NotFound, unknown},
 		{"reader", s.reader, strings.Repeat("a/", names.MaxNameBytes), codes.InvalidArgument, "want at most 4096"},
+		{"finance", s.dialMember(registry.Service, service(roles.Finance)), "Acme", codes.OK, "23"},
+		{"registrar", s.dialMember(registry.Service, service(roles.Registrar)), "Acme", codes.NotFound, unknown},
 		{"bound agent", bound, "refunds", codes.OK, "11"},
 		{"bound agent", bound, "support/refunds", codes.OK, "11"},
 		{"bound agent", bound, "sales/refunds", codes.NotFound, unknown},

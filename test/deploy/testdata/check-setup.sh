@@ -2,7 +2,7 @@
 # The guide ends here. Check what it has built.
 creto budget get | tee budget.txt
 grep -F 1.05 budget.txt
-test "$(ls cluster)" = trust.txt
+test "$(ls cluster | xargs)" = "bundle.pem trust.txt"
 
 # The printed commands apply an edit, without the first run's directories.
 rm -r cluster
