@@ -20,19 +20,22 @@ import (
 // maxCandidates is how many accounts the error for an ambiguous name lists.
 const maxCandidates = 5
 
-// resolveAccount returns the account that a name or path means to the caller of a quota or budget
+// accountNames resolves the account names in requests.
+type accountNames struct{ s *Server }
+
+// resolve returns the account that a name or path means to the caller of a quota or budget
 // read. The guard has allowed the request. An account that the caller may not read does not match,
 // so it gets the same error as a missing one and makes no name ambiguous.
-func (s *Server) resolveAccount(ctx context.Context, c *call, tenant nhi.ID, method string, req any, name string) (nhi.ID, error) {
+func (n accountNames) resolve(ctx context.Context, c *call, tenant nhi.ID, method string, req any, name string) (nhi.ID, error) {
 	access := nameAccess(ctx)
 	// Finance reads a customer's quota by its account's name, although it cannot list customers.
 	access.Customers = access.Customers || access.Personal
 	if c.held.ownOnly {
 		access = nameapi.Access{Agents: true, Personal: true, Customers: true} // ownAccounts limits the matches
 	}
-	matches, err := s.names.Accounts(ctx, tenant, name, access)
+	matches, err := n.s.names.Accounts(ctx, tenant, name, access)
 	if err == nil && c.held.ownOnly {
-		matches, err = s.ownAccounts(ctx, c, tenant, method, req, matches)
+		matches, err = n.ownAccounts(ctx, c, tenant, method, req, matches)
 	}
 	if err != nil {
 		return nhi.ID{}, err
@@ -58,14 +61,14 @@ func (s *Server) resolveAccount(ctx context.Context, c *call, tenant nhi.ID, met
 
 // ownAccounts keeps the accounts for which the agent or member role permits the request. It drops
 // their paths, which name other accounts.
-func (s *Server) ownAccounts(ctx context.Context, c *call, tenant nhi.ID, method string, req any, matches []names.Entry) (own []names.Entry, err error) {
+func (n accountNames) ownAccounts(ctx context.Context, c *call, tenant nhi.ID, method string, req any, matches []names.Entry) (own []names.Entry, err error) {
 	// The search for the name has caught up with the leader.
-	err = s.tenantRead(ctx, tenant[:], cretov1.Consistency_CONSISTENCY_STALE, func(snap *ledger.Snapshot, t ledger.Tenant, _ *cretov1.ReadInfo) error {
+	err = n.s.tenantRead(ctx, tenant[:], cretov1.Consistency_CONSISTENCY_STALE, func(snap *ledger.Snapshot, t ledger.Tenant, _ *cretov1.ReadInfo) error {
 		v, err := snap.View(t)
 		if err != nil {
 			return err
 		}
-		state := owndata.State{View: v, Snapshot: snap, Now: max(snap.Time(), s.now())}
+		state := owndata.State{View: v, Snapshot: snap, Now: max(snap.Time(), n.s.now())}
 		// An agent that is bound to no account may charge any whose ID it knows, so it must not learn IDs.
 		viewers := slices.DeleteFunc(c.viewersIn(state), func(viewer owndata.Viewer) bool {
 			owner, ok := viewer.(owndata.Owner)

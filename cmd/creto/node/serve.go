@@ -96,7 +96,7 @@ func (s *Server) register() error {
 			},
 		}}
 		w.awaitRecovery, w.authorizeOwner = s.awaitRecovery, s.authorizeOwner
-		w.resolveAccount = s.resolveAccount
+		w.resolveAccount = accountNames{s}.resolve
 		return w
 	}
 	build := func(local bool, creds credentials.TransportCredentials, streams int) *grpc.Server {
