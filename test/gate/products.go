@@ -44,7 +44,7 @@ var products = map[string]product{
 		code: []string{"internal/metering", "meter/{cost,enforce,genai,kafka,watch}", cli + "meter"},
 		tests: []string{
 			scripts + "{amounts,budget,cost,cost_rollups,enforce,forward*,import,load,meter,quota,quotanames,reverse,usage,watch}.txt",
-			guides + "{agents,budgets,enforcer,llm-prices,meters,migrate,usage}.md", "README.md", "test/docs/grpc_guide_test.go",
+			guides + "{agents,budgets,enforcer,llm-prices,meters,migrate,usage}.md", "README.md", "test/company/grpc_test.go",
 			serverPackage + "/{budgets,clients,convert,enforcer,gateway,http,migrate,openapi,usagebatch}_test.go",
 			"test/{cluster/trace,console/overview,console/reports,python/client}_test.go", "test/{clients,company,inference,typescript}",
 		},
