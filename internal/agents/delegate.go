@@ -35,9 +35,6 @@ const InferenceActions = "inference.*"
 // ActionSubAgent lets a workload's token start sub-agents.
 const ActionSubAgent = "subagent.start"
 
-// KindSubAgent is the event with which it does so. See package workload.
-const KindSubAgent = "delegation.subagent"
-
 // optionalActions are those that a token has only if its delegation names them.
 var optionalActions = []string{registry.ActionSubaccounts, subaccount.ActionCreate, ActionSubAgent}
 

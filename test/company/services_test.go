@@ -320,9 +320,12 @@ func (s *services) billsCustomer(t *testing.T) {
 	from := time.Now().UTC().Format(time.RFC3339Nano)
 	models := s.modelsAt(s.hosts[0], s.token(t, s.pod))
 	models.header = "Creto-Customer: acme"
-	models.gpt(t, "Hello.").wantAnswer(t)
+	s.providers["openai"].SetPlan(func(string, []byte) provider.Script { return provider.Script{Output: 5000} })
+	defer s.providers["openai"].SetPlan(proposeCommands)
+	models.gpt(t, "Write at length.", object{"max_tokens": 5000}).wantAnswer(t)
+	charged := regexp.MustCompile(`total +0\.0*[1-9]`)
 	expect.Until(t, "the call is settled", func() bool {
-		return regexp.MustCompile(`items +[1-9]`).MatchString(admin.try(t, "invoice", "make", "--customer", "Acme", "--from", from).stdout)
+		return charged.MatchString(admin.try(t, "invoice", "make", "--customer", "Acme", "--from", from).stdout)
 	})
 	to := time.Now().UTC().Format(time.RFC3339Nano)
 	admin.creto(t, "invoice", "make", "--customer", "Acme", "--from", from, "--to", to, "--out", "acme.json")
@@ -330,7 +333,7 @@ func (s *services) billsCustomer(t *testing.T) {
 	customer := s.newShell("acme")
 	admin.creto(t, "invoice", "download", "acme.json", "--out", customer.home)
 	customer.write(t, "trust.txt", readFile(t, s.operator.path("cluster/trust.txt")))
-	wantText(t, customer.creto(t, "invoice", "verify", "INV-000001.json", "--trust", "trust.txt"), "PASS")
+	find(t, customer.creto(t, "invoice", "verify", "INV-000001.json", "--trust", "trust.txt"), `(?s)`+charged.String()+`.*verdict +pass`)
 	wantText(t, readFile(t, customer.path("INV-000001.json")), provider.GPT)
 }
 

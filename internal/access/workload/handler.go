@@ -34,7 +34,7 @@ func Kinds() []ledger.Kind {
 		{Name: KindStarters, Since: level.JobStarters, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true},
 		{Name: access.Job, Since: level.JobStarters, Handler: handler{}, Check: check, Nodes: true, DiscardRefused: true},
 		{
-			Name: agents.KindSubAgent, Right: ledger.WorkRight(), Since: level.SubAgents, Class: ledger.Ask, Handler: handler{}, Check: check, Tokens: true,
+			Name: access.SubAgent, Right: ledger.WorkRight(), Since: level.SubAgents, Class: ledger.Ask, Handler: handler{}, Check: check, Tokens: true,
 			OtherAction: func(ledger.View, *nhi.Event) string { return agents.ActionSubAgent },
 		},
 	}
@@ -53,8 +53,8 @@ func decodeBody(ev *nhi.Event) (body, error) {
 		b = new(StartersBody)
 	case access.Job:
 		b = new(jobBody)
-	case agents.KindSubAgent:
-		b = new(SubAgentBody)
+	case access.SubAgent:
+		b = new(subAgentBody)
 	default:
 		return nil, fmt.Errorf("unknown kind %q", ev.Kind)
 	}
@@ -83,7 +83,7 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	if err != nil {
 		return ledger.Decision{Outcome: verify.OutcomeInvalid}
 	}
-	if b, ok := decoded.(*SubAgentBody); ok {
+	if b, ok := decoded.(*subAgentBody); ok {
 		return startSubAgent(v, ev, b, at)
 	}
 	if ev.Kind == KindExchange || ev.Kind == access.Job {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -18,19 +19,10 @@ import (
 // A sub-agent that is started again with the same rights has the same delegation.
 const MaxSubAgents = 1000
 
-// SubAgentBody registers a sub-agent's delegation, or issues a token under it. A node signs it for a
-// token of the parent. The first delegation also registers the sub-agent, whose name is an addendum.
-type SubAgentBody struct {
-	Name  string     `cbor:"1,keyasint"` // of the binding that the parent's token is from
-	Agent nhi.ID     `cbor:"2,keyasint"`
-	Link  []byte     `cbor:"3,keyasint"`          // the body of the delegation, for which registry.Link.ByToken holds
-	Token nhi.Digest `cbor:"4,keyasint,omitzero"` // SHA-256 of its text; zero to register
-}
+// subAgentBody gives access.SubAgentBody its check.
+type subAgentBody access.SubAgentBody
 
-// Encode returns the canonical body.
-func (b *SubAgentBody) Encode() ([]byte, error) { return encode(b) }
-
-func (b *SubAgentBody) check() error {
+func (b *subAgentBody) check() error {
 	link, err := registry.DecodeLink(b.Link)
 	if err != nil {
 		return err
@@ -69,7 +61,7 @@ func (b *Binding) mayStart(v ledger.View, token *registry.Token) bool {
 }
 
 // startSubAgent gives the sub-agent a token that can do no more than its parent's, and ends with it.
-func startSubAgent(v ledger.View, ev *ledger.Event, body *SubAgentBody, at ledger.Stamp) ledger.Decision {
+func startSubAgent(v ledger.View, ev *ledger.Event, body *subAgentBody, at ledger.Stamp) ledger.Decision {
 	b, ok := Get(v, body.Name)
 	parent := ev.Token
 	if !ok || parent == nil || ev.Chain == nil || !b.mayStart(v, parent) {

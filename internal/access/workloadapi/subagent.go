@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/access/accessapi"
+	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/agents"
@@ -22,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -29,7 +31,7 @@ import (
 // subAgentStart is what the ledger's state says about a request for a sub-agent.
 type subAgentStart struct {
 	parent     *registry.Token
-	body       workload.SubAgentBody
+	body       access.SubAgentBody
 	registered bool
 	grant      accessapi.Grant
 }
@@ -92,7 +94,7 @@ func (s *Service) planSubAgent(state accessapi.State, token nhi.Digest, sub acce
 	if err != nil {
 		return nil, refuse("invalid scope or too many levels of sub-agents: %v", err)
 	}
-	start := &subAgentStart{parent: parent, body: workload.SubAgentBody{Name: binding.Body.Name, Agent: link.Subject, Link: raw}}
+	start := &subAgentStart{parent: parent, body: access.SubAgentBody{Name: binding.Body.Name, Agent: link.Subject, Link: raw}}
 	start.grant = accessapi.Grant{
 		Tenant: state.Tenant().ID, Agent: link.Subject, Account: parent.Account, Link: registry.LinkIDOf(raw),
 		// The parent's name comes first, so that a workload cannot take a person's name.
@@ -177,18 +179,18 @@ func addBudget(link *registry.Link, text string) error {
 }
 
 func (s *Service) submitForParent(ctx context.Context, start *subAgentStart, addenda ...nhi.Addendum) error {
-	body, err := start.body.Encode()
+	body, err := canon.Marshal(start.body)
 	if err != nil {
 		return err
 	}
-	r, err := s.cfg.SubmitForToken(ctx, start.grant.Tenant, start.parent, agents.KindSubAgent, body, addenda)
+	r, err := s.cfg.SubmitForToken(ctx, start.grant.Tenant, start.parent, access.SubAgent, body, addenda)
 	switch outcome := verify.OutcomeCode(r.GetOutcomeCode()); {
 	case err != nil:
 		return err
 	case r.GetState() != cretov1.Result_STATE_SEQUENCED && r.GetState() != cretov1.Result_STATE_DUPLICATE:
-		return fmt.Errorf("%s was not recorded: %s", agents.KindSubAgent, r.GetReason())
+		return fmt.Errorf("%s was not recorded: %s", access.SubAgent, r.GetReason())
 	case !outcome.Accepted():
-		return refuse("cannot start the sub-agent: %s", refusal.Decode(agents.KindSubAgent, outcome, r.GetDetail()).Text())
+		return refuse("cannot start the sub-agent: %s", refusal.Decode(access.SubAgent, outcome, r.GetDetail()).Text())
 	}
 	return nil
 }

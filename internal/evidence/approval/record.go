@@ -100,6 +100,8 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return kind.DecodeResolution(raw)
 	case kind.Causes:
 		return unmarshal[kind.CausesBody](raw)
+	case access.SubAgent:
+		return unmarshal[access.SubAgentBody](raw)
 	case access.Job:
 		return unmarshal[access.JobBody](raw)
 	case ledgerbody.KindSent:
@@ -198,6 +200,8 @@ func (r *record) registers() (id nhi.ID, typ registry.Type, ok bool) {
 		return b.Human, registry.Human, b.Create
 	case *access.AgentBody:
 		return b.Agent, registry.Agent, true
+	case *access.SubAgentBody:
+		return b.Agent, registry.Agent, b.Token == nhi.Digest{}
 	}
 	return id, 0, false
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
@@ -25,12 +24,15 @@ import (
 // signInPrefix begins the kinds with which sign-in creates people and their agents and accounts.
 const signInPrefix = "access."
 
+// subAgentKind registers a workload's sub-agent.
+const subAgentKind = "delegation.subagent"
+
 // erasureKinds are the kinds of the leaves that complete or interrupt a removal of personal data.
 var erasureKinds = []string{registry.KindErase, ledger.KindErased, ledger.KindEraseTenant, ledger.KindHoldSet, ledger.KindPruned, ledger.KindTenantRestored}
 
 // createsNames reports whether events of a kind can create a named object.
 func createsNames(name string) bool {
-	named := []string{kind.Account, kind.RenameAccount, kind.CustomerSet, subaccount.KindCreate, agents.KindSubAgent}
+	named := []string{kind.Account, kind.RenameAccount, kind.CustomerSet, subaccount.KindCreate, subAgentKind}
 	return slices.Contains(named, name) || strings.HasPrefix(name, "identity.") || strings.HasPrefix(name, signInPrefix)
 }
 

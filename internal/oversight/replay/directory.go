@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter"
@@ -100,14 +99,8 @@ func (d *directory) follow(e *entry) {
 	case registry.KindGuard:
 		b := decode[registry.GuardBody](e.body)
 		d.guards[b.Digest()] = b.Text
-	case agents.KindSubAgent:
-		// These are fields of workload.SubAgentBody, which belongs to another product.
-		b := decode[struct {
-			Name  string     `cbor:"1,keyasint"`
-			Agent nhi.ID     `cbor:"2,keyasint"`
-			Link  []byte     `cbor:"3,keyasint"`
-			Token nhi.Digest `cbor:"4,keyasint,omitzero"`
-		}](e.body)
+	case access.SubAgent:
+		b := decode[access.SubAgentBody](e.body)
 		d.types[b.Agent] = registry.Agent
 		d.addLink(b.Link)
 	case meterkind.Account, subaccount.KindCreate:

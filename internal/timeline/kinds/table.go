@@ -8,7 +8,6 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
-	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/internal/oversight/control"
@@ -181,7 +180,7 @@ var table = map[string]Kind{
 		OCSF: "unbind/unbound workload {name}"},
 	workload.KindExchange: {Body: workload.ExchangeBody{},
 		OCSF: "issue/issued a token to workload {name}"},
-	agents.KindSubAgent: {Body: workload.SubAgentBody{},
+	access.SubAgent: {Body: access.SubAgentBody{},
 		OCSF: "issue/started the sub-agent {agent} of workload {name}"},
 	subaccount.KindCreate: {Body: meter.AccountBody{},
 		OCSF: "create/created the customer account {id} below {parent}"},

@@ -93,6 +93,8 @@ class Request:
                 return e, _TYPES.get(e.body.type, "identity")
             if e.kind == "access.agent" and e.body.id == who:
                 return e, "agent"
+            if e.kind == "delegation.subagent" and e.body.id == who and not e.body.token:
+                return e, "agent"
             if (e.kind == "access.person" or (e.kind == "access.scim_user" and e.body.registers)) and e.body.human == who:
                 return e, "human"
         raise Mismatch(f"the file lacks the registration of {id_text(who)}")

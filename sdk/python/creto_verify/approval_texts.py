@@ -96,7 +96,7 @@ def check_identities(request: Request) -> None:
         if entry.leaf.addenda and not entry.texts:
             person["name_state"] = _explain(request, entry) or "withheld"
         request.people[who] = person
-    registrations = request.of("identity.register", "access.agent", "access.person", "access.scim_user")
+    registrations = request.of("identity.register", "access.agent", "access.person", "access.scim_user", "delegation.subagent")
     provider_data = any(_has_more_than_name(data) for e in registrations for data in e.texts.values())
     require(bool(request.file.provider_data) == provider_data, "the file misstates whether its names come with the identity provider's data")
 

@@ -47,6 +47,7 @@ LAYOUTS = {
     "identity.erase": "1 index:uint",
     "access.person": "1 human:id 2 subject:digest 3? group:text 4? groups:[text] 5? matches:[id] 6? approves:id",
     "access.agent": "1 human:id 2 id:id 3 account:id",
+    "delegation.subagent": "1 binding:text 2 id:id 3 link:bytes 4? token:digest",
     "access.scim_user": """1 human:id 2 user:digest 3? external:digest 4? active:bool
         5? registers:bool 6? deleted:bool 7? size:uint""",
     "access.scim_member": """1 human:id 2 scim_group:any 3? member:bool 4? subject:digest

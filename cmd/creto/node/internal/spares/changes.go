@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/internal/setuprun"
@@ -27,7 +26,7 @@ const maxEvents = 20_000
 // spares, which only costs a commit.
 var harmless = []string{
 	"inference.", "usage", "usage.", "quota.reserve", "quota.settle", "quota.close", "approval.", "message.", "outbox.",
-	"budget.request", "token.create", "workload.exchange", agents.KindSubAgent, access.Job, gap.Kind, setuprun.Kind, control.StatementKind,
+	"budget.request", "token.create", "workload.exchange", access.SubAgent, access.Job, gap.Kind, setuprun.Kind, control.StatementKind,
 	access.Profile, access.SCIMGroup, access.RoleToken, access.AcceptAgent, access.Connect, access.RotateTokens, access.Disconnect,
 	"approver.session", "approver.signout", "approver.away", "approver.invite", "approver.enroll", "approver.passkey.revoke",
 	access.SenderToken, "change.", "system.change.",
