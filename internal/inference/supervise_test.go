@@ -86,7 +86,7 @@ func (h *harness) supervise(allowed ...string) *decisions {
 	check(t, err)
 	t.Cleanup(func() { _ = h.client.Close() })
 	_, token, _ := registry.ParseToken(agentKey)
-	h.callers.get(token).supervised.Store(true)
+	h.callers.get(callerKey{token: token}).supervised.Store(true)
 	return d
 }
 
@@ -137,7 +137,7 @@ aliases:
 `, []string{"small"}, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })
 	ledger := h.supervise("allowed")
 	_, token, _ := registry.ParseToken(agentKey)
-	supervised := &h.callers.get(token).supervised
+	supervised := &h.callers.get(callerKey{token: token}).supervised
 
 	long := `{"role":"user","content":"` + strings.Repeat("word ", 4000) + `"},`
 	reasoning := strings.Repeat(`{"type":"reasoning","summary":[],"encrypted_content":"abcd"},`, 900)

@@ -39,6 +39,9 @@ func TestTablesStayInTheirRanges(t *testing.T) {
 		if level.AccessTables <= table && table < level.UnassignedTables {
 			return within(file, "internal") || within(file, "ledger") || within(file, "nhi/registry") || within(file, "oversight")
 		}
+		if table >= level.UnassignedTables {
+			return within(file, "internal")
+		}
 		for _, r := range ranges {
 			if within(file, r.dir) {
 				return r.first <= table && table < r.end

@@ -162,7 +162,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{"deploy/{grafana,packages,prometheus,systemd}", ".goreleaser.yaml"}, []string{"test/{deploy,ops,packages}"}},
 	{[]string{"deploy/kubernetes"}, []string{"deploy/kubernetes"}},
 	{[]string{"sdk/python", "ruff.toml"}, []string{
-		"test/{compat,python,sandboxsdk,typescript}", "test/{company/company,console/firstpath,docs/calltokens_guide,docs/sandbox_guide}_test.go",
+		"test/{compat,python,sandboxsdk,typescript}", "test/{company/company,company/services,console/firstpath,docs/calltokens_guide,docs/sandbox_guide}_test.go",
 		guides + "messaging-sdks.md", cli + "witnessed_test.go", "sdk/go/heads_test.go", "internal/evidence/{newer,trustfile}_test.go", "cmd/creto/node/chainapprover_test.go",
 	}},
 	{[]string{"sdk/typescript"}, []string{"test/{compat,sandboxsdk,typescript}"}},

@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -22,22 +21,14 @@ const MaxSubAgents = 1000
 // subAgentBody gives access.SubAgentBody its check.
 type subAgentBody access.SubAgentBody
 
-func (b *subAgentBody) check() error {
-	link, err := registry.DecodeLink(b.Link)
-	if err != nil {
-		return err
-	}
-	if !link.ByToken() || link.Subject != b.Agent || link.SubjectKey != (nhi.KeyID{}) {
-		return errors.New("a sub-agent needs a delegation to it without keys")
-	}
-	return checkName(b.Name)
-}
+func (b *subAgentBody) check() error { return checkName(b.Name) }
 
 var (
 	refusedParent = &Refusal{verify.OutcomeUnauthorized,
 		"only a workload's token with " + agents.ActionSubAgent + " can start a sub-agent; add that action to the workload's scope"}
-	refusedSubAgentID = &Refusal{verify.OutcomeExists, "the ID belongs to an identity that is not this agent's sub-agent"}
-	refusedSubAgents  = &Refusal{verify.OutcomeLimit,
+	refusedSubAgentLink = &Refusal{verify.OutcomeInvalid, "a sub-agent needs a delegation without keys, directly below that of its parent's token"}
+	refusedSubAgentID   = &Refusal{verify.OutcomeExists, "the ID belongs to an identity that is not this agent's sub-agent"}
+	refusedSubAgents    = &Refusal{verify.OutcomeLimit,
 		fmt.Sprintf("the agent has started sub-agents with %d different names, scopes or budgets; reuse one of them", MaxSubAgents)}
 )
 
@@ -67,9 +58,9 @@ func startSubAgent(v ledger.View, ev *ledger.Event, body *subAgentBody, at ledge
 	if !ok || parent == nil || ev.Chain == nil || !b.mayStart(v, parent) {
 		return refusedParent.decision()
 	}
-	link, _ := registry.DecodeLink(body.Link) // check has decoded it
-	if link.Parent != ev.Link {
-		return refusedHolder.decision()
+	link, err := registry.DecodeLink(body.Link)
+	if err != nil || !link.ByToken() || link.Parent != ev.Link || link.Subject != body.Agent || link.SubjectKey != (nhi.KeyID{}) {
+		return refusedSubAgentLink.decision()
 	}
 	id := registry.LinkIDOf(body.Link)
 	if body.Token == (nhi.Digest{}) {

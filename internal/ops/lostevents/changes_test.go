@@ -25,6 +25,7 @@ import (
 // withoutRule has the kinds that restrict nothing, that are only in the system log, or whose effect
 // has a leaf of its own. Invoices and payments have their own advice in the checklist.
 const withoutRule = `
+delegation.subagent quota.account.customer
 access.agent access.connect access.profile access.role_token access.rotate_tokens access.scim_link
 access.token admin.act admin.finalize admin.join_token.add admin.join_token.redeem admin.kek.rotate
 admin.log_key.add admin.log_key.retire admin.member admin.min_suite admin.node.add admin.node.remove

@@ -89,3 +89,15 @@ test("CRETO_TOKEN_FILE is read again when it changes or a call is refused", asyn
   node.onRefusal = () => writeFileSync(node.file, node.valid);
   await client.usage();
 });
+
+test("a sub-agent's token is exchanged for its parent's, and renewed with it", async (t) => {
+  const node = await startNode(t, (file) => ({ CRETO_IDENTITY_TOKEN_FILE: file }));
+  let now = Date.now();
+  t.mock.method(Date, "now", () => now);
+  writeFileSync(node.file, "jwt");
+  const checker = new Client().subagent("checker", ["inference.*"]);
+  assert.equal(await checker.apiKey(), "token-2");
+  now += 41 * MINUTE;
+  assert.equal(await checker.apiKey(), "token-4");
+  assert.deepEqual(node.jwts, ["jwt", "token-1", "jwt", "token-3"]);
+});

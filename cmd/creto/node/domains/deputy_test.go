@@ -30,7 +30,7 @@ type office struct {
 }
 
 func newOffice(t *testing.T, active uint32) *office {
-	return &office{Fixture: ledgertest.NewWith(t, ledgertest.Options{Kinds: New().Kinds(), Level: active, Test: true})}
+	return &office{Fixture: ledgertest.NewWith(t, ledgertest.Options{Kinds: New().Kinds(), Level: active, Test: true, Config: func(c *ledger.Config) { c.Tree = Tree }})}
 }
 
 func (o *office) name() string {
@@ -529,7 +529,7 @@ func TestDeputySignsOnlyInItsOwnName(t *testing.T) {
 // A new kind must be administrative, or be listed here as one that a registrar can delegate.
 func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 	delegable := strings.Fields(`approval.cancel approval.claim approval.comment approval.report approval.request
-		inference.progress inference.reserve inference.settle quota.close quota.reserve quota.settle usage usage.external
+		inference.progress inference.reserve inference.settle quota.account.customer quota.close quota.reserve quota.settle usage usage.external
 		mailbox.keys message.ack message.close message.open message.prekeys message.send
 		sandbox.claim sandbox.create sandbox.extend sandbox.kill`)
 	onlyNodes := strings.Fields(`attestation.sandbox budget.request expiry.digest sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.token sandbox.usage

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/ledger/level"
 )
 
 func TestTemplatesAndWorkloadsConverge(t *testing.T) {
@@ -39,20 +40,28 @@ sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "regis
 		r.apply()
 	}
 
-	edit("5USD/day,", "5USD/day, supervision: record,", "set the supervision", "change sign-in rule eng", "revoke the agent ci", "unbind", "create the workload ci")
+	edit("5USD/day,", "5USD/day, supervision: record,", "set the supervision", "change sign-in rule eng", "change the workload ci")
 	read := r.reader()
 	info := orPanic(read.agents().Get(t.Context(), orPanic(read.matchIdentities(t.Context(), "ci"))[0].ID))
 	orPanic(read.agents().Extend(t.Context(), change.SignedBy(read.authority), info, time.Hour))
 	unsupervised := r.cfg.File.Teams[0]
 	unsupervised.Supervision = spec.SupervisionOff
+	rights := r.cfg.File.Delegation(&unsupervised, &unsupervised.Workloads[0], level.Supported)
 	read.state = orPanic(LoadState(r.cfg.File, read.id))
 	workload := &planItem{name: "workload ci", cluster: info.ID.String()}
-	if item := orPanic(read.planRenewal(t.Context(), workload, unsupervised)); len(item.steps) > 0 || !strings.Contains(r.printed, "kept: scope or supervision") {
+	if item := orPanic(read.planRenewal(t.Context(), workload, rights)); len(item.steps) > 0 || !strings.Contains(r.printed, "kept: scope or supervision") {
 		t.Errorf("got %d steps and %q, want a delegation that differs from the file to be reported, and not renewed", len(item.steps), r.printed)
 	}
 	r.apply("renew the workload ci")
-	edit("id: 17", "id: 18", "revoke the agent ci", "unbind the workload ci", "create the workload ci")
-	edit("name: ci", "name: cd", "revoke the agent ci", "unbind the workload ci", "set the starter of the workload cd", "create the workload cd")
+	edit("id: 17", "id: 18", "change the workload ci")
+	edit("owner: ada,", "owner: ada, quotas: {builds: 9/7d},", "set the limit of the workload ci for builds/7d: 9", "change the workload ci")
+	edit("9/7d", "8/3d", "remove the limit of the workload ci for builds/7d", "set the limit of the workload ci for builds/3d: 8")
+	edit("8/3d},", "8/3d}, customers: {quotas: {builds: 2/3d}},", "set the limit of the workload ci for builds/3d: 8, 2 for each customer", "change the workload ci")
+	if now := orPanic(r.reader().matchIdentities(t.Context(), "ci")); len(now) != 1 || now[0].ID != info.ID {
+		t.Errorf("got the agents %v after the edits, want only %s", now, info.ID)
+	}
+	edit("name: ci", "name: cd", "revoke the agent ci", "unbind the workload ci", "set the starter of the workload cd",
+		"create account eng/cd", "set the limit of the workload cd", "create the workload cd")
 	edit(text, original, "remove the sandbox template coder", "set the supervision", "publish the policy: remove the rules", "change sign-in rule eng",
 		"revoke the agent cd", "unbind the workload cd")
 }
