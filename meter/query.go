@@ -59,6 +59,11 @@ func (c *Counter) Spent() uint64 {
 	return spent
 }
 
+// OnlyDefault reports whether the counter's quota limits each account below its own, but not their sum.
+func (c *Counter) OnlyDefault() bool {
+	return !c.FromAbove && c.Quota.Limit == kind.MaxAmount && c.Quota.Each != nil
+}
+
 // QueryQuota returns every counter that a spend at account under the chain that link ends (zero = none) would touch at the
 // stamp at: from the account up to the root, then from the root of the chain down. Whether the chain still holds does not
 // matter. An empty meter asks for all meters. At most MaxRows.
@@ -91,6 +96,9 @@ func (m *Meter) QueryQuota(v ledger.View, account nhi.ID, meter string, link nhi
 		return nil
 	}
 	quota := func(id nhi.ID, name string, q Quota, above bool) error {
+		if !above && id != account && q.Limit == kind.MaxAmount && q.Each != nil { // it only sets the default below it
+			return nil
+		}
 		i, r := c.charge(id, name, &q)
 		if r != nil {
 			return ErrNoZone

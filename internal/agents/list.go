@@ -35,15 +35,14 @@ type Info struct {
 	Account  nhi.ID
 	Chain    []*cretov1.Link // root first
 
-	DataClass kind.DataClass   // of the newest token; zero without one
-	Tokens    []*cretov1.Token // at least the newest, and all that have not ended
-	HasKey    bool             // it can sign events itself
+	DataClass      kind.DataClass   // of the newest token; zero without one
+	Tokens         []*cretov1.Token // at least the newest, and all that have not ended
+	HasKey         bool             // it can sign events itself
+	StartedByToken bool             // it is a workload's sub-agent
 
 	index     uint64 // of its registration
 	suspended bool   // the identity itself
 	dropped   bool   // its newest token was revoked or replaced
-
-	startedByToken bool // it is a workload's sub-agent
 }
 
 // infoOf returns what an identity alone says. An agent that the authority registered without a key
@@ -187,7 +186,7 @@ func (m *Manager) addDelegation(ctx context.Context, info *Info, held *cretov1.L
 	}
 	if last.ByToken() {
 		info.Personal = false
-		info.startedByToken = true
+		info.StartedByToken = true
 		return nil
 	}
 	if !last.Origin.SignIn() && !info.Account.IsZero() {

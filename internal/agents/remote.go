@@ -80,7 +80,7 @@ func (info Info) CheckRenewable() error {
 		return fmt.Errorf("agent %q is revoked", info.Name)
 	case info.Personal:
 		return errPersonal
-	case info.startedByToken:
+	case info.StartedByToken:
 		return fmt.Errorf("agent %q is a workload's sub-agent, which its parent renews whenever it starts it", info.Name)
 	case len(info.Chain) > 1:
 		return fmt.Errorf("agent %q is a sub-agent, so its parent's key must sign; renew it on the machine that has the files of both", info.Name)

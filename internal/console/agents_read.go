@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
@@ -164,6 +165,9 @@ func (c *Console) addAgentBudgets(ctx context.Context, s *session, a *agentRow) 
 	}
 	err = c.cfg.Approvals.Read(ctx, s.Tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *approvalapi.State) error {
 		for _, q := range res.GetCounters() {
+			if subaccount.OnlyDefault(q.GetLimitSet(), q.Each) {
+				continue
+			}
 			unit, limit := budgets.UnitOf(state.View, q.GetMeter()), money.Count(q.GetLimit())
 			spent := (&meter.Counter{Charged: q.GetCharged(), Excess: q.GetExcess(), Over: q.GetOver(), Earlier: q.GetEarlier()}).Spent()
 			b := agentBudget{Unit: unit, Spent: amountIn(unit, spent), Limit: amountIn(unit, q.GetLimit()), Period: q.GetPeriod(), Used: price.Int(100)}

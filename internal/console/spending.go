@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/console/report"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -114,7 +115,7 @@ func (c *Console) addLimits(r *request, s *spending, a *oversight.Approval, acco
 		})
 	}
 	for _, q := range quotas.GetCounters() {
-		if _, isMoney := money.Currency(q.GetMeter()); isMoney || reserved(q.GetMeter()) > 0 {
+		if _, isMoney := money.Currency(q.GetMeter()); (isMoney || reserved(q.GetMeter()) > 0) && !subaccount.OnlyDefault(q.GetLimitSet(), q.Each) {
 			var owner nhi.ID
 			if len(q.GetLinkId()) == 0 {
 				copy(owner[:], q.GetAccount())

@@ -157,6 +157,12 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens st
 	if r.Account == c.Account {
 		level = "this agent"
 	}
+	if c.customer != "" { // a workload's token is as short-lived as a login's, but it has no person to ask
+		level, advice = "parent account "+r.Account.String(), "ask a budget administrator to run `"+raiseCommand(r)+"`"
+		if r.Account == c.Account {
+			level = fmt.Sprintf("customer %q", c.customer)
+		}
+	}
 	details := map[string]any{
 		"meter": r.Meter, "period": r.Period.String(),
 		"limit": value(r.Limit), "remaining": value(r.Remaining), "held": value(r.Open), "needed": value(r.Want),

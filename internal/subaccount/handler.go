@@ -83,7 +83,7 @@ func checkCreation(v ledger.View, token *registry.Token, chain *registry.Chain) 
 	limit = min(limit, MaxLimit)
 	switch {
 	case limit == 0 || !slices.Contains(token.Actions, ActionCreate):
-		return "the agent may not create accounts; set customers.create in its entry, or ask an admin to create the customer"
+		return "the token lacks " + ActionCreate + "; set customers.create in the workload's entry, and name that action in a sub-agent's scope"
 	case created(v, token.Account) >= limit:
 		return fmt.Sprintf("the agent has created its limit of %d accounts; raise customers.create in its entry", limit)
 	}

@@ -52,7 +52,7 @@ func ID(parent nhi.ID, customerID string) nhi.ID {
 func Resolve(v ledger.View, token *registry.Token, customerID string) (nhi.ID, *Error) {
 	switch {
 	case !token.HasSubaccounts():
-		return nhi.ID{}, refuse("the token cannot name a customer; add customers to the workload's entry in the set-up file")
+		return nhi.ID{}, refuse("the token cannot name a customer: it lacks %s, which the key customers gives a workload in the set-up file, and a sub-agent must ask for", registry.ActionSubaccounts)
 	case v.Active() < level.CustomerAccounts:
 		return nhi.ID{}, refuse("naming a customer requires feature level %d", level.CustomerAccounts)
 	case customerID == "" || len(customerID) > MaxID || strings.ContainsFunc(customerID, func(r rune) bool { return r <= ' ' || r > '~' }):

@@ -105,7 +105,7 @@ var refundPrompt = regexp.MustCompile(`Refund (\d+) USD to (\w+)`)
 func proposeRefund(_ string, body []byte) provider.Script {
 	m := refundPrompt.FindSubmatch(body)
 	switch {
-	case strings.Contains(string(body), "Not refunded"):
+	case strings.Contains(string(body), "QuotaExceededError"):
 		return provider.Script{Text: "Not refunded."}
 	case m == nil || strings.Contains(string(body), "tool_result"):
 		return provider.Script{}
@@ -183,6 +183,12 @@ func (s *services) refundsCustomers(t *testing.T) {
 	if printed != "agent: Not refunded.\n" {
 		t.Errorf("a fourth refund printed %q, want a refusal", printed)
 	}
+	find(t, s.admin.creto(t, "approval", "list", "--state", "failed"), `(?m)^\d+ .* refund `)
+	wantText(t, s.pod.creto(t, "quota", "get", "customer:acme"), "refunds")
+	shown := s.admin.creto(t, "agent", "show", "refunds") + s.admin.read(t, s.console("/budgets"))
+	if !strings.Contains(shown, "each account below it has 3") || strings.Contains(strings.ReplaceAll(shown, ",", ""), "9223372036") {
+		t.Errorf("want the limit for each customer, and no overall one:\n%s", shown)
+	}
 	printed, _ = s.refund(t, "other", "Refund 20 USD to globex.")
 	wantText(t, printed, "refunded 2000 cents to globex")
 }
@@ -230,7 +236,9 @@ func (s *services) isEdited(t *testing.T) {
 }
 
 func (s *services) callsModelsForCustomers(t *testing.T) {
-	s.apply(t, "create: 10000,", "create: 10000, budget: 1USD/month,", "200.00 USD, 1.00 USD for each customer")
+	s.operator.edit(t, "create: 10000,", "create: 10000, budget: 1EUR/month,")
+	wantText(t, s.operator.try(t, "setup", "creto.yaml", "--yes").stderr, "customers.budget", "the prices are in USD")
+	s.apply(t, "1EUR", "1USD", "200.00 USD, 1.00 USD for each customer")
 	models := s.modelsAt(s.hosts[0], s.token(t, s.pod))
 	as := func(customer string) modelClient {
 		m := models
@@ -253,6 +261,7 @@ func (s *services) callsModelsForCustomers(t *testing.T) {
 
 	s.admin.change(t, "budget set customer:hooli 0USD/month")
 	expect.Until(t, "the customer's budget refuses", func() bool { return as("hooli").gpt(t, "Hello.").status != http.StatusOK })
+	as("hooli").gpt(t, "Hello.").want(t, http.StatusBadRequest, `The budget of customer \"hooli\"`, "creto budget raise")
 	as("acme").gpt(t, "Hello.").wantAnswer(t)
 	models.gpt(t, "Hello.").wantAnswer(t)
 	as("two words").gpt(t, "Hello.").want(t, http.StatusBadRequest, "invalid customer ID")
@@ -297,10 +306,11 @@ attempt(lambda: checker.request_approval("refund", {"customer": "acme", "amount"
 attempt(lambda: checker.record({"refunds": 1}, customer="acme"))
 attempt(lambda: checker.subagent("deeper", ["inference.*"]).api_key())
 attempt(lambda: client.subagent("payer", ["wire"]).api_key())
+attempt(lambda: client.subagent("meter", ["usage", "subaccount.charge"]).record({"checks": 1}, customer="acme"))
 print([str(b.limit) for b in checker.budgets() if b.level == "delegation"])
 print(client.subagent("clerk", ["refund"]).request_approval("refund", {"customer": "acme", "amount": 90000}).id)
 `)
-	find(t, printed, `\nDeniedError .*\nInvalidRequestError .*\nAuthenticationError .*subagent.start.*\nAuthenticationError .*lacks "wire".*\n\['2.00'\]\n`)
+	find(t, printed, `\nDeniedError .*\nInvalidRequestError .*\nAuthenticationError .*subagent.start.*\nAuthenticationError .*lacks "wire".*\nok\n\['2.00'\]\n`)
 	checker := s.modelsAt(s.hosts[0], strings.Fields(printed)[0])
 	checker.gpt(t, "Hello.").wantAnswer(t)
 	wantText(t, s.admin.creto(t, "agent", "list"), "refunds:checker", "refunds:clerk")
@@ -365,6 +375,12 @@ func (s *services) isNarrowed(t *testing.T) {
 
 	s.apply(t, ", quotas: {refunds: 3/day}", "", "remove the limit of the workload refunds for refunds/day")
 	wantText(t, s.run(t, s.pod, `attempt(lambda: client.record({"refunds": 1}, customer="acme"))`), "ok")
+
+	s.admin.write(t, "empty.cedar", "// permit (principal, action, resource);\n")
+	lockout := s.admin.send(t, "policy", "publish", "--hard", "empty.cedar")
+	wantText(t, s.admin.read(t, lockout.page), "no rule permits anything")
+	s.admin.browser.Post(t, lockout.page+"/reject", nil)
+	lockout.wantEnd(t, 2)
 
 	child.gpt(t, "Hello.").wantAnswer(t)
 	s.admin.change(t, "workload unbind refunds")

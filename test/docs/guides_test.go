@@ -15,9 +15,10 @@ import (
 
 // testedSeparately lists the guides that TestGuides leaves to other tests.
 var testedSeparately = []string{
-	billingGuide, callTokensGuide, cloudsGuide, codingAgentsGuide, frameworksGuide, guardrailsGuide, inferenceGuide, reconcileGuide, sandboxGuide, signInGuide, supervisedGuide,
+	billingGuide, callTokensGuide, cloudsGuide, codingAgentsGuide, guardrailsGuide, inferenceGuide, reconcileGuide, sandboxGuide, signInGuide, supervisedGuide,
 	seatsGuide,
 	"docs/guides/audit.md", "docs/guides/deploy.md", "docs/guides/teams.md", // only links to the handbook
+	"docs/guides/frameworks.md",            // test/company
 	"docs/guides/grpc-quota.md",            // test/company
 	"docs/guides/kubernetes.md",            // test/helm
 	"docs/guides/mcp-oauth.md",             // TestMCPWithKeycloak

@@ -217,7 +217,7 @@ func externalUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened b
 	case len(u.GetAccount()) > 0:
 		return nil, errors.New("specify either an account or an external ID, not both")
 	case !t.Covers(kind.ExternalUsage) || !t.Account.IsZero() && t.Account != e.Tenant:
-		return nil, errors.New("the token does not allow usage.external on the tenant's root account; a workload needs customers in its entry")
+		return nil, errors.New("the token does not allow usage.external on the tenant's root account, or subaccount.charge for a workload's own customers")
 	}
 	e.Kind, e.Account = kind.ExternalUsage, e.Tenant
 	sort, text := kind.ExternalCustomer, u.GetExternalCustomer()

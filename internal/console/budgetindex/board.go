@@ -300,7 +300,7 @@ func (b *Board) read(s State, h *holder) error {
 	}
 	h.budgets, h.used, h.atRisk = nil, 0, false
 	for _, c := range counters {
-		if c.Account != h.account || c.Link != h.link {
+		if c.Account != h.account || c.Link != h.link || c.OnlyDefault() {
 			continue
 		}
 		budget := Budget{Counter: c, Unit: budgets.UnitOf(s.View, c.Meter)}

@@ -66,7 +66,7 @@ func (s *service) GetBudget(ctx context.Context, req *cretov1.GetBudgetRequest) 
 	err := s.Reads.View(ctx, tenant, req.GetConsistency(), func(v ledger.View, info *cretov1.ReadInfo) error {
 		counters, err := s.Meter.QueryQuota(v, account, "", link, info.GetTimeNs())
 		for i := range counters {
-			if code, ok := catalog.Currency(v, counters[i].Meter, versions.Latest); ok {
+			if code, ok := catalog.Currency(v, counters[i].Meter, versions.Latest); ok && !counters[i].OnlyDefault() {
 				resp.Budgets = append(resp.Budgets, budgetOf(&counters[i], code))
 			}
 		}

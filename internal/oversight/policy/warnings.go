@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -15,6 +16,9 @@ import (
 
 // warningsTimeout limits how long the reads for warnings can delay a publication.
 const warningsTimeout = 3 * time.Second
+
+// permitRule matches a permit outside a comment.
+var permitRule = regexp.MustCompile(`(?m)^(?:[^/\n]|/[^/\n])*\bpermit\s*\(`)
 
 // Warnings returns the likely mistakes that can be found without a cluster. b is the result of Body.
 func (s *Source) Warnings(b *kind.PublishBody) (warnings []string) {
@@ -33,6 +37,10 @@ func (s *Source) Warnings(b *kind.PublishBody) (warnings []string) {
 func (c Cluster) Warnings(ctx context.Context, b *kind.PublishBody, newChannels ...string) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
 	defer cancel()
+	if !permitRule.MatchString(b.Hard) {
+		warnings = append(warnings, "no rule permits anything, so every action stops, and only the authority's key can publish again; "+
+			`add @id("permit") permit (principal, action, resource); to hard.cedar`)
+	}
 	if !HasRules(b.Soft) {
 		if current, _, err := c.Published(ctx); err != nil {
 			warnings = append(warnings, "the new policy has no soft rules, so it requires no approvals")

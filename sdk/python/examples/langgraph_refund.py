@@ -41,7 +41,7 @@ def model(state: MessagesState) -> dict[str, list[AnyMessage]]:
 
 builder = StateGraph(MessagesState)
 builder.add_node("model", model)
-builder.add_node("tools", ToolNode([refund]))
+builder.add_node("tools", ToolNode([refund], handle_tool_errors=creto.LimitExceededError))
 builder.add_edge(START, "model")
 builder.add_conditional_edges("model", route_tools)
 builder.add_edge("tools", "model")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -114,6 +115,12 @@ func describe(ctx context.Context, env *cmdenv.Env, m *agents.Manager, id nhi.ID
 			return view, err
 		}
 		for _, c := range counters {
+			if c.Each != nil && !c.GetFromAbove() {
+				env.Infof("each account below it has %s of %s per %s, unless it has its own limit", env.Quantity(c.GetMeter(), c.GetEach()), c.GetMeter(), c.GetPeriod())
+			}
+			if subaccount.OnlyDefault(c.GetLimitSet(), c.Each) {
+				continue
+			}
 			if code := env.Currency(c.GetMeter()); code != "" {
 				view.Budgets = append(view.Budgets, budgetView{code, c.GetPeriod(), money.Number(c.GetLimit(), code), money.Number(c.GetRemaining(), code)})
 				continue

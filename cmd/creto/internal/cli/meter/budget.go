@@ -218,19 +218,16 @@ decimal strings.`,
 		Example: "  creto budget get bot\n  creto budget get --agent bot -o json",
 		Args:    cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			var account nhi.ID
+			req := &cretov1.GetBudgetRequest{Consistency: cmdenv.Consistency(stale)}
 			if len(args) == 1 {
-				if account, err = env.ResolveAccount(c.Context(), args[0]); err != nil {
+				if req.Account, req.AccountText, err = accountToRead(c.Context(), env, args[0]); err != nil {
 					return err
 				}
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-				if len(args) == 0 {
-					account = env.Settings.Account // a workload knows it only once it is connected
-				}
-				req := &cretov1.GetBudgetRequest{Tenant: tenant, Consistency: cmdenv.Consistency(stale)}
-				if !account.IsZero() {
-					req.Account = account[:]
+				req.Tenant = tenant
+				if len(args) == 0 && !env.Settings.Account.IsZero() { // a workload knows it only once it is connected
+					req.Account = env.Settings.Account[:]
 				}
 				if !env.Settings.Link.IsZero() {
 					req.LinkId = env.Settings.Link[:]
@@ -241,7 +238,7 @@ decimal strings.`,
 				}
 				env.SayRead(r.GetRead())
 				env.Settings.SayUnmeasured(ctx, env.Err, cl, tenant)
-				if account.IsZero() && len(r.GetBudgets()) == 0 {
+				if len(args)+len(req.Account) == 0 && len(r.GetBudgets()) == 0 {
 					env.Infof("the root account has no budget; name an account, or pass --agent NAME")
 				}
 				views := cmdenv.Map(r.GetBudgets(), budgetOf)

@@ -201,11 +201,10 @@ func newQuotaGetCmd(env *cmdenv.Env) *cobra.Command {
 					req.Account = env.Settings.Account[:]
 				}
 				if len(args) == 1 {
-					id, err := env.ResolveAccount(c.Context(), args[0])
-					if err != nil {
+					var err error
+					if req.Account, req.AccountText, err = accountToRead(c.Context(), env, args[0]); err != nil {
 						return err
 					}
-					req.Account = id[:]
 				}
 				if !env.Settings.Link.IsZero() {
 					req.LinkId = env.Settings.Link[:]
@@ -216,6 +215,7 @@ func newQuotaGetCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				env.SayRead(r.GetRead())
 				sayRaises(env, r.GetCounters())
+				sayDefaults(env, r.GetCounters())
 				explainScales(ctx, env, cl, nhi.ID(tenant), r.GetCounters())
 				return cmdenv.PrintList(env, cmdenv.Map(r.GetCounters(), counterOf))
 			})

@@ -92,7 +92,14 @@ func (p *preflight) checkPrices(prices []byte) {
 	}
 	p.noteProviderMistakes(book)
 	for i, team := range p.Teams {
-		for _, field := range [][2]string{{"budget", team.Budget}, {"member_budget", team.MemberBudget}} {
+		budgets := [][2]string{{"budget", team.Budget}, {"member_budget", team.MemberBudget}}
+		for j, w := range team.Workloads {
+			budgets = append(budgets, [2]string{fmt.Sprintf("workloads[%d].budget", j), w.Budget})
+			if w.Customers != nil {
+				budgets = append(budgets, [2]string{fmt.Sprintf("workloads[%d].customers.budget", j), w.Customers.Budget})
+			}
+		}
+		for _, field := range budgets {
 			if b, bad := money.ParseBudget(field[1]); bad == nil && b.Meter != kind.MoneyMeter(book.Currency) {
 				p.problem(fmt.Sprintf("teams[%d].%s", i, field[0]), "the prices are in %[1]s, and Creto converts no currencies; write the budget in %[1]s", book.Currency)
 			}

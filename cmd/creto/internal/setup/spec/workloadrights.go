@@ -63,7 +63,7 @@ func (w *Workload) AccountQuotas() []kind.QuotaBody {
 		limit := q.Limit
 		i := slices.IndexFunc(quotas, func(own kind.QuotaBody) bool { return own.Meter == q.Meter && own.Period == q.Period })
 		if i < 0 { // the customers together have no limit
-			q.Limit = kind.MaxAmount
+			q.Limit = subaccount.NoLimit
 			q.Thresholds = nil
 			i = len(quotas)
 			quotas = append(quotas, q)

@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -136,7 +137,7 @@ func describeLimit(meter string, limit uint64, each *uint64, mode string) string
 		return strconv.FormatUint(n, 10)
 	}
 	var parts []string
-	if limit != kind.MaxAmount || each == nil {
+	if !subaccount.OnlyDefault(limit, each) {
 		parts = append(parts, format(limit))
 	}
 	if each != nil {

@@ -1,0 +1,29 @@
+package meter
+
+import (
+	"context"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/subaccount"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// accountToRead returns the account or account_text of a quota or budget read. The node resolves a
+// workload's customer, because a workload and finance can read its limits but cannot look up its name.
+func accountToRead(ctx context.Context, env *cmdenv.Env, text string) (id []byte, name string, _ error) {
+	account, err := env.ResolveAccount(ctx, text)
+	if err != nil && strings.HasPrefix(text, subaccount.Prefix) {
+		return nil, text, nil
+	}
+	return account[:], "", err
+}
+
+// sayDefaults explains the rows whose limit stands for none.
+func sayDefaults(env *cmdenv.Env, counters []*cretov1.Counter) {
+	for _, c := range counters {
+		if subaccount.OnlyDefault(c.GetLimitSet(), c.Each) {
+			env.Infof("%s per %s has no overall limit; each account below has %s", c.GetMeter(), c.GetPeriod(), env.Quantity(c.GetMeter(), c.GetEach()))
+		}
+	}
+}
