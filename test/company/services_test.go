@@ -183,7 +183,7 @@ func (s *services) refundsCustomers(t *testing.T) {
 	if printed != "agent: Not refunded.\n" {
 		t.Errorf("a fourth refund printed %q, want a refusal", printed)
 	}
-	find(t, s.admin.creto(t, "approval", "list", "--state", "failed"), `(?m)^\d+ .* refund `)
+	find(t, s.admin.creto(t, "approval", "list", "--allowed", "--state", "failed"), `(?m)^\d+ .* refund `)
 	wantText(t, s.pod.creto(t, "quota", "get", "customer:acme"), "refunds")
 	shown := s.admin.creto(t, "agent", "show", "refunds") + s.admin.read(t, s.console("/budgets"))
 	if !strings.Contains(shown, "each account below it has 3") || strings.Contains(strings.ReplaceAll(shown, ",", ""), "9223372036") {
