@@ -3,6 +3,7 @@ package oversight
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/ledger"
@@ -122,8 +123,23 @@ func ActionRequest(agent nhi.ID, typ registry.Type, a *kind.Action, chain *regis
 	return policyRequest(agent, typ, a, params, chain, ancestors)
 }
 
+// PolicyPrincipal returns the identity that rules and running totals see for a signer. A sub-agent that
+// a token started counts as its parent, which could otherwise evade both by starting one. chain can be nil.
+func PolicyPrincipal(signer nhi.ID, chain *registry.Chain) nhi.ID {
+	if chain == nil {
+		return signer
+	}
+	for _, link := range slices.Backward(chain.Links) {
+		if !link.ByToken() {
+			break
+		}
+		signer = link.Issuer
+	}
+	return signer
+}
+
 func policyRequest(agent nhi.ID, typ registry.Type, a *kind.Action, params map[string]any, chain *registry.Chain, ancestors func(account nhi.ID) []nhi.ID) (authz.Request, error) {
-	req := authz.Request{Principal: agent.String(), Action: a.Operation, Context: make(map[string]authz.Value, len(params))}
+	req := authz.Request{Principal: PolicyPrincipal(agent, chain).String(), Action: a.Operation, Context: make(map[string]authz.Value, len(params))}
 	switch typ {
 	case registry.Agent:
 		req.PrincipalType = authz.TypeAgent

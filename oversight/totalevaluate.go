@@ -126,7 +126,7 @@ func counterID(v ledger.View, q *Question, t *kind.Total, group []string) (nhi.D
 func totalOwner(v ledger.View, q *Question, scope kind.TotalScope) (owner nhi.ID) {
 	switch {
 	case scope == kind.ScopeAgent:
-		return q.Event.Agent
+		return PolicyPrincipal(q.Event.Agent, q.Chain)
 	case scope == kind.ScopePerson && q.Request.Chain.RootHuman != "":
 		return q.Chain.Root
 	case scope == kind.ScopePerson && q.Request.PrincipalType == authz.TypeHuman:

@@ -266,6 +266,12 @@ func (s *services) callsModelsForCustomers(t *testing.T) {
 	models.gpt(t, "Hello.").wantAnswer(t)
 	as("two words").gpt(t, "Hello.").want(t, http.StatusBadRequest, "invalid customer ID")
 
+	// The workload's own budget is in the same quota as that of each customer.
+	own := s.admin.send(t, "budget", "set", "refunds", "300USD/month")
+	wantText(t, s.admin.confirm(t, own), "|Limit of each account below|1.00 USD|not set|")
+	own.wantEnd(t, 0, "this also removes the limit of 1.00 USD for each account below")
+	wantText(t, s.operator.creto(t, "setup", "creto.yaml", "--yes"), "1.00 USD for each customer")
+
 	person := s.modelsAt(s.hosts[0], s.people["ada"].token)
 	person.header = "Creto-Customer: acme"
 	person.gpt(t, "Hello.").want(t, http.StatusBadRequest, "the token cannot name a customer")
@@ -318,6 +324,23 @@ print(client.subagent("clerk", ["refund"]).request_approval("refund", {"customer
 	request := find(t, printed, `(\d+)\n$`)
 	wantText(t, s.finance.decide(t, request, "approve"), "refunds:clerk")
 	s.evidence.verifyApproval(t, request, "ada@example.com")
+
+	// A sub-agent evades neither a rule about its parent nor its parent's total.
+	parent := find(t, s.admin.creto(t, "agent", "list"), `(?m)^refunds +(\w+)`)
+	s.admin.write(t, "totals.yaml", "- {name: refunded, operations: [refund], amount: amount, scope: agent, window: 24h}")
+	s.admin.write(t, "more.cedar", readFile(t, s.admin.path("soft.cedar"))+`
+@id("daily") @oversight("group.finance-approvers") @amount("amount: USD, scale 2")
+forbid (principal, action == Action::"refund", resource) when { context.totals.refunded > 70000 };
+@id("not-hooli") @oversight("group.finance-approvers")
+forbid (principal == Agent::"`+parent+`", action == Action::"refund", resource) when { context.customer == "hooli" };`)
+	s.admin.change(t, "policy publish --soft more.cedar --totals totals.yaml")
+	printed = s.run(t, s.pod, `
+for name, customer, amount in ("a", "hooli", 1), ("b", "acme", 40000), ("c", "acme", 40000):
+    with client.subagent(name, ["refund"]) as clerk:
+        print(clerk.request_approval("refund", {"customer": customer, "amount": amount}, record=True).outcome)
+`)
+	find(t, printed, `^pending\nallowed\npending\n$`)
+	wantText(t, s.finance.read(t, s.console("/approvals/"+strings.Fields(s.admin.creto(t, "approval", "list", "-q"))[0])), "800.01 USD")
 
 	s.admin.change(t, "identity suspend refunds")
 	expect.Until(t, "the sub-agent stops with its parent", func() bool { return checker.gpt(t, "Hello.").status != http.StatusOK })

@@ -3,6 +3,7 @@ package workload
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/agents"
@@ -66,9 +67,11 @@ func startSubAgent(v ledger.View, ev *ledger.Event, body *subAgentBody, at ledge
 	if body.Token == (nhi.Digest{}) {
 		return registerSubAgent(v, ev.Chain, link, id, at)
 	}
+	// A sandbox's node checks egress in the name of its creator, which would evade the parent's rules.
+	actions := slices.DeleteFunc(agents.WithOptionalActions(parent.Actions, link.Scopes), IsSandboxAction)
 	d := b.issue(v, at, &registry.TokenCreateBody{
 		Token: body.Token, Agent: body.Agent, Link: id, Account: parent.Account, Expires: parent.Until,
-		Actions: agents.WithOptionalActions(parent.Actions, link.Scopes),
+		Actions: actions,
 	})
 	if d.Outcome.Accepted() { // whoever cannot approve the parent's requests cannot approve the sub-agent's
 		causes := registry.TokenProvenance(ledger.RegistryView(v), parent.ID)
@@ -76,6 +79,9 @@ func startSubAgent(v ledger.View, ev *ledger.Event, body *subAgentBody, at ledge
 	}
 	return d
 }
+
+// IsSandboxAction reports whether an action is one that no sub-agent gets.
+func IsSandboxAction(action string) bool { return strings.HasPrefix(action, "sandbox.") }
 
 // registerSubAgent registers a delegation, and its subject if that is new.
 func registerSubAgent(v ledger.View, parent *registry.Chain, link *registry.Link, id nhi.LinkID, at ledger.Stamp) (d ledger.Decision) {

@@ -123,6 +123,9 @@ func subAgentLink(parent *registry.Chain, sub accessapi.SubAgent) (*registry.Lin
 	if err := agents.CheckName(sub.Name); err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(sub.Scope, workload.IsSandboxAction) {
+		return nil, errors.New("a sub-agent cannot use sandboxes; create them as its parent")
+	}
 	above := parent.Links[len(parent.Links)-1]
 	id := sha256.Sum256(slices.Concat([]byte("creto/subagent/v1\x00"), parent.Holder[:], []byte(sub.Name)))
 	link := registry.Child(above, parent.ID(), nhi.ID(id[:]), nhi.KeyID{}, [16]byte{})

@@ -201,6 +201,9 @@ func (w *walker) scalar(v reflect.Value) (string, bool) {
 
 // fieldLabel turns a name such as TopUpBelow into "Top up below".
 func fieldLabel(name string) string {
+	if name == "Each" {
+		return "Limit of each account below"
+	}
 	words := strings.Fields(wordStart().ReplaceAllString(name, "$1 $2"))
 	for i, word := range words {
 		if i == 0 {

@@ -46,6 +46,7 @@ type link struct {
 	purpose    string
 	oversight  []string
 	supervised []nhi.ID // the accounts of its supervised scopes
+	byToken    bool
 }
 
 // person has the group of a person's sign-in rule, their account, and where that rule last put it.
@@ -61,6 +62,7 @@ type signer struct {
 
 // principal is a signer as policies see it.
 type principal struct {
+	seenAs     nhi.ID // the result of oversight.PolicyPrincipal
 	Type       registry.Type
 	Chain      *registry.Chain
 	Guards     []*authz.Guard
@@ -158,7 +160,7 @@ func (d *directory) followRule(human nhi.ID) {
 
 func (d *directory) addLink(body []byte) {
 	if l, err := registry.DecodeLink(body); err == nil {
-		d.links[registry.LinkIDOf(body)] = link{l.Issuer, l.Parent, l.Guards, l.Purpose.Label, l.Oversight, callerteam.SupervisedAccounts(l)}
+		d.links[registry.LinkIDOf(body)] = link{l.Issuer, l.Parent, l.Guards, l.Purpose.Label, l.Oversight, callerteam.SupervisedAccounts(l), l.ByToken()}
 	}
 }
 
@@ -172,7 +174,7 @@ func (d *directory) principal(id nhi.ID, last nhi.LinkID) (*principal, error) {
 			return nil, err
 		}
 	}
-	p := &principal{Type: d.types[id], tenant: d.tenant}
+	p := &principal{Type: d.types[id], tenant: d.tenant, seenAs: id}
 	if p.Type == registry.Human {
 		p.person = id
 	}
@@ -184,6 +186,9 @@ func (d *directory) principal(id nhi.ID, last nhi.LinkID) (*principal, error) {
 				return nil, nil
 			}
 			l.supervised = []nhi.ID{d.person(l.issuer).account} // its only scope, supervised or not
+		}
+		if l.byToken && p.seenAs == holder {
+			p.seenAs = l.issuer
 		}
 		p.supervised = slices.Concat(l.supervised, p.supervised)
 		if p.Chain == nil {

@@ -271,7 +271,7 @@ func (d *decider) readCall(e *entry) (c *call, err error) {
 	}
 	if e.Kind == meterkind.CallReserve {
 		a := &kind.Action{Operation: e.Kind, Resource: registry.AccountResource(cmp.Or(e.Account, d.tenant)), Parameters: []byte("{}"), Agent: e.Agent}
-		if c.req, err = oversight.ActionRequest(e.Agent, c.Type, a, c.Chain, ancestors); err == nil {
+		if c.req, err = oversight.ActionRequest(c.seenAs, c.Type, a, c.Chain, ancestors); err == nil {
 			c.req.Context, err = inference.PolicyContext(e.body)
 		}
 		return c, cmp.Or(err, lookupErr)
@@ -283,14 +283,14 @@ func (d *decider) readCall(e *entry) (c *call, err error) {
 	c.action, c.claimed = &b.Action, b.Execution != nhi.Digest{}
 	switch {
 	case c.lacksArguments():
-		c.req, err = oversight.ArgumentsRequest(e.Agent, c.Type, c.action, []byte("{}"), c.Chain, ancestors)
+		c.req, err = oversight.ArgumentsRequest(c.seenAs, c.Type, c.action, []byte("{}"), c.Chain, ancestors)
 	case c.action.Erasable():
-		c.req, err = oversight.ArgumentsRequest(e.Agent, c.Type, c.action, e.arguments, c.Chain, ancestors)
+		c.req, err = oversight.ArgumentsRequest(c.seenAs, c.Type, c.action, e.arguments, c.Chain, ancestors)
 		if err == nil {
 			c.req.Arguments.References = e.references.Data
 		}
 	default:
-		c.req, err = oversight.ActionRequest(e.Agent, c.Type, c.action, c.Chain, ancestors)
+		c.req, err = oversight.ActionRequest(c.seenAs, c.Type, c.action, c.Chain, ancestors)
 		if _, ok := err.(*kind.InvalidError); ok { // parameters that only an older release accepted
 			return nil, nil
 		}

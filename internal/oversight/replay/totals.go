@@ -136,7 +136,7 @@ func (t *totals) unclaimed(counter nhi.Digest, at int64) (sum int64) {
 func (c *call) owner(scope kind.TotalScope) (id nhi.ID) {
 	switch {
 	case scope == kind.ScopeAgent:
-		return c.Agent
+		return c.seenAs
 	case scope == kind.ScopePerson:
 		return c.person
 	case scope == kind.ScopeAccount && c.Account != c.tenant:

@@ -357,7 +357,7 @@ class Approvals(Operations):
         execution = Execution(approval, [])
         try:
             for meter, units in approval._reserve:
-                grant = yield from self._reserve(_unit(meter), units, _ALLOWED_TTL, None)
+                grant = yield from self._reserve(_unit(meter), units, _ALLOWED_TTL, None, None)
                 execution.holds.append(self._hold(grant))
         except errors.CretoError:
             yield from execution.release()

@@ -223,7 +223,7 @@ func evaluateEvent(v ledger.View, ev *nhi.Event, by ledger.Authority, engine *au
 // eventRequest asks whether the event itself may be: its kind on its account, with the quantities of usage in the context.
 func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Request, error) {
 	id := by.Signer.Identity
-	req := authz.Request{Principal: id.ID.String(), Action: policyAction(ev), ResourceType: authz.TypeAccount, Chain: chainFacts(by.Chain)}
+	req := authz.Request{Principal: oversight.PolicyPrincipal(id.ID, by.Chain).String(), Action: policyAction(ev), ResourceType: authz.TypeAccount, Chain: chainFacts(by.Chain)}
 	switch id.Type {
 	case registry.Agent:
 		req.PrincipalType = authz.TypeAgent

@@ -92,6 +92,7 @@ on the account.`,
 				if err := cmdenv.CheckBudget(ctx, env, w.Client, w.Tenant(), b.Meter); err != nil {
 					return err
 				}
+				warnOfLostDefault(ctx, env, w, &b)
 				r := recorder{actor: w}
 				if err := budgets.Set(ctx, &r, b); err != nil {
 					return err

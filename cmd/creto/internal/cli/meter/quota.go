@@ -164,6 +164,7 @@ on the account.` + amountHelp,
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				warnOfLostDefault(ctx, env, w, &b)
 				r, err := w.Do(ctx, kind.Set, body, creto.WithAccount(id))
 				if err != nil {
 					return err

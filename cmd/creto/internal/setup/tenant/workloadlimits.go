@@ -53,7 +53,9 @@ func (t *run) planWorkloadAccount(ctx context.Context, key string, team spec.Tea
 		if item.cluster == item.file {
 			item.steps = nil
 		}
-		item.tightens = p.creates // a new agent starts with the file's limits, whatever its account had
+		// A new agent starts with the file's limits, whatever its account had. A command that sets the
+		// agent's own limit replaces the whole quota, which must not leave its customers without one.
+		item.tightens = p.creates || strings.Contains(item.file, perCustomer) && !strings.Contains(item.cluster, perCustomer)
 	}
 	return items, nil
 }
@@ -128,6 +130,8 @@ func (t *run) limitItem(name, key string, q kind.QuotaBody) *planItem {
 
 func limitName(q kind.QuotaBody) string { return q.Meter + "/" + q.Period.Span(q.Last) }
 
+const perCustomer = " for each customer"
+
 // describeLimit returns the text that the plan and creto.state have for a quota.
 func describeLimit(meter string, limit uint64, each *uint64, mode string) string {
 	format := func(n uint64) string {
@@ -141,7 +145,7 @@ func describeLimit(meter string, limit uint64, each *uint64, mode string) string
 		parts = append(parts, format(limit))
 	}
 	if each != nil {
-		parts = append(parts, format(*each)+" for each customer")
+		parts = append(parts, format(*each)+perCustomer)
 	}
 	if mode != kind.Block.String() {
 		parts = append(parts, "mode "+mode)
