@@ -88,9 +88,10 @@ func TestRestoreKeepsErasuresAndTotals(t *testing.T) {
 			t.Errorf("request %s: got %s, want its arguments: %t", note, out, want)
 		}
 	}
-	if _, err := pay(11, "over"); err == nil {
+	// The erased requests can never be claimed, so only the kept one counts.
+	if _, err := pay(71, "over"); err == nil {
 		t.Error("a payment that brings the total to 101 was accepted")
 	}
-	_, err = pay(10, "within")
+	_, err = pay(70, "within")
 	h.ok(err)
 }

@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/nhi/authz"
 )
 
 type unimplementedConn struct{ grpc.ClientConnInterface }
@@ -17,7 +19,7 @@ func (unimplementedConn) Invoke(context.Context, string, any, any, ...grpc.CallO
 }
 
 func TestWarningsWithoutReads(t *testing.T) {
-	s := Source{Soft: "// none\n", Chains: "- {name: a, channels: [b], steps: [{groups: [c], approve: 1, timeout: 1h}]}"}
+	s := Source{Hard: authz.DefaultHard, Soft: "// none\n", Chains: "- {name: a, channels: [b], steps: [{groups: [c], approve: 1, timeout: 1h}]}"}
 	b, err := s.Encode(PlaceholderID)
 	if err != nil {
 		t.Fatal(err)

@@ -68,8 +68,8 @@ func TestRewriteLeavesText(t *testing.T) {
 			if d.Fields().Get(i).FullName() == "creto.v1.ReserveRequest.account" {
 				continue // a text ID that occurs only in a body, which is not rewritten
 			}
-			if d.Fields().Get(i).FullName() == "creto.v1.GetTokenRequest.conversation" {
-				continue // a digest in a method without an HTTP route
+			if d.FullName() == "creto.v1.GetTokenRequest" {
+				continue // its method has no HTTP route
 			}
 			switch f := d.Fields().Get(i); f.Kind() {
 			case protoreflect.StringKind, protoreflect.BytesKind:
