@@ -88,10 +88,10 @@ func TestRestoreKeepsErasuresAndTotals(t *testing.T) {
 			t.Errorf("request %s: got %s, want its arguments: %t", note, out, want)
 		}
 	}
-	// The erased requests can never be claimed, so only the kept one counts.
-	if _, err := pay(71, "over"); err == nil {
+	// The request whose erasure is in the restored log can never be claimed, so it has left the total.
+	if _, err := pay(41, "over"); err == nil {
 		t.Error("a payment that brings the total to 101 was accepted")
 	}
-	_, err = pay(70, "within")
+	_, err = pay(40, "within")
 	h.ok(err)
 }
