@@ -73,7 +73,7 @@ func startSubAgent(v ledger.View, ev *ledger.Event, body *subAgentBody, at ledge
 		Token: body.Token, Agent: body.Agent, Link: id, Account: parent.Account, Expires: parent.Until,
 		Actions: actions,
 	})
-	if d.Outcome.Accepted() { // whoever cannot approve the parent's requests cannot approve the sub-agent's
+	if d.Outcome.Accepted() { // the sub-agent inherits its parent's list of barred approvers
 		causes := registry.TokenProvenance(ledger.RegistryView(v), parent.ID)
 		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.SetTokenProvenance(body.Token, causes)...)...)
 	}

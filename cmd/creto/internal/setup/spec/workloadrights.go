@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/subaccount"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -30,12 +29,11 @@ type Customers struct {
 	Limits `yaml:",inline"`
 }
 
-// Delegation returns a workload's rights at a feature level, without an owner or a lifetime. The first
-// scope has all actions but the one with a cap.
-func (f *File) Delegation(team *Team, w *Workload, active uint32) agents.Delegation {
+// Delegation returns a workload's rights, without an owner or a lifetime. The first scope has all
+// actions but the one with a cap. teamMCP adds the team's MCP servers.
+func (f *File) Delegation(team *Team, w *Workload, teamMCP bool) agents.Delegation {
 	actions := slices.Concat(team.WithSandboxes([]string{agents.InferenceActions}), w.Scope)
-	// Below this level, the new action would replace existing workloads and end their jobs.
-	if active >= level.WorkloadEdits && (len(f.MCPServers) > 0 || f.Node.MCP.Enabled()) {
+	if teamMCP && (len(f.MCPServers) > 0 || f.Node.MCP.Enabled()) {
 		actions = append(actions, "mcp.*") // the team's list limits the servers
 	}
 	if len(w.Quotas) > 0 || w.Customers != nil {
@@ -101,7 +99,7 @@ func (l Limits) parse() (quotas []kind.QuotaBody, _ error) {
 }
 
 func (f *File) validateRights(key string, team *Team, w *Workload) error {
-	invalid := f.Delegation(team, w, level.Supported).CheckScopes()
+	invalid := f.Delegation(team, w, true).CheckScopes()
 	errs := []error{f.Require(invalid == nil, key+".scope", "%v", invalid)}
 	for _, action := range w.Scope {
 		errs = append(errs,

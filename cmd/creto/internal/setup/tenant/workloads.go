@@ -22,7 +22,9 @@ import (
 
 const (
 	workloadItem = "workload "
-	workloadTTL  = 365 * 24 * time.Hour
+	// withTeamMCP ends the entry in creto.state of a workload that gets its team's MCP servers.
+	withTeamMCP = " with the team's MCP servers"
+	workloadTTL = 365 * 24 * time.Hour
 	// renewalMargin is how long before its end a run renews a workload's delegation.
 	renewalMargin = 30 * 24 * time.Hour
 )
@@ -120,13 +122,16 @@ func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w sp
 	if active < level.WorkloadEdits && (w.Customers != nil || slices.Contains(w.Scope, agents.ActionSubAgent)) {
 		return nil, t.File.ErrorAt(key, "customers and sub-agents need feature level %d; upgrade every node and run setup with --finalize", level.WorkloadEdits)
 	}
-	p := &workloadPlan{item: item, binding: binding, rights: t.File.Delegation(&team, &w, active)}
+	// An upgrade must not widen an existing workload, so only a new one gets MCP servers by default.
+	last := t.state.Applied[item.name]
+	teamMCP := active >= level.WorkloadEdits && (last.File == "" || strings.HasSuffix(last.File, withTeamMCP))
+	p := &workloadPlan{item: item, binding: binding, rights: t.File.Delegation(&team, &w, teamMCP)}
 	owners, _, err := t.findPeople(ctx, key+".owner", []string{w.Owner})
 	if err != nil {
 		return nil, err
 	}
 	if len(owners) == 0 { // a mistyped name must not end the running jobs
-		item.file, item.steps = t.state.Applied[item.name].File, nil
+		item.file, item.steps = last.File, nil
 		return p, nil
 	}
 	p.rights.Owner.ID = owners[0]
@@ -136,7 +141,9 @@ func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w sp
 	if w.Customers != nil {
 		item.file += fmt.Sprintf(" %d", w.Customers.Create)
 	}
-	last := t.state.Applied[item.name]
+	if teamMCP {
+		item.file += withTeamMCP
+	}
 	// A run that was interrupted while it created the agent has not recorded its ID.
 	own := binding != nil && item.cluster == names.ToID(binding.GetAgent()).String() && (item.cluster == last.Cluster || last.Started)
 	switch {

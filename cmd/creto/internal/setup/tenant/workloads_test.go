@@ -9,7 +9,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/change"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 func TestTemplatesAndWorkloadsConverge(t *testing.T) {
@@ -46,7 +45,7 @@ sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "regis
 	orPanic(read.agents().Extend(t.Context(), change.SignedBy(read.authority), info, time.Hour))
 	unsupervised := r.cfg.File.Teams[0]
 	unsupervised.Supervision = spec.SupervisionOff
-	rights := r.cfg.File.Delegation(&unsupervised, &unsupervised.Workloads[0], level.Supported)
+	rights := r.cfg.File.Delegation(&unsupervised, &unsupervised.Workloads[0], true)
 	read.state = orPanic(LoadState(r.cfg.File, read.id))
 	workload := &planItem{name: "workload ci", cluster: info.ID.String()}
 	if item := orPanic(read.planRenewal(t.Context(), workload, rights)); len(item.steps) > 0 || !strings.Contains(r.printed, "kept: scope or supervision") {
@@ -64,4 +63,27 @@ sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "regis
 		"create account eng/cd", "set the limit of the workload cd", "create the workload cd")
 	edit(text, original, "remove the sandbox template coder", "set the supervision", "publish the policy: remove the rules", "change sign-in rule eng",
 		"revoke the agent cd", "unbind the workload cd")
+}
+
+func TestUpgradeGivesNoWorkloadMCPServers(t *testing.T) {
+	r := newTenantRig(t)
+	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day}")
+	r.apply("create the tenant")
+	r.describe("ada", `{name: eng, group: eng, budget: 5USD/day, workloads: [
+		{name: old, owner: ada, claims: {repository_id: 1, event_name: push}},
+		{name: new, owner: ada, claims: {repository_id: 2, event_name: push}}]}`)
+	r.apply("set the starter of the workload old", "create the workload old", "set the starter of the workload new", "create the workload new")
+
+	// Release 0.6 wrote the same entry without the suffix.
+	state := orPanic(LoadState(r.cfg.File, r.reader().id))
+	old := state.Applied["workload old"]
+	old.File = strings.TrimSuffix(old.File, withTeamMCP)
+	state.Applied["workload old"] = old
+	if err := state.Write(); err != nil {
+		t.Fatal(err)
+	}
+	r.apply()
+
+	r.cfg.File.MCPServers = make([]spec.MCPServer, 1) // the tenant's plan asks only whether there are any
+	r.apply("change sign-in rule eng", "change the workload new")
 }
