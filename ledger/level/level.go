@@ -162,4 +162,9 @@ const (
 	SubAgents        = V7 // a workload's token can start a sub-agent with a part of its rights
 	ChainApprovers   = V7 // members of a group that a chain names can sign in
 	VoidedTotals     = V7 // a voided request does not count in a running total
+
+	RunDelivery = V7 // a run records its task, its pull request and its result
+	RunBudgets  = V7 // the ledger counts a run's cost, and keeps it within the run's own budget
+	RunLists    = V7 // people can list and stop the runs that they own or started
+	RunServers  = V7 // a run can call its team's MCP servers
 )

@@ -24,6 +24,12 @@ const (
 const (
 	ActionCommand = "run.command"
 	ActionPush    = "git.push"
+
+	// These need feature level 7.
+
+	ActionTask        = "run.task"
+	ActionPullRequest = "git.pull_request"
+	ActionResult      = "run.result"
 )
 
 // IsRun reports whether a sandbox with these secrets is a run.

@@ -68,6 +68,9 @@ type SandboxOptions struct {
 	// HookClient is the coding agent whose hook the caller will install: claude, or empty. It applies
 	// to a sandbox with the secret creto.run, where a supervised agent must name one.
 	HookClient string
+	// Budget is the most that a run's model calls may cost, such as "5USD". The default is the
+	// template's. It needs feature level 7.
+	Budget string
 
 	// Env is added to the environment of every command. It is not recorded in the log.
 	Env map[string]string
@@ -94,7 +97,7 @@ func (s *Sandboxes) Create(ctx context.Context, o SandboxOptions) (*Sandbox, err
 	resp, err := s.sessions.CreateSandbox(ctx, &cretov1.CreateSandboxRequest{
 		Tenant: s.tenant[:], Template: o.Template, IdempotencyKey: cmp.Or(o.Key, rand.Text()), Isolation: o.Isolation,
 		Resources: o.Resources, TimeoutSeconds: timeout, IdleTimeoutSeconds: idle, WaitSeconds: wait, Network: o.Network,
-		Secrets: o.Secrets, HookClient: o.HookClient,
+		Secrets: o.Secrets, HookClient: o.HookClient, Budget: o.Budget,
 	})
 	if err != nil {
 		return nil, sandboxError(err)

@@ -101,6 +101,8 @@ var notReads = map[string]bool{
 	cretov1.SandboxWorkspaceService_RemoveSandboxFile_FullMethodName:    true,
 	cretov1.SandboxWorkspaceService_RenameSandboxFile_FullMethodName:    true,
 	cretov1.SandboxWorkspaceService_MakeSandboxDirectory_FullMethodName: true,
+	cretov1.RunDeliveryService_BeginRun_FullMethodName:                  true,
+	cretov1.RunDeliveryService_FinishRun_FullMethodName:                 true,
 	cretov1.SandboxNodeService_OfferSandboxes_FullMethodName:            true,
 	cretov1.SandboxNodeService_Attach_FullMethodName:                    true,
 	cretov1.SandboxNodeService_ApproveEgress_FullMethodName:             true,

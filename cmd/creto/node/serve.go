@@ -217,6 +217,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterSandboxSessionServiceServer(g, s.sandboxes)
 	cretov1.RegisterSandboxProcessServiceServer(g, s.sandboxes)
 	cretov1.RegisterSandboxWorkspaceServiceServer(g, s.sandboxes)
+	cretov1.RegisterRunDeliveryServiceServer(g, s.sandboxes)
 	cretov1.RegisterSandboxListServiceServer(g, s.sandboxes)
 	cretov1.RegisterSandboxNodeServiceServer(g, s.sandboxes)
 }

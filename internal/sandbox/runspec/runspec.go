@@ -40,6 +40,26 @@ type Push struct {
 	// has created there. It is false with Options, which can ask a server to merge the branch, and if
 	// the sandbox brings its own credential.
 	OwnBranches bool `json:"own_branches"`
+	// RunRepository is true if the push goes to the repository that the run has cloned.
+	RunRepository bool `json:"run_repository"`
+	// Continues is true if the push only adds commits to the branch of --branch, which an earlier run
+	// of the same agent has made. OwnBranches is then true as well.
+	Continues bool `json:"continues,omitempty"`
+	// Reviews describe the updates for an approver. Only a run that delivers its work has them.
+	Reviews []Review `json:"reviews,omitempty"`
+}
+
+// A Review is what the git host says about one update. None of it comes from the sandbox.
+type Review struct {
+	Ref    string `json:"ref"`
+	Branch string `json:"branch,omitempty"` // the run's branch that has the new commits
+	URL    string `json:"url,omitempty"`    // the host's page with the diff
+	// Added and Discarded count the commits that the ref gains and loses. Subjects has the first lines
+	// of up to 20 added commits, which the agent wrote. All three mean nothing if Unknown is set.
+	Added     int      `json:"added"`
+	Discarded int      `json:"discarded"`
+	Subjects  []string `json:"subjects,omitempty"`
+	Unknown   string   `json:"unknown,omitempty"` // why the commits could not be compared
 }
 
 // Update moves one ref. Old is all zeros for a new ref, and New is all zeros for a deletion.

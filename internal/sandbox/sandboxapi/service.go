@@ -46,6 +46,7 @@ type Service struct {
 	cretov1.UnimplementedSandboxProcessServiceServer
 	cretov1.UnimplementedSandboxListServiceServer
 	cretov1.UnimplementedSandboxWorkspaceServiceServer
+	cretov1.UnimplementedRunDeliveryServiceServer
 	cretov1.UnimplementedSandboxNodeServiceServer
 	cfg Config
 

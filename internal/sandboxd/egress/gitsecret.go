@@ -6,17 +6,15 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 )
 
 // gitHeaders are all that git needs. Another header could make a server route the request elsewhere.
 var gitHeaders = []string{"Accept", "Accept-Language", "Content-Encoding", "Content-Type", "Git-Protocol", "Pragma", "User-Agent"}
 
-// authenticateGit puts a placeholder into a run's git request, and returns its secret or nil. A git
-// secret replaces the sandbox's own credential. Another secret only fills in for a missing one.
+// authenticateGit puts a placeholder into a run's git or LFS request, and returns its secret or nil.
+// A git secret replaces the sandbox's own credential. Another secret only fills in for a missing one.
 func (p *proxy) authenticateGit(out *http.Request, q question) *lease {
-	if _, service := gitwire.Classify(out, q.path); !p.session.isRun() || service == "" || gitwire.InAPI(q.host, q.path) {
+	if !p.session.isRun() || q.repository == "" {
 		return nil
 	}
 	matches := func(l *lease) bool { return !l.issued && l.Matches(q.host, q.port, q.method, q.path) }
@@ -26,8 +24,23 @@ func (p *proxy) authenticateGit(out *http.Request, q question) *lease {
 	} else if i = slices.IndexFunc(p.secrets, matches); i < 0 || out.Header.Get("Authorization") != "" {
 		return nil
 	}
-	out.SetBasicAuth(p.secrets[i].Username, p.secrets[i].placeholder)
-	return p.secrets[i]
+	l := p.secrets[i]
+	if l.Bearer {
+		out.Header.Set("Authorization", "Bearer "+l.placeholder)
+	} else {
+		out.SetBasicAuth(l.Username, l.placeholder)
+	}
+	return l
+}
+
+// refusedSecret replaces a git host's 401, to which git would only say that it cannot read a user name.
+// A push has its own report.
+func refusedSecret(q question, used []*lease, status int) *refusal {
+	if status != http.StatusUnauthorized || q.push != nil || len(used) == 0 || !used[0].Git {
+		return nil
+	}
+	return failure(http.StatusForbidden, "%s refused the secret %s (HTTP 401); an operator can replace its token, or set its username or scheme",
+		q.host, used[0].Name)
 }
 
 // hasForeignCredential reports whether a request authenticates with anything but a placeholder.

@@ -84,6 +84,7 @@ type question struct {
 	scheme, method, path string
 	websocket            bool
 	effect               string
+	repository           string // of a git or LFS request, in the form of gitwire.Normalize
 	secret, delivery     string
 	push                 *push
 }
@@ -114,6 +115,9 @@ func (r *rules) context(q question) map[string]any {
 	case kind.ActionRequest:
 		c["scheme"], c["method"], c["path"], c["websocket"] = q.scheme, q.method, q.path, q.websocket
 		c["effect"] = q.effect
+		if q.repository != "" {
+			c["git_repository"] = q.repository
+		}
 		fallthrough
 	case kind.ActionConnect:
 		c["port"] = int64(q.port)

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/outproxy"
-	"github.com/creto-systems/creto/internal/sandboxd/egress/effect"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -204,7 +203,13 @@ func (p *proxy) forward(w http.ResponseWriter, req *http.Request, q question) *r
 	}
 	rp.Transport = record.observe(rp.Transport)
 	if p.scrubs() {
-		rp.ModifyResponse, w = values.scrubResponse, &scrubbingWriter{w, values}
+		w = &scrubbingWriter{w, values}
+		rp.ModifyResponse = func(resp *http.Response) error {
+			if no := refusedSecret(q, used, resp.StatusCode); no != nil {
+				return no
+			}
+			return values.scrubResponse(resp)
+		}
 	}
 	w.Header()["Content-Type"] = nil // or the server would guess one that the host did not send
 	rp.ServeHTTP(w, out)
@@ -233,7 +238,7 @@ func (p *proxy) parse(req *http.Request) (question, *refusal) {
 		return q, deny(ruleInference, "the inference gateway's paths start with /v1/")
 	}
 	q.websocket = strings.EqualFold(req.Header.Get("Upgrade"), "websocket")
-	q.effect = effect.Of(req, q.host, q.path)
+	p.session.classify(req, &q)
 	if p.host == InferenceHost && p.session.isRun() {
 		return q, p.session.checkRunKey(req.Header)
 	}

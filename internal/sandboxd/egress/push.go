@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -33,6 +34,17 @@ type push struct {
 	unreadable error
 	// foreign is set if the sandbox brought its own credential, so the repository can be anybody's.
 	foreign bool
+	// arguments are those of git.push. authorizePush sets them.
+	arguments runspec.Push
+}
+
+// A PushWatcher follows a run's pushes, so that it can deliver those that wait.
+type PushWatcher interface {
+	// Prepare returns the arguments with which a push is decided, and a sentence for the agent in case
+	// the push waits. It can take as long as another push.
+	Prepare(context.Context, runspec.Push) (_ runspec.Push, advice string)
+	// Done is called with the error of the decision, or else with the refs that the host has updated.
+	Done(_ runspec.Push, updated []string, _ error)
 }
 
 // A branch is a key of Session.created.
@@ -86,17 +98,17 @@ func (p *push) describe(parameters map[string]any) {
 }
 
 // pushArguments returns the arguments of git.push.
-func (s *Session) pushArguments(q question) []byte {
+func (s *Session) pushArguments(q question) runspec.Push {
 	a := runspec.Push{
 		Sandbox: s.assignment.Claim, Template: s.assignment.Template, Host: q.host, Port: q.port, Repository: q.push.repository,
 		Updates: q.push.Updates, Options: q.push.Options, OwnBranches: len(q.push.Options) == 0 && !q.push.foreign,
+		RunRepository: s.isRunRepository(q.endpoint, q.push.repository),
 	}
 	for _, u := range a.Updates {
 		_, created := s.created.Load(branch{q.endpoint, a.Repository, u.Ref})
 		a.Refs, a.OwnBranches = append(a.Refs, u.Ref), a.OwnBranches && (created || createsOwnBranch(u))
 	}
-	text, _ := json.Marshal(a) // strings, integers and booleans
-	return text
+	return a
 }
 
 // createsOwnBranch checks the new ID too, because git deletes an existing ref if both are zero.
@@ -106,8 +118,13 @@ func createsOwnBranch(u runspec.Update) bool {
 
 // authorizePush returns once the ledger has committed the permission for a run's push.
 func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Execution, *refusal) {
-	arguments := s.pushArguments(q)
+	var advice string
+	if q.push.arguments = s.pushArguments(q); s.hooks.Pushes != nil {
+		q.push.arguments, advice = s.hooks.Pushes.Prepare(ctx, q.push.arguments)
+	}
+	arguments, _ := json.Marshal(q.push.arguments)              // strings, integers and booleans
 	if err, ok := s.denied.Load(sha256.Sum256(arguments)); ok { // a run that retries must not wear its approvers down
+		s.pushDone(q, nil, err.(error))
 		return nil, deny(rulePush, "%v", err)
 	}
 	var shown string
@@ -125,9 +142,13 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 	if toolcheck.IsDenied(err) {
 		s.denied.Store(sha256.Sum256(arguments), err)
 	}
+	if err != nil {
+		s.pushDone(q, nil, err)
+	}
 	switch {
 	case toolcheck.IsPending(err):
-		no := deny(rulePush, "%s\nNothing was pushed. Push the same commits again to continue this request.", toolcheck.Notice(err))
+		advice = cmp.Or(advice, "Nothing was pushed. Push the same commits again to continue this request.")
+		no := deny(rulePush, "%s\n%s", toolcheck.Notice(err), advice)
 		no.outcome = kind.FlowNeedsApproval
 		return nil, no
 	case err != nil:
@@ -137,6 +158,12 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 		return nil, deny(rulePush, "nothing was pushed, because an approver asks for another push: %s", e.Edited)
 	}
 	return e, nil
+}
+
+func (s *Session) pushDone(q question, updated []string, err error) {
+	if s.hooks.Pushes != nil {
+		s.hooks.Pushes.Done(q.push.arguments, updated, err)
+	}
 }
 
 // reportPush records the server's report. Without one, the ledger marks the outcome as unknown.
@@ -150,6 +177,7 @@ func (s *Session) reportPush(q question, e *toolcheck.Execution, unsent bool) {
 			s.created.Delete(key)
 		}
 	}
+	s.pushDone(q, updated, nil)
 	actions := s.hooks.Actions
 	if len(updated) == 0 && !refused && !unsent {
 		actions.Forget(e)

@@ -16,6 +16,9 @@ var keyHeaders = []string{"Authorization", "X-Api-Key", "X-Goog-Api-Key", "Api-K
 
 func (s *Session) isRun() bool { return s.hooks.Actions != nil }
 
+// EndModelCalls keeps the processes that a run's program has left behind from calling models.
+func (s *Session) EndModelCalls() { s.finishing.Store(true) }
+
 // isToolHook reports whether the node itself serves an endpoint. That traffic is not egress, so it is
 // neither decided nor metered.
 func (s *Session) isToolHook(to endpoint) bool {
@@ -35,8 +38,11 @@ func (g *Gateway) isInference(to endpoint) bool {
 }
 
 // checkRunKey refuses a run's model call with any key but its own placeholder, because the ledger
-// would not count that call.
+// would not count that call. It refuses every call once the program has ended.
 func (s *Session) checkRunKey(h http.Header) *refusal {
+	if s.finishing.Load() {
+		return deny(ruleRun, "the run's program has ended, so the run makes no more model calls")
+	}
 	for _, name := range keyHeaders {
 		for word := range strings.FieldsSeq(strings.Join(h[name], " ")) {
 			own := slices.ContainsFunc(s.secrets, func(l *lease) bool { return l.issued && l.placeholder == word })

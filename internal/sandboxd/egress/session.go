@@ -48,6 +48,8 @@ type Hooks struct {
 	// sandboxes have neither.
 	Actions  *toolcheck.Checker
 	ToolHook http.Handler
+	// Pushes follows a run's pushes.
+	Pushes PushWatcher
 }
 
 // A Session is the network of one sandbox. It is safe for concurrent use.
@@ -62,6 +64,9 @@ type Session struct {
 	secrets    []*lease
 	created    sync.Map // the branches below agent/ that a server has created for this run
 	denied     sync.Map // the error of each push that a person has denied, by the digest of its arguments
+
+	repository atomic.Pointer[repository] // that the run has cloned
+	finishing  atomic.Bool                // the run's program has ended
 
 	connections, requests atomic.Int32
 	rules                 atomic.Pointer[rules]

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/sandboxd/forge"
 )
 
 // Config is the secrets section of a node's configuration file.
@@ -55,6 +56,10 @@ type Item struct {
 	// Git limits the secret to the git requests of runs. The node sends it as the password of Username.
 	Git      bool   `yaml:"git"`
 	Username string `yaml:"username"` // the default is x-access-token
+	Scheme   string `yaml:"scheme"`   // basic, which is the default, or bearer
+	// API lets the node also use a git secret to read issues and open pull requests. It is the type of
+	// the git host: github, gitlab or gitea.
+	API string `yaml:"api"`
 }
 
 var (
@@ -126,7 +131,7 @@ func newSecret(name string, item Item, server *vault) (*Secret, error) {
 	}
 	return &Secret{
 		Name: name, Env: item.Env, Delivery: item.Delivery, TTL: item.TTL, Git: item.Git, Username: cmp.Or(item.Username, "x-access-token"),
-		scope: item, read: cached(read, cacheTime),
+		Bearer: item.Scheme == "bearer", API: item.API, scope: item, read: cached(read, cacheTime),
 	}, nil
 }
 
@@ -140,6 +145,12 @@ func (it *Item) check() error {
 		return errors.New("a git secret never enters a sandbox; remove delivery")
 	case it.Username != "" && !it.Git, strings.Contains(it.Username, ":"):
 		return errors.New("username needs git: true, and must not contain a colon")
+	case !it.Git && it.Scheme+it.API != "":
+		return errors.New("scheme and api need git: true")
+	case it.Scheme != "" && it.Scheme != "basic" && it.Scheme != "bearer":
+		return fmt.Errorf("scheme %q must be basic or bearer", it.Scheme)
+	case it.API != "" && !slices.Contains(forge.Types, it.API):
+		return fmt.Errorf("api %q must be github, gitlab or gitea; use gitea for Forgejo", it.API)
 	case it.TTL < 0:
 		return errors.New("ttl must not be negative")
 	case (it.File == "") == (it.Vault == nil):

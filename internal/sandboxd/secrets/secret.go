@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/secretfile"
+	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 )
 
 // MaxValue is the size limit of a value in bytes.
@@ -34,6 +35,8 @@ type Secret struct {
 	TTL      time.Duration // from the sandbox's start; 0 means until it ends
 	Git      bool          // only for the git requests of runs
 	Username string        // for git requests
+	Bearer   bool          // git requests have a bearer token instead of a password
+	API      string        // the type of the git host, if the node may use its API
 
 	scope Item
 	read  source // a closure, so that reflection and fmt cannot reach the cached value
@@ -78,7 +81,11 @@ func (s *Secret) Matches(host string, port uint16, method, path string) bool {
 		return false
 	}
 	return len(s.scope.Paths) == 0 || !mayTraverse(path) && slices.ContainsFunc(s.scope.Paths, func(prefix string) bool {
-		return path == prefix || strings.HasPrefix(path, strings.TrimSuffix(prefix, "/")+"/") || s.Git && strings.HasPrefix(path, prefix+".git/")
+		if s.Git {
+			path, prefix := strings.ToLower(path), strings.TrimSuffix(gitwire.Normalize(prefix), "/")
+			return strings.HasPrefix(path, prefix+"/") || strings.HasPrefix(path, prefix+".git/")
+		}
+		return path == prefix || strings.HasPrefix(path, strings.TrimSuffix(prefix, "/")+"/")
 	})
 }
 

@@ -899,7 +899,12 @@ type SandboxRun struct {
 	Requests uint64 `protobuf:"varint,2,opt,name=requests,proto3" json:"requests,omitempty"`
 	Claims   uint64 `protobuf:"varint,3,opt,name=claims,proto3" json:"claims,omitempty"`
 	// SHA-256 of each token.
-	TokenDigests  [][]byte `protobuf:"bytes,4,rep,name=token_digests,json=tokenDigests,proto3" json:"token_digests,omitempty"`
+	TokenDigests [][]byte `protobuf:"bytes,4,rep,name=token_digests,json=tokenDigests,proto3" json:"token_digests,omitempty"`
+	// The most that the run's model calls may cost, such as "5 USD". Empty if it has no budget.
+	Budget string `protobuf:"bytes,5,opt,name=budget,proto3" json:"budget,omitempty"`
+	// What its settled model calls have cost, such as "1.25 USD". Empty if the ledger has not counted
+	// that, as before feature level 7.
+	Cost          string `protobuf:"bytes,6,opt,name=cost,proto3" json:"cost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -960,6 +965,20 @@ func (x *SandboxRun) GetTokenDigests() [][]byte {
 		return x.TokenDigests
 	}
 	return nil
+}
+
+func (x *SandboxRun) GetBudget() string {
+	if x != nil {
+		return x.Budget
+	}
+	return ""
+}
+
+func (x *SandboxRun) GetCost() string {
+	if x != nil {
+		return x.Cost
+	}
+	return ""
 }
 
 type SandboxResources struct {
@@ -1369,14 +1388,16 @@ const file_creto_v1_sandbox_proto_rawDesc = "" +
 	"\asamples\x18\r \x01(\x04R\asamples\x12#\n" +
 	"\runmeasured_ns\x18\x0e \x01(\x03R\funmeasuredNs\x12\x18\n" +
 	"\adenials\x18\x0f \x01(\x04R\adenials\x12&\n" +
-	"\x03run\x18\x10 \x01(\v2\x14.creto.v1.SandboxRunR\x03run\"\x86\x01\n" +
+	"\x03run\x18\x10 \x01(\v2\x14.creto.v1.SandboxRunR\x03run\"\xb2\x01\n" +
 	"\n" +
 	"SandboxRun\x12\x1f\n" +
 	"\vmodel_calls\x18\x01 \x01(\x04R\n" +
 	"modelCalls\x12\x1a\n" +
 	"\brequests\x18\x02 \x01(\x04R\brequests\x12\x16\n" +
 	"\x06claims\x18\x03 \x01(\x04R\x06claims\x12#\n" +
-	"\rtoken_digests\x18\x04 \x03(\fR\ftokenDigests\"\x91\x01\n" +
+	"\rtoken_digests\x18\x04 \x03(\fR\ftokenDigests\x12\x16\n" +
+	"\x06budget\x18\x05 \x01(\tR\x06budget\x12\x12\n" +
+	"\x04cost\x18\x06 \x01(\tR\x04cost\"\x91\x01\n" +
 	"\x10SandboxResources\x12\x1d\n" +
 	"\n" +
 	"cpu_millis\x18\x01 \x01(\x04R\tcpuMillis\x12!\n" +

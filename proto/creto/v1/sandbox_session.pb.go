@@ -49,6 +49,8 @@ type CreateSandboxRequest struct {
 	// The secret creto.run makes the sandbox a run; feature level 6. This is the coding agent whose hook
 	// the caller will install in it: claude, or empty. A supervised agent must name one.
 	HookClient string `protobuf:"bytes,11,opt,name=hook_client,json=hookClient,proto3" json:"hook_client,omitempty"`
+	// The most that a run's model calls may cost, such as 5USD; feature level 7. Default: the template's.
+	Budget string `protobuf:"bytes,12,opt,name=budget,proto3" json:"budget,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -158,6 +160,13 @@ func (x *CreateSandboxRequest) GetSecrets() []string {
 func (x *CreateSandboxRequest) GetHookClient() string {
 	if x != nil {
 		return x.HookClient
+	}
+	return ""
+}
+
+func (x *CreateSandboxRequest) GetBudget() string {
+	if x != nil {
+		return x.Budget
 	}
 	return ""
 }
@@ -3539,7 +3548,7 @@ var File_creto_v1_sandbox_session_proto protoreflect.FileDescriptor
 
 const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\n" +
-	"\x1ecreto/v1/sandbox_session.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\xb0\x04\n" +
+	"\x1ecreto/v1/sandbox_session.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\xd1\x04\n" +
 	"\x14CreateSandboxRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\btemplate\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\btemplate\x121\n" +
@@ -3553,7 +3562,8 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\asecrets\x18\n" +
 	" \x03(\tB\x0e\xbaH\v\x92\x01\b\x10\x10\"\x04r\x02\x18@R\asecrets\x12(\n" +
 	"\vhook_client\x18\v \x01(\tB\a\xbaH\x04r\x02\x18\x10R\n" +
-	"hookClient\x12(\n" +
+	"hookClient\x12\x1f\n" +
+	"\x06budget\x18\f \x01(\tB\a\xbaH\x04r\x02\x18@R\x06budget\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"D\n" +
 	"\x15CreateSandboxResponse\x12+\n" +

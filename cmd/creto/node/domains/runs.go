@@ -49,7 +49,11 @@ func permittedToRun(v ledger.View, ev *nhi.Event) string {
 func inRun(v ledger.View, ev *nhi.Event) bool { return sandbox.RunOfEvent(v, ev) != 0 }
 
 // isSandboxOperation reports whether an operation takes effect only in or through a sandbox.
-func isSandboxOperation(operation string) bool {
+func isSandboxOperation(v ledger.View, operation string) bool {
+	switch operation {
+	case sandboxkind.ActionTask, sandboxkind.ActionPullRequest, sandboxkind.ActionResult:
+		return v.Active() >= level.RunDelivery
+	}
 	return operation == sandboxkind.ActionCommand || operation == sandboxkind.ActionPush ||
 		strings.HasPrefix(operation, "tool.") || authz.IsSandboxAction(operation)
 }
@@ -107,12 +111,12 @@ func isSpare(ev *ledger.Event) bool {
 func aboutSandbox(v ledger.View, ev *ledger.Event) bool {
 	if ev.Kind == approval.Request {
 		b, err := approval.DecodeRequestBody(ev.Body)
-		return err == nil && isSandboxOperation(b.Action.Operation) && len(b.Reserve) == 0
+		return err == nil && isSandboxOperation(v, b.Action.Operation) && len(b.Reserve) == 0
 	}
 	b, err := approval.DecodeClaimBody(ev.Body)
 	if err != nil {
 		return false
 	}
 	request, ok := oversight.GetApproval(v, b.Request)
-	return ok && isSandboxOperation(request.Action.Operation)
+	return ok && isSandboxOperation(v, request.Action.Operation)
 }

@@ -12,15 +12,17 @@ import (
 
 // The effects of a request.
 const (
-	Read    = "read"     // GET, HEAD, a git fetch, or the audit of "npm install"
-	MoveRef = "move_ref" // a push, or a write to a route of a git host that can change a ref
-	Write   = "write"    // any other request
+	Read    = "read"       // GET, HEAD, a fetch of git or Git LFS, or the audit of "npm install"
+	Upload  = "lfs_upload" // Git LFS stores an object in the repository that the run has cloned
+	MoveRef = "move_ref"   // a push, or a write to a route of a git host that can change a ref
+	Write   = "write"      // any other request
 )
 
 // npmAudit matches the audit endpoints of a registry, which can be below a path of its host.
 var npmAudit = regexp.MustCompile(`^(/[\w.~@-]+)*/-/npm/v1/security/(advisories/bulk|audits/quick)$`)
 
 // Of returns the effect of a request. The host and path are in the normal forms of package target.
+// It does not recognize Git LFS, whose effects depend on the body and on the run.
 func Of(req *http.Request, host, path string) string {
 	safe := req.Method == http.MethodGet || req.Method == http.MethodHead
 	_, service := gitwire.Classify(req, path)

@@ -1,10 +1,8 @@
 package gitwire
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -42,11 +40,7 @@ func IsZero(id string) bool { return strings.Trim(id, "0") == "" }
 // the Push serves only for a Reply.
 func ReadPush(req *http.Request) (*Push, error) {
 	p := new(Push)
-	head, err := io.ReadAll(io.LimitReader(req.Body, maxHead))
-	req.Body = struct {
-		io.Reader
-		io.Closer
-	}{io.MultiReader(bytes.NewReader(head), req.Body), req.Body}
+	head, err := peek(req, maxHead)
 	if err != nil {
 		return p, err
 	}

@@ -3,6 +3,8 @@
 package gitwire
 
 import (
+	"bytes"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -19,7 +21,27 @@ const (
 )
 
 // A repository's name has escapes only for spaces and non-ASCII text, so all servers read it alike.
-var pathSyntax = regexp.MustCompile(`^((?:/(?:[\w.~+@()-]|%20|%[89A-F][0-9A-F])+)*)/(info/refs|git-upload-pack|git-receive-pack)$`)
+const repositorySyntax = `((?:/(?:[\w.~+@()-]|%20|%[89A-F][0-9A-F])+)*)`
+
+var pathSyntax = regexp.MustCompile(`^` + repositorySyntax + `/(info/refs|git-upload-pack|git-receive-pack)$`)
+
+// Normalize returns one spelling of a repository's path. Git hosts ignore case and the suffix .git.
+func Normalize(repository string) string {
+	return "/" + strings.TrimSuffix(strings.Trim(strings.ToLower(repository), "/"), ".git")
+}
+
+// peek returns the start of a request's body, and leaves the whole body readable.
+func peek(req *http.Request, size int64) ([]byte, error) {
+	if req.Body == nil {
+		return nil, nil
+	}
+	head, err := io.ReadAll(io.LimitReader(req.Body, size))
+	req.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(bytes.NewReader(head), req.Body), req.Body}
+	return head, err
+}
 
 // Classify returns the repository and service of a request that has exactly the form that git sends.
 // Otherwise the service is empty. The path is in the normal form of package target.

@@ -27,7 +27,7 @@ const runDir = guest.Home + "/work"
 
 // Flags of "creto run" that apply only with --sandbox, and only without it.
 var (
-	sandboxedRunFlags = []string{"repo", "secret", "upload", "download", "evidence", "env", "workdir", "tty"}
+	sandboxedRunFlags = []string{"repo", "secret", "upload", "download", "evidence", "env", "workdir", "tty", "budget"}
 	localRunFlags     = []string{"platform", "inference-url", "approval-wait", "hook", "own-login"}
 )
 
@@ -45,6 +45,7 @@ The run ends with the program, at an interrupt, or after --timeout, whose defaul
 	f.StringVar(&r.options.Template, "sandbox", "", "run the program in a new sandbox of this template")
 	f.StringVar(&r.repo, "repo", "", "clone this https URL into the working directory")
 	f.StringSliceVar(&r.options.Secrets, "secret", nil, "name of a node's secret that the run may use; repeatable")
+	f.StringVar(&r.options.Budget, "budget", "", "the most that the run's model calls may cost, such as 5USD (default: the template's)")
 	f.StringVar(&r.upload, "upload", "", "copy this directory's contents into the working directory")
 	f.StringVar(&r.download, "download", "", "copy the working directory to this new or empty directory at the end")
 	f.StringVar(&r.evidence, "evidence", "", "write the run's evidence to this new file")
@@ -75,7 +76,7 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	if i := slices.IndexFunc(localRunFlags, given); i >= 0 {
 		return cmdenv.UsageError(fmt.Errorf("--%s does not apply with --sandbox, where the node provides the gateway and the hook", localRunFlags[i]))
 	}
-	for _, name := range []string{"sandbox", "repo", "upload", "download", "evidence"} {
+	for _, name := range []string{"sandbox", "repo", "upload", "download", "evidence", "budget"} {
 		if value := c.Flag(name).Value.String(); given(name) && (value == "" || value == "-") {
 			return cmdenv.UsageError(fmt.Errorf("--%s cannot be %q", name, value))
 		}
