@@ -22,8 +22,8 @@ import (
 const (
 	// runsDir has a directory for each run, with the keys of its unfinished actions.
 	runsDir = "runs"
-	// actionTimeout limits one RPC about an action, including retries.
-	actionTimeout = 20 * time.Second
+	// actionTimeout limits one RPC about an action, including retries. It outlasts a server's restart.
+	actionTimeout = 45 * time.Second
 	// withdrawTimeout is how long an ended run tries to withdraw its requests.
 	withdrawTimeout = 2 * time.Second
 )

@@ -87,7 +87,10 @@ func (n *Node) reportPools(ctx context.Context, send func(*cretov1.AttachRequest
 	}
 }
 
-var relayedMethods = slices.Concat(cretov1.SandboxProcessService_ServiceDesc.Methods, cretov1.SandboxWorkspaceService_ServiceDesc.Methods)
+var relayedMethods = slices.Concat(
+	cretov1.SandboxProcessService_ServiceDesc.Methods, cretov1.SandboxWorkspaceService_ServiceDesc.Methods,
+	cretov1.RunDeliveryService_ServiceDesc.Methods,
+)
 
 // dispatch serves a relayed call.
 func (n *Node) dispatch(ctx context.Context, call *cretov1.RelayedCall) *cretov1.RelayedReply {

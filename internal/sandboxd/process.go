@@ -146,6 +146,7 @@ func (s *session) startProcess(ctx context.Context, r *cretov1.StartProcessReque
 		return s.processes.get(ctx, r.GetProcessId())
 	}
 	defer close(p.started)
+	s.noteClone(command)
 	command.Stdout, command.Stderr = s.countOutput(p.out.stream(s.alive, false)), s.countOutput(p.out.stream(s.alive, true))
 	if p.guest, p.err = s.startCommand(p.id, command); p.err != nil {
 		s.processes.remove(p)

@@ -18,11 +18,12 @@ import (
 // callTimeout bounds a call whose sandbox does not answer. It is above the longest wait_ms.
 const callTimeout = 30 * time.Second
 
-// processService serves SandboxProcessService and SandboxWorkspaceService. The relaying server has
+// processService serves the calls that a server relays to a sandbox. That server has
 // validated and authorized each request.
 type processService struct {
 	cretov1.UnsafeSandboxProcessServiceServer
 	cretov1.UnsafeSandboxWorkspaceServiceServer
+	cretov1.UnsafeRunDeliveryServiceServer
 	node *Node
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/oversight/hook"
+	"github.com/creto-systems/creto/internal/sandboxd/delivery"
 	"github.com/creto-systems/creto/internal/sandboxd/egress"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
 	"github.com/creto-systems/creto/internal/sandboxd/secrets"
@@ -51,7 +52,8 @@ type session struct {
 	lease    *time.Timer
 
 	actionToken *secrets.Secret
-	actions     *runActions // nil unless the sandbox is a run
+	actions     *runActions   // nil unless the sandbox is a run
+	delivery    *delivery.Run // likewise
 	transfers   transfers
 
 	variables variables
@@ -79,6 +81,9 @@ func (n *Node) newSession(ctx context.Context, a *kind.Assignment) (*session, co
 	s.actionToken = s.newActionToken()
 	if kind.IsRun(a.Secrets) {
 		s.actions = newRunActions(s)
+		s.delivery = delivery.New(s.alive, delivery.Config{
+			Claim: a.Claim, Template: a.Template, Agent: a.Agent, Sandbox: runSandbox{s}, Actions: s.actions.checker,
+		})
 	}
 	ctx, s.unlist = context.WithCancel(ctx)
 	return s, ctx
@@ -173,7 +178,7 @@ func (s *session) start(ctx context.Context) (err error) {
 	s.instance.guest.ServeNetwork(s.egress)
 	if s.Idle > 0 {
 		s.mu.Lock()
-		s.idle = time.AfterFunc(time.Duration(s.Idle), func() { s.end(kind.EndIdle, "") })
+		s.idle = time.AfterFunc(time.Duration(s.Idle), s.endIdle)
 		s.mu.Unlock()
 	}
 	close(s.ready)
@@ -190,6 +195,7 @@ func (s *session) openEgress() (err error) {
 	}
 	if s.actions != nil {
 		hooks.Actions, hooks.ToolHook = s.actions.checker, hook.NewServer(s.actions.checker)
+		hooks.Pushes = s.delivery
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

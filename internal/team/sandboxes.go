@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -28,6 +29,8 @@ type SandboxAccess struct {
 	Reads    []Destination // other requests than reads need a second person
 	Writes   []Destination // only requests that can move a ref do
 	Secrets  []string
+	// SingleRepository makes a run's push to another repository than its own need a second person.
+	SingleRepository bool
 }
 
 // Destination is the Cedar condition that matches the requests to a host, port and path.
@@ -44,7 +47,11 @@ func ParseDestination(text string) (Destination, error) {
 	if err != nil || path == "" {
 		return Destination(condition), err
 	}
-	return Destination(fmt.Sprintf("%s && (context.path == %q || context.path like %q)", condition, path, path+"/*")), nil
+	// Git hosts ignore case and the suffix .git, and so does git_repository.
+	repository := gitwire.Normalize(path)
+	return Destination(fmt.Sprintf("%s && (context.path == %q || context.path like %q ||\n"+
+		"    context has git_repository && (context.git_repository == %q || context.git_repository like %q))",
+		condition, path, path+"/*", repository, repository+"/*")), nil
 }
 
 // ParseWrite parses a destination, or METHOD HOST[:PORT]/PATH for that method and exactly that path.
@@ -114,18 +121,25 @@ when {
   %s
 };`
 
-	// A git fetch and the audit of "npm install" only read, although they use POST. A sandbox host of
-	// release 0.6 states no effect, and is left with the end of the path until it is upgraded.
+	// A git fetch and the audit of "npm install" only read, although they use POST. An object in Git LFS
+	// changes nothing until a push names it. A sandbox host of release 0.6 states no effect, and is left
+	// with the end of the path until it is upgraded.
 	writesRule = `@oversight("` + Chain + `")
 @reason("The request can change something outside the sandbox.")
 forbid (principal, action == Action::"egress.request", resource)
 when { context has template && context.template == %q }
 unless { ["GET", "HEAD"].contains(context.method) && !context.websocket }
+unless { context has effect && ["read", "lfs_upload"].contains(context.effect) }
 unless {
-  context.method == "POST" && (context.path like "*/git-upload-pack" ||
-  context.path like "*/-/npm/v1/security/advisories/bulk" || context.path like "*/-/npm/v1/security/audits/quick") &&
-  !(context has effect && context.effect != "read")
+  !(context has effect) && context.method == "POST" && (context.path like "*/git-upload-pack" ||
+  context.path like "*/-/npm/v1/security/advisories/bulk" || context.path like "*/-/npm/v1/security/audits/quick")
 }%s;`
+
+	repositoryRule = `@oversight("` + Chain + `")
+@reason("It goes to another repository than the one that the run has cloned.")
+forbid (principal in Group::"supervision/sandbox", action == Action::"git.push", resource)
+when { context has template && context.template == %q }
+unless { context has run_repository && context.run_repository };`
 
 	// Only a run asks git.push, so any other sandbox could otherwise push without approval.
 	allowedWrites = `
@@ -166,6 +180,9 @@ func sandboxRules(templates []SandboxAccess) (hard, soft rules) {
 			exception = fmt.Sprintf(allowedWrites, join("%s", or, a.Writes))
 		}
 		soft = append(soft, generatedRule("writes-"+name, writesRule, name, exception))
+		if a.SingleRepository {
+			soft = append(soft, generatedRule("repository-"+name, repositoryRule, name))
+		}
 	}
 	if len(teams) > 0 { // their scope allows any template, including those that were set by hand
 		hard = append(hard, generatedRule("unlisted", unlistedRule, join(teamGroup, ", ", teams), join("%q", ", ", names)))

@@ -28,7 +28,7 @@ var sandboxKeys = map[string][]string{
 }
 
 var (
-	requestKeys = []string{"host", "port", "scheme", "method", "path", "websocket", "effect"}
+	requestKeys = []string{"host", "port", "scheme", "method", "path", "websocket", "effect", "git_repository"}
 	commonKeys  = []string{authz.KeySandbox, "template", "isolation", authz.KeyChainDepth, authz.KeyPurpose, authz.KeyRootHuman}
 )
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"github.com/creto-systems/creto/internal/sandboxd/egress/effect"
+	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/nhi/authz"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
@@ -48,6 +49,11 @@ func sandboxAction(a Action) (Action, error) {
 	}
 	if a.Operation == authz.ActionRequest && given["effect"] == nil {
 		context["effect"] = expectedEffect(context)
+	}
+	if path, _ := context["path"].(string); given["git_repository"] == nil && !gitwire.InAPI(a.Resource, path) {
+		if repository := gitwire.RepositoryOf(path); repository != "" {
+			context["git_repository"] = repository
+		}
 	}
 	a.Parameters = context
 	return a, nil

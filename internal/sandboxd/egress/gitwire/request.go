@@ -30,6 +30,16 @@ func Normalize(repository string) string {
 	return "/" + strings.TrimSuffix(strings.Trim(strings.ToLower(repository), "/"), ".git")
 }
 
+// RepositoryOf returns the repository of a path that git or Git LFS uses, as Normalize does, or "".
+func RepositoryOf(path string) string {
+	for _, parts := range [][]string{pathSyntax.FindStringSubmatch(path), lfsSyntax.FindStringSubmatch(path)} {
+		if parts != nil {
+			return Normalize(parts[1])
+		}
+	}
+	return ""
+}
+
 // peek returns the start of a request's body, and leaves the whole body readable.
 func peek(req *http.Request, size int64) ([]byte, error) {
 	if req.Body == nil {

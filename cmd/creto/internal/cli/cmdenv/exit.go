@@ -34,6 +34,7 @@ const (
 	exitApproval    = 5
 	ExitUnavailable = 6
 	ExitNotNeeded   = 7
+	ExitUndelivered = 8
 	ExitSignature   = verify.ExitSignature
 	ExitInclusion   = verify.ExitInclusion
 	ExitConsistency = verify.ExitConsistency
@@ -56,6 +57,7 @@ var exitCodes = []struct {
 	{exitApproval, "approval", "An approval was denied, has expired, was cancelled or is already used.", "Ask again with a new request."},
 	{ExitUnavailable, "unavailable", "No leader, no connection, overload or timeout.", "Try again; an event with the same id cannot take effect twice."},
 	{ExitNotNeeded, "not-needed", "No approval is needed: the policy allows the action as it is, and no request was opened.", "Proceed with the action."},
+	{ExitUndelivered, "undelivered", "A run's push, pull request or unsaved work did not reach the git host.", "The error says which, and on what branch the commits are."},
 	{ExitSignature, "signature", "A signature, payload or identity in a proof is invalid.", "Keep the file: if it is undamaged, it is evidence."},
 	{ExitInclusion, "inclusion", "An inclusion proof or the event count of a completeness file is invalid.", "Keep the file: if it is undamaged, it is evidence."},
 	{ExitConsistency, "consistency", "Two checkpoints conflict (a split view), a receipt conflicts with the log, or a replayed decision conflicts with its policy.", "Keep both files and stop relying on the cluster."},

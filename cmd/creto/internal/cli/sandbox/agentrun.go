@@ -15,7 +15,8 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	runevidence "github.com/creto-systems/creto/internal/evidence/run"
-	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -23,12 +24,16 @@ import (
 const (
 	downloadTime = 5 * time.Minute // how much longer than --timeout the sandbox may run
 	evidenceTime = 5 * time.Minute // longer than the ledger takes to declare a node lost
+	// abandonedAfter is how long a node keeps a job's run without a call from this command.
+	abandonedAfter = 3 * time.Minute
+	queueStep      = 50 * time.Second // the longest that one request can wait for a place
 )
 
 // gitDefaults let git commit without configuration, and keep it from asking for a password.
 var gitDefaults = []string{
 	"GIT_AUTHOR_NAME=Creto agent", "GIT_AUTHOR_EMAIL=agent@creto.invalid",
 	"GIT_COMMITTER_NAME=Creto agent", "GIT_COMMITTER_EMAIL=agent@creto.invalid", "GIT_TERMINAL_PROMPT=0",
+	"GIT_PROGRESS_DELAY=86400", // progress overwrites its line, which a log cannot show
 }
 
 // An agentRun is one "creto run --sandbox".
@@ -41,8 +46,11 @@ type agentRun struct {
 
 	repo, upload, download, evidence string
 	cloneHints                       []string
+	task                             runTask
 
-	failure error // the first one, which sets the exit code
+	result    *resultView                // the program's, with -o json
+	delivered *cretov1.FinishRunResponse // nil unless the node has delivered the work
+	failure   error                      // the first one, which sets the exit code
 }
 
 func (r *agentRun) run(ctx context.Context, a *agentClient) error {
@@ -51,21 +59,24 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	signal.Notify(ignored, syscall.SIGHUP, syscall.SIGTERM, syscall.SIGPIPE)
 	defer signal.Stop(ignored)
 
-	s, err := r.create(ctx, a)
+	s, err := r.queue(ctx, a)
 	if err != nil {
 		return err
 	}
 	r.env.Infof("creto: run %d", s.ID())
-	requests := &requestWatcher{agentClient: a, sandbox: s}
+	r.command.Env["CRETO_RUN_ID"] = fmt.Sprint(s.ID())
+	requests := &requestWatcher{agentClient: a, sandbox: s, delivers: r.task.delivers()}
 	prints := slices.Contains(r.command.Args, "-p") || slices.Contains(r.command.Args, "--print")
 	requests.fullScreen = r.options.HookClient != "" && r.command.Terminal != nil && !prints
 	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var watcher sync.WaitGroup
 	watcher.Go(func() { requests.watch(watching) })
-	r.work(ctx, s)
+	watcher.Go(func() { keepAlive(watching, s) })
+	r.work(ctx, a, s)
 	info, err := killDetached(ctx, s)
 	stop()
 	watcher.Wait()
+	r.fail(r.summarize(info.GetSession().GetRun()))
 	if r.failure != nil {
 		a.reportDenials(ctx, info)
 	}
@@ -74,6 +85,28 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 		r.fail(r.writeEvidence(ctx, a, s.ID()))
 	}
 	return r.failure
+}
+
+// keepAlive tells the node that this command is there, also while its output is blocked.
+func keepAlive(ctx context.Context, s *creto.Sandbox) {
+	for ctxtime.Sleep(ctx, abandonedAfter/6) == nil {
+		_, _ = s.Dir(ctx) // the command's other calls report a failure
+	}
+}
+
+// queue starts the sandbox, and waits for a place for as long as the run may take.
+func (r *agentRun) queue(ctx context.Context, a *agentClient) (*creto.Sandbox, error) {
+	announce := time.AfterFunc(5*time.Second, func() { r.env.Infof("creto: waiting for a free place, for up to %s", r.timeout) })
+	defer announce.Stop()
+	for deadline := time.Now().Add(r.timeout); ; {
+		asked := time.Now()
+		s, err := r.create(ctx, a)
+		// A refusal that comes at once, such as for the lack of any node, would not change.
+		if !errors.Is(err, creto.ErrNoCapacity) || time.Since(asked) < r.options.Wait/2 || time.Until(deadline) < time.Second {
+			return s, err
+		}
+		r.options.Wait = min(time.Until(deadline), queueStep)
+	}
 }
 
 // create starts the sandbox. A program other than Claude Code also runs on a node without a gateway.
@@ -97,40 +130,52 @@ func (r *agentRun) fail(err error) {
 }
 
 // work does everything that needs the running sandbox.
-func (r *agentRun) work(ctx context.Context, s *creto.Sandbox) {
+func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) {
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer time.AfterFunc(r.timeout, cancel).Stop()
-	err := exitWith(ctx, 0, r.prepare(limited, s))
+	deadline := time.Now().Add(r.timeout)
+	err := exitWith(ctx, 0, r.prepare(limited, a, s))
 	prepared := err == nil
 	if prepared {
-		err = execute(limited, r.env, s, r.command)
+		err = executeWith(limited, r.env, s, r.command, func(v resultView) error {
+			r.result = &v
+			return nil
+		})
 	}
-	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+	switch {
+	case err != nil && limited.Err() != nil && ctx.Err() == nil:
 		err = &creto.SandboxError{Reason: creto.ErrCommandTimeout, Message: "the run was stopped after " + r.timeout.String()}
+	case errors.Is(err, creto.ErrSandboxIdle):
+		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("the node ended the run, because this command did not reach it for %s", abandonedAfter)}
 	}
 	r.fail(err)
-	if interrupted := err != nil && ctx.Err() != nil; prepared && !interrupted && r.download != "" {
+	if interrupted := err != nil && ctx.Err() != nil; !prepared || interrupted {
+		return
+	}
+	if r.task.delivers() {
+		r.fail(exitWith(ctx, 0, r.finishTask(ctx, a, s, err == nil, time.Until(deadline))))
+	}
+	if r.download != "" && (r.failure == nil || ctx.Err() == nil) {
 		r.fail(exitWith(ctx, 0, r.downloadDir(ctx, s)))
 	}
 }
 
 // prepare fills the working directory and configures the program.
-func (r *agentRun) prepare(ctx context.Context, s *creto.Sandbox) error {
+func (r *agentRun) prepare(ctx context.Context, a *agentClient, s *creto.Sandbox) error {
 	if r.repo != "" {
-		code, err := s.Exec(ctx, creto.Command{
-			Args: runspec.CloneCommand(r.repo, r.options.Dir), Env: r.command.Env, Stderr: &cmdenv.VisibleWriter{W: r.env.Err},
-		})
-		if err != nil {
-			return fmt.Errorf("clone %s: %w", r.repo, err)
-		}
-		if code != 0 {
-			return cmdenv.LocalError(fmt.Errorf("clone %s: git exited with code %d", r.repo, code), r.cloneHints...)
+		if err := r.checkOut(ctx, a, s); err != nil {
+			return err
 		}
 	}
 	if r.upload != "" {
 		if err := s.UploadDir(ctx, r.upload, r.options.Dir, creto.UploadDirOptions{Skipped: warnSkipped(r.env)}); err != nil {
 			return fmt.Errorf("upload %s: %w", r.upload, err)
+		}
+	}
+	if r.task.delivers() {
+		if err := r.configureCommits(ctx, s); err != nil {
+			return err
 		}
 	}
 	return r.program.Install(ctx, s)

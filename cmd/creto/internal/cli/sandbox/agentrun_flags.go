@@ -27,7 +27,7 @@ const runDir = guest.Home + "/work"
 
 // Flags of "creto run" that apply only with --sandbox, and only without it.
 var (
-	sandboxedRunFlags = []string{"repo", "secret", "upload", "download", "evidence", "env", "workdir", "tty", "budget"}
+	sandboxedRunFlags = []string{"repo", "secret", "upload", "download", "evidence", "env", "workdir", "tty", "budget", "issue", "branch", "pull-request", "wait"}
 	localRunFlags     = []string{"platform", "inference-url", "approval-wait", "hook", "own-login"}
 )
 
@@ -39,12 +39,16 @@ func WithRuns(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
 
 With --sandbox, the program runs in a new sandbox instead, without your files, variables or MCP
 servers. Its model calls and pushes are checked and recorded, and so are Claude Code's tool calls.
-The run ends with the program, at an interrupt, or after --timeout, whose default is then 1h.`
-	c.Example += "\n  creto run --sandbox coder --upload . --download result --evidence run.creto-run -- claude -p 'Fix the test'"
+The run ends with the program, at an interrupt, or after --timeout, whose default is then 1h.
+It first waits as long for a free place.`
+	c.Example += "\n  creto run --sandbox coder --upload . --download result --evidence run.creto-run -- claude -p 'Fix the test'" +
+		"\n  creto run --sandbox coder --repo https://git.example.com/acme/app.git --secret git-token \\" +
+		"\n    --issue 12 --pull-request --budget 5USD -- claude -p 'Fix the issue'"
 	f := c.Flags()
 	f.StringVar(&r.options.Template, "sandbox", "", "run the program in a new sandbox of this template")
 	f.StringVar(&r.repo, "repo", "", "clone this https URL into the working directory")
 	f.StringSliceVar(&r.options.Secrets, "secret", nil, "name of a node's secret that the run may use; repeatable")
+	r.task.flags(f)
 	f.StringVar(&r.options.Budget, "budget", "", "the most that the run's model calls may cost, such as 5USD (default: the template's)")
 	f.StringVar(&r.upload, "upload", "", "copy this directory's contents into the working directory")
 	f.StringVar(&r.download, "download", "", "copy the working directory to this new or empty directory at the end")
@@ -87,7 +91,10 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	if given("timeout") {
 		r.timeout, env.Settings.Timeout = env.Settings.Timeout, minCallTimeout
 	}
-	if err := cmp.Or(checkLifetime("--timeout", r.timeout), checkRepository(r.repo)); err != nil {
+	if r.repo, err = cloneURL(r.repo); err != nil {
+		return err
+	}
+	if err := cmp.Or(checkLifetime("--timeout", r.timeout), r.task.parse(c.Flags(), r.repo, args)); err != nil {
 		return err
 	}
 	if env.Settings.From["output"] != "--output" { // CRETO_OUTPUT must not hold back the program's output
@@ -110,6 +117,11 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	}
 	r.options.Dir, r.options.HookClient = inside.Dir, r.program.HookClient
 	r.options.Timeout = min(r.timeout+downloadTime, time.Duration(kind.MaxWall))
+	r.options.Wait = min(r.timeout, queueStep)
+	if !cmdenv.IsTerminal(env.Err) { // a closing terminal sends a signal, and a person's machine can sleep
+		r.options.IdleTimeout, r.command.Daemon = abandonedAfter, true
+	}
+	r.cloneHints = []string{"the template's destinations, and the hosts and paths of the secret, must cover the repository"}
 	if !given("secret") {
 		r.cloneHints = []string{"a private repository needs --secret NAME"}
 	}
@@ -119,17 +131,22 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	return nil
 }
 
-func checkRepository(text string) error {
+// cloneURL checks --repo. It drops a user name, which some hosts' pages put in the URL.
+func cloneURL(text string) (string, error) {
 	if text == "" {
-		return nil
+		return "", nil
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.ContainsAny(text, "?#") {
+	if err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.Contains(u.User.String(), ":") || strings.ContainsAny(text, "?#") {
 		// The URL is not shown because it may contain a password.
-		return cmdenv.UsageError(errors.New("--repo must look like https://HOST/PATH, without credentials or a query"),
+		return "", cmdenv.UsageError(errors.New("--repo must look like https://HOST/PATH, without credentials or a query"),
 			"name the repository's credential with --secret; for a local directory, use --upload")
 	}
-	return nil
+	if u.User == nil {
+		return text, nil
+	}
+	u.User = nil
+	return u.String(), nil
 }
 
 // checkPaths finds the mistakes that would otherwise lose a run's results after it has been paid for.

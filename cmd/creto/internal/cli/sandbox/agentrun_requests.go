@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -23,6 +24,7 @@ type requestWatcher struct {
 	seen, last uint64   // how many requests were read, and the last one's ID
 	asked      []uint64 // the requests that needed approval
 	console    string   // the URL of the tenant's pages, if known
+	delivers   bool     // the node sends the run's pushes after the program has ended
 	fullScreen bool     // the program draws on the terminal and keeps track of the cursor
 }
 
@@ -38,6 +40,9 @@ func (w *requestWatcher) watch(ctx context.Context) {
 		d, err := w.describe(ctx, id)
 		if failure = cmp.Or(failure, err); err == nil && d.GetClaimIndex() == 0 {
 			w.env.Infof("creto: request %d (%s) did not run: %s", id, d.GetApproval().GetOperation(), d.GetOutcome())
+			if d.GetApproval().GetOperation() == kind.ActionPush && !w.delivers {
+				w.env.Infof("warning: that push did not arrive; with --wait, a push outlives the program, and its commits are kept on a branch")
+			}
 		}
 	}
 	if failure != nil {
@@ -92,7 +97,7 @@ func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
 // notice formats a line for an output that the program also writes to.
 func notice(line string, terminal, fullScreen bool) string {
 	const saveCursor, restoreCursor, topLeft, eraseRest = "\x1b7", "\x1b8", "\x1b[H", "\x1b[K"
-	line = cmdenv.Visible(strings.Join(strings.Fields(line), " "))
+	line = oneLine(line)
 	switch {
 	case !terminal:
 		return line + "\n"

@@ -144,6 +144,10 @@ type resultView struct {
 	StdoutBase64 []byte       `json:"stdout_base64,omitempty"`
 	StderrBase64 []byte       `json:"stderr_base64,omitempty"`
 	Reason       string       `json:"reason,omitempty"` // why the command did not run to its end
+
+	// Where a run's work is.
+	Branch      string `json:"branch,omitempty"`
+	PullRequest string `json:"pull_request,omitempty"`
 }
 
 func (r resultView) QuietID() string { return r.Claim.String() }
@@ -157,6 +161,11 @@ func splitBinary(output []byte) (text string, binary []byte) {
 
 // execute runs a command, and returns an error that makes creto exit with the command's code.
 func execute(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command) error {
+	return executeWith(ctx, env, s, c, func(v resultView) error { return env.PrintObject(v) })
+}
+
+// executeWith is execute with another use for the captured output.
+func executeWith(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command, captured func(resultView) error) error {
 	// Without a handler, a closed pipe would end creto and leave the command running.
 	pipe := make(chan os.Signal, 1)
 	signal.Notify(pipe, syscall.SIGPIPE)
@@ -170,7 +179,7 @@ func execute(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Com
 	case env.Settings.Output == "table":
 		code, err = s.Exec(ctx, c)
 	default:
-		code, err = execCaptured(ctx, env, s, c)
+		code, err = execCaptured(ctx, s, c, captured)
 	}
 	return exitWith(ctx, code, err)
 }
@@ -190,7 +199,7 @@ func exitWith(ctx context.Context, code int, err error) error {
 	return &cmdenv.Failure{Code: code, Err: fmt.Errorf("%w with %d", errExitCode, code), Silent: true}
 }
 
-func execCaptured(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command) (int, error) {
+func execCaptured(ctx context.Context, s *creto.Sandbox, c creto.Command, captured func(resultView) error) (int, error) {
 	r, err := s.Run(ctx, c)
 	v := resultView{Claim: cmdenv.Count(s.ID()), ExitCode: r.ExitCode}
 	if e, ok := errors.AsType[*creto.SandboxError](err); ok {
@@ -200,5 +209,5 @@ func execCaptured(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c cret
 	}
 	v.Stdout, v.StdoutBase64 = splitBinary(r.Stdout)
 	v.Stderr, v.StderrBase64 = splitBinary(r.Stderr)
-	return r.ExitCode, cmp.Or(err, env.PrintObject(v))
+	return r.ExitCode, cmp.Or(err, captured(v))
 }

@@ -1,0 +1,97 @@
+package sandbox
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// trailerHook names the run and its person in every commit, also with --no-verify.
+const trailerHook = `#!/bin/sh
+exec git interpret-trailers --in-place --if-exists addIfDifferent \
+	--trailer "Creto-Run: $CRETO_RUN_ID" --trailer "Requested-by: $CRETO_RUN_PERSON" "$1"
+`
+
+// git runs a command of git in the working directory, and shows its messages.
+func (r *agentRun) git(ctx context.Context, s *creto.Sandbox, args ...string) (output string, _ error) {
+	var stdout bytes.Buffer
+	code, err := s.Exec(ctx, creto.Command{Args: args, Env: r.command.Env, Stdout: &stdout, Stderr: &cmdenv.VisibleWriter{W: r.env.Err}})
+	if err == nil && code != 0 {
+		err = gitFailure(code)
+	}
+	return stdout.String(), err
+}
+
+// gitFailure is git's exit code.
+type gitFailure int
+
+func (f gitFailure) Error() string { return fmt.Sprintf("git exited with code %d", int(f)) }
+
+// explainGit says what a command was for. The hints apply if git itself has failed.
+func explainGit(err error, purpose string, hints ...string) error {
+	if _, ok := err.(gitFailure); ok {
+		return cmdenv.LocalError(fmt.Errorf("%s: %w", purpose, err), hints...)
+	} else if err != nil {
+		return fmt.Errorf("%s: %w", purpose, err)
+	}
+	return nil
+}
+
+// checkOut clones the repository, reads the task, and completes the files of the task's branch.
+func (r *agentRun) checkOut(ctx context.Context, a *agentClient, s *creto.Sandbox) error {
+	if _, err := r.git(ctx, s, runspec.CloneCommand(r.repo, r.options.Dir)...); err != nil {
+		return explainGit(err, "clone "+r.repo, r.cloneHints...)
+	}
+	if err := r.beginTask(ctx, a, s); err != nil {
+		return err
+	}
+	// The rest is not needed for every task, so the program starts without it.
+	if _, err := s.Stat(ctx, ".gitmodules"); err == nil {
+		u, _ := url.Parse(r.repo) // cloneURL has checked it
+		rewrite := "url.https://" + u.Host + "/.insteadOf="
+		_, err := r.git(ctx, s, "git", "-c", rewrite+"git@"+u.Hostname()+":", "-c", rewrite+"ssh://git@"+u.Hostname()+"/",
+			"submodule", "--quiet", "update", "--init", "--recursive")
+		if err != nil {
+			r.env.Infof("warning: submodules are missing: %v; the template's destinations and the secret must cover them", err)
+		}
+	}
+	var attributes strings.Builder
+	if s.Download(ctx, ".gitattributes", &attributes) == nil && strings.Contains(attributes.String(), "filter=lfs") {
+		_, err := r.git(ctx, s, "git", "lfs", "install", "--local")
+		if err == nil {
+			_, err = r.git(ctx, s, "git", "lfs", "pull")
+		}
+		if err != nil {
+			r.env.Infof("warning: the files in Git LFS are missing: %v; the image needs git-lfs, and the destinations must include the host of the objects", err)
+		}
+	}
+	return nil
+}
+
+// configureCommits adds the trailers to commits, and keeps untracked uploads out of them.
+func (r *agentRun) configureCommits(ctx context.Context, s *creto.Sandbox) error {
+	if err := s.Upload(ctx, ".git/hooks/prepare-commit-msg", strings.NewReader(trailerHook), 0o755); err != nil || r.upload == "" {
+		return err
+	}
+	untracked, err := r.git(ctx, s, "git", "ls-files", "--others", "--exclude-standard", "-z")
+	if err != nil {
+		return explainGit(err, "list the uploaded files")
+	}
+	return s.Upload(ctx, ".git/info/exclude", strings.NewReader(excludePatterns(untracked)), 0o644)
+}
+
+// excludePatterns returns the lines of a gitignore file that match these paths, which end with NUL.
+func excludePatterns(paths string) string {
+	escape := strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", `\ `, "\n", "?", "\r", "?")
+	var lines strings.Builder
+	for _, path := range strings.FieldsFunc(paths, func(c rune) bool { return c == 0 }) {
+		lines.WriteString("/" + escape.Replace(path) + "\n")
+	}
+	return lines.String()
+}

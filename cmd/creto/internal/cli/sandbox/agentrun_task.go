@@ -1,0 +1,170 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/sandboxd/guest"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+const (
+	taskFile = guest.Home + "/task.md"
+	// maxShownCommand is how many characters of the command approvers and the pull request get.
+	maxShownCommand = 1000
+)
+
+var taskFlags = []string{"issue", "branch", "pull-request", "wait"}
+
+// branchSyntax refuses what git does, as far as a name could be taken for an option or a revision.
+var branchSyntax = regexp.MustCompile(`^[^-\x00-\x20~^:?*[\\][^\x00-\x20~^:?*[\\]{0,200}$`)
+
+// A runTask is what the node reads from the git host for a run, and delivers there.
+type runTask struct {
+	issue             uint32
+	branch            string
+	pullRequest, wait bool
+	command           string // as the user typed it
+}
+
+func (t *runTask) flags(f *pflag.FlagSet) {
+	f.Uint32Var(&t.issue, "issue", 0, "give the agent this issue of --repo, by its number")
+	f.StringVar(&t.branch, "branch", "", "continue this branch of --repo, and give the agent its review comments; implies --wait")
+	f.BoolVar(&t.pullRequest, "pull-request", false, "open a draft pull request for the run's commits; implies --wait")
+	f.BoolVar(&t.wait, "wait", false, "after the program, push its work to a branch, and wait for pushes that need approval")
+}
+
+func (t *runTask) parse(f *pflag.FlagSet, repo string, args []string) error {
+	for _, name := range taskFlags {
+		if f.Changed(name) && repo == "" {
+			return cmdenv.UsageError(fmt.Errorf("--%s requires --repo", name))
+		}
+	}
+	if f.Changed("issue") && t.issue == 0 {
+		return cmdenv.UsageError(errors.New("--issue must be the number of an issue"))
+	}
+	if f.Changed("branch") && (!branchSyntax.MatchString(t.branch) || strings.Contains(t.branch, "..")) {
+		return cmdenv.UsageError(fmt.Errorf("--branch %q is not the name of a branch", t.branch))
+	}
+	t.command = fmt.Sprintf("%.*s", maxShownCommand, strings.Join(args, " "))
+	return nil
+}
+
+// delivers reports whether the node pushes for the run.
+func (t *runTask) delivers() bool { return t.wait || t.pullRequest || t.branch != "" }
+
+// beginTask has the node read the task, gives it to the program, and switches to the run's branch.
+func (r *agentRun) beginTask(ctx context.Context, a *agentClient, s *creto.Sandbox) error {
+	t, tenant := &r.task, a.Tenant()
+	if t.issue == 0 && !t.delivers() {
+		return nil
+	}
+	req := &cretov1.BeginRunRequest{
+		Tenant: tenant[:], Claim: s.ID(), Command: t.command, Issue: t.issue, Branch: t.branch, PullRequest: t.pullRequest, Deliver: t.delivers(),
+	}
+	resp, err := pollNode(ctx, func() (*cretov1.BeginRunResponse, error) {
+		return cretov1.NewRunDeliveryServiceClient(a.conn).BeginRun(ctx, req)
+	})
+	if err != nil {
+		return err
+	}
+	r.showNotices(resp.GetNotices())
+	r.command.Env["CRETO_RUN_PERSON"] = resp.GetFacts().GetPerson()
+	var file, branch string
+	if resp.GetTask() != "" {
+		file, r.command.Env["CRETO_TASK_FILE"] = taskFile, taskFile
+		if err := s.Upload(ctx, file, strings.NewReader(resp.GetTask()), 0o600); err != nil {
+			return fmt.Errorf("write %s: %w", file, err)
+		}
+	}
+	if t.delivers() {
+		branch = resp.GetBranch()
+		args := []string{"git", "checkout", "--quiet", "--no-track", "-b", branch}
+		if t.branch != "" {
+			args = append(args, "refs/remotes/origin/"+t.branch)
+		}
+		if _, err := r.git(ctx, s, args...); err != nil {
+			return explainGit(err, "create the run's branch", "--branch must name a branch of --repo")
+		}
+	}
+	r.program.DescribeTask(file, branch)
+	return nil
+}
+
+// finishTask has the node deliver the work, and says where it is.
+func (r *agentRun) finishTask(ctx context.Context, a *agentClient, s *creto.Sandbox, succeeded bool, wait time.Duration) error {
+	tenant, shown := a.Tenant(), 0
+	req := &cretov1.FinishRunRequest{Tenant: tenant[:], Claim: s.ID(), Succeeded: succeeded, WaitSeconds: uint32(max(wait, 0).Seconds())}
+	resp, err := pollNode(ctx, func() (*cretov1.FinishRunResponse, error) {
+		resp, err := cretov1.NewRunDeliveryServiceClient(a.conn).FinishRun(ctx, req)
+		if notices := resp.GetNotices(); len(notices) > shown {
+			r.showNotices(notices[shown:])
+			shown = len(notices)
+		}
+		return resp, err
+	})
+	if err != nil {
+		return fmt.Errorf("the run's work may not be saved: %w", err)
+	}
+	r.delivered = resp
+	if len(resp.GetUndelivered()) == 0 {
+		return nil
+	}
+	return &cmdenv.Failure{Code: cmdenv.ExitUndelivered, Err: errors.New(oneLine(strings.Join(resp.GetUndelivered(), "; also, ")))}
+}
+
+// pollNode repeats a call until the node is done. It outlasts a lost connection for as long as the run does.
+func pollNode[T interface{ GetDone() bool }](ctx context.Context, call func() (T, error)) (T, error) {
+	for answered := time.Now(); ; {
+		resp, err := call()
+		switch {
+		case err == nil && !resp.GetDone():
+			answered = time.Now()
+		case status.Code(err) == codes.Unimplemented:
+			return resp, cmdenv.LocalError(fmt.Errorf("--%s need newer servers and sandbox nodes", strings.Join(taskFlags, ", --")))
+		case !creto.Unavailable(err) || time.Since(answered) > abandonedAfter:
+			return resp, err
+		}
+		if err := ctxtime.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return resp, err
+		}
+	}
+}
+
+func (r *agentRun) showNotices(notices []string) {
+	for _, text := range notices {
+		r.env.Infof("creto: %s", oneLine(text))
+	}
+}
+
+// oneLine keeps text from the sandbox or the git host from adding lines that look like creto's.
+func oneLine(text string) string { return cmdenv.Visible(strings.Join(strings.Fields(text), " ")) }
+
+// summarize prints the branch, the pull request and the cost.
+func (r *agentRun) summarize(run *cretov1.SandboxRun) error {
+	cost := run.GetCost()
+	if run.GetBudget() != "" {
+		cost += " of its budget of " + run.GetBudget()
+	}
+	for _, line := range [][2]string{{"branch", r.delivered.GetBranch()}, {"pull request", r.delivered.GetPullRequest()}, {"cost", cost}} {
+		if line[1] != "" {
+			r.env.Infof("creto: %s: %s", line[0], oneLine(line[1]))
+		}
+	}
+	if r.result == nil {
+		return nil
+	}
+	r.result.Branch, r.result.PullRequest = r.delivered.GetBranch(), r.delivered.GetPullRequest()
+	return r.env.PrintObject(*r.result)
+}

@@ -1,0 +1,27 @@
+package launch
+
+import "fmt"
+
+const deliveryRules = `You are in a sandbox that is deleted when you exit. Git needs no credentials from you.
+Commit your work on the current branch, %s. When you exit, Creto pushes it, and opens
+or updates the pull request if the user asked for one. You need neither gh nor the git host's API.
+Push only if the task asks for another branch. Such a push can need a person's approval. Creto then
+sends it for you, so report git's message and link, and go on.
+`
+
+const taskRules = `The issue and the review comments of your task are in %s. Read that file first.
+`
+
+// DescribeTask tells Claude Code about the file with its task, and the branch that Creto pushes for
+// it. Either can be empty. Call it before Install.
+func (p *Sandboxed) DescribeTask(file, branch string) {
+	if p.files[guestRules] == "" {
+		return
+	}
+	if branch != "" {
+		p.files[guestRules] = fmt.Sprintf(deliveryRules, branch)
+	}
+	if file != "" {
+		p.files[guestRules] += fmt.Sprintf(taskRules, file)
+	}
+}

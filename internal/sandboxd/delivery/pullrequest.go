@@ -1,0 +1,69 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+// openPullRequest opens a draft for the result's branch, or adds this run to its open pull request.
+func (f *finisher) openPullRequest(ctx context.Context) error {
+	if f.isDenied() {
+		return errDenied
+	}
+	pull, err := f.forge.FindPullRequest(ctx, f.result.Branch)
+	if err != nil {
+		return err
+	}
+	a := runspec.PullRequest{Sandbox: f.Claim, Template: f.Template, Repository: f.clone.URL, Head: f.result.Branch, Base: f.base}
+	if pull != nil {
+		a.Number, a.Base = pull.Describe()
+		a.Title, f.result.PullRequest = pull.Title, pull.URL()
+	} else {
+		a.Title = f.title(ctx)
+	}
+	a.Text = f.description()
+	deadline, _ := f.waiting.Deadline()
+	return f.act(ctx, kind.ActionPullRequest, a, time.Until(deadline), func() error {
+		if pull != nil {
+			return f.forge.Append(ctx, pull, a.Text)
+		}
+		opened, err := f.forge.OpenDraft(ctx, a.Head, a.Base, a.Title, a.Text)
+		f.result.PullRequest = opened.URL()
+		return err
+	})
+}
+
+// title returns that of the issue, or else the subject of one of the run's commits.
+func (f *finisher) title(ctx context.Context) string {
+	var title string
+	if f.issue != nil {
+		title = f.issue.Title
+	} else if _, subjects, _ := f.forge.Commits(ctx, f.base, f.result.Branch); len(subjects) > 0 {
+		title = subjects[0]
+	}
+	return fmt.Sprintf("%.200s", cmp.Or(strings.TrimSpace(title), fmt.Sprintf("Run %d", f.Claim)))
+}
+
+// description has users' text only as code, where it mentions nobody and is no command to GitLab.
+func (f *finisher) description() string {
+	f.mu.Lock()
+	facts := f.facts
+	f.mu.Unlock()
+	var text string
+	if f.issue != nil {
+		text = fmt.Sprintf("Closes #%d\n\n", f.issueNumber)
+	}
+	run := fmt.Sprintf("Creto run %d", f.Claim)
+	if facts.GetUrl() != "" {
+		run = fmt.Sprintf("[%s](%s)", run, facts.GetUrl())
+	}
+	person := strings.Join(strings.Fields(strings.ReplaceAll(facts.GetPerson(), "`", "'")), " ")
+	text += fmt.Sprintf("%s for `%s`. Model calls: %s.\n\n", run, person, cmp.Or(facts.GetCost(), "not counted"))
+	return text + indent("    ", f.command)
+}

@@ -1,0 +1,296 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/oversight/toolcheck"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
+)
+
+const (
+	maxReviews  = 10 // refs of one push
+	maxSubjects = 20
+)
+
+const waitAdvice = "Nothing was pushed yet. Creto sends this push once it is approved, also after you have exited. Do not repeat it."
+
+// A push is one that has not arrived. Its fields other than arguments are guarded by the run's mutex.
+type push struct {
+	arguments runspec.Push // which a repeat must have too, to continue the same request
+	asked     bool         // OwnBranches, as the proxy had it
+	attempts  int          // that reached the proxy
+	problem   string       // why it will not arrive; empty while it can
+}
+
+// replacedBy reports whether a push updates all the refs of p, in the same repository.
+func (p *push) replacedBy(a runspec.Push) bool {
+	b := p.arguments
+	return a.Host == b.Host && a.Port == b.Port && a.Repository == b.Repository &&
+		!slices.ContainsFunc(b.Refs, func(ref string) bool { return !slices.Contains(a.Refs, ref) })
+}
+
+func (p *push) equals(a runspec.Push) bool {
+	b := p.arguments
+	return p.replacedBy(a) && slices.Equal(a.Options, b.Options) &&
+		!slices.ContainsFunc(a.Updates, func(u runspec.Update) bool { return !slices.Contains(b.Updates, u) })
+}
+
+// Prepare implements egress.PushWatcher. It puts the commits of a push that can need approval on a
+// branch of the run, where the approver can read them.
+func (r *Run) Prepare(ctx context.Context, a runspec.Push) (_ runspec.Push, advice string) {
+	r.mu.Lock()
+	t, denied := r.task, r.denied
+	if t.delivers() && a.RunRepository && !denied {
+		advice = waitAdvice
+	}
+	if i := slices.IndexFunc(r.pushes, func(p *push) bool { return p.equals(a) && p.asked == a.OwnBranches }); i >= 0 {
+		defer r.mu.Unlock()
+		r.pushes[i].attempts++
+		r.pushes[i].problem = ""
+		return r.pushes[i].arguments, advice
+	}
+	r.mu.Unlock()
+	if !t.delivers() {
+		return a, ""
+	}
+	p := &push{arguments: a, asked: a.OwnBranches, attempts: 1}
+	switch {
+	case !a.RunRepository:
+		p.arguments.OwnBranches = a.OwnBranches && !t.pullRequest
+	case !a.OwnBranches && !denied && len(a.Updates) <= maxReviews:
+		r.review(ctx, t, &p.arguments)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pushes = append(slices.DeleteFunc(r.pushes, func(earlier *push) bool { return earlier.replacedBy(a) }), p)
+	return p.arguments, advice
+}
+
+// review adds what the host says about a push, and marks one that only continues the run's --branch.
+func (r *Run) review(ctx context.Context, t *task, a *runspec.Push) {
+	for _, u := range a.Updates {
+		if gitwire.IsZero(u.New) {
+			continue
+		}
+		review := runspec.Review{Ref: u.Ref}
+		if err := r.compare(ctx, t, u, &review); err != nil {
+			review.Unknown = valid(err.Error())
+		}
+		a.Reviews = append(a.Reviews, review)
+	}
+	if len(a.Updates) == 1 && len(a.Reviews) == 1 && len(a.Options) == 0 && a.Refs[0] == heads+t.continues && r.madeByAgent(t.continues) {
+		a.Continues = a.Reviews[0].Unknown == "" && a.Reviews[0].Discarded == 0
+		a.OwnBranches = a.Continues
+	}
+}
+
+func (r *Run) compare(ctx context.Context, t *task, u runspec.Update, review *runspec.Review) (err error) {
+	if review.Branch, err = r.keep(ctx, u.New); err != nil {
+		return errors.New("the commits could not be put on a branch of the run") // the cause is the sandbox's text
+	}
+	if t.forge == nil {
+		return errors.New("the run's secret is not for the git host's API")
+	}
+	base := u.Old
+	if gitwire.IsZero(base) {
+		base = t.base
+	}
+	review.URL = t.forge.DiffURL(base, u.New)
+	if base == u.Old {
+		if review.Discarded, _, err = t.forge.Commits(ctx, u.New, u.Old); err != nil {
+			return err
+		}
+	}
+	added, subjects, err := t.forge.Commits(ctx, base, u.New)
+	review.Added = added
+	for _, subject := range subjects[:min(len(subjects), maxSubjects)] {
+		review.Subjects = append(review.Subjects, fmt.Sprintf("%.200s", subject))
+	}
+	return err
+}
+
+// Done implements egress.PushWatcher.
+func (r *Run) Done(a runspec.Push, updated []string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, u := range a.Updates {
+		if !a.RunRepository || !slices.Contains(updated, u.Ref) {
+			continue
+		}
+		if delete(r.refs, u.Ref); !gitwire.IsZero(u.New) {
+			r.refs[u.Ref], r.latest = u.New, u.New
+		}
+	}
+	r.denied = r.denied || toolcheck.IsDenied(err)
+	switch i := slices.IndexFunc(r.pushes, func(p *push) bool { return p.equals(a) }); {
+	case i < 0 || toolcheck.IsPending(err):
+	case len(updated) == len(a.Updates):
+		r.pushes = slices.Delete(r.pushes, i, i+1)
+	case err != nil:
+		// The rest of the text tells an agent what to do.
+		r.pushes[i].problem, _, _ = strings.Cut(strings.TrimPrefix(err.Error(), toolcheck.NotRun("").Error()), ". ")
+	default:
+		r.pushes[i].problem = "the git host did not accept it"
+	}
+}
+
+// branchOf returns a branch to which the run has pushed a commit, or "". It prefers one that this
+// package has not made.
+func (r *Run) branchOf(commit string) (branch string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var others, kept []string
+	for ref, id := range r.refs {
+		if name, ok := strings.CutPrefix(ref, heads); ok && id == commit && slices.Contains(r.kept, name) {
+			kept = append(kept, name)
+		} else if ok && id == commit {
+			others = append(others, name)
+		}
+	}
+	slices.Sort(others)
+	slices.Sort(kept)
+	return cmp.Or(append(others, kept...)...)
+}
+
+func (r *Run) has(branch, commit string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.refs[heads+branch] == commit
+}
+
+// keep returns a branch of the host that has a commit, and makes one if it must.
+func (r *Run) keep(ctx context.Context, commit string) (string, error) {
+	if branch := r.branchOf(commit); branch != "" {
+		return branch, nil
+	}
+	branch := fmt.Sprintf("%s-%.8s", r.branch(), commit)
+	if err := r.pushOwn(ctx, commit, branch); err != nil {
+		return "", err
+	}
+	return branch, nil
+}
+
+// pushOwn points a branch of the run at a commit.
+func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
+	r.mu.Lock()
+	if !slices.Contains(r.kept, branch) {
+		r.kept = append(r.kept, branch)
+	}
+	r.mu.Unlock()
+	if r.has(branch, commit) {
+		return nil
+	}
+	if r.Sandbox.Exists(ctx, r.clone.Dir+"/.git/lfs/objects") { // --no-verify skips the hook that sends them
+		if _, err := r.git(ctx, "lfs", "push", "origin", commit); err != nil {
+			r.notify("the Git LFS objects of %s may be missing: %v", branch, err)
+		}
+	}
+	return r.push(ctx, commit, branch, "--force")
+}
+
+// push returns nil only if the proxy has seen the host accept the commit.
+func (r *Run) push(ctx context.Context, commit, branch string, flags ...string) error {
+	err := r.gitPush(ctx, flags, r.clone.URL, commit+":"+heads+branch)
+	if r.has(branch, commit) {
+		return nil
+	}
+	return cmp.Or(err, errors.New("git sent nothing"))
+}
+
+var errDenied = errors.New("an approver denied a push of this run, so Creto sends no more")
+
+func (r *Run) gitPush(ctx context.Context, flags []string, url string, refspecs ...string) error {
+	if r.isDenied() {
+		return errDenied
+	}
+	// The agent's configuration must not add tags or submodules to the push.
+	always := []string{"push", "--quiet", "--no-verify", "--no-follow-tags", "--recurse-submodules=no"}
+	_, err := r.git(ctx, slices.Concat(always, flags, []string{"--", url}, refspecs)...)
+	return err
+}
+
+func (r *Run) isDenied() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.denied
+}
+
+// sendWaiting repeats the pushes that wait, until each is decided or ctx ends. With a branch, it
+// repeats only the push to that one.
+func (r *Run) sendWaiting(ctx context.Context, branch string) {
+	for announced := (*push)(nil); ctx.Err() == nil; {
+		r.mu.Lock()
+		i := slices.IndexFunc(r.pushes, func(p *push) bool {
+			return p.problem == "" && p.arguments.RunRepository && (branch == "" || slices.Contains(p.arguments.Refs, heads+branch))
+		})
+		if i < 0 {
+			r.mu.Unlock()
+			return
+		}
+		p, attempts := r.pushes[i], r.pushes[i].attempts
+		r.mu.Unlock()
+		if p != announced {
+			announced = p
+			r.notify("the program has ended, and the run waits for the approval of its push to %s", p.target())
+		}
+		err := r.repeat(ctx, p.arguments)
+		r.mu.Lock()
+		if p.attempts == attempts && ctx.Err() == nil { // git gave up by itself, as it does if the ref has moved
+			p.problem = cmp.Or(err, errors.New("git sent nothing")).Error()
+		}
+		r.mu.Unlock()
+	}
+}
+
+// repeat makes git send exactly the same updates again.
+func (r *Run) repeat(ctx context.Context, a runspec.Push) error {
+	var flags, refspecs []string
+	orEmpty := func(id string) string {
+		if gitwire.IsZero(id) {
+			return ""
+		}
+		return id
+	}
+	for _, u := range a.Updates {
+		flags = append(flags, "--force-with-lease="+u.Ref+":"+orEmpty(u.Old))
+		refspecs = append(refspecs, orEmpty(u.New)+":"+u.Ref)
+	}
+	for _, option := range a.Options {
+		flags = append(flags, "--push-option="+option)
+	}
+	return r.gitPush(ctx, flags, fmt.Sprintf("https://%s:%d%s", a.Host, a.Port, a.Repository), refspecs...)
+}
+
+func (p *push) target() string {
+	text := strings.ReplaceAll(strings.Join(p.arguments.Refs, ", "), heads, "")
+	if !p.arguments.RunRepository {
+		text += " of " + p.arguments.Host + p.arguments.Repository
+	}
+	return text
+}
+
+// undelivered describes the pushes that have not arrived.
+func (r *Run) undelivered() (sentences []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.pushes {
+		reason := "nobody approved it in time"
+		if !p.arguments.RunRepository {
+			reason = "it was not approved while the program ran, and Creto sends only pushes to --repo"
+		}
+		text := fmt.Sprintf("the push to %s did not arrive: %s", p.target(), cmp.Or(p.problem, reason))
+		for _, review := range p.arguments.Reviews {
+			if review.Branch != "" {
+				text += "; its commits are on " + review.Branch
+			}
+		}
+		sentences = append(sentences, valid(text))
+	}
+	return sentences
+}

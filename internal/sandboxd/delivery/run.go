@@ -1,0 +1,177 @@
+// Package delivery takes a run from a task on its git host to a pull request there, and keeps its
+// work from being lost with the sandbox.
+//
+// It pushes by running git in the sandbox, so the egress proxy decides and records these pushes like
+// any other. That git can be the agent's own program. What has arrived is therefore learned from the
+// proxy, and what a push contains from the host's API.
+package delivery
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/oversight/toolcheck"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	"github.com/creto-systems/creto/internal/sandboxd/forge"
+	"github.com/creto-systems/creto/internal/sandboxd/guest"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+const (
+	heads = "refs/heads/"
+	// pollWait is how long Begin and Finish wait for their result.
+	pollWait = 2 * time.Second
+	// maxOutput is how much of each of git's outputs is kept.
+	maxOutput = 1 << 20
+)
+
+// A Sandbox is what a Run needs of its session.
+type Sandbox interface {
+	// Exec records a command, runs it and returns its exit code. It kills the command if ctx ends.
+	Exec(context.Context, guest.Command) (int, error)
+	Exists(ctx context.Context, path string) bool
+	Remove(ctx context.Context, path string) error
+	// Forge returns a client for the API of the cloned repository.
+	Forge() (*forge.Client, error)
+	EndModelCalls()
+}
+
+// Actions requests and reports actions, as a toolcheck.Checker does.
+type Actions interface {
+	Authorize(context.Context, toolcheck.Call) (*toolcheck.Execution, error)
+	Report(_ context.Context, _ *toolcheck.Execution, succeeded bool) error
+}
+
+// Config describes a run.
+type Config struct {
+	Claim    uint64
+	Template string
+	Agent    nhi.ID
+	Sandbox  Sandbox
+	Actions  Actions
+}
+
+// A Clone is how the run has cloned its repository. Later git commands get the same variables.
+type Clone struct {
+	URL, Dir string
+	Env      []string
+}
+
+// A Run delivers the work of one run. It is safe for concurrent use.
+type Run struct {
+	Config
+	alive context.Context
+	// stopWaiting ends patience, and so every wait for an approval.
+	patience    context.Context
+	stopWaiting context.CancelFunc
+
+	beginning job[*cretov1.BeginRunResponse]
+	finishing job[runspec.Result]
+
+	mu      sync.Mutex
+	clone   Clone
+	task    *task // nil until the run has begun
+	facts   *cretov1.RunFacts
+	notices []string
+	pushes  []*push           // that have not arrived
+	refs    map[string]string // the commit that the run last pushed to each ref of its repository
+	latest  string            // the last of those commits
+	kept    []string          // the branches that this package has pushed
+	denied  bool              // a person has denied a push, so Creto sends no more
+}
+
+// New returns a Run whose work ends with alive.
+func New(alive context.Context, cfg Config) *Run {
+	r := &Run{Config: cfg, alive: alive, refs: map[string]string{}}
+	r.patience, r.stopWaiting = context.WithCancel(alive)
+	return r
+}
+
+// Cloned notes the run's repository.
+func (r *Run) Cloned(c Clone) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.clone = c
+}
+
+// branch returns the run's own branch. Its name ends with a mark of the agent, which lets the agent's
+// later runs add commits to it. Whoever else gives a branch that name allows the same.
+func (r *Run) branch() string { return fmt.Sprintf("agent/run-%d-%s", r.Claim, r.mark()) }
+
+func (r *Run) mark() string { return fmt.Sprintf("%.6x", sha256.Sum256(r.Agent[:])) }
+
+var runBranch = regexp.MustCompile(`^agent/run-\d+-([0-9a-f]{12})$`)
+
+// madeByAgent reports whether a branch is the own branch of one of the agent's runs.
+func (r *Run) madeByAgent(branch string) bool {
+	parts := runBranch.FindStringSubmatch(branch)
+	return parts != nil && parts[1] == r.mark()
+}
+
+// notify adds a sentence for the user.
+func (r *Run) notify(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.notices = append(r.notices, valid(fmt.Sprintf(format, args...)))
+}
+
+// git runs git in the clone, and returns its output.
+func (r *Run) git(ctx context.Context, args ...string) (string, error) {
+	var stdout, stderr bytes.Buffer
+	code, err := r.Sandbox.Exec(ctx, guest.Command{
+		Args: slices.Concat([]string{"git"}, args), Dir: r.clone.Dir, Env: r.clone.Env,
+		Stdout: limited{&stdout}, Stderr: limited{&stderr},
+	})
+	if err == nil && code != 0 {
+		err = fmt.Errorf("git %s: %.500s", args[0], cmp.Or(strings.Join(strings.Fields(stderr.String()), " "), "failed"))
+	}
+	return strings.TrimSpace(stdout.String()), err
+}
+
+// limited refuses output beyond maxOutput, which the sandbox then discards.
+type limited struct{ buffer *bytes.Buffer }
+
+func (l limited) Write(p []byte) (int, error) {
+	if l.buffer.Len() > maxOutput {
+		return 0, io.ErrShortWrite
+	}
+	return l.buffer.Write(p)
+}
+
+// valid returns text that a protocol buffer can carry.
+func valid(text string) string { return strings.ToValidUTF8(text, "?") }
+
+// A job runs once, and outlasts the calls that wait for it.
+type job[T any] struct {
+	once   sync.Once
+	done   chan struct{}
+	result T
+	err    error
+}
+
+// await starts the job if this is the first call, and reports whether it has ended within the wait.
+func (j *job[T]) await(wait time.Duration, run func() (T, error)) bool {
+	j.once.Do(func() {
+		j.done = make(chan struct{})
+		go func() {
+			defer close(j.done)
+			j.result, j.err = run()
+		}()
+	})
+	select {
+	case <-j.done:
+		return true
+	case <-time.After(wait):
+		return false
+	}
+}

@@ -1,0 +1,82 @@
+package sandboxd
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	"github.com/creto-systems/creto/internal/sandboxd/delivery"
+	"github.com/creto-systems/creto/internal/sandboxd/forge"
+	"github.com/creto-systems/creto/internal/sandboxd/guest"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+// runSandbox is a run's session, as package delivery uses it.
+type runSandbox struct{ *session }
+
+func (s runSandbox) Exec(ctx context.Context, c guest.Command) (int, error) {
+	p, err := s.startCommand(rand.Text(), c)
+	if err != nil {
+		return 0, err
+	}
+	_ = p.Stdin.Close()
+	defer context.AfterFunc(ctx, func() { _ = p.Signal(s.alive, sigkill) })() // fails only if the sandbox has ended
+	return p.Wait(context.WithoutCancel(ctx))
+}
+
+func (s runSandbox) Exists(ctx context.Context, path string) bool {
+	_, err := s.instance.guest.Stat(ctx, path)
+	return err == nil
+}
+
+func (s runSandbox) Remove(ctx context.Context, path string) error {
+	return s.instance.guest.Remove(ctx, path, false)
+}
+
+func (s runSandbox) Forge() (*forge.Client, error) { return s.egress.Forge() }
+
+func (s runSandbox) EndModelCalls() { s.egress.EndModelCalls() }
+
+// noteClone makes the first repository that the caller clones into a run the run's own.
+func (s *session) noteClone(c guest.Command) {
+	url := runspec.Command{Argv: c.Args}.Repository()
+	if s.delivery != nil && url != "" && s.egress.SetRepository(url) {
+		s.delivery.Cloned(delivery.Clone{URL: url, Dir: c.Args[len(c.Args)-1], Env: slices.Clone(c.Env)})
+	}
+}
+
+// endIdle ends a sandbox that nobody uses. A run first stops its program and saves its work.
+func (s *session) endIdle() {
+	if s.delivery != nil {
+		for _, p := range s.processes.started() {
+			_ = p.guest.Signal(s.alive, sigkill) // fails only if the sandbox has ended
+		}
+		s.delivery.Abandon()
+	}
+	s.end(kind.EndIdle, "")
+}
+
+func (ps *processService) BeginRun(ctx context.Context, r *cretov1.BeginRunRequest) (*cretov1.BeginRunResponse, error) {
+	return inRun(ctx, ps.node, r.GetClaim(), func(run *delivery.Run) (*cretov1.BeginRunResponse, error) { return run.Begin(r) })
+}
+
+func (ps *processService) FinishRun(ctx context.Context, r *cretov1.FinishRunRequest) (*cretov1.FinishRunResponse, error) {
+	return inRun(ctx, ps.node, r.GetClaim(), func(run *delivery.Run) (*cretov1.FinishRunResponse, error) { return run.Finish(r) })
+}
+
+// inRun is inRunningSandbox for calls about a run's work.
+func inRun[T any](ctx context.Context, n *Node, claim uint64, call func(*delivery.Run) (T, error)) (T, error) {
+	return inRunningSandbox(ctx, n, claim, func(_ context.Context, s *session) (response T, err error) {
+		if s.delivery == nil {
+			return response, reasonError(codes.FailedPrecondition, "task", "sandbox %d is not a run", claim)
+		}
+		if response, err = call(s.delivery); err != nil {
+			return response, reasonError(codes.FailedPrecondition, "task", "%v", err)
+		}
+		return response, nil
+	})
+}
