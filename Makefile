@@ -183,6 +183,7 @@ $(LANE_TARGETS):
 	@$(gate) $(@:test-%=%) $(DIRS)
 
 # Where tests find what the targets below install.
+GITEA_DIR         ?= $(CACHE)/gitea
 HELM_DIR          ?= $(CACHE)/helm
 HOST_PACKAGES_DIR ?= $(CACHE)/host-packages
 KEYCLOAK_DIR      ?= $(CACHE)/keycloak
@@ -202,6 +203,7 @@ $(GATE_TARGETS): export CRETO_BUF = buf
 $(GATE_TARGETS) clients: export CRETO_CODING_AGENTS = $(CURDIR)/bin/agents
 $(GATE_TARGETS): export CRETO_DIST = $(CURDIR)/dist
 $(GATE_TARGETS): export CRETO_FIPS_BIN = $(CURDIR)/bin/fips/creto
+$(GATE_TARGETS): export CRETO_GITEA = $(GITEA_DIR)/bin/gitea
 $(GATE_TARGETS): export CRETO_HELM = $(HELM_DIR)/bin
 $(GATE_TARGETS): export CRETO_HOST_PACKAGES = $(HOST_PACKAGES_DIR)
 $(GATE_TARGETS): export CRETO_KEYCLOAK = $(KEYCLOAK_DIR)
@@ -235,7 +237,7 @@ system-deps: build wasm sandbox-controller python-env system-tools
 
 # Nothing here depends on Creto's code, so .ci/run installs it while the other lanes run.
 system-tools: tools usage-clients model-clients message-peer python-frameworks browser-env typescript-env \
-	host-packages mailpit kubernetes helm idp mcp-packages sandbox-kernel
+	gitea host-packages mailpit kubernetes helm idp mcp-packages sandbox-kernel
 	@tools/pinned.sh go tools github.com/stripe/stripe-mock
 	-@tools/pinned.sh npm bin/claude test/company/testdata/claude --ignore-scripts
 
@@ -249,7 +251,7 @@ long-deps: build python-env system-tools coding-agents claude-agent keycloak lla
 # Third-party software. If something cannot be installed, its tests report a missing prerequisite.
 
 .PHONY: python-env python-frameworks browser-env typescript-env usage-clients model-clients message-peer \
-	claude-agent vercel-ai coding-agents host-packages mailpit keycloak kubernetes helm llama idp mcp-packages seaweedfs vault vde vm-kernel sandbox-kernel
+	claude-agent vercel-ai coding-agents gitea host-packages mailpit keycloak kubernetes helm llama idp mcp-packages seaweedfs vault vde vm-kernel sandbox-kernel
 
 python-env: ## install the Python SDK's pinned dependencies in bin/clients/sdk
 	-@tools/pinned.sh venv bin/clients/sdk sdk/python/requirements-dev.txt
@@ -308,6 +310,10 @@ message-peer:
 # Debian's SSH server and sudo, for the test hosts of the deployment and upgrade guides.
 host-packages:
 	-@test/deploy/testdata/download.sh '$(HOST_PACKAGES_DIR)'
+
+# A real git host, for runs that open pull requests.
+gitea:
+	-@test/fakes/gitea/install.sh '$(GITEA_DIR)'
 
 # A real SMTP server for the e-mail channel.
 mailpit:

@@ -8,6 +8,7 @@ need() { # command, package
 }
 PATH=$PATH:/usr/sbin:/sbin
 need git git
+need git-lfs git-lfs
 need make make
 need gcc gcc
 need bwrap bubblewrap

@@ -36,13 +36,16 @@ const (
 const sandboxSection = `sandboxes:
   hosts: [box]
   templates:
-    coder: {image: host, memory: 1GiB, destinations: [git.example.com/acme, packages.example.com], secrets: [git-token],
+    coder: {image: host, memory: 1GiB, secrets: [git-token, gitea-token, old-token],
+      destinations: [git.example.com/acme, gitea.example.com/acme/shop, gitea.example.com/acme/lib, packages.example.com],
       allow_writes: [api.example.com/repos/acme/app/pulls]}
     notebook: {image: host, memory: 256MiB, warm: 0}
   secrets:
     git-token: {file: %q, hosts: [git.example.com], git: true}
+    gitea-token: {file: gitea.token, hosts: [gitea.example.com], paths: [/acme], git: true, api: gitea}
+    old-token: {file: old.token, hosts: [gitea.example.com], git: true}
   egress:
-    hosts: {git.example.com: %q, packages.example.com: %q, api.example.com: %q}
+    hosts: {git.example.com: %q, packages.example.com: %q, api.example.com: %q, gitea.example.com: %q}
     ca_files: [%q, roots.pem]
 node:
   workload_issuers: [{issuer: "` + githubIssuer + `", jwks_file: %q}]
@@ -116,9 +119,12 @@ func (c *company) startOutside(t *testing.T) *httptest.Server {
 
 // describeSandboxes adds sandboxes and a workload to the set-up file. It returns the variables
 // that GitHub's runner gives a job.
-func (c *company) describeSandboxes(t *testing.T, git *githost.Server) (runner []string) {
+func (c *company) describeSandboxes(t *testing.T, git *githost.Server, forge *shop) (runner []string) {
 	o, outside := c.operator, c.startOutside(t)
-	o.edit(t, "node:\n", fmt.Sprintf(sandboxSection, git.TokenFile, git.Address, outside.Listener.Addr(), outside.Listener.Addr(), git.CAFile, o.path("github.jwks")))
+	o.write(t, "gitea.token", forge.token)
+	o.write(t, "old.token", "an-expired-token")
+	o.edit(t, "node:\n", fmt.Sprintf(sandboxSection, git.TokenFile, git.Address, outside.Listener.Addr(), outside.Listener.Addr(),
+		forge.TLS.Listener.Addr(), git.CAFile, o.path("github.jwks")))
 	o.edit(t, "{name: engineering,", `{name: engineering, sandboxes: [coder],
      workloads: [{name: fixer, owner: ada@example.com, claims: {repository_id: 456789, event_name: push}}],`)
 	o.edit(t, "research, budget: 5000USD/month, member_budget: 5USD/7d, supervision: enforce", "research, budget: 5000USD/month, sandboxes: [notebook]")

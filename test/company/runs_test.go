@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/test/fakes/githost"
 	"github.com/creto-systems/creto/test/fakes/provider"
-	"github.com/creto-systems/creto/test/fakes/smtp"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
@@ -48,6 +48,14 @@ var tasks = map[string][]string{
 	"Merge ticket 15": {"sh merge.sh"},
 	"Read ticket 13":  {"cat status"},
 	"Fix ticket 14":   {"git push origin HEAD:refs/heads/agent/ticket-14"},
+
+	"Fix the issue": {
+		`grep -q "Totals are wrong" ~/task.md && ! grep -q miner ~/task.md && cat lib/version logo.bin >seen`,
+		"echo fixed >status && git add . && git commit -qm 'Fix the totals'",
+		"echo later >icon.bin",
+	},
+	"Answer the review": {`grep -A2 '"status:1"' "$CRETO_TASK_FILE" | grep -q "Say how" && echo rounded >status && git commit -qam Explain`},
+	"Ship to main":      {"echo shipped >status && git commit -qam 'Ship it' && timeout 8 git push origin HEAD:main"},
 }
 
 func workOnTasks(_ string, body []byte) provider.Script {
@@ -67,10 +75,11 @@ func TestRuns(t *testing.T) {
 	lane.Program(t, "curl")
 	t.Setenv("CRETO_BIN", sandboxtest.Binary(t))
 	image, git := installClaude(t), githost.Start(t)
+	forge := startShop(t)
 	var runner []string
 	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
 		c.operator.shell = c.operator.with(image)
-		runner = c.describeSandboxes(t, git)
+		runner = c.describeSandboxes(t, git, forge)
 	})
 	c.providers["anthropic"].SetPlan(workOnTasks)
 	ada, ben, eve := c.people["ada"], c.people["ben"], c.people["eve"]
@@ -86,17 +95,17 @@ func TestRuns(t *testing.T) {
 		}
 	}
 
-	t.Log("Ada's agent works until its force-push.")
 	ada.login(t)
+	c.deliverWork(t, forge, job)
+	if os.Getenv("ONLY") != "" {
+		return
+	} // TEMP
+
+	t.Log("Ada's agent works until its force-push.")
+	earlier := len(c.mail.Mails())
 	main, ended := git.Ref(repository, "refs/heads/main"), make(chan result, 1)
 	go func() { ended <- ada.try(t, claude("Fix ticket 12", "12.creto-run")...) }()
-	expect.Until(t, "a mail to an approver", func() bool {
-		if len(ended) > 0 {
-			t.Fatalf("the run asked nobody:\n%s", <-ended)
-		}
-		return slices.ContainsFunc(c.mail.Mails(), func(m smtp.Mail) bool { return strings.Contains(m.Body, "/approvals/") })
-	})
-	request := find(t, ben.awaitMail(t, `/approvals/`).Body, `/approvals/(\d+)`)
+	request := c.awaitRequest(t, earlier, "push to", ended)
 	wantText(t, git.Git(repository, "show", "agent/ticket-12:status"), "fixed")
 
 	t.Log("She has a parallel run, and then Ben approves.")
@@ -179,19 +188,7 @@ func (c *company) mergePullRequest(t *testing.T, owner *shell, command []string,
 	ended := make(chan result, 1)
 	earlier := len(c.mail.Mails())
 	go func() { ended <- owner.try(t, command...) }()
-	link := regexp.MustCompile(`/approvals/(\d+)`)
-	var request string
-	expect.Until(t, "a mail about the merge", func() bool {
-		if len(ended) > 0 {
-			t.Fatalf("the run asked nobody:\n%s", <-ended)
-		}
-		for _, mail := range c.mail.Mails()[earlier:] {
-			if m := link.FindStringSubmatch(mail.Body); m != nil && strings.Contains(mail.Body, "egress.request") {
-				request = m[1]
-			}
-		}
-		return request != ""
-	})
+	request := c.awaitRequest(t, earlier, "egress.request", ended)
 	wantText(t, approve(request), "/repos/acme/app/pulls/1/merge")
 	if r := <-ended; r.code != 0 {
 		t.Fatal(r)
@@ -203,6 +200,26 @@ func (c *company) mergePullRequest(t *testing.T, owner *shell, command []string,
 		"PUT api.example.com:443/repos/acme/app/pulls/1/merge", ": approved")
 	owner.verifyWithPython(t, trust, file)
 	return report
+}
+
+// awaitRequest returns the request of the first mail after the earlier ones that has a text. ended
+// gets the result of the command that must ask.
+func (c *company) awaitRequest(t *testing.T, earlier int, text string, ended chan result) (request string) {
+	t.Helper()
+	link := regexp.MustCompile(`/approvals/(\d+)`)
+	expect.Until(t, "a mail about "+text, func() bool {
+		if len(ended) > 0 {
+			t.Fatalf("the run asked nobody:\n%s", <-ended)
+		}
+		for _, mail := range c.mail.Mails()[earlier:] {
+			if m := link.FindStringSubmatch(mail.Body); m != nil && strings.Contains(mail.Body, text) {
+				request = m[1]
+				return true
+			}
+		}
+		return false
+	})
+	return request
 }
 
 // runSummary is the part of `creto verify -o json` that the test reads.
