@@ -164,3 +164,21 @@ func TestInvalidDestinations(t *testing.T) {
 		}
 	}
 }
+
+func TestDestinationCoversEachSpellingOfARepository(t *testing.T) {
+	d, err := ParseDestination("git.test/Acme/app")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, _ := afterSetup(t, &policy.Source{Hard: authz.DefaultHard}, SandboxAccess{Template: "coder", Teams: []nhi.ID{eng.Account}, Reads: []Destination{d}, SingleRepository: true})
+	for path, want := range map[string]policy.Outcome{
+		"/acme/app.git/info/refs":   policy.Allow,
+		"/ACME/App/info/refs":       policy.Allow,
+		"/acme/apple.git/info/refs": policy.Deny,
+		"/acme/app/settings":        policy.Deny,
+	} {
+		wantInRun(t, s, enforcing(eng.Account), authz.ActionRequest, "git.test", fields{"path": path}, want)
+	}
+	wantInRun(t, s, enforcing(eng.Account), "git.push", "tools", fields{"own_branches": true, "run_repository": true}, policy.Allow)
+	wantInRun(t, s, enforcing(eng.Account), "git.push", "tools", fields{"own_branches": true, "run_repository": false}, policy.Approval)
+}

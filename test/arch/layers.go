@@ -46,6 +46,8 @@ var productImports = [][2]string{
 	{"internal/sandboxd", "internal/oversight/hook"},
 	{"internal/sandboxd", "internal/oversight/toolcheck"},
 	{"internal/sandboxd", "internal/sandbox/runspec"},
+	{"internal/sandboxd/delivery", "internal/oversight/toolcheck"},
+	{"internal/sandboxd/delivery", "internal/sandbox/runspec"},
 	{"internal/sandboxd/egress", "internal/oversight/toolcheck"},
 	{"internal/sandboxd/egress", "internal/sandbox/runspec"},
 	{"internal/sandboxd/egress/gitwire", "internal/sandbox/runspec"},
@@ -53,6 +55,7 @@ var productImports = [][2]string{
 	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
 	// A policy's tests give a request the effect that the egress proxy would.
 	{"internal/oversight/policy", "internal/sandboxd/egress/effect"},
+	{"internal/oversight/policy", "internal/sandboxd/egress/gitwire"},
 	// The control record counts changes to sign-in rules, groups and workloads.
 	{"internal/oversight/control/counter", "internal/access/kind"},
 	{"internal/oversight/control/counter", "internal/access/workload"},

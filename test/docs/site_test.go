@@ -158,9 +158,8 @@ func TestWorkflows(t *testing.T) {
 		t.Fatalf("got workflows %v, %v, want at least one", files, err)
 	}
 	guide := GuideScript(t, filepath.Join(root, "docs/guides/sandbox-coding-agents.md"), "yaml")
-	_, workflow, _ := strings.Cut("\n"+guide, "\non:\n")
 	files = append(files, filepath.Join(t.TempDir(), "guide.yml"))
-	if err := os.WriteFile(files[len(files)-1], []byte("on:\n"+workflow), 0o600); err != nil {
+	if err := os.WriteFile(files[len(files)-1], []byte(guide), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if out, err := exec.CommandContext(t.Context(), actionlint, files...).CombinedOutput(); err != nil {

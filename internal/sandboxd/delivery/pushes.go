@@ -20,12 +20,13 @@ const (
 
 const waitAdvice = "Nothing was pushed yet. Creto sends this push once it is approved, also after you have exited. Do not repeat it."
 
-// A push is one that has not arrived. Its fields other than arguments are guarded by the run's mutex.
+// A push is one that has not arrived. The run's mutex guards its fields.
 type push struct {
-	arguments runspec.Push // which a repeat must have too, to continue the same request
-	asked     bool         // OwnBranches, as the proxy had it
-	attempts  int          // that reached the proxy
-	problem   string       // why it will not arrive; empty while it can
+	arguments runspec.Push  // which a repeat must have too, to continue the same request
+	reviewed  chan struct{} // closed when the arguments are final
+	asked     bool          // OwnBranches, as the proxy had it
+	attempts  int           // that reached the proxy
+	problem   string        // why it will not arrive; empty while it can
 }
 
 // replacedBy reports whether a push updates all the refs of p, in the same repository.
@@ -42,34 +43,47 @@ func (p *push) equals(a runspec.Push) bool {
 }
 
 // Prepare implements egress.PushWatcher. It puts the commits of a push that can need approval on a
-// branch of the run, where the approver can read them.
-func (r *Run) Prepare(ctx context.Context, a runspec.Push) (_ runspec.Push, advice string) {
+// branch of the run, where the approver can read them. That goes on if the agent's git gives up.
+func (r *Run) Prepare(a runspec.Push) (_ runspec.Push, advice string) {
 	r.mu.Lock()
 	t, denied := r.task, r.denied
-	if t.delivers() && a.RunRepository && !denied {
-		advice = waitAdvice
-	}
-	if i := slices.IndexFunc(r.pushes, func(p *push) bool { return p.equals(a) && p.asked == a.OwnBranches }); i >= 0 {
-		defer r.mu.Unlock()
-		r.pushes[i].attempts++
-		r.pushes[i].problem = ""
-		return r.pushes[i].arguments, advice
-	}
-	r.mu.Unlock()
 	if !t.delivers() {
+		r.mu.Unlock()
 		return a, ""
 	}
-	p := &push{arguments: a, asked: a.OwnBranches, attempts: 1}
-	switch {
-	case !a.RunRepository:
-		p.arguments.OwnBranches = a.OwnBranches && !t.pullRequest
-	case !a.OwnBranches && !denied && len(a.Updates) <= maxReviews:
-		r.review(ctx, t, &p.arguments)
+	p := r.track(a)
+	isNew := p.attempts == 1
+	r.mu.Unlock()
+	if isNew {
+		switch {
+		case !a.RunRepository:
+			a.OwnBranches = a.OwnBranches && !t.pullRequest
+		case !a.OwnBranches && !denied && len(a.Updates) <= maxReviews:
+			r.review(r.alive, t, &a)
+		}
+		r.mu.Lock()
+		p.arguments = a
+		r.mu.Unlock()
+		close(p.reviewed)
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.pushes = append(slices.DeleteFunc(r.pushes, func(earlier *push) bool { return earlier.replacedBy(a) }), p)
+	<-p.reviewed
+	if a.RunRepository && !denied {
+		advice = waitAdvice
+	}
 	return p.arguments, advice
+}
+
+// track counts an attempt to push. A new push replaces the earlier ones to the same refs. The caller
+// holds the mutex.
+func (r *Run) track(a runspec.Push) *push {
+	if i := slices.IndexFunc(r.pushes, func(p *push) bool { return p.equals(a) && p.asked == a.OwnBranches }); i >= 0 {
+		r.pushes[i].attempts++
+		r.pushes[i].problem = ""
+		return r.pushes[i]
+	}
+	p := &push{arguments: a, reviewed: make(chan struct{}), asked: a.OwnBranches, attempts: 1}
+	r.pushes = append(slices.DeleteFunc(r.pushes, func(earlier *push) bool { return earlier.replacedBy(a) }), p)
+	return p
 }
 
 // review adds what the host says about a push, and marks one that only continues the run's --branch.
@@ -108,6 +122,9 @@ func (r *Run) compare(ctx context.Context, t *task, u runspec.Update, review *ru
 		}
 	}
 	added, subjects, err := t.forge.Commits(ctx, base, u.New)
+	if err == nil && base == u.Old && added+review.Discarded == 0 { // GitLab answers so about a commit that it lacks
+		return errors.New("the git host finds no commit between the two")
+	}
 	review.Added = added
 	for _, subject := range subjects[:min(len(subjects), maxSubjects)] {
 		review.Subjects = append(review.Subjects, fmt.Sprintf("%.200s", subject))
@@ -136,7 +153,7 @@ func (r *Run) Done(a runspec.Push, updated []string, err error) {
 		// The rest of the text tells an agent what to do.
 		r.pushes[i].problem, _, _ = strings.Cut(strings.TrimPrefix(err.Error(), toolcheck.NotRun("").Error()), ". ")
 	default:
-		r.pushes[i].problem = "the git host did not accept it"
+		r.pushes[i].problem = "the git host did not confirm it"
 	}
 }
 
@@ -171,6 +188,10 @@ func (r *Run) keep(ctx context.Context, commit string) (string, error) {
 	}
 	branch := fmt.Sprintf("%s-%.8s", r.branch(), commit)
 	if err := r.pushOwn(ctx, commit, branch); err != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		// The caller reports the failure, and nobody needs this push later.
+		r.pushes = slices.DeleteFunc(r.pushes, func(p *push) bool { return slices.Contains(p.arguments.Refs, heads+branch) })
 		return "", err
 	}
 	return branch, nil
@@ -235,6 +256,7 @@ func (r *Run) sendWaiting(ctx context.Context, branch string) {
 		}
 		p, attempts := r.pushes[i], r.pushes[i].attempts
 		r.mu.Unlock()
+		<-p.reviewed
 		if p != announced {
 			announced = p
 			r.notify("the program has ended, and the run waits for the approval of its push to %s", p.target())

@@ -42,7 +42,7 @@ type push struct {
 type PushWatcher interface {
 	// Prepare returns the arguments with which a push is decided, and a sentence for the agent in case
 	// the push waits. It can take as long as another push.
-	Prepare(context.Context, runspec.Push) (_ runspec.Push, advice string)
+	Prepare(runspec.Push) (_ runspec.Push, advice string)
 	// Done is called with the error of the decision, or else with the refs that the host has updated.
 	Done(_ runspec.Push, updated []string, _ error)
 }
@@ -120,7 +120,7 @@ func createsOwnBranch(u runspec.Update) bool {
 func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Execution, *refusal) {
 	var advice string
 	if q.push.arguments = s.pushArguments(q); s.hooks.Pushes != nil {
-		q.push.arguments, advice = s.hooks.Pushes.Prepare(ctx, q.push.arguments)
+		q.push.arguments, advice = s.hooks.Pushes.Prepare(q.push.arguments)
 	}
 	arguments, _ := json.Marshal(q.push.arguments)              // strings, integers and booleans
 	if err, ok := s.denied.Load(sha256.Sum256(arguments)); ok { // a run that retries must not wear its approvers down
@@ -142,7 +142,7 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 	if toolcheck.IsDenied(err) {
 		s.denied.Store(sha256.Sum256(arguments), err)
 	}
-	if err != nil {
+	if toolcheck.IsDenied(err) || err != nil && ctx.Err() == nil { // a client that has left has no decision yet
 		s.pushDone(q, nil, err)
 	}
 	switch {

@@ -101,7 +101,7 @@ func (c *Client) Commits(ctx context.Context, base, head string) (count int, sub
 	}
 	route := "/compare/" + escapeRef(base) + "..." + escapeRef(head)
 	if c.kind == GitLab {
-		route = "/repository/compare?" + url.Values{"from": {base}, "to": {head}}.Encode()
+		route = "/repository/compare?" + url.Values{"from": {base}, "to": {head}, "straight": {"true"}}.Encode()
 	}
 	if err := c.get(ctx, route, &comparison); err != nil {
 		return 0, nil, err

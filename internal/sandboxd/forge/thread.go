@@ -46,7 +46,8 @@ type item struct {
 	Submitted         time.Time `json:"submitted_at"` // of a review
 	Updated           time.Time `json:"updated_at"`
 	State             string
-	System, Internal  bool // GitLab's notes that no person wrote, or that only members can read
+	// GitLab's notes that no person wrote, or that only members can read.
+	System, Internal, Confidential bool
 
 	// The place of a comment on code. Position is a line on Gitea, and an object on GitLab.
 	Path     string
@@ -140,16 +141,26 @@ func (c *Client) reviews(ctx context.Context, number int64) (all []item, _ error
 	if err != nil {
 		return nil, err
 	}
+	var routes []string // of the comments
+	if c.kind == GitHub {
+		routes = append(routes, fmt.Sprintf("/pulls/%d/comments", number))
+	}
 	for _, review := range reviews {
 		if review.State == "PENDING" || review.State == "REQUEST_REVIEW" {
 			continue
 		}
-		comments, err := list[item](ctx, c, fmt.Sprintf("%s/%d/comments", route, review.ID), nil)
+		review.Created = review.Submitted
+		all = append(all, review)
+		if c.kind == Gitea {
+			routes = append(routes, fmt.Sprintf("%s/%d/comments", route, review.ID))
+		}
+	}
+	for _, route := range routes {
+		comments, err := list[item](ctx, c, route, nil)
 		if err != nil {
 			return nil, err
 		}
-		review.Created = review.Submitted
-		all = append(append(all, review), comments...)
+		all = append(all, comments...)
 	}
 	return all, nil
 }
@@ -164,7 +175,7 @@ type writers struct {
 func (w *writers) add(ctx context.Context, t *Thread, items []item) error {
 	slices.SortStableFunc(items, func(a, b item) int { return a.Created.Compare(b.Created) })
 	for _, i := range items {
-		if i.System || i.Internal || i.text() == "" {
+		if i.System || i.Internal || i.Confidential || i.text() == "" {
 			continue
 		}
 		switch trusted, err := w.has(ctx, i.author()); {

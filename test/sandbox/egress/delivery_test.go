@@ -1,0 +1,175 @@
+package egress
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
+	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/fakes/githost"
+	"github.com/creto-systems/creto/test/lane"
+	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
+)
+
+// pushAndLeave starts a push to main, and exits as soon as that waits.
+const pushAndLeave = `echo new >status; git commit -qam New
+git push origin HEAD:main >/dev/null 2>/tmp/push &
+until grep -qs pending /tmp/push; do sleep 0.1; done; kill $!
+`
+
+// A deliveryTest has a repository of its own on a host without an API.
+type deliveryTest struct {
+	*testing.T
+	cluster   *sandboxtest.Cluster
+	host      *githost.Server
+	agent     *sandboxtest.Agent
+	name, url string
+}
+
+// A runResult is what `creto run -o json` has printed.
+type runResult struct {
+	Branch string
+	stderr string
+	code   int
+}
+
+// start runs a script with --wait.
+func (d *deliveryTest) start(script string, flags ...string) <-chan runResult {
+	args := []string{"run", "--agent", d.agent.Name, "--sandbox", sandboxtest.Template, "--secret", "git-token", "--repo", d.url, "--wait", "-o", "json"}
+	cmd := d.cluster.Command(d.Context(), slices.Concat(args, flags, []string{"--", "sh", "-ec", script})...)
+	ended := make(chan runResult, 1)
+	go func() {
+		var stderr strings.Builder
+		var r runResult
+		cmd.Stderr = &stderr
+		out, _ := cmd.Output()
+		_ = json.Unmarshal(out, &r) // a run that was stopped prints nothing
+		r.stderr, r.code = stderr.String(), cmd.ProcessState.ExitCode()
+		ended <- r
+	}()
+	return ended
+}
+
+func (d *deliveryTest) want(r runResult, code int, texts ...string) runResult {
+	d.Helper()
+	if r.code != code || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(r.stderr, text) }) {
+		d.Fatalf("got the exit code %d, want %d and %q:\n%s", r.code, code, texts, r.stderr)
+	}
+	return r
+}
+
+func (d *deliveryTest) wantGit(want string, args ...string) {
+	d.Helper()
+	if got := d.host.Git(d.name, args...); got != want {
+		d.Errorf("git %q: got %q, want %q", args, got, want)
+	}
+}
+
+// branches returns the branches below agent/.
+func (d *deliveryTest) branches() []string {
+	return strings.Fields(d.host.Git(d.name, "for-each-ref", "--format=%(refname:short)", "refs/heads/agent"))
+}
+
+// awaitRequest returns the pending request, once the run's own branch shows that the program has ended.
+func (d *deliveryTest) awaitRequest() (id string) {
+	sandboxtest.Eventually(d, func() error {
+		if id = d.cluster.Run(d, "approval", "list", "--state", "pending", "-q"); id == "" || len(d.branches()) < 2 {
+			return errors.New("no push waits after the program")
+		}
+		return nil
+	})
+	return id
+}
+
+func TestRunLosesNoWork(t *testing.T) {
+	lane.System(t)
+	host := githost.Start(t)
+	cluster, _ := startPushCluster(t, host)
+	agent := cluster.Agent(t)
+	for i, c := range []struct {
+		name string
+		test func(*deliveryTest)
+	}{
+		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"denial", testDenial},
+		{"moved", testMovedBranch}, {"abandoned", testAbandonedRun},
+	} {
+		name := fmt.Sprintf("acme/app%d.git", i)
+		url := host.Create(name, map[string]string{"status": "old", ".gitignore": "*.log"})
+		t.Run(c.name, func(t *testing.T) { c.test(&deliveryTest{t, cluster, host, agent, name, url}) })
+	}
+}
+
+func testFailedProgram(d *deliveryTest) {
+	upload := d.TempDir()
+	must(d.T, os.WriteFile(filepath.Join(upload, "my [key] *.env"), nil, 0o600))
+	r := d.want(<-d.start(`git checkout -qb side; git commit -qm Side --allow-empty; git checkout -q -
+touch new out.log .git/index.lock; exit 3`, "--upload", upload), 3, `the local branch "side" is saved as`)
+	d.wantGit(".gitignore\nnew\nstatus", "ls-tree", "--name-only", r.Branch)
+	d.wantGit("Side", "log", "-1", "--format=%s", d.branches()[1])
+}
+
+func testTimeout(d *deliveryTest) {
+	d.want(<-d.start("echo new >status; sleep 600", "--timeout", "10s"), 2, "stopped after 10s", "branch: agent/run-")
+	d.wantGit("new", "show", d.branches()[0]+":status")
+}
+
+func testLateApproval(d *deliveryTest) {
+	ended := d.start(pushAndLeave)
+	d.cluster.Run(d, "approval", "approve", d.awaitRequest(), "--as", "dev-approver", "--yes")
+	d.want(<-ended, 0, "branch: main")
+	d.wantGit("new", "show", "main:status")
+	d.wantGit("", "for-each-ref", "refs/heads/agent")
+}
+
+func testDenial(d *deliveryTest) {
+	ended := d.start(pushAndLeave)
+	d.cluster.Run(d, "approval", "deny", d.awaitRequest(), "--as", "dev-approver", "--yes", "--reason", "No")
+	d.want(<-ended, 8, "the push to main did not arrive: an approver denied", "its commits are on agent/run-")
+	d.wantGit("old", "show", "main:status")
+}
+
+// An approval is for one move of the branch, and must not overwrite a later commit.
+func testMovedBranch(d *deliveryTest) {
+	ended := d.start(pushAndLeave)
+	id := d.awaitRequest()
+	d.host.Git(d.name, "update-ref", "refs/heads/main", d.host.Git(d.name, "commit-tree", "-p", "main", "-m", "Later", "main^{tree}"))
+	// If the run sees the move first, it withdraws the request.
+	_ = d.cluster.Command(d.Context(), "approval", "approve", id, "--as", "dev-approver", "--yes").Run()
+	d.want(<-ended, 8, "the push to main did not arrive")
+	d.wantGit("Later", "log", "-1", "--format=%s", "main")
+}
+
+// The calls are those of a command that is killed, but with a short idle timeout.
+func testAbandonedRun(d *deliveryTest) {
+	ctx := context.WithoutCancel(d.Context())
+	s := d.agent.Create(d, creto.SandboxOptions{Secrets: []string{"git-token", kind.RunSecret}, IdleTimeout: 5 * time.Second})
+	env := map[string]string{"GIT_AUTHOR_NAME": "a", "GIT_COMMITTER_NAME": "a", "EMAIL": "a@example.com"}
+	_, err := s.Exec(ctx, creto.Command{Args: runspec.CloneCommand(d.url, "/tmp/work"), Env: env})
+	must(d.T, err)
+	sandboxtest.Eventually(d, func() error {
+		resp, err := cretov1.NewRunDeliveryServiceClient(d.agent.Client).BeginRun(ctx, &cretov1.BeginRunRequest{Tenant: d.cluster.Tenant(), Claim: s.ID(), Deliver: true})
+		if !resp.GetDone() {
+			return fmt.Errorf("the run has not begun: %v", err)
+		}
+		return nil
+	})
+	_, err = s.StartDetached(ctx, creto.Command{Args: []string{"sh", "-c", "echo new >/tmp/work/status; sleep 600"}, Daemon: true})
+	must(d.T, err)
+	sandboxtest.Eventually(d, func() error {
+		if end := d.cluster.Info(d, s.ID()).GetSession().GetEndReason(); end != string(kind.EndIdle) {
+			return fmt.Errorf("the run's end is %q", end)
+		}
+		return nil
+	})
+	d.wantGit("new", "show", d.branches()[0]+":status")
+}
