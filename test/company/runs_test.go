@@ -105,7 +105,7 @@ func TestRuns(t *testing.T) {
 	earlier := len(c.mail.Mails())
 	main, ended := git.Ref(repository, "refs/heads/main"), make(chan result, 1)
 	go func() { ended <- ada.try(t, claude("Fix ticket 12", "12.creto-run")...) }()
-	request := c.awaitRequest(t, earlier, "push to", ended)
+	request := c.awaitRequest(t, earlier, "git.push", ended)
 	wantText(t, git.Git(repository, "show", "agent/ticket-12:status"), "fixed")
 
 	t.Log("She has a parallel run, and then Ben approves.")
