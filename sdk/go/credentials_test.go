@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -157,6 +158,24 @@ func TestTokenFileIsReadAgain(t *testing.T) {
 		writeToken(t, file, content)
 		if _, err := rpc.GetTenant(t.Context(), &cretov1.GetTenantRequest{}); err != nil {
 			t.Errorf("with %q in the file: got %v, want the new token to be used", content, err)
+		}
+	}
+}
+
+func TestGitHubTokenIsRetried(t *testing.T) {
+	for status, want := range map[int]int32{http.StatusServiceUnavailable: 3, http.StatusTooManyRequests: 3, http.StatusForbidden: 1} {
+		var requests atomic.Int32
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if requests.Add(1) < 3 {
+				w.WriteHeader(status)
+				return
+			}
+			fmt.Fprint(w, `{"value": "jwt"}`)
+		}))
+		jwt, err := githubToken(t.Context(), server.URL, "runner", "creto")
+		server.Close()
+		if requests.Load() != want || (jwt == "jwt" && err == nil) != (want > 1) {
+			t.Errorf("HTTP %d: got %q, %v after %d requests, want %d", status, jwt, err, requests.Load(), want)
 		}
 	}
 }

@@ -26,7 +26,13 @@ const (
 	maxExchangeReply = 1 << 20  // bytes
 	exchangeRounds   = 3        // attempts for each URL
 	exchangeTimeout  = 20 * time.Second
+
+	githubAttempts = 10 // as in GitHub's own client
+	githubTimeout  = time.Minute
 )
+
+// errExchangeFailed means that no node has answered an exchange.
+var errExchangeFailed = errors.New("token exchange failed")
 
 // ErrNoWorkloadIdentity means that the environment does not configure token exchange.
 var ErrNoWorkloadIdentity = errors.New("no workload identity; set CRETO_IDENTITY_TOKEN_FILE, or CRETO_IDENTITY_AUDIENCE on GitHub Actions")
@@ -150,7 +156,7 @@ func ExchangeToken(ctx context.Context, c ExchangeConfig) (*ExchangedToken, erro
 			failures = append(failures, err)
 		}
 		if round == exchangeRounds || wait(ctx, backoff(round+2)) != nil {
-			return nil, fmt.Errorf("token exchange failed: %w", errors.Join(failures...))
+			return nil, fmt.Errorf("%w: %w", errExchangeFailed, errors.Join(failures...))
 		}
 	}
 }
@@ -196,6 +202,8 @@ func githubToken(ctx context.Context, endpoint, bearer, audience string) (string
 	query := u.Query()
 	query.Set("audience", audience)
 	u.RawQuery = query.Encode()
+	ctx, cancel := context.WithTimeout(ctx, githubTimeout)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return "", err
@@ -205,14 +213,19 @@ func githubToken(ctx context.Context, endpoint, bearer, audience string) (string
 	if err != nil {
 		return "", err
 	}
-	var reply struct {
-		Value string `json:"value"`
+	for attempt := 1; ; attempt++ {
+		var reply struct {
+			Value string `json:"value"`
+		}
+		code, err := fetchJSON(client, req, &reply)
+		temporary := err != nil || code == http.StatusRequestTimeout || code == http.StatusTooManyRequests || code >= http.StatusInternalServerError
+		if err == nil && (code != http.StatusOK || reply.Value == "") {
+			err = fmt.Errorf("GitHub Actions answered HTTP %d without an ID token", code)
+		}
+		if !temporary || attempt == githubAttempts || wait(ctx, backoff(attempt)) != nil {
+			return reply.Value, err
+		}
 	}
-	code, err := fetchJSON(client, req, &reply)
-	if err == nil && (code != http.StatusOK || reply.Value == "") {
-		err = fmt.Errorf("GitHub Actions answered HTTP %d without an ID token", code)
-	}
-	return reply.Value, err
 }
 
 // fetchJSON returns the status code. A body that is not JSON leaves reply empty.

@@ -30,17 +30,19 @@ type Sandboxes struct {
 	list      cretov1.SandboxListServiceClient
 }
 
-// Sandboxes returns the sandbox API for the client's token. It requires feature level 3.
+// Sandboxes returns the sandbox API for the client's token. It requires feature level 3. After
+// its first successful call, a call waits up to three minutes for an unavailable cluster.
 func (c *Client) Sandboxes() (*Sandboxes, error) {
 	tenant, ok := c.creds.tenant()
 	if !ok {
 		return nil, ErrNoSandboxToken
 	}
+	conn := sandboxConn{c, &c.reachedSandboxes}
 	return &Sandboxes{
-		tenant: tenant, reads: cretov1.NewSandboxServiceClient(c), sessions: cretov1.NewSandboxSessionServiceClient(sandboxConn{c}),
-		processes: cretov1.NewSandboxProcessServiceClient(sandboxConn{c}),
-		workspace: cretov1.NewSandboxWorkspaceServiceClient(sandboxConn{c}),
-		list:      cretov1.NewSandboxListServiceClient(sandboxConn{c}),
+		tenant: tenant, reads: cretov1.NewSandboxServiceClient(conn), sessions: cretov1.NewSandboxSessionServiceClient(conn),
+		processes: cretov1.NewSandboxProcessServiceClient(conn),
+		workspace: cretov1.NewSandboxWorkspaceServiceClient(conn),
+		list:      cretov1.NewSandboxListServiceClient(conn),
 	}, nil
 }
 

@@ -21,6 +21,8 @@ _MIN_EXCHANGE_INTERVAL = 10.0
 _REFRESH_TIMEOUT = 5.0
 _POLL_INTERVAL = 0.02
 _MAX_JWT = 64 << 10
+_GITHUB_ATTEMPTS = 10  # as in GitHub's own client
+_GITHUB_TIMEOUT = 20.0  # of one attempt
 
 # Posts a form to the token endpoint, with a timeout in seconds.
 PostForm = Callable[[dict[str, str], float], Steps[JSON]]
@@ -35,10 +37,14 @@ class Credentials:
         # Wall-clock times, because the monotonic clock stops while a machine sleeps.
         self._expires = self._refresh = self._attempted = self._busy_until = 0.0
 
-    def get(self, refused: str = "") -> Steps[str]:
-        """Return the current token. `refused` is one that a node has just refused."""
+    def get(self, refused: str = "", limit: float = 0) -> Steps[str]:
+        """Return the current token. `refused` is one that a node has just refused.
+
+        `limit` replaces the client's timeout for an exchange that the caller cannot do without.
+        """
         if self._config.workload is not None:
-            return (yield from self._exchanged(self._config.workload, refused))
+            limit = limit or self._config.timeout
+            return (yield from self._exchanged(self._config.workload, refused, limit))
         if self._config.token_file is not None:
             # `creto run` replaces the file. While it is missing or empty, the token stays in use.
             with contextlib.suppress(ConfigurationError):
@@ -46,7 +52,7 @@ class Credentials:
                     self._token = token
         return self._token
 
-    def _exchanged(self, workload: Workload, refused: str) -> Steps[str]:
+    def _exchanged(self, workload: Workload, refused: str, limit: float) -> Steps[str]:
         while True:
             with self._lock:
                 now, token = time.time(), self._token
@@ -60,8 +66,10 @@ class Credentials:
                     self._busy_until = now + _REFRESH_TIMEOUT
                     break
             yield _POLL_INTERVAL
+        if usable:
+            limit = min(self._config.timeout, _REFRESH_TIMEOUT)
         try:
-            return (yield from self._exchange(workload, usable))
+            return (yield from self._exchange(workload, limit))
         except CretoError:
             self._refresh = time.time() + _MIN_EXCHANGE_INTERVAL
             if usable and time.time() < self._expires:
@@ -70,8 +78,7 @@ class Credentials:
         finally:
             self._attempted, self._busy_until = time.time(), 0.0
 
-    def _exchange(self, workload: Workload, has_token: bool) -> Steps[str]:
-        timeout = min(self._config.timeout, _REFRESH_TIMEOUT) if has_token else self._config.timeout
+    def _exchange(self, workload: Workload, timeout: float) -> Steps[str]:
         form = {"grant_type": "urn:ietf:params:oauth:grant-type:token-exchange"}
         if isinstance(workload, SubAgent):
             form |= workload.form
@@ -104,20 +111,27 @@ def _identity_token(workload: Path | GitHubActions, timeout: float) -> Steps[str
         if jwt := read_token(workload, _MAX_JWT):
             return jwt
         raise ConfigurationError(f"{workload} (CRETO_IDENTITY_TOKEN_FILE) does not contain a JWT")
-    reply = yield httpx.Request(
-        "GET",
-        workload.url,
-        headers={"Authorization": f"Bearer {workload.bearer}"},
-        extensions={"timeout": httpx.Timeout(timeout).as_dict(), EXTERNAL: True},
-    )
-    cause = type(reply).__name__
-    if isinstance(reply, httpx.Response):
-        cause = f"HTTP {reply.status_code}"
-        try:
-            if reply.status_code == 200 and isinstance(value := reply.json()["value"], str):
-                return value
-        except (ValueError, LookupError, TypeError):
-            pass
+    deadline = time.monotonic() + timeout
+    for attempt in range(_GITHUB_ATTEMPTS):
+        limit = min(max(deadline - time.monotonic(), _POLL_INTERVAL), _GITHUB_TIMEOUT)
+        reply = yield httpx.Request(
+            "GET",
+            workload.url,
+            headers={"Authorization": f"Bearer {workload.bearer}"},
+            extensions={"timeout": httpx.Timeout(limit).as_dict(), EXTERNAL: True},
+        )
+        cause = type(reply).__name__
+        if isinstance(reply, httpx.Response):
+            cause = f"HTTP {reply.status_code}"
+            with contextlib.suppress(ValueError, LookupError, TypeError):
+                if reply.status_code == 200 and isinstance(value := reply.json()["value"], str):
+                    return value
+            if reply.status_code < 500 and reply.status_code not in (408, 429):
+                break
+        delay = min(0.05 * 2**attempt, 2.0)
+        if time.monotonic() + delay >= deadline:
+            break
+        yield delay
     error = UnavailableError(f"cannot get an ID token from GitHub Actions: {cause}")
     error.kind = "unavailable"
     raise error

@@ -1,5 +1,7 @@
 // Supplies tokens that change while a client runs: from a file, or exchanged for a workload's JWT.
 
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { checkToken, type Config, type JwtSource, readText, type Workload } from "./config.js";
 import { ConfigurationError, CretoError, UnavailableError } from "./errors.js";
 import { Fields } from "./fields.js";
@@ -8,6 +10,11 @@ import { Fields } from "./fields.js";
 const MIN_EXCHANGE_INTERVAL_MS = 10_000;
 /** Limits how long a refresh delays a call whose token is still valid. */
 const REFRESH_TIMEOUT_MS = 5000;
+
+/** As in GitHub's own client. */
+const GITHUB_ATTEMPTS = 10;
+/** Limits one attempt. */
+const GITHUB_TIMEOUT_MS = 20_000;
 
 const TOKEN_TYPE = "urn:ietf:params:oauth:token-type:";
 
@@ -31,8 +38,11 @@ export class Credentials {
     this.#token = config.token;
   }
 
-  /** Returns the current token. refused is one that a node has just refused. */
-  async get(signal: AbortSignal | undefined, refused?: string): Promise<string> {
+  /**
+   * Returns the current token. refused is one that a node has just refused. extraMs extends an
+   * exchange that the caller cannot do without.
+   */
+  async get(signal: AbortSignal | undefined, refused?: string, extraMs = 0): Promise<string> {
     const { workload, tokenFile, timeoutMs } = this.#config;
     if (!workload) return tokenFile === undefined ? this.#token : this.#read(tokenFile);
     const now = Date.now();
@@ -40,7 +50,7 @@ export class Credentials {
     const usable = now < this.#expires && !isRefused;
     if (usable && (this.#pending || now < this.#refresh)) return this.#token;
     signal?.throwIfAborted();
-    this.#pending ??= this.#exchange(workload, usable ? Math.min(timeoutMs, REFRESH_TIMEOUT_MS) : timeoutMs).finally(() => {
+    this.#pending ??= this.#exchange(workload, usable ? Math.min(timeoutMs, REFRESH_TIMEOUT_MS) : timeoutMs + extraMs).finally(() => {
       this.#pending = undefined;
       this.#attempted = Date.now();
     });
@@ -95,18 +105,26 @@ async function identityToken(workload: JwtSource, timeoutMs: number): Promise<st
     if (!jwt) throw new ConfigurationError(`${workload.file} (CRETO_IDENTITY_TOKEN_FILE) does not contain a JWT`);
     return jwt;
   }
-  let reason: string;
-  try {
-    const response = await fetch(workload.url, {
-      headers: { authorization: `Bearer ${workload.bearer}` }, redirect: "error", signal: AbortSignal.timeout(Math.ceil(timeoutMs)),
-    });
-    const text = await response.text();
-    const jwt = response.ok && Fields.fromJson(text).text("value");
-    if (jwt) return jwt;
-    reason = `HTTP ${response.status}`;
-  } catch (error) {
-    // Only the name is kept, because a message can quote the request's headers.
-    reason = (error as Error).name;
+  const deadline = performance.now() + timeoutMs;
+  for (let attempt = 1; ; attempt++) {
+    let reason: string;
+    let temporary = true;
+    try {
+      const signal = AbortSignal.timeout(Math.ceil(Math.min(Math.max(deadline - performance.now(), 1), GITHUB_TIMEOUT_MS)));
+      const response = await fetch(workload.url, { headers: { authorization: `Bearer ${workload.bearer}` }, redirect: "error", signal });
+      const text = await response.text();
+      temporary = response.status >= 500 || [408, 429].includes(response.status);
+      const jwt = response.ok && Fields.fromJson(text).text("value");
+      if (jwt) return jwt;
+      reason = `HTTP ${response.status}`;
+    } catch (error) {
+      // Only the name is kept, because a message can quote the request's headers.
+      reason = (error as Error).name;
+    }
+    const delayMs = Math.min(25 * 2 ** attempt, 2000);
+    if (!temporary || attempt === GITHUB_ATTEMPTS || performance.now() + delayMs >= deadline) {
+      throw new UnavailableError(`cannot get an ID token from GitHub Actions: ${reason}`);
+    }
+    await sleep(delayMs);
   }
-  throw new UnavailableError(`cannot get an ID token from GitHub Actions: ${reason}`);
 }

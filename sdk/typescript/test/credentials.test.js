@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { URLSearchParams } from "node:url";
 
-import { AuthenticationError, Client, ConfigurationError } from "creto";
+import { AuthenticationError, Client, ConfigurationError, UnavailableError } from "creto";
 
 import { failure, serve } from "./helpers.js";
 
@@ -16,16 +16,19 @@ const MINUTE = 60_000;
 async function startNode(t, variables) {
   const directory = mkdtempSync(join(tmpdir(), "creto-credentials-"));
   t.after(() => rmSync(directory, { recursive: true }));
-  const node = { valid: "", jwts: [], file: join(directory, "token"), onRefusal: () => undefined };
+  const node = { valid: "", jwts: [], file: join(directory, "token"), onRefusal: () => undefined, runner: [], isDown: () => false };
   const { url } = await serve(t, ({ url, headers, body }, response) => {
     const reply = (status, json) => response.writeHead(status).end(JSON.stringify(json));
+    if (node.isDown()) return reply(503, {});
     if (url === `/oauth/tenants/${TENANT}/token`) {
       node.jwts.push(new URLSearchParams(body).get("subject_token"));
       if (node.jwts.at(-1) === "bad-jwt") return reply(400, { error: "invalid_grant", error_description: "wrong audience in bad-jwt" });
       node.valid = `token-${node.jwts.length}`;
       return reply(200, { access_token: node.valid, expires_in: 3600 });
     }
-    if (url === "/runner?api-version=2.0&audience=creto" && headers.authorization === "Bearer runner") return reply(200, { value: "github" });
+    if (url === "/runner?api-version=2.0&audience=creto" && headers.authorization === "Bearer runner") {
+      return reply(node.runner.shift() ?? 200, { value: "github" });
+    }
     if (headers.authorization === `Bearer ${node.valid}`) return reply(200, { read: {} });
     node.onRefusal();
     return reply(404, { detail: "not found" });
@@ -100,4 +103,39 @@ test("a sub-agent's token is exchanged for its parent's, and renewed with it", a
   now += 41 * MINUTE;
   assert.equal(await checker.apiKey(), "token-4");
   assert.deepEqual(node.jwts, ["jwt", "token-1", "jwt", "token-3"]);
+});
+
+for (const [status, requests] of [[503, 3], [429, 3], [403, 1]]) {
+  test(`GitHub is asked ${requests} times if it starts with HTTP ${status}`, async (t) => {
+    const node = await startNode(t, (_, url) => ({
+      CRETO_IDENTITY_AUDIENCE: "creto", ACTIONS_ID_TOKEN_REQUEST_URL: `${url}/runner?api-version=2.0`, ACTIONS_ID_TOKEN_REQUEST_TOKEN: "runner",
+    }));
+    node.runner = [status, status, 200];
+    const key = await new Client().apiKey().catch((error) => error.message);
+    assert.match(key, requests === 1 ? /HTTP 403/ : /^token-1$/);
+    assert.equal(node.runner.length, 3 - requests);
+  });
+}
+
+test("after a first sandbox call, later ones outlast an outage", async (t) => {
+  const node = await startNode(t, (file) => ({ CRETO_IDENTITY_TOKEN_FILE: file }));
+  writeFileSync(node.file, "jwt");
+  let now = 1;
+  let until = 0;
+  t.mock.method(Date, "now", () => now);
+  t.mock.method(globalThis.performance, "now", () => now);
+  node.isDown = () => now < until && (now += 40_000) > 0;
+  const client = new Client();
+  until = now + MINUTE;
+  await failure(client.listSandboxes(), UnavailableError);
+  now = until;
+  assert.deepEqual(await client.listSandboxes(), []);
+  for (const idle of [0, 120 * MINUTE]) { // the second time, the token has expired
+    now += idle;
+    until = now + MINUTE;
+    assert.deepEqual(await client.listSandboxes(), []);
+  }
+  until = now + 10 * MINUTE;
+  assert.match((await failure(client.usage(), UnavailableError)).message, /in 30000 ms/);
+  assert.match((await failure(client.listSandboxes(), UnavailableError)).message, /in 180000 ms/);
 });

@@ -7,6 +7,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
+import httpx
 import pytest
 
 import creto
@@ -22,6 +23,7 @@ class Node(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.valid = ""
         self.jwts: list[str] = []
+        self.runner: list[int] = []  # the statuses of the runner's next answers
         self.rotate: Path | None = None  # gets the valid token when another one is refused
 
 
@@ -41,9 +43,10 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         bearer, query = self.headers["Authorization"], parse_qs(urlsplit(self.path).query)
         if bearer == "Bearer runner" and query["api-version"] == ["2.0"]:
-            return self.reply(200, {"value": "github-" + query["audience"][0]})
+            status = self.server.runner.pop(0) if self.server.runner else 200
+            return self.reply(status, {"value": "github-" + query["audience"][0]})
         if bearer == f"Bearer {self.server.valid}":
-            return self.reply(200, {"budgets": []})
+            return self.reply(200, {"budgets": [], "sandboxes": []})
         if self.server.rotate:
             self.server.rotate.write_text(self.server.valid)
         return self.reply(404, {"detail": "not found"})
@@ -123,3 +126,58 @@ def test_token_file(node: Node, monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
         node.rotate.write_text("")
         assert client.api_key() == "new"
         assert client.budgets() == []
+
+
+@pytest.mark.parametrize(("status", "requests"), [(503, 3), (429, 3), (403, 1)])
+def test_github_is_asked_again(
+    node: Node, monkeypatch: pytest.MonkeyPatch, status: int, requests: int
+) -> None:
+    monkeypatch.setenv("CRETO_IDENTITY_AUDIENCE", "creto")
+    monkeypatch.setenv("ACTIONS_ID_TOKEN_REQUEST_TOKEN", "runner")
+    monkeypatch.setenv("ACTIONS_ID_TOKEN_REQUEST_URL", node.url + "/runner?api-version=2.0")
+    node.runner = [status, status, 200]
+    with creto.Client() as client:
+        if requests == 1:
+            with pytest.raises(creto.UnavailableError, match="HTTP 403"):
+                client.api_key()
+        else:
+            assert client.api_key() == "token-1"
+    assert len(node.runner) == 3 - requests
+
+
+def test_sandbox_calls_outlast_an_outage(
+    node: Node, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    (tmp_path / "jwt").write_text("jwt")
+    monkeypatch.setenv("CRETO_IDENTITY_TOKEN_FILE", str(tmp_path / "jwt"))
+    now, until = 1.0, 0.0
+    send = httpx.Client.send
+
+    def unreliable(http: httpx.Client, request: httpx.Request) -> httpx.Response:
+        if now < until:
+            raise httpx.ConnectError("refused")
+        return send(http, request)
+
+    def sleep(seconds: float) -> None:
+        nonlocal now
+        now += max(seconds, 0.01)
+
+    monkeypatch.setattr(httpx.Client, "send", unreliable)
+    monkeypatch.setattr(time, "sleep", sleep)
+    monkeypatch.setattr(time, "time", lambda: now)
+    monkeypatch.setattr(time, "monotonic", lambda: now)
+    with creto.Client() as client:
+        until = now + 60
+        with pytest.raises(creto.UnavailableError, match="within 30 s"):
+            client.list_sandboxes()
+        now = until
+        assert client.list_sandboxes() == []
+        for idle in (0, 7200):  # the second time, the token has expired
+            now += idle
+            until = now + 60
+            assert client.list_sandboxes() == []
+        until = now + 600
+        with pytest.raises(creto.UnavailableError, match="within 30 s"):
+            client.budgets()
+        with pytest.raises(creto.UnavailableError, match="within 180 s"):
+            client.list_sandboxes()
