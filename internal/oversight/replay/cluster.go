@@ -53,6 +53,15 @@ func FromCluster(ctx context.Context, c policy.Cluster, o Options) (*Report, err
 			break
 		}
 	}
+	for _, name := range level7Kinds {
+		for e, err := range l.list(&cretov1.EventFilter{Kind: name, Outcome: verify.OutcomeAccepted.String()}, false) {
+			if err != nil {
+				return nil, err
+			}
+			d.totals.noteLevel(e)
+			break
+		}
+	}
 	start := max(o.From-longest, 0)
 	filters := []*cretov1.EventFilter{
 		{Kind: kind.Publish, FromIndex: first}, {Kind: registry.KindGuard}, {Kind: kind.SetTeam},

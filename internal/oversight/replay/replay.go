@@ -98,6 +98,9 @@ func newDecider(o Options, dir *directory, zone string) (d *decider, err error) 
 }
 
 func (d *decider) add(e *entry) error {
+	if e.Outcome.Code.Accepted() {
+		d.totals.noteLevel(e)
+	}
 	switch {
 	case !e.Outcome.Code.Accepted() && e.spare():
 	case e.Kind == kind.Request || e.Kind == meterkind.CallReserve:

@@ -14,6 +14,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/internal/setuprun"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -264,16 +265,29 @@ func TestOpenRequestMayHaveBeenVoid(t *testing.T) {
 		Hard:   permit + `@id("limit") forbid (principal, action == Action::"pay", resource) when { context.totals.paid > 10 };`,
 		Totals: must(policy.EncodeTotals("- {name: paid, operations: [pay], amount: amount, scope: tenant, window: 1h}")),
 	})))
-	c := &call{entry: &entry{Leaf: &verify.Leaf{}}, principal: &principal{}}
+	c := &call{entry: &entry{Leaf: &verify.Leaf{Index: 5}}, principal: &principal{}}
 	read := func(totals *totals) (a answer) {
 		totals.read(v, c, &authz.Request{Action: "pay", Context: map[string]authz.Value{"amount": authz.Long(6)}}, &a)
 		return a
 	}
-	for open, want := range map[bool]Reason{true: UnknownTotal, false: ""} {
-		totals := newTotals("UTC")
-		totals.count(c, read(totals).shares, open)
-		if got := read(totals).doubt; got != want {
-			t.Errorf("first request open: %t: got the doubt %q, want %q", open, got, want)
+	for name, test := range map[string]struct {
+		open  bool
+		event verify.Leaf
+		want  Reason
+	}{
+		"level 7":        {true, verify.Leaf{Index: 4, Kind: setuprun.Kind}, UnknownTotal},
+		"claimed":        {false, verify.Leaf{Index: 4, Kind: setuprun.Kind}, ""},
+		"level 7 later":  {true, verify.Leaf{Index: 6, Kind: setuprun.Kind}, ""},
+		"an older level": {true, verify.Leaf{Index: 4, Kind: kind.SetTeam}, ""},
+	} {
+		d := must(newDecider(Options{}, newDirectory(nhi.ID{}), "UTC"))
+		test.event.Outcome.Code = verify.OutcomeAccepted
+		if err := d.add(&entry{Leaf: &test.event}); err != nil {
+			t.Fatal(err)
+		}
+		d.totals.count(c, read(d.totals).shares, test.open)
+		if got := read(d.totals).doubt; got != test.want {
+			t.Errorf("%s: got the doubt %q, want %q", name, got, test.want)
 		}
 	}
 }

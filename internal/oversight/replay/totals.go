@@ -9,6 +9,10 @@ import (
 	"slices"
 	"time"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/internal/oversight/gap"
+	"github.com/creto-systems/creto/internal/setuprun"
 	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -50,6 +54,7 @@ type totals struct {
 
 	unknownUntil map[string]int64 // by name, after a call whose arguments are missing
 	missed       int64            // the time of the last call that could not be read at all
+	level7       uint64           // the index of the first event of level7Kinds, or 0
 }
 
 // share is what a call adds to a counter.
@@ -108,7 +113,8 @@ func (t *totals) read(v *version, c *call, req *authz.Request, a *answer) bool {
 		values[total.Name], a.shares = authz.Long(value), append(a.shares, s)
 		low, high := v.engine.TotalRange(req, c.Guards, total.Name, value)
 		// From level 7, the server leaves out open requests that are void, and the log does not name them.
-		if !exact && (low > amount || high < math.MaxInt64) || low > amount && value-t.unclaimed(s.counter, c.Time) < low {
+		voided := t.level7 != 0 && c.Index > t.level7 && low > amount && value-t.unclaimed(s.counter, c.Time) < low
+		if !exact && (low > amount || high < math.MaxInt64) || voided {
 			a.doubt = UnknownTotal
 		}
 		if high < math.MaxInt64 && (c.Time < t.unknownUntil[total.Name] || c.Time < t.missed+reach(*total)) {
@@ -177,6 +183,16 @@ func (t *totals) add(s share, at int64) {
 		t.counters[s.counter] = make(map[int64]int64)
 	}
 	t.counters[s.counter][s.end] += s.amount
+}
+
+// level7Kinds show that the cluster is at level.VoidedTotals, which a tenant's log does not state.
+var level7Kinds = []string{setuprun.Kind, control.StatementKind, gap.Kind, access.Job, access.SubAgent}
+
+// noteLevel applies an accepted event, in any order.
+func (t *totals) noteLevel(e *entry) {
+	if slices.Contains(level7Kinds, e.Kind) && (t.level7 == 0 || e.Index < t.level7) {
+		t.level7 = e.Index
+	}
 }
 
 // endings are the kinds that follow reads.
