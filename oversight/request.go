@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -296,10 +297,17 @@ func members(ev *ledger.Event) []nhi.ID {
 // covered holds the action, not only the asking, against the requester's chain: nobody is asked to approve what the chain
 // would not let happen.
 func (o *Oversight) covered(v ledger.View, ev *ledger.Event, r *requestRow, at int64) error {
-	if ev.Chain == nil || o.inRun(v, ev.Event) {
+	// The right to create a sandbox covers a run's actions, but an MCP tool acts outside the sandbox.
+	inRun := o.inRun(v, ev.Event)
+	if ev.Chain == nil || inRun && !strings.HasPrefix(r.Action.Operation, "mcp.") {
 		return nil
 	}
 	req := registry.RequestOf(ev.Event, ev.Agent, at, o.tree(v))
+	if inRun { // so that right does not cover the asking either
+		if err := ev.Chain.Allows(req); err != nil {
+			return err
+		}
+	}
 	req.Action, req.Resource = r.Action.Operation, r.Action.Resource
 	if id, ok := ResourceAccount(r.Action.Resource); ok {
 		req.Account = id

@@ -49,6 +49,9 @@ var productImports = [][2]string{
 	{"internal/sandboxd/egress", "internal/oversight/toolcheck"},
 	{"internal/sandboxd/egress", "internal/sandbox/runspec"},
 	{"internal/sandboxd/egress/gitwire", "internal/sandbox/runspec"},
+	// The egress proxy lists a run's MCP servers, and tells the hook which calls the gateway checks.
+	{"internal/sandboxd/egress", "internal/oversight/hook"},
+	{"internal/sandboxd/egress", "internal/oversight/mcpgate"},
 	// Policies name hosts in the form that the egress proxy matches.
 	{"internal/oversight/policy", "internal/sandboxd/egress/target"},
 	// A policy's tests give a request the effect that the egress proxy would.

@@ -3,7 +3,8 @@
 //
 // A token allows only one of the two. The creator consents to model calls by asking for the secret
 // [kind.InferenceSecret], and to the recording of actions with [kind.RunSecret]. The node generates
-// the token's text, so the sandbox never learns it.
+// the token's text, so the sandbox never learns it. A run's token for actions can also call the MCP
+// tools that its creator's token can.
 package sandboxtoken
 
 import (
@@ -121,13 +122,17 @@ func modelScope(v ledger.View, s *sandbox.Info) (scope []string, refusal string)
 
 // actionScope returns what a sandbox's token for actions allows, or why it gets none.
 func actionScope(v ledger.View, s *sandbox.Info) (scope []string, refusal string) {
-	if !s.Session.Run {
-		creator, err := registry.ResolveToken(ledger.RegistryView(v), s.Session.Token, v.NextIndex())
-		if err != nil || !creator.Covers(approval.Request) || !creator.Covers(approval.Claim) {
-			return nil, "create the sandbox with a token that allows approval.*"
-		}
+	creator, err := registry.ResolveToken(ledger.RegistryView(v), s.Session.Token, v.NextIndex())
+	requests := err == nil && creator.Covers(approval.Request) && creator.Covers(approval.Claim)
+	if !s.Session.Run && !requests {
+		return nil, "create the sandbox with a token that allows approval.*"
 	}
-	return []string{approval.Cancel, approval.Claim, approval.Report, approval.Request, kind.ActionsMark}, ""
+	scope = []string{approval.Cancel, approval.Claim, approval.Report, approval.Request}
+	if s.Session.Run && requests && v.Active() >= level.RunServers {
+		tools := toolScope(creator)
+		scope = append(scope, tools[:min(len(tools), registry.MaxTokenActions-len(scope)-1)]...)
+	}
+	return append(scope, kind.ActionsMark), ""
 }
 
 func refuse(code verify.OutcomeCode, hint string) ledger.Decision {

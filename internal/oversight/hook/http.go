@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strings"
 
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 )
@@ -32,6 +33,13 @@ func NewServer(checker *toolcheck.Checker) *Server {
 	}
 }
 
+type gatewayServersKey struct{}
+
+// WithGatewayServers returns a request whose event a Server handles with [Hook.GatewayServers].
+func WithGatewayServers(r *http.Request, servers []string) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), gatewayServersKey{}, strings.Join(servers, ",")))
+}
+
 // ServeHTTP handles one event. The client must be set to block a call on any status but 200.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost || r.URL.Path != "/"+string(Claude) {
@@ -52,7 +60,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// Both are used to find the transcript, and would name a file of this host.
 	e.Transcript, e.Agent = "", ""
-	s.hook.respond(w, r, e)
+	h := s.hook
+	h.GatewayServers, _ = r.Context().Value(gatewayServersKey{}).(string)
+	h.respond(w, r, e)
 }
 
 func (h *Hook) respond(w http.ResponseWriter, r *http.Request, e *event) {

@@ -3,6 +3,8 @@ package toolapi
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -19,6 +21,8 @@ import (
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox"
+	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // FilterOperations implements cretov1.ToolServiceServer. It reports a kill switch apart from the
@@ -31,7 +35,7 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 	}
 	server := req.GetIdentityTokenServer()
 	// Such a token may have no delegation, whose scope would limit it below.
-	if (len(req.GetOperations()) > 0 || server != "") && !token.Covers(kind.Request) {
+	if (len(req.GetOperations()) > 0 || server != "") && (!token.Covers(kind.Request) || lacksTools(token)) {
 		return nil, status.Error(codes.PermissionDenied, "this token cannot call tools; use the token of an agent whose scope names them, such as mcp.NAME.*")
 	}
 	account := "account:" + cmp.Or(token.Account, tenant).String()
@@ -70,9 +74,13 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 		if err != nil {
 			return err
 		}
+		refuses := s.cfg.Oversight.AlwaysRefuses
+		if sandbox.RunOfToken(v, token.ID) != 0 { // no other check applies to a server's resources and prompts
+			refuses = s.cfg.Oversight.AlwaysRefusesRun
+		}
 		forbidden := func(operation string) bool {
 			action.Operation = operation
-			return s.cfg.Oversight.AlwaysRefuses(v, &action, chain, token.Account, engine, guards, state.Info.GetTimeNs())
+			return refuses(v, &action, chain, token.Account, engine, guards, state.Info.GetTimeNs())
 		}
 		for _, operation := range req.GetOperations() {
 			if err := ctx.Err(); err != nil {
@@ -103,4 +111,10 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 		return nil, err
 	}
 	return resp, nil
+}
+
+// lacksTools reports whether a token is a sandbox's that can use no MCP server.
+func lacksTools(t *registry.Token) bool {
+	isTool := func(action string) bool { return strings.HasPrefix(action, "mcp.") }
+	return slices.Contains(t.Actions, sandboxkind.ActionsMark) && !slices.ContainsFunc(t.Actions, isTool)
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/outproxy"
+	"github.com/creto-systems/creto/internal/oversight/hook"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -121,7 +122,7 @@ func (p *proxy) newTransport(toProxy bool) *http.Transport {
 
 func (p *proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if p.session.isToolHook(p.endpoint) {
-		p.session.hooks.ToolHook.ServeHTTP(w, req)
+		p.session.hooks.ToolHook.ServeHTTP(w, hook.WithGatewayServers(req, p.session.gatewayServers()))
 	} else if p.refusal != nil {
 		w.Header().Set("Connection", "close") // so that a retry gets a new decision
 		p.refusal.write(w)
@@ -234,7 +235,7 @@ func (p *proxy) parse(req *http.Request) (question, *refusal) {
 	if q.path, err = target.Path(req.URL.EscapedPath()); err != nil {
 		return q, deny(rulePath, "%v", err)
 	}
-	if p.host == InferenceHost && !strings.HasPrefix(q.path, "/v1/") {
+	if p.host == InferenceHost && !strings.HasPrefix(q.path, "/v1/") && !p.session.isMCP(q) {
 		return q, deny(ruleInference, "the inference gateway's paths start with /v1/")
 	}
 	q.websocket = strings.EqualFold(req.Header.Get("Upgrade"), "websocket")
@@ -255,6 +256,10 @@ func (p *proxy) outgoing(req *http.Request, q question) *http.Request {
 		out.Host = out.URL.Host
 	}
 	if base := p.session.gateway.inference; p.host == InferenceHost {
+		if p.session.isMCP(q) {
+			base = p.session.gateway.clusterURL()
+		}
+		p.session.nameGatewayTools(out.Header)
 		out.URL, out.Host = &url.URL{Scheme: base.Scheme, Host: base.Host, RawPath: base.EscapedPath() + q.path}, base.Host
 	}
 	out.URL.RawQuery = req.URL.RawQuery

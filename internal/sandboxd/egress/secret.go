@@ -91,6 +91,10 @@ func (l *lease) check(r *rules) ([]string, *refusal) {
 // returns the secrets that it used, and the values that the response must not contain.
 func (p *proxy) inject(out *http.Request, r *rules, q question) (used []*lease, values needles, _ *refusal) {
 	s, ctx := p.session, out.Context()
+	if s.isMCP(q) {
+		values, no := p.authenticateMCP(out, q)
+		return nil, values, no
+	}
 	_, mapped := s.gateway.mapping(p.endpoint)
 	git := p.authenticateGit(out, q)
 	if q.push != nil {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/creto-systems/creto/internal/oversight/mcpgate"
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -48,6 +49,8 @@ type Hooks struct {
 	// sandboxes have neither.
 	Actions  *toolcheck.Checker
 	ToolHook http.Handler
+	// ActionToken returns the token of Actions, if the cluster lets it call MCP servers.
+	ActionToken func(context.Context) ([]byte, error)
 	// Pushes follows a run's pushes.
 	Pushes PushWatcher
 }
@@ -67,6 +70,9 @@ type Session struct {
 
 	repository atomic.Pointer[repository] // that the run has cloned
 	finishing  atomic.Bool                // the run's program has ended
+
+	servers   []mcpgate.Server // of the MCP gateway; set by Files
+	connected sync.Map         // the client's names for those that it has called
 
 	connections, requests atomic.Int32
 	rules                 atomic.Pointer[rules]
@@ -127,8 +133,8 @@ type File struct {
 	TTL  time.Duration // after which it is emptied; 0 means never
 }
 
-// Files returns the CA bundle and the values of the secrets that are delivered in memory. Call it
-// only after the sandbox's receipt is in the log.
+// Files returns the CA bundle, a run's MCP servers and the values of the secrets that are delivered
+// in memory. Call it after the sandbox's receipt is in the log, and before its first connection.
 func (s *Session) Files(ctx context.Context) (files []File, err error) {
 	if s.assignment.Network == kind.NetworkPolicy {
 		ca, err := s.ca()
@@ -156,7 +162,7 @@ func (s *Session) Files(ctx context.Context) (files []File, err error) {
 		}
 		files = append(files, File{l.file(), value, l.TTL})
 	}
-	return files, nil
+	return append(files, s.findServers(ctx)...), nil
 }
 
 // Resolve decides whether a name exists for the sandbox. It asks no DNS server, so a name cannot

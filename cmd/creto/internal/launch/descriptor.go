@@ -55,7 +55,7 @@ var descriptors = map[string]descriptor{
 		npmPackage: "claude-code",
 		configure:  configureClaude, refusesAzure: true, plainBedrock: true,
 		addMCP: func(c *Command, urls map[string]string) (bool, error) {
-			return c.addClaudeMCP(urls, claudeManagedDir())
+			return c.addClaudeMCP(mcpConfig(urls, proxyKey), claudeManagedDir())
 		},
 
 		installHook: func(ctx context.Context, c *Command, h handler) error {

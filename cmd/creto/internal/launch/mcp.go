@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,8 +25,11 @@ const (
 	mcpKeyVariable = "CRETO_MCP_KEY"
 )
 
-// ErrNoToolScope means that the cluster has an MCP gateway, but the token cannot call tools.
-var ErrNoToolScope = errors.New("your token cannot call tools; run `creto login` again, or ask an administrator to add mcp.* to your scope")
+// Formats of what the user is told about the MCP gateway.
+const (
+	ConsentNotice   = "to use the MCP server %s, connect your account at %s"
+	NoServersNotice = "warning: starting without the MCP gateway's servers: %v"
+)
 
 // TakesMCP reports whether [Command.AddMCP] can configure a program. client is as in [Prepare].
 func TakesMCP(client string, args []string) bool {
@@ -44,39 +45,8 @@ func (p *Proxy) FindMCP(ctx context.Context, clusterURL string, needsConsent fun
 	if err != nil {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, clusterURL+"/mcp", nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := p.roundTrip(req)
-	if err != nil && ctx.Err() != nil {
-		return nil, fmt.Errorf("%s did not answer in %s", req.URL, listTimeout)
-	} else if err != nil {
-		return nil, nil // many machines reach only the inference gateway
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusForbidden && resp.Header.Get("Content-Type") == "application/json" {
-		return nil, ErrNoToolScope
-	}
-	if resp.StatusCode >= http.StatusInternalServerError {
-		return nil, fmt.Errorf("%s answered HTTP %d", req.URL, resp.StatusCode)
-	}
-	// The list's URLs are not used, so that the token goes only to the cluster's.
-	var list struct {
-		Servers []struct {
-			Name       string
-			ConnectURL string `json:"connect_url"`
-		}
-	}
-	if resp.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&list) != nil {
-		return nil, nil
-	}
-	for _, server := range list.Servers {
-		if mcpgate.CheckName(server.Name) != nil {
-			continue
-		}
+	servers, err := mcpgate.ListServers(ctx, clusterURL, listTimeout, p.roundTrip)
+	for _, server := range servers {
 		if names = append(names, server.Name); server.ConnectURL != "" {
 			needsConsent(server.Name, server.ConnectURL)
 		}
@@ -84,7 +54,7 @@ func (p *Proxy) FindMCP(ctx context.Context, clusterURL string, needsConsent fun
 	if len(names) > 0 {
 		p.mcpTarget.Store(target)
 	}
-	return names, nil
+	return names, err
 }
 
 // AddMCP gives the client the servers that [Proxy.FindMCP] returned, beside its own. If the command uses
@@ -128,17 +98,18 @@ func (c *Command) addCodexMCP(urls map[string]string) (bool, error) {
 
 func (c *Command) addCopilotMCP(urls map[string]string) (bool, error) {
 	_, end := c.options("copilot")
-	c.Args = slices.Insert(c.Args, end, "--additional-mcp-config="+mcpConfig(urls))
+	c.Args = slices.Insert(c.Args, end, "--additional-mcp-config="+mcpConfig(urls, proxyKey))
 	return true, nil
 }
 
-func (c *Command) addClaudeMCP(urls map[string]string, managedDir string) (bool, error) {
+// addClaudeMCP adds a configuration, which is JSON or the name of a file.
+func (c *Command) addClaudeMCP(config, managedDir string) (bool, error) {
 	start, end := c.options("claude")
 	options := c.Args[start:end]
 	if slices.Contains(options, "--strict-mcp-config") {
 		return false, nil
 	}
-	arg, err := claudeMCPConfig(urls, managedDir)
+	arg, err := claudeMCPConfig(config, managedDir)
 	if err != nil {
 		return false, err
 	}
@@ -151,7 +122,7 @@ func (c *Command) addClaudeMCP(urls map[string]string, managedDir string) (bool,
 }
 
 // claudeMCPConfig returns the flag that adds servers, or an error if Claude Code would not start with it.
-func claudeMCPConfig(urls map[string]string, managedDir string) (string, error) {
+func claudeMCPConfig(config, managedDir string) (string, error) {
 	if files := glob(filepath.Join(managedDir, "managed-mcp.json")); len(files) > 0 {
 		return "", errors.New(files[0] + " allows no other servers; ask your administrator to add them there")
 	}
@@ -162,16 +133,16 @@ func claudeMCPConfig(urls map[string]string, managedDir string) (string, error) 
 	if path := setBy(managed, func(s claudeSettings) *bool { return s.DisableSideloadFlags }); path != "" {
 		return "", errors.New("disableSideloadFlags in " + path + " forbids --mcp-config; ask your administrator to add the servers")
 	}
-	return "--mcp-config=" + mcpConfig(urls), nil // without "=", the flag would take the prompt too
+	return "--mcp-config=" + config, nil // without "=", the flag would take the prompt too
 }
 
-func mcpConfig(urls map[string]string) string {
+// proxyKey is the header with which a client calls the proxy.
+var proxyKey = map[string]string{"Authorization": "Bearer ${" + mcpKeyVariable + "}"}
+
+func mcpConfig(urls, headers map[string]string) string {
 	servers := map[string]any{}
 	for name, url := range urls {
-		servers[name] = map[string]any{
-			"type": "http", "url": url, "timeout": toolTimeout.Milliseconds(),
-			"headers": map[string]string{"Authorization": "Bearer ${" + mcpKeyVariable + "}"},
-		}
+		servers[name] = map[string]any{"type": "http", "url": url, "timeout": toolTimeout.Milliseconds(), "headers": headers}
 	}
 	text, _ := json.Marshal(map[string]any{"mcpServers": servers}) // cannot fail for these types
 	return string(text)

@@ -101,7 +101,7 @@ func TestAddMCPToClaude(t *testing.T) {
 			}
 		}
 		err := c.addServers(hook.Claude, p, names, func(c *Command, urls map[string]string) (bool, error) {
-			return c.addClaudeMCP(urls, managed)
+			return c.addClaudeMCP(mcpConfig(urls, proxyKey), managed)
 		})
 		at := slices.IndexFunc(c.Args, func(arg string) bool { return strings.Contains(arg, `"creto-my-bank"`) })
 		if at != tt.at || (err != nil) != (tt.problem != "") || !strings.Contains(fmt.Sprint(err), tt.problem) {

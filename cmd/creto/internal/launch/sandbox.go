@@ -22,7 +22,10 @@ type Guest struct {
 type Sandboxed struct {
 	// HookClient names the client if it checks its tool calls with the node's hook.
 	HookClient string
+	// Infof, if set, tells the user about MCP servers that the program cannot use.
+	Infof func(format string, args ...any)
 
+	final        *creto.Command // the caller's
 	command      Command
 	guest        Guest
 	files        map[string]string // by path below the home directory
@@ -32,7 +35,7 @@ type Sandboxed struct {
 // PrepareSandboxed changes the arguments and variables of c for a run. It adds nothing from the local
 // environment. client is as in [Prepare].
 func PrepareSandboxed(g Guest, client string, c *creto.Command) (*Sandboxed, error) {
-	p := &Sandboxed{guest: g, command: Command{Args: slices.Clone(c.Args), Env: map[string]string{}}}
+	p := &Sandboxed{guest: g, final: c, command: Command{Args: slices.Clone(c.Args), Env: map[string]string{}}}
 	maps.Copy(p.command.Env, c.Env)
 	p.command.labelRepository(g.Repository)
 	_, d, err := describe(client, c.Args[0])
@@ -62,8 +65,12 @@ func (p *Sandboxed) configureCodex() error {
 	return configureCodex(&p.command, p.gateway())
 }
 
-// Install writes the program's configuration files to the sandbox.
+// Install writes the program's configuration files to the sandbox. If the node offers MCP servers, it
+// adds them to the arguments of the command that [PrepareSandboxed] got.
 func (p *Sandboxed) Install(ctx context.Context, s *creto.Sandbox) error {
+	if err := p.addServers(ctx, s); err != nil {
+		return fmt.Errorf("add the MCP gateway's servers: %w", err)
+	}
 	for name, text := range p.files {
 		if err := s.Upload(ctx, p.guest.Home+name, strings.NewReader(text), 0o600); err != nil {
 			return fmt.Errorf("write %s: %w", p.guest.Home+name, err)

@@ -1,8 +1,10 @@
 package domains
 
 import (
+	"cmp"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -97,5 +99,40 @@ func TestSupervisedSandboxGetsNoToken(t *testing.T) {
 			l.Scopes[0].Actions = []string{"inference.*", "sandbox.*", "tool.supervised"}
 		})
 		s.Want(want, s.requestToken(s.bind(s.createWithToken(sandboxkind.InferenceSecret, "inference.*"))))
+	}
+}
+
+func TestRunCallsOnlyItsCreatorsTools(t *testing.T) {
+	const accepted, refused = verify.OutcomeAccepted, verify.OutcomeUnauthorized
+	var many []string
+	for _, server := range "abcdefghijklm" {
+		many = append(many, "mcp."+string(server)+".*")
+	}
+	for name, c := range map[string]struct {
+		active              uint32
+		secret, token, link string
+		want                verify.OutcomeCode
+	}{
+		"all servers":             {token: "approval.* mcp.*", want: accepted},
+		"this server":             {token: "approval.* mcp.a.*", want: accepted},
+		"a full token":            {token: "approval.* " + strings.Join(many, " "), want: accepted},
+		"another server":          {token: "approval.* mcp.b.*", want: refused},
+		"no tools":                {token: "approval.*", want: refused},
+		"no requests":             {token: "mcp.*", want: refused},
+		"a narrower delegation":   {token: "approval.* mcp.*", link: "approval.* mcp.b.*", want: refused},
+		"a delegation of no asks": {token: "approval.* mcp.*", link: "mcp.*", want: refused},
+		"not a run":               {token: "approval.* mcp.*", secret: "other", want: refused},
+		"level 6":                 {token: "approval.* mcp.*", active: level.V6, want: refused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSessionShopAt(t, cmp.Or(c.active, level.RunServers))
+			s.link = s.Delegate(nil, s.ada, s.bot, func(l *registry.Link) {
+				l.Scopes[0].Actions = append(strings.Fields(cmp.Or(c.link, "approval.* mcp.*")), sandboxkind.Create)
+			})
+			claim := s.bind(s.createWithToken(cmp.Or(c.secret, sandboxkind.RunSecret), strings.Fields(c.token)...))
+			s.Accepted(s.actionToken(claim, sandboxToken))
+			s.Want(c.want, s.requestWith(sandboxToken, "mcp.a.read"))
+			s.Want(refused, s.requestWith(sandboxToken, "payments.refund"))
+		})
 	}
 }

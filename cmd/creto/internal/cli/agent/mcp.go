@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
+	"github.com/creto-systems/creto/internal/oversight/mcpgate"
 )
 
 // findMCP returns the servers of the cluster's MCP gateway. A machine that has only the URL of a
@@ -22,10 +23,10 @@ func findMCP(ctx context.Context, env *cmdenv.Env, proxy *launch.Proxy, inferenc
 		return nil
 	}
 	servers, err := proxy.FindMCP(ctx, strings.TrimSuffix(cluster, "/v1"), func(server, page string) {
-		env.Infof("to use the MCP server %s, connect your account at %s", server, page)
+		env.Infof(launch.ConsentNotice, server, page)
 	})
 	// Many agents have no use for tools, but a login usually lacks them only because it is older than the gateway.
-	if ctx.Err() == nil && (login || !errors.Is(err, launch.ErrNoToolScope)) {
+	if ctx.Err() == nil && (login || !errors.Is(err, mcpgate.ErrNoToolScope)) {
 		warnWithoutMCP(env, err)
 	}
 	return servers
@@ -33,6 +34,6 @@ func findMCP(ctx context.Context, env *cmdenv.Env, proxy *launch.Proxy, inferenc
 
 func warnWithoutMCP(env *cmdenv.Env, err error) {
 	if err != nil {
-		env.Infof("warning: starting without the MCP gateway's servers: %v", err)
+		env.Infof(launch.NoServersNotice, err)
 	}
 }
