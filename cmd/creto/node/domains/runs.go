@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/access/sandboxtoken"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -109,14 +110,17 @@ func isSpare(ev *ledger.Event) bool {
 
 // aboutSandbox reports whether a request or claim is one that a sandbox node has a reason to make.
 func aboutSandbox(v ledger.View, ev *ledger.Event) bool {
+	allowed := func(operation string) bool {
+		return isSandboxOperation(v, operation) || sandboxtoken.AllowsTool(v, ev.Token, operation)
+	}
 	if ev.Kind == approval.Request {
 		b, err := approval.DecodeRequestBody(ev.Body)
-		return err == nil && isSandboxOperation(v, b.Action.Operation) && len(b.Reserve) == 0
+		return err == nil && allowed(b.Action.Operation) && len(b.Reserve) == 0
 	}
 	b, err := approval.DecodeClaimBody(ev.Body)
 	if err != nil {
 		return false
 	}
 	request, ok := oversight.GetApproval(v, b.Request)
-	return ok && isSandboxOperation(v, request.Action.Operation)
+	return ok && allowed(request.Action.Operation)
 }

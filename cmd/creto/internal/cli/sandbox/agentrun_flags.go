@@ -108,6 +108,7 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	if r.program, err = launch.PrepareSandboxed(inside, c.Flag("client").Value.String(), &r.command); err != nil {
 		return cmdenv.UsageError(err)
 	}
+	r.program.Infof = env.Infof
 	r.options.Dir, r.options.HookClient = inside.Dir, r.program.HookClient
 	r.options.Timeout = min(r.timeout+downloadTime, time.Duration(kind.MaxWall))
 	if !given("secret") {
