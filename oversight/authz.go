@@ -41,7 +41,7 @@ func (o *Oversight) ArgumentsAuthz(v ledger.View, ev *nhi.Event, chain *registry
 			return authz.Request{}, nil, err
 		}
 		req, err = o.authzRequest(v, ev.Agent, &b.Action, arguments, chain)
-		req.Groups = o.groups(v, ev, chain, ev.Account)
+		req.Groups = o.groups(v, ev, chain, ev.Account, req.Action)
 		return req, nil, err
 	case kind.Claim:
 		return o.claimAuthz(v, ev, chain, arguments)
@@ -68,15 +68,15 @@ func (o *Oversight) claimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Cha
 	if req, err = o.authzRequest(v, ev.Agent, &r.Action, arguments, chain); err != nil {
 		return authz.Request{}, nil, err
 	}
-	req.Groups = o.groups(v, ev, chain, r.Account)
+	req.Groups = o.groups(v, ev, chain, r.Account, req.Action)
 	return req, r.satisfied(v), nil
 }
 
 // groups returns the groups of the caller who asks for an action that charges an account.
-func (o *Oversight) groups(v ledger.View, ev *nhi.Event, chain *registry.Chain, account nhi.ID) []string {
+func (o *Oversight) groups(v ledger.View, ev *nhi.Event, chain *registry.Chain, account nhi.ID, action string) []string {
 	groups := CallerTeam(v, chain, account, o.ancestors).Groups()
 	if o.inRun(v, ev) {
-		groups = append(groups, authz.GroupSandbox)
+		groups = append(groups, authz.GroupOfRun(action))
 	}
 	return groups
 }

@@ -17,7 +17,7 @@ func (o *Oversight) AlwaysRefuses(v ledger.View, a *kind.Action, chain *registry
 
 // AlwaysRefusesRun is [Oversight.AlwaysRefuses] for an action in a run, which has the groups of runs.
 func (o *Oversight) AlwaysRefusesRun(v ledger.View, a *kind.Action, chain *registry.Chain, account nhi.ID, engine *authz.Engine, guards []*authz.Guard, at int64) bool {
-	groups := append(CallerTeam(v, chain, account, o.ancestors).Groups(), authz.GroupSandbox)
+	groups := append(CallerTeam(v, chain, account, o.ancestors).Groups(), authz.GroupOfRun(a.Operation))
 	return o.alwaysRefuses(v, a, chain, account, engine, guards, at, groups)
 }
 

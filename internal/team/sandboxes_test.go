@@ -182,3 +182,10 @@ func TestDestinationCoversEachSpellingOfARepository(t *testing.T) {
 	wantInRun(t, s, enforcing(eng.Account), "git.push", "tools", fields{"own_branches": true, "run_repository": true}, policy.Allow)
 	wantInRun(t, s, enforcing(eng.Account), "git.push", "tools", fields{"own_branches": true, "run_repository": false}, policy.Approval)
 }
+
+func TestRunIsNotExemptForMCPCalls(t *testing.T) {
+	s, _ := mustShare(t, &policy.Source{Hard: authz.DefaultHard})
+	s, _ = afterSetup(t, s, coder(t))
+	wantInRun(t, s, enforcing(eng.Account), "tool.WebFetch", "x", fields{}, policy.Allow)
+	wantInRun(t, s, enforcing(eng.Account), "mcp.mail.send", "x", fields{}, policy.Approval)
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/cedar-policy/cedar-go/types"
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
@@ -30,6 +31,18 @@ const KeySandbox = "sandbox"
 // GroupSandbox is the group of a principal while it acts in a run.
 const GroupSandbox = "supervision/sandbox"
 
+// GroupSandboxMCP takes the place of GroupSandbox for a run's calls through the MCP gateway. Rules
+// exempt runs because the sandbox contains their tools, and it does not contain these.
+const GroupSandboxMCP = "supervision/sandbox-mcp"
+
+// GroupOfRun returns the group of a principal that asks for an action in a run.
+func GroupOfRun(action string) string {
+	if strings.HasPrefix(action, "mcp.") {
+		return GroupSandboxMCP
+	}
+	return GroupSandbox
+}
+
 // The steps of egress, as indexes of egressActions and laterKeys.
 const (
 	stepResolve = iota
@@ -40,7 +53,9 @@ const (
 var egressActions = []string{ActionResolve, ActionConnect, ActionRequest}
 
 // laterKeys are the context keys that a step does not know yet.
-var laterKeys = [][]string{{"port", "scheme", "method", "path", "websocket", "effect"}, {"scheme", "method", "path", "websocket", "effect"}, nil}
+var laterKeys = [][]string{append([]string{"port"}, requestKeys...), requestKeys, nil}
+
+var requestKeys = []string{"scheme", "method", "path", "websocket", "effect", "git_repository"}
 
 // IsSandboxAction reports whether an action is one of the four actions of a sandbox.
 func IsSandboxAction(action string) bool {

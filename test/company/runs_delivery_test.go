@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/test/fakes/gitea"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/expect"
@@ -176,6 +177,18 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 	wantText(t, s.file(t, "main", "status"), "shipped")
 	s.wantBranches(t, "main", branch)
 	c.verifyRun(t, ada.shell, "ship.creto-run", "Ship to main")
+
+	t.Log("The job's run reaches the team's MCP server, and the job's owner confirms the call.")
+	waiting = startRun(t, job, inShop("Ask the wiki", "wiki.creto-run"))
+	waiting.await(t, "waits for approval")
+	ada.decide(t, find(t, readFile(t, waiting.log), `request (\d+) \(mcp.wiki.whoami\)`), "approve")
+	if r := <-waiting.ended; r.code != 0 {
+		t.Fatal(r)
+	}
+	calls := c.verifyRun(t, job, "wiki.creto-run", "Ask the wiki")
+	if got := slices.Concat(calls.ToolCalls, calls.OtherActions); len(got) != 1 || got[0].Outcome != run.Executed {
+		t.Errorf("got the actions %+v, want one call of the wiki", got)
+	}
 
 	t.Log("A token that the host refuses is named.")
 	wantText(t, ada.try(t, "run", "--sandbox", "coder", "--secret", "old-token", "--repo", shopURL, "--", "claude").stderr,

@@ -60,6 +60,9 @@ var tasks = map[string][]string{
 
 func workOnTasks(_ string, body []byte) provider.Script {
 	turn := bytes.Count(body, []byte(`"type":"tool_result"`))
+	if bytes.Contains(body, []byte("Ask the wiki")) && bytes.Contains(body, []byte("creto-wiki__whoami")) && turn == 0 {
+		return provider.Script{Tool: "mcp__creto-wiki__whoami", Arguments: "{}"}
+	}
 	for prompt, commands := range tasks {
 		if bytes.Contains(body, []byte(prompt)) && bytes.Contains(body, []byte(`"Bash"`)) && turn < len(commands) {
 			return provider.Script{Tool: "Bash", Arguments: fmt.Sprintf(`{"command": %q}`, commands[turn])}

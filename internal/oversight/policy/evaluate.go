@@ -118,7 +118,7 @@ func (p *Policy) Evaluate(who Principal, a Action) (*Result, error) {
 	}
 	req.Groups = who.Team.Groups()
 	if who.InRun {
-		req.Groups = append(req.Groups, authz.GroupSandbox)
+		req.Groups = append(req.Groups, authz.GroupOfRun(req.Action))
 	}
 	totals, denied, err := addTotals(&req, p.totals, a.Totals)
 	if denied != nil || err != nil {

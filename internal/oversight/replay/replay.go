@@ -173,7 +173,7 @@ func (d *decider) addCall(e *entry) error {
 	if c != nil && err == nil {
 		c.req.Groups, c.exactGroups, err = d.groups(c.principal, e.Account)
 		if d.runTokens[e.Token] {
-			c.req.Groups = append(c.req.Groups, authz.GroupSandbox)
+			c.req.Groups = append(c.req.Groups, authz.GroupOfRun(c.req.Action))
 		}
 	}
 	if err != nil {

@@ -36,8 +36,8 @@ const (
 	wikiKey = "key-of-the-wiki"
 
 	// Both rules apply only to runs. The second also hides its tool.
-	wikiHard = `@id("no-drop") forbid (principal in Group::"supervision/sandbox", action == Action::"mcp.wiki.drop", resource) when { context.page == "home" };
-@id("no-export") forbid (principal in Group::"supervision/sandbox", action == Action::"mcp.wiki.export", resource);`
+	wikiHard = `@id("no-drop") forbid (principal in Group::"supervision/sandbox-mcp", action == Action::"mcp.wiki.drop", resource) when { context.page == "home" };
+@id("no-export") forbid (principal in Group::"supervision/sandbox-mcp", action == Action::"mcp.wiki.export", resource);`
 	wikiSoft = `@id("ask") @oversight("owners") forbid (principal, action == Action::"mcp.wiki.write", resource);`
 
 	wikiChains = "[{name: owners, steps: [{eligible: [dev-approver], approve: 1, timeout: 1h}]}]"

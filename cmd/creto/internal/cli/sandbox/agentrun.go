@@ -73,7 +73,7 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	watcher.Go(func() { requests.watch(watching) })
 	watcher.Go(func() { keepAlive(watching, s) })
 	r.work(ctx, a, s)
-	info, err := killDetached(ctx, s)
+	info, err := endRun(ctx, s)
 	stop()
 	watcher.Wait()
 	r.fail(r.summarize(info.GetSession().GetRun()))
@@ -85,6 +85,14 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 		r.fail(r.writeEvidence(ctx, a, s.ID()))
 	}
 	return r.failure
+}
+
+// endRun kills the sandbox. Unless the user has interrupted, it outlasts a lost connection.
+func endRun(ctx context.Context, s *creto.Sandbox) (*cretov1.Sandbox, error) {
+	if info, err := s.Kill(ctx); err == nil {
+		return info, nil
+	}
+	return killDetached(ctx, s)
 }
 
 // keepAlive tells the node that this command is there, also while its output is blocked.
@@ -197,6 +205,9 @@ func (r *agentRun) writeEvidence(ctx context.Context, a *agentClient, id uint64)
 	defer cancel()
 	const failed = "no evidence was written: %w; the agent or an auditor can fetch it with `creto sandbox evidence --run %d`"
 	file, err := runevidence.Download(ctx, a.conn, a.Tenant(), id, runevidence.FetchOptions{})
+	for creto.Unavailable(err) && r.failure == nil && ctxtime.Sleep(ctx, time.Second) == nil {
+		file, err = runevidence.Download(ctx, a.conn, a.Tenant(), id, runevidence.FetchOptions{})
+	}
 	if err != nil {
 		return fmt.Errorf(failed, err, id)
 	}

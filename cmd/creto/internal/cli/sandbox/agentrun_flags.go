@@ -37,8 +37,8 @@ func WithRuns(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
 	var command commandOptions
 	c.Long += `
 
-With --sandbox, the program runs in a new sandbox instead, without your files, variables or MCP
-servers. Its model calls and pushes are checked and recorded, and so are Claude Code's tool calls.
+With --sandbox, the program runs in a new sandbox instead, without your files, variables or own
+MCP servers. Its model calls and pushes are checked and recorded, and so are Claude Code's tool calls.
 The run ends with the program, at an interrupt, or after --timeout, whose default is then 1h.
 It first waits as long for a free place.`
 	c.Example += "\n  creto run --sandbox coder --upload . --download result --evidence run.creto-run -- claude -p 'Fix the test'" +
