@@ -153,28 +153,6 @@ func (s *Sandbox) decideExtend(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 	return c.decision()
 }
 
-// decideKill ends a session that has not started. The node ends a running one with its final sample.
-func (s *Sandbox) decideKill(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	b, err := kind.DecodeKillBody(ev.Body)
-	if err != nil {
-		return refuseBody(err)
-	}
-	row, refused := openSession(v, b.Claim, func(r *claimRow) bool { return isAdmin(v, ev) || slices.Contains(members(v, r), ev.Agent) })
-	if row == nil {
-		return refused
-	}
-	c := s.change(v, at)
-	if row.Session.End == "" {
-		row.Session.End = kind.EndKilled
-	}
-	if row.Session.Receipt == 0 {
-		c.finish(b.Claim, row)
-	} else {
-		c.set(TableClaim, indexKey(b.Claim), row)
-	}
-	return c.decision()
-}
-
 // members returns the agent of a claim and, while its chain is valid, the identities above it.
 func members(v ledger.View, r *claimRow) []nhi.ID {
 	if !r.Link.IsZero() {

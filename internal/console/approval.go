@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"html/template"
 	"net/url"
@@ -16,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/internal/oversight/origin"
+	"github.com/creto-systems/creto/internal/sandbox/runapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"
@@ -46,7 +46,7 @@ type approvalPage struct {
 	Spending    *spending
 	Requested   *requestedBudget // of a person's budget request
 	Evidence    bool             // the person can download it
-	RunID       uint64           // of the run that the request names, if the person can open it
+	RunID       uint64           // of the run that made the request, if the person can open it
 
 	uncounted map[nhi.ID]string // why a person's vote does not count
 
@@ -155,6 +155,12 @@ func (c *Console) showApproval(r *request) error {
 		if !r.scripted() {
 			p.Summary, p.Reasons = state.Summary(p.Approval), state.Reasons(p.Approval)
 			p.Totals = state.Totals(p.Approval)
+			if p.Allowed {
+				state.AddRun(p.Detail, id)
+			}
+			if runapi.Opens(state, runViewer(r), p.Detail.GetSandboxRun()) {
+				p.RunID = p.Detail.GetSandboxRun()
+			}
 			if p.Options.Vote {
 				p.Always = state.AlwaysOffer(p.Approval)
 			}
@@ -186,23 +192,14 @@ func (c *Console) showApproval(r *request) error {
 		return c.render(r, "approval", page{Title: fmt.Sprintf("Budget request #%d", id), Section: "approvals", Data: p})
 	}
 	if !r.scripted() {
-		p.Spending, p.RunID = c.spendingOf(r, p.Approval), c.runOf(r, p)
+		p.Spending = c.spendingOf(r, p.Approval)
 	}
 	return c.render(r, "approval", page{Title: fmt.Sprintf("%s #%d", p.Action.Operation, id), Section: "approvals", Data: p})
 }
 
-// runOf returns the run that a request's arguments name, or 0 if the person cannot open it. Any agent
-// can write such arguments, so the run must be the requester's.
-func (c *Console) runOf(r *request, p *approvalPage) uint64 {
-	var arguments struct{ Sandbox uint64 }
-	if json.Unmarshal([]byte(p.Detail.GetAction().GetParameters()), &arguments) != nil || arguments.Sandbox == 0 {
-		return 0
-	}
-	res, err := cretov1.NewSandboxServiceClient(c.cfg.Conn).GetSandbox(r.Context(), &cretov1.GetSandboxRequest{Tenant: r.Tenant[:], Claim: arguments.Sandbox})
-	if s := res.GetSandbox(); err != nil || s.GetSession().GetRun() == nil || !slices.Equal(s.GetAgent(), p.Agent[:]) {
-		return 0
-	}
-	return arguments.Sandbox
+// RunFacts returns the task of the request's run, and what the git host says about a push.
+func (p *approvalPage) RunFacts() []display.Fact {
+	return append(approvalapi.TaskFacts(p.Detail.GetRunTask()), p.Summary.Facts...)
 }
 
 // setPollURL records which ballot and forms the browser shows. Live updates never replace the forms:

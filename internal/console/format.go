@@ -6,22 +6,26 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/internal/timeline"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
 var templateFuncs = template.FuncMap{
-	"text":     display.Text,
-	"meters":   timeline.MeterWords,
-	"json":     display.JSON,
-	"time":     func(ns int64) template.HTML { return timeElement(ns, "absolute") },
-	"relative": func(ns int64) template.HTML { return timeElement(ns, "relative") },
-	"duration": formatDuration,
-	"csv":      csvURL,
-	"plural":   plural,
-	"restored": kind.RestoreNotice,
-	"list":     func(items ...any) []any { return items },
+	"text":      display.Text,
+	"meters":    timeline.MeterWords,
+	"json":      display.JSON,
+	"time":      func(ns int64) template.HTML { return timeElement(ns, "absolute") },
+	"relative":  func(ns int64) template.HTML { return timeElement(ns, "relative") },
+	"duration":  formatDuration,
+	"csv":       csvURL,
+	"plural":    plural,
+	"link":      display.Link,
+	"runTitle":  approvalapi.TaskTitle,
+	"taskFacts": approvalapi.TaskFacts,
+	"restored":  kind.RestoreNotice,
+	"list":      func(items ...any) []any { return items },
 }
 
 // timeElement shows a time in UTC, like every page. console.js rewrites a relative one.

@@ -19,6 +19,7 @@ var sections = []struct {
 	{"Fleet", "sessions", "Sessions", readSpend},
 	{"Fleet", "timeline", "Timeline", readEvents},
 	{"Fleet", "denials", "Denials", readDenials},
+	{"Fleet", "runs", "Runs", listRuns},
 	{"Fleet", "sandboxes", "Sandboxes", readSandboxes},
 	{"Fleet", "controls", "Controls", useControls},
 	{"Cost", "spend", "Spend", readSpend},

@@ -21,6 +21,7 @@ var (
 	// signedIn is for pages about the person themselves, or about nobody.
 	signedIn = permission{allows: func(*session) bool { return true }}
 
+	listRuns     = reading("runs", roles.SandboxRead)
 	readAgents   = reading("agents", roles.IdentityRead)
 	readBudgets  = reading("budgets", roles.MeterRead)
 	readCall     = reading("model calls", roles.EventRead, roles.MeterSplit)
@@ -30,7 +31,7 @@ var (
 	readPolicy   = reading("the policy", roles.PolicyRead)
 	readProofs   = reading("proofs", roles.LedgerProof)
 	readRequests = reading("approval requests", roles.ApprovalRead)
-	readSandbox  = reading("sandboxes", roles.SandboxRead)
+	readSandbox  = reading("sandboxes", roles.SandboxRead, roles.ApprovalRead) // approvers open the runs that ask them
 	readSpend    = reading("spend", roles.MeterSplit)
 
 	// A denial names its rule.
@@ -40,7 +41,7 @@ var (
 	readRecord = permission{task: "reading the control record", allows: func(s *session) bool {
 		return s.Can(roles.LedgerProof) && s.Can(roles.EventPayload) && s.Can(roles.EventAddenda)
 	}}
-	// A member reaches their own sandboxes from the timeline.
+	// A member reaches their own sandboxes from the timeline and the list of runs.
 	readSandboxes = permission{task: "listing sandboxes", allows: func(s *session) bool {
 		return s.Can(roles.SandboxRead)
 	}}

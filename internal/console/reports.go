@@ -155,8 +155,21 @@ func (c *Console) sandboxPage(r *request) error {
 		return c.downloadRun(r, id)
 	}
 	p := page{Title: fmt.Sprintf("Sandbox %d", id), Section: "sandboxes"}
+	run, err := c.getRun(r, id)
+	if err == nil {
+		p = page{Title: fmt.Sprintf("Run %d", id), Section: "runs"}
+	} else if status.Code(err) != codes.PermissionDenied { // any other sandbox is denied too
+		return err
+	}
 	return renderReport(c, r, "sandbox", p, func(reader *report.Reader) (*report.Sandbox, error) {
-		return reader.Sandbox(r.Context(), id)
+		s, err := reader.Sandbox(r.Context(), id)
+		if run != nil && status.Code(err) == codes.PermissionDenied {
+			return c.guestRun(r, run)
+		}
+		if s != nil {
+			s.Run = run
+		}
+		return s, err
 	})
 }
 

@@ -219,7 +219,7 @@ func New(in Entry) (*Event, error) {
 	if human, ok := lookup(e.Unmapped.Body, "by.human").(string); ok && leaf.Outcome.Code.Accepted() && lookup(e.Unmapped.Body, "by.assurance") != oversight.Assurance(0).String() {
 		e.Actor = actor{User: &entity{UID: human}}
 	}
-	if human, ok := e.Unmapped.Body["human"].(string); ok && leaf.Outcome.Code.Accepted() && leaf.Kind == oversight.BudgetRequest {
+	if human, ok := e.Unmapped.Body["human"].(string); ok && leaf.Outcome.Code.Accepted() && (leaf.Kind == oversight.BudgetRequest || leaf.Kind == "sandbox.stop") {
 		e.Actor = actor{User: &entity{UID: human}}
 	}
 	severity := severityOf(leaf, e.Unmapped.Body, in.Suspect)

@@ -42,6 +42,10 @@ const sharedLayer = 1
 var productImports = [][2]string{
 	// A sandbox uses approvals to allow egress.
 	{"internal/sandbox/sandboxapi", "internal/oversight/approvalapi"},
+	// A run's task and result are arguments of its requests, and approvers see them.
+	{"internal/sandbox/runapi", "internal/oversight/approvalapi"},
+	{"internal/oversight/approvalapi", "internal/sandbox/runspec"},
+	{"internal/oversight/display", "internal/sandbox/runspec"},
 	// A sandbox node checks and records a run's commands, tool calls and pushes.
 	{"internal/sandboxd", "internal/oversight/hook"},
 	{"internal/sandboxd", "internal/oversight/toolcheck"},

@@ -117,7 +117,7 @@ func (s auditLimit) admit(tenant nhi.ID, subs []edge.Submission) error {
 var endingKinds = []string{
 	"access.disconnect", "access.end_login", "access.rotate_tokens", "access.scim_user", "access.sign_out",
 	"approval.cancel", "approval.standing.revoke", "approval.withdraw",
-	"message.ack", "message.close", "outbox.sent", "sandbox.kill", "sandbox.node", "sandbox.sample", "workload.unbind",
+	"message.ack", "message.close", "outbox.sent", "sandbox.kill", "sandbox.node", "sandbox.sample", "sandbox.stop", "workload.unbind",
 }
 
 // endsWork reports whether events of a kind remove access, or end or report on admitted work. Plain

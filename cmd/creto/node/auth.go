@@ -220,6 +220,11 @@ var methods = map[string]rule{
 	cretov1.SandboxSessionService_ListSandboxSamples_FullMethodName:    of(roles.SandboxRead),
 	cretov1.SandboxSessionService_ListSandboxTemplates_FullMethodName:  of(roles.SandboxRead),
 
+	// The handlers limit each caller to their own runs; see runViewer.
+	cretov1.RunService_ListRuns_FullMethodName: of(roles.SandboxRead),
+	cretov1.RunService_GetRun_FullMethodName:   of(roles.SandboxRead),
+	cretov1.RunService_StopRun_FullMethodName:  of(roles.UsageRecord),
+
 	// The handlers admit only the agent that created the sandbox.
 	cretov1.SandboxProcessService_StartProcess_FullMethodName:           of(roles.UsageRecord),
 	cretov1.SandboxProcessService_ReadProcess_FullMethodName:            of(roles.UsageRecord),

@@ -318,6 +318,9 @@ func (c *cluster) outageCalls(i int) []outageCall {
 
 		{row: "SandboxService.Connect", as: sandbox, req: &cretov1.NodeMessage{Message: &cretov1.NodeMessage_Hello{Hello: &cretov1.NodeHello{NodeId: joined.NodeID[:], Tenant: tenant}}}},
 		{row: "SandboxService.GetSandbox", as: token, req: &cretov1.GetSandboxRequest{Tenant: tenant, Claim: 1}},
+		{row: "RunService.ListRuns", as: token, req: &cretov1.ListRunsRequest{Tenant: tenant}},
+		{row: "RunService.GetRun", as: token, req: &cretov1.GetRunRequest{Tenant: tenant}},
+		{row: "RunService.StopRun", as: sandboxer, req: &cretov1.StopRunRequest{Tenant: tenant}},
 		{row: "SandboxService.ListSandboxes", as: token, req: &cretov1.ListSandboxesRequest{Tenant: tenant}},
 		{row: "SandboxService.AwaitSandbox", as: token, req: &cretov1.GetSandboxRequest{Tenant: tenant, Claim: 1, TimeoutMs: 500}},
 		{row: "SandboxSessionService.CreateSandbox", as: sandboxer, req: &cretov1.CreateSandboxRequest{Tenant: tenant, Template: "t"}},

@@ -101,6 +101,7 @@ var notReads = map[string]bool{
 	cretov1.SandboxWorkspaceService_RemoveSandboxFile_FullMethodName:    true,
 	cretov1.SandboxWorkspaceService_RenameSandboxFile_FullMethodName:    true,
 	cretov1.SandboxWorkspaceService_MakeSandboxDirectory_FullMethodName: true,
+	cretov1.RunService_StopRun_FullMethodName:                           true,
 	cretov1.RunDeliveryService_BeginRun_FullMethodName:                  true,
 	cretov1.RunDeliveryService_FinishRun_FullMethodName:                 true,
 	cretov1.SandboxNodeService_OfferSandboxes_FullMethodName:            true,

@@ -27,6 +27,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/budgetrequest"
 	"github.com/creto-systems/creto/internal/oversight/control/controlapi"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
+	"github.com/creto-systems/creto/internal/sandbox/runapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/cost"
 	"github.com/creto-systems/creto/meter/watch"
@@ -218,6 +219,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterSandboxProcessServiceServer(g, s.sandboxes)
 	cretov1.RegisterSandboxWorkspaceServiceServer(g, s.sandboxes)
 	cretov1.RegisterRunDeliveryServiceServer(g, s.sandboxes)
+	cretov1.RegisterRunServiceServer(g, &runapi.Service{Approvals: s.newApprovalService(), Viewer: runViewer})
 	cretov1.RegisterSandboxListServiceServer(g, s.sandboxes)
 	cretov1.RegisterSandboxNodeServiceServer(g, s.sandboxes)
 }

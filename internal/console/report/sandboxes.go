@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"html/template"
 	"net/url"
 	"slices"
 	"strconv"
@@ -58,6 +59,27 @@ type Sandbox struct {
 	Egress                          []*EgressRow
 	EgressTruncated                 bool
 	Activity                        *run.Activity // of a run; nil unless the viewer can read all of it
+
+	Run    *cretov1.Run // nil for other sandboxes
+	Guest  bool         // the viewer can read only Run and Latest
+	Latest []RunAction
+}
+
+// RunAction is one request of a run.
+type RunAction struct {
+	ID      uint64
+	Summary template.HTML
+	Status  string
+	Opens   bool // the viewer can open the request
+}
+
+// GuestRun returns the page of a run whose sandbox the viewer cannot read.
+func GuestRun(run *cretov1.Run) *Sandbox {
+	s := newSandbox(run.GetSandbox(), run.GetAgentName())
+	s.Run = run
+	s.Guest = true
+	s.Limits = limitsText(s.GetSession().GetResources())
+	return &s
 }
 
 // RunEnd says why a run ended.
@@ -137,8 +159,11 @@ func limitsText(r *cretov1.SandboxResources) string {
 }
 
 func (r *Reader) sandboxOf(ctx context.Context, p *cretov1.Sandbox) Sandbox {
-	agent := names.ToID(p.GetAgent())
-	s := Sandbox{Sandbox: p, AgentName: r.identityName(ctx, agent), AgentID: agent.String()}
+	return newSandbox(p, r.identityName(ctx, names.ToID(p.GetAgent())))
+}
+
+func newSandbox(p *cretov1.Sandbox, agentName string) Sandbox {
+	s := Sandbox{Sandbox: p, AgentName: agentName, AgentID: names.ToID(p.GetAgent()).String()}
 	s.End = strings.ReplaceAll(p.GetSession().GetEndReason(), "_", " ")
 	used := sandboxUsage(p)
 	for _, m := range sandboxMeters {

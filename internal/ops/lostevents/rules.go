@@ -211,6 +211,7 @@ var rules = map[string]func(*event) rule{
 	outbox.KindSet:    always("Changed the channel {name}", "repeat it with creto channel add, or "+reapply),
 	outbox.KindRemove: always("Removed the channel {name}", "creto channel remove {name}"),
 	sandbox.Kill:      ifKnown("Ended sandbox {claim:index}", "creto sandbox kill {claim}"),
+	sandbox.Stop:      ifKnown("Stopped run {claim:index}", "creto sandbox kill {claim}"),
 	sandbox.SetTemplate: always("Changed the sandbox template {name}",
 		"repeat it with creto sandbox template set"),
 	sandbox.RemoveTemplate: always("Removed the sandbox template {name}", "creto sandbox template delete {name}"),

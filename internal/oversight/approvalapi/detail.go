@@ -97,6 +97,9 @@ func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, 
 	d.Voided = s.Voided(a)
 	s.addDelegation(d, a)
 	s.addCauses(d, a)
+	if !a.Allowed { // an allowed action's caller waits for this answer, and nobody decides on it
+		s.AddRun(d, a.ID)
+	}
 	s.addApprovers(d, a)
 	s.addThread(d, a)
 	for _, rule := range s.rules(a) {

@@ -45,7 +45,12 @@ func (s *Service) Relay(ctx context.Context, tenant nhi.ID, body kind.Body, adde
 	if err := s.checkVoided(ctx, tenant, body); err != nil {
 		return edge.Result{}, err
 	}
-	r, err := s.cfg.SubmitAsNode(ctx, tenant, body.Kind(), raw, addenda)
+	return s.SubmitAsNode(ctx, tenant, body.Kind(), raw, addenda...)
+}
+
+// SubmitAsNode is Relay for an encoded body of any kind.
+func (s *Service) SubmitAsNode(ctx context.Context, tenant nhi.ID, kindName string, body []byte, addenda ...nhi.Addendum) (edge.Result, error) {
+	r, err := s.cfg.SubmitAsNode(ctx, tenant, kindName, body, addenda)
 	if err != nil {
 		return r, err
 	}

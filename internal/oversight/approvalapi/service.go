@@ -4,6 +4,7 @@ package approvalapi
 
 import (
 	"context"
+	"time"
 
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/names"
@@ -97,4 +98,26 @@ func (s *Service) Read(ctx context.Context, tenant nhi.ID, c cretov1.Consistency
 // Current is Read for the state that includes every acknowledged write.
 func (s *Service) Current(ctx context.Context, tenant nhi.ID, fn func(*State) error) error {
 	return s.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, fn)
+}
+
+// Await returns once done accepts this node's state, or after the wait.
+func (s *Service) Await(ctx context.Context, tenant nhi.ID, wait time.Duration, done func(*State) bool) error {
+	for deadline := time.After(wait); ; {
+		changed := s.cfg.Reads.Changed(ctx, tenant)
+		var accepted bool
+		err := s.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *State) error {
+			accepted = done(state)
+			return nil
+		})
+		if err != nil || accepted {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-deadline:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight"
+	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // Summary says in one sentence what a request's action does.
@@ -31,6 +32,7 @@ func (s *State) Totals(a *oversight.Approval) (totals []display.Total) {
 func (s *State) Displayed(a *oversight.Approval) display.Request {
 	r := display.Request{Agent: s.Name(a.Agent), Operation: a.Action.Operation, Resource: a.Action.Resource, Rules: s.rules(a), Memory: s.memory(a)}
 	r.Parameters, _, _ = s.either(a.Action.Parameters, a.ID, a.Action.Arguments) // Read returns the error
+	r.InRun = a.Action.Operation == sandboxkind.ActionPush && s.RunOf(a.ID) != 0
 	if text, ok := strings.CutPrefix(r.Resource, "account:"); ok {
 		if id, err := nhi.ParseID(text); err == nil {
 			r.OwnAccount = id == a.Account

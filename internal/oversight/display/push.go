@@ -4,11 +4,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
 )
 
 // pushUpdates writes the first ref updates of a git.push. The parameters have them all, with full IDs.
-func (s *Summary) pushUpdates(d declarations, rest object) {
+func (s *Summary) pushUpdates(d declarations, rest object, inRun bool) {
 	var updates []object
 	if json.Unmarshal(rest["updates"], &updates) != nil {
 		return
@@ -31,13 +34,62 @@ func (s *Summary) pushUpdates(d declarations, rest object) {
 	if len(updates) > maxListed {
 		s.write(", and " + count(len(updates)-maxListed, "more ref"))
 	}
-	if slices.ContainsFunc(updates, func(u object) bool { return !isZeroID(u["old"]) && !isZeroID(u["new"]) }) {
+	var reviews []runspec.Review
+	if inRun && json.Unmarshal(rest["reviews"], &reviews) == nil {
+		delete(rest, "reviews")
+	} else {
+		reviews = nil
+	}
+	unreviewed := false
+	for _, u := range updates {
+		ref, _ := stringOf(u["ref"])
+		if i := slices.IndexFunc(reviews, func(r runspec.Review) bool { return r.Ref == ref }); i >= 0 {
+			s.review(reviews[i], isZeroID(u["old"]))
+		} else if !isZeroID(u["old"]) && !isZeroID(u["new"]) {
+			unreviewed = true
+		}
+	}
+	if unreviewed {
 		s.warn("Moving an existing ref can be a force-push, which discards commits. Git's protocol does not say whether this is one.")
 	}
 	if string(rest["port"]) == "443" {
 		delete(rest, "port")
 	}
-	for _, name := range []string{"updates", "refs", "own_branches", "sandbox", "template"} { // they add nothing to the sentence
+	omit(rest, "updates", "refs", "own_branches", "run_repository", "continues", "sandbox", "template")
+}
+
+// review adds what the git host says about one update.
+func (s *Summary) review(r runspec.Review, isNew bool) {
+	ref := strconv.Quote(r.Ref)
+	effect := fmt.Sprintf("%s gains %s, and none is discarded.", ref, count(r.Added, "commit"))
+	switch {
+	case r.Unknown != "" && isNew:
+		effect = fmt.Sprintf("%s is new, so no commit is discarded. Its commits are unknown: %s", ref, r.Unknown)
+	case r.Unknown != "":
+		effect = fmt.Sprintf("It is unknown whether this push discards commits of %s: %s", ref, r.Unknown)
+		s.warn("%s", Line(effect))
+	case r.Discarded != 0:
+		effect = fmt.Sprintf("This push discards %s of %s, and adds %d.", count(r.Discarded, "commit"), ref, r.Added)
+		s.warn("%s", Line(effect))
+	}
+	s.Facts = append(s.Facts, NewFact("Effect", effect, ""))
+	if r.URL != "" {
+		s.Facts = append(s.Facts, NewFact("Diff", "", r.URL))
+	}
+	if r.Unknown != "" {
+		return
+	}
+	for _, subject := range r.Subjects {
+		s.Facts = append(s.Facts, Fact{Label: "Commit", Text: Excerpt(subject, 2*maxPhraseValue)})
+	}
+	if unlisted := r.Added - len(r.Subjects); unlisted > 0 {
+		s.Facts = append(s.Facts, Fact{Label: "Not listed", Text: count(unlisted, "commit")})
+	}
+}
+
+// omit removes parameters that add nothing to the sentence.
+func omit(rest object, names ...string) {
+	for _, name := range names {
 		delete(rest, name)
 	}
 }

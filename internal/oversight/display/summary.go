@@ -39,6 +39,9 @@ type Request struct {
 	Parameters          []byte // a JSON object, or nil to leave them out
 	Rules               []Rule // that matched
 	Memory              []string
+	// InRun means that the ledger accepted the request with a run's token, so a sandbox node wrote
+	// the parameters of a git.push.
+	InRun bool
 }
 
 // Rule is a policy's ID and Cedar text.
@@ -52,6 +55,7 @@ type Summary struct {
 	Where    string   // where a tool call runs, as its client reports; empty if it does not
 	Notes    []string // the raw value of each amount, and who declared its unit
 	Warnings []string
+	Facts    []Fact // what the git host says about a run's push
 
 	html string // of Action
 }
@@ -89,8 +93,11 @@ func Summarize(r Request) Summary {
 	if !s.phrase(append(d.phrases, builtinPhrases(r.Operation)...), d, members, rest) {
 		s.write("run " + r.Operation)
 	}
-	if r.Operation == "git.push" {
-		s.pushUpdates(d, rest)
+	switch r.Operation {
+	case "git.push":
+		s.pushUpdates(d, rest, r.InRun)
+	case "git.pull_request":
+		omit(rest, "sandbox", "template")
 	}
 	if r.Resource != "" && !r.OwnAccount {
 		s.write(" on ")
@@ -109,6 +116,10 @@ func builtinPhrases(operation string) []string {
 		return []string{"ask {question}"}
 	case "git.push":
 		return []string{"push to {repository} at {host}"}
+	case "git.pull_request":
+		return []string{"update pull request {number} of {repository}", "open the draft pull request {title} from {head} into {base} of {repository}"}
+	case "run.task":
+		return []string{"work on {command}"}
 	case "run.command":
 		return []string{"start {argv}"}
 	case "tool.Bash":

@@ -177,6 +177,7 @@ func readRequest(state *approvalapi.State, id uint64) (*request, error) {
 	a, _ := oversight.GetApproval(state.View, id)
 	shown := state.Displayed(a)
 	summary := display.Summarize(shown)
+	summary.Facts = append(approvalapi.TaskFacts(detail.GetRunTask()), summary.Facts...)
 	shown.Parameters, shown.Memory = nil, nil
 	r := &request{Approval: a, detail: detail, summary: summary, brief: display.Summarize(shown)}
 	if b := a.Budget; b != nil {

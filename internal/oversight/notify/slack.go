@@ -155,6 +155,14 @@ func card(r *request, call string) slack.MsgOption {
 		blocks = append(blocks, slack.NewSectionBlock(slack.NewTextBlockObject(slack.MarkdownType, call, false, true), nil, nil))
 	}
 	blocks = append(blocks, section(strings.Join(slices.Concat([]string{r.summary.Sentence()}, r.summary.Warnings, r.summary.Notes), "\n")))
+	var facts []string
+	for _, f := range r.summary.Facts {
+		f.Text = display.Excerpt(f.Text, maxSlackText/10) // a long prompt must not push the diff's link out
+		facts = append(facts, f.Label+": "+f.Value())
+	}
+	if len(facts) > 0 {
+		blocks = append(blocks, section(strings.Join(facts, "\n")))
+	}
 	if r.summary.Where != "" {
 		blocks = append(blocks, section("Where: "+r.summary.Where))
 	}

@@ -485,7 +485,10 @@ type ApprovalDetail struct {
 	// A short link to console_url.
 	ShortUrl string `protobuf:"bytes,33,opt,name=short_url,json=shortUrl,proto3" json:"short_url,omitempty"`
 	// The people outside the delegation chain who had a part in the request.
-	Causes        []*RequestCause `protobuf:"bytes,34,rep,name=causes,proto3" json:"causes,omitempty"`
+	Causes []*RequestCause `protobuf:"bytes,34,rep,name=causes,proto3" json:"causes,omitempty"`
+	// The run with whose token the request was made, and its task. Only for a request that needed approval.
+	SandboxRun    uint64   `protobuf:"varint,35,opt,name=sandbox_run,json=sandboxRun,proto3" json:"sandbox_run,omitempty"`
+	RunTask       *RunTask `protobuf:"bytes,36,opt,name=run_task,json=runTask,proto3" json:"run_task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -754,6 +757,20 @@ func (x *ApprovalDetail) GetShortUrl() string {
 func (x *ApprovalDetail) GetCauses() []*RequestCause {
 	if x != nil {
 		return x.Causes
+	}
+	return nil
+}
+
+func (x *ApprovalDetail) GetSandboxRun() uint64 {
+	if x != nil {
+		return x.SandboxRun
+	}
+	return 0
+}
+
+func (x *ApprovalDetail) GetRunTask() *RunTask {
+	if x != nil {
+		return x.RunTask
 	}
 	return nil
 }
@@ -2786,7 +2803,7 @@ var File_creto_v1_approval_proto protoreflect.FileDescriptor
 
 const file_creto_v1_approval_proto_rawDesc = "" +
 	"\n" +
-	"\x17creto/v1/approval.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x18creto/v1/oversight.proto\"\xc2\x01\n" +
+	"\x17creto/v1/approval.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x18creto/v1/oversight.proto\x1a\x12creto/v1/run.proto\"\xc2\x01\n" +
 	"\x0eApprovalAction\x12&\n" +
 	"\toperation\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\toperation\x12$\n" +
 	"\bresource\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\bresource\x12*\n" +
@@ -2831,8 +2848,7 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x17RequestApprovalResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x120\n" +
 	"\x06detail\x18\x02 \x01(\v2\x18.creto.v1.ApprovalDetailR\x06detail\x125\n" +
-	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xdf\n" +
-	"\n" +
+	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xae\v\n" +
 	"\x0eApprovalDetail\x12.\n" +
 	"\bapproval\x18\x01 \x01(\v2\x12.creto.v1.ApprovalR\bapproval\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x120\n" +
@@ -2877,7 +2893,10 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x10arguments_erased\x18\x1f \x01(\bR\x0fargumentsErased\x12\x16\n" +
 	"\x06voided\x18  \x01(\bR\x06voided\x12\x1b\n" +
 	"\tshort_url\x18! \x01(\tR\bshortUrl\x12.\n" +
-	"\x06causes\x18\" \x03(\v2\x16.creto.v1.RequestCauseR\x06causes\x1a8\n" +
+	"\x06causes\x18\" \x03(\v2\x16.creto.v1.RequestCauseR\x06causes\x12\x1f\n" +
+	"\vsandbox_run\x18# \x01(\x04R\n" +
+	"sandboxRun\x12,\n" +
+	"\brun_task\x18$ \x01(\v2\x11.creto.v1.RunTaskR\arunTask\x1a8\n" +
 	"\n" +
 	"NamesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3131,7 +3150,8 @@ var file_creto_v1_approval_proto_goTypes = []any{
 	nil,                               // 30: creto.v1.ApprovalDetail.NamesEntry
 	nil,                               // 31: creto.v1.GetControlsResponse.NamesEntry
 	(*Approval)(nil),                  // 32: creto.v1.Approval
-	(*ReadInfo)(nil),                  // 33: creto.v1.ReadInfo
+	(*RunTask)(nil),                   // 33: creto.v1.RunTask
+	(*ReadInfo)(nil),                  // 34: creto.v1.ReadInfo
 }
 var file_creto_v1_approval_proto_depIdxs = []int32{
 	0,  // 0: creto.v1.RequestApprovalRequest.action:type_name -> creto.v1.ApprovalAction
@@ -3149,37 +3169,38 @@ var file_creto_v1_approval_proto_depIdxs = []int32{
 	7,  // 12: creto.v1.ApprovalDetail.restores:type_name -> creto.v1.ApprovalRestore
 	6,  // 13: creto.v1.ApprovalDetail.early_escalations:type_name -> creto.v1.EarlyEscalation
 	5,  // 14: creto.v1.ApprovalDetail.causes:type_name -> creto.v1.RequestCause
-	4,  // 15: creto.v1.DescribeApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
-	33, // 16: creto.v1.DescribeApprovalResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 17: creto.v1.ClaimApprovalRequest.action:type_name -> creto.v1.ApprovalAction
-	24, // 18: creto.v1.GetControlsResponse.kill_switches:type_name -> creto.v1.KillSwitch
-	25, // 19: creto.v1.GetControlsResponse.standing_grants:type_name -> creto.v1.StandingGrant
-	31, // 20: creto.v1.GetControlsResponse.names:type_name -> creto.v1.GetControlsResponse.NamesEntry
-	33, // 21: creto.v1.GetControlsResponse.read:type_name -> creto.v1.ReadInfo
-	28, // 22: creto.v1.ListApproversResponse.approvers:type_name -> creto.v1.Approver
-	33, // 23: creto.v1.ListApproversResponse.read:type_name -> creto.v1.ReadInfo
-	29, // 24: creto.v1.Approver.passkeys:type_name -> creto.v1.PasskeyInfo
-	2,  // 25: creto.v1.ApprovalService.RequestApproval:input_type -> creto.v1.RequestApprovalRequest
-	12, // 26: creto.v1.ApprovalService.DescribeApproval:input_type -> creto.v1.DescribeApprovalRequest
-	14, // 27: creto.v1.ApprovalService.ClaimApproval:input_type -> creto.v1.ClaimApprovalRequest
-	16, // 28: creto.v1.ApprovalService.ReportApproval:input_type -> creto.v1.ReportApprovalRequest
-	18, // 29: creto.v1.ApprovalService.CancelApproval:input_type -> creto.v1.CancelApprovalRequest
-	20, // 30: creto.v1.ApprovalService.CommentOnApproval:input_type -> creto.v1.CommentOnApprovalRequest
-	22, // 31: creto.v1.ApprovalService.GetControls:input_type -> creto.v1.GetControlsRequest
-	26, // 32: creto.v1.ApprovalService.ListApprovers:input_type -> creto.v1.ListApproversRequest
-	3,  // 33: creto.v1.ApprovalService.RequestApproval:output_type -> creto.v1.RequestApprovalResponse
-	13, // 34: creto.v1.ApprovalService.DescribeApproval:output_type -> creto.v1.DescribeApprovalResponse
-	15, // 35: creto.v1.ApprovalService.ClaimApproval:output_type -> creto.v1.ClaimApprovalResponse
-	17, // 36: creto.v1.ApprovalService.ReportApproval:output_type -> creto.v1.ReportApprovalResponse
-	19, // 37: creto.v1.ApprovalService.CancelApproval:output_type -> creto.v1.CancelApprovalResponse
-	21, // 38: creto.v1.ApprovalService.CommentOnApproval:output_type -> creto.v1.CommentOnApprovalResponse
-	23, // 39: creto.v1.ApprovalService.GetControls:output_type -> creto.v1.GetControlsResponse
-	27, // 40: creto.v1.ApprovalService.ListApprovers:output_type -> creto.v1.ListApproversResponse
-	33, // [33:41] is the sub-list for method output_type
-	25, // [25:33] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	33, // 15: creto.v1.ApprovalDetail.run_task:type_name -> creto.v1.RunTask
+	4,  // 16: creto.v1.DescribeApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
+	34, // 17: creto.v1.DescribeApprovalResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 18: creto.v1.ClaimApprovalRequest.action:type_name -> creto.v1.ApprovalAction
+	24, // 19: creto.v1.GetControlsResponse.kill_switches:type_name -> creto.v1.KillSwitch
+	25, // 20: creto.v1.GetControlsResponse.standing_grants:type_name -> creto.v1.StandingGrant
+	31, // 21: creto.v1.GetControlsResponse.names:type_name -> creto.v1.GetControlsResponse.NamesEntry
+	34, // 22: creto.v1.GetControlsResponse.read:type_name -> creto.v1.ReadInfo
+	28, // 23: creto.v1.ListApproversResponse.approvers:type_name -> creto.v1.Approver
+	34, // 24: creto.v1.ListApproversResponse.read:type_name -> creto.v1.ReadInfo
+	29, // 25: creto.v1.Approver.passkeys:type_name -> creto.v1.PasskeyInfo
+	2,  // 26: creto.v1.ApprovalService.RequestApproval:input_type -> creto.v1.RequestApprovalRequest
+	12, // 27: creto.v1.ApprovalService.DescribeApproval:input_type -> creto.v1.DescribeApprovalRequest
+	14, // 28: creto.v1.ApprovalService.ClaimApproval:input_type -> creto.v1.ClaimApprovalRequest
+	16, // 29: creto.v1.ApprovalService.ReportApproval:input_type -> creto.v1.ReportApprovalRequest
+	18, // 30: creto.v1.ApprovalService.CancelApproval:input_type -> creto.v1.CancelApprovalRequest
+	20, // 31: creto.v1.ApprovalService.CommentOnApproval:input_type -> creto.v1.CommentOnApprovalRequest
+	22, // 32: creto.v1.ApprovalService.GetControls:input_type -> creto.v1.GetControlsRequest
+	26, // 33: creto.v1.ApprovalService.ListApprovers:input_type -> creto.v1.ListApproversRequest
+	3,  // 34: creto.v1.ApprovalService.RequestApproval:output_type -> creto.v1.RequestApprovalResponse
+	13, // 35: creto.v1.ApprovalService.DescribeApproval:output_type -> creto.v1.DescribeApprovalResponse
+	15, // 36: creto.v1.ApprovalService.ClaimApproval:output_type -> creto.v1.ClaimApprovalResponse
+	17, // 37: creto.v1.ApprovalService.ReportApproval:output_type -> creto.v1.ReportApprovalResponse
+	19, // 38: creto.v1.ApprovalService.CancelApproval:output_type -> creto.v1.CancelApprovalResponse
+	21, // 39: creto.v1.ApprovalService.CommentOnApproval:output_type -> creto.v1.CommentOnApprovalResponse
+	23, // 40: creto.v1.ApprovalService.GetControls:output_type -> creto.v1.GetControlsResponse
+	27, // 41: creto.v1.ApprovalService.ListApprovers:output_type -> creto.v1.ListApproversResponse
+	34, // [34:42] is the sub-list for method output_type
+	26, // [26:34] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_approval_proto_init() }
@@ -3189,6 +3210,7 @@ func file_creto_v1_approval_proto_init() {
 	}
 	file_creto_v1_common_proto_init()
 	file_creto_v1_oversight_proto_init()
+	file_creto_v1_run_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -190,6 +190,7 @@ var rightsTable = map[string]rightsRow{
 	"sandbox.create":          {workers, `{"template":"t","timeout":60000000000,"wait":60000000000,"network":"none"}`},
 	"sandbox.extend":          {nobody, `{"claim":$SANDBOX,"timeout":60000000000}`},
 	"sandbox.kill":            {admins, `{"claim":$SANDBOX}`},
+	"sandbox.stop":            {nobody, `{"claim":$SANDBOX,"human":$OWNER}`},
 	"sandbox.template":        {admins, `$TEMPLATE`},
 	"sandbox.template.remove": {admins, `{"name":"other"}`},
 	"sandbox.bind":            {nobody, `{"claim":$SANDBOX,"instance":"hex:01010101010101010101010101010101","statement":"hex:01"}`},

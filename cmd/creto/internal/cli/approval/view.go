@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/nhi"
@@ -125,7 +126,7 @@ func approvalOf(p *cretov1.Approval) approvalView {
 // summarize describes a request in the console's words.
 func (v approvalView) summarize(label labeler) display.Summary {
 	label = label.with(v.Names)
-	r := display.Request{Agent: label(names.Identity, v.Agent), Operation: v.Operation, Resource: v.Resource, Memory: v.Memory}
+	r := display.Request{Agent: label(names.Identity, v.Agent), Operation: v.Operation, Resource: v.Resource, Memory: v.Memory, InRun: v.SandboxRun != 0}
 	if !v.ArgumentsErased {
 		r.Parameters = v.Parameters
 	}
@@ -197,6 +198,12 @@ func approvalText(v approvalView, label labeler) string {
 	}
 	for _, s := range v.Summary.Warnings {
 		line("warning", "%s", s)
+	}
+	if v.SandboxRun != 0 {
+		line("sandbox", "%d", v.SandboxRun)
+	}
+	for _, f := range append(approvalapi.TaskFacts(v.task), v.Summary.Facts...) {
+		line(strings.ToLower(f.Label), "%s", f.Value())
 	}
 	line("state", "%s", v.State)
 	if v.Outcome != v.State {

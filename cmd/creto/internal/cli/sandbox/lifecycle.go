@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 var isolations = []string{"container", "userspace-kernel", "vm", "confidential"}
@@ -172,18 +175,39 @@ func changeSandbox(ctx context.Context, env *cmdenv.Env, id string, change func(
 	})
 }
 
+// killAsAgent kills a sandbox of the token's agent, or stops a run for the person of a login.
+func killAsAgent(ctx context.Context, env *cmdenv.Env, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
+	defer cancel()
+	return withSandbox(ctx, env, id, func(a *agentClient, s *creto.Sandbox) error {
+		if env.Settings.From["as"] == "" {
+			// These codes leave the agent's own sandboxes, also in a cluster that cannot stop runs yet.
+			err := stopRun(ctx, a, s.ID())
+			if !slices.Contains([]codes.Code{codes.PermissionDenied, codes.FailedPrecondition, codes.Unimplemented}, status.Code(err)) {
+				return err
+			}
+		}
+		info, err := s.Kill(ctx)
+		if err != nil {
+			return err
+		}
+		return printSandbox(env, sandboxOf(info))
+	})
+}
+
 func newKillCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "kill ID", Short: "End a sandbox",
 		Long: `End a sandbox and show its final usage. Its files are lost.
 
-With --agent or an agent's token, the agent kills its own sandbox. Otherwise the command is signed by
-the tenant's authority, or by the agent's owner or a tenant admin (--as).`,
+With --agent or an agent's token, the agent kills its own sandbox. A login also stops the runs of your
+workloads, and of CI jobs that you started. Otherwise the command is signed by the tenant's authority,
+or by the agent's owner or a tenant admin (--as).`,
 		Example: "  creto sandbox kill 120 --agent bot\n  creto sandbox kill 120 --as ada",
 		Args:    cmdenv.ExactArgs("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if signer := env.Settings.From["as"]; signer == "--agent" || signer == "" && env.Settings.HasAgentToken() {
-				return changeSandbox(c.Context(), env, args[0], (*creto.Sandbox).Kill)
+				return killAsAgent(c.Context(), env, args[0])
 			}
 			id, err := parseID(args[0])
 			if err != nil {

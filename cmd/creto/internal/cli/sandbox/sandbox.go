@@ -8,13 +8,14 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
+	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // NewSandboxCmd returns the "creto sandbox" command group.
 func NewSandboxCmd(env *cmdenv.Env) *cobra.Command {
 	c := cmdenv.Group("sandbox", "Run commands in attested sandboxes", "",
-		newSandboxRunCmd(env), newCreateCmd(env), newSandboxListCmd(env), newTemplateCmd(env), newDoctorCmd(env))
+		newSandboxRunCmd(env), newCreateCmd(env), newSandboxListCmd(env), newRunsCmd(env), newTemplateCmd(env), newDoctorCmd(env))
 	for _, verb := range []*cobra.Command{
 		newExecCmd(env), newShellCmd(env), newUploadCmd(env), newDownloadCmd(env), newLsCmd(env),
 		newPsCmd(env), newAttachCmd(env), newSignalCmd(env),
@@ -37,8 +38,9 @@ func parseSize(s string) (uint64, error) {
 // agentClient is a connection with an agent's token.
 type agentClient struct {
 	*creto.Sandboxes
-	conn *creto.Client
-	env  *cmdenv.Env
+	conn   *creto.Client
+	env    *cmdenv.Env
+	tenant nhi.ID
 }
 
 // asAgent runs fn with the token of --agent, or else the configured token, and explains its error.
@@ -49,7 +51,7 @@ func asAgent(ctx context.Context, env *cmdenv.Env, fn func(*agentClient) error) 
 				"pass only --agent NAME, or --token-file")
 		}
 	}
-	conn, _, err := env.DialAsAgent(ctx)
+	conn, tenant, err := env.DialAsAgent(ctx)
 	if err != nil {
 		return err
 	}
@@ -58,7 +60,7 @@ func asAgent(ctx context.Context, env *cmdenv.Env, fn func(*agentClient) error) 
 	if err != nil {
 		return err
 	}
-	return explain(fn(&agentClient{api, conn, env}))
+	return explain(fn(&agentClient{api, conn, env, tenant}))
 }
 
 // withSandbox is asAgent for a command whose first argument is a sandbox's ID.

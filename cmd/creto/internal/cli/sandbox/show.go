@@ -10,6 +10,8 @@ import (
 	"github.com/creto-systems/creto/internal/evidence"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 func newSandboxShowCmd(env *cmdenv.Env) *cobra.Command {
@@ -27,10 +29,19 @@ the node's registered key and checks it against the agent's signed request.`,
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				r, err := cretov1.NewSandboxServiceClient(cl).GetSandbox(ctx, &cretov1.GetSandboxRequest{Tenant: tenant, Claim: id})
+				// The owner of a workload and the starter of a CI job can read only the run.
+				var run *cretov1.GetRunResponse
+				if status.Code(err) == codes.PermissionDenied || r.GetSandbox().GetSession().GetRun() != nil {
+					run, _ = cretov1.NewRunServiceClient(cl).GetRun(ctx, &cretov1.GetRunRequest{Tenant: tenant, Claim: id}) // an older server has none
+				}
+				if err != nil && run != nil {
+					env.Infof("receipt not verified: %v", evidence.ErrUnreadable)
+					return printSandbox(env, viewOfRun(env, run.GetRun().GetSandbox(), run.GetRun()))
+				}
 				if err != nil {
 					return err
 				}
-				v := sandboxOf(r.GetSandbox())
+				v := viewOfRun(env, r.GetSandbox(), run.GetRun())
 				v.Read = cmdenv.ReadOf(r.GetRead())
 				if output {
 					addOutput(ctx, env, cl, tenant, &v)

@@ -33,6 +33,7 @@ type sandboxView struct {
 	Statement   string                  `json:"statement,omitempty" table:"-"`
 	Text        string                  `json:"output,omitempty"` // what the command wrote, where it was asked for
 	Session     *sessionView            `json:"session,omitempty" table:"-"`
+	Run         *runRow                 `json:"run,omitempty" table:"-"`
 	Read        *cmdenv.ReadView        `json:"read,omitempty" table:"-"`
 }
 
@@ -158,6 +159,16 @@ type sessionTable struct {
 
 func (t sessionTable) QuietID() string { return t.ID.String() }
 
+// runTable is sessionTable for a run.
+type runTable struct {
+	sessionTable
+	Task        untrusted  `json:"task"`
+	Branches    branchList `json:"branches"`
+	PullRequest untrusted  `json:"pull_request"`
+	Cost        string     `json:"cost"`
+	Budget      string     `json:"budget"`
+}
+
 // printSandbox prints a sandbox or a batch run.
 func printSandbox(env *cmdenv.Env, v sandboxView) error {
 	if v.Session == nil || env.Settings.Output != "table" {
@@ -170,5 +181,9 @@ func printSandbox(env *cmdenv.Env, v sandboxView) error {
 	if !time.Time(t.Ended).IsZero() {
 		t.Expires = cmdenv.Instant{}
 	}
-	return env.PrintObject(t)
+	if v.Run == nil {
+		return env.PrintObject(t)
+	}
+	t.State = v.Run.State
+	return env.PrintObject(runTable{t, v.Run.Task, v.Run.Branches, v.Run.PullRequest, v.Run.Cost, v.Run.Budget})
 }

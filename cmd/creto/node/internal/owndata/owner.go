@@ -77,7 +77,7 @@ func isSandboxEvent(e *ledger.StoredEvent, owns func(claim uint64) bool) bool {
 	switch e.Leaf.Kind {
 	case sandboxkind.SetTemplate: // every agent can list templates
 		return true
-	case sandboxkind.Report, sandboxkind.Usage, sandboxkind.Bind, sandboxkind.Sample, sandboxkind.Kill, sandboxkind.Token:
+	case sandboxkind.Report, sandboxkind.Usage, sandboxkind.Bind, sandboxkind.Sample, sandboxkind.Kill, sandboxkind.Stop, sandboxkind.Token:
 		ev, err := nhi.DecodeEvent(e.Payload)
 		if err != nil {
 			return false

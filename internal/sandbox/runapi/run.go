@@ -1,0 +1,136 @@
+// Package runapi lets people find and stop runs. It serves RunService and the console.
+package runapi
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/nhi"
+	approvalkind "github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox"
+	"github.com/creto-systems/creto/sandbox/kind"
+)
+
+// How many of its agent's requests are searched for a run's result, in a list and for one run.
+const (
+	listScan = 400
+	runScan  = 10_000
+)
+
+// Viewer is who reads or stops runs.
+type Viewer struct {
+	Person nhi.ID // zero if the caller is not a person
+	Login  bool   // the caller has the person's login, which their agent can also use
+
+	// The agent role covers the runs of Agent. If Account is set, it covers only those at that account.
+	Agent, Account nhi.ID
+
+	All      bool // a role permits reading every sandbox
+	Requests bool // a role permits reading every request
+}
+
+// reader reads runs from one state.
+type reader struct {
+	*approvalapi.State
+	Viewer
+	owners map[nhi.LinkID]nhi.ID
+}
+
+func newReader(state *approvalapi.State, v Viewer) *reader {
+	return &reader{state, v, make(map[nhi.LinkID]nhi.ID)}
+}
+
+func isRun(i *sandbox.Info) bool { return i.Session != nil && i.Session.Run }
+
+// owns reports whether a run is the viewer's own, or that of a CI job that they started.
+func (r *reader) owns(run *sandbox.Info) bool {
+	if run.Agent == r.Agent && (r.Account.IsZero() || run.Account == r.Account) {
+		return true
+	}
+	if r.Person.IsZero() {
+		return false
+	}
+	if _, known := r.owners[run.Link]; !known {
+		r.owners[run.Link] = sandbox.OwnerOf(r.View, run.Link)
+	}
+	return r.owners[run.Link] == r.Person || sandbox.IsStarter(r.View, run.Claim, r.Person)
+}
+
+// isInvolved is owns, or one of the run's requests asks the viewer. A login cannot read such requests.
+func (r *reader) isInvolved(run *sandbox.Info) bool {
+	return r.owns(run) || !r.Person.IsZero() && !r.Login && r.AskedInRun(run, r.Person)
+}
+
+// Opens reports whether a viewer can read a run.
+func Opens(state *approvalapi.State, v Viewer, claim uint64) bool {
+	run, ok := sandbox.Get(state.View, claim)
+	return ok && isRun(run) && (v.All || newReader(state, v).isInvolved(run))
+}
+
+func (r *reader) stopBody(claim uint64) *kind.StopBody {
+	return &kind.StopBody{Claim: claim, Human: r.Person, Login: r.Login}
+}
+
+// describe returns a run. texts adds what people and agents wrote.
+func (r *reader) describe(run *sandbox.Info, texts bool, scan int) (*cretov1.Run, error) {
+	box, err := sandbox.Describe(r.Log(), r.Tenant(), run, false)
+	if err != nil {
+		return nil, err
+	}
+	p := &cretov1.Run{Sandbox: box, State: stateOf(run)}
+	p.Stoppable = r.Active() >= level.RunLists && run.Session.End == "" && sandbox.MayStop(r.View, r.stopBody(run.Claim))
+	if texts {
+		box.Reason = run.Reason
+		p.AgentName = r.Name(run.Agent)
+		p.Task = r.RunTask(run)
+		r.addResult(p, run, scan)
+	}
+	return p, nil
+}
+
+func stateOf(run *sandbox.Info) string {
+	switch session := run.Session; {
+	case run.State.Done():
+		return run.State.String()
+	case session.End != "":
+		return "stopping"
+	case run.State == sandbox.Waiting:
+		return "queued"
+	case session.Receipt == 0:
+		return "starting"
+	}
+	return "running"
+}
+
+// addResult adds a run's run.result, and the branches of its executed pushes if that names none.
+func (r *reader) addResult(p *cretov1.Run, run *sandbox.Info, scan int) {
+	seen := make(map[string]bool) // a branch's last push decides whether it exists
+	for a := range r.RunRequests(run, true, scan) {
+		var result runspec.Result
+		var push runspec.Push
+		switch {
+		case a == nil:
+			p.Partial = true
+		case a.Action.Operation == kind.ActionResult && r.DecodeArguments(a, &result):
+			p.PullRequest = result.PullRequest
+			p.Undelivered = result.Undelivered
+			if result.Branch != "" {
+				p.Branches = []string{result.Branch}
+				return
+			}
+		case a.Action.Operation == kind.ActionPush && a.State == approvalkind.StateExecuted && r.DecodeArguments(a, &push):
+			for _, u := range push.Updates {
+				name, isBranch := strings.CutPrefix(u.Ref, "refs/heads/")
+				if isBranch && !seen[u.Ref] && strings.Trim(u.New, "0") != "" {
+					p.Branches = append(p.Branches, name)
+				}
+				seen[u.Ref] = true
+			}
+		}
+	}
+	slices.Sort(p.Branches)
+}
