@@ -22,6 +22,10 @@ func TestSandboxPageVariants(t *testing.T) {
 	}
 	lost := &cretov1.Sandbox{State: "expired", Session: &cretov1.SandboxSession{ReceiptIndex: 9, UnmeasuredNs: int64(time.Minute)}}
 	batch := &cretov1.Sandbox{State: "finished", Command: []string{"/bin/echo", "<b>"}, ExitCode: 3}
+	runOf := func(cost string) *cretov1.Run {
+		session := &cretov1.SandboxSession{Run: &cretov1.SandboxRun{Cost: cost, Budget: "5 USD"}}
+		return &cretov1.Run{Sandbox: &cretov1.Sandbox{Session: session}, Partial: true}
+	}
 	for _, c := range []struct {
 		page   string
 		report any
@@ -29,6 +33,8 @@ func TestSandboxPageVariants(t *testing.T) {
 	}{
 		{"sandbox", &report.Sandbox{Sandbox: lost}, []string{"Up to 1 minute of run time was not measured", "do not permit reading it"}},
 		{"sandbox", &report.Sandbox{Sandbox: batch}, []string{"Batch run", "&lt;b&gt;", "<dt>Exit code</dt><dd>3</dd>"}},
+		{"runs", &cretov1.ListRunsResponse{Runs: []*cretov1.Run{runOf("")}, SearchLimited: true}, []string{"Not counted", "limit of one search"}},
+		{"runs", &cretov1.ListRunsResponse{Runs: []*cretov1.Run{runOf("1.25 USD")}}, []string{"1.25 USD", "of 5 USD", "Earlier pushes were not searched"}},
 		{"sandboxes", &report.Sandboxes{Rows: []report.Sandbox{{Sandbox: batch}}}, []string{"Batch run", "finished"}},
 	} {
 		var html strings.Builder

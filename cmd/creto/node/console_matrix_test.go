@@ -66,6 +66,7 @@ func (s *memberTenant) adaPath(t *testing.T, route string, request uint64) strin
 		"/events/{index}", fmt.Sprint("/events/", request),
 		"/people/{id}", "/people/"+s.ada.id.String(),
 		"/sandboxes/{id}", fmt.Sprint("/sandboxes/", agent.claim),
+		"/runs/{id}", fmt.Sprint("/runs/", agent.claim),
 		"/teams/{account}", "/teams/"+s.team.String(),
 		// The tenant has none of these.
 		"/grants/{id}", "/grants/1", "/requests/{id}", "/requests/1", "{server}", "wiki", "{number}", "INV-1", "{hash}", strings.Repeat("0", 64),

@@ -142,11 +142,13 @@ func (s *memberTenant) testEveryRPC(t *testing.T) {
 		r["PrepareApproval"] = prepareRequest(s.Tenant, p.id)
 		r["SearchToolCalls"] = &cretov1.SearchToolCallsRequest{Tenant: tenant, Owner: p.id[:]}
 		r["GetApprovalEvidence"] = &cretov1.GetApprovalEvidenceRequest{Tenant: tenant, RequestId: p.agent.approval}
-		r["ListSandboxSamples"] = &cretov1.ListSandboxSamplesRequest{Tenant: tenant, Claim: runs.start(p.agent).id}
+		run := runs.start(p.agent).id
+		r["ListSandboxSamples"] = &cretov1.ListSandboxSamplesRequest{Tenant: tenant, Claim: run}
+		r["GetRun"] = &cretov1.GetRunRequest{Tenant: tenant, Claim: run}
 		return r
 	}
 	own, foreign := requests(s.ada), requests(s.bob)
-	noSubject := []protoreflect.Name{"Submit", "GetTenant", "GetHeads", "GetConsistency", "ListBooks", "ListCalls", "GetControls", "LookupName", "GetNames", "ListIdentities", "ListTokens"}
+	noSubject := []protoreflect.Name{"Submit", "GetTenant", "GetHeads", "GetConsistency", "ListBooks", "ListCalls", "GetControls", "LookupName", "GetNames", "ListIdentities", "ListTokens", "ListRuns"}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Human, s.ada.id), "session": s.dial(0, s.ada.session, false)} {
 		check := func(m protoreflect.MethodDescriptor) {
 			method := fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())

@@ -200,12 +200,13 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	own["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "cost_usd"}
 	s.submit(s.dial(0, s.ReadToken, false), s.AuthorityKey, s.event(s.Tenant, s.Authority, sandboxkind.SetTemplate, testTemplate))
 	for who, requests := range map[*strictAgent]map[protoreflect.Name]proto.Message{s.me: own, s.other: foreign} {
-		body, _ := (&sandboxkind.CreateBody{Template: testTemplate.Name, Timeout: 1e9, Wait: sandboxkind.MaxWait, Network: sandboxkind.NetworkNone}).Encode()
+		body, _ := (&sandboxkind.CreateBody{Template: testTemplate.Name, Timeout: 1e9, Wait: sandboxkind.MaxWait, Network: sandboxkind.NetworkPolicy, Secrets: []string{sandboxkind.RunSecret}}).Encode()
 		r, err := who.Do(t.Context(), sandboxkind.Create, body)
 		if err != nil {
 			t.Fatal(err)
 		}
 		requests["ListSandboxSamples"] = &cretov1.ListSandboxSamplesRequest{Tenant: s.Tenant[:], Claim: r.Index}
+		requests["GetRun"] = &cretov1.GetRunRequest{Tenant: s.Tenant[:], Claim: r.Index}
 	}
 	s.messageRequests(t, own, foreign)
 	foreign["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "images"}
@@ -218,7 +219,7 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	} {
 		forTokens[name] = true
 	}
-	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true, "ListSandboxTemplates": true, "GetMailboxKeys": true, "ListCalls": true}
+	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true, "ListSandboxTemplates": true, "GetMailboxKeys": true, "ListCalls": true, "ListRuns": true}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Agent, s.me.id), "token": s.dial(0, s.me.token, false)} {
 		limited := 0
 		check := func(m protoreflect.MethodDescriptor) {

@@ -159,13 +159,10 @@ func (e *runProofTest) showsPage(t *testing.T) {
 	first := must(e.verified(must(e.first.tryDownload(e.auditor)))).Run
 	e.contains(owner(200, fmt.Sprint("approvals/", first.Commands[0].ID), nil), path)
 	e.contains(owner(200, fmt.Sprint("approvals/", first.Pushes[1].ID), nil), path, "can be a force-push")
-	for name, page := range map[string]string{
-		"a request that names an unreadable run": owner(200, fmt.Sprint("approvals/", first.Commands[1].ID), nil),
-		"another member's timeline":              s.console(t, s.bob)(200, "timeline", nil),
-	} {
-		if strings.Contains(page, "/sandboxes/") {
-			t.Errorf("%s links to a run", name)
-		}
+	// This request's arguments name another sandbox, but its token decides.
+	e.contains(owner(200, fmt.Sprint("approvals/", first.Commands[1].ID), nil), path)
+	if strings.Contains(s.console(t, s.bob)(200, "timeline", nil), "/sandboxes/") {
+		t.Error("another member's timeline links to a run")
 	}
 	for _, other := range []*person{s.bob, s.newManager("manager", s.team)} {
 		s.console(t, other)(403, path, nil)
