@@ -65,7 +65,7 @@ func (n *runNode) startWith(a *strictAgent, creator string) *playedRun {
 			n.t.Fatalf("CreateSandbox returned before the binding: %v", <-created)
 		}
 		for _, s := range must(cretov1.NewSandboxServiceClient(conn).ListSandboxes(n.t.Context(), &cretov1.ListSandboxesRequest{Tenant: n.Tenant[:]})).GetSandboxes() {
-			if s.GetSession() != nil && s.GetSession().GetReceiptIndex() == 0 {
+			if s.GetSession() != nil && s.GetSession().GetReceiptIndex() == 0 && s.GetSession().GetEndedNs() == 0 {
 				r.id = s.GetClaim()
 			}
 		}

@@ -69,7 +69,7 @@ func TestFindRuns(t *testing.T) {
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
-	}{{"list", e.lists}, {"page", e.opensPages}, {"approval", e.showsApproval}, {"stop", e.stops}, {"history", e.keepsHistory}} {
+	}{{"list", e.lists}, {"page", e.opensPages}, {"approval", e.showsApproval}, {"limits", e.saysLimits}, {"stop", e.stops}, {"history", e.keepsHistory}} {
 		t.Run(step.name, func(t *testing.T) { e.t = t; step.run(t) })
 		e.t = t
 	}
@@ -136,14 +136,22 @@ func (e *findRunsTest) startRuns() {
 	e.plain.do(kind.ActionPush, pushOf(e.plain.id, "agent/gone", "1", "0"))
 	must(e.plain.ask(runAction(kind.ActionPush, pushOf(e.plain.id, "agent/unreported", "0", "1"))))
 
-	// No node serves this template, so an attempt waits in vain.
+	e.failAttempts(1)
+}
+
+// failAttempts makes ada's agent wait in vain for runs of a template that no node serves.
+func (e *findRunsTest) failAttempts(n int) {
 	unserved := *e.template
 	unserved.Name = "unserved"
 	e.byAuthority(kind.SetTemplate, &unserved)
 	attempt := &kind.CreateBody{Template: unserved.Name, Timeout: 1e9, Wait: 1e9, Network: kind.NetworkPolicy, Secrets: []string{kind.RunSecret}}
-	must(e.tenant.me.Do(e.t.Context(), kind.Create, must(attempt.Encode())))
+	batch := e.tenant.me.NewBatch()
+	for range n {
+		e.check(batch.Add(kind.Create, must(attempt.Encode())))
+	}
+	last := must(batch.Send(e.t.Context()))[n-1].Index
 	e.Clock.Advance(2 * time.Second)
-	eventually(e.t, "the end of the attempt", func() bool { return e.list(e.tenant.ada.session, "").GetOmittedAttempts() == 1 })
+	eventually(e.t, "the end of the attempts", func() bool { return e.state(&playedRun{id: last}) == "expired" })
 }
 
 func (e *findRunsTest) list(token, cursor string) *cretov1.ListRunsResponse {
@@ -165,7 +173,7 @@ func (e *findRunsTest) listAll(token string) (ids []uint64) {
 // cli runs a command with a token, and returns all its output.
 func (e *findRunsTest) cli(token string, args ...string) (string, error) {
 	cmd := exec.CommandContext(e.t.Context(), must(testcluster.Binary(e.Dir)), args...)
-	cmd.Env = []string{"HOME=" + e.Dir, "CRETO_ADDR=" + e.Servers()[0].GRPCAddr(), "CRETO_CA=" + e.AdminSVID.Bundle, "CRETO_TOKEN=" + token}
+	cmd.Env = []string{"HOME=" + e.Dir, "CRETO_ADDR=" + e.Servers()[0].GRPCAddr(), "CRETO_CA=" + e.AdminSVID.Bundle, "CRETO_TOKEN=" + token, "CRETO_TENANT=" + e.Tenant.String()}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%w: %s", err, out)
@@ -258,6 +266,18 @@ func (e *findRunsTest) showsApproval(t *testing.T) {
 	e.lacks(must(e.cli(s.ReadToken, "approval", "show", fmt.Sprint(forged))), issueURL, "This push discards")
 }
 
+// saysLimits buries the pushes of bob's run under requests.
+func (e *findRunsTest) saysLimits(t *testing.T) {
+	s := e.tenant
+	for range 400 {
+		must(e.plain.ask(runAction("tool.Read", map[string]string{"file_path": "a"})))
+	}
+	if got := e.list(s.bob.session, "").GetRuns()[0]; !got.GetPartial() || len(got.GetBranches()) > 0 || got.GetTask() == nil {
+		t.Errorf("got %v, want the task and a partial result", got)
+	}
+	e.contains(s.console(t, s.bob)(200, fmt.Sprint("sandboxes/", e.plain.id), nil), "agent/tidy</bdi></div>")
+}
+
 func (e *findRunsTest) state(r *playedRun) string {
 	req := &cretov1.GetRunRequest{Tenant: e.Tenant[:], Claim: r.id}
 	return must(cretov1.NewRunServiceClient(e.admin).GetRun(e.t.Context(), req)).GetRun().GetState()
@@ -307,7 +327,7 @@ func (e *findRunsTest) stops(t *testing.T) {
 
 // keepsHistory: the registry forgets a job's starters with its token.
 func (e *findRunsTest) keepsHistory(t *testing.T) {
-	e.Clock.Advance(48 * time.Hour)
+	e.Clock.Advance(8 * 24 * time.Hour)
 	eventually(t, "the deletion of the job's token", func() (deleted bool) {
 		e.check(e.service.Current(t.Context(), e.Tenant, func(state *approvalapi.State) error {
 			deleted = registry.TokenProvenance(ledger.RegistryView(state.View), sha256.Sum256([]byte(e.job.creator))).Job == 0
@@ -320,4 +340,25 @@ func (e *findRunsTest) keepsHistory(t *testing.T) {
 
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: e.task})
 	e.lacks(sue(200, fmt.Sprint("sandboxes/", e.job.id), nil), "Crash in", issueURL)
+}
+
+// A page of runs examines 10,000 sandboxes, and then says that it stopped.
+func TestFindRunsAmongManySandboxes(t *testing.T) {
+	lane.Long(t)
+	s := startMemberTenant(t)
+	e := &findRunsTest{runNode: newRunNode(s.calls), tenant: s}
+	run := e.start(s.me)
+	run.sample(kind.EndIdle)
+	for range 101 {
+		e.failAttempts(100)
+	}
+	started := time.Now()
+	first := e.list(s.ada.session, "")
+	t.Logf("a page took %v", time.Since(started))
+	if len(first.GetRuns()) > 0 || !first.GetSearchLimited() || first.GetOmittedAttempts() != 10_000 {
+		t.Errorf("got %v, want an empty page at the limit", first)
+	}
+	if got := e.listAll(s.ada.session); !slices.Equal(got, []uint64{run.id}) {
+		t.Errorf("got runs %v, want %d", got, run.id)
+	}
 }
