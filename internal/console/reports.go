@@ -163,7 +163,7 @@ func (c *Console) sandboxPage(r *request) error {
 	}
 	return renderReport(c, r, "sandbox", p, func(reader *report.Reader) (*report.Sandbox, error) {
 		s, err := reader.Sandbox(r.Context(), id)
-		if run != nil && status.Code(err) == codes.PermissionDenied {
+		if run != nil && !r.Can(roles.SandboxRead) && status.Code(err) == codes.PermissionDenied {
 			return c.guestRun(r, run)
 		}
 		if s != nil {
