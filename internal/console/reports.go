@@ -155,7 +155,7 @@ func (c *Console) sandboxPage(r *request) error {
 		return c.downloadRun(r, id)
 	}
 	p := page{Title: fmt.Sprintf("Sandbox %d", id), Section: "sandboxes"}
-	run, err := c.getRun(r, id)
+	run, err := runPages{c}.getRun(r, id)
 	if err == nil {
 		p = page{Title: fmt.Sprintf("Run %d", id), Section: "runs"}
 	} else if status.Code(err) != codes.PermissionDenied { // any other sandbox is denied too
@@ -164,7 +164,7 @@ func (c *Console) sandboxPage(r *request) error {
 	return renderReport(c, r, "sandbox", p, func(reader *report.Reader) (*report.Sandbox, error) {
 		s, err := reader.Sandbox(r.Context(), id)
 		if run != nil && !r.Can(roles.SandboxRead) && status.Code(err) == codes.PermissionDenied {
-			return c.guestRun(r, run)
+			return runPages{c}.guestRun(r, run)
 		}
 		if s != nil {
 			s.Run = run

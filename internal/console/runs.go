@@ -13,27 +13,30 @@ import (
 	"github.com/creto-systems/creto/sandbox"
 )
 
+// runPages lists, reads and stops runs.
+type runPages struct{ *Console }
+
 func runViewer(r *request) runapi.Viewer {
 	return runapi.Viewer{Person: r.Human, All: r.Can(roles.SandboxRead), Requests: r.Can(roles.ApprovalRead)}
 }
 
 // runs returns the service for the signed-in person.
-func (c *Console) runs(r *request) *runapi.Service {
+func (c runPages) runs(r *request) *runapi.Service {
 	return &runapi.Service{Approvals: c.cfg.Approvals, Viewer: func(context.Context, *approvalapi.State) runapi.Viewer { return runViewer(r) }}
 }
 
-func (c *Console) getRun(r *request, id uint64) (*cretov1.Run, error) {
+func (c runPages) getRun(r *request, id uint64) (*cretov1.Run, error) {
 	got, err := c.runs(r).GetRun(r.Context(), &cretov1.GetRunRequest{Tenant: r.Tenant[:], Claim: id})
 	return got.GetRun(), err
 }
 
-func (c *Console) runsPage(r *request) error {
+func (c runPages) runsPage(r *request) error {
 	return renderReport(c, r, "runs", page{Title: "Runs", Section: "runs"}, func(*report.Reader) (*cretov1.ListRunsResponse, error) {
 		return c.runs(r).ListRuns(r.Context(), &cretov1.ListRunsRequest{Tenant: r.Tenant[:], Cursor: r.Form.Get("cursor")})
 	})
 }
 
-func (c *Console) stopRun(r *request) error {
+func (c runPages) stopRun(r *request) error {
 	id, err := r.pathID()
 	if err != nil {
 		return err
@@ -46,7 +49,7 @@ func (c *Console) stopRun(r *request) error {
 
 // guestRun is a run's page for a starter or an approver, whom the API shows neither the sandbox nor its
 // agent's events. It has the run's latest actions instead, oldest first.
-func (c *Console) guestRun(r *request, run *cretov1.Run) (*report.Sandbox, error) {
+func (c runPages) guestRun(r *request, run *cretov1.Run) (*report.Sandbox, error) {
 	const maxActions, maxSearched = 100, 2000
 	s := report.GuestRun(run)
 	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
