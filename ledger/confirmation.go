@@ -74,7 +74,7 @@ const kindAcceptRequest = "change.accept"
 // Changing this list requires a new feature level.
 var confirmableOnRequest = []string{
 	"access.group_roles", "identity.join", "workload.starters",
-	"channel.remove", "channel.set", "channel.test", "sandbox.template", "sandbox.template.remove",
+	"channel.remove", "channel.set", "channel.test", "sandbox.template", "sandbox.template.budget", "sandbox.template.remove",
 	"meter.define", "meter.retire", "quota.correct", "quota.writeoff", "usage.import", "usage.reverse", "inference.reconcile",
 	"customer.assign", "customer.set", "plan.set", "subscription.cancel", "subscription.pause", "subscription.resume", "subscription.set",
 	"fund.close", "fund.open", "fund.topup",

@@ -26,6 +26,7 @@ const (
 
 	TableRun      ledger.Table = 0x58 // claim → a run's counts; claim ‖ token digest → present
 	TableRunToken ledger.Table = 0x59 // token digest → claim
+	TableRunCost  ledger.Table = 0x5f // claim → RunCost
 )
 
 // State is where a claim stands.

@@ -38,6 +38,10 @@ func addSession(p *cretov1.Sandbox, snap *ledger.Snapshot, t ledger.Tenant, i *I
 		}
 		counts := readRun(v, i.Claim).Counts
 		p.Session.Run = &cretov1.SandboxRun{ModelCalls: counts.Calls, Requests: counts.Requests, Claims: counts.Claims}
+		if cost, ok := CostOfRun(v, i.Claim); ok {
+			p.Session.Run.Budget = string(cost.Budget)
+			p.Session.Run.Cost = cost.settledText()
+		}
 		for _, token := range runTokens(v, i.Claim) {
 			p.Session.Run.TokenDigests = append(p.Session.Run.TokenDigests, token[:])
 		}

@@ -87,8 +87,12 @@ func (c *change) closeRun(claim uint64, row *claimRow) {
 	c.set(TableRun, indexKey(claim), runRow{Counts: counts, Closed: true})
 	restore, _ := ledger.LastRestore(c.v)
 	body := kind.RunEndBody{Claim: claim, Counts: counts, Tokens: runTokens(c.v, claim), Restored: restore.Index > claim}
+	var budget kind.Amount
+	if cost, ok := CostOfRun(c.v, claim); ok {
+		budget = cost.Budget
+	}
 	c.d.Leaves = append(c.d.Leaves, ledger.SystemLeaf{
-		Kind: kind.RunEnd, Agent: row.Agent, Link: row.Link, Account: row.Account, Ref: indexKey(claim),
+		Kind: kind.RunEnd, Agent: row.Agent, Link: row.Link, Account: row.Account, Ref: kind.RunEndRef(claim, budget),
 		Body: canon.MustMarshal(body),
 	})
 }

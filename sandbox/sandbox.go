@@ -77,7 +77,7 @@ func New(c Charger) *Sandbox {
 
 // Tables are the sandbox's own tables.
 func Tables() []ledger.Table {
-	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample, TableRun, TableRunToken}
+	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample, TableRun, TableRunToken, TableRunCost}
 }
 
 // Kinds returns the kinds the sandbox handles, for the ledger's table.
@@ -165,6 +165,10 @@ func (s *Sandbox) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledge
 		return decideTemplate(v, ev)
 	case kind.RemoveTemplate:
 		return decideRemoveTemplate(v, ev)
+	case kind.SetTemplateBudget:
+		return decideTemplateBudget(v, ev)
+	case kind.SetBudget:
+		return decideBudget(v, ev)
 	case kind.Offer:
 		return s.decideOffer(v, ev, at)
 	case kind.Create:

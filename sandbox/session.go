@@ -76,7 +76,17 @@ func (s *Sandbox) sessionKinds() []ledger.Kind {
 	for i := range kinds {
 		kinds[i].Since, kinds[i].Handler = level.Sessions, s
 	}
-	return kinds
+	// A budget needs no right beyond that of the event that it completes.
+	partOf := func(action string) func(ledger.View, *nhi.Event) string {
+		return func(ledger.View, *nhi.Event) string { return action }
+	}
+	return append(kinds, ledger.Kind{
+		Name: kind.SetTemplateBudget, Since: level.RunBudgets, Class: ledger.Ask, Handler: s, Tokens: true,
+		OtherAction: partOf(kind.SetTemplate), Check: eventbody.Check(kind.DecodeTemplateBudgetBody),
+	}, ledger.Kind{
+		Name: kind.SetBudget, Since: level.RunBudgets, Class: ledger.Ask, Handler: s, Tokens: true,
+		OtherAction: partOf(kind.Create), Check: eventbody.Check(kind.DecodeBudgetBody),
+	})
 }
 
 // decideCreate gives a new session to a node that has room, or queues it.
@@ -109,6 +119,10 @@ func (s *Sandbox) decideCreate(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 	}
 	session := &Session{Template: *t, Resources: resources, Network: b.Network, Secrets: b.Secrets, Idle: b.Idle, Timeout: b.Timeout, Created: at.Time}
 	session.Run = v.Active() >= level.Runs && kind.IsRun(b.Secrets)
+	if t.Budget.Max != "" && !session.Run && slices.Contains(b.Secrets, kind.InferenceSecret) {
+		return refuse(verify.OutcomeInvalid, fmt.Sprintf(
+			"template %q has a max_budget, so only its runs can call models; use creto run --sandbox, or another template", b.Template))
+	}
 	if ev.Gateway != nil {
 		session.Token = ev.Gateway.Token
 	}
@@ -116,7 +130,11 @@ func (s *Sandbox) decideCreate(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 	if v.Active() >= level.Placement {
 		row.Placement = &placement{Least: class}
 	}
-	return s.admit(v, ev, at, row, resources.Deposit(b.Timeout, b.Network).Quantities(), kind.MaxWall)
+	d := s.admit(v, ev, at, row, resources.Deposit(b.Timeout, b.Network).Quantities(), kind.MaxWall)
+	if d.Outcome.Accepted() && session.Run && v.Active() >= level.RunBudgets {
+		d.Writes = append(d.Writes, newRunCost(t.Budget.Initial(), t).Write(v.NextIndex()))
+	}
+	return d
 }
 
 // openSession returns a session that has not ended, or the refusal.

@@ -19,6 +19,8 @@ import (
 type Template struct {
 	Body  kind.TemplateBody `cbor:"1,keyasint"`
 	Index uint64            `cbor:"2,keyasint"` // of the event that set it
+	// Budget applies to the template's runs. Setting the body leaves it as it is.
+	Budget kind.TemplateBudgetBody `cbor:"3,keyasint,omitzero"`
 }
 
 // GetTemplate returns the template of a name.
@@ -94,10 +96,15 @@ func decideTemplate(v ledger.View, ev *ledger.Event) ledger.Decision {
 	if !isAdmin(v, ev) {
 		return refuse(verify.OutcomeUnauthorized, hintAdmin)
 	}
-	if _, ok := GetTemplate(v, b.Name); !ok && len(Templates(v)) >= kind.MaxTemplates {
+	old, exists := GetTemplate(v, b.Name)
+	if !exists && len(Templates(v)) >= kind.MaxTemplates {
 		return refuse(verify.OutcomeLimit, fmt.Sprintf("a tenant can have at most %d sandbox templates; delete one", kind.MaxTemplates))
 	}
-	row := canon.MustMarshal(Template{Body: *b, Index: v.NextIndex()})
+	t := Template{Body: *b, Index: v.NextIndex()}
+	if exists {
+		t.Budget = old.Budget
+	}
+	row := canon.MustMarshal(t)
 	return ledger.Decision{Writes: []ledger.Write{{Table: TableTemplate, Key: []byte(b.Name), Value: row}}}
 }
 

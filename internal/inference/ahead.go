@@ -20,7 +20,7 @@ func (g *Gateway) sparePool(x *exchange, t target) *spares.Pool {
 	if g.spares == nil || x.api.Counts() || len(x.request.HostedTools()) > 0 { // policy must see those tools
 		return nil
 	}
-	if x.caller.inRun.Load() { // the ledger counts each of a run's reservations as a call
+	if x.caller.run.Load() != 0 { // the ledger counts each of a run's reservations as a call
 		return nil
 	}
 	key := spares.Key{Holder: &x.caller.spares, Target: t, Class: x.class}

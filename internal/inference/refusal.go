@@ -79,6 +79,9 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		if n := asked.Bounds[kind.WebSearches]; n > 0 {
 			tokens += fmt.Sprintf(", with %d web searches", n)
 		}
+		if isRunBudget(why.Meter) {
+			return g.runExhausted(why.Meter, x.caller, tokens)
+		}
 		return g.exhausted(why.Meter, r.Time, x.caller, tokens, t.FitOutput)
 	case why.Cause == refusal.KillSwitch:
 		return permanent(http.StatusForbidden, "kill_switch", "The ledger refused the call: %s.", why.Text())
@@ -112,6 +115,9 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 	case refusedBy(why, calls.HintOwnLogin):
 		return permanent(http.StatusForbidden, "permission_denied",
 			"Your team uses its own logins, and has no budget for the gateway. Start the client with `creto run --own-login`, or ask a tenant admin for a team budget.")
+	case refusedBy(why, calls.HintRunCurrency):
+		return permanent(http.StatusForbidden, "permission_denied",
+			"Calls are priced in %s, but this run's budget is in another currency. Start a new run with a budget in %[1]s.", asked.Currency)
 	case refusedBy(why, meter.HintCurrency):
 		return permanent(http.StatusForbidden, "permission_denied",
 			"Calls are priced in %s, but one of the budgets that apply to this agent is only in another currency. Set it in %[1]s too; `creto budget get --agent NAME` lists the budgets.", asked.Currency)
@@ -184,17 +190,18 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens st
 		details["resets_at"] = resets.Format(time.RFC3339)
 	}
 
+	unresolved := func(r *kind.Refusal) uint64 { return g.unresolvedHolds(r, c) }
 	var e *wire.Error
 	switch {
 	case r.Mode == kind.Throttle && r.ResetsAt != 0:
 		e = temporary(http.StatusTooManyRequests, "rate_limited", "The rate limit of %s (%s/%s) is reached. Try again later.", level, text(r.Limit), r.Period)
 		e.RetryAfter = max(resets.Sub(now), time.Second)
-	case blockedByRunningCalls(r, g.unresolvedHolds):
+	case blockedByRunningCalls(r, unresolved):
 		e = temporary(http.StatusTooManyRequests, "budget_busy", "%s Running or unresolved calls hold %s. Try again, or ask an administrator, who can run `creto inference calls`.", &message, text(r.Open))
 		e.RetryAfter = time.Second
 	default:
 		if fitsWithout(r, r.Open) {
-			fmt.Fprintf(&message, " Unresolved calls hold %s; ask an administrator, who can run `creto inference calls --unresolved`.", text(g.unresolvedHolds(r)))
+			fmt.Fprintf(&message, " Unresolved calls hold %s; ask an administrator, who can run `creto inference calls --unresolved`.", text(unresolved(r)))
 		}
 		if r.ResetsAt != 0 {
 			fmt.Fprintf(&message, " It resets at %s.", details["resets_at"])

@@ -73,7 +73,8 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target, limiter *o
 	if offer, refused := g.useSpare(ctx, x, t, pool, limits, keys, limiter); offer != nil || refused != nil {
 		return offer, refused
 	}
-	state := retryState{unresolved: g.unresolvedHolds, mayCount: t.mayCount(x.request)}
+	unresolved := func(r *kind.Refusal) uint64 { return g.unresolvedHolds(r, x.caller) }
+	state := retryState{unresolved: unresolved, mayCount: t.mayCount(x.request)}
 	var overBudget *wire.Error // the refusal that made the gateway ask for the provider's count
 	for pause := firstRetry; ; pause = min(2*pause, time.Second) {
 		started := time.Now()
@@ -92,6 +93,9 @@ func (g *Gateway) reserve(ctx context.Context, x *exchange, t target, limiter *o
 		}
 		x.caller.noteRefusal()
 		why := refusal.Decode(kind.CallReserve, r.Outcome, r.Detail)
+		if isRunBudget(why.Meter) {
+			why.Cause = refusal.Quota // waiting and counting tokens help as they do for other budgets
+		}
 		explain := func() *wire.Error {
 			return offer.quote.withPriceNote(g.explain(ctx, x, t, offer.quote.reservation, r, why))
 		}
@@ -200,7 +204,7 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 	}
 	if g.featureLevel.Load() >= level.HostedTools {
 		body.HostedTools = x.request.HostedTools()
-		if x.caller.inRun.Load() {
+		if x.caller.run.Load() != 0 {
 			body.HostedTools = x.request.HostedInRun()
 		}
 	}

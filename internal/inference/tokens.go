@@ -66,9 +66,9 @@ type caller struct {
 	class    kind.DataClass
 	login    bool // the token is short-lived, like that of creto login
 	*spender
-	supervised atomic.Bool // set once the cluster records actions
-	ownLogin   atomic.Bool // of its team
-	inRun      atomic.Bool // the token is a run's
+	supervised atomic.Bool   // set once the cluster records actions
+	ownLogin   atomic.Bool   // of its team
+	run        atomic.Uint64 // that the token was issued for, or 0
 	spares     spares.Holder
 
 	mu       sync.Mutex
@@ -298,7 +298,7 @@ func (g *Gateway) lookUpCaller(ctx context.Context, key callerKey) (*caller, *wi
 	copy(c.Account[:], r.GetCustomerAccount())
 	c.login = t.GetUntilNs()-r.GetRead().GetTimeNs() <= int64(registry.MaxShortTokenLife) && r.GetFeatureLevel() >= level.BudgetRequests
 	c = g.callers.add(c)
-	c.inRun.Store(r.GetRun() != 0)
+	c.run.Store(r.GetRun())
 	c.ownLogin.Store(r.GetOwnLogin())
 	c.supervised.Store(r.GetSupervised() && r.GetFeatureLevel() >= level.ToolControl)
 	c.noteValid()

@@ -88,13 +88,19 @@ func (g *Gateway) listUnresolved(ctx context.Context, key quotaKey) (calls []*cr
 
 // unresolvedHolds returns the part of r.Open that unresolved calls hold. If the ledger does not
 // answer it returns 0, which makes the refusal retryable.
-func (g *Gateway) unresolvedHolds(r *kind.Refusal) (sum uint64) {
-	calls, err := g.unresolvedCalls(quotaKey{r.Account, r.Link, r.Meter, r.Period})
+func (g *Gateway) unresolvedHolds(r *kind.Refusal, c *caller) (sum uint64) {
+	key := quotaKey{r.Account, r.Link, r.Meter, r.Period}
+	if isRunBudget(r) {
+		key = quotaKey{}
+	}
+	calls, err := g.unresolvedCalls(key)
 	if err != nil {
 		g.ledgerWarnings.warn(g.log, err)
 	}
 	for _, call := range calls {
-		sum += heldBy(call, r.Meter)
+		if !isRunBudget(r) || call.GetRun() == c.run.Load() {
+			sum += heldBy(call, r.Meter)
+		}
 	}
 	return min(sum, r.Open)
 }

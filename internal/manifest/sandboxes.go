@@ -1,11 +1,13 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,6 +23,9 @@ import (
 func (spec *Manifest) checkSandboxTemplates() error {
 	for _, name := range slices.Sorted(maps.Keys(spec.SandboxTemplates)) {
 		if _, err := spec.SandboxTemplates[name].Body(name); err != nil {
+			return fmt.Errorf("sandbox template %s: %w", name, err)
+		}
+		if _, err := spec.SandboxTemplates[name].BudgetBody(name); err != nil {
 			return fmt.Errorf("sandbox template %s: %w", name, err)
 		}
 	}
@@ -51,14 +56,20 @@ func planSandboxTemplates(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 		if err != nil {
 			return nil, err
 		}
+		budget, err := planSandboxBudget(ctx, cfg, name, listed[name], spec.SandboxTemplates[name])
+		if err != nil {
+			return nil, fmt.Errorf("%s %s: %w", resource, name, err)
+		}
 		diff := Diff{Create, resource, name, "", sandboxTemplateText(want)}
 		if current, err := listed[name].Body(name); err == nil {
 			if current.ID() == want.ID() && current.Warm == want.Warm {
+				plan = append(plan, budget...)
 				continue
 			}
 			diff.Action, diff.From = Update, sandboxTemplateText(current)
 		}
 		plan = append(plan, Change{Diff: diff, kind: kind.SetTemplate, body: want.Encode})
+		plan = append(plan, budget...)
 	}
 	for _, name := range slices.Sorted(maps.Keys(listed)) {
 		if spec.SandboxTemplates[name] == nil {
@@ -66,6 +77,20 @@ func planSandboxTemplates(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 		}
 	}
 	return plan, nil
+}
+
+// planSandboxBudget returns the change of a template's budget, if it has one. current can be nil.
+func planSandboxBudget(ctx context.Context, cfg Config, name string, current, wanted *sandboxspec.Template) ([]Change, error) {
+	from, fromErr := cmp.Or(current, new(sandboxspec.Template)).BudgetBody(name)
+	to, toErr := wanted.BudgetBody(name)
+	if err := cmp.Or(fromErr, toErr); err != nil || *from == *to {
+		return nil, err
+	}
+	text := func(b *kind.TemplateBudgetBody) string {
+		return cmp.Or(strings.TrimPrefix(sandboxspec.BudgetText(b), ", "), "no budget")
+	}
+	diff := Diff{Update, "sandbox template budget", name, text(from), text(to)}
+	return []Change{{Diff: diff, kind: kind.SetTemplateBudget, body: to.Encode}}, sandboxspec.CheckBudgetLevel(ctx, cfg.Conn, cfg.Tenant[:])
 }
 
 // sandboxTemplateWarnings lists the templates whose disk does not fit in their memory.

@@ -26,6 +26,12 @@ const (
 	HintOwnLogin = "the team uses its own logins, and has no budget for model calls"
 
 	HintEstimatesDisabled = "estimated calls are disabled for this agent on this deployment because one exceeded its reservation"
+
+	// The next two have the outcome limit and the numbers of a quota's refusal. Readers of the outcome
+	// quota_exhausted expect an account or a delegation, whose managers could raise the budget.
+	HintRunBudget   = "the run's budget has too little left; start a new run with a larger --budget"
+	HintRunMaximum  = "the run's budget has too little left; split the task, or ask a tenant admin to raise the template's max_budget"
+	HintRunCurrency = "the run's budget is in another currency than the price book; start a new run with a budget in the book's currency"
 )
 
 // Calls is the handler of model calls.

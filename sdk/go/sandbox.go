@@ -85,6 +85,9 @@ type Sandbox struct {
 	id  uint64
 }
 
+// errBudgetIgnored is for a server that predates CreateSandboxRequest.budget.
+var errBudgetIgnored = errors.New("the server ignored the budget, which requires feature level 7; upgrade all nodes, then run creto cluster finalize")
+
 // Create starts a sandbox, and returns once its receipt is in the log. The sandbox outlives ctx:
 // it runs until Kill or its timeout, even if ctx ends during this call.
 func (s *Sandboxes) Create(ctx context.Context, o SandboxOptions) (*Sandbox, error) {
@@ -103,10 +106,12 @@ func (s *Sandboxes) Create(ctx context.Context, o SandboxOptions) (*Sandbox, err
 		return nil, sandboxError(err)
 	}
 	sandbox := s.Attach(resp.GetSandbox().GetClaim())
-	if len(o.Env) == 0 && o.Dir == "" {
-		return sandbox, nil
+	if o.Budget != "" && resp.GetSandbox().GetSession().GetRun().GetBudget() == "" {
+		err = errBudgetIgnored
+	} else if len(o.Env) > 0 || o.Dir != "" {
+		_, err = sandbox.configure(ctx, o.Env, o.Dir)
 	}
-	if _, err := sandbox.configure(ctx, o.Env, o.Dir); err != nil {
+	if err != nil {
 		if o.Key == "" { // with a key, the sandbox can be an earlier call's
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), killTimeout)
 			defer cancel()

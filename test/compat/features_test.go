@@ -25,6 +25,7 @@ var features = []func(*site) exports{
 	useRename,
 	useOtherPrograms,
 	useModels,
+	useRunBudget,
 	useRun,
 	useReconciliation,
 	useMessages,
@@ -97,6 +98,14 @@ func useModels(s *site) exports {
 		"workload.creto-call":    "inference proof " + s.call(s.workloadToken(), modelRequest) + " --out",
 		"hosted-tool.creto-call": "inference proof " + s.call(eve, search) + " --out",
 	}
+}
+
+// useRunBudget gives the template a budget, and makes the next run ask for another.
+func useRunBudget(s *site) exports {
+	edit{old: "warm: 0", new: "warm: 0, budget: 2USD, max_budget: 10USD"}.applyToFile(s.t, s.path("creto.yaml"))
+	s.run("", "setup creto.yaml --yes", "budget 2 USD, max budget 10 USD")
+	s.host.budget = "5USD"
+	return nil
 }
 
 // useRun has the workload start a run that records a command and calls a model.

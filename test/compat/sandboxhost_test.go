@@ -27,6 +27,7 @@ type sandboxHost struct {
 	tenant nhi.ID
 	signer *creto.Agent
 	stop   func()
+	budget string // that new runs ask for
 }
 
 // startSandboxHost reports to the cluster from a directory until the test ends or stop is called.
@@ -120,6 +121,7 @@ func (h *sandboxHost) startRun(client *creto.Client) *kind.Assignment {
 	creating.Go(func() error {
 		_, err := cretov1.NewSandboxSessionServiceClient(client).CreateSandbox(ctx, &cretov1.CreateSandboxRequest{
 			Tenant: h.tenant[:], Template: template.Name, Secrets: []string{kind.InferenceSecret, kind.RunSecret}, IdempotencyKey: rand.Text(),
+			Budget: h.budget,
 		})
 		return err
 	})

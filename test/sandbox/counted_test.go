@@ -69,6 +69,7 @@ func TestRunIsSupervisedAndCounted(t *testing.T) {
 	if run.GetModelCalls() != 1 || run.GetRequests() != uint64(len(posts)+1) || len(run.GetTokenDigests()) != 2 {
 		t.Errorf("got %v, want one model call, each command, one tool call and two tokens", run)
 	}
+	t.Run("budget", func(t *testing.T) { checkRunBudget(t, c, agent, upstream) })
 }
 
 func TestSamplesCountTransfers(t *testing.T) {

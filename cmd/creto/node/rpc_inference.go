@@ -51,7 +51,9 @@ func (s *inferenceService) ListCalls(ctx context.Context, req *cretov1.ListCalls
 				resp.NextId = id
 				return false
 			}
-			resp.Calls = append(resp.Calls, callMessage(id, c, now, stable))
+			call := callMessage(id, c, now, stable)
+			call.Run = sandbox.RunOfToken(v, c.Token)
+			resp.Calls = append(resp.Calls, call)
 			return true
 		})
 	}
@@ -174,6 +176,11 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 		room, limited, err := s.meter.Room(v, account, token.Link, budget, now)
 		if limited {
 			resp.Remaining = &room
+		}
+		if cost, ok := sandbox.CostOfRun(v, resp.Run); ok {
+			if own, capped := cost.Room(); capped && (!limited || own < room) {
+				resp.Remaining = &own
+			}
 		}
 		if errors.Is(err, meter.ErrNoAccount) { // a reservation is refused with the reason
 			return nil

@@ -18,10 +18,11 @@ import (
 type runNode struct {
 	*receiptTest
 	gateway *callSigner
+	budget  string // that new runs ask for
 }
 
 func newRunNode(g *callSigner) *runNode {
-	n := &runNode{&receiptTest{evidenceTest: &evidenceTest{cluster: g.cluster, admin: g.reader, keys: g.trust(g.reader)}}, g}
+	n := &runNode{receiptTest: &receiptTest{evidenceTest: &evidenceTest{cluster: g.cluster, admin: g.reader, keys: g.trust(g.reader)}}, gateway: g}
 	n.template = &kind.TemplateBody{Name: "coder", Image: "host", Digest: nhi.Digest{1}, Class: kind.UserspaceKernel, Resources: kind.DefaultResources()}
 	n.byAuthority(kind.SetTemplate, n.template)
 	n.node = n.joinNode()
@@ -57,6 +58,7 @@ func (n *runNode) startWith(a *strictAgent, creator string) *playedRun {
 	go func() { // it returns after the binding
 		_, err := cretov1.NewSandboxSessionServiceClient(conn).CreateSandbox(n.t.Context(), &cretov1.CreateSandboxRequest{
 			Tenant: n.Tenant[:], Template: "coder", Secrets: secrets, TimeoutSeconds: 3600, HookClient: "claude", IdempotencyKey: rand.Text(),
+			Budget: n.budget,
 		})
 		created <- err
 	}()

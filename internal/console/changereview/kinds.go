@@ -62,6 +62,7 @@ var descriptions = map[string]description{
 	"channel.set":             {"set the channel", "channel", by("Name"), replaces | proposable},
 	"channel.test":            {action: "send a test message"},
 	"sandbox.template":        {"set the sandbox template", "template", by("Name"), replaces | proposable},
+	"sandbox.template.budget": {"set the budget of the sandbox template", "template budget", by("Name"), replaces | proposable},
 	"sandbox.template.remove": {"remove the sandbox template", "template", by("Name"), 0},
 
 	"quota.account":       {"create the account", "account", by("Parent"), named | proposable},

@@ -126,7 +126,8 @@ func (r *Reader) Sandboxes(ctx context.Context, q url.Values) (*Sandboxes, error
 	}
 	templates, err := cretov1.NewSandboxSessionServiceClient(r.conn).ListSandboxTemplates(ctx, &cretov1.ListSandboxTemplatesRequest{Tenant: r.tenant[:]})
 	for _, p := range templates.GetPools() {
-		page.Templates = append(page.Templates, SandboxTemplate{p, limitsText(p.GetTemplate().GetResources())})
+		budget, _ := sandboxspec.FromAPI(p.GetTemplate()).BudgetBody(p.GetTemplate().GetName()) // the ledger has checked it
+		page.Templates = append(page.Templates, SandboxTemplate{p, limitsText(p.GetTemplate().GetResources()) + sandboxspec.BudgetText(budget)})
 	}
 	return page, err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/evidence/approval"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -85,6 +86,9 @@ func (r *record) addRefusal(e *event) error {
 		if b, err := meterkind.DecodeCallReserveBody(e.body); err == nil {
 			d.Subject = quote(b.Model)
 		}
+		if refusal, err := meterkind.DecodeRefusal(e.Detail); err == nil && e.Outcome.Code == verify.OutcomeLimit {
+			d.Reason += ": " + refusal.Hint // it names the run's budget
+		}
 	case approvalkind.Request:
 		if a, err := readAction(e); err == nil {
 			d.Operation, d.Subject, d.Arguments = a.Operation, a.Subject(), a.Arguments
@@ -123,9 +127,11 @@ func (a *Action) Subject() string {
 		Port               uint16
 		Updates            json.RawMessage // of a push that git.push did not decide
 	}
-	switch {
+	switch delivery := a.deliverySubject(); {
 	case a.Arguments == nil:
 		return "(arguments erased or left out)"
+	case delivery != "":
+		return delivery
 	case a.Operation == kind.ActionCommand && json.Unmarshal(a.Arguments, &command) == nil:
 		return commandText(command.Argv)
 	case a.Operation == kind.ActionPush && json.Unmarshal(a.Arguments, &push) == nil:

@@ -24,3 +24,20 @@ func TestRestoredRunIsNotCalledComplete(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoredRunIsNotCalledWithinItsBudget(t *testing.T) {
+	for _, restored := range []bool{false, true} {
+		v := &verifier{
+			report: container.NewReport(Kind), sandbox: new(verify.Report), record: newRecord(nil), end: kind.RunEndBody{Restored: restored}, budget: "5 USD",
+		}
+		if err := container.Run(v.report, []container.Step{{Name: "budget", Check: v.checkBudget}}); err != nil {
+			t.Fatal(err)
+		}
+		v.conclude()
+		v.concludeBudget()
+		claims := strings.Join(append(v.summary.Budget.lines(), v.report.Statement...), " ")
+		if strings.Contains(claims, " fit ") == restored || v.summary.Budget.ReservationsWithin == restored || v.report.Steps[0].Skipped != restored {
+			t.Errorf("restored %t: got %s in %+v", restored, claims, v.report)
+		}
+	}
+}

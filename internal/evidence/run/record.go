@@ -35,6 +35,7 @@ type record struct {
 	calls   map[uint64]*call
 	actions map[uint64]*Action
 	denials []Denial // refused leaves
+	moves   []move   // in the order in which the leaves were added
 }
 
 // call is an accepted reservation.
@@ -83,7 +84,9 @@ func (r *record) addReservation(e *event) error {
 	if err != nil {
 		return err
 	}
-	r.calls[e.Index] = &call{reserve: e, held: b}
+	c := &call{reserve: e, held: b}
+	r.calls[e.Index] = c
+	r.moves = append(r.moves, move{call: c, reserves: true, after: b.MaxCost})
 	r.counts.Calls++
 	return nil
 }
@@ -97,9 +100,14 @@ func (r *record) addSettlement(e *event) error {
 	if c == nil || !c.open() {
 		return errForeign
 	}
+	m := move{call: c, before: c.held.MaxCost, cost: b.Cost}
 	if c.held.Shrink(b) {
 		c.shrinks = append(c.shrinks, e)
 	}
+	if b.Unresolved {
+		m.after = c.held.MaxCost
+	}
+	r.moves = append(r.moves, m)
 	c.end, c.usage = e, b
 	return nil
 }

@@ -27,7 +27,7 @@ const (
 
 	// These limits keep a program from making its file too large with refusals or large arguments.
 	maxRefusals  = 2000
-	maxArguments = 64 << 20 // bytes in total; pushes and commands always keep theirs
+	maxArguments = 64 << 20 // bytes in total; pushes, commands and deliveries always keep theirs
 )
 
 // scanner finds a run's leaves among those of its agent.
@@ -153,7 +153,7 @@ func (s *scanner) add(view *cretov1.EventView) error {
 		return nil
 	}
 	if s.arguments > maxArguments {
-		if a, err := readAction(e); err == nil && a.Operation != kind.ActionPush && a.Operation != kind.ActionCommand {
+		if a, err := readAction(e); err == nil && a.Operation != kind.ActionPush && a.Operation != kind.ActionCommand && deliveryLabels[a.Operation] == "" {
 			e.addenda, e.Arguments = nil, nil
 		}
 	}

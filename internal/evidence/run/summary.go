@@ -21,6 +21,7 @@ type Summary struct {
 	Activity
 	ModelCalls []*modelcall.Summary `json:"model_calls"`
 	Sandbox    *sandbox.Summary     `json:"sandbox"`
+	Budget     *Budget              `json:"budget,omitempty"` // nil if the run had none
 	// Restored means that the record can be incomplete, because the ledger was restored during the run.
 	Restored bool `json:"restored,omitempty"`
 }

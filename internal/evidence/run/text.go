@@ -28,6 +28,14 @@ func (s *Summary) Lines() (lines []string) {
 	box := s.Sandbox
 	add("agent", "%s", s.identity(box.Agent))
 	add("for", "%s", s.identity(box.Chain[0]))
+	addDelivery := func(operation string) {
+		for _, a := range s.OtherActions {
+			if a.Operation == operation {
+				addAction(deliveryLabels[operation], a, a.Subject())
+			}
+		}
+	}
+	addDelivery(kind.ActionTask)
 	for _, a := range s.Commands {
 		addAction("command", a, a.Subject())
 	}
@@ -39,6 +47,8 @@ func (s *Summary) Lines() (lines []string) {
 	if len(s.Pushes) == 0 {
 		add("push", "none")
 	}
+	addDelivery(kind.ActionPullRequest)
+	addDelivery(kind.ActionResult)
 	for _, d := range s.Denials {
 		add("denied", "%s %s", d.Operation, d.Subject)
 		add("", "leaf %d: %s", d.ID, d.Reason)
@@ -63,7 +73,9 @@ func (s *Summary) Lines() (lines []string) {
 	}
 	routine := func(a *Action) bool { return a.Decision == Allowed || a.Decision == Denied }
 	for _, a := range append(slices.DeleteFunc(slices.Clone(s.ToolCalls), routine), s.OtherActions...) {
-		addAction("action", a, a.Operation+" "+a.Subject())
+		if deliveryLabels[a.Operation] == "" {
+			addAction("action", a, a.Operation+" "+a.Subject())
+		}
 	}
 	for _, currency := range slices.Sorted(maps.Keys(s.Cost)) {
 		c := s.Cost[currency]
@@ -74,6 +86,13 @@ func (s *Summary) Lines() (lines []string) {
 	}
 	if n := count(s.ModelCalls, func(c *modelcall.Summary) bool { return c.FallbackPrice }); n > 0 {
 		add("", "an estimate: calls to models that the price book does not list (%d) have a fallback price", n)
+	}
+	if s.Budget != nil {
+		label := "budget"
+		for _, line := range s.Budget.lines() {
+			add(label, "%s", line)
+			label = ""
+		}
 	}
 	if box.Gap != nil {
 		add("warning", "the sandbox ended with a gap in its measurements")

@@ -34,8 +34,12 @@ func Verify(ctx context.Context, r io.Reader, t *verify.Trust, o verify.Options)
 		{Name: "leaves", Check: func() (string, error) { return v.checkLeaves(ctx) }},
 		{Name: "counts", Check: v.checkCounts},
 		{Name: "cost", Check: func() (string, error) { return v.checkCalls(ctx) }},
+		{Name: "budget", Check: v.checkBudget},
 		{Name: "votes", Check: v.checkVotes},
 	})
+	if v.budget == "" {
+		v.report.Steps = slices.DeleteFunc(v.report.Steps, func(s verify.Step) bool { return s.Name == "budget" })
+	}
 	if err != nil {
 		return v.report, nil, err
 	}
@@ -46,6 +50,7 @@ func Verify(ctx context.Context, r io.Reader, t *verify.Trust, o verify.Options)
 		s.Names[n.ID.String()] = n.Name
 	}
 	v.conclude()
+	v.concludeBudget()
 	return v.report, s, nil
 }
 
@@ -61,6 +66,7 @@ type verifier struct {
 	inTenant  verify.Options // requires the sandbox's tenant
 	end       kind.RunEndBody
 	endIndex  uint64
+	budget    kind.Amount // empty if the run had none
 	record    *record
 	withVotes []*event
 }
@@ -153,6 +159,9 @@ func (v *verifier) checkEnd() (string, error) {
 		return "", fmt.Errorf("%s closes run %d, not run %d", e, v.end.Claim, v.summary.ID)
 	}
 	v.endIndex, v.record = e.Index, newRecord(v.end.Tokens)
+	if e.Cause != nil {
+		v.budget = kind.BudgetInRef(e.Cause.Ref)
+	}
 	return fmt.Sprintf("the ledger closed run %d in leaf %d", v.end.Claim, e.Index), nil
 }
 

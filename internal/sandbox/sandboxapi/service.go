@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc/codes"
@@ -106,6 +107,11 @@ func (s *Service) caller(ctx context.Context, tenant []byte, kind string) (*call
 // submit commits an event and returns its result if it was accepted. Without a key, the event is
 // new each time.
 func (c *caller) submit(ctx context.Context, kind, key string, encode func() ([]byte, error)) (*cretov1.Result, error) {
+	return c.submitWithIntent(ctx, kind, key, encode, "")
+}
+
+// submitWithIntent is submit for a request that has more than the event's body.
+func (c *caller) submitWithIntent(ctx context.Context, kind, key string, encode func() ([]byte, error), more string) (*cretov1.Result, error) {
 	body, err := encode()
 	if err != nil {
 		return nil, invalid(err)
@@ -114,7 +120,7 @@ func (c *caller) submit(ctx context.Context, kind, key string, encode func() ([]
 		return nil, err
 	}
 	r, err := c.cfg.Approvals.SubmitForToken(ctx, c.tenant, c.token, approvalapi.Event{
-		Key: kind + "\x00" + cmp.Or(key, rand.Text()), Kind: kind, Body: body, Intent: sha256.Sum256(body),
+		Key: kind + "\x00" + cmp.Or(key, rand.Text()), Kind: kind, Body: body, Intent: sha256.Sum256(slices.Concat(body, []byte(more))),
 	})
 	if err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -58,12 +59,16 @@ func (s *Service) CreateSandbox(ctx context.Context, req *cretov1.CreateSandboxR
 			return nil, invalid(err)
 		}
 	}
+	budget, err := sandboxspec.ParseBudget("budget", req.GetBudget())
+	if err != nil {
+		return nil, invalid(err)
+	}
 	if err := s.check(ctx, c.tenant, func(st *state) error {
-		return cmp.Or(c.checkSupervision(st, body, req.GetHookClient()), c.checkServed(st, body.Template))
+		return cmp.Or(c.checkSupervision(st, body, req.GetHookClient()), c.checkBudget(st, body, budget), c.checkServed(st, body.Template))
 	}); err != nil {
 		return nil, err
 	}
-	r, err := c.submit(ctx, kind.Create, req.GetIdempotencyKey(), body.Encode)
+	r, err := c.create(ctx, req.GetIdempotencyKey(), body, budget)
 	if err != nil {
 		return nil, c.explainDenial(ctx, body.Template, r, err)
 	}

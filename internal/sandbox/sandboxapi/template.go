@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
@@ -43,15 +44,19 @@ func TemplateBody(p *cretov1.SandboxTemplate) (*kind.TemplateBody, error) {
 	return b, b.Check()
 }
 
-func describeTemplate(b *kind.TemplateBody) *cretov1.SandboxTemplate {
-	return &cretov1.SandboxTemplate{
+func describeTemplate(b *kind.TemplateBody, budget *kind.TemplateBudgetBody) *cretov1.SandboxTemplate {
+	t := &cretov1.SandboxTemplate{
 		Name: b.Name, Image: b.Image, Digest: "sha256:" + hex.EncodeToString(b.Digest[:]), Isolation: b.Class.String(), Warm: uint32(b.Warm),
 		Resources: sandbox.DescribeResources(b.Resources), ProvenanceBuilder: b.Builder, ProvenanceKey: b.BuilderKey, VerifierKey: b.VerifierKey,
 		Writable: b.Writable,
 	}
+	if budget.Initial() != "" {
+		t.Budget = &cretov1.SandboxTemplateBudget{DefaultBudget: string(budget.Default), MaxBudget: string(budget.Max)}
+	}
+	return t
 }
 
-// SetSandboxTemplate commits sandbox.template.
+// SetSandboxTemplate commits sandbox.template, and sandbox.template.budget if that changes.
 func (s *Service) SetSandboxTemplate(ctx context.Context, req *cretov1.SetSandboxTemplateRequest) (*cretov1.SetSandboxTemplateResponse, error) {
 	c, err := s.caller(ctx, req.GetTenant(), kind.SetTemplate)
 	if err != nil {
@@ -61,8 +66,29 @@ func (s *Service) SetSandboxTemplate(ctx context.Context, req *cretov1.SetSandbo
 	if err != nil {
 		return nil, invalid(err)
 	}
-	_, err = c.submit(ctx, kind.SetTemplate, "", b.Encode)
-	return &cretov1.SetSandboxTemplateResponse{Template: describeTemplate(b)}, err
+	budget, err := sandboxspec.FromAPI(req.GetTemplate()).BudgetBody(b.Name)
+	if err != nil {
+		return nil, invalid(err)
+	}
+	old := kind.TemplateBudgetBody{Name: b.Name}
+	if err := s.read(ctx, c.tenant, current, func(st *state) error {
+		if t, ok := sandbox.GetTemplate(st, b.Name); ok {
+			old.Default, old.Max = t.Budget.Default, t.Budget.Max
+		}
+		if budget.Initial() == "" {
+			return nil
+		}
+		return checkBudgetLevel(st)
+	}); err != nil {
+		return nil, err
+	}
+	if req.GetTemplate().GetBudget() == nil {
+		budget = &old
+	}
+	if _, err = c.submit(ctx, kind.SetTemplate, "", b.Encode); err == nil && *budget != old {
+		_, err = c.submit(ctx, kind.SetTemplateBudget, "", budget.Encode)
+	}
+	return &cretov1.SetSandboxTemplateResponse{Template: describeTemplate(b, budget)}, err
 }
 
 // DeleteSandboxTemplate commits sandbox.template.remove.
@@ -93,7 +119,7 @@ func (s *Service) ListSandboxTemplates(ctx context.Context, req *cretov1.ListSan
 
 // pool combines a template with what the attached nodes report about it.
 func (s *Service) pool(st *state, nodes []sandbox.NodeInfo, t *sandbox.Template) *cretov1.SandboxPool {
-	pool, id := &cretov1.SandboxPool{Template: describeTemplate(&t.Body), Index: t.Index}, t.Body.ID()
+	pool, id := &cretov1.SandboxPool{Template: describeTemplate(&t.Body, &t.Budget), Index: t.Index}, t.Body.ID()
 	for _, n := range nodes {
 		if n.Serves(&t.Body) {
 			pool.Nodes++

@@ -33,6 +33,10 @@ type Template struct {
 	Processes uint64  `json:"processes,omitempty"`
 	Disk      string  `json:"disk,omitempty"`
 
+	// Budget is the default for each run's model calls, and MaxBudget the most that a run can ask for.
+	Budget    string `json:"budget,omitempty"`
+	MaxBudget string `json:"max_budget,omitempty"`
+
 	ProvenanceBuilder string `json:"provenance_builder,omitempty"`
 	ProvenanceKey     string `json:"provenance_key,omitempty"` // PEM
 	VerifierKey       string `json:"verifier_key,omitempty"`   // PEM
@@ -44,6 +48,7 @@ func FromAPI(t *cretov1.SandboxTemplate) *Template {
 	return &Template{
 		Image: t.GetImage(), Digest: t.GetDigest(), Isolation: t.GetIsolation(), Warm: t.GetWarm(), Writable: t.GetWritable(),
 		CPU: float64(r.GetCpuMillis()) / 1000, Memory: FormatSize(r.GetMemoryBytes()), Processes: r.GetProcesses(), Disk: FormatSize(r.GetDiskBytes()),
+		Budget: t.GetBudget().GetDefaultBudget(), MaxBudget: t.GetBudget().GetMaxBudget(),
 		ProvenanceBuilder: t.GetProvenanceBuilder(), ProvenanceKey: encodeKey(t.GetProvenanceKey()), VerifierKey: encodeKey(t.GetVerifierKey()),
 	}
 }

@@ -509,6 +509,11 @@ var table = map[string]Kind{
 	sandbox.Token: {Body: sandbox.TokenBody{},
 		Timeline: "issue/Issued a token for {claim:sandbox}", Fallback: "a token for a sandbox",
 		OCSF: "issue/issued a token for sandbox {claim}"},
+	sandbox.SetBudget: {Body: sandbox.BudgetBody{},
+		Timeline: "limit/Limited the run in {claim:sandbox} to {budget}", Fallback: "a run's cost",
+		OCSF: "set/set the budget of the run in sandbox {claim} to {budget}"},
+	sandbox.SetTemplateBudget: {Body: sandbox.TemplateBudgetBody{},
+		OCSF: "set/set the budget of sandbox template {name}[, default {default}][, maximum {max}]"},
 	sandbox.SetTemplate: {Body: sandbox.TemplateBody{},
 		OCSF: "set/set sandbox template {name}[, image {image}]"},
 

@@ -344,7 +344,9 @@ type OpenCall struct {
 	// The same for bounds.
 	HoldBounds map[string]uint64 `protobuf:"bytes,26,rep,name=hold_bounds,json=holdBounds,proto3" json:"hold_bounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// True if the gateway reserved before the call arrived. It may not have used the reservation yet.
-	Spare         bool `protobuf:"varint,27,opt,name=spare,proto3" json:"spare,omitempty"`
+	Spare bool `protobuf:"varint,27,opt,name=spare,proto3" json:"spare,omitempty"`
+	// The ID of the run that made the call. 0 means none.
+	Run           uint64 `protobuf:"varint,28,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -568,6 +570,13 @@ func (x *OpenCall) GetSpare() bool {
 	return false
 }
 
+func (x *OpenCall) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
 type GetTokenRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -672,7 +681,7 @@ type GetTokenResponse struct {
 	// Absent if the tenant has no such token.
 	Token *Token    `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	Read  *ReadInfo `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
-	// The least that any blocking budget of the token's account path and delegation chain has left
+	// The least that any blocking budget of the token's account path, delegation chain and run has left
 	// after open holds, in billionths of the currency. Absent if there is no such budget.
 	Remaining *uint64 `protobuf:"varint,3,opt,name=remaining,proto3,oneof" json:"remaining,omitempty"`
 	// The token count of each of count_keys, in order. 0 means unknown.
@@ -835,7 +844,7 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\x11ListCallsResponse\x12(\n" +
 	"\x05calls\x18\x01 \x03(\v2\x12.creto.v1.OpenCallR\x05calls\x12\x17\n" +
 	"\anext_id\x18\x02 \x01(\x04R\x06nextId\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x91\b\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa3\b\n" +
 	"\bOpenCall\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\fR\x05agent\x12\x17\n" +
@@ -873,7 +882,8 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\thold_cost\x18\x19 \x01(\x04R\bholdCost\x12C\n" +
 	"\vhold_bounds\x18\x1a \x03(\v2\".creto.v1.OpenCall.HoldBoundsEntryR\n" +
 	"holdBounds\x12\x14\n" +
-	"\x05spare\x18\x1b \x01(\bR\x05spare\x1a9\n" +
+	"\x05spare\x18\x1b \x01(\bR\x05spare\x12\x10\n" +
+	"\x03run\x18\x1c \x01(\x04R\x03run\x1a9\n" +
 	"\vBoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a;\n" +

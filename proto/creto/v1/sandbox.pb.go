@@ -902,8 +902,8 @@ type SandboxRun struct {
 	TokenDigests [][]byte `protobuf:"bytes,4,rep,name=token_digests,json=tokenDigests,proto3" json:"token_digests,omitempty"`
 	// The most that the run's model calls may cost, such as "5 USD". Empty if it has no budget.
 	Budget string `protobuf:"bytes,5,opt,name=budget,proto3" json:"budget,omitempty"`
-	// What its settled model calls have cost, such as "1.25 USD". Empty if the ledger has not counted
-	// that, as before feature level 7.
+	// What its settled model calls have cost, such as "1.25 USD". Several currencies are joined by " + ",
+	// and it is "0" while no currency is known. Empty if the run was created before feature level 7.
 	Cost          string `protobuf:"bytes,6,opt,name=cost,proto3" json:"cost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

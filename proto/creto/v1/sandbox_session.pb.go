@@ -810,7 +810,10 @@ type SandboxTemplate struct {
 	// If set, each receipt needs an attestation result (EAR) signed with this PKIX DER public key.
 	VerifierKey []byte `protobuf:"bytes,9,opt,name=verifier_key,json=verifierKey,proto3" json:"verifier_key,omitempty"`
 	// Sandboxes on gVisor or runc can change the image's files, in a private layer. Needs feature level 4.
-	Writable      bool `protobuf:"varint,10,opt,name=writable,proto3" json:"writable,omitempty"`
+	Writable bool `protobuf:"varint,10,opt,name=writable,proto3" json:"writable,omitempty"`
+	// Needs feature level 7. SetSandboxTemplate keeps the current budget if this is absent, and removes
+	// it if this is empty.
+	Budget        *SandboxTemplateBudget `protobuf:"bytes,11,opt,name=budget,proto3" json:"budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -915,6 +918,68 @@ func (x *SandboxTemplate) GetWritable() bool {
 	return false
 }
 
+func (x *SandboxTemplate) GetBudget() *SandboxTemplateBudget {
+	if x != nil {
+		return x.Budget
+	}
+	return nil
+}
+
+// SandboxTemplateBudget limits what the model calls of each run of a template may cost.
+type SandboxTemplateBudget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For a run that asks for no budget, such as 5USD. If it is empty, such a run gets max_budget.
+	DefaultBudget string `protobuf:"bytes,1,opt,name=default_budget,json=defaultBudget,proto3" json:"default_budget,omitempty"`
+	// The most that a run can ask for.
+	MaxBudget     string `protobuf:"bytes,2,opt,name=max_budget,json=maxBudget,proto3" json:"max_budget,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SandboxTemplateBudget) Reset() {
+	*x = SandboxTemplateBudget{}
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SandboxTemplateBudget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SandboxTemplateBudget) ProtoMessage() {}
+
+func (x *SandboxTemplateBudget) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SandboxTemplateBudget.ProtoReflect.Descriptor instead.
+func (*SandboxTemplateBudget) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SandboxTemplateBudget) GetDefaultBudget() string {
+	if x != nil {
+		return x.DefaultBudget
+	}
+	return ""
+}
+
+func (x *SandboxTemplateBudget) GetMaxBudget() string {
+	if x != nil {
+		return x.MaxBudget
+	}
+	return ""
+}
+
 type SetSandboxTemplateRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -927,7 +992,7 @@ type SetSandboxTemplateRequest struct {
 
 func (x *SetSandboxTemplateRequest) Reset() {
 	*x = SetSandboxTemplateRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[11]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -939,7 +1004,7 @@ func (x *SetSandboxTemplateRequest) String() string {
 func (*SetSandboxTemplateRequest) ProtoMessage() {}
 
 func (x *SetSandboxTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[11]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -952,7 +1017,7 @@ func (x *SetSandboxTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSandboxTemplateRequest.ProtoReflect.Descriptor instead.
 func (*SetSandboxTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SetSandboxTemplateRequest) GetTenant() []byte {
@@ -986,7 +1051,7 @@ type SetSandboxTemplateResponse struct {
 
 func (x *SetSandboxTemplateResponse) Reset() {
 	*x = SetSandboxTemplateResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[12]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1063,7 @@ func (x *SetSandboxTemplateResponse) String() string {
 func (*SetSandboxTemplateResponse) ProtoMessage() {}
 
 func (x *SetSandboxTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[12]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1076,7 @@ func (x *SetSandboxTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSandboxTemplateResponse.ProtoReflect.Descriptor instead.
 func (*SetSandboxTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetSandboxTemplateResponse) GetTemplate() *SandboxTemplate {
@@ -1031,7 +1096,7 @@ type DeleteSandboxTemplateRequest struct {
 
 func (x *DeleteSandboxTemplateRequest) Reset() {
 	*x = DeleteSandboxTemplateRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[13]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1108,7 @@ func (x *DeleteSandboxTemplateRequest) String() string {
 func (*DeleteSandboxTemplateRequest) ProtoMessage() {}
 
 func (x *DeleteSandboxTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[13]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1121,7 @@ func (x *DeleteSandboxTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxTemplateRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteSandboxTemplateRequest) GetTenant() []byte {
@@ -1081,7 +1146,7 @@ type DeleteSandboxTemplateResponse struct {
 
 func (x *DeleteSandboxTemplateResponse) Reset() {
 	*x = DeleteSandboxTemplateResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[14]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1158,7 @@ func (x *DeleteSandboxTemplateResponse) String() string {
 func (*DeleteSandboxTemplateResponse) ProtoMessage() {}
 
 func (x *DeleteSandboxTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[14]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1171,7 @@ func (x *DeleteSandboxTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxTemplateResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{15}
 }
 
 type ListSandboxTemplatesRequest struct {
@@ -1118,7 +1183,7 @@ type ListSandboxTemplatesRequest struct {
 
 func (x *ListSandboxTemplatesRequest) Reset() {
 	*x = ListSandboxTemplatesRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[15]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1195,7 @@ func (x *ListSandboxTemplatesRequest) String() string {
 func (*ListSandboxTemplatesRequest) ProtoMessage() {}
 
 func (x *ListSandboxTemplatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[15]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1208,7 @@ func (x *ListSandboxTemplatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxTemplatesRequest.ProtoReflect.Descriptor instead.
 func (*ListSandboxTemplatesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListSandboxTemplatesRequest) GetTenant() []byte {
@@ -1163,7 +1228,7 @@ type ListSandboxTemplatesResponse struct {
 
 func (x *ListSandboxTemplatesResponse) Reset() {
 	*x = ListSandboxTemplatesResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[16]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1175,7 +1240,7 @@ func (x *ListSandboxTemplatesResponse) String() string {
 func (*ListSandboxTemplatesResponse) ProtoMessage() {}
 
 func (x *ListSandboxTemplatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[16]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1188,7 +1253,7 @@ func (x *ListSandboxTemplatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxTemplatesResponse.ProtoReflect.Descriptor instead.
 func (*ListSandboxTemplatesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListSandboxTemplatesResponse) GetPools() []*SandboxPool {
@@ -1223,7 +1288,7 @@ type SandboxPool struct {
 
 func (x *SandboxPool) Reset() {
 	*x = SandboxPool{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[17]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1300,7 @@ func (x *SandboxPool) String() string {
 func (*SandboxPool) ProtoMessage() {}
 
 func (x *SandboxPool) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[17]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1313,7 @@ func (x *SandboxPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxPool.ProtoReflect.Descriptor instead.
 func (*SandboxPool) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SandboxPool) GetTemplate() *SandboxTemplate {
@@ -1296,7 +1361,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[18]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1373,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[18]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1386,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TerminalSize) GetRows() uint32 {
@@ -1370,7 +1435,7 @@ type StartProcessRequest struct {
 
 func (x *StartProcessRequest) Reset() {
 	*x = StartProcessRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[19]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1382,7 +1447,7 @@ func (x *StartProcessRequest) String() string {
 func (*StartProcessRequest) ProtoMessage() {}
 
 func (x *StartProcessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[19]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1395,7 +1460,7 @@ func (x *StartProcessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartProcessRequest.ProtoReflect.Descriptor instead.
 func (*StartProcessRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StartProcessRequest) GetTenant() []byte {
@@ -1504,7 +1569,7 @@ type ReadProcessRequest struct {
 
 func (x *ReadProcessRequest) Reset() {
 	*x = ReadProcessRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[20]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1581,7 @@ func (x *ReadProcessRequest) String() string {
 func (*ReadProcessRequest) ProtoMessage() {}
 
 func (x *ReadProcessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[20]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1594,7 @@ func (x *ReadProcessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadProcessRequest.ProtoReflect.Descriptor instead.
 func (*ReadProcessRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadProcessRequest) GetTenant() []byte {
@@ -1585,7 +1650,7 @@ type ProcessOutput struct {
 
 func (x *ProcessOutput) Reset() {
 	*x = ProcessOutput{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[21]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1662,7 @@ func (x *ProcessOutput) String() string {
 func (*ProcessOutput) ProtoMessage() {}
 
 func (x *ProcessOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[21]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1675,7 @@ func (x *ProcessOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessOutput.ProtoReflect.Descriptor instead.
 func (*ProcessOutput) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ProcessOutput) GetStdout() []byte {
@@ -1673,7 +1738,7 @@ type WriteProcessRequest struct {
 
 func (x *WriteProcessRequest) Reset() {
 	*x = WriteProcessRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[22]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1750,7 @@ func (x *WriteProcessRequest) String() string {
 func (*WriteProcessRequest) ProtoMessage() {}
 
 func (x *WriteProcessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[22]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1763,7 @@ func (x *WriteProcessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteProcessRequest.ProtoReflect.Descriptor instead.
 func (*WriteProcessRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WriteProcessRequest) GetTenant() []byte {
@@ -1763,7 +1828,7 @@ type WriteProcessResponse struct {
 
 func (x *WriteProcessResponse) Reset() {
 	*x = WriteProcessResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[23]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1840,7 @@ func (x *WriteProcessResponse) String() string {
 func (*WriteProcessResponse) ProtoMessage() {}
 
 func (x *WriteProcessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[23]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1853,7 @@ func (x *WriteProcessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteProcessResponse.ProtoReflect.Descriptor instead.
 func (*WriteProcessResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WriteProcessResponse) GetNextOffset() uint64 {
@@ -1821,7 +1886,7 @@ type SignalProcessRequest struct {
 
 func (x *SignalProcessRequest) Reset() {
 	*x = SignalProcessRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[24]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +1898,7 @@ func (x *SignalProcessRequest) String() string {
 func (*SignalProcessRequest) ProtoMessage() {}
 
 func (x *SignalProcessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[24]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +1911,7 @@ func (x *SignalProcessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalProcessRequest.ProtoReflect.Descriptor instead.
 func (*SignalProcessRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SignalProcessRequest) GetTenant() []byte {
@@ -1899,7 +1964,7 @@ type SignalProcessResponse struct {
 
 func (x *SignalProcessResponse) Reset() {
 	*x = SignalProcessResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[25]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +1976,7 @@ func (x *SignalProcessResponse) String() string {
 func (*SignalProcessResponse) ProtoMessage() {}
 
 func (x *SignalProcessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[25]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +1989,7 @@ func (x *SignalProcessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalProcessResponse.ProtoReflect.Descriptor instead.
 func (*SignalProcessResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{26}
 }
 
 type ReadSandboxFileRequest struct {
@@ -1940,7 +2005,7 @@ type ReadSandboxFileRequest struct {
 
 func (x *ReadSandboxFileRequest) Reset() {
 	*x = ReadSandboxFileRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[26]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2017,7 @@ func (x *ReadSandboxFileRequest) String() string {
 func (*ReadSandboxFileRequest) ProtoMessage() {}
 
 func (x *ReadSandboxFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[26]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2030,7 @@ func (x *ReadSandboxFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSandboxFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadSandboxFileRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadSandboxFileRequest) GetTenant() []byte {
@@ -2007,7 +2072,7 @@ type ReadSandboxFileResponse struct {
 
 func (x *ReadSandboxFileResponse) Reset() {
 	*x = ReadSandboxFileResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[27]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2084,7 @@ func (x *ReadSandboxFileResponse) String() string {
 func (*ReadSandboxFileResponse) ProtoMessage() {}
 
 func (x *ReadSandboxFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[27]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2097,7 @@ func (x *ReadSandboxFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSandboxFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadSandboxFileResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{27}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadSandboxFileResponse) GetData() []byte {
@@ -2073,7 +2138,7 @@ type WriteSandboxFileRequest struct {
 
 func (x *WriteSandboxFileRequest) Reset() {
 	*x = WriteSandboxFileRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[28]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2150,7 @@ func (x *WriteSandboxFileRequest) String() string {
 func (*WriteSandboxFileRequest) ProtoMessage() {}
 
 func (x *WriteSandboxFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[28]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2163,7 @@ func (x *WriteSandboxFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteSandboxFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteSandboxFileRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{28}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WriteSandboxFileRequest) GetTenant() []byte {
@@ -2179,7 +2244,7 @@ type WriteSandboxFileResponse struct {
 
 func (x *WriteSandboxFileResponse) Reset() {
 	*x = WriteSandboxFileResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[29]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +2256,7 @@ func (x *WriteSandboxFileResponse) String() string {
 func (*WriteSandboxFileResponse) ProtoMessage() {}
 
 func (x *WriteSandboxFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[29]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +2269,7 @@ func (x *WriteSandboxFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteSandboxFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteSandboxFileResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{29}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{30}
 }
 
 type ListSandboxFilesRequest struct {
@@ -2219,7 +2284,7 @@ type ListSandboxFilesRequest struct {
 
 func (x *ListSandboxFilesRequest) Reset() {
 	*x = ListSandboxFilesRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[30]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +2296,7 @@ func (x *ListSandboxFilesRequest) String() string {
 func (*ListSandboxFilesRequest) ProtoMessage() {}
 
 func (x *ListSandboxFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[30]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +2309,7 @@ func (x *ListSandboxFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListSandboxFilesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{30}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListSandboxFilesRequest) GetTenant() []byte {
@@ -2277,7 +2342,7 @@ type ListSandboxFilesResponse struct {
 
 func (x *ListSandboxFilesResponse) Reset() {
 	*x = ListSandboxFilesResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[31]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2354,7 @@ func (x *ListSandboxFilesResponse) String() string {
 func (*ListSandboxFilesResponse) ProtoMessage() {}
 
 func (x *ListSandboxFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[31]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2367,7 @@ func (x *ListSandboxFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListSandboxFilesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{31}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListSandboxFilesResponse) GetFiles() []*SandboxFile {
@@ -2326,7 +2391,7 @@ type SandboxFile struct {
 
 func (x *SandboxFile) Reset() {
 	*x = SandboxFile{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[32]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2403,7 @@ func (x *SandboxFile) String() string {
 func (*SandboxFile) ProtoMessage() {}
 
 func (x *SandboxFile) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[32]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2416,7 @@ func (x *SandboxFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxFile.ProtoReflect.Descriptor instead.
 func (*SandboxFile) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{32}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SandboxFile) GetName() string {
@@ -2391,7 +2456,7 @@ type ListRunningSandboxesRequest struct {
 
 func (x *ListRunningSandboxesRequest) Reset() {
 	*x = ListRunningSandboxesRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[33]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2403,7 +2468,7 @@ func (x *ListRunningSandboxesRequest) String() string {
 func (*ListRunningSandboxesRequest) ProtoMessage() {}
 
 func (x *ListRunningSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[33]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +2481,7 @@ func (x *ListRunningSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunningSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*ListRunningSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{33}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListRunningSandboxesRequest) GetTenant() []byte {
@@ -2436,7 +2501,7 @@ type ListRunningSandboxesResponse struct {
 
 func (x *ListRunningSandboxesResponse) Reset() {
 	*x = ListRunningSandboxesResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[34]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2448,7 +2513,7 @@ func (x *ListRunningSandboxesResponse) String() string {
 func (*ListRunningSandboxesResponse) ProtoMessage() {}
 
 func (x *ListRunningSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[34]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2461,7 +2526,7 @@ func (x *ListRunningSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunningSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*ListRunningSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{34}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListRunningSandboxesResponse) GetSandboxes() []*Sandbox {
@@ -2488,7 +2553,7 @@ type ConfigureSandboxRequest struct {
 
 func (x *ConfigureSandboxRequest) Reset() {
 	*x = ConfigureSandboxRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[35]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2565,7 @@ func (x *ConfigureSandboxRequest) String() string {
 func (*ConfigureSandboxRequest) ProtoMessage() {}
 
 func (x *ConfigureSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[35]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2578,7 @@ func (x *ConfigureSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{35}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConfigureSandboxRequest) GetTenant() []byte {
@@ -2561,7 +2626,7 @@ type ConfigureSandboxResponse struct {
 
 func (x *ConfigureSandboxResponse) Reset() {
 	*x = ConfigureSandboxResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[36]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2573,7 +2638,7 @@ func (x *ConfigureSandboxResponse) String() string {
 func (*ConfigureSandboxResponse) ProtoMessage() {}
 
 func (x *ConfigureSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[36]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2586,7 +2651,7 @@ func (x *ConfigureSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{36}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConfigureSandboxResponse) GetDirectory() string {
@@ -2606,7 +2671,7 @@ type ListProcessesRequest struct {
 
 func (x *ListProcessesRequest) Reset() {
 	*x = ListProcessesRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[37]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2683,7 @@ func (x *ListProcessesRequest) String() string {
 func (*ListProcessesRequest) ProtoMessage() {}
 
 func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[37]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2696,7 @@ func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesRequest.ProtoReflect.Descriptor instead.
 func (*ListProcessesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{37}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListProcessesRequest) GetTenant() []byte {
@@ -2657,7 +2722,7 @@ type ListProcessesResponse struct {
 
 func (x *ListProcessesResponse) Reset() {
 	*x = ListProcessesResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[38]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2734,7 @@ func (x *ListProcessesResponse) String() string {
 func (*ListProcessesResponse) ProtoMessage() {}
 
 func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[38]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2747,7 @@ func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesResponse.ProtoReflect.Descriptor instead.
 func (*ListProcessesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{38}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListProcessesResponse) GetProcesses() []*SandboxProcess {
@@ -2713,7 +2778,7 @@ type WriteSandboxArchiveRequest struct {
 
 func (x *WriteSandboxArchiveRequest) Reset() {
 	*x = WriteSandboxArchiveRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[39]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2725,7 +2790,7 @@ func (x *WriteSandboxArchiveRequest) String() string {
 func (*WriteSandboxArchiveRequest) ProtoMessage() {}
 
 func (x *WriteSandboxArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[39]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2738,7 +2803,7 @@ func (x *WriteSandboxArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteSandboxArchiveRequest.ProtoReflect.Descriptor instead.
 func (*WriteSandboxArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{39}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WriteSandboxArchiveRequest) GetTenant() []byte {
@@ -2812,7 +2877,7 @@ type WriteSandboxArchiveResponse struct {
 
 func (x *WriteSandboxArchiveResponse) Reset() {
 	*x = WriteSandboxArchiveResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[40]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +2889,7 @@ func (x *WriteSandboxArchiveResponse) String() string {
 func (*WriteSandboxArchiveResponse) ProtoMessage() {}
 
 func (x *WriteSandboxArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[40]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +2902,7 @@ func (x *WriteSandboxArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteSandboxArchiveResponse.ProtoReflect.Descriptor instead.
 func (*WriteSandboxArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{40}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{41}
 }
 
 type ReadSandboxArchiveRequest struct {
@@ -2855,7 +2920,7 @@ type ReadSandboxArchiveRequest struct {
 
 func (x *ReadSandboxArchiveRequest) Reset() {
 	*x = ReadSandboxArchiveRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[41]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2932,7 @@ func (x *ReadSandboxArchiveRequest) String() string {
 func (*ReadSandboxArchiveRequest) ProtoMessage() {}
 
 func (x *ReadSandboxArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[41]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2945,7 @@ func (x *ReadSandboxArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSandboxArchiveRequest.ProtoReflect.Descriptor instead.
 func (*ReadSandboxArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{41}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReadSandboxArchiveRequest) GetTenant() []byte {
@@ -2929,7 +2994,7 @@ type ReadSandboxArchiveResponse struct {
 
 func (x *ReadSandboxArchiveResponse) Reset() {
 	*x = ReadSandboxArchiveResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[42]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2941,7 +3006,7 @@ func (x *ReadSandboxArchiveResponse) String() string {
 func (*ReadSandboxArchiveResponse) ProtoMessage() {}
 
 func (x *ReadSandboxArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[42]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2954,7 +3019,7 @@ func (x *ReadSandboxArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSandboxArchiveResponse.ProtoReflect.Descriptor instead.
 func (*ReadSandboxArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{42}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReadSandboxArchiveResponse) GetData() []byte {
@@ -2982,7 +3047,7 @@ type StatSandboxFileRequest struct {
 
 func (x *StatSandboxFileRequest) Reset() {
 	*x = StatSandboxFileRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[43]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3059,7 @@ func (x *StatSandboxFileRequest) String() string {
 func (*StatSandboxFileRequest) ProtoMessage() {}
 
 func (x *StatSandboxFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[43]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3072,7 @@ func (x *StatSandboxFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxFileRequest.ProtoReflect.Descriptor instead.
 func (*StatSandboxFileRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{43}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StatSandboxFileRequest) GetTenant() []byte {
@@ -3040,7 +3105,7 @@ type StatSandboxFileResponse struct {
 
 func (x *StatSandboxFileResponse) Reset() {
 	*x = StatSandboxFileResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[44]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3052,7 +3117,7 @@ func (x *StatSandboxFileResponse) String() string {
 func (*StatSandboxFileResponse) ProtoMessage() {}
 
 func (x *StatSandboxFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[44]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3065,7 +3130,7 @@ func (x *StatSandboxFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxFileResponse.ProtoReflect.Descriptor instead.
 func (*StatSandboxFileResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{44}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StatSandboxFileResponse) GetFile() *SandboxFile {
@@ -3090,7 +3155,7 @@ type RemoveSandboxFileRequest struct {
 
 func (x *RemoveSandboxFileRequest) Reset() {
 	*x = RemoveSandboxFileRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[45]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3167,7 @@ func (x *RemoveSandboxFileRequest) String() string {
 func (*RemoveSandboxFileRequest) ProtoMessage() {}
 
 func (x *RemoveSandboxFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[45]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3180,7 @@ func (x *RemoveSandboxFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSandboxFileRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSandboxFileRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{45}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RemoveSandboxFileRequest) GetTenant() []byte {
@@ -3161,7 +3226,7 @@ type RemoveSandboxFileResponse struct {
 
 func (x *RemoveSandboxFileResponse) Reset() {
 	*x = RemoveSandboxFileResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[46]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3238,7 @@ func (x *RemoveSandboxFileResponse) String() string {
 func (*RemoveSandboxFileResponse) ProtoMessage() {}
 
 func (x *RemoveSandboxFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[46]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3251,7 @@ func (x *RemoveSandboxFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSandboxFileResponse.ProtoReflect.Descriptor instead.
 func (*RemoveSandboxFileResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{46}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{47}
 }
 
 type RenameSandboxFileRequest struct {
@@ -3205,7 +3270,7 @@ type RenameSandboxFileRequest struct {
 
 func (x *RenameSandboxFileRequest) Reset() {
 	*x = RenameSandboxFileRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[47]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3282,7 @@ func (x *RenameSandboxFileRequest) String() string {
 func (*RenameSandboxFileRequest) ProtoMessage() {}
 
 func (x *RenameSandboxFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[47]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3295,7 @@ func (x *RenameSandboxFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameSandboxFileRequest.ProtoReflect.Descriptor instead.
 func (*RenameSandboxFileRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{47}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RenameSandboxFileRequest) GetTenant() []byte {
@@ -3283,7 +3348,7 @@ type RenameSandboxFileResponse struct {
 
 func (x *RenameSandboxFileResponse) Reset() {
 	*x = RenameSandboxFileResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[48]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3360,7 @@ func (x *RenameSandboxFileResponse) String() string {
 func (*RenameSandboxFileResponse) ProtoMessage() {}
 
 func (x *RenameSandboxFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[48]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3373,7 @@ func (x *RenameSandboxFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameSandboxFileResponse.ProtoReflect.Descriptor instead.
 func (*RenameSandboxFileResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{48}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{49}
 }
 
 type MakeSandboxDirectoryRequest struct {
@@ -3324,7 +3389,7 @@ type MakeSandboxDirectoryRequest struct {
 
 func (x *MakeSandboxDirectoryRequest) Reset() {
 	*x = MakeSandboxDirectoryRequest{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[49]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3401,7 @@ func (x *MakeSandboxDirectoryRequest) String() string {
 func (*MakeSandboxDirectoryRequest) ProtoMessage() {}
 
 func (x *MakeSandboxDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[49]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3414,7 @@ func (x *MakeSandboxDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeSandboxDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*MakeSandboxDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{49}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *MakeSandboxDirectoryRequest) GetTenant() []byte {
@@ -3388,7 +3453,7 @@ type MakeSandboxDirectoryResponse struct {
 
 func (x *MakeSandboxDirectoryResponse) Reset() {
 	*x = MakeSandboxDirectoryResponse{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[50]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3400,7 +3465,7 @@ func (x *MakeSandboxDirectoryResponse) String() string {
 func (*MakeSandboxDirectoryResponse) ProtoMessage() {}
 
 func (x *MakeSandboxDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[50]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3413,7 +3478,7 @@ func (x *MakeSandboxDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeSandboxDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*MakeSandboxDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{50}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{51}
 }
 
 // SandboxProcess is a command that was started with StartProcess.
@@ -3439,7 +3504,7 @@ type SandboxProcess struct {
 
 func (x *SandboxProcess) Reset() {
 	*x = SandboxProcess{}
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[51]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3451,7 +3516,7 @@ func (x *SandboxProcess) String() string {
 func (*SandboxProcess) ProtoMessage() {}
 
 func (x *SandboxProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_session_proto_msgTypes[51]
+	mi := &file_creto_v1_sandbox_session_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3464,7 +3529,7 @@ func (x *SandboxProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxProcess.ProtoReflect.Descriptor instead.
 func (*SandboxProcess) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{51}
+	return file_creto_v1_sandbox_session_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SandboxProcess) GetProcessId() string {
@@ -3613,7 +3678,7 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\n" +
 	"sent_bytes\x18\n" +
 	" \x01(\x04R\tsentBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\v \x01(\x04R\rreceivedBytes\"\xa3\x03\n" +
+	"\x0ereceived_bytes\x18\v \x01(\x04R\rreceivedBytes\"\xdc\x03\n" +
 	"\x0fSandboxTemplate\x12\x1d\n" +
 	"\x04name\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\x04name\x12\x1e\n" +
 	"\x05image\x18\x02 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x05image\x12\x1f\n" +
@@ -3625,7 +3690,12 @@ const file_creto_v1_sandbox_session_proto_rawDesc = "" +
 	"\x0eprovenance_key\x18\b \x01(\fB\b\xbaH\x05z\x03\x18\x80\x10R\rprovenanceKey\x12+\n" +
 	"\fverifier_key\x18\t \x01(\fB\b\xbaH\x05z\x03\x18\x80\x10R\vverifierKey\x12\x1a\n" +
 	"\bwritable\x18\n" +
-	" \x01(\bR\bwritable\"\xa5\x01\n" +
+	" \x01(\bR\bwritable\x127\n" +
+	"\x06budget\x18\v \x01(\v2\x1f.creto.v1.SandboxTemplateBudgetR\x06budget\"o\n" +
+	"\x15SandboxTemplateBudget\x12.\n" +
+	"\x0edefault_budget\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18@R\rdefaultBudget\x12&\n" +
+	"\n" +
+	"max_budget\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18@R\tmaxBudget\"\xa5\x01\n" +
 	"\x19SetSandboxTemplateRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12=\n" +
 	"\btemplate\x18\x02 \x01(\v2\x19.creto.v1.SandboxTemplateB\x06\xbaH\x03\xc8\x01\x01R\btemplate\x12(\n" +
@@ -3883,7 +3953,7 @@ func file_creto_v1_sandbox_session_proto_rawDescGZIP() []byte {
 	return file_creto_v1_sandbox_session_proto_rawDescData
 }
 
-var file_creto_v1_sandbox_session_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_creto_v1_sandbox_session_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_creto_v1_sandbox_session_proto_goTypes = []any{
 	(*CreateSandboxRequest)(nil),          // 0: creto.v1.CreateSandboxRequest
 	(*CreateSandboxResponse)(nil),         // 1: creto.v1.CreateSandboxResponse
@@ -3896,128 +3966,130 @@ var file_creto_v1_sandbox_session_proto_goTypes = []any{
 	(*SandboxSample)(nil),                 // 8: creto.v1.SandboxSample
 	(*SandboxFlow)(nil),                   // 9: creto.v1.SandboxFlow
 	(*SandboxTemplate)(nil),               // 10: creto.v1.SandboxTemplate
-	(*SetSandboxTemplateRequest)(nil),     // 11: creto.v1.SetSandboxTemplateRequest
-	(*SetSandboxTemplateResponse)(nil),    // 12: creto.v1.SetSandboxTemplateResponse
-	(*DeleteSandboxTemplateRequest)(nil),  // 13: creto.v1.DeleteSandboxTemplateRequest
-	(*DeleteSandboxTemplateResponse)(nil), // 14: creto.v1.DeleteSandboxTemplateResponse
-	(*ListSandboxTemplatesRequest)(nil),   // 15: creto.v1.ListSandboxTemplatesRequest
-	(*ListSandboxTemplatesResponse)(nil),  // 16: creto.v1.ListSandboxTemplatesResponse
-	(*SandboxPool)(nil),                   // 17: creto.v1.SandboxPool
-	(*TerminalSize)(nil),                  // 18: creto.v1.TerminalSize
-	(*StartProcessRequest)(nil),           // 19: creto.v1.StartProcessRequest
-	(*ReadProcessRequest)(nil),            // 20: creto.v1.ReadProcessRequest
-	(*ProcessOutput)(nil),                 // 21: creto.v1.ProcessOutput
-	(*WriteProcessRequest)(nil),           // 22: creto.v1.WriteProcessRequest
-	(*WriteProcessResponse)(nil),          // 23: creto.v1.WriteProcessResponse
-	(*SignalProcessRequest)(nil),          // 24: creto.v1.SignalProcessRequest
-	(*SignalProcessResponse)(nil),         // 25: creto.v1.SignalProcessResponse
-	(*ReadSandboxFileRequest)(nil),        // 26: creto.v1.ReadSandboxFileRequest
-	(*ReadSandboxFileResponse)(nil),       // 27: creto.v1.ReadSandboxFileResponse
-	(*WriteSandboxFileRequest)(nil),       // 28: creto.v1.WriteSandboxFileRequest
-	(*WriteSandboxFileResponse)(nil),      // 29: creto.v1.WriteSandboxFileResponse
-	(*ListSandboxFilesRequest)(nil),       // 30: creto.v1.ListSandboxFilesRequest
-	(*ListSandboxFilesResponse)(nil),      // 31: creto.v1.ListSandboxFilesResponse
-	(*SandboxFile)(nil),                   // 32: creto.v1.SandboxFile
-	(*ListRunningSandboxesRequest)(nil),   // 33: creto.v1.ListRunningSandboxesRequest
-	(*ListRunningSandboxesResponse)(nil),  // 34: creto.v1.ListRunningSandboxesResponse
-	(*ConfigureSandboxRequest)(nil),       // 35: creto.v1.ConfigureSandboxRequest
-	(*ConfigureSandboxResponse)(nil),      // 36: creto.v1.ConfigureSandboxResponse
-	(*ListProcessesRequest)(nil),          // 37: creto.v1.ListProcessesRequest
-	(*ListProcessesResponse)(nil),         // 38: creto.v1.ListProcessesResponse
-	(*WriteSandboxArchiveRequest)(nil),    // 39: creto.v1.WriteSandboxArchiveRequest
-	(*WriteSandboxArchiveResponse)(nil),   // 40: creto.v1.WriteSandboxArchiveResponse
-	(*ReadSandboxArchiveRequest)(nil),     // 41: creto.v1.ReadSandboxArchiveRequest
-	(*ReadSandboxArchiveResponse)(nil),    // 42: creto.v1.ReadSandboxArchiveResponse
-	(*StatSandboxFileRequest)(nil),        // 43: creto.v1.StatSandboxFileRequest
-	(*StatSandboxFileResponse)(nil),       // 44: creto.v1.StatSandboxFileResponse
-	(*RemoveSandboxFileRequest)(nil),      // 45: creto.v1.RemoveSandboxFileRequest
-	(*RemoveSandboxFileResponse)(nil),     // 46: creto.v1.RemoveSandboxFileResponse
-	(*RenameSandboxFileRequest)(nil),      // 47: creto.v1.RenameSandboxFileRequest
-	(*RenameSandboxFileResponse)(nil),     // 48: creto.v1.RenameSandboxFileResponse
-	(*MakeSandboxDirectoryRequest)(nil),   // 49: creto.v1.MakeSandboxDirectoryRequest
-	(*MakeSandboxDirectoryResponse)(nil),  // 50: creto.v1.MakeSandboxDirectoryResponse
-	(*SandboxProcess)(nil),                // 51: creto.v1.SandboxProcess
-	nil,                                   // 52: creto.v1.StartProcessRequest.EnvEntry
-	nil,                                   // 53: creto.v1.ConfigureSandboxRequest.EnvEntry
-	(*SandboxResources)(nil),              // 54: creto.v1.SandboxResources
-	(*Sandbox)(nil),                       // 55: creto.v1.Sandbox
-	(*ReadInfo)(nil),                      // 56: creto.v1.ReadInfo
-	(*Quantity)(nil),                      // 57: creto.v1.Quantity
+	(*SandboxTemplateBudget)(nil),         // 11: creto.v1.SandboxTemplateBudget
+	(*SetSandboxTemplateRequest)(nil),     // 12: creto.v1.SetSandboxTemplateRequest
+	(*SetSandboxTemplateResponse)(nil),    // 13: creto.v1.SetSandboxTemplateResponse
+	(*DeleteSandboxTemplateRequest)(nil),  // 14: creto.v1.DeleteSandboxTemplateRequest
+	(*DeleteSandboxTemplateResponse)(nil), // 15: creto.v1.DeleteSandboxTemplateResponse
+	(*ListSandboxTemplatesRequest)(nil),   // 16: creto.v1.ListSandboxTemplatesRequest
+	(*ListSandboxTemplatesResponse)(nil),  // 17: creto.v1.ListSandboxTemplatesResponse
+	(*SandboxPool)(nil),                   // 18: creto.v1.SandboxPool
+	(*TerminalSize)(nil),                  // 19: creto.v1.TerminalSize
+	(*StartProcessRequest)(nil),           // 20: creto.v1.StartProcessRequest
+	(*ReadProcessRequest)(nil),            // 21: creto.v1.ReadProcessRequest
+	(*ProcessOutput)(nil),                 // 22: creto.v1.ProcessOutput
+	(*WriteProcessRequest)(nil),           // 23: creto.v1.WriteProcessRequest
+	(*WriteProcessResponse)(nil),          // 24: creto.v1.WriteProcessResponse
+	(*SignalProcessRequest)(nil),          // 25: creto.v1.SignalProcessRequest
+	(*SignalProcessResponse)(nil),         // 26: creto.v1.SignalProcessResponse
+	(*ReadSandboxFileRequest)(nil),        // 27: creto.v1.ReadSandboxFileRequest
+	(*ReadSandboxFileResponse)(nil),       // 28: creto.v1.ReadSandboxFileResponse
+	(*WriteSandboxFileRequest)(nil),       // 29: creto.v1.WriteSandboxFileRequest
+	(*WriteSandboxFileResponse)(nil),      // 30: creto.v1.WriteSandboxFileResponse
+	(*ListSandboxFilesRequest)(nil),       // 31: creto.v1.ListSandboxFilesRequest
+	(*ListSandboxFilesResponse)(nil),      // 32: creto.v1.ListSandboxFilesResponse
+	(*SandboxFile)(nil),                   // 33: creto.v1.SandboxFile
+	(*ListRunningSandboxesRequest)(nil),   // 34: creto.v1.ListRunningSandboxesRequest
+	(*ListRunningSandboxesResponse)(nil),  // 35: creto.v1.ListRunningSandboxesResponse
+	(*ConfigureSandboxRequest)(nil),       // 36: creto.v1.ConfigureSandboxRequest
+	(*ConfigureSandboxResponse)(nil),      // 37: creto.v1.ConfigureSandboxResponse
+	(*ListProcessesRequest)(nil),          // 38: creto.v1.ListProcessesRequest
+	(*ListProcessesResponse)(nil),         // 39: creto.v1.ListProcessesResponse
+	(*WriteSandboxArchiveRequest)(nil),    // 40: creto.v1.WriteSandboxArchiveRequest
+	(*WriteSandboxArchiveResponse)(nil),   // 41: creto.v1.WriteSandboxArchiveResponse
+	(*ReadSandboxArchiveRequest)(nil),     // 42: creto.v1.ReadSandboxArchiveRequest
+	(*ReadSandboxArchiveResponse)(nil),    // 43: creto.v1.ReadSandboxArchiveResponse
+	(*StatSandboxFileRequest)(nil),        // 44: creto.v1.StatSandboxFileRequest
+	(*StatSandboxFileResponse)(nil),       // 45: creto.v1.StatSandboxFileResponse
+	(*RemoveSandboxFileRequest)(nil),      // 46: creto.v1.RemoveSandboxFileRequest
+	(*RemoveSandboxFileResponse)(nil),     // 47: creto.v1.RemoveSandboxFileResponse
+	(*RenameSandboxFileRequest)(nil),      // 48: creto.v1.RenameSandboxFileRequest
+	(*RenameSandboxFileResponse)(nil),     // 49: creto.v1.RenameSandboxFileResponse
+	(*MakeSandboxDirectoryRequest)(nil),   // 50: creto.v1.MakeSandboxDirectoryRequest
+	(*MakeSandboxDirectoryResponse)(nil),  // 51: creto.v1.MakeSandboxDirectoryResponse
+	(*SandboxProcess)(nil),                // 52: creto.v1.SandboxProcess
+	nil,                                   // 53: creto.v1.StartProcessRequest.EnvEntry
+	nil,                                   // 54: creto.v1.ConfigureSandboxRequest.EnvEntry
+	(*SandboxResources)(nil),              // 55: creto.v1.SandboxResources
+	(*Sandbox)(nil),                       // 56: creto.v1.Sandbox
+	(*ReadInfo)(nil),                      // 57: creto.v1.ReadInfo
+	(*Quantity)(nil),                      // 58: creto.v1.Quantity
 }
 var file_creto_v1_sandbox_session_proto_depIdxs = []int32{
-	54, // 0: creto.v1.CreateSandboxRequest.resources:type_name -> creto.v1.SandboxResources
-	55, // 1: creto.v1.CreateSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
-	55, // 2: creto.v1.ExtendSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
-	55, // 3: creto.v1.KillSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
+	55, // 0: creto.v1.CreateSandboxRequest.resources:type_name -> creto.v1.SandboxResources
+	56, // 1: creto.v1.CreateSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
+	56, // 2: creto.v1.ExtendSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
+	56, // 3: creto.v1.KillSandboxResponse.sandbox:type_name -> creto.v1.Sandbox
 	8,  // 4: creto.v1.ListSandboxSamplesResponse.samples:type_name -> creto.v1.SandboxSample
-	56, // 5: creto.v1.ListSandboxSamplesResponse.read:type_name -> creto.v1.ReadInfo
-	57, // 6: creto.v1.SandboxSample.usage:type_name -> creto.v1.Quantity
+	57, // 5: creto.v1.ListSandboxSamplesResponse.read:type_name -> creto.v1.ReadInfo
+	58, // 6: creto.v1.SandboxSample.usage:type_name -> creto.v1.Quantity
 	9,  // 7: creto.v1.SandboxSample.flows:type_name -> creto.v1.SandboxFlow
-	54, // 8: creto.v1.SandboxTemplate.resources:type_name -> creto.v1.SandboxResources
-	10, // 9: creto.v1.SetSandboxTemplateRequest.template:type_name -> creto.v1.SandboxTemplate
-	10, // 10: creto.v1.SetSandboxTemplateResponse.template:type_name -> creto.v1.SandboxTemplate
-	17, // 11: creto.v1.ListSandboxTemplatesResponse.pools:type_name -> creto.v1.SandboxPool
-	56, // 12: creto.v1.ListSandboxTemplatesResponse.read:type_name -> creto.v1.ReadInfo
-	10, // 13: creto.v1.SandboxPool.template:type_name -> creto.v1.SandboxTemplate
-	52, // 14: creto.v1.StartProcessRequest.env:type_name -> creto.v1.StartProcessRequest.EnvEntry
-	18, // 15: creto.v1.StartProcessRequest.terminal:type_name -> creto.v1.TerminalSize
-	18, // 16: creto.v1.SignalProcessRequest.terminal:type_name -> creto.v1.TerminalSize
-	32, // 17: creto.v1.ListSandboxFilesResponse.files:type_name -> creto.v1.SandboxFile
-	55, // 18: creto.v1.ListRunningSandboxesResponse.sandboxes:type_name -> creto.v1.Sandbox
-	53, // 19: creto.v1.ConfigureSandboxRequest.env:type_name -> creto.v1.ConfigureSandboxRequest.EnvEntry
-	51, // 20: creto.v1.ListProcessesResponse.processes:type_name -> creto.v1.SandboxProcess
-	32, // 21: creto.v1.StatSandboxFileResponse.file:type_name -> creto.v1.SandboxFile
-	0,  // 22: creto.v1.SandboxSessionService.CreateSandbox:input_type -> creto.v1.CreateSandboxRequest
-	2,  // 23: creto.v1.SandboxSessionService.ExtendSandbox:input_type -> creto.v1.ExtendSandboxRequest
-	4,  // 24: creto.v1.SandboxSessionService.KillSandbox:input_type -> creto.v1.KillSandboxRequest
-	6,  // 25: creto.v1.SandboxSessionService.ListSandboxSamples:input_type -> creto.v1.ListSandboxSamplesRequest
-	11, // 26: creto.v1.SandboxSessionService.SetSandboxTemplate:input_type -> creto.v1.SetSandboxTemplateRequest
-	13, // 27: creto.v1.SandboxSessionService.DeleteSandboxTemplate:input_type -> creto.v1.DeleteSandboxTemplateRequest
-	15, // 28: creto.v1.SandboxSessionService.ListSandboxTemplates:input_type -> creto.v1.ListSandboxTemplatesRequest
-	33, // 29: creto.v1.SandboxListService.ListRunningSandboxes:input_type -> creto.v1.ListRunningSandboxesRequest
-	19, // 30: creto.v1.SandboxProcessService.StartProcess:input_type -> creto.v1.StartProcessRequest
-	20, // 31: creto.v1.SandboxProcessService.ReadProcess:input_type -> creto.v1.ReadProcessRequest
-	22, // 32: creto.v1.SandboxProcessService.WriteProcess:input_type -> creto.v1.WriteProcessRequest
-	24, // 33: creto.v1.SandboxProcessService.SignalProcess:input_type -> creto.v1.SignalProcessRequest
-	26, // 34: creto.v1.SandboxProcessService.ReadSandboxFile:input_type -> creto.v1.ReadSandboxFileRequest
-	28, // 35: creto.v1.SandboxProcessService.WriteSandboxFile:input_type -> creto.v1.WriteSandboxFileRequest
-	30, // 36: creto.v1.SandboxProcessService.ListSandboxFiles:input_type -> creto.v1.ListSandboxFilesRequest
-	35, // 37: creto.v1.SandboxWorkspaceService.ConfigureSandbox:input_type -> creto.v1.ConfigureSandboxRequest
-	37, // 38: creto.v1.SandboxWorkspaceService.ListProcesses:input_type -> creto.v1.ListProcessesRequest
-	39, // 39: creto.v1.SandboxWorkspaceService.WriteSandboxArchive:input_type -> creto.v1.WriteSandboxArchiveRequest
-	41, // 40: creto.v1.SandboxWorkspaceService.ReadSandboxArchive:input_type -> creto.v1.ReadSandboxArchiveRequest
-	43, // 41: creto.v1.SandboxWorkspaceService.StatSandboxFile:input_type -> creto.v1.StatSandboxFileRequest
-	45, // 42: creto.v1.SandboxWorkspaceService.RemoveSandboxFile:input_type -> creto.v1.RemoveSandboxFileRequest
-	47, // 43: creto.v1.SandboxWorkspaceService.RenameSandboxFile:input_type -> creto.v1.RenameSandboxFileRequest
-	49, // 44: creto.v1.SandboxWorkspaceService.MakeSandboxDirectory:input_type -> creto.v1.MakeSandboxDirectoryRequest
-	1,  // 45: creto.v1.SandboxSessionService.CreateSandbox:output_type -> creto.v1.CreateSandboxResponse
-	3,  // 46: creto.v1.SandboxSessionService.ExtendSandbox:output_type -> creto.v1.ExtendSandboxResponse
-	5,  // 47: creto.v1.SandboxSessionService.KillSandbox:output_type -> creto.v1.KillSandboxResponse
-	7,  // 48: creto.v1.SandboxSessionService.ListSandboxSamples:output_type -> creto.v1.ListSandboxSamplesResponse
-	12, // 49: creto.v1.SandboxSessionService.SetSandboxTemplate:output_type -> creto.v1.SetSandboxTemplateResponse
-	14, // 50: creto.v1.SandboxSessionService.DeleteSandboxTemplate:output_type -> creto.v1.DeleteSandboxTemplateResponse
-	16, // 51: creto.v1.SandboxSessionService.ListSandboxTemplates:output_type -> creto.v1.ListSandboxTemplatesResponse
-	34, // 52: creto.v1.SandboxListService.ListRunningSandboxes:output_type -> creto.v1.ListRunningSandboxesResponse
-	21, // 53: creto.v1.SandboxProcessService.StartProcess:output_type -> creto.v1.ProcessOutput
-	21, // 54: creto.v1.SandboxProcessService.ReadProcess:output_type -> creto.v1.ProcessOutput
-	23, // 55: creto.v1.SandboxProcessService.WriteProcess:output_type -> creto.v1.WriteProcessResponse
-	25, // 56: creto.v1.SandboxProcessService.SignalProcess:output_type -> creto.v1.SignalProcessResponse
-	27, // 57: creto.v1.SandboxProcessService.ReadSandboxFile:output_type -> creto.v1.ReadSandboxFileResponse
-	29, // 58: creto.v1.SandboxProcessService.WriteSandboxFile:output_type -> creto.v1.WriteSandboxFileResponse
-	31, // 59: creto.v1.SandboxProcessService.ListSandboxFiles:output_type -> creto.v1.ListSandboxFilesResponse
-	36, // 60: creto.v1.SandboxWorkspaceService.ConfigureSandbox:output_type -> creto.v1.ConfigureSandboxResponse
-	38, // 61: creto.v1.SandboxWorkspaceService.ListProcesses:output_type -> creto.v1.ListProcessesResponse
-	40, // 62: creto.v1.SandboxWorkspaceService.WriteSandboxArchive:output_type -> creto.v1.WriteSandboxArchiveResponse
-	42, // 63: creto.v1.SandboxWorkspaceService.ReadSandboxArchive:output_type -> creto.v1.ReadSandboxArchiveResponse
-	44, // 64: creto.v1.SandboxWorkspaceService.StatSandboxFile:output_type -> creto.v1.StatSandboxFileResponse
-	46, // 65: creto.v1.SandboxWorkspaceService.RemoveSandboxFile:output_type -> creto.v1.RemoveSandboxFileResponse
-	48, // 66: creto.v1.SandboxWorkspaceService.RenameSandboxFile:output_type -> creto.v1.RenameSandboxFileResponse
-	50, // 67: creto.v1.SandboxWorkspaceService.MakeSandboxDirectory:output_type -> creto.v1.MakeSandboxDirectoryResponse
-	45, // [45:68] is the sub-list for method output_type
-	22, // [22:45] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	55, // 8: creto.v1.SandboxTemplate.resources:type_name -> creto.v1.SandboxResources
+	11, // 9: creto.v1.SandboxTemplate.budget:type_name -> creto.v1.SandboxTemplateBudget
+	10, // 10: creto.v1.SetSandboxTemplateRequest.template:type_name -> creto.v1.SandboxTemplate
+	10, // 11: creto.v1.SetSandboxTemplateResponse.template:type_name -> creto.v1.SandboxTemplate
+	18, // 12: creto.v1.ListSandboxTemplatesResponse.pools:type_name -> creto.v1.SandboxPool
+	57, // 13: creto.v1.ListSandboxTemplatesResponse.read:type_name -> creto.v1.ReadInfo
+	10, // 14: creto.v1.SandboxPool.template:type_name -> creto.v1.SandboxTemplate
+	53, // 15: creto.v1.StartProcessRequest.env:type_name -> creto.v1.StartProcessRequest.EnvEntry
+	19, // 16: creto.v1.StartProcessRequest.terminal:type_name -> creto.v1.TerminalSize
+	19, // 17: creto.v1.SignalProcessRequest.terminal:type_name -> creto.v1.TerminalSize
+	33, // 18: creto.v1.ListSandboxFilesResponse.files:type_name -> creto.v1.SandboxFile
+	56, // 19: creto.v1.ListRunningSandboxesResponse.sandboxes:type_name -> creto.v1.Sandbox
+	54, // 20: creto.v1.ConfigureSandboxRequest.env:type_name -> creto.v1.ConfigureSandboxRequest.EnvEntry
+	52, // 21: creto.v1.ListProcessesResponse.processes:type_name -> creto.v1.SandboxProcess
+	33, // 22: creto.v1.StatSandboxFileResponse.file:type_name -> creto.v1.SandboxFile
+	0,  // 23: creto.v1.SandboxSessionService.CreateSandbox:input_type -> creto.v1.CreateSandboxRequest
+	2,  // 24: creto.v1.SandboxSessionService.ExtendSandbox:input_type -> creto.v1.ExtendSandboxRequest
+	4,  // 25: creto.v1.SandboxSessionService.KillSandbox:input_type -> creto.v1.KillSandboxRequest
+	6,  // 26: creto.v1.SandboxSessionService.ListSandboxSamples:input_type -> creto.v1.ListSandboxSamplesRequest
+	12, // 27: creto.v1.SandboxSessionService.SetSandboxTemplate:input_type -> creto.v1.SetSandboxTemplateRequest
+	14, // 28: creto.v1.SandboxSessionService.DeleteSandboxTemplate:input_type -> creto.v1.DeleteSandboxTemplateRequest
+	16, // 29: creto.v1.SandboxSessionService.ListSandboxTemplates:input_type -> creto.v1.ListSandboxTemplatesRequest
+	34, // 30: creto.v1.SandboxListService.ListRunningSandboxes:input_type -> creto.v1.ListRunningSandboxesRequest
+	20, // 31: creto.v1.SandboxProcessService.StartProcess:input_type -> creto.v1.StartProcessRequest
+	21, // 32: creto.v1.SandboxProcessService.ReadProcess:input_type -> creto.v1.ReadProcessRequest
+	23, // 33: creto.v1.SandboxProcessService.WriteProcess:input_type -> creto.v1.WriteProcessRequest
+	25, // 34: creto.v1.SandboxProcessService.SignalProcess:input_type -> creto.v1.SignalProcessRequest
+	27, // 35: creto.v1.SandboxProcessService.ReadSandboxFile:input_type -> creto.v1.ReadSandboxFileRequest
+	29, // 36: creto.v1.SandboxProcessService.WriteSandboxFile:input_type -> creto.v1.WriteSandboxFileRequest
+	31, // 37: creto.v1.SandboxProcessService.ListSandboxFiles:input_type -> creto.v1.ListSandboxFilesRequest
+	36, // 38: creto.v1.SandboxWorkspaceService.ConfigureSandbox:input_type -> creto.v1.ConfigureSandboxRequest
+	38, // 39: creto.v1.SandboxWorkspaceService.ListProcesses:input_type -> creto.v1.ListProcessesRequest
+	40, // 40: creto.v1.SandboxWorkspaceService.WriteSandboxArchive:input_type -> creto.v1.WriteSandboxArchiveRequest
+	42, // 41: creto.v1.SandboxWorkspaceService.ReadSandboxArchive:input_type -> creto.v1.ReadSandboxArchiveRequest
+	44, // 42: creto.v1.SandboxWorkspaceService.StatSandboxFile:input_type -> creto.v1.StatSandboxFileRequest
+	46, // 43: creto.v1.SandboxWorkspaceService.RemoveSandboxFile:input_type -> creto.v1.RemoveSandboxFileRequest
+	48, // 44: creto.v1.SandboxWorkspaceService.RenameSandboxFile:input_type -> creto.v1.RenameSandboxFileRequest
+	50, // 45: creto.v1.SandboxWorkspaceService.MakeSandboxDirectory:input_type -> creto.v1.MakeSandboxDirectoryRequest
+	1,  // 46: creto.v1.SandboxSessionService.CreateSandbox:output_type -> creto.v1.CreateSandboxResponse
+	3,  // 47: creto.v1.SandboxSessionService.ExtendSandbox:output_type -> creto.v1.ExtendSandboxResponse
+	5,  // 48: creto.v1.SandboxSessionService.KillSandbox:output_type -> creto.v1.KillSandboxResponse
+	7,  // 49: creto.v1.SandboxSessionService.ListSandboxSamples:output_type -> creto.v1.ListSandboxSamplesResponse
+	13, // 50: creto.v1.SandboxSessionService.SetSandboxTemplate:output_type -> creto.v1.SetSandboxTemplateResponse
+	15, // 51: creto.v1.SandboxSessionService.DeleteSandboxTemplate:output_type -> creto.v1.DeleteSandboxTemplateResponse
+	17, // 52: creto.v1.SandboxSessionService.ListSandboxTemplates:output_type -> creto.v1.ListSandboxTemplatesResponse
+	35, // 53: creto.v1.SandboxListService.ListRunningSandboxes:output_type -> creto.v1.ListRunningSandboxesResponse
+	22, // 54: creto.v1.SandboxProcessService.StartProcess:output_type -> creto.v1.ProcessOutput
+	22, // 55: creto.v1.SandboxProcessService.ReadProcess:output_type -> creto.v1.ProcessOutput
+	24, // 56: creto.v1.SandboxProcessService.WriteProcess:output_type -> creto.v1.WriteProcessResponse
+	26, // 57: creto.v1.SandboxProcessService.SignalProcess:output_type -> creto.v1.SignalProcessResponse
+	28, // 58: creto.v1.SandboxProcessService.ReadSandboxFile:output_type -> creto.v1.ReadSandboxFileResponse
+	30, // 59: creto.v1.SandboxProcessService.WriteSandboxFile:output_type -> creto.v1.WriteSandboxFileResponse
+	32, // 60: creto.v1.SandboxProcessService.ListSandboxFiles:output_type -> creto.v1.ListSandboxFilesResponse
+	37, // 61: creto.v1.SandboxWorkspaceService.ConfigureSandbox:output_type -> creto.v1.ConfigureSandboxResponse
+	39, // 62: creto.v1.SandboxWorkspaceService.ListProcesses:output_type -> creto.v1.ListProcessesResponse
+	41, // 63: creto.v1.SandboxWorkspaceService.WriteSandboxArchive:output_type -> creto.v1.WriteSandboxArchiveResponse
+	43, // 64: creto.v1.SandboxWorkspaceService.ReadSandboxArchive:output_type -> creto.v1.ReadSandboxArchiveResponse
+	45, // 65: creto.v1.SandboxWorkspaceService.StatSandboxFile:output_type -> creto.v1.StatSandboxFileResponse
+	47, // 66: creto.v1.SandboxWorkspaceService.RemoveSandboxFile:output_type -> creto.v1.RemoveSandboxFileResponse
+	49, // 67: creto.v1.SandboxWorkspaceService.RenameSandboxFile:output_type -> creto.v1.RenameSandboxFileResponse
+	51, // 68: creto.v1.SandboxWorkspaceService.MakeSandboxDirectory:output_type -> creto.v1.MakeSandboxDirectoryResponse
+	46, // [46:69] is the sub-list for method output_type
+	23, // [23:46] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_sandbox_session_proto_init() }
@@ -4033,7 +4105,7 @@ func file_creto_v1_sandbox_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_sandbox_session_proto_rawDesc), len(file_creto_v1_sandbox_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -29,7 +29,7 @@ var systemKinds = []string{
 }
 
 // hiddenKinds refuse with not_found, so that a signer cannot learn which sandboxes exist.
-var hiddenKinds = []string{"attestation.sandbox", "sandbox.bind", "sandbox.extend", "sandbox.kill", "sandbox.sample", "sandbox.token", "sandbox.usage"}
+var hiddenKinds = []string{"attestation.sandbox", "sandbox.bind", "sandbox.budget", "sandbox.extend", "sandbox.kill", "sandbox.sample", "sandbox.token", "sandbox.usage"}
 
 var rightsTable = map[string]rightsRow{
 	"admin.erase.subject":     {nobody, `{"subject":$OWNER}`},
@@ -191,6 +191,8 @@ var rightsTable = map[string]rightsRow{
 	"sandbox.extend":          {nobody, `{"claim":$SANDBOX,"timeout":60000000000}`},
 	"sandbox.kill":            {admins, `{"claim":$SANDBOX}`},
 	"sandbox.template":        {admins, `$TEMPLATE`},
+	"sandbox.budget":          {nobody, `{"claim":$SANDBOX,"budget":"5 USD"}`},
+	"sandbox.template.budget": {admins, `{"name":"t","max":"5 USD"}`},
 	"sandbox.template.remove": {admins, `{"name":"other"}`},
 	"sandbox.bind":            {nobody, `{"claim":$SANDBOX,"instance":"hex:01010101010101010101010101010101","statement":"hex:01"}`},
 	"sandbox.node":            {nobody, `{"node":$SELF,"classes":"hex:01","templates":[{"name":"t","rootfs":$DIGEST}],"capacity":1,"ttl":60000000000}`},

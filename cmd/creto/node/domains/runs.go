@@ -25,6 +25,10 @@ func withRuns(kinds []ledger.Kind) []ledger.Kind {
 	}
 	for i := range kinds {
 		k := &kinds[i]
+		switch k.Name {
+		case meterkind.CallReserve, meterkind.CallSettle, meterkind.CallResolve:
+			k.Handler = runBudget{k.Handler}
+		}
 		if one, ok := counted[k.Name]; ok {
 			k.Handler = runCounter{k.Handler, one}
 		}

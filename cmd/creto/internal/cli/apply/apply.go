@@ -67,7 +67,7 @@ The configuration is the *.yaml and *.yml files in one directory:
   channels:
     hook: {type: webhook, settings: {url: "https://example.com/creto"}, secrets: {signing_secret: {env: HOOK_SECRET}}}
   sandbox_templates:
-    node: {image: "oci:/srv/images/node", digest: "sha256:HEX", warm: 4, memory: 1GiB}
+    node: {image: "oci:/srv/images/node", digest: "sha256:HEX", warm: 4, memory: 1GiB, budget: 5USD, max_budget: 20USD}
   sign_in:
     inference_url: https://llm.example.com/v1
     rules:

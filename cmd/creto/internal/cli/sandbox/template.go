@@ -28,6 +28,8 @@ type templateView struct {
 	Warm              uint32       `json:"warm"`
 	Ready             uint32       `json:"ready"`
 	Nodes             uint32       `json:"nodes"`
+	Budget            string       `json:"budget,omitempty"`
+	MaxBudget         string       `json:"max_budget,omitempty"`
 	Problems          []string     `json:"problems,omitempty"`
 	ProvenanceBuilder string       `json:"provenance_builder,omitempty" table:"-"`
 	ProvenanceKey     string       `json:"provenance_key,omitempty" table:"-"`
@@ -44,6 +46,7 @@ func templateOf(p *cretov1.SandboxPool) templateView {
 		Name: p.GetTemplate().GetName(), Image: t.Image, Digest: t.Digest, Isolation: t.Isolation, resourcesView: resourcesOf(p.GetTemplate().GetResources()),
 		Warm: t.Warm, Ready: p.GetReady(), Nodes: p.GetNodes(), Problems: p.GetProblems(), ProvenanceBuilder: t.ProvenanceBuilder,
 		ProvenanceKey: t.ProvenanceKey, VerifierKey: t.VerifierKey, Writable: t.Writable, Index: cmdenv.Count(p.GetIndex()),
+		Budget: t.Budget, MaxBudget: t.MaxBudget,
 	}
 }
 
@@ -136,8 +139,22 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 				if err != nil {
 					return cmdenv.UsageError(err)
 				}
+				budget, err := changedBudget(args[0], current, &given, c.Flags())
+				if err != nil {
+					return cmdenv.UsageError(err)
+				}
+				if budget != nil {
+					if err := sandboxspec.CheckBudgetLevel(ctx, w.Client, tenant[:]); err != nil {
+						return err
+					}
+				}
 				if _, err := w.Do(ctx, kind.SetTemplate, body); err != nil {
 					return err
+				}
+				if budget != nil {
+					if _, err := w.Do(ctx, kind.SetTemplateBudget, budget); err != nil {
+						return fmt.Errorf("template %q was set, but not its budget: %w", args[0], err)
+					}
 				}
 				return awaitPool(c.Context(), env, w, args[0], wait)
 			})
@@ -149,6 +166,8 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 	f.Uint32Var(&given.Warm, "warm", 0, "number of idle sandboxes to keep ready, across all nodes")
 	f.BoolVar(&given.Writable, "writable", false, "let sandboxes change the image's files (default true for a new template)")
 	limitFlags(c, &given, func(value string) string { return " (default " + value + ")" })
+	f.StringVar(&given.Budget, "budget", "", "default budget of each run, such as 5USD; '' removes it")
+	f.StringVar(&given.MaxBudget, "max-budget", "", "the largest budget of a run, which it gets if there is no default; '' removes it")
 	f.StringVar(&given.ProvenanceBuilder, "provenance-builder", "", "require SLSA provenance from the builder with this ID")
 	f.StringVar(&given.ProvenanceKey, "provenance-key", "", "PEM file with the public key that signs the provenance")
 	f.StringVar(&given.VerifierKey, "verifier-key", "", "PEM file with a verifier's public key; requires its attestation result (EAR) in each receipt")
@@ -216,6 +235,19 @@ func templateBody(env *cmdenv.Env, name string, current *cretov1.SandboxPool, gi
 		env.Infof("warning: %v", err)
 	}
 	return body.Encode()
+}
+
+// changedBudget returns the body that sets the template's budget, or nil if the flags leave it as it is.
+func changedBudget(name string, current *cretov1.SandboxPool, given *sandboxspec.Template, flags *pflag.FlagSet) ([]byte, error) {
+	old := sandboxspec.FromAPI(current.GetTemplate())
+	t := *old
+	override(flags.Changed("budget"), &t.Budget, given.Budget)
+	override(flags.Changed("max-budget"), &t.MaxBudget, given.MaxBudget)
+	b, err := t.BudgetBody(name)
+	if err != nil || string(b.Default) == old.Budget && string(b.Max) == old.MaxBudget {
+		return nil, err
+	}
+	return b.Encode()
 }
 
 func override[T any](changed bool, field *T, value T) {

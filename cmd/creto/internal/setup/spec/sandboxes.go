@@ -46,6 +46,15 @@ type Template struct {
 	Disk         string   `yaml:"disk"`
 	Processes    uint64   `yaml:"processes"`
 	Warm         *uint32  `yaml:"warm"`
+	Budget       string   `yaml:"budget"`
+	MaxBudget    string   `yaml:"max_budget"`
+	// SingleRepository makes pushes to another repository than that of --repo need approval.
+	SingleRepository bool `yaml:"single_repository"`
+}
+
+// BudgetBody returns the budget of the template's runs.
+func (t Template) BudgetBody(name string) (*kind.TemplateBudgetBody, error) {
+	return (&sandboxspec.Template{Budget: t.Budget, MaxBudget: t.MaxBudget}).BudgetBody(name)
 }
 
 // Body returns the template for a resolved image, with defaults that suit a coding agent.
@@ -137,6 +146,9 @@ func (f *File) validateTemplate(name string) error {
 	}
 	body, err := t.Body(name, t.Image, nhi.Digest{1})
 	if err != nil {
+		return f.ErrorAt(key, "%v", err)
+	}
+	if _, err := t.BudgetBody(name); err != nil {
 		return f.ErrorAt(key, "%v", err)
 	}
 	if err := driver.CheckDisk(body.Resources); err != nil {

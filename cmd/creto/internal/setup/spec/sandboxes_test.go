@@ -37,3 +37,16 @@ teams: [{name: t, budget: 5USD/day, sandboxes: [d], workloads: [{name: w, claims
 		}
 	}
 }
+
+func TestTemplateBudgetMistakes(t *testing.T) {
+	for keys, want := range map[string]string{
+		"budget: 5":                      "is not an amount with a currency",
+		"max_budget: 0USD":               "max_budget must be above zero",
+		"budget: 6USD, max_budget: 5USD": "must be at most max_budget",
+	} {
+		_, err := loadWithSandboxes(t, "sandboxes: {templates: {a: {image: a, single_repository: true, "+keys+"}}}")
+		if err == nil || !strings.Contains(err.Error(), "sandboxes.templates.a") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", keys, err, want)
+		}
+	}
+}

@@ -16,9 +16,9 @@ import (
 
 const templateItem = "sandbox template "
 
-func describeTemplate(b *kind.TemplateBody) string {
+func describeTemplate(b *kind.TemplateBody, budget *kind.TemplateBudgetBody) string {
 	id := b.ID()
-	return fmt.Sprintf("version %x, warm %d", id[:6], b.Warm)
+	return fmt.Sprintf("version %x, warm %d%s", id[:6], b.Warm, sandboxspec.BudgetText(budget))
 }
 
 // readTemplate returns the item of a template, and the cluster's pool for it, which can be nil.
@@ -31,11 +31,13 @@ func (t *run) readTemplate(ctx context.Context, name string) (item *planItem, po
 			return "", err
 		}
 		pool = r.GetPools()[i]
-		body, err := sandboxspec.FromAPI(pool.GetTemplate()).Body(name)
+		template := sandboxspec.FromAPI(pool.GetTemplate())
+		body, err := template.Body(name)
 		if err != nil {
 			return "", err
 		}
-		return describeTemplate(body), nil
+		budget, err := template.BudgetBody(name)
+		return describeTemplate(body, budget), err
 	}
 	err = item.refresh(ctx)
 	return item, pool, err
@@ -69,6 +71,13 @@ func (t *run) planTemplates(ctx context.Context) (items []*planItem, _ error) {
 			return nil, err
 		}
 		file := t.File.Sandboxes.Templates[name]
+		budget, err := file.BudgetBody(name)
+		if err != nil {
+			return nil, t.File.ErrorAt(item.key, "%v", err)
+		}
+		if budget.Initial() != "" && t.info.GetActiveLevel() < level.RunBudgets {
+			return nil, t.File.ErrorAt(item.key, "a budget needs feature level %d; upgrade every node and run setup with --finalize", level.RunBudgets)
+		}
 		reference, digest, err := image.Resolve(ctx, file.Image)
 		if err != nil {
 			err = t.File.ErrorAt(item.key+".image", "%v; an image with @sha256:DIGEST needs no lookup", err)
@@ -82,10 +91,15 @@ func (t *run) planTemplates(ctx context.Context) (items []*planItem, _ error) {
 		if err != nil {
 			return nil, t.File.ErrorAt(item.key, "%v", err)
 		}
-		item.file = file.Image + " " + describeTemplate(body)
-		if item.cluster != describeTemplate(body) {
-			item.add(func(ctx context.Context) error { return t.submit(ctx, kind.SetTemplate, body) },
-				"set the %s: %s (%x), memory %s", item.name, reference, digest[:6], sandboxspec.FormatSize(body.Resources.Memory))
+		item.file = file.Image + " " + describeTemplate(body, budget)
+		if item.cluster != describeTemplate(body, budget) {
+			setBudget := budget.Initial() != "" || pool.GetTemplate().GetBudget() != nil
+			item.add(func(ctx context.Context) error {
+				if err := t.submit(ctx, kind.SetTemplate, body); err != nil || !setBudget {
+					return err
+				}
+				return t.submit(ctx, kind.SetTemplateBudget, budget)
+			}, "set the %s: %s (%x), memory %s%s", item.name, reference, digest[:6], sandboxspec.FormatSize(body.Resources.Memory), sandboxspec.BudgetText(budget))
 		} else if problems := pool.GetProblems(); len(problems) > 0 {
 			t.waiting = append(t.waiting, t.File.ErrorAt(item.key, "a host cannot serve this template: %q", problems[0]))
 		}

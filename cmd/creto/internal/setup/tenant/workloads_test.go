@@ -32,6 +32,8 @@ func TestTemplatesAndWorkloadsConverge(t *testing.T) {
 sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "registry.invalid/coder@sha256:`+strings.Repeat("a", 64)+`"}}}`,
 		"publish the policy", "change sign-in rule eng", "set the sandbox template coder", "set the starter of the workload ci: required", "create the workload ci")
 	edit("warm: 2", "warm: 0", "set the sandbox template coder")
+	edit("warm: 0", "warm: 0, budget: 2.50USD, max_budget: 10usd", "set the sandbox template coder")
+	edit(", budget: 2.50USD, max_budget: 10usd", "", "set the sandbox template coder")
 	edit("pypi.org", "example.org", "publish the policy: write the rules setup-sandbox-egress-coder as")
 	for _, days := range []time.Duration{340, 400} { // shortly before its end, and after it
 		r.advance(days * 24 * time.Hour)
