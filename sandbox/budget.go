@@ -6,12 +6,28 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/lib/eventbody"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
+
+// budgetKinds need no right beyond that of the event that each completes.
+func (s *Sandbox) budgetKinds() []ledger.Kind {
+	partOf := func(action string) func(ledger.View, *nhi.Event) string {
+		return func(ledger.View, *nhi.Event) string { return action }
+	}
+	return []ledger.Kind{{
+		Name: kind.SetTemplateBudget, Since: level.RunBudgets, Class: ledger.Ask, Handler: s, Tokens: true,
+		OtherAction: partOf(kind.SetTemplate), Check: eventbody.Check(kind.DecodeTemplateBudgetBody),
+	}, {
+		Name: kind.SetBudget, Since: level.RunBudgets, Class: ledger.Ask, Handler: s, Tokens: true,
+		OtherAction: partOf(kind.Create), Check: eventbody.Check(kind.DecodeBudgetBody),
+	}}
+}
 
 // RunCost is the budget and the spending of a run that was created at level.RunBudgets or later.
 // Numbers are billionths of a currency.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/internal/lib/eventbody"
 	"github.com/creto-systems/creto/ledger"
@@ -82,12 +83,12 @@ func Tables() []ledger.Table {
 
 // Kinds returns the kinds the sandbox handles, for the ledger's table.
 func (s *Sandbox) Kinds() []ledger.Kind {
-	return append([]ledger.Kind{
+	return slices.Concat([]ledger.Kind{
 		{Name: kind.Claim, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: s, Cedar: true, Open: open, Check: eventbody.Check(kind.DecodeClaimBody)},
 		{Name: kind.Node, Class: ledger.Ask, Handler: s, Nodes: true, Check: eventbody.Check(kind.DecodeNodeBody)},
 		{Name: kind.Report, Class: ledger.Fact, Handler: s, Nodes: true, Object: registry.ClassAttest, Cites: citesReport, Check: checkReport, Hold: holdReport},
 		{Name: kind.Usage, Class: ledger.Fact, Handler: s, Nodes: true, Cites: citesUsage, Check: eventbody.Check(kind.DecodeUsageBody)},
-	}, s.sessionKinds()...)
+	}, s.sessionKinds(), s.budgetKinds())
 }
 
 // open says whether a claim waits or runs: its command is read from its leaf.

@@ -76,17 +76,7 @@ func (s *Sandbox) sessionKinds() []ledger.Kind {
 	for i := range kinds {
 		kinds[i].Since, kinds[i].Handler = level.Sessions, s
 	}
-	// A budget needs no right beyond that of the event that it completes.
-	partOf := func(action string) func(ledger.View, *nhi.Event) string {
-		return func(ledger.View, *nhi.Event) string { return action }
-	}
-	return append(kinds, ledger.Kind{
-		Name: kind.SetTemplateBudget, Since: level.RunBudgets, Class: ledger.Ask, Handler: s, Tokens: true,
-		OtherAction: partOf(kind.SetTemplate), Check: eventbody.Check(kind.DecodeTemplateBudgetBody),
-	}, ledger.Kind{
-		Name: kind.SetBudget, Since: level.RunBudgets, Class: ledger.Ask, Handler: s, Tokens: true,
-		OtherAction: partOf(kind.Create), Check: eventbody.Check(kind.DecodeBudgetBody),
-	})
+	return kinds
 }
 
 // decideCreate gives a new session to a node that has room, or queues it.

@@ -79,9 +79,6 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		if n := asked.Bounds[kind.WebSearches]; n > 0 {
 			tokens += fmt.Sprintf(", with %d web searches", n)
 		}
-		if isRunBudget(why.Meter) {
-			return g.runExhausted(why.Meter, x.caller, tokens)
-		}
 		return g.exhausted(why.Meter, r.Time, x.caller, tokens, t.FitOutput)
 	case why.Cause == refusal.KillSwitch:
 		return permanent(http.StatusForbidden, "kill_switch", "The ledger refused the call: %s.", why.Text())
@@ -143,6 +140,10 @@ func refusedBy(why *refusal.Refusal, rule string) bool {
 // exhausted explains a budget or quota without room. The status is 400, the only one that no
 // common client retries, unless waiting can help. fitted means that the gateway chose the output limit.
 func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens string, fitted bool) *wire.Error {
+	unresolved := func(r *kind.Refusal) uint64 { return g.unresolvedHolds(r, c) }
+	if isRunBudget(r) {
+		return runExhausted(r, c.run.Load(), tokens, unresolved)
+	}
 	what, code := "budget", "budget_exceeded"
 	currency, isMoney := kind.MoneyCurrency(r.Meter)
 	text := func(n uint64) string { return money.Format(n, currency) }
@@ -190,7 +191,6 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens st
 		details["resets_at"] = resets.Format(time.RFC3339)
 	}
 
-	unresolved := func(r *kind.Refusal) uint64 { return g.unresolvedHolds(r, c) }
 	var e *wire.Error
 	switch {
 	case r.Mode == kind.Throttle && r.ResetsAt != 0:

@@ -17,12 +17,11 @@ func isRunBudget(r *kind.Refusal) bool {
 	return r != nil && (r.Hint == calls.HintRunBudget || r.Hint == calls.HintRunMaximum)
 }
 
-// runExhausted is exhausted for a run's own budget, which never resets and which nobody can raise.
-func (g *Gateway) runExhausted(r *kind.Refusal, c *caller, tokens string) *wire.Error {
+// runExhausted is Gateway.exhausted for a run's own budget, which never resets and which nobody can raise.
+func runExhausted(r *kind.Refusal, run uint64, tokens string, unresolved func(*kind.Refusal) uint64) *wire.Error {
 	currency, _ := kind.MoneyCurrency(r.Meter)
 	text := func(n uint64) string { return money.Format(n, currency) }
 	value := func(n uint64) string { return money.Amount(n).String() }
-	unresolved := func(r *kind.Refusal) uint64 { return g.unresolvedHolds(r, c) }
 	message := fmt.Sprintf("This run's budget of %s has %s left, and this call can use up to %s (%s).",
 		text(r.Limit), text(r.Remaining), text(r.Want), tokens)
 	var e *wire.Error
@@ -40,7 +39,7 @@ func (g *Gateway) runExhausted(r *kind.Refusal, c *caller, tokens string) *wire.
 		e = permanent(http.StatusBadRequest, "budget_exceeded", "%s The budget cannot change during the run. %s", message, advice)
 	}
 	e.Details = map[string]any{
-		"run": strconv.FormatUint(c.run.Load(), 10), "meter": r.Meter, "period": r.Period.String(), "currency": currency,
+		"run": strconv.FormatUint(run, 10), "meter": r.Meter, "period": r.Period.String(), "currency": currency,
 		"limit": value(r.Limit), "remaining": value(r.Remaining), "held": value(r.Open), "needed": value(r.Want),
 	}
 	return e

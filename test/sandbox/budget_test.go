@@ -27,7 +27,7 @@ def spend(_):
             urllib.request.urlopen(urllib.request.Request("http://inference.creto.internal/v1/messages", body, headers)).read()
         except urllib.error.HTTPError as error:
             if error.status != 429:
-                return f"{error.status} {error.headers['x-should-retry']} {error.read().decode()}"
+                return f"{error.status} {error.headers['x-should-retry']} {error.read().decode().strip()}"
 print(*ThreadPoolExecutor(4).map(spend, range(4)), sep="\n")
 `
 
@@ -46,10 +46,10 @@ func checkRunBudget(t *testing.T, c *sandboxtest.Cluster, agent *sandboxtest.Age
 	setTemplate := func(flags ...string) string {
 		return c.Run(t, append([]string{"sandbox", "template", "set", sandboxtest.Template, "-o", "json"}, flags...)...)
 	}
-	wantIn(t, setTemplate("--budget", "0.1USD", "--max-budget", "0.2USD"), `"budget": "0.1 USD"`, `"max_budget": "0.2 USD"`)
+	wantIn(t, setTemplate("--budget", "0.3USD", "--max-budget", "0.4USD"), `"budget": "0.3 USD"`, `"max_budget": "0.4 USD"`)
 	for _, run := range []struct{ asked, budget, advice string }{
-		{"", "0.1 USD", "Start a new run with a larger --budget."},
-		{"0.2USD", "0.2 USD", "raise the template's max_budget"},
+		{"", "0.3 USD", "Start a new run with a larger --budget."},
+		{"0.4USD", "0.4 USD", "raise the template's max_budget"},
 	} {
 		before := upstream.Bill().Total
 		s := agent.Create(t, creto.SandboxOptions{Secrets: []string{kind.InferenceSecret, kind.RunSecret}, Budget: run.asked})
@@ -74,7 +74,7 @@ func checkRunBudget(t *testing.T, c *sandboxtest.Cluster, agent *sandboxtest.Age
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		must(t, err)
-		must(t, os.WriteFile(file, []byte(strings.Replace(string(text), "max_budget: 0.2 USD", "max_budget: 3USD", 1)), 0o600))
+		must(t, os.WriteFile(file, []byte(strings.Replace(string(text), "max_budget: 0.4 USD", "max_budget: 3USD", 1)), 0o600))
 	}
 	c.Run(t, "apply", "-f", dir, "--yes")
 	c.Run(t, "diff", "-f", dir)

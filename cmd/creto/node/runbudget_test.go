@@ -88,9 +88,10 @@ func (e *runBudgetTest) countsWithoutBudget() {
 	r.do(kind.ActionPullRequest, runspec.PullRequest{Repository: "/app.git", Number: 13})
 	r.do(kind.ActionResult, runspec.Result{Branch: "agent/a", PullRequest: "https://git.test/app/pulls/13", Undelivered: []string{"main was denied"}})
 	r.wantMoney("", "0.003 USD")
-	text := e.text(r.finish())
-	if strings.Contains(text, "budget") {
-		e.t.Errorf("a run without a budget mentions one:\n%s", text)
+	file := r.finish()
+	text := e.text(file)
+	if must(e.verified(file)).Run.Budget != nil || strings.Contains(text, " fit ") {
+		e.t.Errorf("a run without a budget has one:\n%s", text)
 	}
 	e.contains(text,
 		`task "claude -p\nx" in https://git.test/app.git; continues agent/a; given https://git.test/app/issues/12, "It fails", with text by ada ben (comments left out: 2)`,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/billing"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
@@ -68,7 +69,10 @@ func (c *caller) create(ctx context.Context, key string, body *kind.CreateBody, 
 		return r, err
 	}
 	claim := r.GetIndex()
-	_, err = c.submit(ctx, kind.SetBudget, fmt.Sprint(claim), (&kind.BudgetBody{Claim: claim, Budget: budget}).Encode)
+	set, err := c.submit(ctx, kind.SetBudget, fmt.Sprint(claim), (&kind.BudgetBody{Claim: claim, Budget: budget}).Encode)
+	if verify.OutcomeCode(set.GetOutcomeCode()) == verify.OutcomeClosed {
+		return r, nil // it failed to start, and CreateSandbox says why
+	}
 	// A retry with the same key completes the sandbox.
 	if err != nil && (key == "" || status.Code(err) != codes.Unavailable) {
 		kill, cancel := context.WithTimeout(context.WithoutCancel(ctx), killWait)

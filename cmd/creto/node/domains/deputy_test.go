@@ -531,12 +531,12 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 	delegable := strings.Fields(`approval.cancel approval.claim approval.comment approval.report approval.request
 		inference.progress inference.reserve inference.settle quota.account.customer quota.close quota.reserve quota.settle usage usage.external
 		mailbox.keys message.ack message.close message.open message.prekeys message.send
-		sandbox.claim sandbox.create sandbox.extend sandbox.kill`)
+		sandbox.budget sandbox.claim sandbox.create sandbox.extend sandbox.kill`)
 	onlyNodes := strings.Fields(`attestation.sandbox budget.request expiry.digest sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.token sandbox.usage
 		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent supervision.gap control.statement
 		change.close change.request`)
 	for _, k := range newOffice(t, level.Access).Log.Kinds() {
-		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || slices.Contains([]string{"inference.reconcile", meter.RenameAccount, "setup.run", "change.accept", "change.settings"}, k.Name)
+		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || slices.Contains([]string{"inference.reconcile", meter.RenameAccount, "setup.run", "change.accept", "change.settings", "sandbox.template.budget"}, k.Name)
 		if k.System || slices.Contains(onlyNodes, k.Name) || acceptsNoDelegation {
 			continue
 		}
