@@ -18,6 +18,8 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/ledger"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
 	"github.com/creto-systems/creto/test/lane"
@@ -41,6 +43,7 @@ func TestSetupCluster(t *testing.T) {
 	s.run("", "setup creto.yaml --yes", "renew the workload fixer") // its delegation lasted a year
 	s.operate("500", "600")
 	s.continueTeams("opened")
+	s.wantNoRunBudgets()
 
 	s.run("", "setup creto.yaml --finalize --yes")
 	s.run("admin", "cluster status -o json", fmt.Sprintf(`"active_level": %d\b`, ledger.SupportedLevel))
@@ -57,6 +60,23 @@ func TestSetupCluster(t *testing.T) {
 	check(t, os.Rename(s.path("released-backups"), s.path("backups")))
 	s.restore("newest")
 	s.run("", "setup creto.yaml --yes", "write a new directory for the sandbox host box")
+}
+
+// wantNoRunBudgets checks that a cluster at level 6 refuses the budgets that it cannot enforce.
+func (s *site) wantNoRunBudgets() {
+	t := s.t
+	t.Helper()
+	const want = "budgets of runs require feature level 7"
+	out, err := s.command("authority", "sandbox template set coder --max-budget 5USD --wait 0s").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), want) {
+		t.Errorf("a template's budget: got %v and %s, want %q", err, out, want)
+	}
+	_, err = cretov1.NewSandboxSessionServiceClient(s.dial(s.workloadToken())).CreateSandbox(t.Context(), &cretov1.CreateSandboxRequest{
+		Tenant: s.host.tenant[:], Template: "coder", Secrets: []string{kind.RunSecret}, Budget: "5USD",
+	})
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("a run's budget: got %v, want %q", err, want)
+	}
 }
 
 // continueTeams repeats the work of the level-6 fixture with its teams, people, workload and sandbox

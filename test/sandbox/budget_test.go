@@ -67,6 +67,14 @@ func checkRunBudget(t *testing.T, c *sandboxtest.Cluster, agent *sandboxtest.Age
 		wantIn(t, c.Run(t, "verify", file, "--trust", c.Ready.Trust), run.budget+"; every reservation fit", got.GetCost()+" for settled")
 	}
 
+	// Waiting would never free the hold of a call without usage, so the next refusal is final.
+	upstream.SetScript(provider.Script{Usage: "missing"})
+	s := agent.Create(t, creto.SandboxOptions{Secrets: []string{kind.InferenceSecret, kind.RunSecret}, Budget: "0.1USD"})
+	const url = "http://inference.creto.internal/v1/messages"
+	call := `{"model":"` + provider.Claude + `","max_tokens":4000,"messages":[{"role":"user","content":"hello"}]}`
+	sandboxtest.Python(t, s, postJSON, url, call)
+	wantIn(t, sandboxtest.Python(t, s, postJSON, url, call), "400 ", "This run's budget of 0.10 USD", "Its unresolved calls hold 0.08")
+
 	dir := filepath.Join(t.TempDir(), "manifests")
 	c.Run(t, "export", "-f", dir)
 	files, err := filepath.Glob(filepath.Join(dir, "*.yaml"))
