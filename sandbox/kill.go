@@ -16,7 +16,7 @@ import (
 
 // tableStarters has the people who started a run's CI job, by claim. The registry forgets them when it
 // deletes the job's short-lived token.
-const tableStarters ledger.Table = 0x5f
+const tableStarters ledger.Table = 0x9f
 
 // KindsWithStop is Kinds with sandbox.stop, and with a sandbox.create that records who can stop a run.
 func (s *Sandbox) KindsWithStop() []ledger.Kind {

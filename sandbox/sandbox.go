@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/internal/lib/eventbody"
 	"github.com/creto-systems/creto/ledger"
@@ -77,17 +78,17 @@ func New(c Charger) *Sandbox {
 
 // Tables are the sandbox's own tables.
 func Tables() []ledger.Table {
-	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample, TableRun, TableRunToken}
+	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample, TableRun, TableRunToken, TableRunCost}
 }
 
 // Kinds returns the kinds the sandbox handles, for the ledger's table.
 func (s *Sandbox) Kinds() []ledger.Kind {
-	return append([]ledger.Kind{
+	return slices.Concat([]ledger.Kind{
 		{Name: kind.Claim, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: s, Cedar: true, Open: open, Check: eventbody.Check(kind.DecodeClaimBody)},
 		{Name: kind.Node, Class: ledger.Ask, Handler: s, Nodes: true, Check: eventbody.Check(kind.DecodeNodeBody)},
 		{Name: kind.Report, Class: ledger.Fact, Handler: s, Nodes: true, Object: registry.ClassAttest, Cites: citesReport, Check: checkReport, Hold: holdReport},
 		{Name: kind.Usage, Class: ledger.Fact, Handler: s, Nodes: true, Cites: citesUsage, Check: eventbody.Check(kind.DecodeUsageBody)},
-	}, s.sessionKinds()...)
+	}, s.sessionKinds(), s.budgetKinds())
 }
 
 // open says whether a claim waits or runs: its command is read from its leaf.
@@ -165,6 +166,10 @@ func (s *Sandbox) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledge
 		return decideTemplate(v, ev)
 	case kind.RemoveTemplate:
 		return decideRemoveTemplate(v, ev)
+	case kind.SetTemplateBudget:
+		return decideTemplateBudget(v, ev)
+	case kind.SetBudget:
+		return decideBudget(v, ev)
 	case kind.Offer:
 		return s.decideOffer(v, ev, at)
 	case kind.Create:

@@ -109,6 +109,10 @@ func (s *Sandbox) decideCreate(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 	}
 	session := &Session{Template: *t, Resources: resources, Network: b.Network, Secrets: b.Secrets, Idle: b.Idle, Timeout: b.Timeout, Created: at.Time}
 	session.Run = v.Active() >= level.Runs && kind.IsRun(b.Secrets)
+	if t.Budget.Max != "" && !session.Run && slices.Contains(b.Secrets, kind.InferenceSecret) {
+		return refuse(verify.OutcomeInvalid, fmt.Sprintf(
+			"template %q has a max_budget, so only its runs can call models; use creto run --sandbox, or another template", b.Template))
+	}
 	if ev.Gateway != nil {
 		session.Token = ev.Gateway.Token
 	}
@@ -116,7 +120,11 @@ func (s *Sandbox) decideCreate(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 	if v.Active() >= level.Placement {
 		row.Placement = &placement{Least: class}
 	}
-	return s.admit(v, ev, at, row, resources.Deposit(b.Timeout, b.Network).Quantities(), kind.MaxWall)
+	d := s.admit(v, ev, at, row, resources.Deposit(b.Timeout, b.Network).Quantities(), kind.MaxWall)
+	if d.Outcome.Accepted() && session.Run && v.Active() >= level.RunBudgets {
+		d.Writes = append(d.Writes, newRunCost(t.Budget.Initial(), t).Write(v.NextIndex()))
+	}
+	return d
 }
 
 // openSession returns a session that has not ended, or the refusal.

@@ -142,11 +142,15 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 		t.Errorf("the pull request is no draft: %+v", pull)
 	}
 	wantText(t, r.stderr, "branch: "+branch, "pull request: "+pull.URL, "no write access: 1")
-	wantText(t, pull.Title+"\n"+pull.Body, "Totals are wrong", "Closes #1", "/sandboxes/"+id, "`ben")
+	wantText(t, pull.Title+"\n"+pull.Body, "Totals are wrong", "Closes #1", "/sandboxes/"+id, "`ben", " USD")
 	wantText(t, s.file(t, branch, "seen"), "lib-1\nlogo-1\n")
 	wantText(t, s.Shell("git clone -q -b "+branch+" "+shopURL+" . && git lfs install --local && git lfs pull && cat icon.bin && git log"),
 		"later", "Fix the totals", "Save the uncommitted work", "Creto-Run: "+id, "Requested-by: ben")
-	c.verifyRun(t, job, "run.creto-run", "Fix the issue")
+	if budget := c.verifyRun(t, job, "run.creto-run", "Fix the issue").Budget; budget.Limit != "5" {
+		t.Errorf("got the budget %+v, want the template's", budget)
+	}
+	ben.login(t)
+	wantText(t, ben.creto(t, "sandbox", "runs"), "Totals are wrong", branch, pull.URL, " USD")
 
 	t.Log("A second run answers Ben's review.")
 	s.Call("ben", fmt.Sprintf("POST %s/pulls/%d/reviews", shopAPI, pull.Number), object{
@@ -169,7 +173,8 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 	waiting.await(t, "the program has ended")
 	wantText(t, s.file(t, "main", "status"), "broken")
 	page := ben.read(t, c.console("/approvals/"+request))
-	wantText(t, page, "Ship it", "/Acme/Shop/compare/")
+	wantText(t, page, "Ship to main", "Ship it", "/Acme/Shop/compare/", "none is discarded")
+	wantText(t, ben.read(t, c.console("/sandboxes/"+find(t, readFile(t, waiting.log), `creto: run (\d+)`))), "Ship to main")
 	ben.decide(t, request, "approve")
 	if r := <-waiting.ended; r.code != 0 {
 		t.Fatal(r)
@@ -177,6 +182,15 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 	wantText(t, s.file(t, "main", "status"), "shipped")
 	s.wantBranches(t, "main", branch)
 	c.verifyRun(t, ada.shell, "ship.creto-run", "Ship to main")
+
+	t.Log("A run that exhausts its budget leaves its work on a branch, and opens no pull request.")
+	r = ada.try(t, inShop("Polish forever", "polish.creto-run", "--pull-request", "--budget", "0.25USD")...)
+	wantText(t, r.String(), "budget of 0.25 USD", "(exit code 1)")
+	wantText(t, s.file(t, find(t, r.stderr, `creto: branch: (\S+)`), "polish"), "shine")
+	s.onlyPullRequest(t)
+	if budget := c.verifyRun(t, ada.shell, "polish.creto-run", "Polish forever").Budget; !budget.ReservationsWithin || budget.Exceeded != "" {
+		t.Errorf("got %+v, want a proof that the run kept to its budget", budget)
+	}
 
 	t.Log("The job's run reaches the team's MCP server, and the job's owner confirms the call.")
 	waiting = startRun(t, job, inShop("Ask the wiki", "wiki.creto-run"))

@@ -55,6 +55,7 @@ var tasks = map[string][]string{
 		"echo later >icon.bin",
 	},
 	"Answer the review": {`grep -A2 '"status:1"' "$CRETO_TASK_FILE" | grep -q "Say how" && echo rounded >status && git commit -qam Explain`},
+	"Polish forever":    slices.Repeat([]string{"echo shine >>polish"}, 100),
 	"Ship to main":      {"echo shipped >status && git commit -qam 'Ship it' && timeout 8 git push origin HEAD:main"},
 }
 
@@ -230,6 +231,10 @@ type runSummary struct {
 	ID         json.Number
 	ModelCalls []object `json:"model_calls"`
 	run.Activity
+	Budget struct {
+		Limit, Exceeded    string
+		ReservationsWithin bool `json:"reservations_within"`
+	}
 }
 
 // verifyRun verifies a file, and compares it with what the provider has billed for a prompt.
