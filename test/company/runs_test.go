@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -101,9 +100,6 @@ func TestRuns(t *testing.T) {
 
 	ada.login(t)
 	c.deliverWork(t, forge, job)
-	if os.Getenv("ONLY") != "" {
-		return
-	} // TEMP
 
 	t.Log("Ada's agent works until its force-push.")
 	earlier := len(c.mail.Mails())
