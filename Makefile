@@ -313,7 +313,7 @@ host-packages:
 
 # A real git host, for runs that open pull requests.
 gitea:
-	-@test/fakes/gitea/install.sh '$(GITEA_DIR)'
+	-@test/internal/gitea/install.sh '$(GITEA_DIR)'
 
 # A real SMTP server for the e-mail channel.
 mailpit:

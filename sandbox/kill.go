@@ -14,39 +14,21 @@ import (
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
-// tableStarters has the people who started a run's CI job, by claim. The registry forgets them when it
-// deletes the job's short-lived token.
-const tableStarters ledger.Table = 0x9f
-
-// KindsWithStop is Kinds with sandbox.stop, and with a sandbox.create that records who can stop a run.
-func (s *Sandbox) KindsWithStop() []ledger.Kind {
-	kinds := s.Kinds()
-	create := &kinds[slices.IndexFunc(kinds, func(k ledger.Kind) bool { return k.Name == kind.Create })]
-	create.Handler = stopper{s}
-	return append(kinds, ledger.Kind{
-		Name: kind.Stop, Since: level.RunLists, Class: ledger.Ask, Nodes: true, Handler: stopper{s},
-		Check: eventbody.Check(kind.DecodeStopBody),
-	})
+func (s *Sandbox) stopKind() ledger.Kind {
+	return ledger.Kind{Name: kind.Stop, Since: level.RunLists, Class: ledger.Ask, Nodes: true, Handler: s, Check: eventbody.Check(kind.DecodeStopBody)}
 }
 
-type stopper struct{ *Sandbox }
-
-func (s stopper) Tables() []ledger.Table {
-	return append(slices.Clone(s.Sandbox.Tables()), tableStarters)
-}
-
-func (s stopper) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	if ev.Kind == kind.Stop {
-		return s.decideStop(v, ev, at)
+// recordStarters returns the write that keeps who started the CI job of a new sandbox, if anyone did.
+// The registry forgets them when it deletes the job's short-lived token.
+func recordStarters(v ledger.View, ev *ledger.Event) []ledger.Write {
+	if v.Active() < level.RunLists || ev.Gateway == nil {
+		return nil
 	}
-	d := s.Sandbox.Decide(v, ev, at)
-	if v.Active() < level.RunLists || !d.Outcome.Accepted() || ev.Gateway == nil {
-		return d
+	starters := registry.TokenProvenance(ledger.RegistryView(v), ev.Gateway.Token).Starters
+	if len(starters) == 0 {
+		return nil
 	}
-	if starters := registry.TokenProvenance(ledger.RegistryView(v), ev.Gateway.Token).Starters; len(starters) > 0 {
-		d.Writes = append(d.Writes, ledger.Write{Table: tableStarters, Key: indexKey(v.NextIndex()), Value: canon.MustMarshal(starters)})
-	}
-	return d
+	return []ledger.Write{{Table: tableStarters, Key: indexKey(v.NextIndex()), Value: canon.MustMarshal(starters)}}
 }
 
 // IsStarter reports whether a person started the CI job that created a sandbox.

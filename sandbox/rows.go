@@ -26,7 +26,8 @@ const (
 
 	TableRun      ledger.Table = 0x58 // claim → a run's counts; claim ‖ token digest → present
 	TableRunToken ledger.Table = 0x59 // token digest → claim
-	TableRunCost  ledger.Table = 0x5f // claim → RunCost
+	TableRunCost  ledger.Table = 0x5a // claim → RunCost
+	tableStarters ledger.Table = 0x5b // claim → the people who started its CI job
 )
 
 // State is where a claim stands.

@@ -78,7 +78,7 @@ func New(c Charger) *Sandbox {
 
 // Tables are the sandbox's own tables.
 func Tables() []ledger.Table {
-	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample, TableRun, TableRunToken, TableRunCost}
+	return []ledger.Table{TableNode, TableClaim, TableWaiting, TableRunning, TableCount, TableTemplate, TableInstance, TableSample, TableRun, TableRunToken, TableRunCost, tableStarters}
 }
 
 // Kinds returns the kinds the sandbox handles, for the ledger's table.
@@ -88,6 +88,7 @@ func (s *Sandbox) Kinds() []ledger.Kind {
 		{Name: kind.Node, Class: ledger.Ask, Handler: s, Nodes: true, Check: eventbody.Check(kind.DecodeNodeBody)},
 		{Name: kind.Report, Class: ledger.Fact, Handler: s, Nodes: true, Object: registry.ClassAttest, Cites: citesReport, Check: checkReport, Hold: holdReport},
 		{Name: kind.Usage, Class: ledger.Fact, Handler: s, Nodes: true, Cites: citesUsage, Check: eventbody.Check(kind.DecodeUsageBody)},
+		s.stopKind(),
 	}, s.sessionKinds(), s.budgetKinds())
 }
 
@@ -176,6 +177,8 @@ func (s *Sandbox) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledge
 		return s.decideCreate(v, ev, at)
 	case kind.Extend:
 		return s.decideExtend(v, ev, at)
+	case kind.Stop:
+		return s.decideStop(v, ev, at)
 	case kind.Kill:
 		return s.decideKill(v, ev, at)
 	case kind.Bind:

@@ -121,7 +121,11 @@ func (s *Sandbox) decideCreate(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 		row.Placement = &placement{Least: class}
 	}
 	d := s.admit(v, ev, at, row, resources.Deposit(b.Timeout, b.Network).Quantities(), kind.MaxWall)
-	if d.Outcome.Accepted() && session.Run && v.Active() >= level.RunBudgets {
+	if !d.Outcome.Accepted() {
+		return d
+	}
+	d.Writes = append(d.Writes, recordStarters(v, ev)...)
+	if session.Run && v.Active() >= level.RunBudgets {
 		d.Writes = append(d.Writes, newRunCost(t.Budget.Initial(), t).Write(v.NextIndex()))
 	}
 	return d

@@ -187,5 +187,5 @@ func TestRunIsNotExemptForMCPCalls(t *testing.T) {
 	s, _ := mustShare(t, &policy.Source{Hard: authz.DefaultHard})
 	s, _ = afterSetup(t, s, coder(t))
 	wantInRun(t, s, enforcing(eng.Account), "tool.WebFetch", "x", fields{}, policy.Allow)
-	wantInRun(t, s, enforcing(eng.Account), "mcp.mail.send", "x", fields{}, policy.Approval)
+	wantInRun(t, s, enforcing(eng.Account), "mcp.mail.send", "x", fields{}, policy.Confirm)
 }

@@ -14,9 +14,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/creto-systems/creto/internal/evidence/run"
-	"github.com/creto-systems/creto/test/fakes/gitea"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/internal/gitea"
 	"github.com/creto-systems/creto/test/lane"
 )
 
