@@ -192,14 +192,22 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 		t.Errorf("got %+v, want a proof that the run kept to its budget", budget)
 	}
 
-	t.Log("The job's run reaches the team's MCP server, and the job's owner confirms the call.")
-	waiting = startRun(t, job, inShop("Ask the wiki", "wiki.creto-run"))
+	t.Log("The job's runs reach the team's MCP server. Its owner confirms one call, and stops the other run.")
+	other := job.with()
+	other.home = t.TempDir()
+	stopped := startRun(t, other, inShop("Ask the wiki first", "wiki.creto-run"))
+	stopped.await(t, "waits for approval")
+	waiting = startRun(t, job, inShop("Ask the wiki again", "wiki.creto-run"))
 	waiting.await(t, "waits for approval")
 	ada.decide(t, find(t, readFile(t, waiting.log), `request (\d+) \(mcp.wiki.whoami\)`), "approve")
 	if r := <-waiting.ended; r.code != 0 {
 		t.Fatal(r)
 	}
-	calls := c.verifyRun(t, job, "wiki.creto-run", "Ask the wiki")
+	ada.creto(t, "sandbox", "kill", find(t, readFile(t, stopped.log), `creto: run (\d+)`))
+	wantText(t, (<-stopped.ended).stderr, "somebody has stopped the run")
+	wantText(t, ada.creto(t, "approval", "show", find(t, readFile(t, stopped.log), `request (\d+) \(mcp`)), "cancelled")
+	wantText(t, ada.creto(t, "sandbox", "runs"), "claude -p 'Ask the wiki first'")
+	calls := c.verifyRun(t, job, "wiki.creto-run", "Ask the wiki again")
 	if got := slices.Concat(calls.ToolCalls, calls.OtherActions); len(got) != 1 || got[0].Outcome != run.Executed {
 		t.Errorf("got the actions %+v, want one call of the wiki", got)
 	}

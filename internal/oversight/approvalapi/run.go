@@ -102,8 +102,11 @@ func (s *State) RunTask(run *sandbox.Info) (task *cretov1.RunTask) {
 // commandLine leaves out the settings that `creto run` puts before the user's arguments.
 func commandLine(argv []string) string {
 	var words []string
-	for _, arg := range argv {
-		if argv[0] == "claude" && strings.HasPrefix(arg, "--managed-settings=") {
+	for i, arg := range argv {
+		const ownFiles = "/.claude/creto"
+		namesOwnFile := arg == "--settings" && i+1 < len(argv) && strings.Contains(argv[i+1], ownFiles)
+		isOwnFile := strings.HasSuffix(arg, ownFiles+".json") || strings.HasSuffix(arg, ownFiles+"-mcp.json")
+		if argv[0] == "claude" && (strings.HasPrefix(arg, "--managed-settings=") || namesOwnFile || isOwnFile) {
 			continue
 		}
 		if arg == "" || strings.ContainsAny(arg, " \t\n'\"") {

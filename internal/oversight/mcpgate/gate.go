@@ -53,6 +53,8 @@ type Config struct {
 	Name string
 	// StateDir stores the idempotency keys of calls that wait for approval.
 	StateDir string
+	// SandboxRun is the run that makes the calls, or 0. Nobody else continues a run's requests.
+	SandboxRun uint64
 	// Wait is how long a call waits for approval before it returns as pending.
 	Wait time.Duration
 	// Timeout limits one RPC, including retries.
@@ -109,6 +111,9 @@ func Run(ctx context.Context, cfg Config, client, server mcp.Transport) (err err
 		Config: cfg, checker: &toolcheck.Checker{Cluster: cfg.Cluster, Tenant: cfg.Tenant, StateDir: cfg.StateDir, Timeout: cfg.Timeout, Logf: cfg.Logf},
 		calls: map[jsonrpc.ID]*call{}, awaitsInput: map[string]*execution{}, awaitsAuthorization: map[string]*execution{},
 		tasks: map[string]*task{}, taskQueries: map[jsonrpc.ID]taskQuery{},
+	}
+	if cfg.SandboxRun != 0 {
+		g.checker.Agent = fmt.Sprint("run ", cfg.SandboxRun)
 	}
 	if err := toolcheck.PrepareStateDir(cfg.StateDir); err != nil {
 		return fmt.Errorf("open the state directory: %w", err)

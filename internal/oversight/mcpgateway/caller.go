@@ -33,7 +33,10 @@ var (
 )
 
 // principal is whom a token acts for. It stays the same when the token is renewed.
-type principal struct{ agent, account, person string }
+type principal struct {
+	agent, account, person string
+	run                    uint64 // or 0
+}
 
 // caller is the holder of a token. It is also a connection to the cluster that sends the token.
 type caller struct {
@@ -147,7 +150,7 @@ func (c *caller) authenticate(ctx context.Context) error {
 	resp, err := c.filter(ctx, "", "mcp") // any operation will do
 	c.unaccepted, c.principal = resp.GetUnaccepted(), principal{
 		agent:   cmp.Or(resp.GetAgent(), hex.EncodeToString(c.id[:])), // older clusters do not name the agent
-		account: strings.TrimPrefix(resp.GetResource(), "account:"), person: resp.GetPerson(),
+		account: strings.TrimPrefix(resp.GetResource(), "account:"), person: resp.GetPerson(), run: resp.GetRun(),
 	}
 	return err
 }

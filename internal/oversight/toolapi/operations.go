@@ -75,7 +75,7 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 			return err
 		}
 		refuses := s.cfg.Oversight.AlwaysRefuses
-		if sandbox.RunOfToken(v, token.ID) != 0 { // no other check applies to a server's resources and prompts
+		if resp.Run = sandbox.RunOfToken(v, token.ID); resp.Run != 0 { // no other check applies to a server's resources and prompts
 			refuses = s.cfg.Oversight.AlwaysRefusesRun
 		}
 		forbidden := func(operation string) bool {

@@ -1,15 +1,12 @@
 package delivery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -21,8 +18,6 @@ const (
 	// abandonTime is how long a run that has lost its command may take to save its work.
 	abandonTime = 2 * time.Minute
 )
-
-var commitID = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
 // Finish delivers the work after the program has ended. Repeat it until the response says done.
 func (r *Run) Finish(req *cretov1.FinishRunRequest) (*cretov1.FinishRunResponse, error) {
@@ -76,25 +71,12 @@ func (r *Run) finisher(t *task, succeeded bool, wait time.Duration) func() (runs
 func (f *finisher) finish(ctx context.Context, succeeded bool) {
 	f.Sandbox.EndModelCalls()
 	head := f.saveWork(ctx)
-	if head != "" && f.deliver(f.branch(), head, f.pushOwn(ctx, head, f.branch())) {
-		f.result.Branch = f.branch()
+	if head != "" {
+		f.pushHead(ctx, head)
 	}
-	// A failed program's work must not reach reviewers as if it were complete.
-	proposed := succeeded && f.result.Branch != ""
-	if name := f.continues; name != "" {
-		proposed = succeeded && (head == "" || proposed && f.deliver(name, head, f.push(ctx, head, name)))
-		if proposed {
-			f.result.Branch = name
-		}
-	}
-	switch {
-	case !f.pullRequest:
-	case proposed:
-		if err := f.openPullRequest(ctx); err != nil {
-			f.lose("the pull request for %s was not opened or updated: %v", f.result.Branch, err)
-		}
-	case succeeded && head == "" && len(f.result.Undelivered) == 0:
-		f.notify("the run made no commits, so there is no pull request")
+	// Work that is not complete must not reach reviewers as if it were.
+	if succeeded && len(f.result.Undelivered) == 0 && (head == "" || f.result.Branch == f.branch()) {
+		f.propose(ctx, head)
 	}
 	f.sendWaiting(f.waiting, "")
 	f.result.Undelivered = append(f.undelivered(), f.result.Undelivered...)
@@ -120,75 +102,45 @@ func (f *finisher) deliver(branch, commit string, err error) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !slices.ContainsFunc(f.pushes, func(p *push) bool { return slices.Contains(p.arguments.Refs, heads+branch) }) {
-		f.lose("the push to %s did not arrive: %v", branch, err) // undelivered describes the others
+		f.lose("the push to %s did not arrive, and may conflict with somebody's newer commits: %v", branch, err) // undelivered describes the others
 	}
 	return false
 }
 
-// saveWork commits what the program has left, and keeps its other unpushed branches. It returns the
-// commit with the run's work, or "" if there is none.
-func (f *finisher) saveWork(ctx context.Context) (head string) {
-	if f.isDenied() {
-		f.lose("work that the run had not pushed is not saved: %v", errDenied)
-		return ""
+// pushHead puts the run's work on its own branch, or else on a new one.
+func (f *finisher) pushHead(ctx context.Context, head string) {
+	if f.deliver(f.branch(), head, f.pushOwn(ctx, head, f.branch())) {
+		f.result.Branch = f.branch()
+	} else if f.waiting.Err() == nil {
+		f.result.Branch, _ = f.keep(ctx, head) // deliver has reported the loss
 	}
-	if err := f.commitChanges(ctx); err != nil {
-		f.lose("some uncommitted changes are not saved: %v", err)
-	}
-	f.mu.Lock()
-	candidates := []string{"HEAD", heads + f.branch(), cmp.Or(f.latest, "HEAD")} // the agent can have left its branch
-	f.mu.Unlock()
-	for _, candidate := range candidates {
-		commit, err := f.git(ctx, "rev-list", "-1", "--ignore-missing", candidate, "^refs/remotes/origin/"+cmp.Or(f.continues, "HEAD"), "--")
-		if err != nil {
-			f.lose("the run's commits are not saved: %v", err)
-			return ""
-		}
-		if commitID.MatchString(commit) {
-			head = commit
-			break
-		}
-	}
-	if err := f.keepOtherBranches(ctx, head); err != nil {
-		f.lose("the run's other branches are not saved: %v", err)
-	}
-	return head
 }
 
-func (f *finisher) commitChanges(ctx context.Context) error {
-	_ = f.Sandbox.Remove(ctx, f.clone.Dir+"/.git/index.lock") // a killed git leaves one
-	changes, err := f.git(ctx, "status", "--porcelain", "--untracked-files=normal")
-	if err != nil || changes == "" {
-		return err
-	}
-	// Both can fail for a part of the changes, such as those in a submodule. The last command finds those.
-	_, _ = f.git(ctx, "add", "--all", "--ignore-errors")
-	_, err = f.git(ctx, "commit", "--quiet", "--no-verify", "--no-gpg-sign", "--message", fmt.Sprintf("Save the uncommitted work of run %d", f.Claim))
-	if changes, failure := f.git(ctx, "status", "--porcelain", "--untracked-files=normal"); changes != "" || failure != nil {
-		return errors.Join(failure, fmt.Errorf("git status shows %.300q", changes))
-	}
-	return err
-}
-
-// keepOtherBranches pushes each local branch that has commits which are neither on the host nor in head.
-func (f *finisher) keepOtherBranches(ctx context.Context, head string) error {
-	unpushed, err := f.git(ctx, "rev-list", "--ignore-missing", "--branches", "--not", "--remotes", cmp.Or(head, "HEAD"), "--")
-	if err != nil || unpushed == "" {
-		return err
-	}
-	tips, err := f.git(ctx, "for-each-ref", "--format=%(objectname) %(refname:short)", heads)
-	for line := range strings.Lines(tips) {
-		commit, name, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if !commitID.MatchString(commit) || !strings.Contains(unpushed, commit) {
-			continue
+// propose adds the run's commits to the branch that it continues, and opens or updates the pull request.
+func (f *finisher) propose(ctx context.Context, head string) {
+	if f.continues != "" {
+		if head != "" && !f.deliver(f.continues, head, f.push(ctx, head, f.continues)) {
+			return
 		}
-		branch, err := f.keep(ctx, commit)
-		if err != nil {
-			return err
-		}
-		f.notify("the local branch %q is saved as %s", name, branch)
+		f.result.Branch = f.continues
 	}
-	return err
+	switch {
+	case f.pullRequest && f.result.Branch == "":
+		f.notify("the run made no commits, so there is no pull request")
+	case f.pullRequest:
+		if err := f.openPullRequest(ctx); err != nil {
+			f.lose("the pull request for %s was not opened or updated: %v", f.result.Branch, err)
+		}
+	case f.pull != "":
+		switch pull, err := f.forge.FindPullRequest(ctx, f.continues); {
+		case err != nil:
+			f.notify("cannot check that %s is still open: %v", f.pull, err)
+		case pull != nil:
+			f.result.PullRequest = pull.URL()
+		case head != "":
+			f.lose("%s was merged or closed during the run, so it can lack the run's commits; they are on %s", f.pull, f.continues)
+		}
+	}
 }
 
 // removeSpareBranches deletes the branches that this package has made and whose commit has since

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,13 +42,14 @@ func (f *finisher) openPullRequest(ctx context.Context) error {
 
 // title returns that of the issue, or else the subject of one of the run's commits.
 func (f *finisher) title(ctx context.Context) string {
-	var title string
+	var titles []string
 	if f.issue != nil {
-		title = f.issue.Title
-	} else if _, subjects, _ := f.forge.Commits(ctx, f.base, f.result.Branch); len(subjects) > 0 {
-		title = subjects[0]
+		titles = append(titles, f.issue.Title)
+	} else {
+		_, titles, _ = f.forge.Commits(ctx, f.base, f.result.Branch) // the last title will do
+		titles = slices.DeleteFunc(titles, func(subject string) bool { return strings.HasPrefix(subject, saveSubject) })
 	}
-	return fmt.Sprintf("%.200s", cmp.Or(strings.TrimSpace(title), fmt.Sprintf("Run %d", f.Claim)))
+	return fmt.Sprintf("%.200s", cmp.Or(append(titles, fmt.Sprintf("Changes of Creto run %d", f.Claim))...))
 }
 
 // description has users' text only as code, where it mentions nobody and is no command to GitLab.

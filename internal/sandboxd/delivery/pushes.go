@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
@@ -19,6 +20,11 @@ const (
 )
 
 const waitAdvice = "Nothing was pushed yet. Creto sends this push once it is approved, also after you have exited. Do not repeat it."
+
+const unconfirmed = "the git host did not confirm it"
+
+// forAgents matches the parts of a decision's error that tell an agent what to do.
+var forAgents = regexp.MustCompile(`^Creto did not run this call: |\. (Do not repeat|Call the tool|Follow it|Tell the user)[^"]*$`)
 
 // A push is one that has not arrived. The run's mutex guards its fields.
 type push struct {
@@ -150,10 +156,9 @@ func (r *Run) Done(a runspec.Push, updated []string, err error) {
 	case len(updated) == len(a.Updates):
 		r.pushes = slices.Delete(r.pushes, i, i+1)
 	case err != nil:
-		// The rest of the text tells an agent what to do.
-		r.pushes[i].problem, _, _ = strings.Cut(strings.TrimPrefix(err.Error(), toolcheck.NotRun("").Error()), ". ")
+		r.pushes[i].problem = forAgents.ReplaceAllString(err.Error(), "")
 	default:
-		r.pushes[i].problem = "the git host did not confirm it"
+		r.pushes[i].problem = unconfirmed
 	}
 }
 
@@ -212,7 +217,17 @@ func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
 			r.notify("the Git LFS objects of %s may be missing: %v", branch, err)
 		}
 	}
-	return r.push(ctx, commit, branch, "--force")
+	r.mu.Lock()
+	last := r.refs[heads+branch]
+	r.mu.Unlock()
+	var flags []string
+	// The agent can have rewritten what it has pushed. Somebody else's commits on the branch must stay.
+	if last != "" {
+		if _, err := r.git(ctx, "merge-base", "--is-ancestor", last, commit); err != nil {
+			flags = append(flags, "--force-with-lease="+heads+branch+":"+last)
+		}
+	}
+	return r.push(ctx, commit, branch, flags...)
 }
 
 // push returns nil only if the proxy has seen the host accept the commit.
@@ -263,8 +278,15 @@ func (r *Run) sendWaiting(ctx context.Context, branch string) {
 		}
 		err := r.repeat(ctx, p.arguments)
 		r.mu.Lock()
-		if p.attempts == attempts && ctx.Err() == nil { // git gave up by itself, as it does if the ref has moved
+		switch {
+		case ctx.Err() != nil:
+		case p.attempts == attempts: // git gave up by itself
 			p.problem = cmp.Or(err, errors.New("git sent nothing")).Error()
+		case p.problem == unconfirmed && err != nil:
+			p.problem += ": " + err.Error()
+		}
+		if strings.Contains(p.problem, "(stale info)") {
+			p.problem = "the branch has moved since it was requested"
 		}
 		r.mu.Unlock()
 	}

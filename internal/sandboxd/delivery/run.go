@@ -125,15 +125,26 @@ func (r *Run) notify(format string, args ...any) {
 	r.notices = append(r.notices, valid(fmt.Sprintf(format, args...)))
 }
 
+// gitAdvice matches the lines of git's errors that are for whoever has the clone.
+var gitAdvice = regexp.MustCompile(`(?m)^(hint:|To https:|error: failed to push|remote: creto:).*$`)
+
 // git runs git in the clone, and returns its output.
 func (r *Run) git(ctx context.Context, args ...string) (string, error) {
+	return r.gitIn(ctx, r.clone.Dir, args...)
+}
+
+func (r *Run) gitIn(ctx context.Context, dir string, args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
+	r.mu.Lock()
+	env := append(slices.Clone(r.clone.Env), "CRETO_RUN_PERSON="+r.facts.GetPerson()) // for the trailer
+	r.mu.Unlock()
 	code, err := r.Sandbox.Exec(ctx, guest.Command{
-		Args: slices.Concat([]string{"git"}, args), Dir: r.clone.Dir, Env: r.clone.Env,
+		Args: slices.Concat([]string{"git"}, args), Dir: dir, Env: env,
 		Stdout: limited{&stdout}, Stderr: limited{&stderr},
 	})
 	if err == nil && code != 0 {
-		err = fmt.Errorf("git %s: %.500s", args[0], cmp.Or(strings.Join(strings.Fields(stderr.String()), " "), "failed"))
+		message := strings.Fields(gitAdvice.ReplaceAllString(stderr.String(), ""))
+		err = fmt.Errorf("git %s: %.500s", args[0], cmp.Or(strings.Join(message, " "), "failed"))
 	}
 	return strings.TrimSpace(stdout.String()), err
 }

@@ -38,6 +38,7 @@ type task struct {
 	forge *forge.Client // nil if the run's secret is not for the API
 	base  string        // the default branch, if there is a forge
 	issue *forge.Thread // or nil
+	pull  string        // the URL of the open pull request of the branch that it continues
 }
 
 func (t *task) delivers() bool {
@@ -120,6 +121,7 @@ func (r *Run) read(ctx context.Context, t *task, resp *cretov1.BeginRunResponse)
 		resp.Notices = append(resp.Notices, fmt.Sprintf("%s has no open pull request, so the agent gets no review comments", t.continues))
 		return threads, nil
 	}
+	t.pull = pull.URL()
 	review, err := t.forge.Review(ctx, pull)
 	return append(threads, review), err
 }

@@ -199,3 +199,19 @@ func TestAddressOfTheAPI(t *testing.T) {
 		wantError(t, err, "is not the URL of a repository")
 	}
 }
+
+func TestLabelCoversOnlyWhatItsWriterSaw(t *testing.T) {
+	h := mockHosts()
+	c := connect(t, GitHub, "https://github.com/acme/app", "good", h)
+	const issue, events = "GET" + hub + "/issues/1", "GET" + hub + "/issues/1/events"
+	h.answers[issue] = strings.Replace(h.answers[issue], "Fix it", `Fix<!-- a\nb --> it\u200b\n[//]: # (c)\n<!-- d`, 1)
+	got, err := c.Issue(t.Context(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantEqual(t, strings.ReplaceAll(got.Posts[0].Text, "[hidden text removed]", "_"), "Fix_ it_\n_\n_", nil)
+
+	h.answers[events] = strings.Replace(h.answers[events], "]", `, {"event": "unlabeled"}]`, 1)
+	_, err = c.Issue(t.Context(), 1)
+	wantError(t, err, "has no write access")
+}

@@ -7,10 +7,16 @@ import (
 	"net/url"
 	"slices"
 	"time"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
 // labelDelay is how much later than a label a host can date the issue's update for that label.
 const labelDelay = 2 * time.Second
+
+// hidden matches what the writer who labels an issue does not see on its page: HTML comments, the
+// definitions of links, and invisible characters.
+var hidden = regexp.MustCompile(`(?s:<!--.*?(-->|$))|(?m:^ {0,3}\[[^\]\n]+\]:.*$)|\p{Cf}+`)
 
 // A Thread is the text of an issue or a pull request that people with write access stand behind.
 type Thread struct {
@@ -87,21 +93,23 @@ func (c *Client) Issue(ctx context.Context, number int64) (*Thread, error) {
 	}
 	writers := &writers{Client: c, known: map[user]bool{}}
 	trusted, err := writers.has(ctx, issue.author())
-	if err == nil && !trusted {
+	title, text := issue.Title, issue.text()
+	if err == nil && !trusted && issue.State != "closed" {
 		trusted, err = writers.labeled(ctx, route, issue.Updated)
+		title, text = hidden.ReplaceAllString(title, ""), hidden.ReplaceAllString(text, "[hidden text removed]")
 	}
 	if err != nil {
 		return nil, err
 	}
 	if !trusted {
-		return nil, fmt.Errorf("%s wrote issue %d and has no write access; somebody who has must read it, and then add a label after its last edit or comment",
+		return nil, fmt.Errorf("%s wrote issue %d and has no write access; it must be open, and somebody who has must read it and add a label after its last edit or comment",
 			issue.author().name(), number)
 	}
 	comments, err := c.comments(ctx, "/issues", number)
 	if err != nil {
 		return nil, err
 	}
-	t := &Thread{URL: issue.url(), Title: issue.Title, Posts: []Post{{Author: issue.author().name(), Text: issue.text()}}}
+	t := &Thread{URL: issue.url(), Title: title, Posts: []Post{{Author: issue.author().name(), Text: text}}}
 	return t, writers.add(ctx, t, comments)
 }
 
@@ -222,6 +230,7 @@ func (w *writers) labeled(ctx context.Context, route string, updated time.Time) 
 	type event struct {
 		Event, Action, Type, Body string
 		Actor, User               user
+		Label                     struct{ Name string }
 		Created                   time.Time `json:"created_at"`
 	}
 	route += map[string]string{GitHub: "/events", GitLab: "/resource_label_events", Gitea: "/timeline"}[w.kind]
@@ -229,9 +238,17 @@ func (w *writers) labeled(ctx context.Context, route string, updated time.Time) 
 	if err != nil {
 		return false, err
 	}
+	var labels []event // that the issue still has
 	for _, e := range events {
-		added := e.Event == "labeled" || e.Action == "add" || e.Type == "label" && e.Body == "1"
-		if !added || e.Created.Add(labelDelay).Before(updated) {
+		switch {
+		case e.Event == "labeled" || e.Action == "add" || e.Type == "label" && e.Body == "1":
+			labels = append(labels, e)
+		case e.Event == "unlabeled" || e.Action == "remove" || e.Type == "label":
+			labels = slices.DeleteFunc(labels, func(added event) bool { return added.Label == e.Label })
+		}
+	}
+	for _, e := range labels {
+		if e.Created.Add(labelDelay).Before(updated) {
 			continue
 		}
 		if trusted, err := w.has(ctx, cmp.Or(e.Actor, e.User)); trusted || err != nil {

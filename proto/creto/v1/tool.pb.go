@@ -202,7 +202,9 @@ type FilterOperationsResponse struct {
 	// cannot use that person's connections. False below feature level 6.
 	Unaccepted bool `protobuf:"varint,9,opt,name=unaccepted,proto3" json:"unaccepted,omitempty"`
 	// True if the team of the token's account has own_login.
-	OwnLogin      bool `protobuf:"varint,10,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
+	OwnLogin bool `protobuf:"varint,10,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
+	// The run that the token was issued for, or 0.
+	Run           uint64 `protobuf:"varint,11,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -305,6 +307,13 @@ func (x *FilterOperationsResponse) GetOwnLogin() bool {
 		return x.OwnLogin
 	}
 	return false
+}
+
+func (x *FilterOperationsResponse) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
 }
 
 type PrepareApprovalRequest struct {
@@ -472,7 +481,7 @@ const file_creto_v1_tool_proto_rawDesc = "" +
 	"\x10\x80 \"\x05r\x03\x18\x80\x02R\n" +
 	"operations\x12$\n" +
 	"\bresource\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\bresource\x12;\n" +
-	"\x15identity_token_server\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x18\x18R\x13identityTokenServer\"\xc8\x02\n" +
+	"\x15identity_token_server\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x18\x18R\x13identityTokenServer\"\xda\x02\n" +
 	"\x18FilterOperationsResponse\x12\x1c\n" +
 	"\tforbidden\x18\x01 \x03(\tR\tforbidden\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\x1a\n" +
@@ -488,7 +497,8 @@ const file_creto_v1_tool_proto_rawDesc = "" +
 	"unaccepted\x18\t \x01(\bR\n" +
 	"unaccepted\x12\x1b\n" +
 	"\town_login\x18\n" +
-	" \x01(\bR\bownLogin\"\xe5\x01\n" +
+	" \x01(\bR\bownLogin\x12\x10\n" +
+	"\x03run\x18\v \x01(\x04R\x03run\"\xe5\x01\n" +
 	"\x16PrepareApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05agent\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\x05agent\x128\n" +

@@ -101,7 +101,7 @@ func TestRunLosesNoWork(t *testing.T) {
 		test func(*deliveryTest)
 	}{
 		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"denial", testDenial},
-		{"moved", testMovedBranch}, {"abandoned", testAbandonedRun},
+		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"abandoned", testAbandonedRun},
 	} {
 		name := fmt.Sprintf("acme/app%d.git", i)
 		url := host.Create(name, map[string]string{"status": "old", ".gitignore": "*.log"})
@@ -113,8 +113,11 @@ func testFailedProgram(d *deliveryTest) {
 	upload := d.TempDir()
 	must(d.T, os.WriteFile(filepath.Join(upload, "my [key] *.env"), nil, 0o600))
 	r := d.want(<-d.start(`git checkout -qb side; git commit -qm Side --allow-empty; git checkout -q -
-touch new out.log .git/index.lock; exit 3`, "--upload", upload), 3, `the local branch "side" is saved as`)
+touch new out.log .git/index.lock; exit 3`, "--upload", upload), 3, "the local branch side is saved as")
 	d.wantGit(".gitignore\nnew\nstatus", "ls-tree", "--name-only", r.Branch)
+	if person := d.host.Git(d.name, "log", "-1", "--format=%(trailers:key=Requested-by,valueonly)", r.Branch); person == "" {
+		d.Error("the node's commit names no person")
+	}
 	d.wantGit("Side", "log", "-1", "--format=%s", d.branches()[1])
 }
 
@@ -134,7 +137,7 @@ func testLateApproval(d *deliveryTest) {
 func testDenial(d *deliveryTest) {
 	ended := d.start(pushAndLeave)
 	d.cluster.Run(d, "approval", "deny", d.awaitRequest(), "--as", "dev-approver", "--yes", "--reason", "No")
-	d.want(<-ended, 8, "the push to main did not arrive: an approver denied", "its commits are on agent/run-")
+	d.want(<-ended, 8, "the push to main did not arrive: an approver denied", `Reason: \"No\"; `, "its commits are on agent/run-")
 	d.wantGit("old", "show", "main:status")
 }
 
@@ -147,6 +150,34 @@ func testMovedBranch(d *deliveryTest) {
 	_ = d.cluster.Command(d.Context(), "approval", "approve", id, "--as", "dev-approver", "--yes").Run()
 	d.want(<-ended, 8, "the push to main did not arrive")
 	d.wantGit("Later", "log", "-1", "--format=%s", "main")
+}
+
+// The agent amends what it has pushed, after a colleague has added a commit to the run's branch.
+func testColleaguesCommit(d *deliveryTest) {
+	ended := d.start(`git commit -qm First --allow-empty; git push -q origin HEAD
+while git ls-remote origin 'agent/*' | grep -q $(git rev-parse HEAD); do sleep 0.2; done
+echo new >status; git commit -qa --amend -m Amended`)
+	sandboxtest.Eventually(d, func() error {
+		if len(d.branches()) == 0 {
+			return errors.New("the run has pushed nothing")
+		}
+		return nil
+	})
+	own := d.branches()[0]
+	d.host.Git(d.name, "update-ref", "refs/heads/"+own, d.host.Git(d.name, "commit-tree", "-p", own, "-m", "Colleague", "main^{tree}"))
+	r := d.want(<-ended, 8, "the push to "+own+" did not arrive")
+	d.wantGit("Colleague", "log", "-1", "--format=%s", own)
+	d.wantGit("new", "show", r.Branch+":status")
+}
+
+func testOtherDirectories(d *deliveryTest) {
+	r := d.want(<-d.start(`git worktree add -q --detach trees/a; echo tree >trees/a/status
+git checkout -qb side; echo side >status; git commit -qam Side; git checkout -q -
+echo own >status; git commit -qam Own; git merge side || true
+git init -q package; git -C package commit -qm First --allow-empty`), 8,
+		"left a merge or a rebase unfinished", `nested repository \"package\" are not saved`, "worktree /home/sandbox/work/trees/a is saved")
+	d.wantGit(".gitignore\npackage\nstatus", "ls-tree", "--name-only", r.Branch)
+	d.wantGit("tree", "show", d.branches()[1]+":status")
 }
 
 // The calls are those of a command that is killed, but with a short idle timeout.
@@ -172,4 +203,17 @@ func testAbandonedRun(d *deliveryTest) {
 		return nil
 	})
 	d.wantGit("new", "show", d.branches()[0]+":status")
+}
+
+// The only place is taken for longer than one request can wait.
+func TestRunWaitsForAPlace(t *testing.T) {
+	lane.Long(t)
+	c := sandboxtest.Start(t, sandboxtest.Options{Config: "images: {host: true}\ncapacity: 1\n"})
+	c.SetTemplate(t, kind.TemplateBody{})
+	agent := c.Agent(t)
+	agent.Create(t, creto.SandboxOptions{Timeout: time.Minute})
+	out, err := c.Command(t.Context(), "run", "--agent", agent.Name, "--sandbox", sandboxtest.Template, "--", "true").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "waiting for a free place") {
+		t.Errorf("got the error %v, want a run after a wait:\n%s", err, out)
+	}
 }

@@ -151,9 +151,12 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) {
 			return nil
 		})
 	}
+	ended := errors.Is(err, creto.ErrSandboxKilled) || errors.Is(err, creto.ErrSandboxIdle)
 	switch {
 	case err != nil && limited.Err() != nil && ctx.Err() == nil:
 		err = &creto.SandboxError{Reason: creto.ErrCommandTimeout, Message: "the run was stopped after " + r.timeout.String()}
+	case errors.Is(err, creto.ErrSandboxKilled):
+		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("somebody has stopped the run: %v", err)}
 	case errors.Is(err, creto.ErrSandboxIdle):
 		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("the node ended the run, because this command did not reach it for %s", abandonedAfter)}
 	}
@@ -161,7 +164,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) {
 	if interrupted := err != nil && ctx.Err() != nil; !prepared || interrupted {
 		return
 	}
-	if r.task.delivers() {
+	if r.task.delivers() && !ended {
 		r.fail(exitWith(ctx, 0, r.finishTask(ctx, a, s, err == nil, time.Until(deadline))))
 	}
 	if r.download != "" && (r.failure == nil || ctx.Err() == nil) {

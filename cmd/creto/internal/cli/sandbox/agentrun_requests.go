@@ -39,10 +39,7 @@ func (w *requestWatcher) watch(ctx context.Context) {
 	for _, id := range w.asked {
 		d, err := w.describe(ctx, id)
 		if failure = cmp.Or(failure, err); err == nil && d.GetClaimIndex() == 0 {
-			w.env.Infof("creto: request %d (%s) did not run: %s", id, d.GetApproval().GetOperation(), d.GetOutcome())
-			if d.GetApproval().GetOperation() == kind.ActionPush && !w.delivers {
-				w.env.Infof("warning: that push did not arrive; with --wait, a push outlives the program, and its commits are kept on a branch")
-			}
+			w.reportUnused(ctx, d)
 		}
 	}
 	if failure != nil {
@@ -50,6 +47,23 @@ func (w *requestWatcher) watch(ctx context.Context) {
 	}
 	if w.console != "" {
 		w.env.Infof("creto: see %s/sandboxes/%d", w.console, w.sandbox.ID())
+	}
+}
+
+// reportUnused names a request whose action did not run. It withdraws one that is still open, as those
+// of the MCP gateway can be.
+func (w *requestWatcher) reportUnused(ctx context.Context, d *cretov1.ApprovalDetail) {
+	tenant, request, outcome := w.Tenant(), d.GetApproval(), d.GetOutcome()
+	if outcome == "pending" || outcome == "approved" {
+		cancel := &cretov1.CancelApprovalRequest{Tenant: tenant[:], RequestId: request.GetRequestId()}
+		_, _ = cretov1.NewApprovalServiceClient(w.conn).CancelApproval(ctx, cancel) // otherwise it expires unused
+	}
+	if outcome == "approved" {
+		outcome = "approved, but the program did not repeat the call"
+	}
+	w.env.Infof("creto: request %d (%s) did not run: %s", request.GetRequestId(), request.GetOperation(), outcome)
+	if request.GetOperation() == kind.ActionPush && !w.delivers {
+		w.env.Infof("warning: that push did not arrive; with --wait, a push outlives the program, and its commits are kept on a branch")
 	}
 }
 

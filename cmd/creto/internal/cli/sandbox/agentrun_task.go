@@ -57,7 +57,7 @@ func (t *runTask) parse(f *pflag.FlagSet, repo string, args []string) error {
 	if f.Changed("branch") && (!branchSyntax.MatchString(t.branch) || strings.Contains(t.branch, "..")) {
 		return cmdenv.UsageError(fmt.Errorf("--branch %q is not the name of a branch", t.branch))
 	}
-	t.command = fmt.Sprintf("%.*s", maxShownCommand, strings.Join(args, " "))
+	t.command = fmt.Sprintf("%.*s", maxShownCommand, strings.Join(cmdenv.Map(args, cmdenv.ShellQuote), " "))
 	return nil
 }
 
@@ -118,6 +118,9 @@ func (r *agentRun) finishTask(ctx context.Context, a *agentClient, s *creto.Sand
 		return fmt.Errorf("the run's work may not be saved: %w", err)
 	}
 	r.delivered = resp
+	if branch := resp.GetBranch(); branch != "" && !succeeded {
+		r.env.Infof("creto: the program did not finish; to continue its work, repeat the command with --branch %s", oneLine(branch))
+	}
 	if len(resp.GetUndelivered()) == 0 {
 		return nil
 	}
@@ -155,9 +158,11 @@ func oneLine(text string) string { return cmdenv.Visible(strings.Join(strings.Fi
 func (r *agentRun) summarize(run *cretov1.SandboxRun) error {
 	cost := run.GetCost()
 	if run.GetBudget() != "" {
-		cost += " of its budget of " + run.GetBudget()
+		cost += ", of a budget of " + run.GetBudget()
+	} else if run.GetModelCalls() == 0 {
+		cost = ""
 	}
-	for _, line := range [][2]string{{"branch", r.delivered.GetBranch()}, {"pull request", r.delivered.GetPullRequest()}, {"cost", cost}} {
+	for _, line := range [][2]string{{"branch", r.delivered.GetBranch()}, {"pull request", r.delivered.GetPullRequest()}, {"model calls", cost}} {
 		if line[1] != "" {
 			r.env.Infof("creto: %s: %s", line[0], oneLine(line[1]))
 		}

@@ -24,7 +24,7 @@ var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrStartFailed:          hintNodeLog,
 	creto.ErrSandboxDenied:        "the agent's scope and the tenant's policies must allow the action; see `creto agent show`, or ask an administrator or approver, who can run `creto policy explain`",
 	creto.ErrSandboxQuota:         "`creto budget get` and `creto quota get` show the limits; an administrator can lift one with `creto budget raise` or `creto quota raise`",
-	creto.ErrNoSandbox:            "pass the --agent that created it; `creto sandbox list` shows the sandboxes",
+	creto.ErrNoSandbox:            "pass the --agent that created it; `creto sandbox list` shows the sandboxes, and `creto sandbox runs` your runs",
 	creto.ErrSandboxKilled:        hintNewSandbox,
 	creto.ErrSandboxTimeout:       "create the sandbox with a longer --timeout (--wall for run), or use `creto sandbox extend` before it ends",
 	creto.ErrSandboxIdle:          "create the sandbox with a longer --idle-timeout",

@@ -1,0 +1,141 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+)
+
+// saveSubject starts the message of a commit that this package makes.
+const saveSubject = "Save the uncommitted work of run"
+
+var commitID = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+
+// unfinished are the files in .git that show a merge or a rebase in progress.
+var unfinished = []string{"MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge", "rebase-apply"}
+
+// saveWork commits what the program has left, and keeps its other unpushed branches. It returns the
+// commit with the run's work, or "" if there is none.
+func (f *finisher) saveWork(ctx context.Context) (head string) {
+	if f.isDenied() {
+		f.lose("work that the run had not pushed is not saved: %v", errDenied)
+		return ""
+	}
+	if slices.ContainsFunc(unfinished, func(name string) bool { return f.Sandbox.Exists(ctx, path.Join(f.clone.Dir, ".git", name)) }) {
+		f.lose("the program left a merge or a rebase unfinished, so its work is saved as it is, with any conflict markers")
+	}
+	worktrees := f.worktrees(ctx)
+	for _, dir := range append([]string{f.clone.Dir}, worktrees...) {
+		if err := f.commitChanges(ctx, dir, worktrees); err != nil {
+			f.lose("some uncommitted changes in %s are not saved: %v", dir, err)
+		}
+	}
+	base := "refs/remotes/origin/" + cmp.Or(f.continues, "HEAD")
+	f.mu.Lock()
+	candidates := []string{"HEAD", heads + f.branch(), cmp.Or(f.latest, "HEAD")} // the agent can have left its branch
+	f.mu.Unlock()
+	for _, candidate := range candidates {
+		commit, err := f.git(ctx, "rev-list", "-1", "--ignore-missing", candidate, "^"+base, "--")
+		if err != nil {
+			f.lose("the run's commits are not saved: %v", err)
+			return ""
+		}
+		if commitID.MatchString(commit) {
+			head = commit
+			f.checkSubmodules(ctx, base, head)
+			break
+		}
+	}
+	if err := f.keepOtherBranches(ctx, head, worktrees); err != nil {
+		f.lose("the run's other branches are not saved: %v", err)
+	}
+	return head
+}
+
+// worktrees returns the directories that the agent has added with git worktree.
+func (f *finisher) worktrees(ctx context.Context) (dirs []string) {
+	if !f.Sandbox.Exists(ctx, path.Join(f.clone.Dir, ".git/worktrees")) {
+		return nil
+	}
+	list, err := f.git(ctx, "worktree", "list", "--porcelain")
+	if err != nil {
+		f.lose("the run's other worktrees are not saved: %v", err)
+	}
+	for line := range strings.Lines(list) {
+		if dir, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "worktree "); ok && dir != f.clone.Dir && f.Sandbox.Exists(ctx, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+// commitChanges commits the changes in a directory, except the worktrees inside it.
+func (f *finisher) commitChanges(ctx context.Context, dir string, worktrees []string) error {
+	paths := []string{"--", "."}
+	for _, other := range worktrees {
+		if inside, ok := strings.CutPrefix(other, dir+"/"); ok {
+			paths = append(paths, ":(exclude,literal)"+inside)
+		}
+	}
+	status := append([]string{"status", "--porcelain", "--untracked-files=normal"}, paths...)
+	_ = f.Sandbox.Remove(ctx, dir+"/.git/index.lock") // a killed git leaves one
+	changes, err := f.gitIn(ctx, dir, status...)
+	if err != nil || changes == "" {
+		return err
+	}
+	// Both can fail for a part of the changes, such as those in a submodule. The last command finds those.
+	_, _ = f.gitIn(ctx, dir, append([]string{"add", "--all", "--ignore-errors"}, paths...)...)
+	_, err = f.gitIn(ctx, dir, "commit", "--quiet", "--no-verify", "--no-gpg-sign", "--message", fmt.Sprint(saveSubject, " ", f.Claim))
+	if changes, failure := f.gitIn(ctx, dir, status...); changes != "" || failure != nil {
+		return errors.Join(failure, fmt.Errorf("git status shows %.300q", changes))
+	}
+	return err
+}
+
+// checkSubmodules reports the nested repositories whose commits only the sandbox has. A push sends
+// only their IDs.
+func (f *finisher) checkSubmodules(ctx context.Context, base, head string) {
+	changes, _ := f.git(ctx, "diff", "--raw", "-z", "--no-abbrev", "--no-renames", "--ignore-submodules=none", base+"..."+head, "--") // an empty repository has no base
+	fields := strings.Split(changes, "\x00")
+	for i := 0; i+1 < len(fields); i += 2 {
+		change, name := strings.Fields(fields[i]), fields[i+1] // the old and new modes, the old and new IDs, and a letter
+		if len(change) != 5 || change[1] != "160000" || !commitID.MatchString(change[3]) {
+			continue
+		}
+		if unpushed, _ := f.gitIn(ctx, path.Join(f.clone.Dir, name), "rev-list", "-1", change[3], "--not", "--remotes", "--"); unpushed != "" {
+			f.lose("the commits in the nested repository %q are not saved, because Creto pushes only to --repo", name)
+		}
+	}
+}
+
+// keepOtherBranches pushes each local branch or worktree that has commits which are neither on the host
+// nor in head.
+func (f *finisher) keepOtherBranches(ctx context.Context, head string, worktrees []string) error {
+	tips, err := f.git(ctx, "for-each-ref", "--format=%(objectname) branch %(refname:short)", heads)
+	if err != nil {
+		return err
+	}
+	for _, dir := range worktrees {
+		commit, _ := f.gitIn(ctx, dir, "rev-parse", "HEAD") // commitChanges has reported a broken one
+		tips += fmt.Sprintf("\n%s worktree %s", commit, dir)
+	}
+	unpushed, err := f.git(ctx, "rev-list", "--ignore-missing", "--all", "--not", "--remotes", cmp.Or(head, "HEAD"), "--")
+	for line := range strings.Lines(tips) {
+		commit, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if !commitID.MatchString(commit) || !strings.Contains(unpushed, commit) {
+			continue
+		}
+		branch, err := f.keep(ctx, commit)
+		if err != nil {
+			return err
+		}
+		f.notify("the local %s is saved as %s", name, branch)
+	}
+	return err
+}
