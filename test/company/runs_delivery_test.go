@@ -205,7 +205,7 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 	}
 	ada.creto(t, "sandbox", "kill", find(t, readFile(t, stopped.log), `creto: run (\d+)`))
 	wantText(t, (<-stopped.ended).stderr, "somebody has stopped the run")
-	wantText(t, ada.creto(t, "approval", "show", find(t, readFile(t, stopped.log), `request (\d+) \(mcp`)), "cancelled")
+	wantText(t, job.creto(t, "approval", "show", find(t, readFile(t, stopped.log), `request (\d+) \(mcp`)), "cancelled")
 	wantText(t, ada.creto(t, "sandbox", "runs"), "claude -p 'Ask the wiki first'")
 	calls := c.verifyRun(t, job, "wiki.creto-run", "Ask the wiki again")
 	if got := slices.Concat(calls.ToolCalls, calls.OtherActions); len(got) != 1 || got[0].Outcome != run.Executed {

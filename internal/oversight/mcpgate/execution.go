@@ -55,8 +55,13 @@ func (g *gate) authorize(ctx context.Context, c *call) (*execution, error) {
 	g.setAgent.Do(func() { g.checker.Agent = account })
 	waiting, stopWaiting := context.WithCancel(g.closing)
 	defer stopWaiting()
+	var conversation string
+	if g.SandboxRun != 0 {
+		conversation = fmt.Sprint("run-", g.SandboxRun)
+	}
 	permission, err := g.checker.Authorize(ctx, toolcheck.Call{
-		Operation: operation, Arguments: c.params["arguments"], WithToken: g.CallTokens, SeparateAudience: g.SeparateAudience,
+		Conversation: conversation,
+		Operation:    operation, Arguments: c.params["arguments"], WithToken: g.CallTokens, SeparateAudience: g.SeparateAudience,
 		Wait: g.Wait, StartWithin: max(g.Wait-runAllowance, minStartWindow),
 		StopWaiting: waiting.Done(), // nothing should start after the client has left
 		Progress: func(message string) {

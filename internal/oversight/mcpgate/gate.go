@@ -112,9 +112,6 @@ func Run(ctx context.Context, cfg Config, client, server mcp.Transport) (err err
 		calls: map[jsonrpc.ID]*call{}, awaitsInput: map[string]*execution{}, awaitsAuthorization: map[string]*execution{},
 		tasks: map[string]*task{}, taskQueries: map[jsonrpc.ID]taskQuery{},
 	}
-	if cfg.SandboxRun != 0 {
-		g.checker.Agent = fmt.Sprint("run ", cfg.SandboxRun)
-	}
 	if err := toolcheck.PrepareStateDir(cfg.StateDir); err != nil {
 		return fmt.Errorf("open the state directory: %w", err)
 	}
