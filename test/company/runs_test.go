@@ -51,7 +51,7 @@ var tasks = map[string][]string{
 	"Fix the issue": {
 		`grep -q "Totals are wrong" ~/task.md && ! grep -q miner ~/task.md && cat lib/version logo.bin >seen`,
 		"echo fixed >status && git add . && git commit -qm 'Fix the totals'",
-		"echo later >icon.bin",
+		"git -C lib fetch -q origin && echo later >icon.bin",
 	},
 	"Answer the review": {`grep -A2 '"status:1"' "$CRETO_TASK_FILE" | grep -q "Say how" && echo rounded >status && git commit -qam Explain`},
 	"Polish forever":    slices.Repeat([]string{"echo shine >>polish"}, 100),

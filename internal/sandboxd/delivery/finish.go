@@ -152,16 +152,17 @@ func (f *finisher) removeSpareBranches(ctx context.Context) {
 		commits[branch] = f.refs[heads+branch]
 	}
 	f.mu.Unlock()
-	var refspecs []string
+	var leases, refspecs []string
 	for branch, commit := range commits {
 		_, ours := commits[f.branchOf(commit)]
 		if commit != "" && !ours && (branch != f.result.Branch || !f.pullRequest) {
+			leases = append(leases, "--force-with-lease="+heads+branch+":"+commit) // somebody can have added commits
 			refspecs = append(refspecs, ":"+heads+branch)
 		}
 	}
 	if len(refspecs) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, minWait)
 		defer cancel()
-		_ = f.gitPush(ctx, nil, f.clone.URL, refspecs...) // a spare branch does no harm
+		_ = f.gitPush(ctx, leases, f.clone.URL, refspecs...) // a spare branch does no harm
 	}
 }

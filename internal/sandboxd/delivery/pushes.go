@@ -112,7 +112,7 @@ func (r *Run) review(ctx context.Context, t *task, a *runspec.Push) {
 
 func (r *Run) compare(ctx context.Context, t *task, u runspec.Update, review *runspec.Review) (err error) {
 	if review.Branch, err = r.keep(ctx, u.New); err != nil {
-		return errors.New("the commits could not be put on a branch of the run") // the cause is the sandbox's text
+		return errors.New("they could not be put on a branch of the run, as with any annotated tag") // the cause is the sandbox's text
 	}
 	if t.forge == nil {
 		return errors.New("the run's secret is not for the git host's API")

@@ -17,6 +17,9 @@ const saveSubject = "Save the uncommitted work of run"
 
 var commitID = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
+// conflict matches an unmerged path in the output of git status, such as one that a stash has left.
+var conflict = regexp.MustCompile(`(?m)^(U.|.U|AA|DD) `)
+
 // unfinished are the files in .git that show a merge or a rebase in progress.
 var unfinished = []string{"MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge", "rebase-apply"}
 
@@ -26,9 +29,6 @@ func (f *finisher) saveWork(ctx context.Context) (head string) {
 	if f.isDenied() {
 		f.lose("work that the run had not pushed is not saved: %v", errDenied)
 		return ""
-	}
-	if slices.ContainsFunc(unfinished, func(name string) bool { return f.Sandbox.Exists(ctx, path.Join(f.clone.Dir, ".git", name)) }) {
-		f.lose("the program left a merge or a rebase unfinished, so its work is saved as it is, with any conflict markers")
 	}
 	worktrees := f.worktrees(ctx)
 	for _, dir := range append([]string{f.clone.Dir}, worktrees...) {
@@ -86,6 +86,10 @@ func (f *finisher) commitChanges(ctx context.Context, dir string, worktrees []st
 	status := append([]string{"status", "--porcelain", "--untracked-files=normal"}, paths...)
 	_ = f.Sandbox.Remove(ctx, dir+"/.git/index.lock") // a killed git leaves one
 	changes, err := f.gitIn(ctx, dir, status...)
+	exists := func(name string) bool { return f.Sandbox.Exists(ctx, path.Join(dir, ".git", name)) }
+	if dir == f.clone.Dir && (conflict.MatchString(changes) || slices.ContainsFunc(unfinished, exists)) {
+		f.lose("the program left a merge or a rebase unfinished, so its work is saved as it is, with any conflict markers")
+	}
 	if err != nil || changes == "" {
 		return err
 	}

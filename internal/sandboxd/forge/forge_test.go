@@ -204,7 +204,7 @@ func TestLabelCoversOnlyWhatItsWriterSaw(t *testing.T) {
 	h := mockHosts()
 	c := connect(t, GitHub, "https://github.com/acme/app", "good", h)
 	const issue, events = "GET" + hub + "/issues/1", "GET" + hub + "/issues/1/events"
-	h.answers[issue] = strings.Replace(h.answers[issue], "Fix it", `Fix<!-- a\nb --> it\u200b\n[//]: # (c)\n<!-- d`, 1)
+	h.answers[issue] = strings.Replace(h.answers[issue], "Fix it", `Fix<!-- a\nb --> it\u200b\n> 1. [//]: # (c)\n<!-- d`, 1)
 	got, err := c.Issue(t.Context(), 1)
 	if err != nil {
 		t.Fatal(err)

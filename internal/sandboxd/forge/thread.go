@@ -15,8 +15,8 @@ import (
 const labelDelay = 2 * time.Second
 
 // hidden matches what the writer who labels an issue does not see on its page: HTML comments, the
-// definitions of links, and invisible characters.
-var hidden = regexp.MustCompile(`(?s:<!--.*?(-->|$))|(?m:^ {0,3}\[[^\]\n]+\]:.*$)|\p{Cf}+`)
+// definitions of links, also in a quote or a list, and invisible characters.
+var hidden = regexp.MustCompile(`(?s:<!--.*?(-->|$))|(?m:^[-+*>.)\d \t]*\[[^\]\n]+\]:.*$)|\p{Cf}+`)
 
 // A Thread is the text of an issue or a pull request that people with write access stand behind.
 type Thread struct {

@@ -101,7 +101,7 @@ func TestRunLosesNoWork(t *testing.T) {
 		test func(*deliveryTest)
 	}{
 		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"denial", testDenial},
-		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"abandoned", testAbandonedRun},
+		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"stash", testStashConflict}, {"abandoned", testAbandonedRun},
 	} {
 		name := fmt.Sprintf("acme/app%d.git", i)
 		url := host.Create(name, map[string]string{"status": "old", ".gitignore": "*.log"})
@@ -128,10 +128,14 @@ func testTimeout(d *deliveryTest) {
 
 func testLateApproval(d *deliveryTest) {
 	ended := d.start(pushAndLeave)
-	d.cluster.Run(d, "approval", "approve", d.awaitRequest(), "--as", "dev-approver", "--yes")
+	id := d.awaitRequest()
+	spare := "refs/heads/" + d.branches()[1]
+	d.host.Git(d.name, "update-ref", spare, d.host.Git(d.name, "commit-tree", "-p", spare, "-m", "Colleague", "main^{tree}"))
+	d.cluster.Run(d, "approval", "approve", id, "--as", "dev-approver", "--yes")
 	d.want(<-ended, 0, "branch: main")
 	d.wantGit("new", "show", "main:status")
-	d.wantGit("", "for-each-ref", "refs/heads/agent")
+	// The node deletes its spare branches, except the one that has somebody else's commit.
+	d.wantGit("Colleague", "for-each-ref", "--format=%(subject)", "refs/heads/agent")
 }
 
 func testDenial(d *deliveryTest) {
@@ -178,6 +182,10 @@ git init -q package; git -C package commit -qm First --allow-empty`), 8,
 		"left a merge or a rebase unfinished", `nested repository \"package\" are not saved`, "worktree /home/sandbox/work/trees/a is saved")
 	d.wantGit(".gitignore\npackage\nstatus", "ls-tree", "--name-only", r.Branch)
 	d.wantGit("tree", "show", d.branches()[1]+":status")
+}
+
+func testStashConflict(d *deliveryTest) {
+	d.want(<-d.start("echo a >status; git stash -q; echo b >status; git commit -qam B; git stash pop || true"), 8, "conflict markers")
 }
 
 // The calls are those of a command that is killed, but with a short idle timeout.

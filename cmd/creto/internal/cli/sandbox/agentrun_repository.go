@@ -53,11 +53,7 @@ func (r *agentRun) checkOut(ctx context.Context, a *agentClient, s *creto.Sandbo
 	}
 	// The rest is not needed for every task, so the program starts without it.
 	if _, err := s.Stat(ctx, ".gitmodules"); err == nil {
-		u, _ := url.Parse(r.repo) // cloneURL has checked it
-		rewrite := "url.https://" + u.Host + "/.insteadOf="
-		_, err := r.git(ctx, s, "git", "-c", rewrite+"git@"+u.Hostname()+":", "-c", rewrite+"ssh://git@"+u.Hostname()+"/",
-			"submodule", "--quiet", "update", "--init", "--recursive")
-		if err != nil {
+		if err := r.fetchSubmodules(ctx, s); err != nil {
 			r.env.Infof("warning: submodules are missing: %v; the template's destinations and the secret must cover them", err)
 		}
 	}
@@ -72,6 +68,18 @@ func (r *agentRun) checkOut(ctx context.Context, a *agentClient, s *creto.Sandbo
 		}
 	}
 	return nil
+}
+
+// fetchSubmodules makes git use HTTPS for the SSH URLs of the repository's host, for the agent too.
+func (r *agentRun) fetchSubmodules(ctx context.Context, s *creto.Sandbox) error {
+	u, _ := url.Parse(r.repo) // cloneURL has checked it
+	for _, prefix := range []string{"git@" + u.Hostname() + ":", "ssh://git@" + u.Hostname() + "/"} {
+		if _, err := r.git(ctx, s, "git", "config", "--global", "--add", "url.https://"+u.Host+"/.insteadOf", prefix); err != nil {
+			return err
+		}
+	}
+	_, err := r.git(ctx, s, "git", "submodule", "--quiet", "update", "--init", "--recursive")
+	return err
 }
 
 // configureCommits adds the trailers to commits, and keeps untracked uploads out of them.

@@ -56,9 +56,11 @@ func (w *requestWatcher) reportUnused(ctx context.Context, d *cretov1.ApprovalDe
 	tenant, request, outcome := w.Tenant(), d.GetApproval(), d.GetOutcome()
 	if outcome == "pending" || outcome == "approved" {
 		cancel := &cretov1.CancelApprovalRequest{Tenant: tenant[:], RequestId: request.GetRequestId()}
-		_, _ = cretov1.NewApprovalServiceClient(w.conn).CancelApproval(ctx, cancel) // otherwise it expires unused
+		if _, err := cretov1.NewApprovalServiceClient(w.conn).CancelApproval(ctx, cancel); err == nil { // otherwise it expires unused
+			outcome = "cancelled"
+		}
 	}
-	if outcome == "approved" {
+	if d.GetOutcome() == "approved" {
 		outcome = "approved, but the program did not repeat the call"
 	}
 	w.env.Infof("creto: request %d (%s) did not run: %s", request.GetRequestId(), request.GetOperation(), outcome)
