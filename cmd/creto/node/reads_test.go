@@ -111,6 +111,7 @@ var notReads = map[string]bool{
 
 // needsMore are reads of things that this test's cluster has none of; the tests named hold their answers against the same rule.
 var needsMore = map[string]string{
+	cretov1.RunService_GetRun_FullMethodName:                      "TestFindRuns",
 	cretov1.MeterService_GetLease_FullMethodName:                  "TestApproval",
 	cretov1.CustomerService_GetCustomer_FullMethodName:            "meter/customer: TestService",
 	cretov1.CustomerService_GetPlan_FullMethodName:                "meter/customer: TestService",
