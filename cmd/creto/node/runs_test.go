@@ -280,7 +280,11 @@ func (e *findRunsTest) saysLimits(t *testing.T) {
 
 func (e *findRunsTest) state(r *playedRun) string {
 	req := &cretov1.GetRunRequest{Tenant: e.Tenant[:], Claim: r.id}
-	return must(cretov1.NewRunServiceClient(e.admin).GetRun(e.t.Context(), req)).GetRun().GetState()
+	resp := must(cretov1.NewRunServiceClient(e.admin).GetRun(e.t.Context(), req))
+	if resp.GetRead().GetTimeNs() == 0 {
+		e.t.Error("the answer does not say as of when it was read")
+	}
+	return resp.GetRun().GetState()
 }
 
 func (e *findRunsTest) stops(t *testing.T) {
