@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
@@ -32,6 +34,7 @@ type push struct {
 	reviewed  chan struct{} // closed when the arguments are final
 	asked     bool          // OwnBranches, as the proxy had it
 	attempts  int           // that reached the proxy
+	active    int           // attempts that have not ended
 	problem   string        // why it will not arrive; empty while it can
 }
 
@@ -58,6 +61,7 @@ func (r *Run) Prepare(a runspec.Push) (_ runspec.Push, advice string) {
 		return a, ""
 	}
 	p := r.track(a)
+	p.active++
 	isNew := p.attempts == 1
 	r.mu.Unlock()
 	if isNew {
@@ -151,8 +155,13 @@ func (r *Run) Done(a runspec.Push, updated []string, err error) {
 		}
 	}
 	r.denied = r.denied || toolcheck.IsDenied(err)
-	switch i := slices.IndexFunc(r.pushes, func(p *push) bool { return p.equals(a) }); {
-	case i < 0 || toolcheck.IsPending(err):
+	i := slices.IndexFunc(r.pushes, func(p *push) bool { return p.equals(a) })
+	if i < 0 {
+		return
+	}
+	r.pushes[i].active = max(r.pushes[i].active-1, 0)
+	switch {
+	case toolcheck.IsPending(err) || errors.Is(err, context.Canceled):
 	case len(updated) == len(a.Updates):
 		r.pushes = slices.Delete(r.pushes, i, i+1)
 	case err != nil:
@@ -263,18 +272,24 @@ func (r *Run) sendWaiting(ctx context.Context, branch string) {
 	for announced := (*push)(nil); ctx.Err() == nil; {
 		r.mu.Lock()
 		i := slices.IndexFunc(r.pushes, func(p *push) bool {
-			return p.problem == "" && p.arguments.RunRepository && (branch == "" || slices.Contains(p.arguments.Refs, heads+branch))
+			open := p.problem == "" || p.active > 0
+			return open && p.arguments.RunRepository && (branch == "" || slices.Contains(p.arguments.Refs, heads+branch))
 		})
 		if i < 0 {
 			r.mu.Unlock()
 			return
 		}
-		p, attempts := r.pushes[i], r.pushes[i].attempts
+		p := r.pushes[i]
+		attempts, active := p.attempts, p.active
 		r.mu.Unlock()
 		<-p.reviewed
 		if p != announced {
 			announced = p
 			r.notify("the program has ended, and the run waits for the approval of its push to %s", p.target())
+		}
+		if active > 0 { // a git that the program has left behind still waits, and can use the approval
+			_ = ctxtime.Sleep(ctx, 100*time.Millisecond)
+			continue
 		}
 		err := r.repeat(ctx, p.arguments)
 		r.mu.Lock()

@@ -43,7 +43,8 @@ type PushWatcher interface {
 	// Prepare returns the arguments with which a push is decided, and a sentence for the agent in case
 	// the push waits. It can take as long as another push.
 	Prepare(runspec.Push) (_ runspec.Push, advice string)
-	// Done is called with the error of the decision, or else with the refs that the host has updated.
+	// Done follows each Prepare, with the error of the decision, or else with the refs that the host has
+	// updated. The error is context.Canceled if the client has left before a decision.
 	Done(_ runspec.Push, updated []string, _ error)
 }
 
@@ -142,8 +143,10 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 	if toolcheck.IsDenied(err) {
 		s.denied.Store(sha256.Sum256(arguments), err)
 	}
-	if toolcheck.IsDenied(err) || err != nil && ctx.Err() == nil { // a client that has left has no decision yet
+	if toolcheck.IsDenied(err) {
 		s.pushDone(q, nil, err)
+	} else if err != nil {
+		s.pushDone(q, nil, cmp.Or(ctx.Err(), err))
 	}
 	switch {
 	case toolcheck.IsPending(err):

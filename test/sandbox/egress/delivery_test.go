@@ -21,11 +21,14 @@ import (
 	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
 )
 
-// pushAndLeave starts a push to main, and exits as soon as that waits.
-const pushAndLeave = `echo new >status; git commit -qam New
-git push origin HEAD:main >/dev/null 2>/tmp/push &
-until grep -qs pending /tmp/push; do sleep 0.1; done; kill $!
+// leaveGit starts a push to main, and exits as soon as that waits. pushAndLeave also ends git.
+const (
+	leaveGit = `echo new >status; git commit -qam New
+setsid git push origin HEAD:main >/dev/null 2>/tmp/push &
+until grep -qs pending /tmp/push; do sleep 0.1; done
 `
+	pushAndLeave = leaveGit + "kill -TERM -$!"
+)
 
 // A deliveryTest has a repository of its own on a host without an API.
 type deliveryTest struct {
@@ -100,7 +103,7 @@ func TestRunLosesNoWork(t *testing.T) {
 		name string
 		test func(*deliveryTest)
 	}{
-		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"denial", testDenial},
+		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"leftover git", testLeftoverGit}, {"denial", testDenial},
 		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"stash", testStashConflict}, {"abandoned", testAbandonedRun},
 	} {
 		name := fmt.Sprintf("acme/app%d.git", i)
@@ -136,6 +139,13 @@ func testLateApproval(d *deliveryTest) {
 	d.wantGit("new", "show", "main:status")
 	// The node deletes its spare branches, except the one that has somebody else's commit.
 	d.wantGit("Colleague", "for-each-ref", "--format=%(subject)", "refs/heads/agent")
+}
+
+func testLeftoverGit(d *deliveryTest) {
+	ended := d.start(leaveGit)
+	d.cluster.Run(d, "approval", "approve", d.awaitRequest(), "--as", "dev-approver", "--yes")
+	d.want(<-ended, 0, "branch: main")
+	d.wantGit("new", "show", "main:status")
 }
 
 func testDenial(d *deliveryTest) {
