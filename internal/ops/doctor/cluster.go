@@ -28,12 +28,7 @@ const (
 // CheckCluster checks the result of [Survey]. roots are the CAs that the caller trusts.
 func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 	up := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.Status == nil })
-	var view *cretov1.StatusResponse // the leader's, if it responded
-	for _, n := range up {
-		if view == nil || rank(n.Status) > rank(view) {
-			view = n.Status
-		}
-	}
+	view := leaderView(nodes)
 	if view != nil {
 		r.checkQuorum(view)
 		r.checkTime(up, view)
@@ -61,6 +56,16 @@ func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 			r.checkHost(n, view)
 		}
 	}
+}
+
+// leaderView returns the leader's status, or else another node's, or nil.
+func leaderView(nodes []Node) (view *cretov1.StatusResponse) {
+	for _, n := range nodes {
+		if n.Status != nil && (view == nil || rank(n.Status) > rank(view)) {
+			view = n.Status
+		}
+	}
+	return view
 }
 
 // rank orders statuses by how well their nodes know the cluster.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -164,5 +165,37 @@ func TestSurvey(t *testing.T) {
 	want := []string{"c  0s no responding node knows its gRPC address", "a a:1 -1h0m0s <nil>", "b b:1 -1h0m0s <nil>"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestOneMissedCheckIsNoFinding(t *testing.T) {
+	silent := func(st *cretov1.StatusResponse) { st.Time.Clocks[2].State = "silent" }
+	lagging := func(st *cretov1.StatusResponse) { st.Members[2].Healthy = false }
+	for name, c := range map[string]struct {
+		fault        func(*cretov1.StatusResponse)
+		lasts, takes time.Duration
+		want         []string
+	}{
+		"healthy":     {fault: silent},
+		"late clock":  {fault: silent, lasts: 2 * time.Second, takes: 2 * time.Second},
+		"late log":    {fault: lagging, lasts: 2 * time.Second, takes: 2 * time.Second},
+		"closed port": {fault: silent, lasts: time.Hour, takes: recheckLimit + recheckInterval, want: []string{"warning clock c"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			ask := func(_ context.Context, addr string, _ ...grpc.CallOption) (*cretov1.StatusResponse, error) {
+				st := healthy()[addr[0]-'a'].Status
+				st.SystemTimeNs = time.Now().UnixNano()
+				if time.Since(start) < c.lasts {
+					c.fault(st)
+				}
+				return st, nil
+			}
+			r := &Report{Now: now}
+			r.CheckCluster(SurveySettled(t.Context(), []string{"a:7401", "b:7401", "c:7401"}, time.Minute, ask), nil)
+			if got := problems(t, r); !slices.Equal(got, c.want) || time.Since(start) != c.takes {
+				t.Errorf("%s: got %q after %s, want %q after %s", name, got, time.Since(start), c.want, c.takes)
+			}
+		})
 	}
 }

@@ -120,7 +120,7 @@ func surveyCluster(ctx context.Context, env *cmdenv.Env) ([]doctor.Node, error) 
 			"with a login, pass --tenant-only; for the nodes of a cluster from setup, `creto setup --export DIR` writes an admin's certificate")
 	}
 	var dialing sync.Mutex // env is not safe for concurrent use
-	nodes := doctor.Survey(ctx, env.Settings.Addrs, min(env.Settings.Timeout, doctorTimeout), func(ctx context.Context, addr string, opts ...grpc.CallOption) (*cretov1.StatusResponse, error) {
+	nodes := doctor.SurveySettled(ctx, env.Settings.Addrs, min(env.Settings.Timeout, doctorTimeout), func(ctx context.Context, addr string, opts ...grpc.CallOption) (*cretov1.StatusResponse, error) {
 		dialing.Lock()
 		cl, err := env.DialNodes(ctx, []string{addr}, 1)
 		dialing.Unlock()
