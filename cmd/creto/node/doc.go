@@ -8,7 +8,7 @@
 // The server keeps these rules:
 //   - Network listeners require TLS 1.3, except the health listener and those configured for plain
 //     HTTP on loopback. The api listener can also accept TLS 1.2.
-//   - The table in auth.go says who may call each RPC. An RPC without an entry is refused.
+//   - The table in methods.go says who may call each RPC. An RPC without an entry is refused.
 //   - A caller without access to a tenant gets the same response as for a nonexistent tenant.
 //   - Internal error details go only to the server's log. Callers get a kind, a reason and a hint.
 package node
