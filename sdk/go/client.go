@@ -85,8 +85,6 @@ type Client struct {
 
 	closing sync.Once
 	closed  error
-
-	reachedSandboxes atomic.Bool // see sandboxConn
 }
 
 // nodeConn is a gRPC connection, or a gRPC-Web connection to a URL.

@@ -22,6 +22,7 @@ const (
 
 // Sandboxes creates sandboxes with an agent's API token. It is safe for concurrent use.
 type Sandboxes struct {
+	conn      *sandboxConn
 	tenant    nhi.ID
 	reads     cretov1.SandboxServiceClient
 	sessions  cretov1.SandboxSessionServiceClient
@@ -30,16 +31,16 @@ type Sandboxes struct {
 	list      cretov1.SandboxListServiceClient
 }
 
-// Sandboxes returns the sandbox API for the client's token. It requires feature level 3. After
-// its first successful call, a call waits up to three minutes for an unavailable cluster.
+// Sandboxes returns the sandbox API for the client's token. It requires feature level 3.
 func (c *Client) Sandboxes() (*Sandboxes, error) {
 	tenant, ok := c.creds.tenant()
 	if !ok {
 		return nil, ErrNoSandboxToken
 	}
-	conn := sandboxConn{c, &c.reachedSandboxes}
+	conn := &sandboxConn{ClientConnInterface: c}
 	return &Sandboxes{
-		tenant: tenant, reads: cretov1.NewSandboxServiceClient(conn), sessions: cretov1.NewSandboxSessionServiceClient(conn),
+		tenant: tenant, conn: conn,
+		reads: cretov1.NewSandboxServiceClient(conn), sessions: cretov1.NewSandboxSessionServiceClient(conn),
 		processes: cretov1.NewSandboxProcessServiceClient(conn),
 		workspace: cretov1.NewSandboxWorkspaceServiceClient(conn),
 		list:      cretov1.NewSandboxListServiceClient(conn),

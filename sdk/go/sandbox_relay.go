@@ -15,26 +15,25 @@ import (
 // nodeWait is how long a call waits for an unreachable node or cluster. It is three default leases.
 const nodeWait = 3 * time.Minute
 
-// sandboxConn retries a call until the sandbox's node returns or the ledger declares it lost. Once a
-// call has succeeded, it waits as long for the cluster. Before that, the address may be wrong.
+// sandboxConn retries a call until the sandbox's node returns or the ledger declares it lost.
 type sandboxConn struct {
 	grpc.ClientConnInterface
-	reached *atomic.Bool
+	waitsForCluster atomic.Bool
 }
 
-func (c sandboxConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+// WaitForCluster makes later calls of s, and of its sandboxes, wait up to three minutes for an
+// unavailable cluster. By default they fail after [Options.Attempts].
+func (s *Sandboxes) WaitForCluster() { s.conn.waitsForCluster.Store(true) }
+
+func (c *sandboxConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	for deadline := time.Now().Add(nodeWait); ; {
 		err := c.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
-		if err == nil {
-			c.reached.Store(true)
-			return nil
-		}
 		st := status.Convert(err)
 		if st.Code() == codes.Unimplemented {
 			return status.Errorf(codes.Unimplemented, "%s needs a newer server or sandbox node: %s", path.Base(method), st.Message())
 		}
 		outage := st.Code() == codes.Unavailable || st.Code() == codes.DeadlineExceeded || errors.Is(err, errExchangeFailed)
-		temporary := reasonOf(st) == "node_unreachable" || outage && c.reached.Load()
+		temporary := reasonOf(st) == "node_unreachable" || outage && c.waitsForCluster.Load()
 		if !temporary || time.Now().After(deadline) || wait(ctx, time.Second) != nil {
 			return err
 		}

@@ -3,7 +3,6 @@ package creto
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,14 +30,14 @@ func TestSandboxCallsOutlastAnOutage(t *testing.T) {
 	const short = 30 * time.Second
 	down := status.Error(codes.Unavailable, "connection refused")
 	for name, c := range map[string]struct {
-		first                   bool
+		byDefault               bool
 		err                     error
 		outage, deadline, takes time.Duration
 	}{
 		"unavailable":   {err: down, outage: short, deadline: time.Hour, takes: short},
 		"no answer":     {err: status.Error(codes.DeadlineExceeded, "attempt"), outage: short, deadline: time.Hour, takes: short},
 		"expired token": {err: fmt.Errorf("%w: refused", errExchangeFailed), outage: short, deadline: time.Hour, takes: short},
-		"first call":    {first: true, err: down, outage: short, deadline: time.Hour},
+		"by default":    {byDefault: true, err: down, outage: short, deadline: time.Hour},
 		"deadline":      {err: down, outage: short, deadline: 5 * time.Second, takes: 5 * time.Second},
 		"long outage":   {err: down, outage: time.Hour, deadline: time.Hour, takes: nodeWait + time.Second},
 		"no capacity":   {err: status.Error(codes.ResourceExhausted, "full"), outage: short, deadline: time.Hour},
@@ -46,11 +45,9 @@ func TestSandboxCallsOutlastAnOutage(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := new(outage)
-			conn := sandboxConn{cluster, new(atomic.Bool)}
-			if !c.first {
-				if err := conn.Invoke(t.Context(), "/Create", nil, nil); err != nil {
-					t.Fatal(err)
-				}
+			conn := &sandboxConn{ClientConnInterface: cluster}
+			if !c.byDefault {
+				(&Sandboxes{conn: conn}).WaitForCluster()
 			}
 			start := time.Now()
 			cluster.err = c.err

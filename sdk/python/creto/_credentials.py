@@ -37,14 +37,10 @@ class Credentials:
         # Wall-clock times, because the monotonic clock stops while a machine sleeps.
         self._expires = self._refresh = self._attempted = self._busy_until = 0.0
 
-    def get(self, refused: str = "", limit: float = 0) -> Steps[str]:
-        """Return the current token. `refused` is one that a node has just refused.
-
-        `limit` replaces the client's timeout for an exchange that the caller cannot do without.
-        """
+    def get(self, refused: str = "") -> Steps[str]:
+        """Return the current token. `refused` is one that a node has just refused."""
         if self._config.workload is not None:
-            limit = limit or self._config.timeout
-            return (yield from self._exchanged(self._config.workload, refused, limit))
+            return (yield from self._exchanged(self._config.workload, refused))
         if self._config.token_file is not None:
             # `creto run` replaces the file. While it is missing or empty, the token stays in use.
             with contextlib.suppress(ConfigurationError):
@@ -52,7 +48,7 @@ class Credentials:
                     self._token = token
         return self._token
 
-    def _exchanged(self, workload: Workload, refused: str, limit: float) -> Steps[str]:
+    def _exchanged(self, workload: Workload, refused: str) -> Steps[str]:
         while True:
             with self._lock:
                 now, token = time.time(), self._token
@@ -66,10 +62,8 @@ class Credentials:
                     self._busy_until = now + _REFRESH_TIMEOUT
                     break
             yield _POLL_INTERVAL
-        if usable:
-            limit = min(self._config.timeout, _REFRESH_TIMEOUT)
         try:
-            return (yield from self._exchange(workload, limit))
+            return (yield from self._exchange(workload, usable))
         except CretoError:
             self._refresh = time.time() + _MIN_EXCHANGE_INTERVAL
             if usable and time.time() < self._expires:
@@ -78,7 +72,8 @@ class Credentials:
         finally:
             self._attempted, self._busy_until = time.time(), 0.0
 
-    def _exchange(self, workload: Workload, timeout: float) -> Steps[str]:
+    def _exchange(self, workload: Workload, has_token: bool) -> Steps[str]:
+        timeout = min(self._config.timeout, _REFRESH_TIMEOUT) if has_token else self._config.timeout
         form = {"grant_type": "urn:ietf:params:oauth:grant-type:token-exchange"}
         if isinstance(workload, SubAgent):
             form |= workload.form

@@ -28,8 +28,7 @@ T = TypeVar("T")
 _FIRST_BACKOFF, _MAX_BACKOFF = 0.05, 2.0
 _NEXT_NODE = (408, 500, 502, 503, 504)
 _UNKNOWN_ROUTE = "see /v1/openapi.json"  # the hint of that error
-# Seconds to wait for a sandbox's node to reconnect, or for the ledger to declare it lost. Once a
-# call about sandboxes has succeeded, later ones wait as long for the cluster.
+# Seconds to wait for a sandbox's node to reconnect, or for the ledger to declare it lost.
 _SANDBOX_NODE_WAIT = 180
 
 
@@ -91,7 +90,6 @@ class Nodes:
     def __init__(self, config: Config) -> None:
         self._config = config
         self._current = 0
-        self._reached_sandboxes = False
         self.credentials = Credentials(config, self._post_form)
 
     def call(
@@ -108,21 +106,15 @@ class Nodes:
         `wait` is how long the node may hold a long poll. It extends both timeouts.
         """
         content = None if body is None else json.dumps(body).encode()
-        limit = self._config.timeout
-        about_sandboxes = "/sandboxes" in path or path.endswith("/running-sandboxes")
-        if about_sandboxes and self._reached_sandboxes:
-            limit = max(limit, _SANDBOX_NODE_WAIT)
 
         def send(token: str) -> Steps[JSON]:
-            answer = yield from self._send(method, path, params, content, token, limit, wait)
-            self._reached_sandboxes |= about_sandboxes
-            return answer
+            return self._send(method, path, params, content, token, self._config.timeout, wait)
 
-        token = yield from self.credentials.get(limit=limit)
+        token = yield from self.credentials.get()
         try:
             return (yield from send(token))
         except AuthenticationError:
-            fresh = yield from self.credentials.get(refused=token, limit=limit)
+            fresh = yield from self.credentials.get(refused=token)
             if fresh == token:
                 raise
         return (yield from send(fresh))

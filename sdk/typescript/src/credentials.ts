@@ -38,11 +38,8 @@ export class Credentials {
     this.#token = config.token;
   }
 
-  /**
-   * Returns the current token. refused is one that a node has just refused. extraMs extends an
-   * exchange that the caller cannot do without.
-   */
-  async get(signal: AbortSignal | undefined, refused?: string, extraMs = 0): Promise<string> {
+  /** Returns the current token. refused is one that a node has just refused. */
+  async get(signal: AbortSignal | undefined, refused?: string): Promise<string> {
     const { workload, tokenFile, timeoutMs } = this.#config;
     if (!workload) return tokenFile === undefined ? this.#token : this.#read(tokenFile);
     const now = Date.now();
@@ -50,7 +47,7 @@ export class Credentials {
     const usable = now < this.#expires && !isRefused;
     if (usable && (this.#pending || now < this.#refresh)) return this.#token;
     signal?.throwIfAborted();
-    this.#pending ??= this.#exchange(workload, usable ? Math.min(timeoutMs, REFRESH_TIMEOUT_MS) : timeoutMs + extraMs).finally(() => {
+    this.#pending ??= this.#exchange(workload, usable ? Math.min(timeoutMs, REFRESH_TIMEOUT_MS) : timeoutMs).finally(() => {
       this.#pending = undefined;
       this.#attempted = Date.now();
     });

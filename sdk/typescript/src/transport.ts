@@ -17,10 +17,7 @@ const FIRST_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 2000;
 const RETRYABLE_STATUSES = new Set([408, 429, 502, 503, 504]);
 const UNKNOWN_ROUTE_HINT = "see /v1/openapi.json";
-/**
- * How long to wait for a sandbox's node to reconnect, or for the ledger to declare it lost. Once a
- * call about sandboxes has succeeded, later ones wait as long for the cluster.
- */
+/** How long to wait for a sandbox's node to reconnect, or for the ledger to declare it lost. */
 const SANDBOX_NODE_WAIT_MS = 180_000;
 
 /** The deadline and signal that all requests of one client call share. */
@@ -65,7 +62,6 @@ export class Transport {
   readonly #https: https.Agent;
   /** Index of the node that answered last. */
   #preferred = 0;
-  #reachedSandboxes = false;
 
   constructor(config: Config) {
     this.#config = config;
@@ -93,29 +89,23 @@ export class Transport {
   /** Sends a POST if there is a body and a GET otherwise, until a node answers or time runs out. */
   async request(call: Call, path: string, body?: object): Promise<Fields> {
     const request = { path, body: body && JSON.stringify(body), oauth: false, timeoutMs: this.#config.timeoutMs };
-    const aboutSandboxes = path.includes("/sandboxes") || path.endsWith("/running-sandboxes");
-    const extraMs = aboutSandboxes && this.#reachedSandboxes ? Math.max(0, SANDBOX_NODE_WAIT_MS - request.timeoutMs) : 0;
-    const send = async (secret: string): Promise<Fields> => {
-      const fields = await this.#retry(call, { ...request, secret }, extraMs);
-      this.#reachedSandboxes ||= aboutSandboxes;
-      return fields;
-    };
-    const token = await this.credentials.get(call.signal, undefined, extraMs);
+    const token = await this.credentials.get(call.signal);
     try {
-      return await send(token);
+      return await this.#retry(call, { ...request, secret: token });
     } catch (error) {
       if (!(error instanceof AuthenticationError)) throw error;
-      const fresh = await this.credentials.get(call.signal, token, extraMs);
+      const fresh = await this.credentials.get(call.signal, token);
       if (fresh === token) throw error;
-      return send(fresh);
+      return this.#retry(call, { ...request, secret: fresh });
     }
   }
 
-  async #retry(call: Call, request: Request, extraMs = 0): Promise<Fields> {
+  async #retry(call: Call, request: Request): Promise<Fields> {
     const { urls, attemptTimeoutMs } = this.#config;
     const failures = new Map<string, Failure>();
     let node = this.#preferred;
     let status: number | undefined;
+    let extraMs = 0;
     for (let attempt = 1; ; attempt++) {
       call.signal?.throwIfAborted();
       const url = urls[node] ?? "";

@@ -117,7 +117,7 @@ for (const [status, requests] of [[503, 3], [429, 3], [403, 1]]) {
   });
 }
 
-test("after a first sandbox call, later ones outlast an outage", async (t) => {
+test("timeoutMs limits every sandbox call", async (t) => {
   const node = await startNode(t, (file) => ({ CRETO_IDENTITY_TOKEN_FILE: file }));
   writeFileSync(node.file, "jwt");
   let now = 1;
@@ -126,16 +126,9 @@ test("after a first sandbox call, later ones outlast an outage", async (t) => {
   t.mock.method(globalThis.performance, "now", () => now);
   node.isDown = () => now < until && (now += 40_000) > 0;
   const client = new Client();
-  until = now + MINUTE;
-  await failure(client.listSandboxes(), UnavailableError);
-  now = until;
   assert.deepEqual(await client.listSandboxes(), []);
-  for (const idle of [0, 120 * MINUTE]) { // the second time, the token has expired
-    now += idle;
-    until = now + MINUTE;
-    assert.deepEqual(await client.listSandboxes(), []);
-  }
-  until = now + 10 * MINUTE;
-  assert.match((await failure(client.usage(), UnavailableError)).message, /in 30000 ms/);
-  assert.match((await failure(client.listSandboxes(), UnavailableError)).message, /in 180000 ms/);
+  until = now + MINUTE;
+  assert.match((await failure(client.listSandboxes(), UnavailableError)).message, /in 30000 ms/);
+  until = now + MINUTE;
+  assert.deepEqual(await new Client({ timeoutMs: 3 * MINUTE }).listSandboxes(), []);
 });

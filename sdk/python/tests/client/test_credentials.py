@@ -145,7 +145,7 @@ def test_github_is_asked_again(
     assert len(node.runner) == 3 - requests
 
 
-def test_sandbox_calls_outlast_an_outage(
+def test_timeout_limits_every_sandbox_call(
     node: Node, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     (tmp_path / "jwt").write_text("jwt")
@@ -167,17 +167,10 @@ def test_sandbox_calls_outlast_an_outage(
     monkeypatch.setattr(time, "time", lambda: now)
     monkeypatch.setattr(time, "monotonic", lambda: now)
     with creto.Client() as client:
+        assert client.list_sandboxes() == []
         until = now + 60
         with pytest.raises(creto.UnavailableError, match="within 30 s"):
             client.list_sandboxes()
-        now = until
-        assert client.list_sandboxes() == []
-        for idle in (0, 7200):  # the second time, the token has expired
-            now += idle
-            until = now + 60
-            assert client.list_sandboxes() == []
-        until = now + 600
-        with pytest.raises(creto.UnavailableError, match="within 30 s"):
-            client.budgets()
-        with pytest.raises(creto.UnavailableError, match="within 180 s"):
-            client.list_sandboxes()
+    until = now + 60
+    with creto.Client(timeout=180) as patient:
+        assert patient.list_sandboxes() == []

@@ -63,6 +63,7 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	if err != nil {
 		return err
 	}
+	a.WaitForCluster() // until now, the address could be wrong
 	r.env.Infof("creto: run %d", s.ID())
 	r.command.Env["CRETO_RUN_ID"] = fmt.Sprint(s.ID())
 	requests := &requestWatcher{agentClient: a, sandbox: s, delivers: r.task.delivers()}
@@ -102,18 +103,28 @@ func keepAlive(ctx context.Context, s *creto.Sandbox) {
 	}
 }
 
-// queue starts the sandbox, and waits for a place for as long as the run may take.
+// queue starts the sandbox. With --wait, it waits for a place for as long as the run may take.
 func (r *agentRun) queue(ctx context.Context, a *agentClient) (*creto.Sandbox, error) {
+	if !r.task.waits() {
+		s, err := r.create(ctx, a)
+		if errors.Is(err, creto.ErrNoCapacity) {
+			failure := cmdenv.Explain(explain(err))
+			failure.Hints = append(failure.Hints, "with --wait, a run waits for a free place until its --timeout")
+			return nil, failure
+		}
+		return s, err
+	}
 	announce := time.AfterFunc(5*time.Second, func() { r.env.Infof("creto: waiting for a free place, for up to %s", r.timeout) })
 	defer announce.Stop()
 	for deadline := time.Now().Add(r.timeout); ; {
 		asked := time.Now()
+		r.options.Wait = min(time.Until(deadline), queueStep)
 		s, err := r.create(ctx, a)
 		// A refusal that comes at once, such as for the lack of any node, would not change.
 		if !errors.Is(err, creto.ErrNoCapacity) || time.Since(asked) < r.options.Wait/2 || time.Until(deadline) < time.Second {
 			return s, err
 		}
-		r.options.Wait = min(time.Until(deadline), queueStep)
+		a.WaitForCluster()
 	}
 }
 

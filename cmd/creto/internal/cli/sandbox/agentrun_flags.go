@@ -31,6 +31,9 @@ var (
 	localRunFlags     = []string{"platform", "inference-url", "approval-wait", "hook", "own-login"}
 )
 
+// jobVariables are set by CI systems, or for a workload's identity.
+var jobVariables = []string{"CI", "TF_BUILD", "CRETO_IDENTITY_TOKEN_FILE", "CRETO_IDENTITY_AUDIENCE"}
+
 // WithRuns adds --sandbox and its flags to the "creto run" command.
 func WithRuns(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
 	r := &agentRun{env: env, timeout: time.Hour}
@@ -39,8 +42,7 @@ func WithRuns(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
 
 With --sandbox, the program runs in a new sandbox instead, without your files, variables or own
 MCP servers. Its model calls and pushes are checked and recorded, and so are Claude Code's tool calls.
-The run ends with the program, at an interrupt, or after --timeout, whose default is then 1h.
-It first waits as long for a free place.`
+The run ends with the program, at an interrupt, or after --timeout, whose default is then 1h.`
 	c.Example += "\n  creto run --sandbox coder --upload . --download result --evidence run.creto-run -- claude -p 'Fix the test'" +
 		"\n  creto run --sandbox coder --repo https://git.example.com/acme/app.git --secret git-token \\" +
 		"\n    --issue 12 --pull-request --budget 5USD -- claude -p 'Fix the issue'"
@@ -118,8 +120,7 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	r.program.Infof = env.Infof
 	r.options.Dir, r.options.HookClient = inside.Dir, r.program.HookClient
 	r.options.Timeout = min(r.timeout+downloadTime, time.Duration(kind.MaxWall))
-	r.options.Wait = min(r.timeout, queueStep)
-	if !cmdenv.IsTerminal(env.Err) { // a closing terminal sends a signal, and a person's machine can sleep
+	if isJob(env) {
 		r.options.IdleTimeout, r.command.Daemon = abandonedAfter, true
 	}
 	r.cloneHints = []string{"the template's destinations, and the hosts and paths of the secret, must cover the repository"}
@@ -130,6 +131,12 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	slices.Sort(r.options.Secrets)
 	r.options.Secrets = slices.Compact(r.options.Secrets)
 	return nil
+}
+
+// isJob reports whether a CI job runs the command. Its run ends without the command, whereas a
+// person's must outlast the sleep of their machine.
+func isJob(env *cmdenv.Env) bool {
+	return slices.ContainsFunc(jobVariables, func(name string) bool { return env.Getenv(name) != "" && env.Getenv(name) != "false" })
 }
 
 // cloneURL checks --repo. It drops a user name, which some hosts' pages put in the URL.

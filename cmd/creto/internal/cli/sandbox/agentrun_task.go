@@ -35,6 +35,7 @@ type runTask struct {
 	issue             uint32
 	branch            string
 	pullRequest, wait bool
+	hasRepo           bool
 	command           string // as the user typed it
 }
 
@@ -42,12 +43,13 @@ func (t *runTask) flags(f *pflag.FlagSet) {
 	f.Uint32Var(&t.issue, "issue", 0, "give the agent this issue of --repo, by its number")
 	f.StringVar(&t.branch, "branch", "", "continue this branch of --repo, and give the agent its review comments; implies --wait")
 	f.BoolVar(&t.pullRequest, "pull-request", false, "open a draft pull request for the run's commits; implies --wait")
-	f.BoolVar(&t.wait, "wait", false, "after the program, push its work to a branch, and wait for pushes that need approval")
+	f.BoolVar(&t.wait, "wait", false, "wait for a free place; with --repo, push the work to a branch at the end, and wait for pushes that need approval")
 }
 
 func (t *runTask) parse(f *pflag.FlagSet, repo string, args []string) error {
+	t.hasRepo = repo != ""
 	for _, name := range taskFlags {
-		if f.Changed(name) && repo == "" {
+		if f.Changed(name) && !t.hasRepo && name != "wait" {
 			return cmdenv.UsageError(fmt.Errorf("--%s requires --repo", name))
 		}
 	}
@@ -61,8 +63,11 @@ func (t *runTask) parse(f *pflag.FlagSet, repo string, args []string) error {
 	return nil
 }
 
+// waits reports whether the run has --wait, or a flag that implies it.
+func (t *runTask) waits() bool { return t.wait || t.pullRequest || t.branch != "" }
+
 // delivers reports whether the node pushes for the run.
-func (t *runTask) delivers() bool { return t.wait || t.pullRequest || t.branch != "" }
+func (t *runTask) delivers() bool { return t.waits() && t.hasRepo }
 
 // beginTask has the node read the task, gives it to the program, and switches to the run's branch.
 func (r *agentRun) beginTask(ctx context.Context, a *agentClient, s *creto.Sandbox) error {
