@@ -31,8 +31,8 @@ const (
 	heads = "refs/heads/"
 	// pollWait is how long Begin and Finish wait for their result.
 	pollWait = 2 * time.Second
-	// maxOutput is how much of each of git's outputs is kept.
-	maxOutput = 1 << 20
+	// maxOutput limits each of git's outputs. It is enough to list about 100,000 changed files.
+	maxOutput = 16 << 20
 )
 
 // A Sandbox is what a Run needs of its session.
@@ -105,7 +105,7 @@ func (r *Run) Cloned(c Clone) {
 }
 
 // branch returns the run's own branch. Its name ends with a mark of the agent, which lets the agent's
-// later runs add commits to it. Whoever else gives a branch that name allows the same.
+// later runs add commits to it. The same holds for any other branch with such a name.
 func (r *Run) branch() string { return fmt.Sprintf("agent/run-%d-%s", r.Claim, r.mark()) }
 
 func (r *Run) mark() string { return fmt.Sprintf("%.6x", sha256.Sum256(r.Agent[:])) }
@@ -125,7 +125,7 @@ func (r *Run) notify(format string, args ...any) {
 	r.notices = append(r.notices, valid(fmt.Sprintf(format, args...)))
 }
 
-// gitAdvice matches the lines of git's errors that are for whoever has the clone.
+// gitAdvice matches the lines of git's errors that help only a user of the clone.
 var gitAdvice = regexp.MustCompile(`(?m)^(hint:|To https:|error: failed to push|remote: creto:).*$`)
 
 // git runs git in the clone, and returns its output.
@@ -145,6 +145,8 @@ func (r *Run) gitIn(ctx context.Context, dir string, args ...string) (string, er
 	if err == nil && code != 0 {
 		message := strings.Fields(gitAdvice.ReplaceAllString(stderr.String(), ""))
 		err = fmt.Errorf("git %s: %.500s", args[0], cmp.Or(strings.Join(message, " "), "failed"))
+	} else if err == nil && stdout.Len() > maxOutput {
+		err = fmt.Errorf("git %s: the output exceeds %d MiB", args[0], maxOutput>>20)
 	}
 	return strings.TrimSpace(stdout.String()), err
 }

@@ -48,7 +48,9 @@ func (f *finisher) saveWork(ctx context.Context) (head string) {
 		}
 		if commitID.MatchString(commit) {
 			head = commit
-			f.checkSubmodules(ctx, base, head)
+			if err := f.checkSubmodules(ctx, base, head); err != nil {
+				f.lose("cannot check the run's commits for nested repositories: %v", err)
+			}
 			break
 		}
 	}
@@ -104,18 +106,29 @@ func (f *finisher) commitChanges(ctx context.Context, dir string, worktrees []st
 
 // checkSubmodules reports the nested repositories whose commits only the sandbox has. A push sends
 // only their IDs.
-func (f *finisher) checkSubmodules(ctx context.Context, base, head string) {
-	changes, _ := f.git(ctx, "diff", "--raw", "-z", "--no-abbrev", "--no-renames", "--ignore-submodules=none", base+"..."+head, "--") // an empty repository has no base
+func (f *finisher) checkSubmodules(ctx context.Context, base, head string) error {
+	start, err := f.git(ctx, "merge-base", base, head)
+	if err != nil { // as in an empty repository, so every path counts as changed
+		if start, err = f.git(ctx, "hash-object", "-t", "tree", "--stdin"); err != nil {
+			return err
+		}
+	}
+	changes, err := f.git(ctx, "diff-tree", "-r", "-z", "--no-renames", "--ignore-submodules=none", start, head, "--")
 	fields := strings.Split(changes, "\x00")
 	for i := 0; i+1 < len(fields); i += 2 {
 		change, name := strings.Fields(fields[i]), fields[i+1] // the old and new modes, the old and new IDs, and a letter
 		if len(change) != 5 || change[1] != "160000" || !commitID.MatchString(change[3]) {
 			continue
 		}
-		if unpushed, _ := f.gitIn(ctx, path.Join(f.clone.Dir, name), "rev-list", "-1", change[3], "--not", "--remotes", "--"); unpushed != "" {
+		// A commit that the sandbox lacks has come from somewhere else.
+		switch unpushed, err := f.gitIn(ctx, path.Join(f.clone.Dir, name), "rev-list", "-1", "--ignore-missing", change[3], "--not", "--remotes", "--"); {
+		case err != nil:
+			f.lose("cannot check the nested repository %q for unsaved commits: %v", name, err)
+		case unpushed != "":
 			f.lose("the commits in the nested repository %q are not saved, because Creto pushes only to --repo", name)
 		}
 	}
+	return err
 }
 
 // keepOtherBranches pushes each local branch or worktree that has commits which are neither on the host
@@ -126,7 +139,10 @@ func (f *finisher) keepOtherBranches(ctx context.Context, head string, worktrees
 		return err
 	}
 	for _, dir := range worktrees {
-		commit, _ := f.gitIn(ctx, dir, "rev-parse", "HEAD") // commitChanges has reported a broken one
+		commit, err := f.gitIn(ctx, dir, "rev-list", "-1", "--ignore-missing", "HEAD", "--")
+		if err != nil {
+			f.lose("the commits of the worktree %s are not saved: %v", dir, err)
+		}
 		tips += fmt.Sprintf("\n%s worktree %s", commit, dir)
 	}
 	unpushed, err := f.git(ctx, "rev-list", "--ignore-missing", "--all", "--not", "--remotes", cmp.Or(head, "HEAD"), "--")

@@ -104,7 +104,8 @@ func TestRunLosesNoWork(t *testing.T) {
 		test func(*deliveryTest)
 	}{
 		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"leftover git", testLeftoverGit}, {"denial", testDenial},
-		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"stash", testStashConflict}, {"abandoned", testAbandonedRun},
+		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"stash", testStashConflict},
+		{"no base", testNestedRepositoryWithoutBase}, {"abandoned", testAbandonedRun},
 	} {
 		name := fmt.Sprintf("acme/app%d.git", i)
 		url := host.Create(name, map[string]string{"status": "old", ".gitignore": "*.log"})
@@ -194,6 +195,14 @@ git init -q package; git -C package commit -qm First --allow-empty`), 8,
 	d.wantGit("tree", "show", d.branches()[1]+":status")
 }
 
+// The run's history has nothing in common with the host's, and git cannot read one nested repository.
+func testNestedRepositoryWithoutBase(d *deliveryTest) {
+	d.want(<-d.start(`git checkout -q --orphan other
+for name in package broken; do git init -q $name; git -C $name commit -qm $name --allow-empty; done
+git add --all; git commit -qm Other
+echo '[' >broken/.git/config`), 8, `nested repository \"package\" are not saved`, `cannot check the nested repository \"broken\"`)
+}
+
 func testStashConflict(d *deliveryTest) {
 	d.want(<-d.start("echo a >status; git stash -q; echo b >status; git commit -qam B; git stash pop || true"), 8, "conflict markers")
 }
@@ -229,8 +238,13 @@ func TestRunWaitsForAPlace(t *testing.T) {
 	c := sandboxtest.Start(t, sandboxtest.Options{Config: "images: {host: true}\ncapacity: 1\n"})
 	c.SetTemplate(t, kind.TemplateBody{})
 	agent := c.Agent(t)
-	agent.Create(t, creto.SandboxOptions{Timeout: time.Minute})
-	out, err := c.Command(t.Context(), "run", "--agent", agent.Name, "--sandbox", sandboxtest.Template, "--", "true").CombinedOutput()
+	agent.Create(t, creto.SandboxOptions{Timeout: 90 * time.Second})
+	args := []string{"run", "--agent", agent.Name, "--sandbox", sandboxtest.Template}
+	released := c.Command(t.Context(), append(args, "--", "true")...)
+	if out, _ := released.CombinedOutput(); released.ProcessState.ExitCode() != 6 || !strings.Contains(string(out), "with --wait") {
+		t.Errorf("got the exit code %d without --wait, want 6 and a hint:\n%s", released.ProcessState.ExitCode(), out)
+	}
+	out, err := c.Command(t.Context(), append(args, "--wait", "--", "true")...).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "waiting for a free place") {
 		t.Errorf("got the error %v, want a run after a wait:\n%s", err, out)
 	}
