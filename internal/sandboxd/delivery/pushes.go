@@ -125,6 +125,9 @@ func (r *Run) compare(ctx context.Context, t *task, u runspec.Update, review *ru
 	if gitwire.IsZero(base) {
 		base = t.base
 	}
+	if base == "" {
+		return errors.New("the repository had no commits to compare them with")
+	}
 	review.URL = t.forge.DiffURL(base, u.New)
 	if base == u.Old {
 		if review.Discarded, _, err = t.forge.Commits(ctx, u.New, u.Old); err != nil {

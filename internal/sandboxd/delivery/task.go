@@ -104,6 +104,9 @@ func (r *Run) read(ctx context.Context, t *task, resp *cretov1.BeginRunResponse)
 	if t.base, err = t.forge.DefaultBranch(ctx); err != nil {
 		return nil, err
 	}
+	if t.base == "" && t.pullRequest {
+		return nil, errors.New("the repository has no commits, so a pull request has no base; push a first commit, or use --wait in place of --pull-request")
+	}
 	if t.issueNumber != 0 {
 		if t.issue, err = t.forge.Issue(ctx, int64(t.issueNumber)); err != nil {
 			return nil, err

@@ -1,4 +1,4 @@
-// Package forge reads issues and opens pull requests with the REST APIs of GitHub, GitLab and Gitea.
+// Package forge reads issues and opens pull requests with the APIs of GitHub, GitLab and Gitea.
 // A sandbox node uses it for a run, so that the agent needs neither a token nor access to the API.
 package forge
 
@@ -34,13 +34,14 @@ const (
 
 // A Client uses the API of one repository. It is safe for concurrent use.
 type Client struct {
-	kind   string
-	name   string // OWNER/NAME
-	web    string // the repository's page
-	api    string // the repository's URL in the API
-	http   *http.Client
-	secret string // the name, for errors
-	token  func(context.Context) ([]byte, error)
+	kind    string
+	name    string // OWNER/NAME
+	web     string // the repository's page
+	api     string // the repository's URL in the API
+	graphQL string // GitHub's endpoint
+	http    *http.Client
+	secret  string // the name, for errors
+	token   func(context.Context) ([]byte, error)
 }
 
 // New returns a client for the repository with this clone URL. token is called for each request.
@@ -62,8 +63,10 @@ func New(kind string, clone *url.URL, transport http.RoundTripper, secret string
 		c.api = strings.TrimSuffix(c.web, c.name) + "api/v1/repos/" + c.name
 	case host == "github.com" || strings.HasSuffix(host, ".ghe.com"):
 		c.api = "https://api." + host + "/repos/" + name
+		c.graphQL = "https://api." + host + "/graphql"
 	default:
 		c.api = "https://" + host + "/api/v3/repos/" + name
+		c.graphQL = "https://" + host + "/api/graphql"
 	}
 	return c, nil
 }
@@ -87,11 +90,15 @@ func (c *Client) get(ctx context.Context, route string, result any) error {
 
 // call sends a request to a route below the repository, and decodes the response into result.
 func (c *Client) call(ctx context.Context, method, route string, fields map[string]any, result any) error {
+	return c.send(ctx, method, c.api+route, fields, result)
+}
+
+func (c *Client) send(ctx context.Context, method, url string, fields map[string]any, result any) error {
 	var body []byte
 	if fields != nil {
 		body, _ = json.Marshal(fields) // strings and booleans
 	}
-	req, err := http.NewRequestWithContext(ctx, method, c.api+route, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

@@ -134,7 +134,7 @@ func wantError(t *testing.T, err error, text string) {
 	}
 }
 
-func TestIssueHasOnlyTextThatWritersStandBehind(t *testing.T) {
+func TestIssueHasOnlyTextThatWritersWroteOrLabeled(t *testing.T) {
 	forEachHost(t, func(t *testing.T, c *Client, _ *mockHost) {
 		got, err := c.Issue(t.Context(), 1)
 		wantEqual(t, got, &Thread{URL: "https://page", Title: "Bug", Omitted: 1, Posts: []Post{{"eve", "Fix it", ""}, {"ben", "Soon", ""}}}, err)
@@ -214,4 +214,38 @@ func TestLabelCoversOnlyWhatItsWriterSaw(t *testing.T) {
 	h.answers[events] = strings.Replace(h.answers[events], "]", `, {"event": "unlabeled"}]`, 1)
 	_, err = c.Issue(t.Context(), 1)
 	wantError(t, err, "has no write access")
+}
+
+// Issue 2 was updated after its label.
+func TestOnlyAnEditOutdatesALabelOnGitHub(t *testing.T) {
+	const created, late = `"createdAt": "2027-01-01T00:00:00Z"`, `"2027-01-02T10:00:01Z"`
+	const unedited = `{"data": {"node": {` + created + `, "lastEditedAt": null}}`
+	for name, c := range map[string]struct {
+		answer, event string
+		accepted      bool
+	}{
+		"comment":      {answer: unedited + `}`, accepted: true},
+		"earlier edit": {answer: `{"data": {"node": {` + created + `, "lastEditedAt": "2027-01-02T09:00:00Z"}}}`, accepted: true},
+		"later edit":   {answer: `{"data": {"node": {` + created + `, "lastEditedAt": ` + late + `}}}`},
+		"new title":    {answer: unedited + `}`, event: `, {"event": "renamed", "created_at": ` + late + `}`},
+		"failed field": {answer: unedited + `, "errors": [{"type": "FORBIDDEN"}]}`},
+		"no issue":     {answer: `{"data": {"node": {}}}`},
+	} {
+		h := mockHosts()
+		const events = "GET" + hub + "/issues/2/events"
+		h.answers[events] = strings.Replace(h.answers[events], "]", c.event+"]", 1)
+		h.answers["GET"+hub+"/issues/2/comments"] = "[]"
+		h.answers["POST api.github.com/graphql"] = c.answer
+		if _, err := connect(t, GitHub, "https://github.com/acme/app", "good", h).Issue(t.Context(), 2); (err == nil) != c.accepted {
+			t.Errorf("%s: got the error %v, want accepted = %t", name, err, c.accepted)
+		}
+	}
+}
+
+func TestEmptyRepositoryHasNoDefaultBranch(t *testing.T) {
+	for answer, want := range map[string]string{`"empty": true`: "", `"empty_repo": true`: "", `"empty": false`: "main"} {
+		h := &mockHost{answers: map[string]string{"GET" + lab: `{"default_branch": "main", ` + answer + `}`}}
+		got, err := connect(t, GitLab, "https://gitlab.test/acme/web/app", "good", h).DefaultBranch(t.Context())
+		wantEqual(t, got, want, err)
+	}
 }

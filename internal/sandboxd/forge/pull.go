@@ -37,14 +37,17 @@ func (c *Client) pulls() string {
 	return "/pulls"
 }
 
-// DefaultBranch returns the name of the repository's default branch.
+// DefaultBranch returns the name of the repository's default branch, or "" if GitLab or Gitea says
+// that the repository has no commits.
 func (c *Client) DefaultBranch(ctx context.Context) (string, error) {
 	var repository struct {
-		Name string `json:"default_branch"`
+		Name      string `json:"default_branch"`
+		Empty     bool
+		EmptyRepo bool `json:"empty_repo"`
 	}
 	if err := c.get(ctx, "", &repository); isNotFound(err) {
 		return "", fmt.Errorf("%w; check api in secret %s", err, c.secret)
-	} else if err != nil {
+	} else if err != nil || repository.Empty || repository.EmptyRepo {
 		return "", err
 	}
 	return repository.Name, nil

@@ -11,14 +11,11 @@ import (
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
 
-// labelDelay is how much later than a label a host can date the issue's update for that label.
-const labelDelay = 2 * time.Second
-
 // hidden matches what the writer who labels an issue does not see on its page: HTML comments, the
 // definitions of links, also in a quote or a list, and invisible characters.
 var hidden = regexp.MustCompile(`(?s:<!--.*?(-->|$))|(?m:^[-+*>.)\d \t]*\[[^\]\n]+\]:.*$)|\p{Cf}+`)
 
-// A Thread is the text of an issue or a pull request that people with write access stand behind.
+// A Thread is the text of an issue or a pull request that people with write access wrote or labeled.
 type Thread struct {
 	URL, Title string
 	Posts      []Post // the description, and then the comments in order
@@ -42,6 +39,7 @@ func (u user) name() string { return cmp.Or(u.Login, u.Username) }
 // An item is an issue, pull request, review or comment. Of each pair of fields, GitLab sets the second.
 type item struct {
 	ID                int64
+	NodeID            string `json:"node_id"` // GitHub's
 	Number, IID       int64
 	Title             string
 	Body, Description string
@@ -81,8 +79,8 @@ func (c *Client) place(i *item) string {
 	return name
 }
 
-// Issue reads an issue. It fails unless somebody with write access wrote the issue, or labeled it as
-// it now stands.
+// Issue reads an issue. It fails unless somebody with write access wrote the issue, or labeled it after
+// its last edit.
 func (c *Client) Issue(ctx context.Context, number int64) (*Thread, error) {
 	route := fmt.Sprintf("/issues/%d", number)
 	var issue item
@@ -95,14 +93,14 @@ func (c *Client) Issue(ctx context.Context, number int64) (*Thread, error) {
 	trusted, err := writers.has(ctx, issue.author())
 	title, text := issue.Title, issue.text()
 	if err == nil && !trusted && issue.State != "closed" {
-		trusted, err = writers.labeled(ctx, route, issue.Updated)
+		trusted, err = writers.labeled(ctx, route, &issue)
 		title, text = hidden.ReplaceAllString(title, ""), hidden.ReplaceAllString(text, "[hidden text removed]")
 	}
 	if err != nil {
 		return nil, err
 	}
 	if !trusted {
-		return nil, fmt.Errorf("%s wrote issue %d and has no write access; it must be open, and somebody who has must read it and add a label after its last edit or comment",
+		return nil, fmt.Errorf("%s wrote issue %d and has no write access; it must be open, and somebody who has must read it and add a label after its last change",
 			issue.author().name(), number)
 	}
 	comments, err := c.comments(ctx, "/issues", number)
@@ -222,38 +220,4 @@ func (w *writers) has(ctx context.Context, u user) (writes bool, err error) {
 	w.known[u] = access.Permission == "admin" || access.Permission == "write" || access.Level >= developer ||
 		slices.ContainsFunc(assignees, func(a user) bool { return a.ID == u.ID })
 	return w.known[u], nil
-}
-
-// labeled reports whether a writer has added a label to an issue at its last update. The APIs do not
-// date the edits of an issue apart from other updates.
-func (w *writers) labeled(ctx context.Context, route string, updated time.Time) (bool, error) {
-	type event struct {
-		Event, Action, Type, Body string
-		Actor, User               user
-		Label                     struct{ Name string }
-		Created                   time.Time `json:"created_at"`
-	}
-	route += map[string]string{GitHub: "/events", GitLab: "/resource_label_events", Gitea: "/timeline"}[w.kind]
-	events, err := list[event](ctx, w.Client, route, nil)
-	if err != nil {
-		return false, err
-	}
-	var labels []event // that the issue still has
-	for _, e := range events {
-		switch {
-		case e.Event == "labeled" || e.Action == "add" || e.Type == "label" && e.Body == "1":
-			labels = append(labels, e)
-		case e.Event == "unlabeled" || e.Action == "remove" || e.Type == "label":
-			labels = slices.DeleteFunc(labels, func(added event) bool { return added.Label == e.Label })
-		}
-	}
-	for _, e := range labels {
-		if e.Created.Add(labelDelay).Before(updated) {
-			continue
-		}
-		if trusted, err := w.has(ctx, cmp.Or(e.Actor, e.User)); trusted || err != nil {
-			return trusted, err
-		}
-	}
-	return false, nil
 }
