@@ -9,9 +9,15 @@ import (
 
 var apiURL = regexp.MustCompile(`(?i)^api\.|^[^/]*/(api|rest)/|/(api/v\d+|rest/api|_apis|-)/`)
 
+// versionGroup matches the start of a repository in a GitLab subgroup such as acme/api/v2. No API
+// has a top-level route that ends with .git.
+var versionGroup = regexp.MustCompile(`/api/v\d+(/[\w.-]+\.git/)`)
+
 // InAPI reports whether a URL is in the REST API of a git host, where a file or branch can have the
 // name of a git request.
-func InAPI(host, path string) bool { return apiURL.MatchString(host + path) }
+func InAPI(host, path string) bool {
+	return apiURL.MatchString(host + versionGroup.ReplaceAllString(path, "/group$1"))
+}
 
 // refRoutes matches the routes of git hosts whose writes can create, move or delete a ref. Most
 // patterns match the start of a segment, so "merge" also covers merges, merge-upstream and merge.json.
