@@ -75,12 +75,21 @@ func workOnTasks(_ string, body []byte) provider.Script {
 // because gVisor needs root.
 func TestRuns(t *testing.T) {
 	lane.System(t)
+	followRuns(t, size{people: len(cast), teams: 2})
+}
+
+func TestRunsInLargeCompany(t *testing.T) {
+	lane.Long(t)
+	followRuns(t, size{people: 3000, teams: 195})
+}
+
+func followRuns(t *testing.T, s size) {
 	lane.Program(t, "curl")
 	t.Setenv("CRETO_BIN", sandboxtest.Binary(t))
 	image, git := installClaude(t), githost.Start(t)
 	forge := startShop(t)
 	var runner []string
-	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
+	c := startCompany(t, s, func(c *company) {
 		c.operator.shell = c.operator.with(image)
 		runner = c.describeSandboxes(t, git, forge)
 	})
