@@ -68,7 +68,7 @@ func (s *Sandbox) decideStop(v ledger.View, ev *ledger.Event, at ledger.Stamp) l
 	if err != nil {
 		return refuseBody(err)
 	}
-	return s.kill(v, at, b.Claim, func(*claimRow) bool { return MayStop(v, b) })
+	return s.kill(v, at, b.Claim, b.Human, func(*claimRow) bool { return MayStop(v, b) })
 }
 
 func (s *Sandbox) decideKill(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
@@ -76,11 +76,11 @@ func (s *Sandbox) decideKill(v ledger.View, ev *ledger.Event, at ledger.Stamp) l
 	if err != nil {
 		return refuseBody(err)
 	}
-	return s.kill(v, at, b.Claim, func(r *claimRow) bool { return isAdmin(v, ev) || slices.Contains(members(v, r), ev.Agent) })
+	return s.kill(v, at, b.Claim, nhi.ID{}, func(r *claimRow) bool { return isAdmin(v, ev) || slices.Contains(members(v, r), ev.Agent) })
 }
 
 // kill ends a session that has not started. The node ends a running one with its final sample.
-func (s *Sandbox) kill(v ledger.View, at ledger.Stamp, claim uint64, allowed func(*claimRow) bool) ledger.Decision {
+func (s *Sandbox) kill(v ledger.View, at ledger.Stamp, claim uint64, stopper nhi.ID, allowed func(*claimRow) bool) ledger.Decision {
 	row, refused := openSession(v, claim, allowed)
 	if row == nil {
 		return refused
@@ -88,6 +88,7 @@ func (s *Sandbox) kill(v ledger.View, at ledger.Stamp, claim uint64, allowed fun
 	c := s.change(v, at)
 	if row.Session.End == "" {
 		row.Session.End = kind.EndKilled
+		row.Session.StoppedBy = stopper
 	}
 	if row.Session.Receipt == 0 {
 		c.finish(claim, row)

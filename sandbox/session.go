@@ -43,6 +43,8 @@ type Session struct {
 	Unmeasured int64    `cbor:"20,keyasint,omitempty"` // the most that it ran after its last sample
 
 	Run bool `cbor:"21,keyasint,omitempty"` // the ledger counts its calls and actions
+	// StoppedBy is the person of the sandbox.stop that ended the run, or zero.
+	StoppedBy nhi.ID `cbor:"22,keyasint,omitzero"`
 }
 
 // SessionConfig is what sessions need from other domains. Its functions are called in Apply and

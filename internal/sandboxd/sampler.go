@@ -3,9 +3,9 @@ package sandboxd
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -91,7 +91,7 @@ func (s *session) lastExit() string {
 		return ""
 	}
 	if code := started[len(started)-1].describe().GetExitCode(); code >= 0 {
-		return fmt.Sprintf("the last command exited with code %d", code)
+		return runspec.ExitMessage(code)
 	}
 	return "the last command had not finished"
 }

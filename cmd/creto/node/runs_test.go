@@ -316,8 +316,17 @@ func (e *findRunsTest) stops(t *testing.T) {
 		t.Errorf("got %v, want only the first run to stop", got)
 	}
 	e.job.sample(kind.EndKilled)
+	e.contains(s.console(t, s.ada)(200, fmt.Sprint("sandboxes/", e.job.id), nil), ">stopped<", "Stopped by <bdi>sue")
 	stop(s.bob, e.plain, 303)
 	e.plain.sample(kind.EndKilled)
+
+	for code, want := range []string{"finished", "failed"} {
+		r := e.startJob()
+		r.commit(kind.Sample, &kind.SampleBody{Claim: r.id, Sequence: r.samples + 1, End: kind.EndKilled, Message: runspec.ExitMessage(int32(code))})
+		if got := e.state(r); got != want {
+			t.Errorf("got %s after exit code %d, want %s", got, code, want)
+		}
+	}
 
 	killed := make(chan string, 1)
 	go func() {
@@ -326,7 +335,7 @@ func (e *findRunsTest) stops(t *testing.T) {
 	}()
 	eventually(t, "the stop", func() bool { return len(killed) > 0 || e.state(second) == "stopping" })
 	second.sample(kind.EndKilled)
-	e.contains(<-killed, "finished", "killed", "<nil>")
+	e.contains(<-killed, "stopped", "killed", "<nil>")
 }
 
 // keepsHistory: the registry forgets a job's starters with its token.
@@ -340,7 +349,7 @@ func (e *findRunsTest) keepsHistory(t *testing.T) {
 		return deleted
 	})
 	sue := e.tenant.console(t, e.tenant.signIn("sue", e.sue.id, roles.Member))
-	e.contains(sue(200, "runs", nil), "Crash in &lt;b&gt;parser", "finished")
+	e.contains(sue(200, "runs", nil), "Crash in &lt;b&gt;parser", "stopped")
 
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: e.task})
 	e.lacks(sue(200, fmt.Sprint("sandboxes/", e.job.id), nil), "Crash in", issueURL)

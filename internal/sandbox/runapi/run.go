@@ -88,12 +88,19 @@ func (r *reader) describe(run *sandbox.Info, texts bool, scan int) (*cretov1.Run
 		p.AgentName = r.Name(run.Agent)
 		p.Task = r.RunTask(run)
 		r.addResult(p, run, scan)
+		if person := run.Session.StoppedBy; !person.IsZero() {
+			p.StoppedBy = r.Name(person)
+		}
 	}
 	return p, nil
 }
 
 func stateOf(run *sandbox.Info) string {
 	switch session := run.Session; {
+	case run.State.Done() && !session.StoppedBy.IsZero():
+		return "stopped"
+	case run.State == sandbox.Finished && run.Reason != "" && run.Reason != runspec.ExitMessage(0):
+		return "failed"
 	case run.State.Done():
 		return run.State.String()
 	case session.End != "":

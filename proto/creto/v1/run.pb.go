@@ -28,7 +28,8 @@ type Run struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Without the receipt and the names of secrets.
 	Sandbox *Sandbox `protobuf:"bytes,1,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
-	// queued, starting, running or stopping; afterwards the sandbox's state.
+	// queued, starting, running or stopping. Afterwards it is stopped if stopped_by applies, failed if
+	// the program did not exit with 0, and otherwise the sandbox's state.
 	State     string   `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	AgentName string   `protobuf:"bytes,3,opt,name=agent_name,json=agentName,proto3" json:"agent_name,omitempty"`
 	Task      *RunTask `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`
@@ -41,7 +42,9 @@ type Run struct {
 	// True if branches can be incomplete, because only the run's latest actions were searched.
 	Partial bool `protobuf:"varint,8,opt,name=partial,proto3" json:"partial,omitempty"`
 	// True if the run is open, and the caller can stop it.
-	Stoppable     bool `protobuf:"varint,9,opt,name=stoppable,proto3" json:"stoppable,omitempty"`
+	Stoppable bool `protobuf:"varint,9,opt,name=stoppable,proto3" json:"stoppable,omitempty"`
+	// The name of the person who stopped it with StopRun or in the console.
+	StoppedBy     string `protobuf:"bytes,10,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -137,6 +140,13 @@ func (x *Run) GetStoppable() bool {
 		return x.Stoppable
 	}
 	return false
+}
+
+func (x *Run) GetStoppedBy() string {
+	if x != nil {
+		return x.StoppedBy
+	}
+	return ""
 }
 
 // RunTask is what a run was asked to do.
@@ -598,7 +608,7 @@ var File_creto_v1_run_proto protoreflect.FileDescriptor
 
 const file_creto_v1_run_proto_rawDesc = "" +
 	"\n" +
-	"\x12creto/v1/run.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\xa7\x02\n" +
+	"\x12creto/v1/run.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\xc6\x02\n" +
 	"\x03Run\x12+\n" +
 	"\asandbox\x18\x01 \x01(\v2\x11.creto.v1.SandboxR\asandbox\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1d\n" +
@@ -609,7 +619,10 @@ const file_creto_v1_run_proto_rawDesc = "" +
 	"\fpull_request\x18\x06 \x01(\tR\vpullRequest\x12 \n" +
 	"\vundelivered\x18\a \x03(\tR\vundelivered\x12\x18\n" +
 	"\apartial\x18\b \x01(\bR\apartial\x12\x1c\n" +
-	"\tstoppable\x18\t \x01(\bR\tstoppable\"R\n" +
+	"\tstoppable\x18\t \x01(\bR\tstoppable\x12\x1d\n" +
+	"\n" +
+	"stopped_by\x18\n" +
+	" \x01(\tR\tstoppedBy\"R\n" +
 	"\aRunTask\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12-\n" +
 	"\asources\x18\x02 \x03(\v2\x13.creto.v1.RunSourceR\asources\"M\n" +

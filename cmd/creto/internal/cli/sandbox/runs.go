@@ -24,6 +24,7 @@ type runRow struct {
 	Cost        string         `json:"cost"` // empty if the ledger has not counted it
 	Budget      string         `json:"budget,omitempty" table:"-"`
 	Agent       string         `json:"agent" table:"-"`
+	StoppedBy   string         `json:"stopped_by,omitempty" table:"-"`
 	Command     string         `json:"command,omitempty" table:"-"`
 	Sources     []string       `json:"sources,omitempty" table:"-"` // URLs
 	Undelivered []string       `json:"undelivered,omitempty" table:"-"`
@@ -43,7 +44,7 @@ func runRowOf(p *cretov1.Run) runRow {
 		Task: untrusted(approvalapi.TaskTitle(p.GetTask())), Branches: append(branchList{}, p.GetBranches()...), PullRequest: untrusted(p.GetPullRequest()),
 		Cost: session.GetRun().GetCost(), Budget: session.GetRun().GetBudget(), Agent: cmdenv.IDOf(p.GetSandbox().GetAgent()),
 		Command: p.GetTask().GetCommand(), Sources: cmdenv.Map(p.GetTask().GetSources(), (*cretov1.RunSource).GetUrl),
-		Undelivered: p.GetUndelivered(), Partial: p.GetPartial(),
+		Undelivered: p.GetUndelivered(), Partial: p.GetPartial(), StoppedBy: p.GetStoppedBy(),
 	}
 }
 
@@ -51,6 +52,9 @@ func runRowOf(p *cretov1.Run) runRow {
 func noteRun(env *cmdenv.Env, p *cretov1.Run) {
 	for _, text := range p.GetUndelivered() {
 		env.Infof("run %d: %s", p.GetSandbox().GetClaim(), display.Line(text))
+	}
+	if person := p.GetStoppedBy(); person != "" {
+		env.Infof("run %d: stopped by %s", p.GetSandbox().GetClaim(), display.Line(person))
 	}
 	if p.GetPartial() {
 		env.Infof("run %d: only its latest actions were searched for branches", p.GetSandbox().GetClaim())
