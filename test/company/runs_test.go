@@ -83,13 +83,13 @@ func TestRunsInLargeCompany(t *testing.T) {
 	followRuns(t, size{people: 3000, teams: 195})
 }
 
-func followRuns(t *testing.T, s size) {
+func followRuns(t *testing.T, companySize size) {
 	lane.Program(t, "curl")
 	t.Setenv("CRETO_BIN", sandboxtest.Binary(t))
 	image, git := installClaude(t), githost.Start(t)
 	forge := startShop(t)
 	var runner []string
-	c := startCompany(t, s, func(c *company) {
+	c := startCompany(t, companySize, func(c *company) {
 		c.operator.shell = c.operator.with(image)
 		runner = c.describeSandboxes(t, git, forge)
 	})
