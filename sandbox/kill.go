@@ -31,10 +31,12 @@ func recordStarters(v ledger.View, ev *ledger.Event) []ledger.Write {
 	return []ledger.Write{{Table: tableStarters, Key: indexKey(v.NextIndex()), Value: canon.MustMarshal(starters)}}
 }
 
-// IsStarter reports whether a person started the CI job that created a sandbox.
-func IsStarter(v ledger.View, claim uint64, person nhi.ID) bool {
-	starters, ok := read[[]nhi.ID](v, tableStarters, indexKey(claim))
-	return ok && slices.Contains(*starters, person)
+// Starters returns the people who started the CI job that created a sandbox.
+func Starters(v ledger.View, claim uint64) []nhi.ID {
+	if starters, ok := read[[]nhi.ID](v, tableStarters, indexKey(claim)); ok {
+		return *starters
+	}
+	return nil
 }
 
 // OwnerOf returns the person at the root of a sandbox's delegation, even if that has ended, or zero.
@@ -57,7 +59,7 @@ func MayStop(v ledger.View, b *kind.StopBody) bool {
 	if err != nil || who.Type != registry.Human || who.Status != registry.Active {
 		return false
 	}
-	return OwnerOf(v, run.Link) == b.Human || IsStarter(v, b.Claim, b.Human) || !b.Login && ledger.RolesOf(v, who).Has(roles.TenantAdmin)
+	return OwnerOf(v, run.Link) == b.Human || slices.Contains(Starters(v, b.Claim), b.Human) || !b.Login && ledger.RolesOf(v, who).Has(roles.TenantAdmin)
 }
 
 func (s *Sandbox) decideStop(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {

@@ -68,6 +68,19 @@ func (ps *processService) FinishRun(ctx context.Context, r *cretov1.FinishRunReq
 	return inRun(ctx, ps.node, r.GetClaim(), func(run *delivery.Run) (*cretov1.FinishRunResponse, error) { return run.Finish(r) })
 }
 
+func (ps *processService) FailRun(ctx context.Context, r *cretov1.FailRunRequest) (*cretov1.FailRunResponse, error) {
+	return inRunningSandbox(ctx, ps.node, r.GetClaim(), func(_ context.Context, s *session) (*cretov1.FailRunResponse, error) {
+		text := runspec.FailureTexts[r.GetCause()]
+		if s.delivery == nil || text == "" {
+			return nil, reasonError(codes.InvalidArgument, "invalid", "sandbox %d is not a run, or the cause %q is unknown", r.GetClaim(), r.GetCause())
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.failure = text
+		return new(cretov1.FailRunResponse), nil
+	})
+}
+
 // inRun is inRunningSandbox for calls about a run's work.
 func inRun[T any](ctx context.Context, n *Node, claim uint64, call func(*delivery.Run) (T, error)) (T, error) {
 	return inRunningSandbox(ctx, n, claim, func(_ context.Context, s *session) (response T, err error) {

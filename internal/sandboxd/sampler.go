@@ -79,7 +79,11 @@ func (s *session) takeSample(sequence uint64) *kind.SampleBody {
 	case len(s.commands) > 0:
 		s.sampleSoon()
 	case end != nil:
-		sample.End, sample.Message = end.reason, printable(cmp.Or(end.detail, s.lastExit()), kind.MaxMessage)
+		message := cmp.Or(end.detail, s.lastExit())
+		if s.failure != "" {
+			message = s.failure + "; " + message
+		}
+		sample.End, sample.Message = end.reason, printable(message, kind.MaxMessage)
 	}
 	return sample
 }

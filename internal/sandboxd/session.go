@@ -67,6 +67,7 @@ type session struct {
 	egress   *egress.Session
 	meter    *meter // nil until the receipt is committed
 	commands []nhi.Digest
+	failure  string      // why the run has failed, according to its command
 	calls    int         // calls in progress, and running commands other than daemons
 	idle     *time.Timer // nil without an idle timeout
 }

@@ -234,6 +234,7 @@ var methods = map[string]rule{
 	cretov1.SandboxWorkspaceService_MakeSandboxDirectory_FullMethodName: of(roles.UsageRecord),
 	cretov1.RunDeliveryService_BeginRun_FullMethodName:                  of(roles.UsageRecord),
 	cretov1.RunDeliveryService_FinishRun_FullMethodName:                 of(roles.UsageRecord),
+	cretov1.RunDeliveryService_FailRun_FullMethodName:                   of(roles.UsageRecord),
 
 	cretov1.SandboxNodeService_OfferSandboxes_FullMethodName: accessSandbox,
 	cretov1.SandboxNodeService_Attach_FullMethodName:         accessSandbox,

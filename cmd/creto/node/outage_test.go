@@ -348,6 +348,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "SandboxWorkspaceService.MakeSandboxDirectory", as: sandboxer, req: &cretov1.MakeSandboxDirectoryRequest{Tenant: tenant, Path: "f"}},
 		{row: "RunDeliveryService.BeginRun", as: sandboxer, req: &cretov1.BeginRunRequest{Tenant: tenant}},
 		{row: "RunDeliveryService.FinishRun", as: sandboxer, req: &cretov1.FinishRunRequest{Tenant: tenant}},
+		{row: "RunDeliveryService.FailRun", as: sandboxer, req: &cretov1.FailRunRequest{Tenant: tenant}},
 		{row: "SandboxNodeService.OfferSandboxes", as: sandbox, req: &cretov1.OfferSandboxesRequest{Tenant: tenant, Envelope: c.sign(key, c.event(c.Tenant, joined.NodeID, sandboxkind.Offer, &sandboxkind.KillBody{}))}},
 		{row: "SandboxNodeService.ApproveEgress", as: sandbox, req: &cretov1.ApproveEgressRequest{Tenant: tenant}},
 		{row: "SandboxNodeService.Attach", as: sandbox, req: &cretov1.AttachRequest{Message: &cretov1.AttachRequest_Tenant{Tenant: tenant}}},

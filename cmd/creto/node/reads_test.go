@@ -104,6 +104,7 @@ var notReads = map[string]bool{
 	cretov1.RunService_StopRun_FullMethodName:                           true,
 	cretov1.RunDeliveryService_BeginRun_FullMethodName:                  true,
 	cretov1.RunDeliveryService_FinishRun_FullMethodName:                 true,
+	cretov1.RunDeliveryService_FailRun_FullMethodName:                   true,
 	cretov1.SandboxNodeService_OfferSandboxes_FullMethodName:            true,
 	cretov1.SandboxNodeService_Attach_FullMethodName:                    true,
 	cretov1.SandboxNodeService_ApproveEgress_FullMethodName:             true,

@@ -230,7 +230,7 @@ func (e *findRunsTest) opensPages(t *testing.T) {
 	s, path := e.tenant, fmt.Sprint("sandboxes/", e.job.id)
 	for p, stops := range map[*person]bool{s.ada: true, e.sue: true, s.finance: false, e.judge: false} {
 		page := s.console(t, p)(200, path, nil)
-		e.contains(page, `href="`+issueURL, "Crash in &lt;b&gt;parser", "agent/12", `href="`+pullURL, "make test", "The push to main is waiting.")
+		e.contains(page, `href="`+issueURL, "Crash in &lt;b&gt;parser", "agent/12", `href="`+pullURL, "make test", "The push to main is waiting.", "Job started by</dt><dd><div><bdi>sue")
 		e.lacks(page, `href="javascript`, "ZgotmplZ")
 		if strings.Contains(page, "Stop run") != stops {
 			t.Errorf("%s: got a stop button = %t", p.name, !stops)

@@ -57,7 +57,7 @@ func (r *reader) owns(run *sandbox.Info) bool {
 	if _, known := r.owners[run.Link]; !known {
 		r.owners[run.Link] = sandbox.OwnerOf(r.View, run.Link)
 	}
-	return r.owners[run.Link] == r.Person || sandbox.IsStarter(r.View, run.Claim, r.Person)
+	return r.owners[run.Link] == r.Person || slices.Contains(sandbox.Starters(r.View, run.Claim), r.Person)
 }
 
 // isInvolved is owns, or one of the run's requests asks the viewer. A login cannot read such requests.
@@ -88,6 +88,9 @@ func (r *reader) describe(run *sandbox.Info, texts bool, scan int) (*cretov1.Run
 		p.AgentName = r.Name(run.Agent)
 		p.Task = r.RunTask(run)
 		r.addResult(p, run, scan)
+		for _, person := range sandbox.Starters(r.View, run.Claim) {
+			p.Starters = append(p.Starters, r.Name(person))
+		}
 		if person := run.Session.StoppedBy; !person.IsZero() {
 			p.StoppedBy = r.Name(person)
 		}

@@ -1,8 +1,6 @@
 // Package runspec has what the command, the sandbox node and the verifier of a run must agree on.
 package runspec
 
-import "fmt"
-
 // HookHost is the name at which a run's programs reach the tool hook, on port 80.
 const HookHost = "hook.creto.internal"
 
@@ -13,9 +11,6 @@ type Command struct {
 	Template string   `json:"template"`
 	Argv     []string `json:"argv"`
 }
-
-// ExitMessage is a node's message at the end of a run whose last command has exited.
-func ExitMessage(code int32) string { return fmt.Sprintf("the last command exited with code %d", code) }
 
 // CloneCommand returns the command that clones a run's repository.
 func CloneCommand(repository, dir string) []string {

@@ -33,6 +33,11 @@ func (s *Service) FinishRun(ctx context.Context, req *cretov1.FinishRunRequest) 
 	return relay(ctx, s, "FinishRun", req, new(cretov1.FinishRunResponse))
 }
 
+// FailRun relays the call.
+func (s *Service) FailRun(ctx context.Context, req *cretov1.FailRunRequest) (*cretov1.FailRunResponse, error) {
+	return relay(ctx, s, "FailRun", req, new(cretov1.FailRunResponse))
+}
+
 // runFacts describes one of the caller's runs. Its person is who started its CI job, or else the one
 // for whom its agent acts.
 func (s *Service) runFacts(ctx context.Context, req processRequest) (*cretov1.RunFacts, error) {

@@ -122,6 +122,9 @@ func (f *finisher) propose(ctx context.Context, head string) {
 		if head != "" && !f.deliver(f.continues, head, f.push(ctx, head, f.continues)) {
 			return
 		}
+		if head == "" {
+			f.notify("the run made no commits, so %s is unchanged", f.continues)
+		}
 		f.result.Branch = f.continues
 	}
 	switch {

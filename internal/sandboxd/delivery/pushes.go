@@ -108,7 +108,8 @@ func (r *Run) review(ctx context.Context, t *task, a *runspec.Push) {
 		}
 		a.Reviews = append(a.Reviews, review)
 	}
-	if len(a.Updates) == 1 && len(a.Reviews) == 1 && len(a.Options) == 0 && a.Refs[0] == heads+t.continues && r.madeByAgent(t.continues) {
+	isOwn := r.madeByAgent(t.continues) && t.continues != t.base // a host makes the first branch of a repository its default
+	if len(a.Updates) == 1 && len(a.Reviews) == 1 && len(a.Options) == 0 && a.Refs[0] == heads+t.continues && isOwn {
 		a.Continues = a.Reviews[0].Unknown == "" && a.Reviews[0].Discarded == 0
 		a.OwnBranches = a.Continues
 	}

@@ -105,7 +105,7 @@ func (r *Run) read(ctx context.Context, t *task, resp *cretov1.BeginRunResponse)
 		return nil, err
 	}
 	if t.base == "" && t.pullRequest {
-		return nil, errors.New("the repository has no commits, so a pull request has no base; push a first commit, or use --wait in place of --pull-request")
+		return nil, errors.New("the repository has no commits, so a pull request has no base; push a first commit")
 	}
 	if t.issueNumber != 0 {
 		if t.issue, err = t.forge.Issue(ctx, int64(t.issueNumber)); err != nil {

@@ -29,7 +29,7 @@ type Run struct {
 	// Without the receipt and the names of secrets.
 	Sandbox *Sandbox `protobuf:"bytes,1,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
 	// queued, starting, running or stopping. Afterwards it is stopped if stopped_by applies, failed if
-	// the program did not exit with 0, and otherwise the sandbox's state.
+	// the program did not exit with 0 or its work was not delivered, and otherwise the sandbox's state.
 	State     string   `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	AgentName string   `protobuf:"bytes,3,opt,name=agent_name,json=agentName,proto3" json:"agent_name,omitempty"`
 	Task      *RunTask `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`
@@ -44,7 +44,9 @@ type Run struct {
 	// True if the run is open, and the caller can stop it.
 	Stoppable bool `protobuf:"varint,9,opt,name=stoppable,proto3" json:"stoppable,omitempty"`
 	// The name of the person who stopped it with StopRun or in the console.
-	StoppedBy     string `protobuf:"bytes,10,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	StoppedBy string `protobuf:"bytes,10,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	// The names of the people who started its CI job.
+	Starters      []string `protobuf:"bytes,11,rep,name=starters,proto3" json:"starters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -147,6 +149,13 @@ func (x *Run) GetStoppedBy() string {
 		return x.StoppedBy
 	}
 	return ""
+}
+
+func (x *Run) GetStarters() []string {
+	if x != nil {
+		return x.Starters
+	}
+	return nil
 }
 
 // RunTask is what a run was asked to do.
@@ -608,7 +617,7 @@ var File_creto_v1_run_proto protoreflect.FileDescriptor
 
 const file_creto_v1_run_proto_rawDesc = "" +
 	"\n" +
-	"\x12creto/v1/run.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\xc6\x02\n" +
+	"\x12creto/v1/run.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\xe2\x02\n" +
 	"\x03Run\x12+\n" +
 	"\asandbox\x18\x01 \x01(\v2\x11.creto.v1.SandboxR\asandbox\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1d\n" +
@@ -622,7 +631,8 @@ const file_creto_v1_run_proto_rawDesc = "" +
 	"\tstoppable\x18\t \x01(\bR\tstoppable\x12\x1d\n" +
 	"\n" +
 	"stopped_by\x18\n" +
-	" \x01(\tR\tstoppedBy\"R\n" +
+	" \x01(\tR\tstoppedBy\x12\x1a\n" +
+	"\bstarters\x18\v \x03(\tR\bstarters\"R\n" +
 	"\aRunTask\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12-\n" +
 	"\asources\x18\x02 \x03(\v2\x13.creto.v1.RunSourceR\asources\"M\n" +

@@ -427,6 +427,103 @@ func (x *FinishRunResponse) GetUndelivered() []string {
 	return nil
 }
 
+type FailRunRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	// interrupted, timed_out, not_started or undelivered. The log keeps no free text from here.
+	Cause         string `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailRunRequest) Reset() {
+	*x = FailRunRequest{}
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailRunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailRunRequest) ProtoMessage() {}
+
+func (x *FailRunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailRunRequest.ProtoReflect.Descriptor instead.
+func (*FailRunRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FailRunRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *FailRunRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *FailRunRequest) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+type FailRunResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailRunResponse) Reset() {
+	*x = FailRunResponse{}
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailRunResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailRunResponse) ProtoMessage() {}
+
+func (x *FailRunResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailRunResponse.ProtoReflect.Descriptor instead.
+func (*FailRunResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{6}
+}
+
 var File_creto_v1_sandbox_delivery_proto protoreflect.FileDescriptor
 
 const file_creto_v1_sandbox_delivery_proto_rawDesc = "" +
@@ -462,10 +559,16 @@ const file_creto_v1_sandbox_delivery_proto_rawDesc = "" +
 	"\anotices\x18\x02 \x03(\tR\anotices\x12\x16\n" +
 	"\x06branch\x18\x03 \x01(\tR\x06branch\x12!\n" +
 	"\fpull_request\x18\x04 \x01(\tR\vpullRequest\x12 \n" +
-	"\vundelivered\x18\x05 \x03(\tR\vundelivered2\x9d\x01\n" +
+	"\vundelivered\x18\x05 \x03(\tR\vundelivered\"f\n" +
+	"\x0eFailRunRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1d\n" +
+	"\x05cause\x18\x03 \x01(\tB\a\xbaH\x04r\x02( R\x05cause\"\x11\n" +
+	"\x0fFailRunResponse2\xdd\x01\n" +
 	"\x12RunDeliveryService\x12A\n" +
 	"\bBeginRun\x12\x19.creto.v1.BeginRunRequest\x1a\x1a.creto.v1.BeginRunResponse\x12D\n" +
-	"\tFinishRun\x12\x1a.creto.v1.FinishRunRequest\x1a\x1b.creto.v1.FinishRunResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\tFinishRun\x12\x1a.creto.v1.FinishRunRequest\x1a\x1b.creto.v1.FinishRunResponse\x12>\n" +
+	"\aFailRun\x12\x18.creto.v1.FailRunRequest\x1a\x19.creto.v1.FailRunResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_sandbox_delivery_proto_rawDescOnce sync.Once
@@ -479,13 +582,15 @@ func file_creto_v1_sandbox_delivery_proto_rawDescGZIP() []byte {
 	return file_creto_v1_sandbox_delivery_proto_rawDescData
 }
 
-var file_creto_v1_sandbox_delivery_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_creto_v1_sandbox_delivery_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_creto_v1_sandbox_delivery_proto_goTypes = []any{
 	(*RunFacts)(nil),          // 0: creto.v1.RunFacts
 	(*BeginRunRequest)(nil),   // 1: creto.v1.BeginRunRequest
 	(*BeginRunResponse)(nil),  // 2: creto.v1.BeginRunResponse
 	(*FinishRunRequest)(nil),  // 3: creto.v1.FinishRunRequest
 	(*FinishRunResponse)(nil), // 4: creto.v1.FinishRunResponse
+	(*FailRunRequest)(nil),    // 5: creto.v1.FailRunRequest
+	(*FailRunResponse)(nil),   // 6: creto.v1.FailRunResponse
 }
 var file_creto_v1_sandbox_delivery_proto_depIdxs = []int32{
 	0, // 0: creto.v1.BeginRunRequest.facts:type_name -> creto.v1.RunFacts
@@ -493,10 +598,12 @@ var file_creto_v1_sandbox_delivery_proto_depIdxs = []int32{
 	0, // 2: creto.v1.FinishRunRequest.facts:type_name -> creto.v1.RunFacts
 	1, // 3: creto.v1.RunDeliveryService.BeginRun:input_type -> creto.v1.BeginRunRequest
 	3, // 4: creto.v1.RunDeliveryService.FinishRun:input_type -> creto.v1.FinishRunRequest
-	2, // 5: creto.v1.RunDeliveryService.BeginRun:output_type -> creto.v1.BeginRunResponse
-	4, // 6: creto.v1.RunDeliveryService.FinishRun:output_type -> creto.v1.FinishRunResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
+	5, // 5: creto.v1.RunDeliveryService.FailRun:input_type -> creto.v1.FailRunRequest
+	2, // 6: creto.v1.RunDeliveryService.BeginRun:output_type -> creto.v1.BeginRunResponse
+	4, // 7: creto.v1.RunDeliveryService.FinishRun:output_type -> creto.v1.FinishRunResponse
+	6, // 8: creto.v1.RunDeliveryService.FailRun:output_type -> creto.v1.FailRunResponse
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
@@ -513,7 +620,7 @@ func file_creto_v1_sandbox_delivery_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_sandbox_delivery_proto_rawDesc), len(file_creto_v1_sandbox_delivery_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	RunDeliveryService_BeginRun_FullMethodName  = "/creto.v1.RunDeliveryService/BeginRun"
 	RunDeliveryService_FinishRun_FullMethodName = "/creto.v1.RunDeliveryService/FinishRun"
+	RunDeliveryService_FailRun_FullMethodName   = "/creto.v1.RunDeliveryService/FailRun"
 )
 
 // RunDeliveryServiceClient is the client API for RunDeliveryService service.
@@ -36,6 +37,8 @@ type RunDeliveryServiceClient interface {
 	// FinishRun ends the run's model calls, pushes its work, opens its pull request, and sends the
 	// pushes that wait once they are approved.
 	FinishRun(ctx context.Context, in *FinishRunRequest, opts ...grpc.CallOption) (*FinishRunResponse, error)
+	// FailRun tells the node why a run has failed, for its message at the run's end. Call it once.
+	FailRun(ctx context.Context, in *FailRunRequest, opts ...grpc.CallOption) (*FailRunResponse, error)
 }
 
 type runDeliveryServiceClient struct {
@@ -66,6 +69,16 @@ func (c *runDeliveryServiceClient) FinishRun(ctx context.Context, in *FinishRunR
 	return out, nil
 }
 
+func (c *runDeliveryServiceClient) FailRun(ctx context.Context, in *FailRunRequest, opts ...grpc.CallOption) (*FailRunResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FailRunResponse)
+	err := c.cc.Invoke(ctx, RunDeliveryService_FailRun_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RunDeliveryServiceServer is the server API for RunDeliveryService service.
 // All implementations must embed UnimplementedRunDeliveryServiceServer
 // for forward compatibility.
@@ -79,6 +92,8 @@ type RunDeliveryServiceServer interface {
 	// FinishRun ends the run's model calls, pushes its work, opens its pull request, and sends the
 	// pushes that wait once they are approved.
 	FinishRun(context.Context, *FinishRunRequest) (*FinishRunResponse, error)
+	// FailRun tells the node why a run has failed, for its message at the run's end. Call it once.
+	FailRun(context.Context, *FailRunRequest) (*FailRunResponse, error)
 	mustEmbedUnimplementedRunDeliveryServiceServer()
 }
 
@@ -94,6 +109,9 @@ func (UnimplementedRunDeliveryServiceServer) BeginRun(context.Context, *BeginRun
 }
 func (UnimplementedRunDeliveryServiceServer) FinishRun(context.Context, *FinishRunRequest) (*FinishRunResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishRun not implemented")
+}
+func (UnimplementedRunDeliveryServiceServer) FailRun(context.Context, *FailRunRequest) (*FailRunResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FailRun not implemented")
 }
 func (UnimplementedRunDeliveryServiceServer) mustEmbedUnimplementedRunDeliveryServiceServer() {}
 func (UnimplementedRunDeliveryServiceServer) testEmbeddedByValue()                            {}
@@ -152,6 +170,24 @@ func _RunDeliveryService_FinishRun_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RunDeliveryService_FailRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FailRunRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RunDeliveryServiceServer).FailRun(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RunDeliveryService_FailRun_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RunDeliveryServiceServer).FailRun(ctx, req.(*FailRunRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // RunDeliveryService_ServiceDesc is the grpc.ServiceDesc for RunDeliveryService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -166,6 +202,10 @@ var RunDeliveryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FinishRun",
 			Handler:    _RunDeliveryService_FinishRun_Handler,
+		},
+		{
+			MethodName: "FailRun",
+			Handler:    _RunDeliveryService_FailRun_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

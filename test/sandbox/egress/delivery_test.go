@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -71,6 +72,16 @@ func (d *deliveryTest) want(r runResult, code int, texts ...string) runResult {
 	return r
 }
 
+// wantRecord checks that the ledger shows a run as failed, and why.
+func (d *deliveryTest) wantRecord(r runResult, text string) {
+	d.Helper()
+	id := regexp.MustCompile(`creto: run (\d+)`).FindStringSubmatch(r.stderr)[1]
+	got := d.cluster.Run(d, "sandbox", "show", id, "--agent", d.agent.Name, "-o", "json")
+	if !strings.Contains(got, `"state": "failed"`) || !strings.Contains(got, text) {
+		d.Errorf("got %s, want a failed run and %q", got, text)
+	}
+}
+
 func (d *deliveryTest) wantGit(want string, args ...string) {
 	d.Helper()
 	if got := d.host.Git(d.name, args...); got != want {
@@ -105,7 +116,7 @@ func TestRunLosesNoWork(t *testing.T) {
 	}{
 		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"leftover git", testLeftoverGit}, {"denial", testDenial},
 		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"stash", testStashConflict},
-		{"no base", testNestedRepositoryWithoutBase}, {"abandoned", testAbandonedRun},
+		{"no issue", testUnreadableIssue}, {"no base", testNestedRepositoryWithoutBase}, {"abandoned", testAbandonedRun},
 	} {
 		name := fmt.Sprintf("acme/app%d.git", i)
 		url := host.Create(name, map[string]string{"status": "old", ".gitignore": "*.log"})
@@ -118,6 +129,7 @@ func testFailedProgram(d *deliveryTest) {
 	must(d.T, os.WriteFile(filepath.Join(upload, "my [key] *.env"), nil, 0o600))
 	r := d.want(<-d.start(`git checkout -qb side; git commit -qm Side --allow-empty; git checkout -q -
 touch new out.log .git/index.lock; exit 3`, "--upload", upload), 3, "the local branch side is saved as")
+	d.wantRecord(r, `"exit_code": 3`)
 	d.wantGit(".gitignore\nnew\nstatus", "ls-tree", "--name-only", r.Branch)
 	if person := d.host.Git(d.name, "log", "-1", "--format=%(trailers:key=Requested-by,valueonly)", r.Branch); person == "" {
 		d.Error("the node's commit names no person")
@@ -126,7 +138,8 @@ touch new out.log .git/index.lock; exit 3`, "--upload", upload), 3, "the local b
 }
 
 func testTimeout(d *deliveryTest) {
-	d.want(<-d.start("echo new >status; sleep 600", "--timeout", "10s"), 2, "stopped after 10s", "branch: agent/run-")
+	r := d.want(<-d.start("echo new >status; sleep 600", "--timeout", "10s"), 2, "stopped after 10s", "branch: agent/run-")
+	d.wantRecord(r, `"reason": "the run reached its timeout; `)
 	d.wantGit("new", "show", d.branches()[0]+":status")
 }
 
@@ -204,7 +217,13 @@ echo '[' >broken/.git/config`), 8, `nested repository \"package\" are not saved`
 }
 
 func testStashConflict(d *deliveryTest) {
-	d.want(<-d.start("echo a >status; git stash -q; echo b >status; git commit -qam B; git stash pop || true"), 8, "conflict markers")
+	r := d.want(<-d.start("echo a >status; git stash -q; echo b >status; git commit -qam B; git stash pop || true"), 8, "conflict markers")
+	d.wantRecord(r, "work was not delivered; the last command exited with code 0")
+}
+
+// The clone succeeds, and is the last command.
+func testUnreadableIssue(d *deliveryTest) {
+	d.wantRecord(d.want(<-d.start("true", "--issue", "1"), 2), "the run failed before its program started")
 }
 
 // The calls are those of a command that is killed, but with a short idle timeout.

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	runevidence "github.com/creto-systems/creto/internal/evidence/run"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -27,6 +29,7 @@ const (
 	// abandonedAfter is how long a node keeps a job's run without a call from this command.
 	abandonedAfter = 3 * time.Minute
 	queueStep      = 50 * time.Second // the longest that one request can wait for a place
+	reportTime     = 2 * time.Second  // short, because a CI runner soon kills a job that it has interrupted
 )
 
 // gitDefaults let git commit without configuration, and keep it from asking for a password.
@@ -73,7 +76,9 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	var watcher sync.WaitGroup
 	watcher.Go(func() { requests.watch(watching) })
 	watcher.Go(func() { keepAlive(watching, s) })
-	r.work(ctx, a, s)
+	if cause := r.work(ctx, a, s); cause != "" {
+		reportFailure(ctx, a, s, cause)
+	}
 	info, err := endRun(ctx, s)
 	stop()
 	watcher.Wait()
@@ -86,6 +91,14 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 		r.fail(r.writeEvidence(ctx, a, s.ID()))
 	}
 	return r.failure
+}
+
+// reportFailure lets the run's record say why it failed. Older servers and nodes refuse the call, and
+// the record then has only the last exit code.
+func reportFailure(ctx context.Context, a *agentClient, s *creto.Sandbox, cause string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTime)
+	defer cancel()
+	_, _ = cretov1.NewRunDeliveryServiceClient(a.conn).FailRun(ctx, &cretov1.FailRunRequest{Tenant: a.tenant[:], Claim: s.ID(), Cause: cause})
 }
 
 // endRun kills the sandbox. Unless the user has interrupted, it outlasts a lost connection.
@@ -148,8 +161,9 @@ func (r *agentRun) fail(err error) {
 	}
 }
 
-// work does everything that needs the running sandbox.
-func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) {
+// work does everything that needs the running sandbox. It returns the cause of a failure that the
+// program's exit code does not show, or "".
+func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (cause string) {
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer time.AfterFunc(r.timeout, cancel).Stop()
@@ -165,6 +179,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) {
 	ended := errors.Is(err, creto.ErrSandboxKilled) || errors.Is(err, creto.ErrSandboxIdle)
 	switch {
 	case err != nil && limited.Err() != nil && ctx.Err() == nil:
+		cause = runspec.TimedOut
 		err = &creto.SandboxError{Reason: creto.ErrCommandTimeout, Message: "the run was stopped after " + r.timeout.String()}
 	case errors.Is(err, creto.ErrSandboxKilled):
 		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("somebody has stopped the run: %v", err)}
@@ -172,15 +187,22 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) {
 		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("the node ended the run, because this command did not reach it for %s", abandonedAfter)}
 	}
 	r.fail(err)
-	if interrupted := err != nil && ctx.Err() != nil; !prepared || interrupted {
-		return
+	if err != nil && ctx.Err() != nil {
+		return runspec.Interrupted
+	}
+	if !prepared {
+		return cmp.Or(cause, runspec.NotStarted)
 	}
 	if r.task.delivers() && !ended {
-		r.fail(exitWith(ctx, 0, r.finishTask(ctx, a, s, err == nil, time.Until(deadline))))
+		if err := exitWith(ctx, 0, r.finishTask(ctx, a, s, err == nil, time.Until(deadline))); err != nil {
+			cause = cmp.Or(cause, runspec.Undelivered)
+			r.fail(err)
+		}
 	}
 	if r.download != "" && (r.failure == nil || ctx.Err() == nil) {
 		r.fail(exitWith(ctx, 0, r.downloadDir(ctx, s)))
 	}
+	return cause
 }
 
 // prepare fills the working directory and configures the program.

@@ -24,6 +24,7 @@ type runRow struct {
 	Cost        string         `json:"cost"` // empty if the ledger has not counted it
 	Budget      string         `json:"budget,omitempty" table:"-"`
 	Agent       string         `json:"agent" table:"-"`
+	Starters    []string       `json:"starters,omitempty" table:"-"`
 	StoppedBy   string         `json:"stopped_by,omitempty" table:"-"`
 	Command     string         `json:"command,omitempty" table:"-"`
 	Sources     []string       `json:"sources,omitempty" table:"-"` // URLs
@@ -44,7 +45,7 @@ func runRowOf(p *cretov1.Run) runRow {
 		Task: untrusted(approvalapi.TaskTitle(p.GetTask())), Branches: append(branchList{}, p.GetBranches()...), PullRequest: untrusted(p.GetPullRequest()),
 		Cost: session.GetRun().GetCost(), Budget: session.GetRun().GetBudget(), Agent: cmdenv.IDOf(p.GetSandbox().GetAgent()),
 		Command: p.GetTask().GetCommand(), Sources: cmdenv.Map(p.GetTask().GetSources(), (*cretov1.RunSource).GetUrl),
-		Undelivered: p.GetUndelivered(), Partial: p.GetPartial(), StoppedBy: p.GetStoppedBy(),
+		Undelivered: p.GetUndelivered(), Partial: p.GetPartial(), Starters: p.GetStarters(), StoppedBy: p.GetStoppedBy(),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -37,7 +38,7 @@ type sandboxView struct {
 	Read        *cmdenv.ReadView        `json:"read,omitempty" table:"-"`
 }
 
-// exitCode is the exit code of a batch run. Tables show none for a long-lived sandbox.
+// exitCode is the exit code of a batch run, or of a run's last command. Tables show none for a long-lived sandbox.
 type exitCode struct {
 	code int32
 	none bool
@@ -77,6 +78,9 @@ func sandboxOf(p *cretov1.Sandbox) sandboxView {
 	}
 	if s := p.GetSession(); s != nil {
 		v.Session, v.Reason = sessionOf(s), cmp.Or(v.Reason, s.GetEndReason())
+		if s.GetRun() != nil && s.GetEndedNs() != 0 {
+			v.ExitCode.code = runspec.LastExitCode(p.GetReason())
+		}
 	}
 	return v
 }
