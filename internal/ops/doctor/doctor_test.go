@@ -179,7 +179,8 @@ func TestOneMissedCheckIsNoFinding(t *testing.T) {
 		"healthy":     {fault: silent},
 		"late clock":  {fault: silent, lasts: 2 * time.Second, takes: 2 * time.Second},
 		"late log":    {fault: lagging, lasts: 2 * time.Second, takes: 2 * time.Second},
-		"closed port": {fault: silent, lasts: time.Hour, takes: recheckLimit + recheckInterval, want: []string{"warning clock c"}},
+		"election":    {fault: func(st *cretov1.StatusResponse) { st.LeaderId = "" }, lasts: 2 * time.Second, takes: 2 * time.Second},
+		"closed port": {fault: silent, lasts: time.Hour, takes: recheckLimit, want: []string{"warning clock c"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
@@ -198,4 +199,27 @@ func TestOneMissedCheckIsNoFinding(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Node c hangs, and the leader notices that while the survey waits for it.
+func TestHungNodeIsAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		ask := func(ctx context.Context, addr string, _ ...grpc.CallOption) (*cretov1.StatusResponse, error) {
+			if addr == "c" { // without a port, so that nothing is dialed
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			st := healthy()[addr[0]-'a'].Status
+			st.SystemTimeNs = time.Now().UnixNano()
+			st.Members[2].GrpcAddr = "c"
+			st.Members[2].Healthy = time.Since(start) < time.Second
+			return st, nil
+		}
+		r := &Report{Now: now}
+		r.CheckCluster(SurveySettled(t.Context(), []string{"a", "b"}, time.Minute, ask), nil)
+		if got, want := problems(t, r), []string{"failure node c"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
 }

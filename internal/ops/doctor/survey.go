@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -86,35 +85,6 @@ func Survey(ctx context.Context, addrs []string, timeout time.Duration, status S
 	nodes = append(nodes, members...)
 	slices.SortStableFunc(nodes, func(a, b Node) int { return cmp.Compare(a.Addr, b.Addr) })
 	return nodes
-}
-
-// The leader checks the voters' clocks once a second.
-const (
-	recheckInterval = time.Second
-	recheckLimit    = 10 * time.Second
-)
-
-// SurveySettled is Survey, but asks again while the leader reports trouble with a node that responds.
-// A busy node can miss one of the leader's checks, which is no fault.
-func SurveySettled(ctx context.Context, addrs []string, timeout time.Duration, status StatusFunc) []Node {
-	for deadline := time.Now().Add(recheckLimit); ; {
-		nodes := Survey(ctx, addrs, timeout, status)
-		view := leaderView(nodes)
-		late := slices.ContainsFunc(nodes, func(n Node) bool { return n.Status != nil && missedCheck(view, n.ID) })
-		if !late || time.Now().After(deadline) || ctxtime.Sleep(ctx, recheckInterval) != nil {
-			return nodes
-		}
-	}
-}
-
-// missedCheck reports whether the leader's last check of a node's clock or log had no timely answer.
-func missedCheck(view *cretov1.StatusResponse, id string) bool {
-	if m := member(view, id); m.GetKnown() && !m.GetHealthy() && !m.GetLeader() && !m.GetNeedsState() {
-		return true
-	}
-	return slices.ContainsFunc(view.GetTime().GetClocks(), func(c *cretov1.ClockState) bool {
-		return c.GetNodeId() == id && (c.GetState() == "silent" || c.GetState() == "refused")
-	})
 }
 
 // addressOf returns a member's gRPC address from the first node that knows it.
