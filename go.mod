@@ -126,6 +126,7 @@ require (
 require (
 	github.com/aws/smithy-go v1.31.2
 	github.com/containerd/containerd/api v1.10.0
+	github.com/yuin/goldmark v1.8.8
 )
 
 require (

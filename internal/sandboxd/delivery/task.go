@@ -74,6 +74,9 @@ func (r *Run) begin(ctx context.Context, req *cretov1.BeginRunRequest) (*cretov1
 		text, source := describe(thread)
 		resp.Task += text
 		record.Sources = append(record.Sources, source)
+		if thread.Trimmed {
+			resp.Notices = append(resp.Notices, fmt.Sprintf("text that the page of %s hides was left out, because its author has no write access", thread.URL))
+		}
 		if thread.Omitted > 0 {
 			resp.Notices = append(resp.Notices, fmt.Sprintf("comments on %s that were left out, because their authors have no write access: %d", thread.URL, thread.Omitted))
 		}

@@ -209,7 +209,7 @@ func TestLabelCoversOnlyWhatItsWriterSaw(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantEqual(t, strings.ReplaceAll(got.Posts[0].Text, "[hidden text removed]", "_"), "Fix_ it_\n_\n_", nil)
+	wantEqual(t, strings.ReplaceAll(got.Posts[0].Text, "[hidden text removed]", "_"), "Fix_ it_\n> 1. _\n_", nil)
 
 	h.answers[events] = strings.Replace(h.answers[events], "]", `, {"event": "unlabeled"}]`, 1)
 	_, err = c.Issue(t.Context(), 1)

@@ -7,19 +7,14 @@ import (
 	"net/url"
 	"slices"
 	"time"
-
-	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 )
-
-// hidden matches what the writer who labels an issue does not see on its page: HTML comments, the
-// definitions of links, also in a quote or a list, and invisible characters.
-var hidden = regexp.MustCompile(`(?s:<!--.*?(-->|$))|(?m:^[-+*>.)\d \t]*\[[^\]\n]+\]:.*$)|\p{Cf}+`)
 
 // A Thread is the text of an issue or a pull request that people with write access wrote or labeled.
 type Thread struct {
 	URL, Title string
 	Posts      []Post // the description, and then the comments in order
 	Omitted    int    // texts by other people
+	Trimmed    bool   // the description had hidden text, which is left out
 }
 
 // A Post is a description or a comment.
@@ -91,10 +86,9 @@ func (c *Client) Issue(ctx context.Context, number int64) (*Thread, error) {
 	}
 	writers := &writers{Client: c, known: map[user]bool{}}
 	trusted, err := writers.has(ctx, issue.author())
-	title, text := issue.Title, issue.text()
-	if err == nil && !trusted && issue.State != "closed" {
+	byOutsider := !trusted
+	if err == nil && byOutsider && issue.State != "closed" {
 		trusted, err = writers.labeled(ctx, route, &issue)
-		title, text = hidden.ReplaceAllString(title, ""), hidden.ReplaceAllString(text, "[hidden text removed]")
 	}
 	if err != nil {
 		return nil, err
@@ -103,11 +97,16 @@ func (c *Client) Issue(ctx context.Context, number int64) (*Thread, error) {
 		return nil, fmt.Errorf("%s wrote issue %d and has no write access; it must be open, and somebody who has must read it and add a label after its last change",
 			issue.author().name(), number)
 	}
+	title, text := issue.Title, issue.text()
+	if byOutsider {
+		title, text = invisible.ReplaceAllString(title, ""), removeHidden(text)
+	}
 	comments, err := c.comments(ctx, "/issues", number)
 	if err != nil {
 		return nil, err
 	}
 	t := &Thread{URL: issue.url(), Title: title, Posts: []Post{{Author: issue.author().name(), Text: text}}}
+	t.Trimmed = text != issue.text()
 	return t, writers.add(ctx, t, comments)
 }
 
