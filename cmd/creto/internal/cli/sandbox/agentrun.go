@@ -76,10 +76,11 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	var watcher sync.WaitGroup
 	watcher.Go(func() { requests.watch(watching) })
 	watcher.Go(func() { keepAlive(watching, s) })
-	if cause := r.work(ctx, a, s); cause != "" {
+	cause := r.work(ctx, a, s)
+	if cause != "" {
 		reportFailure(ctx, a, s, cause)
 	}
-	info, err := endRun(ctx, s)
+	info, err := endRun(ctx, s, cause)
 	stop()
 	watcher.Wait()
 	r.fail(r.summarize(info.GetSession().GetRun()))
@@ -101,10 +102,12 @@ func reportFailure(ctx context.Context, a *agentClient, s *creto.Sandbox, cause 
 	_, _ = cretov1.NewRunDeliveryServiceClient(a.conn).FailRun(ctx, &cretov1.FailRunRequest{Tenant: a.tenant[:], Claim: s.ID(), Cause: cause})
 }
 
-// endRun kills the sandbox. Unless the user has interrupted, it outlasts a lost connection.
-func endRun(ctx context.Context, s *creto.Sandbox) (*cretov1.Sandbox, error) {
-	if info, err := s.Kill(ctx); err == nil {
-		return info, nil
+// endRun kills the sandbox. It outlasts a lost connection, except after an interrupt or the timeout.
+func endRun(ctx context.Context, s *creto.Sandbox, cause string) (*cretov1.Sandbox, error) {
+	if cause != runspec.TimedOut {
+		if info, err := s.Kill(ctx); err == nil {
+			return info, nil
+		}
 	}
 	return killDetached(ctx, s)
 }
