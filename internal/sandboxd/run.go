@@ -33,6 +33,11 @@ func (s runSandbox) Exists(ctx context.Context, path string) bool {
 	return err == nil
 }
 
+func (s runSandbox) HasFiles(ctx context.Context, path string) bool {
+	files, err := s.instance.guest.ListFiles(ctx, path)
+	return len(files) > 0 || err != nil && s.Exists(ctx, path)
+}
+
 func (s runSandbox) Remove(ctx context.Context, path string) error {
 	return s.instance.guest.Remove(ctx, path, false)
 }

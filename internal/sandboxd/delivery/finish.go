@@ -75,7 +75,7 @@ func (f *finisher) finish(ctx context.Context, succeeded bool) {
 		f.pushHead(ctx, head)
 	}
 	// Work that is not complete must not reach reviewers as if it were.
-	if succeeded && len(f.result.Undelivered) == 0 && (head == "" || f.result.Branch == f.branch()) {
+	if succeeded && f.isComplete() && (head == "" || f.result.Branch == f.branch()) {
 		f.propose(ctx, head)
 	}
 	f.sendWaiting(f.waiting, "")
@@ -87,6 +87,13 @@ func (f *finisher) finish(ctx context.Context, succeeded bool) {
 	if err := f.act(ctx, kind.ActionResult, f.result, 0, nil); err != nil {
 		f.notify("the ledger did not record the run's result: %v", err)
 	}
+}
+
+// isComplete reports whether all the work so far is saved.
+func (f *finisher) isComplete() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.result.Undelivered) == 0 && len(f.missingLFS) == 0
 }
 
 func (f *finisher) lose(format string, args ...any) {

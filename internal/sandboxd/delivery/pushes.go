@@ -226,9 +226,7 @@ func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
 		return nil
 	}
 	if r.Sandbox.Exists(ctx, r.clone.Dir+"/.git/lfs/objects") { // --no-verify skips the hook that sends them
-		if _, err := r.git(ctx, "lfs", "push", "origin", commit); err != nil {
-			r.notify("the Git LFS objects of %s may be missing: %v", branch, err)
-		}
+		r.pushLFS(ctx, commit, branch)
 	}
 	r.mu.Lock()
 	last := r.refs[heads+branch]
@@ -241,6 +239,19 @@ func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
 		}
 	}
 	return r.push(ctx, commit, branch, flags...)
+}
+
+// pushLFS tries twice, because a repack that the agent's git has started can disturb it.
+func (r *Run) pushLFS(ctx context.Context, commit, branch string) {
+	var err error
+	for range 2 {
+		if _, err = r.git(ctx, "lfs", "push", "origin", commit); err == nil {
+			return
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.missingLFS = append(r.missingLFS, valid(fmt.Sprintf("the Git LFS objects of %s did not arrive: %v", branch, err)))
 }
 
 // push returns nil only if the proxy has seen the host accept the commit.
@@ -355,5 +366,5 @@ func (r *Run) undelivered() (sentences []string) {
 		}
 		sentences = append(sentences, valid(text))
 	}
-	return sentences
+	return append(sentences, r.missingLFS...)
 }

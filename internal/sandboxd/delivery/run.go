@@ -40,6 +40,8 @@ type Sandbox interface {
 	// Exec records a command, runs it and returns its exit code. It kills the command if ctx ends.
 	Exec(context.Context, guest.Command) (int, error)
 	Exists(ctx context.Context, path string) bool
+	// HasFiles reports whether a directory exists and is not empty.
+	HasFiles(ctx context.Context, path string) bool
 	Remove(ctx context.Context, path string) error
 	// Forge returns a client for the API of the cloned repository.
 	Forge() (*forge.Client, error)
@@ -78,16 +80,18 @@ type Run struct {
 	beginning job[*cretov1.BeginRunResponse]
 	finishing job[runspec.Result]
 
-	mu      sync.Mutex
-	clone   Clone
-	task    *task // nil until the run has begun
-	facts   *cretov1.RunFacts
-	notices []string
-	pushes  []*push           // that have not arrived
-	refs    map[string]string // the commit that the run last pushed to each ref of its repository
-	latest  string            // the last of those commits
-	kept    []string          // the branches that this package has pushed
-	denied  bool              // a person has denied a push, so Creto sends no more
+	mu         sync.Mutex
+	clone      Clone
+	cloned     time.Time // when the clone began
+	task       *task     // nil until the run has begun
+	facts      *cretov1.RunFacts
+	notices    []string
+	pushes     []*push           // that have not arrived
+	refs       map[string]string // the commit that the run last pushed to each ref of its repository
+	latest     string            // the last of those commits
+	kept       []string          // the branches that this package has pushed
+	denied     bool              // a person has denied a push, so Creto sends no more
+	missingLFS []string          // one sentence for each branch whose Git LFS objects did not arrive
 }
 
 // New returns a Run whose work ends with alive.
@@ -102,6 +106,7 @@ func (r *Run) Cloned(c Clone) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.clone = c
+	r.cloned = time.Now()
 }
 
 // branch returns the run's own branch. Its name ends with a mark of the agent, which lets the agent's
@@ -138,6 +143,8 @@ func (r *Run) gitIn(ctx context.Context, dir string, args ...string) (string, er
 	r.mu.Lock()
 	env := append(slices.Clone(r.clone.Env), "CRETO_RUN_PERSON="+r.facts.GetPerson()) // for the trailer
 	r.mu.Unlock()
+	// A large commit would start a repack in the background, during which git-lfs misses objects.
+	env = append(env, "GIT_CONFIG_PARAMETERS='gc.auto=0' 'maintenance.auto=false'")
 	code, err := r.Sandbox.Exec(ctx, guest.Command{
 		Args: slices.Concat([]string{"git"}, args), Dir: dir, Env: env,
 		Stdout: limited{&stdout}, Stderr: limited{&stderr},

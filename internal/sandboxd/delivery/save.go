@@ -20,6 +20,8 @@ var commitID = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 // conflict matches an unmerged path in the output of git status, such as one that a stash has left.
 var conflict = regexp.MustCompile(`(?m)^(U.|.U|AA|DD) `)
 
+var refNames = strings.NewReplacer(heads, "branch ", "refs/stash", "stash")
+
 // unfinished are the files in .git that show a merge or a rebase in progress.
 var unfinished = []string{"MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge", "rebase-apply"}
 
@@ -32,9 +34,16 @@ func (f *finisher) saveWork(ctx context.Context) (head string) {
 	}
 	worktrees := f.worktrees(ctx)
 	for _, dir := range append([]string{f.clone.Dir}, worktrees...) {
-		if err := f.commitChanges(ctx, dir, worktrees); err != nil {
+		nested := f.untrackedRepositories(ctx, dir, worktrees)
+		if err := f.commitChanges(ctx, dir, slices.Concat(worktrees, nested)); err != nil {
 			f.lose("some uncommitted changes in %s are not saved: %v", dir, err)
 		}
+		for _, inner := range nested {
+			if f.checkRepository(ctx, inner, "HEAD") {
+				f.lose("the uncommitted changes in the nested repository %s are not saved", inner)
+			}
+		}
+		f.checkSubmodules(ctx, dir)
 	}
 	base := "refs/remotes/origin/" + cmp.Or(f.continues, "HEAD")
 	f.mu.Lock()
@@ -48,9 +57,6 @@ func (f *finisher) saveWork(ctx context.Context) (head string) {
 		}
 		if commitID.MatchString(commit) {
 			head = commit
-			if err := f.checkSubmodules(ctx, base, head); err != nil {
-				f.lose("cannot check the run's commits for nested repositories: %v", err)
-			}
 			break
 		}
 	}
@@ -77,10 +83,10 @@ func (f *finisher) worktrees(ctx context.Context) (dirs []string) {
 	return dirs
 }
 
-// commitChanges commits the changes in a directory, except the worktrees inside it.
-func (f *finisher) commitChanges(ctx context.Context, dir string, worktrees []string) error {
+// commitChanges commits the changes in a directory, except those in the other directories.
+func (f *finisher) commitChanges(ctx context.Context, dir string, others []string) error {
 	paths := []string{"--", "."}
-	for _, other := range worktrees {
+	for _, other := range others {
 		if inside, ok := strings.CutPrefix(other, dir+"/"); ok {
 			paths = append(paths, ":(exclude,literal)"+inside)
 		}
@@ -104,37 +110,10 @@ func (f *finisher) commitChanges(ctx context.Context, dir string, worktrees []st
 	return err
 }
 
-// checkSubmodules reports the nested repositories whose commits only the sandbox has. A push sends
-// only their IDs.
-func (f *finisher) checkSubmodules(ctx context.Context, base, head string) error {
-	start, err := f.git(ctx, "merge-base", base, head)
-	if err != nil { // as in an empty repository, so every path counts as changed
-		if start, err = f.git(ctx, "hash-object", "-t", "tree", "--stdin"); err != nil {
-			return err
-		}
-	}
-	changes, err := f.git(ctx, "diff-tree", "-r", "-z", "--no-renames", "--ignore-submodules=none", start, head, "--")
-	fields := strings.Split(changes, "\x00")
-	for i := 0; i+1 < len(fields); i += 2 {
-		change, name := strings.Fields(fields[i]), fields[i+1] // the old and new modes, the old and new IDs, and a letter
-		if len(change) != 5 || change[1] != "160000" || !commitID.MatchString(change[3]) {
-			continue
-		}
-		// A commit that the sandbox lacks has come from somewhere else.
-		switch unpushed, err := f.gitIn(ctx, path.Join(f.clone.Dir, name), "rev-list", "-1", "--ignore-missing", change[3], "--not", "--remotes", "--"); {
-		case err != nil:
-			f.lose("cannot check the nested repository %q for unsaved commits: %v", name, err)
-		case unpushed != "":
-			f.lose("the commits in the nested repository %q are not saved, because Creto pushes only to --repo", name)
-		}
-	}
-	return err
-}
-
 // keepOtherBranches pushes each local branch or worktree that has commits which are neither on the host
-// nor in head.
+// nor in head, and the latest stash.
 func (f *finisher) keepOtherBranches(ctx context.Context, head string, worktrees []string) error {
-	tips, err := f.git(ctx, "for-each-ref", "--format=%(objectname) branch %(refname:short)", heads)
+	tips, err := f.git(ctx, "for-each-ref", "--format=%(objectname) %(refname)", heads, "refs/stash")
 	if err != nil {
 		return err
 	}
@@ -155,7 +134,7 @@ func (f *finisher) keepOtherBranches(ctx context.Context, head string, worktrees
 		if err != nil {
 			return err
 		}
-		f.notify("the local %s is saved as %s", name, branch)
+		f.notify("the local %s is saved as %s", refNames.Replace(name), branch)
 	}
 	return err
 }

@@ -22,6 +22,8 @@ import (
 	"github.com/creto-systems/creto/test/sandbox/sandboxtest"
 )
 
+const workDir = "/home/sandbox/work"
+
 // leaveGit starts a push to main, and exits as soon as that waits. pushAndLeave also ends git.
 const (
 	leaveGit = `echo new >status; git commit -qam New
@@ -116,7 +118,7 @@ func TestRunLosesNoWork(t *testing.T) {
 	}{
 		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"leftover git", testLeftoverGit}, {"denial", testDenial},
 		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"stash", testStashConflict},
-		{"no issue", testUnreadableIssue}, {"no base", testNestedRepositoryWithoutBase}, {"abandoned", testAbandonedRun},
+		{"no issue", testUnreadableIssue}, {"submodules", testSubmodules}, {"reference", testReferenceClone}, {"abandoned", testAbandonedRun},
 	} {
 		name := fmt.Sprintf("acme/app%d.git", i)
 		url := host.Create(name, map[string]string{"status": "old", ".gitignore": "*.log"})
@@ -203,17 +205,31 @@ func testOtherDirectories(d *deliveryTest) {
 git checkout -qb side; echo side >status; git commit -qam Side; git checkout -q -
 echo own >status; git commit -qam Own; git merge side || true
 git init -q package; git -C package commit -qm First --allow-empty`), 8,
-		"left a merge or a rebase unfinished", `nested repository \"package\" are not saved`, "worktree /home/sandbox/work/trees/a is saved")
-	d.wantGit(".gitignore\npackage\nstatus", "ls-tree", "--name-only", r.Branch)
+		"left a merge or a rebase unfinished", workDir+"/package are not saved", "worktree "+workDir+"/trees/a is saved")
+	d.wantGit(".gitignore\nstatus", "ls-tree", "--name-only", r.Branch)
 	d.wantGit("tree", "show", d.branches()[1]+":status")
 }
 
-// The run's history has nothing in common with the host's, and git cannot read one nested repository.
-func testNestedRepositoryWithoutBase(d *deliveryTest) {
-	d.want(<-d.start(`git checkout -q --orphan other
-for name in package broken; do git init -q $name; git -C $name commit -qm $name --allow-empty; done
-git add --all; git commit -qm Other
-echo '[' >broken/.git/config`), 8, `nested repository \"package\" are not saved`, `cannot check the nested repository \"broken\"`)
+// Each submodule hides its work from git status in another way.
+func testSubmodules(d *deliveryTest) {
+	d.want(<-d.start(`for name in branch deinit ignored empty broken; do git submodule add -q `+d.url+` $name; done
+git config -f .gitmodules submodule.ignored.ignore dirty; git config -f .gitmodules submodule.broken.ignore all
+git -C deinit commit -qm Work --allow-empty; git commit -qam Submodules
+git -C branch switch -qc fix; git -C branch commit -qm Work --allow-empty; git -C branch switch -q -
+git submodule deinit -q -f deinit empty; echo new >empty/file; echo new >ignored/status
+echo '[' >.git/modules/broken/config`), 8,
+		"commits in the nested repository "+workDir+"/branch", "commits in the nested repository "+workDir+"/deinit",
+		"changes in the submodule "+workDir+"/ignored", "files in "+workDir+"/empty", "cannot check the nested repository "+workDir+"/broken")
+}
+
+// The agent only reads a clone of a tag that is on no branch, and leaves a stash.
+func testReferenceClone(d *deliveryTest) {
+	r := d.want(<-d.start(`git init -q /tmp/library
+GIT_COMMITTER_DATE=2020-01-01T00:00:00Z git -C /tmp/library commit -qm Release --allow-empty; git -C /tmp/library tag v2
+git clone -q --depth 1 --branch v2 file:///tmp/library reference
+echo stashed >status; git stash -q; touch new`), 0, "the local stash is saved as")
+	d.wantGit(".gitignore\nnew\nstatus", "ls-tree", "--name-only", r.Branch)
+	d.wantGit("stashed", "show", d.branches()[1]+":status")
 }
 
 func testStashConflict(d *deliveryTest) {

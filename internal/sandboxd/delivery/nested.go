@@ -1,0 +1,79 @@
+package delivery
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// untrackedRepositories returns the repositories that the agent has made or cloned inside dir, and
+// has not added to it.
+func (f *finisher) untrackedRepositories(ctx context.Context, dir string, worktrees []string) (repositories []string) {
+	files, _ := f.gitIn(ctx, dir, "ls-files", "--others", "--exclude-standard", "-z") // any others become submodules, which are checked too
+	for file := range strings.SplitSeq(files, "\x00") {
+		if inner := path.Join(dir, file); strings.HasSuffix(file, "/") && !slices.Contains(worktrees, inner) {
+			repositories = append(repositories, inner)
+		}
+	}
+	return repositories
+}
+
+// checkSubmodules reports the work inside the submodules of dir. A push sends only their commit IDs.
+func (f *finisher) checkSubmodules(ctx context.Context, dir string) {
+	var tree string
+	head, err := f.gitIn(ctx, dir, "rev-list", "-1", "--ignore-missing", "HEAD", "--")
+	if head != "" {
+		tree, err = f.gitIn(ctx, dir, "ls-tree", "-r", "-d", "-z", "HEAD")
+	}
+	if err != nil {
+		f.lose("cannot check the submodules of %s for unsaved work: %v", dir, err)
+	}
+	for entry := range strings.SplitSeq(tree, "\x00") {
+		description, name, _ := strings.Cut(entry, "\t")
+		commit, ok := strings.CutPrefix(description, "160000 commit ")
+		if !ok || !commitID.MatchString(commit) {
+			continue
+		}
+		inner := path.Join(dir, name)
+		if f.Sandbox.Exists(ctx, inner+"/.git") {
+			// commitChanges has reported these changes, unless the repository tells git to ignore them.
+			if f.checkRepository(ctx, inner, commit) {
+				f.notify("the uncommitted changes in the submodule %s are not saved", inner)
+			}
+			continue
+		}
+		if kept := path.Join(dir, ".git/modules", name); f.Sandbox.Exists(ctx, kept+"/HEAD") { // after git submodule deinit
+			f.checkCommits(ctx, kept, inner, commit)
+		}
+		if f.Sandbox.HasFiles(ctx, inner) {
+			f.lose("the files in %s are not saved, because it is a submodule that is not checked out", inner)
+		}
+	}
+}
+
+// checkRepository reports the unsaved commits of a nested repository, and returns whether it has
+// uncommitted changes. linked is the commit to which the outer repository refers.
+func (f *finisher) checkRepository(ctx context.Context, dir, linked string) (changed bool) {
+	changes, err := f.gitIn(ctx, dir, "status", "--porcelain", "--untracked-files=normal")
+	if err != nil {
+		f.lose("cannot check the nested repository %s for unsaved work: %v", dir, err)
+		return false
+	}
+	f.checkCommits(ctx, dir, dir, linked)
+	f.checkSubmodules(ctx, dir)
+	return changes != ""
+}
+
+// checkCommits reports the commits that were made in a nested repository during the run, and not
+// pushed. Older ones were fetched, also if they are on no branch.
+func (f *finisher) checkCommits(ctx context.Context, gitDir, name, linked string) {
+	since := fmt.Sprint("--max-age=", f.cloned.Unix())
+	switch unpushed, err := f.gitIn(ctx, gitDir, "rev-list", "-1", since, "--ignore-missing", "--all", linked, "--not", "--remotes", "--"); {
+	case err != nil:
+		f.lose("cannot check the nested repository %s for unsaved work: %v", name, err)
+	case unpushed != "":
+		f.lose("the commits in the nested repository %s are not saved, because Creto pushes only to --repo", name)
+	}
+}
