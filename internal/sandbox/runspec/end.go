@@ -27,11 +27,12 @@ const exited = "the last command exited with code "
 // ExitMessage ends a node's message at the end of a run whose last command has exited.
 func ExitMessage(code int32) string { return fmt.Sprint(exited, code) }
 
-// LastExitCode returns the code in a node's message, or -1 if it has none.
+// LastExitCode returns the code in a node's message, or -1 if it has none. It returns 0 only if the run
+// has not failed for another cause.
 func LastExitCode(message string) int32 {
 	_, text, _ := strings.Cut(message, exited)
 	code, err := strconv.ParseInt(text, 10, 32)
-	if err != nil {
+	if err != nil || code == 0 && message != ExitMessage(0) {
 		return -1
 	}
 	return int32(code)

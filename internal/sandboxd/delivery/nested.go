@@ -69,11 +69,21 @@ func (f *finisher) checkRepository(ctx context.Context, dir, linked string) (cha
 // checkCommits reports the commits that were made in a nested repository during the run, and not
 // pushed. Older ones were fetched, also if they are on no branch.
 func (f *finisher) checkCommits(ctx context.Context, gitDir, name, linked string) {
-	since := fmt.Sprint("--max-age=", f.cloned.Unix())
-	switch unpushed, err := f.gitIn(ctx, gitDir, "rev-list", "-1", since, "--ignore-missing", "--all", linked, "--not", "--remotes", "--"); {
+	unpushed := func(from ...string) (string, error) {
+		list := []string{"rev-list", "-1", fmt.Sprint("--max-age=", f.cloned.Unix()), "--ignore-missing"}
+		return f.gitIn(ctx, gitDir, slices.Concat(list, from, []string{"--not", "--remotes", "--"})...)
+	}
+	var commit string
+	left, err := unpushed("--all", linked, "--reflog")
+	if left != "" {
+		commit, err = unpushed("--all", linked)
+	}
+	switch {
 	case err != nil:
 		f.lose("cannot check the nested repository %s for unsaved work: %v", name, err)
-	case unpushed != "":
+	case commit != "":
 		f.lose("the commits in the nested repository %s are not saved, because Creto pushes only to --repo", name)
+	case left != "": // by git submodule update, or on purpose by git reset
+		f.notify("commits that the agent has left without a branch in %s are not saved", name)
 	}
 }

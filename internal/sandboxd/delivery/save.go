@@ -41,6 +41,8 @@ func (f *finisher) saveWork(ctx context.Context) (head string) {
 		for _, inner := range nested {
 			if f.checkRepository(ctx, inner, "HEAD") {
 				f.lose("the uncommitted changes in the nested repository %s are not saved", inner)
+			} else {
+				f.notify("%s is left out, because it is a repository of its own", inner)
 			}
 		}
 		f.checkSubmodules(ctx, dir)

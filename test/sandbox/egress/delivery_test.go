@@ -212,13 +212,15 @@ git init -q package; git -C package commit -qm First --allow-empty`), 8,
 
 // Each submodule hides its work from git status in another way.
 func testSubmodules(d *deliveryTest) {
-	d.want(<-d.start(`for name in branch deinit ignored empty broken; do git submodule add -q `+d.url+` $name; done
+	d.want(<-d.start(`for name in branch deinit detached ignored empty broken; do git submodule add -q `+d.url+` $name; done
 git config -f .gitmodules submodule.ignored.ignore dirty; git config -f .gitmodules submodule.broken.ignore all
 git -C deinit commit -qm Work --allow-empty; git commit -qam Submodules
 git -C branch switch -qc fix; git -C branch commit -qm Work --allow-empty; git -C branch switch -q -
+git -C detached switch -qd; git -C detached commit -qm Work --allow-empty; git submodule -q update detached
 git submodule deinit -q -f deinit empty; echo new >empty/file; echo new >ignored/status
 echo '[' >.git/modules/broken/config`), 8,
 		"commits in the nested repository "+workDir+"/branch", "commits in the nested repository "+workDir+"/deinit",
+		"without a branch in "+workDir+"/detached",
 		"changes in the submodule "+workDir+"/ignored", "files in "+workDir+"/empty", "cannot check the nested repository "+workDir+"/broken")
 }
 
@@ -227,7 +229,7 @@ func testReferenceClone(d *deliveryTest) {
 	r := d.want(<-d.start(`git init -q /tmp/library
 GIT_COMMITTER_DATE=2020-01-01T00:00:00Z git -C /tmp/library commit -qm Release --allow-empty; git -C /tmp/library tag v2
 git clone -q --depth 1 --branch v2 file:///tmp/library reference
-echo stashed >status; git stash -q; touch new`), 0, "the local stash is saved as")
+echo stashed >status; git stash -q; touch new`), 0, "the local stash is saved as", workDir+"/reference is left out")
 	d.wantGit(".gitignore\nnew\nstatus", "ls-tree", "--name-only", r.Branch)
 	d.wantGit("stashed", "show", d.branches()[1]+":status")
 }
@@ -239,7 +241,9 @@ func testStashConflict(d *deliveryTest) {
 
 // The clone succeeds, and is the last command.
 func testUnreadableIssue(d *deliveryTest) {
-	d.wantRecord(d.want(<-d.start("true", "--issue", "1"), 2), "the run failed before its program started")
+	r := d.want(<-d.start("true", "--issue", "1"), 2)
+	d.wantRecord(r, "the run failed before its program started")
+	d.wantRecord(r, `"exit_code": -1`)
 }
 
 // The calls are those of a command that is killed, but with a short idle timeout.
