@@ -46,6 +46,8 @@ func (s runSandbox) Forge() (*forge.Client, error) { return s.egress.Forge() }
 
 func (s runSandbox) EndModelCalls() { s.egress.EndModelCalls() }
 
+func (s runSandbox) EndAbandoned() { s.endIdle() }
+
 // noteClone makes the first repository that the caller clones into a run the run's own.
 func (s *session) noteClone(c guest.Command) {
 	url := runspec.Command{Argv: c.Args}.Repository()

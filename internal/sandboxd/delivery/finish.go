@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -23,6 +24,7 @@ const (
 func (r *Run) Finish(req *cretov1.FinishRunRequest) (*cretov1.FinishRunResponse, error) {
 	r.mu.Lock()
 	t := r.task
+	r.finishAsked = true
 	r.facts = req.GetFacts() // the cost grows until the last call is settled
 	r.mu.Unlock()
 	if !t.delivers() {
@@ -47,6 +49,19 @@ func (r *Run) Abandon() {
 	r.mu.Unlock()
 	if t.delivers() {
 		r.finishing.await(abandonTime, r.finisher(t, false, 0))
+	}
+}
+
+// abandonAfter keeps the work from ending with the sandbox if the command is gone or asleep.
+func (r *Run) abandonAfter(wait time.Duration) {
+	if ctxtime.Sleep(r.alive, wait) != nil {
+		return
+	}
+	r.mu.Lock()
+	asked := r.finishAsked
+	r.mu.Unlock()
+	if !asked {
+		r.Sandbox.EndAbandoned()
 	}
 }
 

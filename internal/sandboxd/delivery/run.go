@@ -46,6 +46,8 @@ type Sandbox interface {
 	// Forge returns a client for the API of the cloned repository.
 	Forge() (*forge.Client, error)
 	EndModelCalls()
+	// EndAbandoned stops the program, calls [Run.Abandon] and ends the sandbox.
+	EndAbandoned()
 }
 
 // Actions requests and reports actions, as a toolcheck.Checker does.
@@ -80,18 +82,19 @@ type Run struct {
 	beginning job[*cretov1.BeginRunResponse]
 	finishing job[runspec.Result]
 
-	mu         sync.Mutex
-	clone      Clone
-	cloned     time.Time // when the clone began
-	task       *task     // nil until the run has begun
-	facts      *cretov1.RunFacts
-	notices    []string
-	pushes     []*push           // that have not arrived
-	refs       map[string]string // the commit that the run last pushed to each ref of its repository
-	latest     string            // the last of those commits
-	kept       []string          // the branches that this package has pushed
-	denied     bool              // a person has denied a push, so Creto sends no more
-	missingLFS []string          // one sentence for each branch whose Git LFS objects did not arrive
+	mu          sync.Mutex
+	clone       Clone
+	cloned      time.Time // when the clone began
+	task        *task     // nil until the run has begun
+	facts       *cretov1.RunFacts
+	notices     []string
+	pushes      []*push           // that have not arrived
+	refs        map[string]string // the commit that the run last pushed to each ref of its repository
+	latest      string            // the last of those commits
+	kept        []string          // the branches that this package has pushed
+	finishAsked bool              // the command has called Finish
+	denied      bool              // a person has denied a push, so Creto sends no more
+	missingLFS  []string          // one sentence for each branch whose Git LFS objects did not arrive
 }
 
 // New returns a Run whose work ends with alive.

@@ -90,6 +90,9 @@ func (r *Run) begin(ctx context.Context, req *cretov1.BeginRunRequest) (*cretov1
 	if err := r.act(ctx, kind.ActionTask, record, taskWait, nil); err != nil {
 		return nil, fmt.Errorf("record the task: %w", err)
 	}
+	if seconds := req.GetFinishWithinSeconds(); seconds > 0 && t.delivers() {
+		go r.abandonAfter(time.Duration(seconds) * time.Second)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.task, r.facts = t, req.GetFacts()

@@ -99,10 +99,13 @@ type BeginRunRequest struct {
 	// Opens a draft pull request at the end.
 	PullRequest bool `protobuf:"varint,6,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"`
 	// Lets the node push the run's work. branch and pull_request imply it.
-	Deliver       bool      `protobuf:"varint,7,opt,name=deliver,proto3" json:"deliver,omitempty"`
-	Facts         *RunFacts `protobuf:"bytes,8,opt,name=facts,proto3" json:"facts,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Deliver bool      `protobuf:"varint,7,opt,name=deliver,proto3" json:"deliver,omitempty"`
+	Facts   *RunFacts `protobuf:"bytes,8,opt,name=facts,proto3" json:"facts,omitempty"`
+	// If FinishRun is not called within this time, the node stops the program, saves its work and ends
+	// the run. 0 means no limit. It applies only with deliver.
+	FinishWithinSeconds uint32 `protobuf:"varint,9,opt,name=finish_within_seconds,json=finishWithinSeconds,proto3" json:"finish_within_seconds,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *BeginRunRequest) Reset() {
@@ -189,6 +192,13 @@ func (x *BeginRunRequest) GetFacts() *RunFacts {
 		return x.Facts
 	}
 	return nil
+}
+
+func (x *BeginRunRequest) GetFinishWithinSeconds() uint32 {
+	if x != nil {
+		return x.FinishWithinSeconds
+	}
+	return 0
 }
 
 type BeginRunResponse struct {
@@ -532,7 +542,7 @@ const file_creto_v1_sandbox_delivery_proto_rawDesc = "" +
 	"\bRunFacts\x12\x16\n" +
 	"\x06person\x18\x01 \x01(\tR\x06person\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x12\n" +
-	"\x04cost\x18\x03 \x01(\tR\x04cost\"\x8b\x02\n" +
+	"\x04cost\x18\x03 \x01(\tR\x04cost\"\xbf\x02\n" +
 	"\x0fBeginRunRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\"\n" +
@@ -541,7 +551,8 @@ const file_creto_v1_sandbox_delivery_proto_rawDesc = "" +
 	"\x06branch\x18\x05 \x01(\tB\b\xbaH\x05r\x03(\xff\x01R\x06branch\x12!\n" +
 	"\fpull_request\x18\x06 \x01(\bR\vpullRequest\x12\x18\n" +
 	"\adeliver\x18\a \x01(\bR\adeliver\x12(\n" +
-	"\x05facts\x18\b \x01(\v2\x12.creto.v1.RunFactsR\x05facts\"\x96\x01\n" +
+	"\x05facts\x18\b \x01(\v2\x12.creto.v1.RunFactsR\x05facts\x122\n" +
+	"\x15finish_within_seconds\x18\t \x01(\rR\x13finishWithinSeconds\"\x96\x01\n" +
 	"\x10BeginRunResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x16\n" +
 	"\x06branch\x18\x02 \x01(\tR\x06branch\x12\x12\n" +

@@ -118,7 +118,9 @@ func TestRunLosesNoWork(t *testing.T) {
 	}{
 		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"leftover git", testLeftoverGit}, {"denial", testDenial},
 		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"stash", testStashConflict},
-		{"no issue", testUnreadableIssue}, {"submodules", testSubmodules}, {"reference", testReferenceClone}, {"abandoned", testAbandonedRun},
+		{"no issue", testUnreadableIssue}, {"submodules", testSubmodules}, {"reference", testReferenceClone},
+		{"killed job", func(d *deliveryTest) { testAbandonedRun(d, 5*time.Second, 0) }},
+		{"sleeping laptop", func(d *deliveryTest) { testAbandonedRun(d, 0, 5) }},
 	} {
 		name := fmt.Sprintf("acme/app%d.git", i)
 		url := host.Create(name, map[string]string{"status": "old", ".gitignore": "*.log"})
@@ -246,15 +248,17 @@ func testUnreadableIssue(d *deliveryTest) {
 	d.wantRecord(r, `"exit_code": -1`)
 }
 
-// The calls are those of a command that is killed, but with a short idle timeout.
-func testAbandonedRun(d *deliveryTest) {
+// The calls are those of a command that is killed, but with short limits.
+func testAbandonedRun(d *deliveryTest, idle time.Duration, finishWithin uint32) {
 	ctx := context.WithoutCancel(d.Context())
-	s := d.agent.Create(d, creto.SandboxOptions{Secrets: []string{"git-token", kind.RunSecret}, IdleTimeout: 5 * time.Second})
+	s := d.agent.Create(d, creto.SandboxOptions{Secrets: []string{"git-token", kind.RunSecret}, IdleTimeout: idle})
 	env := map[string]string{"GIT_AUTHOR_NAME": "a", "GIT_COMMITTER_NAME": "a", "EMAIL": "a@example.com"}
 	_, err := s.Exec(ctx, creto.Command{Args: runspec.CloneCommand(d.url, "/tmp/work"), Env: env})
 	must(d.T, err)
 	sandboxtest.Eventually(d, func() error {
-		resp, err := cretov1.NewRunDeliveryServiceClient(d.agent.Client).BeginRun(ctx, &cretov1.BeginRunRequest{Tenant: d.cluster.Tenant(), Claim: s.ID(), Deliver: true})
+		resp, err := cretov1.NewRunDeliveryServiceClient(d.agent.Client).BeginRun(ctx, &cretov1.BeginRunRequest{
+			Tenant: d.cluster.Tenant(), Claim: s.ID(), Deliver: true, FinishWithinSeconds: finishWithin,
+		})
 		if !resp.GetDone() {
 			return fmt.Errorf("the run has not begun: %v", err)
 		}

@@ -41,11 +41,12 @@ var gitDefaults = []string{
 
 // An agentRun is one "creto run --sandbox".
 type agentRun struct {
-	env     *cmdenv.Env
-	options creto.SandboxOptions
-	command creto.Command
-	program *launch.Sandboxed
-	timeout time.Duration
+	env      *cmdenv.Env
+	options  creto.SandboxOptions
+	command  creto.Command
+	program  *launch.Sandboxed
+	timeout  time.Duration
+	deadline time.Time // when the timeout ends
 
 	repo, upload, download, evidence string
 	cloneHints                       []string
@@ -170,7 +171,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer time.AfterFunc(r.timeout, cancel).Stop()
-	deadline := time.Now().Add(r.timeout)
+	r.deadline = time.Now().Add(r.timeout)
 	err := exitWith(ctx, 0, r.prepare(limited, a, s))
 	prepared := err == nil
 	if prepared {
@@ -187,7 +188,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 	case errors.Is(err, creto.ErrSandboxKilled):
 		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("somebody has stopped the run: %v", err)}
 	case errors.Is(err, creto.ErrSandboxIdle):
-		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("the node ended the run, because this command did not reach it for %s", abandonedAfter)}
+		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the node ended the run, because this command did not reach it in time")}
 	}
 	r.fail(err)
 	if err != nil && ctx.Err() != nil {
@@ -197,7 +198,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 		return cmp.Or(cause, runspec.NotStarted)
 	}
 	if r.task.delivers() && !ended {
-		if err := exitWith(ctx, 0, r.finishTask(ctx, a, s, err == nil, time.Until(deadline))); err != nil {
+		if err := exitWith(ctx, 0, r.finishTask(ctx, a, s, err == nil, time.Until(r.deadline))); err != nil {
 			cause = cmp.Or(cause, runspec.Undelivered)
 			r.fail(err)
 		}

@@ -23,6 +23,8 @@ const (
 	taskFile = guest.Home + "/task.md"
 	// maxShownCommand is how many characters of the command approvers and the pull request get.
 	maxShownCommand = 1000
+	// finishGrace is how long after the timeout the node saves the work without this command.
+	finishGrace = time.Minute
 )
 
 var taskFlags = []string{"issue", "branch", "pull-request", "wait"}
@@ -77,6 +79,7 @@ func (r *agentRun) beginTask(ctx context.Context, a *agentClient, s *creto.Sandb
 	}
 	req := &cretov1.BeginRunRequest{
 		Tenant: tenant[:], Claim: s.ID(), Command: t.command, Issue: t.issue, Branch: t.branch, PullRequest: t.pullRequest, Deliver: t.delivers(),
+		FinishWithinSeconds: uint32((max(time.Until(r.deadline), 0) + finishGrace).Seconds()),
 	}
 	resp, err := pollNode(ctx, func() (*cretov1.BeginRunResponse, error) {
 		return cretov1.NewRunDeliveryServiceClient(a.conn).BeginRun(ctx, req)
