@@ -107,21 +107,33 @@ func (d *deliveryTest) awaitRequest() (id string) {
 	return id
 }
 
+type deliveryCase struct {
+	name string
+	test func(*deliveryTest)
+}
+
 func TestRunLosesNoWork(t *testing.T) {
 	lane.System(t)
+	runDeliveryCases(t, []deliveryCase{
+		{"failure", testFailedProgram}, {"approval", testLateApproval}, {"denial", testDenial}, {"nested", testOtherDirectories},
+		{"killed job", func(d *deliveryTest) { testAbandonedRun(d, 5*time.Second, 0) }},
+	})
+}
+
+func TestRunLosesNoWorkInRareCases(t *testing.T) {
+	lane.System(t)
+	runDeliveryCases(t, []deliveryCase{
+		{"timeout", testTimeout}, {"leftover git", testLeftoverGit}, {"moved", testMovedBranch}, {"colleague", testColleaguesCommit},
+		{"stash", testStashConflict}, {"no issue", testUnreadableIssue}, {"submodules", testSubmodules}, {"reference", testReferenceClone},
+		{"sleeping laptop", func(d *deliveryTest) { testAbandonedRun(d, 0, 5) }},
+	})
+}
+
+func runDeliveryCases(t *testing.T, cases []deliveryCase) {
 	host := githost.Start(t)
 	cluster, _ := startPushCluster(t, host)
 	agent := cluster.Agent(t)
-	for i, c := range []struct {
-		name string
-		test func(*deliveryTest)
-	}{
-		{"failure", testFailedProgram}, {"timeout", testTimeout}, {"approval", testLateApproval}, {"leftover git", testLeftoverGit}, {"denial", testDenial},
-		{"moved", testMovedBranch}, {"colleague", testColleaguesCommit}, {"nested", testOtherDirectories}, {"stash", testStashConflict},
-		{"no issue", testUnreadableIssue}, {"submodules", testSubmodules}, {"reference", testReferenceClone},
-		{"killed job", func(d *deliveryTest) { testAbandonedRun(d, 5*time.Second, 0) }},
-		{"sleeping laptop", func(d *deliveryTest) { testAbandonedRun(d, 0, 5) }},
-	} {
+	for i, c := range cases {
 		name := fmt.Sprintf("acme/app%d.git", i)
 		url := host.Create(name, map[string]string{"status": "old", ".gitignore": "*.log"})
 		t.Run(c.name, func(t *testing.T) { c.test(&deliveryTest{t, cluster, host, agent, name, url}) })
