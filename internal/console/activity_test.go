@@ -11,10 +11,6 @@ import (
 )
 
 func TestEventPagesShowTheSentence(t *testing.T) {
-	assets, err := loadAssets()
-	if err != nil {
-		t.Fatal(err)
-	}
 	engine, err := roles.New()
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +23,7 @@ func TestEventPagesShowTheSentence(t *testing.T) {
 	for name, data := range map[string]any{"event": &e, "events": &report.Events{Rows: []report.Event{e}}} {
 		var html strings.Builder
 		p := page{Session: &session{engine: engine}, Data: reportPage{Report: data, Query: url.Values{}}}
-		if err := assets.pages[name].ExecuteTemplate(&html, "content", p); err != nil {
+		if err := parsedPage(t, name).ExecuteTemplate(&html, "content", p); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []string{"ada", "&lt;b&gt;", "1,200 in", "Request 4"} {

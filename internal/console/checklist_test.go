@@ -10,10 +10,6 @@ import (
 )
 
 func TestChecklistText(t *testing.T) {
-	a, err := loadAssets()
-	if err != nil {
-		t.Fatal(err)
-	}
 	const login = "https://creto.example.org"
 	for name, c := range map[string]struct {
 		list       checklist
@@ -34,7 +30,7 @@ func TestChecklistText(t *testing.T) {
 		},
 	} {
 		var page strings.Builder
-		if err := a.pages["overview"].ExecuteTemplate(&page, "checklist", []any{new(session), &c.list}); err != nil {
+		if err := parsedPage(t, "overview").ExecuteTemplate(&page, "checklist", []any{new(session), &c.list}); err != nil {
 			t.Fatal(err)
 		}
 		for _, text := range slices.Concat(c.want, c.omit) {

@@ -111,6 +111,7 @@ func New(cfg Config) (*Console, error) {
 	}
 	c := &Console{
 		cfg: cfg, origin: &url.URL{Scheme: u.Scheme, Host: u.Host}, mux: http.NewServeMux(), csrf: http.NewCrossOriginProtection(), meter: meter.New(),
+		assets: embedded,
 	}
 	if err := c.csrf.AddTrustedOrigin(c.origin.String()); err != nil {
 		return nil, fmt.Errorf("console URL: %w", err)
@@ -119,9 +120,6 @@ func New(cfg Config) (*Console, error) {
 		return nil, err
 	}
 	if _, err = newCeremonyCipher(cfg.Secret()); err != nil {
-		return nil, err
-	}
-	if c.assets, err = loadAssets(); err != nil {
 		return nil, err
 	}
 	c.mux.HandleFunc("GET "+Prefix+"static/{file}", c.assets.serve)

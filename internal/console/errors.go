@@ -153,7 +153,12 @@ func (c *Console) fail(r *request, err error) {
 	if e == errArchive {
 		title, data.Recent = "Archive unavailable", r.recentURL()
 	}
-	if r.scripted() || c.render(r, "error", page{Title: title, Status: e.Status, Data: data}) != nil {
+	if r.scripted() {
+		http.Error(r.w, e.Message, e.Status)
+		return
+	}
+	if err := c.render(r, "error", page{Title: title, Status: e.Status, Data: data}); err != nil {
+		c.cfg.Logger.Error("console error page failed", "route", r.Pattern, "error", err)
 		http.Error(r.w, e.Message, e.Status)
 	}
 }

@@ -21,45 +21,75 @@ import (
 //go:embed templates/*.html static
 var files embed.FS
 
-// assets holds the parsed pages and serves the static files.
+// embedded is shared by all consoles of a process, so each page is parsed at most once.
+var embedded = newAssets(files)
+
+// assets holds the pages and serves the static files. It reads nothing before the first use,
+// because parsing every page would dominate a server's start.
 type assets struct {
-	pages   map[string]*template.Template // by file name without .html
-	version string                        // changes with any static file
+	files   fs.FS
+	shared  func() (*template.Template, error) // the templates whose names start with "_"
+	version func() (string, error)             // changes with any static file
+	pages   sync.Map                           // name to func() (*template.Template, error)
 }
 
-// loadAssets parses each page together with the shared templates, whose names start with "_".
-func loadAssets() (*assets, error) {
-	a := &assets{pages: make(map[string]*template.Template)}
-	static := template.FuncMap{"static": func(name string) string { return Prefix + "static/" + name + "?v=" + a.version }}
-	shared, err := template.New("").Funcs(templateFuncs).Funcs(static).ParseFS(files, "templates/_*.html")
+func newAssets(files fs.FS) *assets {
+	a := &assets{files: files}
+	a.shared = sync.OnceValues(a.parseShared)
+	a.version = sync.OnceValues(a.hashStatic)
+	return a
+}
+
+// page returns templates/NAME.html together with the shared templates. It is safe for concurrent use.
+func (a *assets) page(name string) (*template.Template, error) {
+	parse, ok := a.pages.Load(name)
+	if !ok {
+		once := sync.OnceValues(func() (*template.Template, error) { return a.parsePage(name) })
+		parse, _ = a.pages.LoadOrStore(name, once)
+	}
+	return parse.(func() (*template.Template, error))()
+}
+
+func (a *assets) parsePage(name string) (*template.Template, error) {
+	shared, err := a.shared()
 	if err != nil {
 		return nil, err
 	}
+	t, err := shared.Clone()
+	if err != nil {
+		return nil, err
+	}
+	return t.ParseFS(a.files, "templates/"+name+".html")
+}
+
+func (a *assets) parseShared() (*template.Template, error) {
+	static := template.FuncMap{"static": a.staticURL}
+	return template.New("").Funcs(templateFuncs).Funcs(static).ParseFS(a.files, "templates/_*.html")
+}
+
+func (a *assets) staticURL(name string) (string, error) {
+	version, err := a.version()
+	return Prefix + "static/" + name + "?v=" + version, err
+}
+
+func (a *assets) hashStatic() (string, error) {
 	sum := sha256.New()
-	err = fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || strings.HasPrefix(entry.Name(), "_") {
+	err := fs.WalkDir(a.files, "static", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
 			return err
 		}
-		if path.Dir(name) == "static" {
-			data, err := files.ReadFile(name)
-			sum.Write(data)
-			return err
-		}
-		t, err := shared.Clone()
-		if err == nil {
-			a.pages[strings.TrimSuffix(entry.Name(), ".html")], err = t.ParseFS(files, name)
-		}
+		data, err := fs.ReadFile(a.files, name)
+		sum.Write(data)
 		return err
 	})
-	a.version = fmt.Sprintf("%.6x", sum.Sum(nil))
-	return a, err
+	return fmt.Sprintf("%.6x", sum.Sum(nil)), err
 }
 
 func (a *assets) serve(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Get("v") == a.version {
+	if version, err := a.version(); err == nil && r.URL.Query().Get("v") == version {
 		w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
-	http.ServeFileFS(w, r, files, path.Join("static", path.Base(r.PathValue("file"))))
+	http.ServeFileFS(w, r, a.files, path.Join("static", path.Base(r.PathValue("file"))))
 }
 
 // page is what a template receives.
@@ -86,16 +116,15 @@ type page struct {
 // render answers with templates/NAME.html inside the layout. "NAME#BLOCK" renders one block alone.
 func (c *Console) render(r *request, name string, p page) error {
 	name, block, _ := strings.Cut(name, "#")
-	t, ok := c.assets.pages[name]
-	if !ok {
-		return fmt.Errorf("template %s.html does not exist", name)
+	t, err := c.assets.page(name)
+	if err != nil {
+		return fmt.Errorf("parse page %s: %w", name, err)
 	}
 	p.Session, p.Notice, p.URL = r.session, c.takeNotice(r), r.URL.RequestURI()
 	if p.Bare = p.Bare || r.session == nil; !p.Bare {
 		p.Navigation, p.Stopped = r.navigation(p.Section), r.stopped
 	}
 	if !p.Bare && slices.Contains(costSections, p.Section) {
-		var err error
 		if p.Unmeasured, err = c.unmeasured(r); err != nil {
 			return err
 		}

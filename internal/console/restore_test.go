@@ -17,10 +17,6 @@ import (
 )
 
 func TestPagesExplainARestore(t *testing.T) {
-	assets, err := loadAssets()
-	if err != nil {
-		t.Fatal(err)
-	}
 	engine, err := roles.New()
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +42,7 @@ func TestPagesExplainARestore(t *testing.T) {
 		{"spend", "content", spend, "A restore lost the calls from <time"},
 	} {
 		var html strings.Builder
-		if err := assets.pages[c.page].ExecuteTemplate(&html, c.block, page{Session: &session{engine: engine}, Data: c.data}); err != nil {
+		if err := parsedPage(t, c.page).ExecuteTemplate(&html, c.block, page{Session: &session{engine: engine}, Data: c.data}); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(html.String(), c.want) {

@@ -12,10 +12,6 @@ import (
 
 // The browser test has no batch run, lost node or viewer who cannot read payloads.
 func TestSandboxPageVariants(t *testing.T) {
-	assets, err := loadAssets()
-	if err != nil {
-		t.Fatal(err)
-	}
 	engine, err := roles.New()
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +35,7 @@ func TestSandboxPageVariants(t *testing.T) {
 	} {
 		var html strings.Builder
 		p := page{Session: &session{engine: engine}, Data: reportPage{Report: c.report, Query: map[string][]string{}}}
-		if err := assets.pages[c.page].ExecuteTemplate(&html, "content", p); err != nil {
+		if err := parsedPage(t, c.page).ExecuteTemplate(&html, "content", p); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range c.want {
