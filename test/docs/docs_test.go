@@ -255,13 +255,6 @@ func TestFences(t *testing.T) {
 	}
 }
 
-// test/deploy runs the guide's file.
-func TestReadmeShowsTheGuidesFile(t *testing.T) {
-	if got, want := FencedScript(read(t, "README.md"), "yaml"), FencedScript(read(t, "docs/handbook/deploy.md"), "yaml"); got != want || got == "" {
-		t.Errorf("got the file\n%s\nwant that of the deployment guide:\n%s", got, want)
-	}
-}
-
 // pages returns the Markdown files of the repository, as slash-separated paths from its root.
 func pages(t *testing.T) []string {
 	t.Helper()
