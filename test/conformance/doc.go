@@ -5,4 +5,8 @@
 // shapes and sets the compatibility rules in which peers differ; arithmetic is the engine's alone.
 //
 // A key that nothing reads fails its case: a parameter that is passed over would be a price that is silently wrong.
+//
+// Compatibility rules are set per system, never per case. Expected values with up to two decimals
+// are compared with the billed amount, others with the exact amount. CRETO_PRICING_CASES selects
+// another case file.
 package conformance

@@ -1,4 +1,6 @@
 // Package messagepeer tests the messaging protocol against a second implementation, in Python.
+//
+// The peer is built on DoubleRatchet and kyber-py. Go signs the peer's events.
 package messagepeer
 
 import (

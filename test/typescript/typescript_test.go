@@ -2,6 +2,9 @@
 
 // Package typescript tests sdk/typescript as its users get it: packed, and installed in a new
 // project. Everything is built in temporary directories, so the checkout stays clean.
+//
+// It runs eslint, tsc and the SDK's tests, and sends messages to and from Python through sidecars
+// that are killed.
 package typescript
 
 import (

@@ -12,4 +12,8 @@
 // New starts a server, and Handler returns one for the caller to serve. Total and Invoiced return
 // what it would bill. Lose, Fail and Outage inject faults. TestShapes checks its answers against
 // Stripe's published API description. The command cmd/fake-stripe runs it from a shell.
+//
+// Stripe's own stripe-mock is stateless, so retry tests need this fake. TestShapes runs the same
+// client against both. The fake assumes that a repeated identifier gets a 400 without an error
+// code, and that an unknown customer is accepted and reported later.
 package stripe
