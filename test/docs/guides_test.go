@@ -17,7 +17,6 @@ import (
 var testedSeparately = []string{
 	billingGuide, callTokensGuide, cloudsGuide, codingAgentsGuide, guardrailsGuide, inferenceGuide, reconcileGuide, sandboxGuide, signInGuide, supervisedGuide,
 	seatsGuide,
-	"docs/guides/audit.md", "docs/guides/deploy.md", "docs/guides/teams.md", // only links to the handbook
 	"docs/guides/frameworks.md",            // test/company
 	"docs/guides/grpc-quota.md",            // test/company
 	"docs/guides/kubernetes.md",            // test/helm
@@ -43,7 +42,8 @@ func TestGuides(t *testing.T) {
 	}
 	for _, guide := range guides {
 		name := filepath.Base(guide)
-		if page := "docs/guides/" + name; !slices.Contains(testedSeparately, page) {
+		page := "docs/guides/" + name
+		if !slices.Contains(testedSeparately, page) && !slices.Contains(stubs, page) {
 			t.Run(strings.TrimSuffix(name, ".md"), func(t *testing.T) { runPage(t, page, "sh", path) })
 		}
 	}
