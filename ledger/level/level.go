@@ -14,10 +14,11 @@ const (
 	V4 = 4 // released
 	V5 = 5 // released
 	V6 = 6 // released
-	V7 = 7 // unreleased
+	V7 = 7 // released
+	V8 = 8 // unreleased
 
 	// Supported is the highest level that this binary can apply. New clusters start at it.
-	Supported = V7
+	Supported = V8
 )
 
 // Features of level 2.
