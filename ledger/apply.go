@@ -304,7 +304,7 @@ func (a *apply) loadTenant(slot uint32) (*tenantState, error) {
 			return nil, err
 		}
 	}
-	_, closer, err := a.db.Get(store.RowKey(nil, store.TableDirty, slot, nil))
+	_, closer, err := dbOf(a.Log).Get(store.RowKey(nil, store.TableDirty, slot, nil))
 	switch {
 	case err == nil:
 		ts.dirty = true

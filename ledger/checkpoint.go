@@ -39,7 +39,7 @@ func (l *Log) KeepConfigurations(encoded []byte) error {
 		return err
 	}
 	own := bytes.Clone(encoded)
-	if err := l.failure.Do(func() error { return l.db.Set(configurationsKey(), own, pebble.NoSync) }); err != nil {
+	if err := l.failure.Do(func() error { return dbOf(l).Set(configurationsKey(), own, pebble.NoSync) }); err != nil {
 		return l.breakDown(&FatalError{Op: "keep configurations", Err: err, Store: true})
 	}
 	return nil
@@ -73,7 +73,7 @@ func (l *Log) Durable() (uint64, error) {
 
 func (l *Log) durableMeta() (m store.Meta, err error) {
 	key := store.MetaKey()
-	it, err := l.db.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: store.PrefixEnd(key), OnlyReadGuaranteedDurable: true})
+	it, err := dbOf(l).NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: store.PrefixEnd(key), OnlyReadGuaranteedDurable: true})
 	if err != nil {
 		return m, err
 	}
@@ -110,7 +110,7 @@ func (l *Log) Checkpoint(dir string) (CheckpointInfo, error) {
 // because it has none.
 func (l *Log) checkpoint(dir string) error {
 	// Most of the flush happens while commands are still applied.
-	if err := l.failure.Flush(l.db); err != nil {
+	if err := l.failure.Flush(dbOf(l)); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -124,7 +124,7 @@ func (l *Log) checkpoint(dir string) error {
 	if err := l.flush(); err != nil {
 		return err
 	}
-	return l.db.Checkpoint(dir)
+	return dbOf(l).Checkpoint(dir)
 }
 
 // syncCheckpoint syncs what the store has written rather than linked, and the directory last: the store (v2.1.7) makes the name of
@@ -228,7 +228,7 @@ func openCopy(dir string, fsys vfs.FS, level uint32) (l *Log, err error) {
 		return nil, err
 	}
 	if err := l.load(); err != nil {
-		return nil, errors.Join(err, l.db.Close())
+		return nil, errors.Join(err, dbOf(l).Close())
 	}
 	return l, nil
 }

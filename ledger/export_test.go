@@ -22,12 +22,12 @@ func (l *Log) CompactAll(ctx context.Context) error {
 	if err := l.Sync(); err != nil {
 		return err
 	}
-	return l.db.Compact(ctx, []byte{0}, []byte{0xff}, false)
+	return dbOf(l).Compact(ctx, []byte{0}, []byte{0xff}, false)
 }
 
 // Rows returns every row of the state store but where the Raft log stands, for comparing two stores key by key.
 func (l *Log) Rows() (map[string]string, error) {
-	it, err := l.db.NewIter(nil)
+	it, err := dbOf(l).NewIter(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func (l *Log) PutRow(t Table, slot uint32, key []byte, change func([]byte) []byt
 	if change == nil {
 		return l.writeRows(func(x *store.Txn) { x.BlindDel(raw) })
 	}
-	old, closer, err := l.db.Get(raw)
+	old, closer, err := dbOf(l).Get(raw)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (l *Log) PutRow(t Table, slot uint32, key []byte, change func([]byte) []byt
 }
 
 func (l *Log) writeRows(write func(*store.Txn)) error {
-	x := store.NewTxn(l.db, l.rowCache, l.failure)
+	x := store.NewTxn(dbOf(l), l.rowCache, l.failure)
 	defer x.Close()
 	write(x)
 	return x.Commit()

@@ -216,7 +216,7 @@ func (l *Log) CurrentKEK() (keyring.ID, bool) {
 
 // loadKEK reads what CurrentKEK returns, when the log is opened and after a rotation.
 func (l *Log) loadKEK() error {
-	b, closer, err := l.db.Get(store.RowKey(nil, store.TableRetention, SystemSlot, []byte{retainKEK}))
+	b, closer, err := dbOf(l).Get(store.RowKey(nil, store.TableRetention, SystemSlot, []byte{retainKEK}))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
 	}

@@ -8,8 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -220,7 +218,7 @@ func (q *Query) matches(e *StoredEvent) bool {
 
 // cursor walks one posting list.
 type cursor struct {
-	it     *pebble.Iterator
+	it     store.Iterator
 	prefix []byte
 	row    []uint64 // indices of the row the iterator stands on
 }

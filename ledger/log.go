@@ -96,10 +96,14 @@ func (cfg Config) Store() store.Options {
 	}
 }
 
+// dbOf returns the state store. No field or method of an exported type may name Pebble's types, or
+// every package that uses it compiles Pebble's generic code again.
+func dbOf(l *Log) *pebble.DB { return l.db.(*pebble.DB) }
+
 // Log is the ledger of one node. Apply is called from one goroutine; everything else is safe for concurrent use.
 type Log struct {
 	cfg      Config
-	db       *pebble.DB
+	db       any // a *pebble.DB; see dbOf
 	failure  *store.Failure
 	kinds    map[string]*kindEntry
 	handlers map[string]*handlerEntry
@@ -333,7 +337,7 @@ func (l *Log) Close() error {
 	l.openMu.Lock()
 	l.shut = true
 	l.openMu.Unlock()
-	if err := l.failure.Close(l.db); err != nil {
+	if err := l.failure.Close(dbOf(l)); err != nil {
 		return fmt.Errorf("close state store: %w", err)
 	}
 	return nil
@@ -369,7 +373,7 @@ func (l *Log) beginFlush() (store.Meta, <-chan struct{}, error) {
 	if err := l.usable(); err != nil {
 		return store.Meta{}, nil, err
 	}
-	flushed, err := l.failure.AsyncFlush(l.db)
+	flushed, err := l.failure.AsyncFlush(dbOf(l))
 	if err != nil {
 		return store.Meta{}, nil, l.breakDown(&FatalError{Op: "flush state store", Err: err, Store: true})
 	}
@@ -378,7 +382,7 @@ func (l *Log) beginFlush() (store.Meta, <-chan struct{}, error) {
 
 // flush is Sync for a caller that holds mu: nothing is applied meanwhile.
 func (l *Log) flush() error {
-	if err := l.failure.Flush(l.db); err != nil {
+	if err := l.failure.Flush(dbOf(l)); err != nil {
 		return l.breakDown(&FatalError{Op: "flush state store", Err: err, Store: true})
 	}
 	l.raiseSynced(l.meta.Applied)

@@ -165,7 +165,7 @@ func (l *Log) purge(ctx context.Context, ranges []purgeRange, through uint64) er
 		for _, t := range [...]byte{store.TableAddenda, store.TableKeyring} {
 			lo := store.IndexKey(nil, t, r.slot, r.from)
 			hi := append(store.IndexKey(nil, t, r.slot, r.to), 0xff)
-			if err := l.failure.Do(func() error { return l.db.Compact(ctx, lo, hi, false) }); err != nil {
+			if err := l.failure.Do(func() error { return dbOf(l).Compact(ctx, lo, hi, false) }); err != nil {
 				return fmt.Errorf("purge erased addenda: %w", err)
 			}
 		}
@@ -194,7 +194,7 @@ func (l *Log) bury(ranges []purgeRange) (err error) {
 	if err := l.usable(); err != nil {
 		return err
 	}
-	b := l.db.NewBatch()
+	b := dbOf(l).NewBatch()
 	given := false // to the store, which may keep it if it fails
 	defer func() {
 		if !given {
@@ -226,7 +226,7 @@ func (l *Log) bury(ranges []purgeRange) (err error) {
 		}
 	}
 	given = true
-	if err := l.failure.Do(func() error { return errors.Join(l.db.Apply(b, pebble.NoSync), b.Close()) }); err != nil {
+	if err := l.failure.Do(func() error { return errors.Join(dbOf(l).Apply(b, pebble.NoSync), b.Close()) }); err != nil {
 		return l.breakDown(&FatalError{Op: "commit batch", Err: err, Store: true})
 	}
 	return l.flush()
@@ -286,7 +286,7 @@ func (l *Log) awaitDeletion(ctx context.Context) error {
 }
 
 func (l *Log) liveTables() (map[string]bool, error) {
-	levels, err := l.db.SSTables()
+	levels, err := dbOf(l).SSTables()
 	if err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func (l *Log) Reclaim(ctx context.Context) (int, error) {
 			lo := store.RowKey(nil, byte(t), s, nil)
 			hi := store.PrefixEnd(lo)
 			before := l.fileBytes(lo, hi)
-			if err := l.failure.Do(func() error { return l.db.Compact(ctx, lo, hi, false) }); err != nil {
+			if err := l.failure.Do(func() error { return dbOf(l).Compact(ctx, lo, hi, false) }); err != nil {
 				l.noteReclaim(slots[i:]...)
 				return 0, fmt.Errorf("give room of slot %d back: %w", s, err)
 			}
@@ -133,7 +133,7 @@ func (s *Snapshot) lastPruned(slot uint32) (at int64, err error) {
 
 // fileBytes estimates how much of the store's files rows take up; 0 if the store cannot say.
 func (l *Log) fileBytes(lo, hi []byte) uint64 {
-	n, err := l.db.EstimateDiskUsage(lo, hi)
+	n, err := dbOf(l).EstimateDiskUsage(lo, hi)
 	if err != nil {
 		return 0
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -230,7 +231,7 @@ func TestTlog02FlippedHashWithRightChecksums(t *testing.T) {
 		t.Fatal(err)
 	}
 	const tiles = 0x06 // the table of hashes
-	db, err := pebble.Open(dir, &pebble.Options{FS: vfs.Default, FormatMajorVersion: pebble.FormatNewest, Logger: quietPebble{}})
+	db, err := pebble.Open(dir, &pebble.Options{FS: vfs.Default, FormatMajorVersion: store.Format, Logger: quietPebble{}})
 	if err != nil {
 		t.Fatal(err)
 	}

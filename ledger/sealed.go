@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -121,7 +119,7 @@ func (s *Snapshot) SealedSize(slot uint32, size uint64) (epoch uint64, head *ver
 }
 
 // sealedBefore returns the head of a log that an epoch, or the last one before it with news, has sealed; nil if there is none.
-func sealedBefore(it *pebble.Iterator, slot uint32, epoch uint64) (*verify.HeadLeaf, error) {
+func sealedBefore(it store.Iterator, slot uint32, epoch uint64) (*verify.HeadLeaf, error) {
 	if !it.SeekLT(store.IndexKey(nil, store.TableSealed, slot, epoch+1)) {
 		return nil, it.Error()
 	}
@@ -137,7 +135,7 @@ func sealedBefore(it *pebble.Iterator, slot uint32, epoch uint64) (*verify.HeadL
 }
 
 // seeker returns an iterator over the rows with a prefix, for searches: opening one for each step costs more than the step.
-func (s *Snapshot) seeker(prefix []byte) (*pebble.Iterator, func() error, error) {
+func (s *Snapshot) seeker(prefix []byte) (store.Iterator, func() error, error) {
 	it, err := s.rows.Iterator(prefix)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read store.State store: %w", s.log.damaged(err))

@@ -59,7 +59,7 @@ func (l *Log) snapshot() *Snapshot {
 	}
 	s.since = l.applied.Load()
 	l.open[s.since]++
-	s.rows = store.NewReader(l.db, l.rowCache, l.damaged)
+	s.rows = store.NewReader(dbOf(l), l.rowCache, l.damaged)
 	return s
 }
 
@@ -333,7 +333,7 @@ func (s *Snapshot) Leaf(slot uint32, index uint64) ([]byte, error) {
 // during the call only. The error is a *PrunedError if one of them was pruned, and matches ErrRange if the log has not all of them.
 func (s *Snapshot) Leaves(slot uint32, from, to uint64, fn func(index uint64, leaf []byte) error) (err error) {
 	defer store.Recover(&err)
-	defer s.log.scans.Begin(s.log.db, max(from, to)-from)()
+	defer store.BeginScan(dbOf(s.log), &s.log.scans, max(from, to)-from)()
 	next := from
 	fillGap := func(end uint64) error {
 		for ; next < end; next++ {

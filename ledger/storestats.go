@@ -22,7 +22,7 @@ type StoreStats struct {
 // StoreStats returns the numbers of the state store; the error is ErrClosed once the log is closed.
 func (l *Log) StoreStats() (StoreStats, error) {
 	var s StoreStats
-	err := l.withStore(func(db *pebble.DB) error {
+	err := withStore(l, func(db *pebble.DB) error {
 		m := db.Metrics()
 		s = StoreStats{
 			Size: m.DiskSpaceUsage(), MemTables: m.MemTable.Size, Debt: m.Compact.EstimatedDebt, Levels: m.ReadAmp(),
@@ -41,7 +41,7 @@ func (l *Log) StoreStats() (StoreStats, error) {
 // TableSize returns about how much of the disk one table of the store takes, of all slots; the error is ErrClosed once the log is
 // closed.
 func (l *Log) TableSize(t Table) (size uint64, err error) {
-	err = l.withStore(func(db *pebble.DB) error {
+	err = withStore(l, func(db *pebble.DB) error {
 		if size, err = db.EstimateDiskUsage([]byte{byte(t)}, []byte{byte(t) + 1}); err != nil {
 			return fmt.Errorf("size of table %#x: %w", byte(t), err)
 		}
@@ -51,11 +51,11 @@ func (l *Log) TableSize(t Table) (size uint64, err error) {
 }
 
 // withStore calls fn while the store cannot be closed.
-func (l *Log) withStore(fn func(*pebble.DB) error) error {
+func withStore(l *Log, fn func(*pebble.DB) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return ErrClosed
 	}
-	return fn(l.db)
+	return fn(dbOf(l))
 }

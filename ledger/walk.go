@@ -32,7 +32,7 @@ func (s *Snapshot) Walk(slot uint32, from, to uint64, wants func(*verify.Leaf) b
 // WalkIndices is like Walk for an ascending list of leaves. It calls fn with the position in the
 // list, and with the leaf both decoded and as stored.
 func (s *Snapshot) WalkIndices(slot uint32, indices []uint64, wants func(*verify.Leaf) bool, fn func(i int, leaf *verify.Leaf, raw, payload []byte) error) error {
-	defer s.log.scans.Begin(s.log.db, uint64(len(indices)))()
+	defer store.BeginScan(dbOf(s.log), &s.log.scans, uint64(len(indices)))()
 	return s.rows.Ascending(store.RowKey(nil, store.TableLeaves, slot, nil), func(leaves store.RowFunc) error {
 		return s.rows.Ascending(store.RowKey(nil, store.TablePayloads, slot, nil), func(payloads store.RowFunc) error {
 			var key []byte

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	statestore "github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -37,16 +38,20 @@ var (
 
 // store is the node's own synced store: nothing in it is replicated.
 type store struct {
-	db      *pebble.DB
+	db      any // a *pebble.DB; see dbOf
 	failure *failure
 }
+
+// dbOf returns the store's database. If a field named Pebble's type, every package that uses a
+// Publisher would compile Pebble's generic code again.
+func dbOf(s *store) *pebble.DB { return s.db.(*pebble.DB) }
 
 func openStore(dir string, fs vfs.FS) (*store, error) {
 	f := &failure{done: make(chan struct{})}
 	s := &store{failure: f}
 	err := f.do(func() (err error) {
 		s.db, err = pebble.Open(dir, &pebble.Options{
-			FS: fs, Logger: f, FormatMajorVersion: pebble.FormatNewest,
+			FS: fs, Logger: f, FormatMajorVersion: statestore.Format,
 			EventListener: &pebble.EventListener{FlushEnd: func(info pebble.FlushInfo) { f.record(info.Err) }},
 		})
 		return err
@@ -60,7 +65,7 @@ func openStore(dir string, fs vfs.FS) (*store, error) {
 func (s *store) get(key []byte, v any) (bool, error) {
 	var b []byte
 	err := s.failure.do(func() error { // a failed store may hold the locks that a read needs
-		value, closer, err := s.db.Get(key)
+		value, closer, err := dbOf(s).Get(key)
 		if err != nil {
 			return err
 		}
@@ -84,14 +89,14 @@ func (s *store) put(key []byte, v any) error {
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", key, err)
 	}
-	if err := s.failure.do(func() error { return s.db.Set(key, b, pebble.Sync) }); err != nil {
+	if err := s.failure.do(func() error { return dbOf(s).Set(key, b, pebble.Sync) }); err != nil {
 		return fmt.Errorf("write %s: %w", key, err)
 	}
 	return nil
 }
 
 // close leaves a failed store open.
-func (s *store) close() error { return s.failure.do(s.db.Close) }
+func (s *store) close() error { return s.failure.do(dbOf(s).Close) }
 
 // Offline is the local store of a node that does not run, held until Close: nobody else can open it meanwhile.
 type Offline struct{ *store }
@@ -127,7 +132,7 @@ func (o *Offline) Diverged() (*DivergedError, error) {
 
 // ForgetDiverged lets the node start again, with other state. The mark stays.
 func (o *Offline) ForgetDiverged() error {
-	if err := o.db.Delete(keyDiverged, pebble.Sync); err != nil {
+	if err := dbOf(o.store).Delete(keyDiverged, pebble.Sync); err != nil {
 		return fmt.Errorf("write %s: %w", keyDiverged, err)
 	}
 	return nil

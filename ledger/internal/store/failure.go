@@ -70,8 +70,13 @@ func (f *Failure) Do(call func() error) error {
 	}
 }
 
+// flusher is implemented by *pebble.DB.
+type flusher interface {
+	AsyncFlush() (<-chan struct{}, error)
+}
+
 // Flush makes what was written before the call durable, or returns the failure.
-func (f *Failure) Flush(db *pebble.DB) error {
+func (f *Failure) Flush(db flusher) error {
 	flushed, err := f.AsyncFlush(db)
 	if err != nil {
 		return err
@@ -80,7 +85,7 @@ func (f *Failure) Flush(db *pebble.DB) error {
 }
 
 // AsyncFlush begins a flush, and returns what is closed at its end.
-func (f *Failure) AsyncFlush(db *pebble.DB) (flushed <-chan struct{}, err error) {
+func (f *Failure) AsyncFlush(db flusher) (flushed <-chan struct{}, err error) {
 	began := make(chan (<-chan struct{}), 1)
 	err = f.Do(func() error {
 		c, err := db.AsyncFlush()
@@ -105,7 +110,7 @@ func (f *Failure) Wait(flushed <-chan struct{}) error {
 
 // Close closes the store, unless a call that was given up still waits inside it: it would wait for that one. What the store holds
 // then goes with the process.
-func (f *Failure) Close(db *pebble.DB) error {
+func (f *Failure) Close(db io.Closer) error {
 	if err := f.Err(); err != nil && f.pending.Load() > 0 {
 		return fmt.Errorf("it is left open: %w", err)
 	}
@@ -141,8 +146,8 @@ func (f *Failure) halt(job string, err error) {
 	f.pending.Add(-1)
 }
 
-// listen makes the store tell f.
-func (f *Failure) listen(l *pebble.EventListener) {
+// reportFailures makes the store tell f.
+func reportFailures(l *pebble.EventListener, f *Failure) {
 	l.FlushEnd = func(info pebble.FlushInfo) { f.ended("write table files", info.Err) }
 	l.CompactionEnd = func(info pebble.CompactionInfo) { f.ended("compact table files", info.Err) }
 	l.BlobFileRewriteEnd = func(info pebble.BlobFileRewriteInfo) { f.ended("rewrite blob file", info.Err) }

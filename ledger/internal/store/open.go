@@ -10,6 +10,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
+// Format is the format of every Pebble store that a node writes. Pebble converts an older store to
+// it at the first start, and then no release with an earlier Pebble can open that store. So it must
+// not follow the library, and must not change while an upgrade can still be rolled back.
+const Format = pebble.FormatValueSeparation
+
 // Options say which store is opened and how. All fields but Damaged, Failure, Scans and ReadOnly must be set.
 type Options struct {
 	Dir          string
@@ -25,7 +30,7 @@ type Options struct {
 
 // Open opens the state store, or makes an empty one.
 func Open(o Options) (*pebble.DB, error) {
-	opts := o.pebble()
+	opts := pebbleOptions(o)
 	defer opts.Cache.Unref() // an open store keeps its own reference
 	db, err := pebble.Open(o.Dir, opts)
 	if o.Failure != nil {
@@ -34,9 +39,9 @@ func Open(o Options) (*pebble.DB, error) {
 	return db, err
 }
 
-// pebble: no write-ahead log, because the Raft log is it; bloom filters, because most lookups are for request ids that
+// pebbleOptions: no write-ahead log, because the Raft log is it; bloom filters, because most lookups are for request ids that
 // are not there.
-func (o *Options) pebble() *pebble.Options {
+func pebbleOptions(o Options) *pebble.Options {
 	p := &pebble.Options{
 		FS:                          blobFS{bufferedFS{o.FS}, o.Failure},
 		Cache:                       pebble.NewCache(o.CacheBytes),
@@ -47,7 +52,7 @@ func (o *Options) pebble() *pebble.Options {
 		L0CompactionThreshold:       8, // a third less is rewritten than with 4, for up to four more files to look into
 		L0StopWritesThreshold:       24,
 		LBaseMaxBytes:               512 << 20, // one level for longer: a tenth less is written than with 64 MiB
-		FormatMajorVersion:          pebble.FormatNewest,
+		FormatMajorVersion:          Format,
 		Logger:                      logger{o.Logger, o.Failure},
 	}
 	errs := &background{l: o.Logger}
@@ -58,10 +63,10 @@ func (o *Options) pebble() *pebble.Options {
 		}
 	}
 	if o.Failure != nil {
-		o.Failure.listen(p.EventListener)
+		reportFailures(p.EventListener, o.Failure)
 	}
 	if o.Scans != nil {
-		o.Scans.attach(p)
+		attachScanLimit(p, o.Scans)
 	}
 	p.Experimental.ValueSeparationPolicy = separation
 	p.Experimental.SpanPolicyFunc = separated

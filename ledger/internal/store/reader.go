@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -11,10 +12,21 @@ import (
 // Reader reads rows as they stood when it was made. It is safe for concurrent use until it is closed, and keeps the store from dropping
 // what it shows.
 type Reader struct {
-	db      *pebble.DB
-	snap    *pebble.Snapshot
+	db      sizer
+	snap    snapshot
 	cached  cacheView
 	damaged func(error) error // is shown every error of the store, and returns it
+}
+
+// sizer is implemented by *pebble.DB.
+type sizer interface {
+	EstimateDiskUsage(start, end []byte) (uint64, error)
+}
+
+// snapshot is implemented by *pebble.Snapshot.
+type snapshot interface {
+	Get(key []byte) ([]byte, io.Closer, error)
+	Close() error
 }
 
 // NewReader returns a reader of the rows as they stand.
@@ -92,7 +104,7 @@ func (r *Reader) Get(raw []byte) ([]byte, bool) {
 
 // Scan calls fn with the rows that begin with prefix, as a view of the state does.
 func (r *Reader) Scan(prefix, from []byte, reverse bool, fn func(raw, value []byte) bool) {
-	iterate := func(use func(*pebble.Iterator)) {
+	iterate := func(use func(Iterator)) {
 		it, err := r.Iterator(prefix)
 		Must(err)
 		defer func() { Must(r.damaged(it.Close())) }()
@@ -102,7 +114,7 @@ func (r *Reader) Scan(prefix, from []byte, reverse bool, fn func(raw, value []by
 	if r.cached.scan(prefix, from, reverse, fn, iterate) {
 		return
 	}
-	iterate(func(it *pebble.Iterator) {
+	iterate(func(it Iterator) {
 		if reverse {
 			scanReverse(it, nil, nil, prefix, from, fn)
 		} else {
@@ -112,13 +124,18 @@ func (r *Reader) Scan(prefix, from []byte, reverse bool, fn func(raw, value []by
 }
 
 // Iterator returns an iterator over the rows that begin with prefix.
-func (r *Reader) Iterator(prefix []byte) (*pebble.Iterator, error) {
-	return r.snap.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: PrefixEnd(prefix)})
+func (r *Reader) Iterator(prefix []byte) (Iterator, error) {
+	return r.between(prefix, PrefixEnd(prefix))
+}
+
+// between returns an iterator over the rows of [from, to).
+func (r *Reader) between(from, to []byte) (Iterator, error) {
+	return r.snap.(*pebble.Snapshot).NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 }
 
 // Each calls fn with all rows of [from, to).
 func (r *Reader) Each(from, to []byte, fn func(key, value []byte) error) (err error) {
-	it, err := r.snap.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	it, err := r.between(from, to)
 	if err != nil {
 		return err
 	}

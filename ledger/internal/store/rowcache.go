@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 const (
@@ -101,7 +99,7 @@ func (v cacheView) put(key, value []byte, exists bool) {
 
 // scan serves a scan of a small range, such as the versions of one identity, and reports whether it
 // did. iterate must call its argument with the reader's iterator over the prefix.
-func (v cacheView) scan(prefix, from []byte, reverse bool, fn func(key, value []byte) bool, iterate func(func(*pebble.Iterator))) bool {
+func (v cacheView) scan(prefix, from []byte, reverse bool, fn func(key, value []byte) bool, iterate func(func(Iterator))) bool {
 	if len(prefix) < RowPrefix {
 		return false
 	}
@@ -112,7 +110,7 @@ func (v cacheView) scan(prefix, from []byte, reverse bool, fn func(key, value []
 		quiet = true
 	})
 	if quiet && !hit {
-		iterate(func(it *pebble.Iterator) { r = loadRange(it) })
+		iterate(func(it Iterator) { r = loadRange(it) })
 		v.with(prefix, 0, func(t *cachedTable) { v.cache.setRange(t, string(prefix), r) })
 	}
 	for i, row := range r.rows {
@@ -127,7 +125,7 @@ func (v cacheView) scan(prefix, from []byte, reverse bool, fn func(key, value []
 	return r.complete
 }
 
-func loadRange(it *pebble.Iterator) cachedRange {
+func loadRange(it Iterator) cachedRange {
 	r := cachedRange{complete: true}
 	scanForward(it, nil, nil, nil, func(key, value []byte) bool {
 		if len(r.rows) == maxCachedRange || len(value) > maxCachedValue {
@@ -148,7 +146,7 @@ func (c *RowCache) begin(x *Txn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for table, o := range &x.overlay {
-		blind := x.blinds[table] != nil
+		blind := handlesOf(x).blinds[table] != nil
 		if !blind && (o == nil || len(o.sorted()) == 0) || !cacheable(byte(table)) {
 			continue
 		}

@@ -29,7 +29,7 @@ const (
 // Pebble's iterators cannot bypass the cache, so ScanLimit reserves its unused part while any long
 // scan runs. It limits nothing until Open attaches it. It is safe for concurrent use.
 type ScanLimit struct {
-	cache *pebble.Cache
+	cache blockCache
 	floor int64 // bytes that scans may always fill
 
 	mu        sync.Mutex
@@ -40,7 +40,13 @@ type ScanLimit struct {
 	flushedAt time.Time
 }
 
-func (l *ScanLimit) attach(o *pebble.Options) {
+// blockCache is implemented by *pebble.Cache.
+type blockCache interface {
+	MaxSize() int64
+	Reserve(bytes int) (release func())
+}
+
+func attachScanLimit(o *pebble.Options, l *ScanLimit) {
 	l.cache, l.floor = o.Cache, min(scanBytesPerCPU*int64(runtime.GOMAXPROCS(0)), maxScanBytes)
 	o.EventListener.FlushBegin = func(info pebble.FlushInfo) { l.flushed(int64(info.InputBytes)) }
 }
@@ -52,8 +58,8 @@ func (l *ScanLimit) flushed(bytes int64) {
 	l.reserve(l.reserved - l.credit)
 }
 
-// Begin announces a scan of a number of rows. The caller must call end when the scan is over.
-func (l *ScanLimit) Begin(db *pebble.DB, rows uint64) (end func()) {
+// BeginScan announces a scan of a number of rows. The caller must call end when the scan is over.
+func BeginScan(db *pebble.DB, l *ScanLimit, rows uint64) (end func()) {
 	if l.cache == nil || rows < longScanRows {
 		return func() {}
 	}

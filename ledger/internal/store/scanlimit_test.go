@@ -32,33 +32,33 @@ func TestScanLimit(t *testing.T) {
 	}
 	write()
 
-	end := limit.Begin(db, rows)
+	end := BeginScan(db, &limit, rows)
 	recent := limit.reserved
 	end()
 	limit.flushedAt = time.Time{}
-	end = limit.Begin(db, rows)
+	end = BeginScan(db, &limit, rows)
 	if recent >= limit.reserved {
 		t.Errorf("after a recent flush: got %d bytes reserved, want less than the %d without one", recent, limit.reserved)
 	}
-	limit.Begin(db, rows)() // the end of another scan does not lift the limit
-	end2 := limit.Begin(db, rows)
+	BeginScan(db, &limit, rows)() // the end of another scan does not lift the limit
+	end2 := BeginScan(db, &limit, rows)
 	end()
 	for range 3 {
 		if got := scan(); got > floor+1<<20 {
 			t.Fatalf("during a long scan: got %d cached bytes, want about %d", got, floor)
 		}
 		end2()
-		end2 = limit.Begin(db, rows)
+		end2 = BeginScan(db, &limit, rows)
 	}
 	end2()
 
-	end = limit.Begin(db, longScanRows-1)
+	end = BeginScan(db, &limit, longScanRows-1)
 	if got := scan(); got < all {
 		t.Errorf("during a short scan: got %d cached bytes, want at least %d", got, all)
 	}
 	end()
 
-	defer limit.Begin(db, rows)()
+	defer BeginScan(db, &limit, rows)()
 	if got := db.Metrics().BlockCache.Size; got < all-scanLimitStep {
 		t.Errorf("when a long scan begins: got %d cached bytes, want it to keep about %d", got, all)
 	}

@@ -52,7 +52,7 @@ func TestTlog15AppendAcrossTheLine(t *testing.T) {
 		Must(tree.Append(x, uniform(0)))
 		tree.Flush(x)
 		Must(x.Commit())
-		rows := NewReader(x.db, nil, func(err error) error { return err })
+		rows := NewReader(handlesOf(x).db, nil, func(err error) error { return err })
 		defer rows.Close()
 		for level := range height / TileHeight {
 			h, last := uniform(level*TileHeight), uint64(1)<<(height-(level+1)*TileHeight)-1

@@ -50,18 +50,26 @@ const maxRetained = 8 << 20
 // What is written reaches the store in order of table and key, each row once: the store's memtable takes sorted rows in a
 // fraction of the time.
 type Txn struct {
-	db      *pebble.DB
+	handles any // a *handles
 	failure *Failure
 	cached  cacheView
-	overlay [256]*overlay      // by table
-	blinds  [256]*pebble.Batch // by table: rows that are not in the overlay
-	points  *pebble.Iterator   // for get: reused, because setting one up costs more than a lookup
-	iter    *pebble.Iterator
+	overlay [256]*overlay // by table
+	points  Iterator      // for get: reused, because setting one up costs more than a lookup
+	iter    Iterator
 	iterOut bool // iter is in use by a scan further up the stack
 	writes  [256]uint64
 	Hashed  []byte
 	Key     []byte // scratch
 }
+
+// handles holds the fields of a Txn that have Pebble's types. Neither the fields nor the methods of
+// Txn may name them; DESIGN.md says why.
+type handles struct {
+	db     *pebble.DB
+	blinds [256]*pebble.Batch // by table: rows that are not in the overlay
+}
+
+func handlesOf(t *Txn) *handles { return t.handles.(*handles) }
 
 // overlay holds the rows of one table that this Apply has read or written.
 type overlay struct {
@@ -81,7 +89,7 @@ type row struct {
 
 // NewTxn begins an Apply call, which ends with f.
 func NewTxn(db *pebble.DB, cache *RowCache, f *Failure) *Txn {
-	return &Txn{db: db, cached: cache.view(), failure: f}
+	return &Txn{handles: &handles{db: db}, cached: cache.view(), failure: f}
 }
 
 // Close releases what the call has held; what was not committed is gone.
@@ -94,10 +102,10 @@ func (t *Txn) Close() error {
 		errs = append(errs, t.iter.Close())
 	}
 	t.points, t.iter, t.iterOut = nil, nil, false
-	for table, b := range &t.blinds {
+	for table, b := range &handlesOf(t).blinds {
 		if b != nil {
 			errs = append(errs, b.Close())
-			t.blinds[table] = nil
+			handlesOf(t).blinds[table] = nil
 		}
 		if o := t.overlay[table]; o != nil && len(o.rows) > 0 {
 			o.empty()
@@ -146,7 +154,7 @@ func (t *Txn) Get(raw []byte) ([]byte, bool) {
 		return r.value, cached.exists
 	}
 	if t.points == nil {
-		it, err := t.db.NewIter(&pebble.IterOptions{UseL6Filters: true})
+		it, err := handlesOf(t).db.NewIter(&pebble.IterOptions{UseL6Filters: true})
 		Must(err)
 		t.points = it
 	}
@@ -177,12 +185,12 @@ func (t *Txn) Del(raw []byte) {
 }
 
 // Blind writes a row that nobody reads back in the same Apply and whose content the state hash covers otherwise.
-func (t *Txn) Blind(raw, value []byte) { Must(t.blindBatch(raw[0]).Set(raw, value, nil)) }
+func (t *Txn) Blind(raw, value []byte) { Must(blindBatch(t, raw[0]).Set(raw, value, nil)) }
 
 // GetBlind is Get for a row that Blind may have written in this Apply. It goes through all such rows of the table, so it is for rare events.
 func (t *Txn) GetBlind(raw []byte) (value []byte, ok bool) {
 	written := false
-	if b := t.blinds[raw[0]]; b != nil {
+	if b := handlesOf(t).blinds[raw[0]]; b != nil {
 		for r := b.Reader(); len(r) > 0; {
 			op, k, v, _, err := r.Next()
 			Must(err)
@@ -198,7 +206,7 @@ func (t *Txn) GetBlind(raw []byte) (value []byte, ok bool) {
 }
 
 // BlindDel is blind for a deletion.
-func (t *Txn) BlindDel(raw []byte) { Must(t.blindBatch(raw[0]).Delete(raw, nil)) }
+func (t *Txn) BlindDel(raw []byte) { Must(blindBatch(t, raw[0]).Delete(raw, nil)) }
 
 // Drop deletes a row that nobody reads back in the same Apply; it enters the state hash.
 func (t *Txn) Drop(raw []byte) {
@@ -208,24 +216,23 @@ func (t *Txn) Drop(raw []byte) {
 
 // DropRange is drop for all rows of a table from lo to hi, hi excluded, of which none is in the overlay.
 func (t *Txn) DropRange(lo, hi []byte) {
-	Must(t.blindBatch(lo[0]).DeleteRange(lo, hi, nil))
+	Must(blindBatch(t, lo[0]).DeleteRange(lo, hi, nil))
 	t.feed(4, lo, hi)
 }
 
-func (t *Txn) blindBatch(table byte) *pebble.Batch {
-	b := t.blinds[table]
-	if b == nil {
-		b = t.db.NewBatch(pebble.WithMaxRetainedSizeBytes(maxRetained))
-		t.blinds[table] = b
+func blindBatch(t *Txn, table byte) *pebble.Batch {
+	h := handlesOf(t)
+	if h.blinds[table] == nil {
+		h.blinds[table] = h.db.NewBatch(pebble.WithMaxRetainedSizeBytes(maxRetained))
 	}
-	return b
+	return h.blinds[table]
 }
 
 // Commit writes everything to the store in one batch. If the store fails meanwhile, all of it may still get there, or nothing.
 func (t *Txn) Commit() error {
 	t.cached.cache.begin(t)
-	all := t.largest()
-	if err := t.collect(all); err != nil {
+	all := takeLargest(t)
+	if err := collectWrites(t, all); err != nil {
 		return errors.Join(err, all.Close())
 	}
 	if err := t.failure.Do(func() error { return errors.Join(all.Commit(pebble.NoSync), all.Close()) }); err != nil {
@@ -235,24 +242,25 @@ func (t *Txn) Commit() error {
 	return nil
 }
 
-// largest takes the batch of the table with most bytes out of the txn: the others are put behind it, so that what is most is not copied.
+// takeLargest takes the batch of the table with most bytes out of the txn: the others are put behind it, so that what is most is not copied.
 // Tables need not come in order, only the rows of each.
-func (t *Txn) largest() *pebble.Batch {
+func takeLargest(t *Txn) *pebble.Batch {
+	blinds := &handlesOf(t).blinds
 	most := 0
-	for table, b := range &t.blinds {
-		if b != nil && (t.blinds[most] == nil || b.Len() > t.blinds[most].Len()) {
+	for table, b := range blinds {
+		if b != nil && (blinds[most] == nil || b.Len() > blinds[most].Len()) {
 			most = table
 		}
 	}
-	all := t.blindBatch(byte(most))
-	t.blinds[most] = nil
+	all := blindBatch(t, byte(most))
+	blinds[most] = nil
 	return all
 }
 
-// collect puts everything that was written into one batch, which has what was blindly written to its own table.
-func (t *Txn) collect(all *pebble.Batch) (err error) {
+// collectWrites puts everything that was written into one batch, which has what was blindly written to its own table.
+func collectWrites(t *Txn, all *pebble.Batch) (err error) {
 	for table := range t.overlay {
-		if b := t.blinds[table]; b != nil {
+		if b := handlesOf(t).blinds[table]; b != nil {
 			if err := all.Apply(b, nil); err != nil {
 				return err
 			}
@@ -405,7 +413,7 @@ func (t *Txn) Scan(prefix, from []byte, reverse bool, fn func(raw, value []byte)
 	if o := t.overlay[prefix[0]]; o != nil {
 		keys, rows = within(o.sorted(), prefix), o.rows
 	}
-	iterate := func(use func(*pebble.Iterator)) {
+	iterate := func(use func(Iterator)) {
 		it, release := t.Iterator(prefix)
 		defer release()
 		use(it)
@@ -414,7 +422,7 @@ func (t *Txn) Scan(prefix, from []byte, reverse bool, fn func(raw, value []byte)
 	if len(keys) == 0 && t.cached.scan(prefix, from, reverse, fn, iterate) {
 		return
 	}
-	iterate(func(it *pebble.Iterator) {
+	iterate(func(it Iterator) {
 		if reverse {
 			scanReverse(it, keys, rows, prefix, from, fn)
 		} else {
@@ -425,14 +433,14 @@ func (t *Txn) Scan(prefix, from []byte, reverse bool, fn func(raw, value []byte)
 
 // Iterator returns a store iterator bounded to prefix. One is kept for the whole Apply, as opening them costs more than
 // the scan; a scan within a scan gets its own.
-func (t *Txn) Iterator(prefix []byte) (*pebble.Iterator, func()) {
+func (t *Txn) Iterator(prefix []byte) (Iterator, func()) {
 	if t.iterOut {
-		it, err := t.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: PrefixEnd(prefix)})
+		it, err := handlesOf(t).db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: PrefixEnd(prefix)})
 		Must(err)
 		return it, func() { Must(it.Close()) }
 	}
 	if t.iter == nil {
-		it, err := t.db.NewIter(nil)
+		it, err := handlesOf(t).db.NewIter(nil)
 		Must(err)
 		t.iter = it
 	}
@@ -452,7 +460,7 @@ func within(keys []string, prefix []byte) []string {
 	return keys[lo : lo+n]
 }
 
-func scanForward(it *pebble.Iterator, keys []string, rows map[string]*row, from []byte, fn func(raw, value []byte) bool) {
+func scanForward(it Iterator, keys []string, rows map[string]*row, from []byte, fn func(raw, value []byte) bool) {
 	valid := false
 	if from == nil {
 		valid = it.First()
@@ -482,7 +490,7 @@ func scanForward(it *pebble.Iterator, keys []string, rows map[string]*row, from 
 	}
 }
 
-func scanReverse(it *pebble.Iterator, keys []string, rows map[string]*row, prefix, from []byte, fn func(raw, value []byte) bool) {
+func scanReverse(it Iterator, keys []string, rows map[string]*row, prefix, from []byte, fn func(raw, value []byte) bool) {
 	valid := false
 	if from == nil {
 		valid = it.Last()
