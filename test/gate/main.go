@@ -4,6 +4,7 @@
 //
 // It reads each test's lane from the source (see package lane), makes the programs that the tests
 // need, compiles the test binaries, and then runs all lanes from one queue, longest test first.
+// It leaves out tests that passed with the same inputs, unless CI=true.
 package main
 
 import (
@@ -34,6 +35,7 @@ type laneConfig struct {
 var lanes = map[string]laneConfig{
 	"unit":        {batch: 32, timeout: 15 * time.Minute, typical: 0.05},
 	"integration": {batch: 1, timeout: 10 * time.Minute, typical: 3},
+	"demo":        {batch: 1, timeout: 10 * time.Minute, binary: true, typical: 20},
 	"volume":      {batch: 1, timeout: 15 * time.Minute, typical: 5},
 	"cli":         {batch: 1, timeout: 30 * time.Minute, binary: true, typical: 10},
 	"e2e":         {batch: 1, timeout: 30 * time.Minute, binary: true, typical: 10},
@@ -42,7 +44,7 @@ var lanes = map[string]laneConfig{
 }
 
 // laneOrder is the order of the lanes in reports.
-var laneOrder = []string{"unit", "integration", "volume", "cli", "e2e", "system", "long"}
+var laneOrder = []string{"unit", "integration", "demo", "volume", "cli", "e2e", "system", "long"}
 
 // options are the command's arguments.
 type options struct {
@@ -145,20 +147,13 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	r := runner{options: o, all: all, out: out, cache: cache, log: os.Stdout}
-	selected := len(tests)
+	r := runner{options: o, all: all, out: out, cache: cache, log: os.Stdout, remember: !inCI()}
 	slowLeftOut := o.countSlow(all) - o.countSlow(tests)
-	if o.resumes() {
-		if tests, err = r.resume(tests); err != nil {
-			return err
-		}
-	}
 	r.prepare = prerequisites(tests)
 	rep, err := r.run(tests)
 	if err != nil {
 		return err
 	}
-	rep.passedEarlier = selected - len(tests)
 	rep.slowLeftOut = slowLeftOut
 	fmt.Print(rep.costs.summary(), rep.summary())
 	if err := os.WriteFile(filepath.Join(out, "costs.txt"), []byte(rep.costs.table()), 0o644); err != nil {

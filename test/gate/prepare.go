@@ -26,10 +26,20 @@ func prerequisites(tests []test) []string {
 	var targets []string
 	for _, t := range tests {
 		if lanes[t.lane].binary {
-			targets = append(append(targets, t.lane+"-deps"), slowPrerequisites[t.file]...)
+			targets = append(targets, t.lane+"-deps")
 		} else if t.lane == "unit" {
 			targets = append(targets, "unit-deps")
 		}
+	}
+	slices.Sort(targets)
+	return slices.Compact(targets)
+}
+
+// latePrerequisites returns the slow prerequisites of the tests. A remembered pass needs none.
+func latePrerequisites(tests []test) []string {
+	var targets []string
+	for _, t := range tests {
+		targets = append(targets, slowPrerequisites[t.file]...)
 	}
 	slices.Sort(targets)
 	return slices.Compact(targets)
@@ -52,9 +62,8 @@ func (r *runner) make(rep *report, targets ...string) bool {
 	return !res.failed()
 }
 
-const coldCacheNotice = `The Go build cache is empty, so this run first downloads the modules and compiles everything.
-That takes longer than the tests, and needs up to 15 GB of disk in the Go caches, ~/.cache/creto and
-bin/. test/README.md has the times. "make check" runs only what a change can affect.
+const coldCacheNotice = `The Go build cache has no tests yet, so this run first compiles them. That takes longer than the
+tests themselves. test/README.md has the time and disk space to allow.
 `
 
 // cacheIsCold estimates the size of the build cache from one of its 256 directories. A full run

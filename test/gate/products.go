@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// These tables serve only `make check`. The full gate runs every test without reading them.
+// These tables select the tests of `make check`. Remembered passes also depend on readers. With
+// CI=true, the full gate runs every test without reading them.
 // A pattern is a file, a directory or a glob, from the repository root; {a,b} lists alternatives.
 
 const (
@@ -199,13 +200,17 @@ func exercises(t test, name string) bool {
 }
 
 // reads reports whether the readers table says that a test reads a file.
-func reads(t test, file string) bool {
+func reads(t test, file string) bool { return matchAny(file, readPatterns(t)) }
+
+// readPatterns returns the files that the readers table lists for a test.
+func readPatterns(t test) []string {
+	var patterns []string
 	for _, r := range readers {
-		if matchAny(file, r.files) && matchAny(t.file, r.tests) {
-			return true
+		if matchAny(t.file, r.tests) {
+			patterns = append(patterns, r.files...)
 		}
 	}
-	return false
+	return patterns
 }
 
 // hasReaders reports whether a row of readers other than the one for all files names a file.

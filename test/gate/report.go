@@ -18,6 +18,9 @@ const (
 	failed  = "fail"
 )
 
+// remembered is the outcome of a test that did not run, because it has passed with the same inputs.
+const remembered = "remembered"
+
 // result is the outcome of a top-level test, or of a subtest that did not pass.
 type result struct {
 	lane, dir, name, outcome, reason string
@@ -103,7 +106,6 @@ type report struct {
 	results                        []result
 	costs                          costs
 	stopped                        bool // before the tests, by a failed check or compilation
-	passedEarlier                  int  // tests left out because they passed at this commit
 	slowLeftOut                    int  // slow tests of these lanes that were not selected
 }
 
@@ -115,14 +117,18 @@ func (r *report) totals(lane string) (text string, ran bool) {
 			n[res.outcome]++
 		}
 	}
-	return fmt.Sprintf("%d passed, %d failed, %d skipped", n[passed], n[failed], n[skipped]), len(n) > 0
+	text = fmt.Sprintf("%d passed, %d failed, %d skipped", n[passed], n[failed], n[skipped])
+	if n[remembered] > 0 {
+		text += fmt.Sprintf(", %d remembered", n[remembered])
+	}
+	return text, len(n) > 0
 }
 
 // summary lists every test that failed or was skipped, then the failure messages and the totals.
 func (r *report) summary() string {
 	var lines []string
 	for _, res := range r.results {
-		if res.outcome == passed {
+		if res.outcome == passed || res.outcome == remembered {
 			continue
 		}
 		line := fmt.Sprintf("  %s %s %s", strings.ToUpper(res.outcome), res.dir, res.name)
@@ -143,8 +149,8 @@ func (r *report) summary() string {
 		fmt.Fprintf(&b, "  checks and tools took %.0f s, compiling %.0f s, tests %.0f s\n",
 			r.makeTime.Seconds(), r.compileTime.Seconds(), r.runTime.Seconds())
 	}
-	if r.passedEarlier > 0 {
-		fmt.Fprintf(&b, "  %d more tests passed in earlier runs at this commit, and did not run again\n", r.passedEarlier)
+	if slices.ContainsFunc(r.results, func(res result) bool { return res.outcome == remembered }) {
+		b.WriteString("  remembered tests did not run: they passed earlier with the same inputs; CI=true runs them\n")
 	}
 	if r.slowLeftOut > 0 {
 		fmt.Fprintf(&b, "  %d slow tests of these lanes did not run; `make test-long` runs them\n", r.slowLeftOut)

@@ -26,9 +26,11 @@ type runner struct {
 	cache   string   // absolute path of the directory that checkouts share
 	log     io.Writer
 
+	remember bool // leave out tests that passed with the same inputs, and record new passes
+
 	goEnv    map[string]string // the go command's directories
 	failures failures
-	passes   *passes // nil unless the run can be resumed
+	memory   *memory // nil unless the run remembers
 }
 
 // batch is the tests that one process runs. They have the same binary and lane.
@@ -81,6 +83,15 @@ func (r *runner) run(tests []test) (*report, error) {
 	if len(broken) > 0 && !r.keepGoing {
 		return stop()
 	}
+
+	start = time.Now()
+	if tests, err = r.recall(rep, tests, binaries); err != nil {
+		return nil, err
+	}
+	if late := latePrerequisites(tests); len(late) > 0 && !r.make(rep, late...) && !r.keepGoing {
+		return stop()
+	}
+	rep.makeTime += time.Since(start)
 
 	start = time.Now()
 	times := readDurations(r.cache)
@@ -145,16 +156,19 @@ func (r *runner) runQueue(rep *report, batches []batch, jobs int, test2json stri
 	}
 	r.jobs = jobs
 	fmt.Fprintf(r.log, "== run %d test processes, %d at a time\n", len(batches), r.jobs)
-	var mu sync.Mutex // guards rep, r.failures, r.passes and r.log
+	var mu sync.Mutex // guards rep, r.failures, r.memory and r.log
 	var running sync.WaitGroup
 	slots := make(chan struct{}, r.jobs)
-	for _, b := range batches {
+	for i, b := range batches {
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
-			results, spent, text := r.runBatch(test2json, binaries[b[0].target], b)
+			binary := binaries[b[0].target]
+			testLog := filepath.Join(r.out, fmt.Sprintf("testlog-%d-%d.txt", os.Getpid(), i))
+			defer os.Remove(testLog)
+			results, spent, text := r.runBatch(test2json, binary, testLog, b)
 			if detectorCrashed(text) {
-				results, spent, text = r.runBatch(test2json, binaries[b[0].target], b)
+				results, spent, text = r.runBatch(test2json, binary, testLog, b)
 				text = "the race detector crashed in " + b[0].dir + "; this is a second run\n" + text
 			}
 			mu.Lock()
@@ -166,10 +180,10 @@ func (r *runner) runQueue(rep *report, batches []batch, jobs int, test2json stri
 				r.failures.add(b, results)
 				_ = r.saveFailures() // in case of an interrupt; the last save reports errors
 			}
-			if r.passes == nil {
+			if r.memory == nil {
 				return
 			}
-			if err := r.passes.add(b, results); err != nil {
+			if err := r.memory.update(b, results, binary, r.testEnv(b[0].lane), testLog); err != nil {
 				fmt.Fprintln(r.log, "record passed tests:", err)
 			}
 		})
@@ -185,7 +199,7 @@ func detectorCrashed(output string) bool {
 }
 
 // runBatch runs tests in one process. It returns their results, their cost and the text to print.
-func (r *runner) runBatch(test2json, binary string, b batch) ([]result, cost, string) {
+func (r *runner) runBatch(test2json, binary, testLog string, b batch) ([]result, cost, string) {
 	dir, laneName := b[0].dir, b[0].lane
 	names := make([]string, len(b))
 	for i, t := range b {
@@ -194,6 +208,9 @@ func (r *runner) runBatch(test2json, binary string, b batch) ([]result, cost, st
 	cmd := exec.Command(test2json, "-t", binary, "-test.v=test2json", "-test.paniconexit0",
 		"-test.shuffle=on", "-test.timeout="+lanes[laneName].timeout.String(),
 		fmt.Sprint("-test.parallel=", max(r.jobs, 2)), "-test.run="+r.runPattern(b))
+	if r.memory != nil {
+		cmd.Args = append(cmd.Args, "-test.testlogfile="+testLog)
+	}
 	cmd.Dir = dir
 
 	start := time.Now()
@@ -201,7 +218,7 @@ func (r *runner) runBatch(test2json, binary string, b batch) ([]result, cost, st
 	home, err := os.MkdirTemp("", "creto-home-")
 	if err == nil {
 		defer os.RemoveAll(home)
-		cmd.Env = append(cmd.Environ(), r.testEnv(laneName, home)...)
+		cmd.Env = slices.Concat(cmd.Environ(), r.testEnv(laneName), []string{"HOME=" + home})
 		events, err = cmd.CombinedOutput()
 	}
 	results, output := parseEvents(dir, names, events, err)
@@ -245,16 +262,16 @@ func (r *runner) runPattern(b batch) string {
 	return parent
 }
 
-// testEnv gives a test process an empty home directory, so that it cannot read or change the
-// user's configuration, keys or development cluster. The caches stay where they are.
-func (r *runner) testEnv(laneName, home string) []string {
+// testEnv returns the variables that a test process gets besides an empty HOME. It must not read or
+// change the user's configuration, keys or development cluster. The caches stay where they are.
+func (r *runner) testEnv(laneName string) []string {
 	env := []string{
 		lane.Env + "=" + laneName,
 		"GORACE=atexit_sleep_ms=0 " + os.Getenv("GORACE"), // the default is a second
 		"GOGC=400", // a short command otherwise spends a fifth of its time collecting garbage
 		// Compile each Python module once, outside the source tree.
 		"PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=" + filepath.Join(r.out, "pycache"),
-		"HOME=" + home, "XDG_CACHE_HOME=" + filepath.Dir(r.cache),
+		"XDG_CACHE_HOME=" + filepath.Dir(r.cache),
 		"XDG_CONFIG_HOME=", "XDG_DATA_HOME=", "XDG_STATE_HOME=", "XDG_RUNTIME_DIR=",
 	}
 	for name, value := range r.goEnv {

@@ -34,6 +34,13 @@ func Integration(t testing.TB) {
 	enter(t, "integration")
 }
 
+// Demo marks the test of "creto demo". Of the lanes that run binaries, "make test" includes only
+// this one.
+func Demo(t testing.TB) {
+	t.Helper()
+	enter(t, "demo")
+}
+
 // Volume marks a test that is dominated by computation, such as thousands of signatures or a
 // simulation. The gate runs it without the race detector, which would slow it tenfold.
 func Volume(t testing.TB) {
@@ -41,8 +48,7 @@ func Volume(t testing.TB) {
 	enter(t, "volume")
 }
 
-// CLI marks a test that runs the creto binary and needs no other program. Of the lanes that run
-// binaries, "make test" includes only this one.
+// CLI marks a test that runs the creto binary and needs no other program.
 func CLI(t testing.TB) {
 	t.Helper()
 	enter(t, "cli")
