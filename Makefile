@@ -72,7 +72,7 @@ sandbox-controller: ## build bin/creto-sandbox-controller, for Kubernetes
 cross: ## compile for every supported platform; run before a release
 	for p in $(PLATFORMS); do GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build ./cmd/creto ./cmd/creto-sandbox-init; done
 
-demo: build ## run the demo on a local three-node cluster
+demo: build ## build, then run the demo on a local three-node cluster
 	@bin/creto demo
 
 generate: ## regenerate code from proto/, and the reference pages
@@ -90,6 +90,11 @@ help: ## print this list
 GORELEASER_DIR ?= $(CACHE)/goreleaser
 RELEASE_DIR    ?= $(CACHE)/release
 
+# Packages are built with this patch release, which the go command downloads. "local" selects the
+# installed Go. `make vuln` fails when a newer patch fixes a vulnerability.
+RELEASE_TOOLCHAIN ?= go1.26.10
+package release release-tools vuln: export GOTOOLCHAIN = $(RELEASE_TOOLCHAIN)
+
 # The command line can set these, but unrelated variables in the environment cannot.
 VERSION :=
 COMMIT  :=
@@ -104,15 +109,17 @@ release: ## build and sign all release files for PLATFORMS in dist/; needs SIGNI
 	@PLATFORMS='$(PLATFORMS)' $(package_build) release
 
 release-tools: goreleaser python-env typescript-env ## install the tools for `make release` (needs micromamba)
+	$(GO) version
 	deploy/packages/install-tools.sh '$(RELEASE_DIR)' ko=0.18.1 syft=1.44.0 kubernetes-helm=4.2.0
 
 goreleaser: ## install GoReleaser for `make package` (needs micromamba)
 	deploy/packages/install-tools.sh '$(GORELEASER_DIR)' goreleaser=2.11.2
 
 # Without GoReleaser, the tests that install packages report a missing prerequisite.
+# They use the installed Go, like all other tests.
 test-dist:
 	-@$(MAKE) goreleaser
-	@if command -v goreleaser >/dev/null; then $(MAKE) package; fi
+	@if command -v goreleaser >/dev/null; then $(MAKE) package RELEASE_TOOLCHAIN=local; fi
 
 # Static checks
 
@@ -133,16 +140,18 @@ staticcheck: ## run the staticcheck version pinned in go.mod
 generate-check: ## fail if generated code is out of date
 	tools/generate.sh --check
 
-vuln: ## check dependencies for known vulnerabilities (queries vuln.go.dev)
-	$(GO) build -C tools -o ../bin/tools/govulncheck golang.org/x/vuln/cmd/govulncheck
-	bin/tools/govulncheck ./...
-	bin/tools/govulncheck -C deploy/kubernetes ./...
+VULNDB ?= https://vuln.go.dev
+
+vuln: ## check the release's Go and modules for known vulnerabilities (queries VULNDB)
+	@tools/pinned.sh go tools golang.org/x/vuln/cmd/govulncheck
+	tools/vuln.sh '$(VULNDB)' . deploy/kubernetes
 
 # The test gate. test/gate runs the static checks, makes LANE-deps for the lanes that it selected,
-# compiles the tests and runs them.
+# compiles the tests and runs those that have not passed with the same inputs.
 #
 #   RUN, DIRS     narrow the tests: make test-integration RUN=Restart DIRS=cmd/creto/node
-#   LANES         the lanes of `make test`
+#   LANES, CHECKS the lanes and static checks of `make test`
+#   CI=true       run every test, and remember no pass
 #   RACE          1 runs the concurrent packages and the integration lane under the race detector,
 #                 and "all" every unit test too; both need a C compiler
 #   JOBS          test processes to run at once
@@ -154,31 +163,43 @@ JOBS :=
 BASE :=
 SHARD :=
 RACE := 0
-LANES         := unit,integration,volume,cli
+LANES         := unit,integration,demo
+CHECKS        :=
+ALL_LANES     := unit,integration,demo,volume,cli
 STATIC_CHECKS := fmt generate-check vet staticcheck wasm
-LANE_TARGETS  := test-unit test-integration test-volume test-cli test-e2e test-system test-long
-GATE_TARGETS  := check test test-failed $(LANE_TARGETS)
+LANE_TARGETS  := test-unit test-integration test-demo test-volume test-cli test-e2e test-system test-long
+GATE_TARGETS  := check test test-all test-failed $(LANE_TARGETS)
 gate = $(GO) run ./test/gate -race $(RACE) $(if $(JOBS),-j $(JOBS)) $(if $(filter 1,$(KEEP_GOING)),-keep-going) \
 	$(if $(SHARD),-shard $(SHARD)) -run '$(value RUN)'
 
 .PHONY: $(GATE_TARGETS)
+# With the commit in bin/creto, every commit would make the gate forget its passes.
+$(GATE_TARGETS): export GOFLAGS := $(filter-out -buildvcs%,$(GOFLAGS)) -buildvcs=false
+
 check: ## static checks, and the tests that uncommitted and unpushed changes can affect
-	@lanes=$(LANES),e2e; ((EUID)) || lanes+=,system; \
+	@lanes=$(ALL_LANES),e2e; ((EUID)) || lanes+=,system; \
 	$(gate) -checks '$(STATIC_CHECKS)' -changed -base '$(BASE)' $$lanes $(DIRS)
 
-test: ## static checks, unit and in-process tests, and the CLI scripts
-	@$(gate) -checks '$(STATIC_CHECKS)' $(LANES) $(DIRS)
+test: ## unit and in-process tests, and the demo
+	@$(gate) -checks '$(CHECKS)' $(LANES) $(DIRS)
+ifeq ($(CHECKS),)
+	@echo '`make test-all` adds the static checks, the simulator and the CLI scripts; test/README.md lists the other lanes.'
+endif
+
+test-all: ## `make test` with the static checks, the simulator and the CLI scripts
+	@$(gate) -checks '$(STATIC_CHECKS)' $(ALL_LANES) $(DIRS)
 
 test-failed: ## repeat the checks and tests that failed in the last run
 	@$(gate) -failed
 
 test-unit: ## unit tests and fuzz seeds
 test-integration: ## in-process clusters
+test-demo: ## `creto demo`, and an independent check of its costs
 test-volume: ## the simulator and other CPU-heavy tests
 test-cli: ## the CLI scripts
 test-e2e: ## the built binary: clusters, upgrades, guides, Python
 test-system: ## tests that need root or system packages
-test-long: ## the tests in test/gate/slow.txt, then the long lane, less what passed at this commit; needs root
+test-long: ## the tests in test/gate/slow.txt, then the long lane; needs root
 $(LANE_TARGETS):
 	@$(gate) $(@:test-%=%) $(DIRS)
 
@@ -221,10 +242,10 @@ $(GATE_TARGETS) clients: export CRETO_SCHEMATHESIS = $(CURDIR)/bin/clients/schem
 $(GATE_TARGETS): export CRETO_SCIM_TESTER = $(CURDIR)/bin/clients/scim
 $(GATE_TARGETS): export CRETO_VM_KERNEL = $(VM_KERNEL_DIR)
 
-.PHONY: unit-deps cli-deps e2e-deps system-deps system-tools long-deps
+.PHONY: unit-deps demo-deps cli-deps e2e-deps system-deps system-tools long-deps
 unit-deps: python-env
 
-cli-deps: build
+demo-deps cli-deps: build
 
 e2e-deps: build python-env
 	@command -v buf >/dev/null || tools/pinned.sh go tools github.com/bufbuild/buf/cmd/buf

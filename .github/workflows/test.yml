@@ -32,4 +32,4 @@ jobs:
         with:
           path: ~/.cache/creto
           key: tools-${{ runner.os }}-${{ hashFiles('**/go.mod', 'sdk/python/requirements-dev.txt') }}
-      - run: make test
+      - run: make test-all

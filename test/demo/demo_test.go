@@ -23,34 +23,34 @@ import (
 // names are the humans of the demonstration. They stand nowhere but in this file and where the demonstration puts them.
 var names = []string{"Firstgivenname Firstfamilyname", "Secondgivenname Secondfamilyname"}
 
-// TestDemo runs the README's first commands, with less traffic.
+// TestDemo runs the README's demo, with less traffic.
 func TestDemo(t *testing.T) {
-	lane.E2E(t)
-	checkDemo(t, "generated traffic", "--events", "900")
+	lane.Demo(t)
+	checkDemo(t, program(t), "generated traffic", "--events", "900")
 }
 
 func TestDemoWithRecordedTrace(t *testing.T) {
 	lane.Long(t)
 	trace := shared.Path(t, "data", "azure-llm-code.csv")
-	checkDemo(t, "recorded traffic from azure-llm-code.csv", "--csv", trace)
+	checkDemo(t, install(t), "recorded traffic from azure-llm-code.csv", "--csv", trace)
 }
 
 func TestDemoWithoutSandbox(t *testing.T) {
 	lane.Long(t)
-	t.Setenv("CI", "")
-	checkDemo(t, "generated traffic", "--no-sandbox")
+	checkDemo(t, program(t), "generated traffic", "--no-sandbox")
 }
 
-// checkDemo installs creto and runs the demo in an empty directory, with a go command that always fails.
-func checkDemo(t *testing.T, traffic string, args ...string) {
-	creto, noGo := install(t), t.TempDir()
+// checkDemo runs the demo in an empty directory, with a go command that always fails.
+func checkDemo(t *testing.T, creto, traffic string, args ...string) {
+	noGo := t.TempDir()
 	if err := os.WriteFile(filepath.Join(noGo, "go"), []byte("#!/bin/sh\nexit 127\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	args = append([]string{"demo", "--human", names[0], "--human", names[1]}, args...)
 	cmd := exec.CommandContext(t.Context(), creto, args...)
 	cmd.Dir = t.TempDir()
-	cmd.Env = append(os.Environ(), "CRETO_DATA=", "PATH="+noGo+":"+os.Getenv("PATH"))
+	// With CI=true, the demo fails without a sandbox. Here, CRETO_REQUIRE_ALL decides that.
+	cmd.Env = append(os.Environ(), "CI=", "CRETO_DATA=", "PATH="+noGo+":"+os.Getenv("PATH"))
 	dir := filepath.Join(cmd.Dir, "demo-out")
 	var out, talk bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &talk

@@ -9,17 +9,49 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/test/docs"
+	"github.com/creto-systems/creto/test/lane"
 )
 
-// install runs the README's install command, with an empty directory as GOBIN, and returns the
-// binary. It fails unless the README's other commands are the demo and the tests.
+func TestReadmeStartsWithTwoCommands(t *testing.T) {
+	if got, want := docs.GuideScript(t, "../../README.md", "sh"), "make demo\nmake test\n"; got != want {
+		t.Errorf("the README's first commands are %q, want %q", got, want)
+	}
+}
+
+// TestReadmeCommandsShareABuild compares the flags with which they call the go command. Only
+// -buildvcs may differ, because it changes no compiled library.
+func TestReadmeCommandsShareABuild(t *testing.T) {
+	lane.E2E(t)
+	lane.Program(t, "make")
+	flags := func(target string) string {
+		const printFlags = `GO=echo "$$CGO_ENABLED $$GOFLAGS"; exit 1; :`
+		cmd := exec.CommandContext(t.Context(), "make", "--silent", target, printFlags)
+		cmd.Dir = "../.."
+		cmd.Env = append(os.Environ(), "MAKEFLAGS=", "GOFLAGS=", "CGO_ENABLED=1")
+		out, _ := cmd.Output() // it stops at the first go command
+		return strings.TrimSpace(strings.ReplaceAll(string(out), "-buildvcs=false", ""))
+	}
+	demo := flags("demo")
+	if test := flags("test"); test != demo || !strings.HasPrefix(demo, "0 -") {
+		t.Errorf("got %q for make demo and %q for make test, want the same flags and no cgo", demo, test)
+	}
+}
+
+func TestGoInstall(t *testing.T) {
+	lane.E2E(t)
+	cmd := exec.CommandContext(t.Context(), install(t), "demo", "--help")
+	cmd.Dir = t.TempDir()
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "creto demo") {
+		t.Errorf("got %v, want the demo's help:\n%s", err, out)
+	}
+}
+
+// install runs "go install" with an empty directory as GOBIN, and returns the binary.
 func install(t *testing.T) string {
 	t.Helper()
 	skipUnlessLinux(t)
-	command, rest, _ := strings.Cut(docs.GuideScript(t, "../../README.md", "sh"), "\n")
-	if want := "creto demo\nmake test\n"; rest != want {
-		t.Fatalf("after %q, the README runs %q, want %q", command, rest, want)
-	}
+	const command = "go install ./cmd/creto"
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", command)
 	cmd.Dir, cmd.Env = "../..", append(os.Environ(), "GOBIN="+dir)
