@@ -55,17 +55,20 @@ packages() {
 
 mode=${1:-}
 [[ $mode == package || $mode == release ]] || fail "usage: build.sh package|release"
+need goreleaser "run \`make goreleaser\` (needs micromamba), or install GoReleaser 2.11 or later from https://goreleaser.com"
+need go "install it from https://go.dev/dl"
+toolchain=$(go env GOVERSION) ||
+	fail "cannot download ${GOTOOLCHAIN:-Go}; pass RELEASE_TOOLCHAIN=local to use the installed Go, which may have known vulnerabilities"
 [[ -n ${PLATFORMS:-} ]] || fail "PLATFORMS is empty; name one such as linux/amd64"
 for platform in $PLATFORMS; do
 	[[ $platform =~ ^(linux|darwin|windows)/(amd64|arm64)$ ]] ||
 		fail "platform \"$platform\" is not supported; use linux, darwin or windows with amd64 or arm64, such as linux/amd64"
 done
-need goreleaser "run \`make goreleaser\` (needs micromamba), or install GoReleaser 2.11 or later from https://goreleaser.com"
 source deploy/packages/version.sh
 source deploy/packages/release.sh
 [[ $mode == package ]] || check_release
 
-echo "building creto $VERSION for $PLATFORMS"
+echo "building creto $VERSION for $PLATFORMS with $toolchain"
 rm -rf $work
 stage
 mkdir $work/dist

@@ -28,6 +28,7 @@ type shell struct {
 func in(t *testing.T, dir string, env ...string) shell {
 	return shell{t, dir, append([]string{
 		"MAKEFLAGS=", "SOURCE_DATE_EPOCH=", "VERSION=", "COMMIT=", "SIGNING_KEY=", "CI=", "CRETO_DATA=",
+		"RELEASE_TOOLCHAIN=local",
 		"GIT_CONFIG_GLOBAL=/dev/null", "GIT_AUTHOR_NAME=test", "GIT_AUTHOR_EMAIL=test@example.com",
 		"GIT_COMMITTER_NAME=test", "GIT_COMMITTER_EMAIL=test@example.com",
 	}, env...)}

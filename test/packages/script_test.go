@@ -3,6 +3,7 @@
 package packages
 
 import (
+	"go/version"
 	"os"
 	"path/filepath"
 	"strings"
@@ -42,6 +43,44 @@ func TestVersion(t *testing.T) {
 	check("v1.0.0+dirty")
 }
 
+// TestReleasesUseThePinnedGo runs the Makefile with stubs that print the selected toolchain.
+func TestReleasesUseThePinnedGo(t *testing.T) {
+	lane.System(t)
+	const oldestSafe = "go1.26.10" // it fixes crashes of the HTTP/2 server
+	sh := in(t, t.TempDir(), "GOTOOLCHAIN=local")
+	sh.run(`cp "$1"/Makefile . && mkdir -p deploy/packages tools && install /dev/null tools/pinned.sh
+		echo 'echo "$GOTOOLCHAIN"' | tee deploy/packages/build.sh >tools/vuln.sh && chmod +x deploy/packages/* tools/*`, repoRoot(t))
+	for _, target := range []string{"package", "release", "vuln"} {
+		got := sh.run(`unset RELEASE_TOOLCHAIN; make --silent GO=true "$1"`, target)
+		if version.Compare(got, oldestSafe) < 0 || got == version.Lang(got) {
+			t.Errorf("make %s: got toolchain %q, want a patch release from %s on", target, got, oldestSafe)
+		}
+	}
+}
+
+// TestVulnFailsForEveryFix gives vuln.sh the reports of a stub.
+func TestVulnFailsForEveryFix(t *testing.T) {
+	lane.System(t)
+	dir := t.TempDir()
+	in(t, dir).run(`mkdir -p tools bin/tools && cp "$1"/tools/vuln.sh tools
+		echo 'echo "$REPORT"; exit "$STATUS"' >bin/tools/govulncheck && chmod +x bin/tools/govulncheck`, repoRoot(t))
+	for _, tt := range []struct {
+		name, report, status string
+		fails                bool
+	}{
+		{"none", "No vulnerabilities found.", "0", false},
+		{"not called, without a fix", "    Fixed in: N/A", "0", false},
+		{"not called, with a fix", "    Fixed in: golang.org/x/net@v0.62.0", "0", true},
+		{"called, without a fix", "    Fixed in: N/A", "3", true},
+		{"no database", "", "1", true},
+	} {
+		_, err := in(t, dir, "REPORT="+tt.report, "STATUS="+tt.status).try(`tools/vuln.sh file:///database .`)
+		if failed := err != nil; failed != tt.fails {
+			t.Errorf("%s: got %v, want failure %t", tt.name, err, tt.fails)
+		}
+	}
+}
+
 // TestBuildRefuses checks that bad input fails before the build and keeps the previous files.
 func TestBuildRefuses(t *testing.T) {
 	lane.System(t)
@@ -56,6 +95,7 @@ func TestBuildRefuses(t *testing.T) {
 
 	for _, tt := range []struct{ mode, env, want string }{
 		{"package", "PATH=" + tools + "/bare", "goreleaser is not installed; run `make goreleaser`"},
+		{"package", "GOTOOLCHAIN=go1.26.999", "cannot download go1.26.999; pass RELEASE_TOOLCHAIN=local"},
 		{"package", "VERSION=1.2", `"v1.2" is not a semantic version`},
 		{"package", "COMMIT=main -X a=b", "not a hexadecimal commit ID"},
 		{"release", "PLATFORMS=linux/amd64,linux/arm64", "is not supported"},
@@ -64,7 +104,7 @@ func TestBuildRefuses(t *testing.T) {
 		{"release", "SIGNING_KEY=key", "uncommitted changes"},
 		{"release", "UPDATE_KEY=missing", "UPDATE_KEY missing is not a readable file"},
 	} {
-		sh := in(t, dir, "PLATFORMS=linux/amd64", "SIGNING_KEY=key", "PATH="+tools+":"+os.Getenv("PATH"), tt.env)
+		sh := in(t, dir, "PLATFORMS=linux/amd64", "SIGNING_KEY=key", "GOPROXY=off", "PATH="+tools+":"+os.Getenv("PATH"), tt.env)
 		if _, err := sh.try(`deploy/packages/build.sh "$1"`, tt.mode); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s with %s: got %v, want an error with %q", tt.mode, tt.env, err, tt.want)
 		}
