@@ -47,31 +47,28 @@ func engineersDay(t *testing.T, c *company) {
 
 	// The wiki gets the company's key, which Ada never sees.
 	answer := session.startMCPCall(t, "wiki", "whoami")
-	t.Run("she confirms the MCP call", func(t *testing.T) {
-		request := ada.awaitPendingRequest(t)
-		if c.wiki.Calls() != 0 {
-			t.Fatal("the tool ran before she confirmed it")
-		}
-		wantText(t, ada.decide(t, request, "approve"), "whoami")
-	})
+	request := ada.awaitPendingRequest(t)
+	if c.wiki.Calls() != 0 {
+		t.Fatal("the tool ran before she confirmed it")
+	}
+	wantText(t, ada.decide(t, request, "approve"), "whoami")
 	if got := answer(); got != "Bearer "+wikiKey || c.wiki.Calls() != 1 {
 		t.Fatalf("got %q from %d runs of the tool, want the wiki's key from one", got, c.wiki.Calls())
 	}
 
 	session.wantRuns(t, "git status")
 
-	t.Run("a teammate approves her force-push", func(t *testing.T) {
-		request := session.wantWaits(t, forcePush)
-		ben.awaitMail(t, `/approvals/`+request+`\b`)
-		wantText(t, ben.decide(t, request, "approve"), forcePush)
-		session.wantRuns(t, forcePush)
+	// A teammate approves her force-push.
+	request = session.wantWaits(t, forcePush)
+	ben.awaitMail(t, `/approvals/`+request+`\b`)
+	wantText(t, ben.decide(t, request, "approve"), forcePush)
+	session.wantRuns(t, forcePush)
 
-		auditor.write(t, "push.creto-approval", auditor.browser.Get(t, c.console("/approvals/"+request+"/evidence")).Body)
-		c.evidence.keep(t, "push.creto-approval", forcePush, ben.id, "executed")
+	auditor.write(t, "push.creto-approval", auditor.browser.Get(t, c.console("/approvals/"+request+"/evidence")).Body)
+	c.evidence.keep(t, "push.creto-approval", forcePush, ben.id, "executed")
 
-		// The approval covered one run.
-		ben.decide(t, session.wantWaits(t, forcePush), "deny")
-	})
+	// The approval covered one run.
+	ben.decide(t, session.wantWaits(t, forcePush), "deny")
 	c.evidence.keepCheckpoint(t, c)
 }
 

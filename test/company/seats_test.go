@@ -77,10 +77,12 @@ func TestSeatsKeepTheirHook(t *testing.T) {
 	if c == nil {
 		return
 	}
-	t.Run("admin console", func(t *testing.T) { c.adminConsoleChanges(t, vendor) })
+	done := steps{}
+	done.run(t, "admin console", func(t *testing.T) { c.adminConsoleChanges(t, vendor) })
 	for _, a := range realClients {
-		t.Run(a.name+" drops the hook", func(t *testing.T) { c.clientDropsTheHook(t, a, vendor) })
+		done.run(t, a.name+" drops the hook", func(t *testing.T) { c.clientDropsTheHook(t, a, vendor) })
 	}
+	done.needAll(t)
 	c.admin.awaitMail(t, "Alert: hooks")
 }
 

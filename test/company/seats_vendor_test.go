@@ -72,6 +72,7 @@ func (c *company) adminConsoleChanges(t *testing.T, vendor *provider.Server) {
 	const unrelated = `{"permissions": {"deny": ["Read(.env)"]}}`
 	claude := realClients[0]
 	console, ada := startAdminConsole(t, c.people["ada"], vendor)
+	done := steps{}
 	for _, row := range []struct {
 		name, settings string
 		file, refused  bool
@@ -83,7 +84,7 @@ func (c *company) adminConsoleChanges(t *testing.T, vendor *provider.Server) {
 		{name: "merged with the file", settings: `{"managedSourcesBehavior": "merge", "cleanupPeriodDays": 20}`, file: true},
 		{name: "only listed HTTP hooks", settings: `{"allowedHttpHookUrls": ["https://example.com/*"]}`},
 	} {
-		t.Run(row.name, func(t *testing.T) {
+		done.run(t, row.name, func(t *testing.T) {
 			console.settings.Store(row.settings)
 			if row.file {
 				claude.manage(t, c.operator.shell, "--url", c.url)
@@ -95,7 +96,7 @@ func (c *company) adminConsoleChanges(t *testing.T, vendor *provider.Server) {
 			c.workAndPush(t, ada.startReal(t, claude, vendor, c.bin, "run", "--"))
 		})
 	}
-	t.Run("a change during the session", func(t *testing.T) {
+	done.run(t, "a change during the session", func(t *testing.T) {
 		console.settings.Store(`{}`)
 		claude.manage(t, c.operator.shell, "--url", c.url)
 		s := ada.startReal(t, claude, vendor, c.bin, "run", "--")
@@ -103,6 +104,7 @@ func (c *company) adminConsoleChanges(t *testing.T, vendor *provider.Server) {
 		ada.write(t, ".claude/remote-settings.json", unrelated) // as the client does when it polls, once an hour
 		wantText(t, (<-s.ended).stdout, "no longer installs the hook")
 	})
+	done.needAll(t)
 	wantText(t, c.operator.authority.try(t, "doctor", "--tenant-only").stdout, "ignored the managed file", "no working hook")
 }
 

@@ -84,7 +84,8 @@ func TestSecondTenant(t *testing.T) {
 		vic.decide(t, find(t, push("first"), `Approval request (\d+) is pending`), "deny")
 		wantText(t, push("second"), "denied")
 	}
-	t.Run("both tenants work", bothWork)
+	done := steps{}
+	done.run(t, "both tenants work", bothWork)
 
 	t.Run("limits", func(t *testing.T) {
 		token := strings.TrimSpace(uma.creto(t, "auth", "token"))
@@ -93,6 +94,7 @@ func TestSecondTenant(t *testing.T) {
 	})
 
 	t.Run("signing out keeps the tenant", func(t *testing.T) {
+		done.need(t, "both tenants work") // which signs Vic in
 		wantText(t, vic.browser.Post(t, c.url+"/console/signout", nil).Body, "/console/oidc/"+second.tenant+"/signin")
 		wantText(t, vic.browser.Post(t, c.url+"/console/signout", nil).Body, "You are signed out") // without a session
 	})

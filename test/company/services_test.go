@@ -50,15 +50,21 @@ func TestServices(t *testing.T) {
 	})
 	s.followGuide(t)
 
-	t.Run("refunds", s.refundsCustomers)
-	t.Run("MCP and gRPC", s.usesMCPAndGRPC)
-	t.Run("an edit while finance decides", s.isEdited)
-	t.Run("a model budget for each customer", s.callsModelsForCustomers)
-	t.Run("only its own customers", s.keepsToItsCustomers)
-	t.Run("a sub-agent", s.startsSubAgent)
-	t.Run("an invoice", s.billsCustomer)
-	t.Run("a service from the console", s.isCreatedInConsole)
-	t.Run("a narrower entry", s.isNarrowed)
+	const (
+		refunds = "refunds"
+		edit    = "an edit while finance decides"
+		budgets = "a model budget for each customer"
+	)
+	done := steps{}
+	done.run(t, refunds, s.refundsCustomers)
+	done.run(t, "MCP and gRPC", s.usesMCPAndGRPC, refunds)
+	done.run(t, edit, s.isEdited)
+	done.run(t, budgets, s.callsModelsForCustomers, refunds)
+	done.run(t, "only its own customers", s.keepsToItsCustomers, refunds, edit, budgets)
+	done.run(t, "a sub-agent", s.startsSubAgent, refunds, edit)
+	done.run(t, "an invoice", s.billsCustomer, refunds)
+	done.run(t, "a service from the console", s.isCreatedInConsole, refunds)
+	done.run(t, "a narrower entry", s.isNarrowed, refunds, edit)
 }
 
 func (s *services) followGuide(t *testing.T) {
