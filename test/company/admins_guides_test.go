@@ -6,9 +6,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/creto-systems/creto/test/fakes/stripe"
 )
 
 // notForAdmins has the commands of the guides that an admin's login does not run, and why.
@@ -16,23 +19,65 @@ var notForAdmins = map[string]string{
 	"dev":               "it starts a development cluster",
 	"delegation create": "its issuer signs it, and only the authority can delegate an administrative action",
 	"budget request":    "an engineer asks for themselves",
-	"invoice collect":   "it needs Stripe",
+	"approval approve":  "people vote in the console",
+	"invoice collect":   "it needs a payment method at Stripe",
 	"channel manifest":  "it needs Slack",
 }
 
-// adminGuides runs each command of eight guides. Programs that record usage have their own credentials.
-func adminGuides(t *testing.T, c *company, deputy *person) {
-	admin, ran := c.admin, ""
-	change := func(command string, shown ...string) string {
-		t.Helper()
-		ran += "\n" + command
-		return admin.change(t, command, shown...)
+// A guideReader is an admin who follows the guides. It records the commands that they have run.
+type guideReader struct {
+	t      *testing.T
+	admin  *person
+	deputy *person // the second admin
+	ran    []string
+}
+
+// change runs a command that the admin confirms, on a page with some texts.
+func (g *guideReader) change(command string, shown ...string) string {
+	g.t.Helper()
+	g.ran = append(g.ran, command)
+	return g.admin.change(g.t, command, shown...)
+}
+
+// run runs a command that needs no confirmation, and returns its standard output.
+func (g *guideReader) run(command string, printed ...string) string {
+	g.t.Helper()
+	return g.exit(0, command, printed...)
+}
+
+// exit is like run, for a command with any exit code.
+func (g *guideReader) exit(code int, command string, printed ...string) string {
+	g.t.Helper()
+	g.ran = append(g.ran, command)
+	return strings.TrimSpace(g.admin.start(g.t, strings.Fields(command)...).wantEnd(g.t, code, printed...))
+}
+
+// guideCommand matches a command of creto in a guide's script, without its arguments.
+var guideCommand = regexp.MustCompile(`(?m)(?:^ *|\(|\| |as_bot )creto ([a-z]+(?: [a-z][a-z-]+)?)`)
+
+// wantCovered checks that the admin has run each command of some guides.
+func (g *guideReader) wantCovered(guides ...string) {
+	g.t.Helper()
+	for _, guide := range guides {
+		for _, m := range guideCommand.FindAllStringSubmatch(readFile(g.t, "../../docs/guides/"+guide+".md"), -1) {
+			command := m[1]
+			group, _, _ := strings.Cut(command, " ")
+			ran := slices.ContainsFunc(g.ran, func(line string) bool { return strings.HasPrefix(line, command) })
+			exempt := notForAdmins[command] != "" || notForAdmins[group] != ""
+			if !ran && !exempt {
+				g.t.Errorf("%s.md has `creto %s`, which no admin has run with a login", guide, command)
+			}
+		}
 	}
-	run := func(command string, printed ...string) string {
-		t.Helper()
-		ran += "\n" + command
-		return strings.TrimSpace(admin.start(t, strings.Fields(command)...).wantEnd(t, 0, printed...))
-	}
+}
+
+// adminGuides runs each command of the guides that an admin can follow with a login. Programs that
+// record usage have their own credentials.
+func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Server) {
+	g := &guideReader{t: t, admin: c.admin, deputy: deputy}
+	admin := c.admin
+	change := g.change
+	run := g.run
 
 	// Agents and usage.
 	wantText(t, change("agent create bot --quota tokens=1000/day", "|Name|bot|", "|Limit|1000|", "The sender gets this API key"), "creto-api-")
@@ -99,7 +144,7 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	admin.wantRefused(t, own.page+"/confirm", admin.browser.Sign(t, own.page+"/confirm", map[string][]string{"code": {own.code}}), "Could not approve the price book")
 	own.wantEnd(t, 2, "refused")
 	deputy.change(t, "price approve prices.yaml")
-	ran += "\nprice approve"
+	g.ran = append(g.ran, "price approve")
 
 	// Billing. The subscription starts in a month that has ended.
 	change("customer create --name Globex --currency USD", "Create the account", "Set the customer")
@@ -120,8 +165,7 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	change("wallet top-up "+run("wallet list --customer Globex -q")+" 200", "of Globex (", "|Amount|200.00 USD|")
 	change("stripe link Globex cus_123 --payments-only")
 	change("role set ada@example.com billing member", "|Roles|member|billing, member|")
-	admin.start(t, "tenant", "set", "--strict").wantEnd(t, 1, "creto setup --export")
-	ran += "\ntenant set"
+	g.exit(1, "tenant set --strict", "creto setup --export")
 
 	// Policies and channels.
 	run("policy init payments")
@@ -132,8 +176,7 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	admin.write(t, "current/policy/hard.cedar", readFile(t, admin.path("current/policy/hard.cedar"))+"\n@id(\"no-wire\") forbid (principal, action == Action::\"wire\", resource);\n")
 	change("policy publish --dir current/policy", "no-wire")
 	change("agent create payer --scope wire")
-	admin.start(t, "approval", "request", "wire", "invoice:7", "--agent", "payer").wantEnd(t, 2, "no-wire")
-	ran += "\napproval request"
+	g.exit(2, "approval request wire invoice:7 --agent payer", "no-wire")
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer receiver.Close()
 	change("channel add webhook tickets --url "+receiver.URL, receiver.URL, "a secret, not shown")
@@ -142,13 +185,20 @@ func adminGuides(t *testing.T, c *company, deputy *person) {
 	change("channel remove tickets")
 	change("approver set ada@example.com --email ada@example.org", "ada@example.org")
 
-	commands := regexp.MustCompile(`(?m)(?:^|\(|\| )creto ([a-z]+(?: [a-z][a-z-]+)?)`)
-	for _, guide := range strings.Fields("usage meters billing budgets llm-prices policies channels agents") {
-		for _, m := range commands.FindAllStringSubmatch(readFile(t, "../../docs/guides/"+guide+".md"), -1) {
-			group, _, _ := strings.Cut(m[1], " ")
-			if !strings.Contains(ran, "\n"+m[1]) && notForAdmins[m[1]] == "" && notForAdmins[group] == "" {
-				t.Errorf("%s.md has `creto %s`, which no admin has run with a login", guide, m[1])
-			}
-		}
+	g.wantCovered("usage", "meters", "billing", "budgets", "llm-prices", "policies", "channels", "agents")
+
+	// These guides reuse commands, files and meters from above.
+	follow := func(steps func(*guideReader), guides ...string) {
+		t.Run(guides[0], func(t *testing.T) {
+			next := &guideReader{t: t, admin: admin, deputy: deputy, ran: slices.Clone(g.ran)}
+			steps(next)
+			next.wantCovered(guides...)
+		})
 	}
+	follow((*guideReader).migrate, "migrate")
+	follow(func(g *guideReader) { g.stripe(payments) }, "stripe")
+	follow((*guideReader).enforcer, "enforcer")
+	follow((*guideReader).messaging, "messaging", "messaging-sdks")
+	follow((*guideReader).totals, "totals")
+	follow((*guideReader).callTokens, "call-tokens")
 }

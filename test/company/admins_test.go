@@ -8,9 +8,11 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 
+	"github.com/creto-systems/creto/test/fakes/stripe"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -18,9 +20,11 @@ import (
 // TestAdmins gives two admins only their logins and passkeys. Nobody exports a key.
 func TestAdmins(t *testing.T) {
 	lane.E2E(t)
+	payments := stripe.New(t, time.Now)
 	c := startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t), func(c *company) {
 		c.withoutKeys = true
 		c.operator.edit(t, "node:\n", "node:\n  channels: {allow_networks: [127.0.0.0/8]}\n")
+		c.operator.edit(t, "node:\n", fmt.Sprintf(stripeSettings, payments.URL))
 	})
 	c.operator.edit(t, "admins: [", "admins: [deputy@example.com, ")
 	deputy := c.newPerson("deputy", "")
@@ -31,7 +35,7 @@ func TestAdmins(t *testing.T) {
 	wantText(t, c.admin.tryLogin(t).stderr, "creto login --role tenant-admin")
 	c.admin.loginAs(t, "tenant-admin")
 
-	t.Run("the guides", func(t *testing.T) { adminGuides(t, c, deputy) })
+	t.Run("the guides", func(t *testing.T) { adminGuides(t, c, deputy, payments) })
 	t.Run("only what was shown", func(t *testing.T) { onlyWhatWasShown(t, c, deputy) })
 	t.Run("a login alone changes nothing", func(t *testing.T) { loginAlone(t, c) })
 	t.Run("CI proposes", func(t *testing.T) { ciProposes(t, c, deputy) })
