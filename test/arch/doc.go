@@ -11,4 +11,7 @@
 // It reads import lines and syntax only, so it neither builds nor follows build tags: a file is
 // held to the table on every platform. What a binary links in the end is the tests' matter
 // (they ask go list).
+//
+// TestApplyIsDeterministic does use types: it follows the code that the ledger's Apply can run, and
+// denies it clocks, randomness, floats, map order and I/O.
 package arch
