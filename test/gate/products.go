@@ -38,7 +38,7 @@ var products = map[string]product{
 			scripts + "{message_billing,monthend,price,reverse,stripe,verify_unknown,wallet}.txt",
 			guides + "{billing,budgets,llm-prices,meters,migrate,stripe}.md", "test/docs/billing_guide_test.go",
 			serverPackage + "/{migrate,openapi,stripe}_test.go", cli + "{invoiceissue,price}_test.go",
-			"test/{cluster/trace,console/reports}_test.go",
+			"test/{cluster/trace,console/reports}_test.go", "test/company/admins*_test.go",
 		},
 	},
 	"metering": {
@@ -84,7 +84,7 @@ var products = map[string]product{
 		tests: []string{
 			scripts + "message*.txt", guides + "messaging*.md", "README.md", "test/{messaging,messagepeer}",
 			serverPackage + "/messages_test.go", "test/{cluster/messaging,cluster/upgrade,typescript/messages}_test.go",
-			"test/inference/{faults,sites}_test.go",
+			"test/inference/{faults,sites}_test.go", "test/company/admins*_test.go",
 		},
 	},
 	"console": {
@@ -143,7 +143,10 @@ var readers = []struct{ files, tests []string }{
 	{[]string{"docs/runbooks"}, []string{"test/{deploy,ops}"}},
 	{[]string{"docs/operations/proxies.md"}, []string{"test/company/proxies_test.go"}},
 	{[]string{"docs/handbook"}, []string{"test/company/handbook_test.go"}},
-	{[]string{guides + "{agents,billing,budgets,channels,llm-prices,meters,policies,usage}.md"}, []string{"test/company/admins*_test.go"}},
+	{[]string{
+		guides + "{agents,billing,budgets,call-tokens,channels,enforcer,llm-prices}.md",
+		guides + "{messaging,messaging-sdks,meters,migrate,policies,stripe,totals,usage}.md",
+	}, []string{"test/company/admins*_test.go"}},
 	{[]string{guides + "seats.md", "docs/reference/teams.md"}, []string{"test/docs/teams_test.go"}},
 	{[]string{guides + "billing.md", "test/fakes/stripe"}, []string{"test/docs/billing_guide_test.go"}},
 	{[]string{guides + "clouds.md"}, []string{"test/docs/clouds_guide_test.go"}},
