@@ -35,7 +35,7 @@ type inputs struct {
 }
 
 // privateFiles matches the files that few tests can read, besides Go tests, testdata and Markdown.
-var privateFiles = []string{"docs", "sdk/*/{test,tests}", ".ci", ".github"}
+var privateFiles = []string{"docs", "sdk/*/{test,tests}", ".ci", ".github", "test/gate"}
 
 // settings are the prefixes of variables that a program may read without a trace in the test log.
 var settings = []string{"CRETO_", "GO", "CGO_", "PATH=", "PYTHON", "NODE_", "TZ=", "LANG=", "LC_"}
