@@ -31,7 +31,7 @@ import (
 // TestCorpus replays what a release applied: after every command the state hash is the release's, one at a time and in batches
 // of another size, and the level stays where it was.
 func TestCorpus(t *testing.T) {
-	for _, release := range append([]string{level5Setup, level6Setup}, releases...) {
+	for _, release := range append([]string{level5Setup, level6Setup, level7Setup}, releases...) {
 		a, steps := readAbout(t, release), corpus(t, release)
 		if len(steps) != a.Commands {
 			t.Fatalf("%s: got %d commands, want %d", release, len(steps), a.Commands)

@@ -31,7 +31,7 @@ import (
 // directory finalized to the current level, and on a cluster restored from its backup.
 func TestContinue(t *testing.T) {
 	lane.E2E(t)
-	continueRelease(t, level6)
+	continueRelease(t, level7)
 }
 
 // The earlier releases have a test each, so that they can take turns in the gate.
@@ -54,6 +54,11 @@ func TestContinueLevel4(t *testing.T) {
 func TestContinueLevel5(t *testing.T) {
 	lane.E2E(t)
 	continueRelease(t, level5)
+}
+
+func TestContinueLevel6(t *testing.T) {
+	lane.E2E(t)
+	continueRelease(t, level6)
 }
 
 func continueRelease(t *testing.T, release string) {
@@ -111,7 +116,9 @@ func testContinue(t *testing.T, bin, release, mode string) {
 			u.continuePasskeys()
 			u.continueToolCalls()
 			if a.level() >= 5 {
-				u.continueSpares(mode == "finalized")
+				expire := mode == "finalized"
+				returned := a.level() >= 7 && u.setGatewayBoot(expire)
+				u.continueSpares(expire, returned)
 			}
 			u.continueCalls()
 		}
@@ -144,7 +151,7 @@ func checkerLimit(release string, err error) bool {
 		return is("I6", "cost_usd (total, link false): stored")
 	case level4:
 		return personalAccount
-	case level5, level6: // Nor does it know the delegation from sign-in under which frank's agent calls tools.
+	case level5, level6, level7: // Nor does it know the delegation from sign-in under which frank's agent calls tools.
 		return personalAccount || is("I7", "(approval.request): link ")
 	}
 	return false

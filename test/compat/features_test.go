@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -30,6 +31,12 @@ var features = []func(*site) exports{
 	useReconciliation,
 	useMessages,
 	useInvoice,
+}
+
+// featuresOfLevel7 follow features for the releases from 0.7 on.
+var featuresOfLevel7 = []func(*site) exports{
+	useDelivery,
+	useControlRecord,
 }
 
 // exports maps the name of a file or directory to the command that writes it. The name follows the
@@ -110,13 +117,8 @@ func useRunBudget(s *site) exports {
 
 // useRun has the workload start a run that records a command and calls a model.
 func useRun(s *site) exports {
-	t := s.t
 	run := s.host.startRun(s.dial(s.workloadToken()))
-	command := &cretov1.ApprovalAction{Operation: kind.ActionCommand, Parameters: `{"argv": ["make"]}`, Erasable: true}
-	_, err := cretov1.NewApprovalServiceClient(s.dial(s.host.token(run, true))).RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
-		Tenant: s.host.tenant[:], Action: command, IdempotencyKey: rand.Text(), ExecutionId: rand.Text(),
-	})
-	check(t, err)
+	s.recordAction(run, kind.ActionCommand, `{"argv": ["make"]}`)
 	call := s.call(s.host.token(run, false), modelRequest)
 	s.host.endRun(run)
 	return exports{
@@ -124,6 +126,36 @@ func useRun(s *site) exports {
 		"run.creto-sandbox": fmt.Sprintf("sandbox evidence %d --out", run.Claim),
 		"run.creto-call":    "inference proof " + call + " --out",
 	}
+}
+
+// recordAction requests an action of a run, as its host does.
+func (s *site) recordAction(run *kind.Assignment, operation, arguments string) {
+	s.t.Helper()
+	action := &cretov1.ApprovalAction{Operation: operation, Parameters: arguments, Erasable: true}
+	_, err := cretov1.NewApprovalServiceClient(s.dial(s.host.token(run, true))).RequestApproval(s.t.Context(), &cretov1.RequestApprovalRequest{
+		Tenant: s.host.tenant[:], Action: action, IdempotencyKey: rand.Text(), ExecutionId: rand.Text(),
+	})
+	check(s.t, err)
+}
+
+// useDelivery records a run that adds to a branch and its pull request. On the level-7 fixture, they
+// are those of the release's run.
+func useDelivery(s *site) exports {
+	const repository = "https://git.example.com/acme/app"
+	const pull = repository + "/pulls/1"
+	branch := cmp.Or(s.vars["BRANCH"], "agent/fix")
+	run := s.host.startRun(s.dial(s.workloadToken()))
+	s.recordAction(run, kind.ActionTask, fmt.Sprintf(`{"repository": %q, "command": "make", "continues": %q}`, repository, branch))
+	s.recordAction(run, kind.ActionPullRequest, fmt.Sprintf(`{"repository": %q, "number": 1, "head": %q, "base": "main"}`, repository, branch))
+	s.recordAction(run, kind.ActionResult, fmt.Sprintf(`{"branch": %q, "pull_request": %q}`, branch, pull))
+	s.host.endRun(run)
+	s.run("authority", fmt.Sprintf("sandbox show %d -o json", run.Claim), `"`+branch+`"`, `"pull_request": "`+pull+`"`)
+	return exports{"delivery.creto-run": fmt.Sprintf("sandbox evidence %d --run --out", run.Claim)}
+}
+
+// useControlRecord exports the record of the earlier features.
+func useControlRecord(*site) exports {
+	return exports{"controls": "audit controls --out"}
 }
 
 // useReconciliation records a comparison with a bill that has a row of another service.
@@ -187,8 +219,17 @@ func (s *site) dial(token string) *creto.Client {
 // call makes a model call and returns its ID.
 func (s *site) call(token, body string) string {
 	s.t.Helper()
+	return s.callFor("", token, body)
+}
+
+// callFor is call at the expense of a workload's customer, unless that is empty.
+func (s *site) callFor(customer, token, body string) string {
+	s.t.Helper()
 	req, err := http.NewRequestWithContext(s.t.Context(), "POST", s.api+"/inference/v1/chat/completions", strings.NewReader(body))
 	check(s.t, err)
+	if customer != "" {
+		req.Header.Set("Creto-Customer", customer)
+	}
 	req.Header.Set("Authorization", "Bearer "+token)
 	resp, err := http.DefaultClient.Do(req)
 	check(s.t, err)

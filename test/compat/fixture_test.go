@@ -21,7 +21,7 @@ import (
 )
 
 // releases are those whose data today's code must read.
-var releases = []string{"v0.1.0", level2, level3, level4, level5, level6}
+var releases = []string{"v0.1.0", level2, level3, level4, level5, level6, level7}
 
 // The releases that introduced feature levels.
 const (
@@ -30,12 +30,14 @@ const (
 	level4 = "bd4fdeac"
 	level5 = "7d108d7e"
 	level6 = "42ca1ae8"
+	level7 = "f8df7693"
 )
 
 // These releases have a second fixture, which "creto setup" made.
 const (
 	level5Setup = level5 + "/setup"
 	level6Setup = level6 + "/setup"
+	level7Setup = level7 + "/setup"
 )
 
 // about is what a release's make.go noted.
@@ -61,7 +63,10 @@ type about struct {
 
 // level is the feature level that a release wrote.
 func (a *about) level() uint32 {
-	return map[string]uint32{"v0.1.0": 1, level2: 2, level3: 3, level4: 4, level5: 5, level5Setup: 5, level6: 6, level6Setup: 6}[a.Release]
+	return map[string]uint32{
+		"v0.1.0": 1, level2: 2, level3: 3, level4: 4, level5: 5, level6: 6, level7: 7,
+		level5Setup: 5, level6Setup: 6, level7Setup: 7,
+	}[a.Release]
 }
 
 func fixture(release, name string) string { return filepath.Join("testdata", release, name) }

@@ -11,7 +11,7 @@ import (
 
 const (
 	// baseline is the release whose interfaces must keep working.
-	baseline   = level6
+	baseline   = level7
 	moduleRoot = "../.."
 )
 

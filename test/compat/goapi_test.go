@@ -28,7 +28,7 @@ func TestGoAPI(t *testing.T) {
 
 func TestGoAPIDetectsBreaks(t *testing.T) {
 	const released = `package ledger
-		const SupportedLevel = 6
+		const SupportedLevel = 7
 		const MaxBatch = 10
 		type View interface{ Get() }
 		type Config struct{ Dir string }
@@ -43,9 +43,9 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 	}
 	for _, e := range []edit{
 		{"Dir string", "Dir, Name string", ""},
-		{"= 6", "= 7", ""},
-		{"= 6", "= 5", "SupportedLevel"},
-		{"= 6", "uint32 = 7", "SupportedLevel"},
+		{"= 7", "= 8", ""},
+		{"= 7", "= 6", "SupportedLevel"},
+		{"= 7", "uint32 = 8", "SupportedLevel"},
 		{"= 10", "= 11", "MaxBatch"},
 		{"Get()", "Get(); Put()", "Put"},
 		{"Dir string", "Path string", "Dir"},
@@ -58,9 +58,9 @@ func TestGoAPIDetectsBreaks(t *testing.T) {
 
 func goBreaks(released, current *apidiff.Module) (breaks []string) {
 	allowed := []string{
-		"./ledger.SupportedLevel: value changed from 6 to 7",
-		"./ledger/level.Supported: value changed from 6 to 7",
-		"./ledger/verify.MaxFeatureLevel: value changed from 6 to 7",
+		"./ledger.SupportedLevel: value changed from 7 to 8",
+		"./ledger/level.Supported: value changed from 7 to 8",
+		"./ledger/verify.MaxFeatureLevel: value changed from 7 to 8",
 	}
 	for _, c := range apidiff.ModuleChanges(released, current).Changes {
 		if !c.Compatible && !slices.Contains(allowed, c.Message) {

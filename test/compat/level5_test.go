@@ -3,7 +3,9 @@ package compat
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -85,10 +87,26 @@ func (u *user) continueSCIM() {
 	}
 }
 
+// setGatewayBoot edits the boot ID that a gateway from release 0.7 on left in its data directory, so that
+// the test does not depend on the machine that wrote the fixture. It reports whether the ID is now the
+// current one, which exists only on Linux.
+func (u *user) setGatewayBoot(rebooted bool) (current bool) {
+	boot := "earlier"
+	if id, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil && !rebooted {
+		boot = strings.TrimSpace(string(id))
+		current = true
+	}
+	path := filepath.Join(u.files, "gateway/ahead/notes-complete.spool")
+	uuid := regexp.MustCompile(`[0-9a-f-]{36}`)
+	writeText(u.t, path, uuid.ReplaceAllString(readText(u.t, path), boot))
+	return current
+}
+
 // continueSpares ends the spare that the release's killed gateway held. The current gateway then
 // makes two calls on that data directory, and returns its own spare. With expire, the gateway starts
 // only after the spare's lease has ended, which takes 25 seconds from the node's election.
-func (u *user) continueSpares(expire bool) {
+// With returned, the gateway knows that the spare was not used, so nobody has to resolve it.
+func (u *user) continueSpares(expire, returned bool) {
 	t := u.t
 	const unresolved = "inference calls --unresolved --agent eager"
 	if expire {
@@ -97,8 +115,12 @@ func (u *user) continueSpares(expire bool) {
 	func() {
 		g := u.serveGateway(filepath.Join(u.files, "gateway/ahead.yaml"), u.vars["AHEAD_CLUSTER"])
 		defer g.stop() // waits for the settlements
-		u.await(unresolved, "reason", "the gateway stopped, and may have used this spare reservation")
-		u.run("inference resolve $HELD_SPARE --unbilled")
+		if returned {
+			u.await("budget get eager", "held", "0.00")
+		} else {
+			u.await(unresolved, "reason", "the gateway stopped, and may have used this spare reservation")
+			u.run("inference resolve $HELD_SPARE --unbilled")
+		}
 		for range 2 {
 			check(t, callModel(t, g.URL, u.agentToken("eager")))
 		}

@@ -25,6 +25,8 @@ type limits map[stage]map[string]string
 
 const needsNewer = "needs a newer version"
 
+var limitsOfLevel7 = limits{}
+
 var limitsOfLevel6 = limits{
 	// It lacks two fields of level 6. On a cluster that is still at that level, it reports tampering.
 	releasedPython: {

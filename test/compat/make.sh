@@ -14,15 +14,17 @@ mkdir "$work/tree/test/compat/make" "$work/out"
 cp "$here"/*.go "$work/tree/test/compat/make/"
 cp -R test/compat/internal "$work/tree/test/compat/"
 # A generator uses the functions of the earlier ones from level 3, except for their main.
-for file in test/compat/testdata/da41318b/*.go test/compat/testdata/bd4fdeac/*.go test/compat/testdata/7d108d7e/*.go; do
-	sed 's/^func main()/func _()/' "$file" >"$work/tree/test/compat/make/base_${file##*/}"
+for earlier in da41318b bd4fdeac 7d108d7e 42ca1ae8; do
+	for file in test/compat/testdata/"$earlier"/*.go; do
+		sed 's/^func main()/func _()/' "$file" >"$work/tree/test/compat/make/base_${file##*/}"
+	done
 done
 # The only changes to the release are dates, for which it has no options: that of a new cluster, and
 # the client times of setup, a sandbox node and a node's gateway, which cannot be ahead of the ledger's.
 backdate() { git show "$release:$1" | sed "$2" >"$work/tree/$1"; }
 founded='time.Date(2024, 2, 28, 9, 0, 0, 0, time.UTC)'
 backdate cmd/creto/internal/setup/create.go "s/^import (/&\"time\";/; s/datadir.InitConfig{/&Now: $founded, /"
-backdate cmd/creto/internal/setup/tenant.go "s/creto.AgentConfig{/&Now: func() time.Time { return $founded }, /"
+backdate cmd/creto/internal/setup/tenant/tenant.go "s/creto.AgentConfig{/&Now: func() time.Time { return $founded }, /"
 backdate internal/sandboxd/node.go "s/creto.AgentConfig{/&Now: func() time.Time { return $founded.AddDate(0, 0, 3) }, /"
 backdate internal/inference/accounting/client.go 's/ClientTime: time.Now()/ClientTime: FixtureClock()/; $a var FixtureClock = time.Now'
 (cd "$work/tree" && CGO_ENABLED=0 go build -trimpath -ldflags=-w -o "$work/" ./cmd/creto* ./test/compat/make)

@@ -27,16 +27,22 @@ import (
 // that uses all features, and checks the files with the current and the released verifiers.
 func TestReleasedCLI(t *testing.T) {
 	lane.E2E(t)
+	testReleasedCLI(t, level7, limitsOfLevel7, featuresOfLevel7...)
+}
+
+// The earlier releases are in the long lane, because the gate builds only the latest.
+
+func TestReleasedCLILevel6(t *testing.T) {
+	lane.Long(t)
 	testReleasedCLI(t, level6, limitsOfLevel6)
 }
 
-// TestReleasedCLILevel5 is in the long lane, because the gate builds only the latest release.
 func TestReleasedCLILevel5(t *testing.T) {
 	lane.Long(t)
 	testReleasedCLI(t, level5, limitsOfLevel5)
 }
 
-func testReleasedCLI(t *testing.T, release string, known limits) {
+func testReleasedCLI(t *testing.T, release string, known limits, more ...func(*site) exports) {
 	python := lane.Python(t)
 	released, err := cluster.ReleaseBinary(t.TempDir(), release)
 	check(t, err)
@@ -45,7 +51,7 @@ func testReleasedCLI(t *testing.T, release string, known limits) {
 
 	s := newSite(t)
 	wanted := exports{}
-	for _, use := range features {
+	for _, use := range slices.Concat(features, more) {
 		maps.Copy(wanted, use(s))
 	}
 	s.run("authority", "agent create coder --as ada --account engineering --supervised")

@@ -65,6 +65,7 @@ var (
 			"GET /", "GET /static/console.css", "GET /signin", "POST /signin/dev", "POST /signout",
 			"POST /signin/passkey/options", "POST /signin/passkey",
 			"GET /invitation", "POST /invitation", "POST /invitation/open", "POST /invitation/options",
+			"GET /emergency", "POST /emergency",
 			"GET /r/2222222222222222", // the start of a tenant's ID, and a request
 		),
 		under("/console/t/{tenant}",
@@ -96,6 +97,8 @@ var (
 			"GET /verify", "GET /verify/trust.txt", "GET /verify/verify.html",
 			"GET /activity", "POST /activity", "GET /sessions", "GET /suggest",
 			"POST /account/agents", "POST /account/clients/end",
+			"GET /record", "GET /record/download", "GET /record/style.css", "GET /runs", "POST /runs/{id}/stop",
+			"GET /requests", "GET /requests/{id}", "POST /requests/{id}/confirm", "POST /requests/{id}/reject",
 		),
 	)
 	oidcRoutes = slices.Concat(

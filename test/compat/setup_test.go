@@ -30,8 +30,17 @@ import (
 // "creto server" on the wall clock, so to the cluster it has been down since March 2024.
 func TestSetupCluster(t *testing.T) {
 	lane.E2E(t)
+	testSetupCluster(t, level7Setup)
+}
+
+func TestSetupClusterLevel6(t *testing.T) {
+	lane.E2E(t)
+	testSetupCluster(t, level6Setup)
+}
+
+func testSetupCluster(t *testing.T, release string) {
 	startMocks(t)
-	s := openSite(t, level6Setup, "box/svid")
+	s := openSite(t, release, "box/svid")
 	s.run("", "verify archive --trust cluster/trust.txt")
 	// The node adds backups, and deletes keyrings that are older than 35 days.
 	check(t, os.CopyFS(s.path("released-backups"), os.DirFS(s.path("backups"))))
@@ -39,11 +48,13 @@ func TestSetupCluster(t *testing.T) {
 	stop := s.startNode()
 	s.startSandboxHost("box")
 	s.run("", "setup creto.yaml --export keys")
-	s.run("admin", "cluster status -o json", `"active_level": 6\b`)
+	s.run("admin", "cluster status -o json", fmt.Sprintf(`"active_level": %d\b`, s.level))
 	s.run("", "setup creto.yaml --yes", "renew the workload fixer") // its delegation lasted a year
 	s.operate("500", "600")
 	s.continueTeams("opened")
-	s.wantNoRunBudgets()
+	if s.level == 6 {
+		s.wantNoRunBudgets()
+	}
 
 	s.run("", "setup creto.yaml --finalize --yes")
 	s.run("admin", "cluster status -o json", fmt.Sprintf(`"active_level": %d\b`, ledger.SupportedLevel))
@@ -79,8 +90,8 @@ func (s *site) wantNoRunBudgets() {
 	}
 }
 
-// continueTeams repeats the work of the level-6 fixture with its teams, people, workload and sandbox
-// host. It writes the evidence of that work and of the release's to a directory, and verifies it.
+// continueTeams repeats the work of a fixture from level 6 on with its teams, people, workloads and
+// sandbox host. It writes the evidence of that work and of the release's to a directory, and verifies it.
 func (s *site) continueTeams(dir string) {
 	s.t.Helper()
 	wanted := exports{
@@ -89,6 +100,12 @@ func (s *site) continueTeams(dir string) {
 	}
 	for _, use := range []func(*site) exports{useGroupApprover, useSeat, useRun} {
 		maps.Copy(wanted, use(s))
+	}
+	if s.level >= 7 {
+		wanted["delivered.creto-run"] = "sandbox evidence $DELIVERED --run --out"
+		for _, use := range []func(*site) exports{useDelivery, useCustomerCall, useControlRecord} {
+			maps.Copy(wanted, use(s))
+		}
 	}
 	if got, want := s.person("sam").Login().Creto.Person, s.vars["SAM"]; got != want {
 		s.t.Errorf("sam signed in as %s, want %s", got, want)
@@ -140,8 +157,17 @@ func TestSetupClusterLevel5(t *testing.T) {
 // recovery file and the exported keys need many more runs of scrypt.
 func TestRestoredSetupCluster(t *testing.T) {
 	lane.Long(t)
+	testRestoredSetupCluster(t, level7Setup)
+}
+
+func TestRestoredSetupClusterLevel6(t *testing.T) {
+	lane.Long(t)
+	testRestoredSetupCluster(t, level6Setup)
+}
+
+func testRestoredSetupCluster(t *testing.T, release string) {
 	startMocks(t)
-	s := openSite(t, level6Setup)
+	s := openSite(t, release)
 	s.restore("newest")
 	s.run("", "setup creto.yaml --yes")
 	check(t, os.Rename(s.path("cluster/sandbox/box"), s.path("new-box")))
@@ -168,6 +194,7 @@ type site struct {
 	cli
 	api, mocks string // the URLs of the node's API and of mock.Providers
 	host       *sandboxHost
+	level      uint32 // of the release that set the cluster up
 }
 
 func (s *site) config() *datadir.Config {
@@ -183,7 +210,8 @@ func (s *site) path(name string) string { return filepath.Join(s.files, name) }
 // certificates. svids names the directories of those other than the node's.
 func openSite(t *testing.T, release string, svids ...string) *site {
 	t.Helper()
-	s := &site{t: t, cli: cli{currentBinary(t), unpack(t, release), readAbout(t, release).Vars}, api: mock.HostAPI, mocks: mock.URL}
+	a := readAbout(t, release)
+	s := &site{t: t, cli: cli{currentBinary(t), unpack(t, release), a.Vars}, api: mock.HostAPI, mocks: mock.URL, level: a.level()}
 	for _, name := range []string{"creto.yaml", "cluster/node1/node.yaml"} {
 		writeText(t, s.path(name), strings.ReplaceAll(readText(t, s.path(name)), s.vars["DIR"], s.files))
 	}
