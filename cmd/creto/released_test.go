@@ -19,7 +19,7 @@ import (
 )
 
 // releasedScripts is testdata as of the latest release.
-const releasedScripts = "../../test/compat/testdata/42ca1ae8/scripts.tar.gz"
+const releasedScripts = "../../test/compat/testdata/f8df7693/scripts.tar.gz"
 
 // exception replaces text in a released script because the release's result was wrong.
 type exception struct {

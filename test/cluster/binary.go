@@ -44,7 +44,8 @@ func NextBinary(dir string) (string, error) {
 
 // The releases in test/compat that the upgrade tests start from. The gate builds only the latest.
 const (
-	LatestRelease = "42ca1ae8"
+	LatestRelease = "f8df7693"
+	Level6Release = "42ca1ae8"
 	Level5Release = "7d108d7e"
 	Level4Release = "bd4fdeac"
 	Level3Release = "da41318b"

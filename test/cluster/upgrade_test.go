@@ -192,22 +192,28 @@ func TestRaft18(t *testing.T) {
 // TestFault16 upgrades from the latest release.
 func TestFault16(t *testing.T) {
 	lane.E2E(t)
-	followUpgradeGuide(t, LatestRelease, 6)
+	followUpgradeGuide(t, LatestRelease, 7)
 }
 
-// TestUpgradeFromLevel5 skips a release.
+// TestUpgradeFromLevel6 skips a release.
+func TestUpgradeFromLevel6(t *testing.T) {
+	lane.Long(t)
+	followUpgradeGuide(t, Level6Release, 6)
+}
+
+// TestUpgradeFromLevel5 skips two releases.
 func TestUpgradeFromLevel5(t *testing.T) {
 	lane.Long(t)
 	followUpgradeGuide(t, Level5Release, 5)
 }
 
-// TestUpgradeFromLevel4 skips two releases.
+// TestUpgradeFromLevel4 skips three releases.
 func TestUpgradeFromLevel4(t *testing.T) {
 	lane.Long(t)
 	followUpgradeGuide(t, Level4Release, 4)
 }
 
-// TestUpgradeFromLevel3 skips three releases.
+// TestUpgradeFromLevel3 skips four releases.
 func TestUpgradeFromLevel3(t *testing.T) {
 	lane.Long(t)
 	followUpgradeGuide(t, Level3Release, 3)

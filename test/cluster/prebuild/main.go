@@ -15,7 +15,8 @@ func main() {
 	flag.Parse()
 	releases := []string{cluster.LatestRelease}
 	if *all {
-		releases = append(releases, cluster.Level5Release, cluster.Level4Release, cluster.Level3Release, cluster.Level2Release, cluster.Level1Release)
+		releases = append(releases, cluster.Level6Release, cluster.Level5Release, cluster.Level4Release,
+			cluster.Level3Release, cluster.Level2Release, cluster.Level1Release)
 	}
 	if err := run(releases); err != nil {
 		fmt.Fprintln(os.Stderr, "prebuild:", err)

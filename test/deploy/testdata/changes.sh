@@ -64,7 +64,7 @@ touch upgraded
 test -z "$(on_hosts sudo nft list tables)"
 prints 'Nothing to do' guide_setup
 fails 'older than the installed' creto setup creto.yaml --package ~/release.deb --yes
-prints 'is at feature level 7' guide_setup-finalize
+prints 'is at feature level 8' guide_setup-finalize
 no_call_failed
 
 # From here on, clients that keep their connections repeat nothing either.
