@@ -36,7 +36,7 @@ __all__ = [
     "load_trust",
     "verify_file",
 ]
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 
 def load_trust(path: str | os.PathLike) -> Trust:
