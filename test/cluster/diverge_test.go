@@ -65,7 +65,7 @@ func TestRaft14DifferingStateHalts(t *testing.T) {
 // flipCounters changes one bit of every counter of a stopped node's store.
 func flipCounters(t *testing.T, dir string) {
 	t.Helper()
-	o := &pebble.Options{FormatMajorVersion: pebble.FormatNewest, Logger: quiet{t}}
+	o := &pebble.Options{Logger: quiet{t}} // without a format, the store keeps its own
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
