@@ -473,6 +473,8 @@ func TestOversight28AlteredEvidenceFails(t *testing.T) {
 			report, _, err := approval.Verify(bytes.NewReader(altered), e.keys, verify.Options{})
 			e.check(err)
 			e.contains(strings.Join(report.NotProved, "\n"), "members whom the request does not list")
+		case path == ".Level7":
+			expect(path, approval.StepCauses)
 		case path == ".ProviderData":
 			expect(path, approval.StepIdentities)
 		case strings.Contains(path, ".Addenda"):

@@ -187,11 +187,13 @@ func TestGiantRequestsOnEveryMethod(t *testing.T) {
 	}
 	service, _ := c.register(admin, registry.Service)
 	callers["token"] = dial(c.adminSource(), c.agentToken(service))
-	accountant, _ := c.register(admin, registry.Service)
-	c.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: accountant, Roles: []roles.Role{roles.Finance}})
-	callers["finance"] = dial(c.issueSVID(spiffe.Principal{
-		TrustDomain: "dev.creto.internal", Tenant: c.Tenant, Role: spiffe.RoleService, ID: accountant,
-	}), "")
+	for _, role := range []roles.Role{roles.Finance, roles.TenantAdmin} {
+		id, _ := c.register(admin, registry.Service)
+		c.byAuthority(ledger.KindRoleSet, &ledger.RoleSetBody{ID: id, Roles: []roles.Role{role}})
+		callers[role.String()] = dial(c.issueSVID(spiffe.Principal{
+			TrustDomain: "dev.creto.internal", Tenant: c.Tenant, Role: spiffe.RoleService, ID: id,
+		}), "")
+	}
 	eventually(t, "the sandbox node to be known here", func() bool { return c.Servers()[0].isMember(joined.NodeID, registry.RoleSandbox) })
 	before := c.Clock.Now()
 	asked := 0
@@ -209,6 +211,8 @@ func TestGiantRequestsOnEveryMethod(t *testing.T) {
 			who = "token"
 		case roles.UsageReconcile:
 			who = "finance"
+		case roles.ChangeRequest:
+			who = "tenant-admin"
 		}
 		cc := callers[who]
 		limit := maxSmallMessage
