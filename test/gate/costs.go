@@ -47,6 +47,9 @@ func (cs costs) summary() string {
 
 // rank sums the CPU time by key, and lists the n largest sums.
 func (cs costs) rank(title string, n int, key func(cost) string) string {
+	if len(cs) == 0 {
+		return ""
+	}
 	sums := map[string]time.Duration{}
 	for _, c := range cs {
 		sums[key(c)] += c.cpu

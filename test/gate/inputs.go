@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,10 +17,11 @@ import (
 
 // inputs computes digests of everything that can change a test's result:
 //
-//   - its binary, its user and the settings in its environment
-//   - the variables and files that its process read, and its package's test data
-//   - if it can start programs: bin/creto, every common file of the checkout, the test data of the
-//     packages that it links, and the files that the readers table lists for it
+//   - its binary, its user and its environment
+//   - the files in its test log
+//   - what it may read before that log starts: its package's test data, the files that the readers
+//     table lists for it, and every common file of the checkout that is not Go source
+//   - if it can start programs: bin/creto, the Go source, and the test data of the packages that it links
 //
 // A file is common unless it is a test, test data or documentation. It reads each file once.
 type inputs struct {
@@ -28,8 +30,9 @@ type inputs struct {
 	scratch []string // directories whose contents are not inputs
 	graph   *importGraph
 
-	common, private []string // the checkout's files, from its root
-	commonDigest    string
+	common, private []string            // the checkout's files, from its root
+	sourceDigest    string              // of the common Go files
+	otherDigest     string              // of the other common files
 	listed          map[string][]string // cached results of unlogged
 	states          map[string]string   // cached results of state
 }
@@ -37,8 +40,10 @@ type inputs struct {
 // privateFiles matches the files that few tests can read, besides Go tests, testdata and Markdown.
 var privateFiles = []string{"docs", "sdk/*/{test,tests}", ".ci", ".github", "test/gate"}
 
-// settings are the prefixes of variables that a program may read without a trace in the test log.
-var settings = []string{"CRETO_", "GO", "CGO_", "PATH=", "PYTHON", "NODE_", "TZ=", "LANG=", "LC_"}
+// incidental matches the variables that differ between terminals, or that select the tests. They are
+// inputs only if the test log has them.
+var incidental = regexp.MustCompile(`^(_|SHLVL|OLDPWD|COLUMNS|LINES|WINDOWID|STY|INVOCATION_ID|` +
+	`(TERM|TMUX|SSH|SUDO|XDG_SESSION|MAKE).*|MFLAGS|BASE|CHECKS|DIRS|JOBS|KEEP_GOING|LANES|RACE|RUN|SHARD)$`)
 
 // readInputs lists the checkout in the current directory.
 func readInputs(out, goCache string) (*inputs, error) {
@@ -75,11 +80,16 @@ func readInputs(out, goCache string) (*inputs, error) {
 	for _, name := range in.private {
 		in.state(filepath.Join(root, name)) // before a test can delete it
 	}
-	sum := sha256.New()
+	source, other := sha256.New(), sha256.New()
 	for _, name := range in.common {
+		sum := other
+		if path.Ext(name) == ".go" {
+			sum = source
+		}
 		fmt.Fprintln(sum, name, in.state(filepath.Join(root, name)))
 	}
-	in.commonDigest = fmt.Sprintf("%x", sum.Sum(nil))
+	in.sourceDigest = fmt.Sprintf("%x", source.Sum(nil))
+	in.otherDigest = fmt.Sprintf("%x", other.Sum(nil))
 	return in, nil
 }
 
@@ -114,13 +124,12 @@ func (in *inputs) digest(t test, binary string, env []string, used usage) (strin
 		return "", fmt.Errorf("cannot read %s", binary)
 	}
 	sum := sha256.New()
-	fmt.Fprintln(sum, t.key(), in.state(binary), os.Geteuid())
+	fmt.Fprintln(sum, t.key(), in.state(binary), os.Geteuid(), in.otherDigest)
 
 	values := map[string]string{}
 	for _, entry := range slices.Concat(os.Environ(), env) {
 		name, value, _ := strings.Cut(entry, "=")
-		isSetting := slices.ContainsFunc(settings, func(prefix string) bool { return strings.HasPrefix(entry, prefix) })
-		if isSetting || slices.Contains(used.Variables, name) {
+		if !incidental.MatchString(name) || slices.Contains(used.Variables, name) {
 			values[name] = value
 		}
 	}
@@ -139,7 +148,7 @@ func (in *inputs) digest(t test, binary string, env []string, used usage) (strin
 		}
 	}
 	if startsPrograms(t, used) {
-		fmt.Fprintln(sum, in.commonDigest)
+		fmt.Fprintln(sum, in.sourceDigest)
 	}
 	return fmt.Sprintf("%x", sum.Sum(nil)), nil
 }
@@ -168,10 +177,9 @@ func (in *inputs) unlogged(t test, programs bool) []string {
 	if files, ok := in.listed[key]; ok {
 		return files
 	}
-	var patterns []string
+	patterns := readPatterns(t)
 	packages := map[string]bool{t.dir: true}
 	if programs {
-		patterns = readPatterns(t)
 		packages = in.graph.linkedByTests(t.dir)
 	}
 	var files []string
@@ -194,8 +202,8 @@ func (in *inputs) edited(b batch, used usage) bool {
 			names[name] = true
 		}
 	}
-	if startsPrograms(b[0], used) {
-		for _, name := range in.common {
+	for _, name := range in.common {
+		if startsPrograms(b[0], used) || path.Ext(name) != ".go" {
 			names[name] = true
 		}
 	}

@@ -28,21 +28,32 @@ type pass struct {
 	Digest string
 }
 
-// memory keeps the last pass of each test in a directory.
+// memory keeps the last pass of each test below the gate's output directory.
 type memory struct {
-	dir    string
+	out    string
 	inputs *inputs
 }
 
-// file includes the build, because a pass without the race detector says nothing about races.
-func (m *memory) file(t test) string {
-	return filepath.Join(m.dir, fmt.Sprintf("%x.json", sha256.Sum256(fmt.Append(nil, t.key(), t.race))))
+// passFile includes the build, because a pass without the race detector says nothing about races.
+func passFile(out string, t test) string {
+	return filepath.Join(out, "passed", fmt.Sprintf("%x.json", sha256.Sum256(fmt.Append(nil, t.key(), t.race))))
+}
+
+// forget removes the passes of tests that are about to run. Every run does that, also one that
+// remembers nothing, so that no earlier pass hides a failure.
+func forget(out string, tests []test) error {
+	for _, t := range tests {
+		if err := os.Remove(passFile(out, t)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("forget the last pass of %s: %w", t.key(), err)
+		}
+	}
+	return nil
 }
 
 // has reports whether a test passed with the inputs that it has now. A damaged record is no pass.
 func (m *memory) has(t test, binary string, env []string) bool {
 	var last pass
-	if err := readJSON(m.file(t), &last); err != nil {
+	if err := readJSON(passFile(m.out, t), &last); err != nil {
 		return false
 	}
 	if time.Since(last.Time) > maxPassAge {
@@ -52,9 +63,9 @@ func (m *memory) has(t test, binary string, env []string) bool {
 	return err == nil && digest == last.Digest
 }
 
-// update records the tests of one process that passed whole, and forgets the others. A test with a
-// skipped subtest runs again, so that the skip stays visible. So do all tests of a process that
-// failed outside them, or whose inputs were edited while the tests ran.
+// update records the tests of one process that passed whole. A test with a skipped subtest runs
+// again, so that the skip stays visible. So do all tests of a process that failed outside them, or
+// whose inputs were edited while the tests ran.
 func (m *memory) update(b batch, results []result, binary string, env []string, testLog string) error {
 	var repeat failures
 	repeat.add(b, results)
@@ -63,15 +74,12 @@ func (m *memory) update(b batch, results []result, binary string, env []string, 
 
 	var errs []error
 	for _, t := range b {
-		if err := os.Remove(m.file(t)); !errors.Is(err, fs.ErrNotExist) {
-			errs = append(errs, err)
-		}
 		if !reliable || !passedWhole(t, results) || slices.Contains(repeat.Tests, t.key()) {
 			continue
 		}
 		digest, err := m.inputs.digest(t, binary, env, used)
 		if err == nil {
-			err = writeJSON(m.file(t), pass{Time: time.Now(), Used: used, Digest: digest})
+			err = writeJSON(passFile(m.out, t), pass{Time: time.Now(), Used: used, Digest: digest})
 		}
 		errs = append(errs, err)
 	}
@@ -87,7 +95,7 @@ func passedWhole(t test, results []result) bool {
 }
 
 // recall starts the run's memory, adds the remembered passes to the report, and returns the tests
-// that must run. Tests that the user asks for by name always do.
+// that must run. Tests that the user asks for by name, or because they failed, always do.
 func (r *runner) recall(rep *report, tests []test, binaries map[target]string) ([]test, error) {
 	if !r.remember {
 		return tests, nil
@@ -96,8 +104,9 @@ func (r *runner) recall(rep *report, tests []test, binaries map[target]string) (
 	if err != nil {
 		return nil, fmt.Errorf("read the tests' inputs: %w", err)
 	}
-	r.memory = &memory{dir: filepath.Join(r.out, "passed"), inputs: in}
-	if r.pattern != nil && r.pattern.String() != "" {
+	r.memory = &memory{out: r.out, inputs: in}
+	byName := r.pattern != nil && r.pattern.String() != ""
+	if byName || r.failed {
 		return tests, nil
 	}
 	return slices.DeleteFunc(slices.Clone(tests), func(t test) bool {

@@ -57,7 +57,7 @@ func TestAChangedInputRunsItsTestsAgain(t *testing.T) {
 			func TestRead(t *testing.T) { lane.Integration(t); t.Chdir(".."); os.ReadFile("docs/page.md") }
 			func TestList(t *testing.T) { lane.Integration(t); os.ReadDir("../docs") }
 			func TestStat(t *testing.T) { lane.Integration(t); os.Stat("../docs/new.md") }
-			func TestVariable(t *testing.T) { lane.Integration(t); os.Getenv("COLOR") }
+			func TestVariable(t *testing.T) { lane.Integration(t); os.Getenv("COLUMNS") }
 			func TestShell(t *testing.T) { lane.Integration(t); exec.Command("sh", "-c", "true").Run() }`,
 		"test/python/p_test.go": header + `func TestPython(t *testing.T) { lane.E2E(t); os.Getpid() }`,
 		"docs/page.md":          "first",
@@ -77,30 +77,31 @@ func TestAChangedInputRunsItsTestsAgain(t *testing.T) {
 		{"docs/new.md", "", "TestList TestStat"},
 		{"bin/creto", "a new build", "TestPython"},
 		{"sdk/python/tests/test_client.py", "", "TestPython"}, // the readers table lists it
-		{"scripts/unknown.sh", "", "TestShell TestPython"},
-		{"c/testdata/package-lock.json", "", "TestShell TestPython"},
+		{"tool/main.go", "package main", "TestShell TestPython"},
+		{"scripts/unknown.sh", "", all}, // TestMain could read it
+		{"c/testdata/package-lock.json", "", all},
 	} {
 		write(t, edit.file, edit.text)
 		rerun(t, r, log, "after writing "+edit.file, edit.want)
 	}
-	t.Setenv("COLOR", "red")
-	rerun(t, r, log, "with another variable", "TestVariable")
-	t.Setenv(lane.RequireAllEnv, "1")
-	rerun(t, r, log, "with another setting", all)
+	t.Setenv("COLUMNS", "17")
+	rerun(t, r, log, "in another terminal", "TestVariable")
+	t.Setenv("READ_BY_A_CHILD_PROCESS", "1")
+	rerun(t, r, log, "with another variable", all)
 
 	r.pattern = regexp.MustCompile("Test")
 	rerun(t, r, log, "selected by name", all)
 	r.pattern = nil
 
 	var old pass
-	if err := readJSON(r.memory.file(r.all[0]), &old); err != nil {
+	if err := readJSON(passFile(r.out, r.all[0]), &old); err != nil {
 		t.Fatal(err)
 	}
 	old.Time = old.Time.Add(-maxPassAge - time.Minute)
-	if err := writeJSON(r.memory.file(r.all[0]), old); err != nil {
+	if err := writeJSON(passFile(r.out, r.all[0]), old); err != nil {
 		t.Fatal(err)
 	}
-	write(t, r.memory.file(r.all[1]), "{")
+	write(t, passFile(r.out, r.all[1]), "{")
 	rerun(t, r, log, "with an old record and a damaged one", "TestPlain TestRead")
 
 	r.remember, r.memory = false, nil
@@ -134,6 +135,16 @@ func TestOnlyWholePassesAreRemembered(t *testing.T) {
 	rerun(t, r, log, "selected by name", "TestPass TestFlaky "+never)
 	r.pattern = nil
 	rerun(t, r, log, "after a failure with the same inputs", "TestFlaky "+never)
+
+	if err := os.Remove(outage); err != nil {
+		t.Fatal(err)
+	}
+	rerun(t, r, log, "after the outage", "TestFlaky "+never)
+	write(t, outage, "")
+	r.remember, r.memory = false, nil
+	rerun(t, r, log, "in CI", "TestPass TestFlaky "+never)
+	r.remember = true
+	rerun(t, r, log, "after a failure in CI", "TestPass TestFlaky "+never)
 }
 
 func TestAnEditedScriptRunsAlone(t *testing.T) {

@@ -88,6 +88,9 @@ func (r *runner) run(tests []test) (*report, error) {
 	if tests, err = r.recall(rep, tests, binaries); err != nil {
 		return nil, err
 	}
+	if err := forget(r.out, tests); err != nil {
+		return nil, err
+	}
 	if late := latePrerequisites(tests); len(late) > 0 && !r.make(rep, late...) && !r.keepGoing {
 		return stop()
 	}
@@ -231,7 +234,10 @@ func (r *runner) runBatch(test2json, binary, testLog string, b batch) ([]result,
 		label = fmt.Sprintf("%s (%d subtests)", b[0].name, len(b))
 	} else if len(b) > 1 {
 		slowest := slices.MaxFunc(results, func(a, b result) int { return cmp.Compare(a.seconds, b.seconds) })
-		label = fmt.Sprintf("%s and %d shorter tests", slowest.name, len(b)-1)
+		label = fmt.Sprintf("%s and %d more", slowest.name, len(b)-1)
+		if i := slices.IndexFunc(results, result.failed); i >= 0 {
+			label = fmt.Sprintf("%s, in a process of %d tests", results[i].name, len(b))
+		}
 	}
 	spent := measure(cmd, start, cost{lane: laneName, dir: dir, name: label, race: b[0].race})
 	if i := slices.IndexFunc(results, func(res result) bool { return res.name == label }); i >= 0 {

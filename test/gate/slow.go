@@ -119,10 +119,10 @@ func (o options) selects(t test) bool {
 	return long || narrowed && ownLane
 }
 
-// countSlow returns how many of the tests are slow ones of the lanes in the arguments.
+// countSlow returns how many of the tests are slow ones of the lanes and directories in the arguments.
 func (o options) countSlow(tests []test) (n int) {
 	for _, t := range tests {
-		if t.slow() && (slices.Contains(o.lanes, t.lane) || slices.Contains(o.lanes, "long")) {
+		if t.slow() && under(t.dir, o.dirs) && (slices.Contains(o.lanes, t.lane) || slices.Contains(o.lanes, "long")) {
 			n++
 		}
 	}
