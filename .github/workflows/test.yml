@@ -15,7 +15,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90 # a run with empty caches takes about 40 on two cores
+    timeout-minutes: 90
     steps:
       - name: Free disk space # such a run needs 15 GB, and a runner guarantees 14
         run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup /usr/share/dotnet
