@@ -24,6 +24,7 @@ const (
 
 // claudeStandIn makes one call with the settings that Claude Code reads. test/clients runs the real one.
 const claudeStandIn = `#!/bin/sh
+test "$1" != --version || exit 0
 curl -sS --fail-with-body "$ANTHROPIC_BASE_URL/v1/messages" -H "Authorization: Bearer $ANTHROPIC_AUTH_TOKEN" \
   -H 'anthropic-version: 2023-06-01' -H 'content-type: application/json' \
   -d '{"model": "small", "max_tokens": 16, "messages": [{"role": "user", "content": "Say hello."}]}' || exit 1
@@ -121,7 +122,7 @@ done
 	for pattern, want := range map[string]int{
 		`(?m)^ *root +` + signedIn[1:]:      1,
 		`root of the chain: \w+` + signedIn: 2,
-		`"message":".*suspended`:            1,
+		`creto: .*access is suspended`:      1,
 		`creto: .*no binding`:               1,
 	} {
 		if got := len(regexp.MustCompile(pattern).FindAllString(out, -1)); got != want {
