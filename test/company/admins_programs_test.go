@@ -116,9 +116,13 @@ func (g *guideReader) startSidecar(agent string, flags ...string) (post func(pat
 		expect.NoError(t, waitOrKill(cmd))
 	})
 	socket := g.admin.path(dir + "/enforcer.sock")
-	expect.Eventually(t, "the sidecar's socket", func() error {
-		_, err := os.Stat(socket)
-		return err
+	// The socket's file exists before the sidecar listens on it.
+	expect.Eventually(t, "the sidecar listens", func() error {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "unix", socket)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
 	})
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
