@@ -106,6 +106,16 @@ func withoutBinary(tests []test, binaries map[target]string) (compiled []test, b
 	return compiled, broken
 }
 
+// removeCrashed deletes the binaries of the packages in which a test did not finish, so that the next
+// run links them again. The go command takes a truncated binary to be up to date.
+func removeCrashed(results []result, binaries map[target]string) {
+	for t, binary := range binaries {
+		if slices.ContainsFunc(results, func(res result) bool { return res.dir == t.dir && res.reason == unfinished }) {
+			_ = os.Remove(binary) // the run has failed in any case
+		}
+	}
+}
+
 func (r *runner) goCommand(dir string, args ...string) *exec.Cmd {
 	cmd := exec.Command("go", args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, r.log, r.log

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -170,6 +171,47 @@ func TestRunReportsEveryOutcome(t *testing.T) {
 		t.Errorf("output includes the log of a passing test:\n%s", got)
 	}
 	wantFailures(t, r, nil, "TestExit", "TestFail", "TestHidden", "TestSkip", "TestLeak", "TestBroken")
+}
+
+func TestTestsCanBeInterrupted(t *testing.T) {
+	lane.E2E(t)
+	// A child inherits an ignored signal, but not a handled one. This process may have been started
+	// in the background, where the shell makes it ignore interrupts.
+	interrupts := make(chan os.Signal, 1)
+	signal.Notify(interrupts, os.Interrupt)
+	defer signal.Stop(interrupts)
+
+	r, log := inModule(t, map[string]string{"p/p_test.go": `package p; import ("os"; "os/signal"; "testing")
+		func TestSignal(t *testing.T) {
+			if signal.Ignored(os.Interrupt) { t.Error("the test ignores Ctrl-C") }
+		}`})
+	wantTotal(t, r, log, "total: 1 passed, 0 failed")
+}
+
+func TestTruncatedBinaryIsLinkedAgain(t *testing.T) {
+	lane.E2E(t)
+	r, log := inModule(t, map[string]string{"p/p_test.go": header + `func TestPass(t *testing.T) { lane.E2E(t); os.Getpid() }`})
+	binaries, err := r.compile(r.all)
+	if err != nil {
+		t.Fatal(err, log.String())
+	}
+	if err := os.Truncate(binaries[r.all[0].target], 64<<10); err != nil {
+		t.Fatal(err)
+	}
+	wantTotal(t, r, log, "total: 0 passed, 1 failed")
+	wantTotal(t, r, log, "total: 1 passed, 0 failed")
+}
+
+// wantTotal runs all tests and checks the summary's total.
+func wantTotal(t *testing.T, r *runner, log *strings.Builder, want string) {
+	t.Helper()
+	rep, err := r.run(r.all)
+	if err != nil {
+		t.Fatal(err, log.String())
+	}
+	if got := rep.summary(); !strings.Contains(got, want) {
+		t.Errorf("the summary lacks %q:\n%s%s", want, log, got)
+	}
 }
 
 // wantFailures checks what `make test-failed` would repeat.

@@ -21,6 +21,9 @@ const (
 // remembered is the outcome of a test that did not run, because it has passed with the same inputs.
 const remembered = "remembered"
 
+// unfinished is the reason of a test that reported no result.
+const unfinished = "did not finish"
+
 // result is the outcome of a top-level test, or of a subtest that did not pass.
 type result struct {
 	lane, dir, name, outcome, reason string
@@ -83,7 +86,7 @@ func parseEvents(dir string, names []string, stream []byte, exitErr error) ([]re
 					output = append(output, lines[test]...)
 				}
 			}
-			results = append(results, result{dir: dir, name: name, outcome: failed, reason: "did not finish", output: output})
+			results = append(results, result{dir: dir, name: name, outcome: failed, reason: unfinished, output: output})
 		}
 	}
 	// TestMain can fail after every test has passed, for example on a leaked goroutine.

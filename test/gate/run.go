@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -110,6 +112,7 @@ func (r *runner) run(tests []test) (*report, error) {
 	r.runQueue(rep, parallel, r.jobs, test2json, binaries)
 	r.runQueue(rep, serial, 1, test2json, binaries)
 	rep.runTime = time.Since(start)
+	removeCrashed(rep.results, binaries)
 	// No later run can use the bytecode of Python files in temporary directories.
 	_ = os.RemoveAll(filepath.Join(r.out, "pycache", os.TempDir()))
 	if err := times.save(r.cache, rep.results); err != nil {
@@ -208,7 +211,7 @@ func (r *runner) runBatch(test2json, binary, testLog string, b batch) ([]result,
 	for i, t := range b {
 		names[i] = t.fullName()
 	}
-	cmd := exec.Command(test2json, "-t", binary, "-test.v=test2json", "-test.paniconexit0",
+	cmd := exec.Command(binary, "-test.v=test2json", "-test.paniconexit0",
 		"-test.shuffle=on", "-test.timeout="+lanes[laneName].timeout.String(),
 		fmt.Sprint("-test.parallel=", max(r.jobs, 2)), "-test.run="+r.runPattern(b))
 	if r.memory != nil {
@@ -217,12 +220,16 @@ func (r *runner) runBatch(test2json, binary, testLog string, b batch) ([]result,
 	cmd.Dir = dir
 
 	start := time.Now()
-	var events []byte
+	var printed []byte
 	home, err := os.MkdirTemp("", "creto-home-")
 	if err == nil {
 		defer os.RemoveAll(home)
 		cmd.Env = slices.Concat(cmd.Environ(), r.testEnv(laneName), []string{"HOME=" + home})
-		events, err = cmd.CombinedOutput()
+		printed, err = cmd.CombinedOutput()
+	}
+	events, convertErr := toEvents(test2json, printed)
+	if err = errors.Join(err, convertErr); err != nil && len(printed) == 0 {
+		events = fmt.Appendln(nil, err)
 	}
 	results, output := parseEvents(dir, names, events, err)
 	for i := range results {
@@ -248,6 +255,18 @@ func (r *runner) runBatch(test2json, binary, testLog string, b batch) ([]result,
 		return results, spent, output + "FAIL " + line
 	}
 	return results, spent, "ok   " + line
+}
+
+// toEvents converts a test binary's output to JSON. test2json can also start the binary, but the
+// tests would then inherit its setting to ignore Ctrl-C.
+func toEvents(test2json string, printed []byte) ([]byte, error) {
+	cmd := exec.Command(test2json, "-t") // without it, events have no durations
+	cmd.Stdin = bytes.NewReader(printed)
+	events, err := cmd.Output()
+	if err != nil {
+		return printed, fmt.Errorf("run %s: %w; delete it to have it built again", test2json, err)
+	}
+	return events, nil
 }
 
 // runPattern returns the value of -test.run that selects a batch. If the batch has all the known
