@@ -202,6 +202,19 @@ func TestTruncatedBinaryIsLinkedAgain(t *testing.T) {
 	wantTotal(t, r, log, "total: 1 passed, 0 failed")
 }
 
+func TestProgressNamesSkipsAndTheFirstRun(t *testing.T) {
+	lane.E2E(t)
+	r, log := inModule(t, map[string]string{"p/p_test.go": header + `func TestSkip(t *testing.T) { lane.E2E(t); t.Skip(os.Getpid()) }`})
+	for range 2 {
+		wantTotal(t, r, log, "total: 0 passed, 0 failed, 1 skipped")
+	}
+	for text, want := range map[string]int{firstRunNotice: 1, "\nskip ": 2, "\nok ": 0} {
+		if got := strings.Count(log.String(), text); got != want {
+			t.Errorf("got %q %d times, want %d:\n%s", text, got, want, log)
+		}
+	}
+}
+
 // wantTotal runs all tests and checks the summary's total.
 func wantTotal(t *testing.T, r *runner, log *strings.Builder, want string) {
 	t.Helper()

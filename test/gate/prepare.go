@@ -2,9 +2,7 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -62,13 +60,6 @@ func (r *runner) make(rep *report, targets ...string) bool {
 	return !res.failed()
 }
 
-const coldCacheNotice = `The Go build cache has no tests yet, so this run first compiles them. That takes longer than the
-tests themselves. test/README.md has the time and disk space to allow.
+const firstRunNotice = `This checkout has no test binaries yet, so this run first builds them. With empty caches, that takes
+longer than the tests themselves. test/README.md has the time and disk space to allow.
 `
-
-// cacheIsCold estimates the size of the build cache from one of its 256 directories. A full run
-// leaves hundreds of files in each; building only creto leaves about 30.
-func cacheIsCold(goCache string) bool {
-	files, _ := os.ReadDir(filepath.Join(goCache, "00"))
-	return len(files) < 60
-}

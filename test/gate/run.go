@@ -46,8 +46,8 @@ func (r *runner) run(tests []test) (*report, error) {
 	if err := json.Unmarshal(env, &r.goEnv); err != nil {
 		return nil, fmt.Errorf("go env: %w", err)
 	}
-	if cacheIsCold(r.goEnv["GOCACHE"]) {
-		fmt.Fprint(r.log, coldCacheNotice)
+	if _, err := os.Stat(filepath.Join(r.out, "binaries")); err != nil {
+		fmt.Fprint(r.log, firstRunNotice)
 	}
 
 	rep := &report{}
@@ -253,6 +253,9 @@ func (r *runner) runBatch(test2json, binary, testLog string, b batch) ([]result,
 	line := fmt.Sprintf("%6.1fs %6.1fs CPU %s %s\n", spent.wall.Seconds(), spent.cpu.Seconds(), dir, label)
 	if slices.ContainsFunc(results, result.failed) {
 		return results, spent, output + "FAIL " + line
+	}
+	if !slices.ContainsFunc(results, func(res result) bool { return res.outcome == passed }) {
+		return results, spent, "skip " + line
 	}
 	return results, spent, "ok   " + line
 }
