@@ -56,6 +56,11 @@ func TestAgentsStoreBoundedBytes(t *testing.T) {
 			t.Fatalf("%s: got the states %v, want %v", what, a.states(kind.Request), states)
 		}
 	}
+	// The limit is per UTC day, so the writes that reach it must not span midnight.
+	const day = 24 * time.Hour
+	if left := time.Until(time.Now().Truncate(day).Add(day)); left < time.Minute {
+		time.Sleep(left + time.Second)
+	}
 	a.setLimits(a.dial(0, "", true), ledger.TenantLimits{AgentBytesPerDay: 2 * size})
 	pending, err := a.write(500, size)
 	a.check(err)
