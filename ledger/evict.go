@@ -86,6 +86,7 @@ func (a *apply) evict(ts *tenantState, step *ArchiveStep) (ArchiveResult, error)
 		return ArchiveResult{}, err
 	}
 	e.settleSignatures()
+	e.listKeptIDs()
 	if err := e.unpost(); err != nil {
 		return ArchiveResult{}, err
 	}
@@ -165,7 +166,7 @@ func (e *eviction) take(leaves []*verify.Leaf) error {
 		case e.class == retainFinished || !e.stays(leaf):
 			err = e.takeLeaf(leaf)
 		case leaf.Signature != nhi.Digest{}:
-			if err = e.takeSignature(leaf); err == nil {
+			if err = e.takeSignature(leaf); err == nil && !e.keepsID(leaf) {
 				err = e.dropRequest(leaf)
 			}
 		}

@@ -86,6 +86,11 @@ func (a *apply) pruneStep(ts *tenantState, class RetentionClass) (PruneResult, e
 		if expired, more, err = p.expireParts(&row); err != nil {
 			return PruneResult{}, err
 		}
+		dropped, err := p.dropKeptIDs()
+		if err != nil {
+			return PruneResult{}, err
+		}
+		more = more || dropped
 	}
 	pruned := uint64(len(p.gone)) + p.archived
 	row.Pruned += pruned
@@ -123,6 +128,7 @@ type pruning struct {
 	kept     uint64
 	archived uint64 // evicted leaves whose parts expired
 	gone     []pruned
+	keptIDs  []*verify.Leaf // evicted leaves whose request rows stay
 	cites    map[nhi.Digest]*citation
 	lists    map[store.Posting][]uint64
 	roots    map[nhi.LinkID]nhi.ID
@@ -310,8 +316,13 @@ func (p *pruning) dropRequest(leaf *verify.Leaf) error {
 		return err
 	}
 	if p.clientTime(leaf.Index) < p.cutoff+replayMargin {
-		p.x.Del(key)
-	} else if _, compact := compactRequestIndex(b); compact {
+		if !p.keepsID(leaf) {
+			p.x.Del(key)
+			return nil
+		}
+		p.keptIDs = append(p.keptIDs, leaf)
+	}
+	if _, compact := compactRequestIndex(b); compact {
 		p.setRequest(key, &r) // it outlives the leaf
 	}
 	return nil

@@ -237,6 +237,7 @@ const (
 
 	retainUnsigned = 'g' // tenant → pruneRow of retainSignatures
 	retainDone     = 'd' // tenant → pruneRow of retainFinished
+	retainIDs      = 'i' // tenant: last index → request IDs of evicted usage
 )
 
 type retentionRow struct {

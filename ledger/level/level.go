@@ -169,3 +169,12 @@ const (
 	RunLists    = V7 // people can list and stop the runs that they own or started
 	RunServers  = V7 // a run can call its team's MCP servers
 )
+
+// Features of level 8.
+const (
+	UsageIDs    = V8 // the request ID of usage stays until retention, also after its event has left the nodes
+	CountedOver = V8 // usage beyond a limit still counts against that limit after a raise
+	Allowances  = V8 // invoices apply included units to the days of their subscription's period
+	SalesBooks  = V8 // a price book can be marked as selling prices
+	Repricing   = V8 // budgets follow a price that is approved after the usage
+)

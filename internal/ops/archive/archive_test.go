@@ -469,3 +469,31 @@ func TestRecallProvesAnEvictedLeaf(t *testing.T) {
 		}
 	}
 }
+
+func TestUsageIDLastsUntilRetention(t *testing.T) {
+	for active, want := range map[uint32]ledger.EventState{level.V7: ledger.Sequenced, level.UsageIDs: ledger.Conflict} {
+		w := newWorldAt(t, active)
+		w.keep(ledger.RetainUsage, 40)
+		event := w.event(0, "usage")
+		envelope := w.Sign(event)
+		first := w.Accepted(w.SubmitSigned(w.Tenant, 1, envelope)...)
+		withoutTime := func() ledger.EventState {
+			event.Event.ClientTime = w.Now
+			return w.Submit(event)[0].State
+		}
+		w.pass(12 * day)
+		w.mustSettle()
+		if r := w.SubmitSigned(w.Tenant, 1, envelope)[0]; w.status().Evicted == 0 || active >= level.UsageIDs && (r.State != ledger.Duplicate || r.LeafHash != first.LeafHash) {
+			t.Errorf("level %d: got %+v after eviction, want the first result", active, r)
+		}
+		if got := withoutTime(); got != want {
+			t.Errorf("level %d: a repeat with a new time is %s, want %s", active, got, want)
+		}
+		w.pass(45 * day)
+		w.mustSettle()
+		if got := withoutTime(); got != ledger.Sequenced {
+			t.Errorf("level %d: the ID is %s after retention, want it free", active, got)
+		}
+		w.wantReplayable()
+	}
+}

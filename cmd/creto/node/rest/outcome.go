@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -17,6 +18,7 @@ const (
 	hintStale    = "nothing was recorded; retry the same request"
 	hintConflict = "this idempotency key (event ID) was used for a different event; use a new one"
 	hintInvalid  = "fix the event and retry; you can reuse its ID"
+	hintTooOld   = "the event may be counted already; check that before you send it with a newer time"
 	hintNewID    = "retry with a new idempotency key (event ID)"
 	hintRefused  = "fix the cause, then " + hintNewID
 )
@@ -56,6 +58,9 @@ func hintOf(r *cretov1.Result) string {
 	case http.StatusConflict:
 		return hintConflict
 	case http.StatusBadRequest:
+		if strings.Contains(r.GetReason(), ledger.ErrReplay.Error()) {
+			return hintTooOld
+		}
 		return hintInvalid
 	}
 	return hintStale
