@@ -301,7 +301,8 @@ const (
 // as with leases, no claim costs the levels above more than the limits below them let through.
 func (c *charges) report(list []int, n uint64) {
 	take := n
-	if t, room := c.tightest(list); t != nil {
+	t, room := c.tightest(list)
+	if t != nil {
 		take = min(n, room)
 	}
 	for _, i := range list {
@@ -312,8 +313,18 @@ func (c *charges) report(list []int, n uint64) {
 		} else {
 			k.excess = addSat(k.excess, take)
 		}
-		k.over = addSat(k.over, n-take)
+		c.addOver(k, t, n-take)
 		k.dirty = true
+	}
+}
+
+// addOver adds usage that did not fit. exceeded is the counter that had no room for it, or nil.
+// The usage takes room only in the limits of that counter's account or link. At the levels above,
+// one false report would block everybody.
+func (c *charges) addOver(k, exceeded *counter, n uint64) {
+	k.over = addSat(k.over, n)
+	if n > 0 && exceeded != nil && exceeded.holds && k.holds && k.id == exceeded.id && k.link == exceeded.link && c.v.Active() >= level.CountedOver {
+		k.counted = addSat(k.counted, n)
 	}
 }
 

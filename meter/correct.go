@@ -35,8 +35,7 @@ func (m *Meter) decideCorrect(v ledger.View, ev *ledger.Event, at ledger.Stamp) 
 		return refuse(verify.OutcomeConflict, "the counter of this instance has less excess than that")
 	}
 	k.excess -= b.Excess
-	k.give(b.Excess, drawing{})
-	k.over -= b.Over
+	k.give(addSat(b.Excess, k.dropOver(b.Over)), drawing{})
 	k.dirty = true
 	return ledger.Decision{
 		Detail: canon.MustMarshal(kind.Corrected{Charged: k.charged, Open: k.open, Excess: k.excess, Over: k.over}),

@@ -48,7 +48,8 @@ type counter struct {
 	// What Q1 does not count. Both stay at 2^64−1 once they are there: no statement of what was spent is refused because
 	// others came before it, and the leaves have the amounts.
 	excess   uint64 // takes room: spent where the quota does not block, or beyond a grant as far as an ask could have had it
-	over     uint64 // takes none: claimed beyond that
+	over     uint64 // takes none, except for counted: claimed beyond that
+	counted  uint64 // the part of over that exceeded this counter's own limit
 	notified uint64 // the highest threshold that was noticed, percent
 	dirty    bool
 
@@ -69,7 +70,9 @@ func (c *counter) refuses() bool { return c.holds || c.mode == kind.Throttle }
 func (c *counter) used() uint64 { return addSat(addSat(c.charged, c.excess), c.over) }
 
 // taken is what takes room in this instance.
-func (c *counter) taken() uint64 { return addSat(addSat(c.charged, c.excess), c.open) }
+func (c *counter) taken() uint64 {
+	return addSat(addSat(c.charged, c.excess), addSat(c.open, c.counted))
+}
 
 // own is what the limit leaves, with what was carried over: limit − charged − open − excess, never below zero. What credits have paid
 // for does not count, and what is kept for other accounts is not there.
@@ -145,12 +148,23 @@ func (c *counter) give(n uint64, d drawing) {
 	}
 }
 
+// dropOver removes n units of over, and returns how many of them took room.
+func (c *counter) dropOver(n uint64) (freed uint64) {
+	c.over -= n
+	freed = subSat(c.counted, c.over)
+	c.counted -= freed
+	return freed
+}
+
 func (c *counter) appendRow(b []byte) []byte {
 	shared := slices.ContainsFunc(c.shares, func(s Share) bool { return s.Used > 0 })
-	second := c.carried != 0 || c.covered != 0 || shared
-	if second {
+	second := c.carried != 0 || c.covered != 0 || shared || c.counted != 0
+	switch {
+	case c.counted != 0:
+		b = binary.AppendUvarint(append(b, rowCounted), c.counted)
+	case second:
 		b = append(b, rowSecond)
-	} else {
+	default:
 		b = append(b, rowVersion)
 	}
 	b = binary.AppendUvarint(b, c.charged)
@@ -169,6 +183,10 @@ func (c *counter) appendRow(b []byte) []byte {
 
 func (c *counter) read(key, value []byte) {
 	r, second := readEither(value)
+	if len(value) > 0 && value[0] == rowCounted {
+		r, second = rowReader{b: value[1:]}, true
+		c.counted = r.uint()
+	}
 	c.charged, c.open, c.excess, c.over, c.notified = r.uint(), r.uint(), r.uint(), r.uint(), r.uint()
 	if second {
 		c.carried, c.covered = r.uint(), r.uint()

@@ -427,7 +427,7 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 //   - Beyond the grant, and once the lease is closed, it goes to excess as far as an ask of the same lease and size could
 //     have had it: what every blocking level has room for, and at most as much again as was granted. That last bound does not
 //     apply to money or to a token's reservation.
-//   - All else goes to over, which takes nobody's room.
+//   - All else goes to over, which takes room only in a limit that it has exceeded.
 //
 // Where the counter held nothing, what is charged elsewhere is excess.
 func (c *charges) spendLease(l *Lease, amount uint64) (over uint64) {
@@ -446,9 +446,11 @@ func (c *charges) spendLease(l *Lease, amount uint64) (over uint64) {
 	if _, money := kind.MoneyCurrency(l.Meter); !l.ByToken && (!money || c.v.Active() < level.Budgets) {
 		take = min(over, l.Granted-l.Taken)
 	}
-	if _, room := c.tightest(list); room < take {
-		take = room
+	exceeded, room := c.tightest(list)
+	if room > take {
+		exceeded = nil
 	}
+	take = min(take, room)
 	for _, i := range list {
 		k := &c.counters[i]
 		k.take(take)
@@ -459,7 +461,7 @@ func (c *charges) spendLease(l *Lease, amount uint64) (over uint64) {
 		} else {
 			k.excess = addSat(k.excess, addSat(in, take))
 		}
-		k.over = addSat(k.over, over-take)
+		c.addOver(k, exceeded, over-take)
 		k.dirty = true
 	}
 	l.Settled += in

@@ -40,7 +40,7 @@ type Counter struct {
 	Instance
 	Limit         uint64 // in force: that of the quota, with its raises
 	Charged, Open uint64 // Q1: together within the limit
-	// Beyond it: Excess takes room, Over does not; both are on the invoice. 2^64−1 says at least that much.
+	// Beyond it: Excess takes room, and Over only in the limit that it exceeded; both are on the invoice. 2^64−1 says at least that much.
 	Excess, Over uint64
 	Remaining    uint64 // limit − charged − open − excess, never below zero; with what follows
 	Carried      uint64 // left over from the period before: adds to the limit of this one

@@ -189,8 +189,8 @@ func (c *counter) unspend(n uint64) bool {
 	}
 	over := min(n, c.over)
 	excess := min(n-over, c.excess)
-	c.over, c.excess, c.charged = c.over-over, c.excess-excess, c.charged-(n-over-excess)
-	c.give(n-over, drawing{})
+	c.excess, c.charged = c.excess-excess, c.charged-(n-over-excess)
+	c.give(n-over+c.dropOver(over), drawing{})
 	var noticed uint64 // a false alarm must not use up the warning
 	for _, t := range c.thresholds {
 		if uint64(t) <= c.notified && reached(addSat(c.used(), c.others()), c.limit, uint64(t)) {

@@ -39,6 +39,7 @@ const (
 const (
 	rowVersion = 1
 	rowSecond  = 2 // quota, counter and account: with what level 2 brought
+	rowCounted = 3 // counter: the counted part of over, and then the fields of rowSecond
 )
 
 // CorruptRowError is what the meter panics with when a row of its own cannot be read: the store is damaged or was written

@@ -95,6 +95,7 @@ type counterID struct {
 
 type counter struct {
 	charged, open, excess, over uint64
+	counted                     uint64 // of over: what exceeded this counter's own limit
 	limit                       uint64
 	loose                       bool
 }
@@ -464,6 +465,33 @@ func (k *counter) room(limit uint64) uint64 {
 	return 0
 }
 
+// exceed notes usage that the tightest counter of a list had no room for. From level 8 it takes room
+// in that account's limits. The leaves do not say at which level they were applied, so if such a
+// counter has room again, only its total is compared.
+func (q *quotas) exceed(list []charge, over uint64) (loose bool) {
+	var tightest *charge
+	for i, c := range list {
+		if !c.holds {
+			continue
+		}
+		k := q.counter(c)
+		loose = loose || k.counted > 0 && k.room(q.limit(c)) > 0
+		if tightest == nil || k.room(q.limit(c)) < q.counter(*tightest).room(q.limit(*tightest)) {
+			tightest = &list[i]
+		}
+	}
+	if tightest == nil {
+		return loose
+	}
+	room := q.counter(*tightest).room(q.limit(*tightest))
+	for _, c := range list {
+		if over > room && c.holds && c.id.id == tightest.id.id {
+			q.counter(c).counted = sum(q.counter(c).counted, over-room)
+		}
+	}
+	return loose
+}
+
 // limit is what the quota of a charge says now; the budget of a link says the same for ever.
 func (q *quotas) limit(c charge) uint64 {
 	if !c.id.link {
@@ -509,6 +537,7 @@ func (q *quotas) spend(l *verify.Leaf, account nhi.ID, link nhi.LinkID, fact boo
 			in := uint64(0)
 			if c.holds {
 				room := k.room(c.limit)
+				k.loose = k.loose || k.counted > 0 && room > 0 // see exceed
 				if in = min(n.N, room); in < n.N && !fact && !c.loose {
 					return fmt.Errorf("Q5: %d of %s accepted at %s, which has room for %d", n.N, n.Meter, c.id.id, room)
 				}
@@ -531,7 +560,7 @@ func (q *quotas) report(l *verify.Leaf, account nhi.ID, link nhi.LinkID) error {
 			return err
 		}
 		q.charged(l, list)
-		take, loose := n.N, false
+		take, loose := n.N, q.exceed(list, n.N)
 		for _, c := range list {
 			if c.holds {
 				take = min(take, q.counter(c).room(c.limit))
@@ -684,7 +713,7 @@ func (q *quotas) settle(id, amount uint64) error {
 	if !l.uncapped {
 		take = min(over, l.granted-l.taken)
 	}
-	loose := false
+	loose := over > 0 && q.exceed(l.list, over)
 	for _, c := range l.list {
 		if c.holds {
 			take = min(take, q.counter(c).room(q.limit(c)))
@@ -839,11 +868,15 @@ func readCounter(key, value []byte) (id counterID, k *counter, err error) {
 	id.meter, id.period = string(rest[:end]), kind.Period(rest[end+1])
 	id.start = int64(binary.BigEndian.Uint64(rest[end+2:]) ^ 1<<63)
 	k = &counter{}
-	if len(value) == 0 || value[0] != 1 && value[0] != 2 {
+	if len(value) == 0 || value[0] < 1 || value[0] > 3 {
 		return id, nil, errors.New("counter row is of another version")
 	}
+	fields := []*uint64{&k.charged, &k.open, &k.excess, &k.over}
+	if value[0] == 3 {
+		fields = append([]*uint64{&k.counted}, fields...)
+	}
 	value = value[1:]
-	for _, n := range []*uint64{&k.charged, &k.open, &k.excess, &k.over} {
+	for _, n := range fields {
 		u, size := binary.Uvarint(value)
 		if size <= 0 {
 			return id, nil, errors.New("counter row is malformed")

@@ -146,11 +146,13 @@ type Counter struct {
 	// Usage outside charged and open that still reduces remaining: overage on a non-blocking quota,
 	// or usage above a lease that could have been granted. Saturates at 2^64-1.
 	Excess uint64 `protobuf:"varint,9,opt,name=excess,proto3" json:"excess,omitempty"`
-	// limit - charged - open - excess, never below zero.
+	// limit - charged - open - excess, less the part of over that exceeded this account's own limit.
+	// Never below zero.
 	Remaining     uint64 `protobuf:"varint,10,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	PeriodStartNs int64  `protobuf:"varint,11,opt,name=period_start_ns,json=periodStartNs,proto3" json:"period_start_ns,omitempty"`
 	ResetsAtNs    int64  `protobuf:"varint,12,opt,name=resets_at_ns,json=resetsAtNs,proto3" json:"resets_at_ns,omitempty"`
-	// Usage claimed beyond excess. It does not reduce remaining. Saturates at 2^64-1.
+	// Usage claimed beyond excess. It reduces remaining only at the account whose limit it exceeded.
+	// Saturates at 2^64-1.
 	Over uint64 `protobuf:"varint,13,opt,name=over,proto3" json:"over,omitempty"`
 	// Configured limit, without raises.
 	LimitSet uint64   `protobuf:"varint,14,opt,name=limit_set,json=limitSet,proto3" json:"limit_set,omitempty"`
