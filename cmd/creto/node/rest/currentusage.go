@@ -159,13 +159,18 @@ func (h *handler) billingZone(by *reader, id []byte) (*time.Location, error) {
 	if err != nil {
 		return nil, err
 	}
+	return h.zone(by, customer.GetCustomer().GetZone())
+}
+
+// zone loads a time zone, or the tenant's if name is empty.
+func (h *handler) zone(by *reader, name string) (*time.Location, error) {
 	tenant, err := cretov1.NewIdentityServiceClient(h.Conn).GetTenant(by.ctx, &cretov1.GetTenantRequest{Tenant: by.tenant[:]})
 	if err != nil {
 		return nil, err
 	}
-	zone, err := time.LoadLocation(cmp.Or(customer.GetCustomer().GetZone(), tenant.GetZone()))
+	zone, err := time.LoadLocation(cmp.Or(name, tenant.GetZone()))
 	if err != nil {
-		return nil, status.Errorf(codes.Internal, "load the customer's time zone: %v", err)
+		return nil, status.Errorf(codes.Internal, "load the time zone: %v", err)
 	}
 	return zone, nil
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -82,7 +83,13 @@ func (h *handler) entitlements(by *reader, subject, meter string) (map[string]en
 		if err != nil && !isNotFound(err) { // an undefined meter counts whole units
 			return nil, time.Time{}, err
 		}
-		if value, ok := entitlementOf(counters[name], own, definition.GetMeter().GetScale()); ok {
+		uses := make([]quotaUse, len(counters[name]))
+		for i, c := range counters[name] {
+			if uses[i], err = h.useOf(by, c, definition.GetMeter()); err != nil {
+				return nil, time.Time{}, err
+			}
+		}
+		if value, ok := entitlementOf(uses, own); ok {
 			values[name] = value
 		}
 	}
@@ -117,55 +124,109 @@ func (h *handler) quotaAccounts(by *reader, subject string) ([][]byte, error) {
 	return append(accounts, customer.GetCustomer().GetAccount()), err
 }
 
-// entitlementOf combines the counters of one meter. The figures are those of the tightest quota on
+// quotaUse is one quota's current period, in the meter's unit.
+type quotaUse struct {
+	*cretov1.Counter
+	usage, balance, overage price.Decimal
+}
+
+func (u quotaUse) isRate() bool { return u.GetMode() == kind.Throttle.String() }
+func (u quotaUse) blocks() bool { return u.GetMode() == kind.Block.String() }
+
+// inUnit adds up stored amounts, and converts them to the meter's unit.
+func inUnit(scale uint32, amounts ...uint64) (total price.Decimal) {
+	for _, n := range amounts {
+		total = total.Add(price.BigInt(new(big.Int).SetUint64(n)))
+	}
+	return total.Mul(price.MustParse("1e-" + strconv.Itoa(int(scale))))
+}
+
+// countedUse returns the figures that a counter has added up.
+func countedUse(c *cretov1.Counter, scale uint32) quotaUse {
+	u := quotaUse{Counter: c, balance: inUnit(scale, c.GetRemaining())}
+	u.usage = inUnit(scale, c.GetCharged(), c.GetExcess(), c.GetOver(), c.GetEarlier())
+	u.overage = price.Shortfall(u.usage, inUnit(scale, c.GetLimit(), c.GetCarried()))
+	if u.blocks() { // credits can have paid for the rest
+		u.overage = price.Min(u.overage, inUnit(scale, c.GetOver()))
+	}
+	return u
+}
+
+// useOf returns a quota's figures. Counters only add, so the meter's query provides them for every
+// other aggregation. meter is nil if it is undefined.
+func (h *handler) useOf(by *reader, c *cretov1.Counter, meter *cretov1.Meter) (quotaUse, error) {
+	u := countedUse(c, meter.GetScale())
+	if meter == nil || meter.GetAggregation() == kind.Sum.String() || u.isRate() {
+		return u, nil
+	}
+	from, err := h.windowStart(by, c)
+	if err != nil {
+		return u, err
+	}
+	rows, err := wholeMeter(by.ctx, cretov1.NewCatalogServiceClient(h.Conn), &cretov1.QueryMeterRequest{
+		Tenant: by.tenant[:], Name: c.GetMeter(), Account: [][]byte{c.GetAccount()}, FromTimeNs: from, ExcludeImported: true,
+	})
+	if u.usage = price.Int(0); err == nil && len(rows) > 0 {
+		u.usage, err = price.ParseAmount(rows[0].GetValue())
+	}
+	limit := inUnit(meter.GetScale(), c.GetLimit())
+	for _, credit := range c.GetCredits() {
+		limit = limit.Add(inUnit(meter.GetScale(), credit.GetAmount()))
+	}
+	u.balance, u.overage = price.Shortfall(limit, u.usage), price.Shortfall(u.usage, limit)
+	return u, err
+}
+
+// windowStart returns the start of the time that a counter's quota limits.
+func (h *handler) windowStart(by *reader, c *cretov1.Counter) (int64, error) {
+	start := time.Unix(0, max(c.GetPeriodStartNs(), 0))
+	if hours, err := strconv.Atoi(strings.TrimSuffix(c.GetPeriod(), "h")); err == nil {
+		return start.Add(time.Duration(1-hours) * time.Hour).UnixNano(), nil
+	}
+	days, err := strconv.Atoi(strings.TrimSuffix(c.GetPeriod(), "d"))
+	if err != nil { // not a rolling period
+		return start.UnixNano(), nil
+	}
+	zone, err := h.zone(by, "")
+	if err != nil {
+		return 0, err
+	}
+	return start.In(zone).AddDate(0, 0, 1-days).UnixNano(), nil
+}
+
+// entitlementOf combines the quotas of one meter. The figures are those of the tightest quota on
 // the subject's own accounts. A quota further up is shared with other subjects, so it only caps the
 // balance, and it is no entitlement by itself.
-func entitlementOf(counters []*cretov1.Counter, own [][]byte, scale uint32) (v entitlementValue, ok bool) {
-	isRate := func(c *cretov1.Counter) bool { return c.GetMode() == kind.Throttle.String() }
-	blocks := func(c *cretov1.Counter) bool { return c.GetMode() == kind.Block.String() }
-	rank := func(c *cretov1.Counter) int {
+func entitlementOf(quotas []quotaUse, own [][]byte) (v entitlementValue, ok bool) {
+	rank := func(u quotaUse) int {
 		switch {
-		case blocks(c):
+		case u.blocks():
 			return 0
-		case isRate(c):
+		case u.isRate():
 			return 2
 		}
 		return 1
 	}
-	owned := slices.DeleteFunc(slices.Clone(counters), func(c *cretov1.Counter) bool {
-		return !slices.ContainsFunc(own, func(account []byte) bool { return bytes.Equal(account, c.GetAccount()) })
+	owned := slices.DeleteFunc(slices.Clone(quotas), func(u quotaUse) bool {
+		return !slices.ContainsFunc(own, func(account []byte) bool { return bytes.Equal(account, u.GetAccount()) })
 	})
 	if len(owned) == 0 {
 		return v, false
 	}
-	c := slices.MinFunc(owned, func(a, b *cretov1.Counter) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.GetRemaining(), b.GetRemaining()))
-	})
+	tightest := slices.MinFunc(owned, func(a, b quotaUse) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), a.balance.Cmp(b.balance)) })
 	v.HasAccess = true
-	balance := c.GetRemaining()
-	for _, other := range counters {
-		if blocks(other) || isRate(other) {
-			v.HasAccess = v.HasAccess && other.GetRemaining() > 0
+	balance := tightest.balance
+	for _, other := range quotas {
+		if other.blocks() || other.isRate() {
+			v.HasAccess = v.HasAccess && other.balance.Sign() > 0
 		}
-		if blocks(other) {
-			balance = min(balance, other.GetRemaining())
+		if other.blocks() {
+			balance = price.Min(balance, other.balance)
 		}
 	}
-	unit := price.MustParse("1e-" + strconv.Itoa(int(scale)))
-	sum := func(amounts ...uint64) (total price.Decimal) {
-		for _, n := range amounts {
-			total = total.Add(price.BigInt(new(big.Int).SetUint64(n)))
-		}
-		return total.Mul(unit)
+	v.Balance = json.Number(balance.String())
+	if !tightest.isRate() {
+		v.Usage, v.Overage = json.Number(tightest.usage.String()), json.Number(tightest.overage.String())
 	}
-	v.Balance = json.Number(sum(balance).String())
-	if isRate(c) {
-		return v, true
-	}
-	usage, overage := sum(c.GetCharged(), c.GetExcess(), c.GetOver(), c.GetEarlier()), sum(c.GetOver())
-	if !blocks(c) {
-		overage = price.Max(usage.Sub(sum(c.GetLimit(), c.GetCarried())), price.Int(0))
-	}
-	v.Usage, v.Overage = json.Number(usage.String()), json.Number(overage.String())
 	return v, true
 }

@@ -19,6 +19,7 @@ func TestEntitlementOf(t *testing.T) {
 		{"within the limit", counters{monthly}, 0, entitlementValue{true, "70", "30", "0"}},
 		{"scaled", counters{monthly}, 3, entitlementValue{true, "0.07", "0.03", "0"}},
 		{"beyond a hard limit", counters{{Account: own, Mode: "block", Limit: 100, Charged: 100, Over: 20}}, 0, entitlementValue{false, "0", "120", "20"}},
+		{"after a raise", counters{{Account: own, Mode: "block", Limit: 150, Charged: 100, Over: 40, Remaining: 10}}, 0, entitlementValue{true, "10", "140", "0"}},
 		{"beyond a soft limit", counters{{Account: own, Mode: "overage", Limit: 100, Carried: 5, Excess: 120}}, 0, entitlementValue{true, "0", "120", "15"}},
 		{"tighter daily quota", counters{monthly, {Account: own, Mode: "block", Limit: 10, Charged: 4, Remaining: 6}}, 0, entitlementValue{true, "6", "4", "0"}},
 		{"rolling period", counters{{Account: own, Mode: "block", Limit: 10, Charged: 1, Earlier: 3, Remaining: 6}}, 0, entitlementValue{true, "6", "4", "0"}},
@@ -27,7 +28,11 @@ func TestEntitlementOf(t *testing.T) {
 		{"only a rate limit", counters{{Account: own, Mode: "throttle", Limit: 5, Remaining: 2}}, 0, entitlementValue{HasAccess: true, Balance: "2"}},
 		{"only a parent's quota", counters{{Account: parent, Mode: "block", Limit: 500, Remaining: 500}}, 0, entitlementValue{}},
 	} {
-		if got, ok := entitlementOf(tt.counters, [][]byte{own}, tt.scale); got != tt.want || ok != (tt.want != entitlementValue{}) {
+		var uses []quotaUse
+		for _, c := range tt.counters {
+			uses = append(uses, countedUse(c, tt.scale))
+		}
+		if got, ok := entitlementOf(uses, [][]byte{own}); got != tt.want || ok != (tt.want != entitlementValue{}) {
 			t.Errorf("%s: got %+v, %t, want %+v", tt.name, got, ok, tt.want)
 		}
 	}
