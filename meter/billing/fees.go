@@ -132,13 +132,15 @@ type planDays struct {
 	plan *kind.PlanBody
 	leaf uint64
 	days int
+
+	from, to int64 // the start of the first day, and the end of the last
 }
 
 // chargedDays returns which plans a period is charged by, and how many days it has. A day belongs to the terms that it begins with; days of
 // a trial or a pause belong to none. With a change that charges the running period in full, the first plan of the period has all of them.
 // Changes from the instant known on do not count: the terms before it are taken to last.
 func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end, known int64) (list []planDays, of int) {
-	full, all := false, 0
+	full, all, last := false, 0, int64(0)
 	first := time.Unix(0, start).In(loc)
 	midnight := func(n int) int64 {
 		return time.Date(first.Year(), first.Month(), first.Day()+n, 0, 0, 0, 0, loc).UnixNano()
@@ -152,20 +154,20 @@ func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end, known
 		if !ok || s.TrialEnd >= ends {
 			continue
 		}
-		all++
+		all, last = all+1, ends
 		full = full || s.Change == kind.ChangeNow && s.From > s.Start && s.From >= start
 		if s.Standing != customer.Active {
 			continue
 		}
 		if n := len(list); n > 0 && list[n-1].leaf == s.PlanLeaf {
-			list[n-1].days++
+			list[n-1].days, list[n-1].to = list[n-1].days+1, ends
 		} else {
-			list = append(list, planDays{plan, s.PlanLeaf, 1})
+			list = append(list, planDays{plan, s.PlanLeaf, 1, begins, ends})
 		}
 	}
 	if full && len(list) > 0 {
 		list = list[:1]
-		list[0].days = all
+		list[0].days, list[0].to = all, last
 	}
 	return list, of
 }

@@ -20,6 +20,8 @@ type Adjustment struct {
 	Reversed []uint64  `json:"reversed"`         // its leaves that this period takes back; indices are below 2^53
 	Before   []uint64  `json:"before,omitempty"` // those that the periods in between took back, and adjusted
 	Funds    []Return  `json:"funds,omitempty"`
+	// Used is set if usage before the earlier invoice had used its allowances. It has their order.
+	Used []UseChange `json:"used,omitempty"`
 }
 
 // Return is by how much less the earlier invoice would have left a fund's running term spent, and exceeded.
@@ -45,8 +47,17 @@ func (a *Adjustment) Lapsed(funds []Fund) []Return {
 // them. So units are given back at the tier, the minimum and the prices that they were billed at. compute makes an invoice of the
 // earlier one's log and book.
 func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*Invoice, error)) (Fee, error) {
+	return AdjustWithUse(earlier, before, reversed, nil, compute)
+}
+
+// AdjustWithUse is Adjust for an invoice whose allowances were partly used before it. Reversing that
+// usage leaves more units for the invoice.
+func AdjustWithUse(earlier *Invoice, before, reversed []uint64, used []UseChange, compute func(*Terms) (*Invoice, error)) (Fee, error) {
 	if earlier.Terms == nil {
 		return Fee{}, errors.New("adjust invoice: the invoice is not for a single customer")
+	}
+	if len(used) > 0 && len(used) != len(earlier.Terms.Allowances) {
+		return Fee{}, errors.New("adjust invoice: the earlier use is not that of the invoice's allowances")
 	}
 	same, err := compute(earlier.Terms)
 	if err != nil {
@@ -64,6 +75,9 @@ func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*
 	for i, without := range [...][]uint64{before, slices.Concat(before, reversed)} {
 		t := *earlier.Terms
 		t.Fees, t.Funds, t.Without = slices.Clone(t.Fees), slices.Clone(t.Funds), without
+		for n, u := range used {
+			t.setUsed(n, [...]price.Decimal{u.Before, u.After}[i])
+		}
 		for i := range t.Fees {
 			if t.Fees[i].Adjusts != nil { // its money would stop at zero, and hide the difference; the credit that it returned has paid for usage
 				t.Fees[i].Price = "0"
@@ -92,7 +106,7 @@ func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*
 	sum := earlier.Hash()
 	return Fee{
 		Name: "reversed usage of " + earlier.Details.Number, Price: net[1].Sub(net[0]).String(), Days: 1, Of: 1,
-		Adjusts: &Adjustment{SHA256: hex.EncodeToString(sum[:]), To: to, Reversed: reversed, Before: before, Funds: returns},
+		Adjusts: &Adjustment{SHA256: hex.EncodeToString(sum[:]), To: to, Reversed: reversed, Before: before, Funds: returns, Used: used},
 	}, nil
 }
 

@@ -66,6 +66,8 @@ type Draft struct {
 	paid  map[Origin][]stretch // of terms: whose usage counts
 	cuts  []time.Time          // of terms: when funds start, renew or end
 
+	windows []window // of terms: by position in Allowances
+
 	costs   func(Cost) // see Split
 	groupBy []string   // see GroupBy
 	label   string     // see Label
@@ -89,6 +91,7 @@ type group struct {
 	each    []price.Event        // with single
 	all     *aggregate.Aggregate // instead of units, if the meter is no sum
 	changes []levelChange        // of a recurring meter, besides all
+	free    covered
 	when    weights
 	meter   *meterOf // nil: it has no price
 }
@@ -136,6 +139,9 @@ func (d *Draft) Again() bool {
 
 func (d *Draft) reset() {
 	clear(d.groups)
+	for i := range d.windows {
+		d.windows[i].net = price.Decimal{}
+	}
 	d.single, d.begun, d.again, d.opened = 0, false, false, false
 }
 
@@ -339,6 +345,9 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) er
 		n.Neg(n)
 	}
 	g.units.Add(&g.units, n)
+	if m != nil && m.windowed {
+		g.free.add(d.cover(u.meter, leaf.Time, n), m.single)
+	}
 	if m != nil && m.single {
 		if d.single++; d.single > maxSingle {
 			return ErrTooMany
@@ -397,7 +406,7 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 		if t.Fees, net, err = t.fees(b); err != nil {
 			return nil, err
 		}
-		inv.Terms = &t
+		t.Allowances, inv.Terms = d.Allowances(), &t
 	}
 	costs := d.spread("", net, nil, p)
 	var billed map[*price.Charge]*charged
@@ -467,8 +476,8 @@ func (d *Draft) due(by map[*price.Charge]*charged) (map[*price.Charge]*charged, 
 		}
 		if unlimited[charge.Meter] {
 			c.included = c.includeAll()
-		} else if c.included = c.include(free[charge.Meter], signed); !c.included.IsZero() {
-			free[charge.Meter] = free[charge.Meter].Sub(c.included)
+		} else if taken := c.include(free[charge.Meter], signed); !taken.IsZero() {
+			c.included, free[charge.Meter] = taken, free[charge.Meter].Sub(taken)
 		}
 	}
 	return by, nil
@@ -557,11 +566,18 @@ func (c *charged) add(k groupKey, g *group, units price.Decimal) {
 		c.place[name] = i
 		c.parts = append(c.parts, price.Part{Name: name})
 	}
-	events, byKind := g.each, c.charge.ByKind()
+	events, free, byKind := g.each, g.free.each, c.charge.ByKind()
 	if !c.charge.Ordered() || g.all != nil {
 		events = []price.Event{{Units: units, Count: int(min(g.events, 1<<31-1))}}
+		free = []price.Decimal{g.free.sum}
 	}
-	for _, e := range events {
+	for n, e := range events {
+		if n < len(free) && !free[n].IsZero() {
+			e.Units, c.included = e.Units.Sub(free[n]), c.included.Add(free[n])
+			if e.Units.IsZero() && c.charge.Single() { // as in include
+				continue
+			}
+		}
 		if byKind {
 			e.Kind = g.of[DimKind]
 		}

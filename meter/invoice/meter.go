@@ -27,6 +27,8 @@ type meterOf struct {
 	single bool     // whether single events count
 	unit   string   // that its prices are for; empty: whole numbers as leaves have them
 
+	windowed bool // the terms have an Allowance for it
+
 	def   aggregate.Meter
 	rule  *aggregate.Rule // nil: the sum of what is reported under its name
 	scale uint8           // at which it is added up

@@ -21,6 +21,8 @@ type Terms struct {
 	Usage    []Source   `json:"usage"` // of these alone
 	Fees     []Fee      `json:"fees,omitempty"`
 	Included []Included `json:"included,omitempty"`
+	// Allowances take the place of Included for their meters. They apply in this order.
+	Allowances []Allowance `json:"allowances,omitempty"`
 	// Subscribed says that the customer had a plan with a price book in the period. Then what the book bills without usage is owed too;
 	// without such a plan, during a trial and after the end, only what was used is.
 	Subscribed bool `json:"subscribed,omitempty"`
@@ -38,11 +40,12 @@ type Terms struct {
 
 // Billed is the part of a month that earlier invoices have billed. The log begins with it, and the invoice where it ends.
 type Billed struct {
-	From       string     `json:"from"`
-	To         string     `json:"to"`
-	Included   []Included `json:"included,omitempty"` // as it was for that part
-	Subscribed bool       `json:"subscribed,omitempty"`
-	Interim    bool       `json:"interim,omitempty"`
+	From       string      `json:"from"`
+	To         string      `json:"to"`
+	Included   []Included  `json:"included,omitempty"` // as it was for that part
+	Allowances []Allowance `json:"allowances,omitempty"`
+	Subscribed bool        `json:"subscribed,omitempty"`
+	Interim    bool        `json:"interim,omitempty"`
 }
 
 // Source is an account, an id of another system that usage names instead, by its digest, or a lease that was settled without an account.
@@ -135,8 +138,8 @@ func (d *Draft) Bill(t *Terms) error {
 	if err := d.Open(t.Opening); err != nil {
 		return err
 	}
-	if t.Billed == nil {
-		return nil
+	if err := d.allow(t); err != nil || t.Billed == nil {
+		return err
 	}
 	until, err := time.Parse(time.RFC3339Nano, t.Billed.To)
 	if err != nil {
@@ -147,7 +150,7 @@ func (d *Draft) Bill(t *Terms) error {
 		return err
 	}
 	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Interim: t.Billed.Interim, Without: t.Without,
-		Opening: t.Opening.billedPart()})
+		Allowances: t.Billed.Allowances, Opening: t.Opening.billedPart()})
 }
 
 func (s *Source) origin() (o Origin, err error) {

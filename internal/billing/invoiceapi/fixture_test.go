@@ -55,10 +55,12 @@ type world struct {
 	clerk   *ledgertest.Identity
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldAt(t, level.Supported) }
+
+func newWorldAt(t *testing.T, active uint32) *world {
 	m := meter.New()
 	w := &world{Fixture: ledgertest.NewWith(t, ledgertest.Options{
-		Level: level.Supported, Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds()),
+		Level: active, Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds()),
 	})}
 	w.kek = must(keyring.NewFileKEK(ledgertest.Seed("kek")[:32], ledgertest.Random("kek")))(t)
 	w.service = New(Config{

@@ -130,6 +130,8 @@ func (c *client) Invoke(ctx context.Context, method string, request, reply any, 
 		reply.(*cretov1.ListInvoicesResponse).Invoices, err = c.invoicesOf(ctx, nhi.ID(req.GetCustomer()))
 	case *cretov1.ListSubscriptionsRequest:
 		reply.(*cretov1.ListSubscriptionsResponse).Subscriptions, err = c.subscriptionsOf(ctx, nhi.ID(req.GetCustomer()))
+	case *cretov1.ListAllowancesRequest:
+		err = c.s.listAllowances(ctx, req, reply.(*cretov1.ListAllowancesResponse))
 	default:
 		err = c.Direct.Invoke(ctx, method, request, reply)
 	}

@@ -35,12 +35,12 @@ func indexByHash(earlier []Source) (map[string]Source, error) {
 }
 
 // adjustment computes the line that corrects an earlier invoice.
-func adjustment(ctx context.Context, e Source, before, reversed []uint64) (invoice.Fee, error) {
+func adjustment(ctx context.Context, e Source, before, reversed []uint64, used []invoice.UseChange) (invoice.Fee, error) {
 	taxes, err := taxesOf(e.Invoice)
 	if err != nil {
 		return invoice.Fee{}, err
 	}
-	fee, err := invoice.Adjust(e.Invoice, before, reversed, func(t *invoice.Terms) (*invoice.Invoice, error) {
+	fee, err := invoice.AdjustWithUse(e.Invoice, before, reversed, used, func(t *invoice.Terms) (*invoice.Invoice, error) {
 		return compute(ctx, e.Log, e.Book, e.Invoice.Meters, taxes, t)
 	})
 	if errors.Is(err, invoice.ErrNotItsFiles) {
@@ -56,6 +56,9 @@ type reversals struct {
 	owed   []*verify.Leaf            // those of now that the customer pays for
 	origin map[uint64]invoice.Origin // of those of now that are not pruned
 	issued []*cretov1.Invoice
+
+	customer nhi.ID
+	from     int64 // start of the time that is billed
 }
 
 // addAdjustments gives a customer back what earlier invoices have billed for usage that this period reverses. No later invoice would, so
@@ -81,8 +84,12 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 			continue
 		}
 		delete(files, hex.EncodeToString(i.GetSha256()))
+		freed, err := s.freeingLeaves(ctx, h, &r, i)
+		if err != nil {
+			return err
+		}
 		if !given {
-			if !slices.ContainsFunc(r.owed, func(l *verify.Leaf) bool { return !outside(l.Index) && l.Time < i.GetToNs() }) {
+			if len(freed) == 0 && !slices.ContainsFunc(r.owed, func(l *verify.Leaf) bool { return !outside(l.Index) && l.Time < i.GetToNs() }) {
 				continue
 			}
 			found, err := findEarlier(req, i)
@@ -102,14 +109,18 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 		}
 		reversed := slices.DeleteFunc(slices.Clone(r.now), func(index uint64) bool {
 			origin, known := r.origin[index]
-			return outside(index) || known && billed[origin] == nil
+			return (outside(index) || known && billed[origin] == nil) && !slices.Contains(freed, index)
 		})
 		if len(reversed) == 0 {
 			continue
 		}
 		e.Invoice = new(*e.Invoice) // leave the caller's invoice unchanged
 		e.Invoice.Details.Number = i.GetNumber()
-		fee, err := adjustment(ctx, e, slices.DeleteFunc(slices.Clone(r.before), outside), reversed)
+		used, err := s.useChanges(ctx, h, &r, e.Invoice)
+		if err != nil {
+			return err
+		}
+		fee, err := adjustment(ctx, e, slices.DeleteFunc(slices.Clone(r.before), outside), reversed, used)
 		if err != nil {
 			return err
 		}
@@ -161,6 +172,7 @@ func (s *Service) findReversals(ctx context.Context, cl Client, h *verify.Comple
 			return err
 		}
 	}
+	r.customer, r.from = customer, from.UnixNano()
 	note := func(l *verify.Leaf, _ []byte) error {
 		if l.Reverses == nil || l.Time >= h.To {
 			return nil
@@ -240,12 +252,15 @@ func (s *Service) checkAdjustments(ctx context.Context, earlier []Source, inv *i
 			unchecked = append(unchecked, describeFee(f))
 			continue
 		}
-		again, err := adjustment(ctx, e, f.Adjusts.Before, f.Adjusts.Reversed)
+		again, err := adjustment(ctx, e, f.Adjusts.Before, f.Adjusts.Reversed, f.Adjusts.Used)
 		if err != nil {
 			return nil, err
 		}
 		if is, want := fmt.Sprint(f.Adjusts.Funds, f.Adjusts.To), fmt.Sprint(again.Adjusts.Funds, again.Adjusts.To); is != want {
 			return nil, newError(AmountMismatch, "the invoice is wrong: %q returns %s to funds, expected %s", f.Name, is, want)
+		}
+		if len(f.Adjusts.Used) > 0 {
+			unchecked = append(unchecked, fmt.Sprintf("how many included units were used before the invoice that %q adjusts", f.Name))
 		}
 		if again.Price != f.Price {
 			return nil, newError(AmountMismatch, "the invoice is wrong: %q is %s, expected %s", f.Name, f.Price, again.Price)

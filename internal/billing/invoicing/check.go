@@ -3,6 +3,7 @@ package invoicing
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -110,11 +111,14 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 	note(c.selected, "that no event or record was left out; an auditor checks this with --log")
 	note(!c.meters, "meter definitions")
 	if t := inv.Terms; t != nil {
+		ref, _ := parseLogRef(inv) // Check has parsed it
 		note(true, "which accounts and external IDs belong to the customer, and their trials")
 		for _, f := range t.Fees {
 			note(f.Adjusts == nil && !c.subscriptions[f.Subscription], "%s", describeFee(f))
 		}
 		note(!c.included, "the plan's included units")
+		note(slices.ContainsFunc(t.Allowances, func(a invoice.Allowance) bool { return ref.from > a.From.UnixNano() }),
+			"how many included units were used before the period")
 		note(t.Opening != nil, "the levels of recurring meters at the start of the period")
 		note(t.Billed != nil, "the part of the period that was billed before")
 		note(len(t.Discounts) > 0, "discounts")

@@ -81,7 +81,10 @@ func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []ag
 			return err
 		}
 		hash := book.Hash()
-		return s.addFees(ctx, cl, h, customer, until, hash[:], book.Currency, t)
+		if err := s.addFees(ctx, cl, h, customer, until, hash[:], book.Currency, t); err != nil {
+			return err
+		}
+		return addAllowances(ctx, cl, h, customer, until, book, meters, t)
 	})
 }
 

@@ -271,7 +271,9 @@ type PriceBook struct {
 	ActivatedIndex *uint64 `protobuf:"varint,8,opt,name=activated_index,json=activatedIndex,proto3,oneof" json:"activated_index,omitempty"`
 	ActivatedBy    []byte  `protobuf:"bytes,9,opt,name=activated_by,json=activatedBy,proto3" json:"activated_by,omitempty"`
 	// True if the cluster has the book's text. See InvoiceService.GetBookText.
-	Stored        bool `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`
+	Stored bool `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`
+	// True if the book's ID is marked as selling prices, which draw on no budget.
+	Sales         bool `protobuf:"varint,11,opt,name=sales,proto3" json:"sales,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -372,6 +374,13 @@ func (x *PriceBook) GetActivatedBy() []byte {
 func (x *PriceBook) GetStored() bool {
 	if x != nil {
 		return x.Stored
+	}
+	return false
+}
+
+func (x *PriceBook) GetSales() bool {
+	if x != nil {
+		return x.Sales
 	}
 	return false
 }
@@ -2350,7 +2359,7 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\x06_index\"b\n" +
 	"\x0fGetBookResponse\x12'\n" +
 	"\x04book\x18\x01 \x01(\v2\x13.creto.v1.PriceBookR\x04book\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe4\x02\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xfa\x02\n" +
 	"\tPriceBook\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -2363,7 +2372,8 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\x0factivated_index\x18\b \x01(\x04H\x01R\x0eactivatedIndex\x88\x01\x01\x12!\n" +
 	"\factivated_by\x18\t \x01(\fR\vactivatedBy\x12\x16\n" +
 	"\x06stored\x18\n" +
-	" \x01(\bR\x06storedB\v\n" +
+	" \x01(\bR\x06stored\x12\x14\n" +
+	"\x05sales\x18\v \x01(\bR\x05salesB\v\n" +
 	"\t_until_nsB\x12\n" +
 	"\x10_activated_index\"\xa4\x01\n" +
 	"\x13ListInvoicesRequest\x12\x1f\n" +

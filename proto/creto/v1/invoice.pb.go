@@ -1020,6 +1020,242 @@ func (x *GetBookTextResponse) GetRead() *ReadInfo {
 	return nil
 }
 
+type ListAllowancesRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Customer []byte                 `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
+	FromNs   int64                  `protobuf:"varint,3,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
+	// End of the period (exclusive).
+	ToNs int64 `protobuf:"varint,4,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	// Usage that was reversed before this time does not count as used. Default: to_ns.
+	ReversedUntilNs int64 `protobuf:"varint,5,opt,name=reversed_until_ns,json=reversedUntilNs,proto3" json:"reversed_until_ns,omitempty"`
+	// End of an issued invoice that has billed the start of the period.
+	BilledUntilNs int64 `protobuf:"varint,6,opt,name=billed_until_ns,json=billedUntilNs,proto3" json:"billed_until_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAllowancesRequest) Reset() {
+	*x = ListAllowancesRequest{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAllowancesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAllowancesRequest) ProtoMessage() {}
+
+func (x *ListAllowancesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAllowancesRequest.ProtoReflect.Descriptor instead.
+func (*ListAllowancesRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListAllowancesRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ListAllowancesRequest) GetCustomer() []byte {
+	if x != nil {
+		return x.Customer
+	}
+	return nil
+}
+
+func (x *ListAllowancesRequest) GetFromNs() int64 {
+	if x != nil {
+		return x.FromNs
+	}
+	return 0
+}
+
+func (x *ListAllowancesRequest) GetToNs() int64 {
+	if x != nil {
+		return x.ToNs
+	}
+	return 0
+}
+
+func (x *ListAllowancesRequest) GetReversedUntilNs() int64 {
+	if x != nil {
+		return x.ReversedUntilNs
+	}
+	return 0
+}
+
+func (x *ListAllowancesRequest) GetBilledUntilNs() int64 {
+	if x != nil {
+		return x.BilledUntilNs
+	}
+	return 0
+}
+
+type ListAllowancesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order in which usage draws on them. Only meters that are sums or counts are listed.
+	Allowances []*Allowance `protobuf:"bytes,1,rep,name=allowances,proto3" json:"allowances,omitempty"`
+	// The allowances that the invoice at billed_until_ns has applied.
+	Billed        []*Allowance `protobuf:"bytes,2,rep,name=billed,proto3" json:"billed,omitempty"`
+	Read          *ReadInfo    `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAllowancesResponse) Reset() {
+	*x = ListAllowancesResponse{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAllowancesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAllowancesResponse) ProtoMessage() {}
+
+func (x *ListAllowancesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAllowancesResponse.ProtoReflect.Descriptor instead.
+func (*ListAllowancesResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ListAllowancesResponse) GetAllowances() []*Allowance {
+	if x != nil {
+		return x.Allowances
+	}
+	return nil
+}
+
+func (x *ListAllowancesResponse) GetBilled() []*Allowance {
+	if x != nil {
+		return x.Billed
+	}
+	return nil
+}
+
+func (x *ListAllowancesResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+// Allowance is the units of a meter that one period of a subscription includes.
+type Allowance struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Subscription []byte                 `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	Meter        string                 `protobuf:"bytes,2,opt,name=meter,proto3" json:"meter,omitempty"`
+	FromNs       int64                  `protobuf:"varint,3,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
+	ToNs         int64                  `protobuf:"varint,4,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	// A decimal number at the meter's scale, or unlimited.
+	Units string `protobuf:"bytes,5,opt,name=units,proto3" json:"units,omitempty"`
+	// How many of them were used before the requested period.
+	Used          string `protobuf:"bytes,6,opt,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Allowance) Reset() {
+	*x = Allowance{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Allowance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Allowance) ProtoMessage() {}
+
+func (x *Allowance) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Allowance.ProtoReflect.Descriptor instead.
+func (*Allowance) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Allowance) GetSubscription() []byte {
+	if x != nil {
+		return x.Subscription
+	}
+	return nil
+}
+
+func (x *Allowance) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
+func (x *Allowance) GetFromNs() int64 {
+	if x != nil {
+		return x.FromNs
+	}
+	return 0
+}
+
+func (x *Allowance) GetToNs() int64 {
+	if x != nil {
+		return x.ToNs
+	}
+	return 0
+}
+
+func (x *Allowance) GetUnits() string {
+	if x != nil {
+		return x.Units
+	}
+	return ""
+}
+
+func (x *Allowance) GetUsed() string {
+	if x != nil {
+		return x.Used
+	}
+	return ""
+}
+
 var File_creto_v1_invoice_proto protoreflect.FileDescriptor
 
 const file_creto_v1_invoice_proto_rawDesc = "" +
@@ -1109,14 +1345,35 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\x04call\x18\x03 \x01(\x04R\x04call\"Q\n" +
 	"\x13GetBookTextResponse\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read2\xda\x03\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x83\x02\n" +
+	"\x15ListAllowancesRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
+	"\bcustomer\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\bcustomer\x12 \n" +
+	"\afrom_ns\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06fromNs\x12\x1c\n" +
+	"\x05to_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x123\n" +
+	"\x11reversed_until_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x0freversedUntilNs\x12/\n" +
+	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\"\xa2\x01\n" +
+	"\x16ListAllowancesResponse\x123\n" +
+	"\n" +
+	"allowances\x18\x01 \x03(\v2\x13.creto.v1.AllowanceR\n" +
+	"allowances\x12+\n" +
+	"\x06billed\x18\x02 \x03(\v2\x13.creto.v1.AllowanceR\x06billed\x12&\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x9d\x01\n" +
+	"\tAllowance\x12\"\n" +
+	"\fsubscription\x18\x01 \x01(\fR\fsubscription\x12\x14\n" +
+	"\x05meter\x18\x02 \x01(\tR\x05meter\x12\x17\n" +
+	"\afrom_ns\x18\x03 \x01(\x03R\x06fromNs\x12\x13\n" +
+	"\x05to_ns\x18\x04 \x01(\x03R\x04toNs\x12\x14\n" +
+	"\x05units\x18\x05 \x01(\tR\x05units\x12\x12\n" +
+	"\x04used\x18\x06 \x01(\tR\x04used2\xaf\x04\n" +
 	"\x0eInvoiceService\x12C\n" +
 	"\x0ePreviewInvoice\x12\x18.creto.v1.InvoiceRequest\x1a\x17.creto.v1.InvoiceResult\x12A\n" +
 	"\fIssueInvoice\x12\x18.creto.v1.InvoiceRequest\x1a\x17.creto.v1.InvoiceResult\x12R\n" +
 	"\rDraftInvoices\x12\x1e.creto.v1.DraftInvoicesRequest\x1a\x1f.creto.v1.DraftInvoicesResponse0\x01\x12R\n" +
 	"\x12GetInvoiceDocument\x12#.creto.v1.GetInvoiceDocumentRequest\x1a\x17.creto.v1.InvoiceResult\x12L\n" +
 	"\x0eStreamEvidence\x12\x1f.creto.v1.StreamEvidenceRequest\x1a\x17.creto.v1.EvidenceChunk0\x01\x12J\n" +
-	"\vGetBookText\x12\x1c.creto.v1.GetBookTextRequest\x1a\x1d.creto.v1.GetBookTextResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\vGetBookText\x12\x1c.creto.v1.GetBookTextRequest\x1a\x1d.creto.v1.GetBookTextResponse\x12S\n" +
+	"\x0eListAllowances\x12\x1f.creto.v1.ListAllowancesRequest\x1a .creto.v1.ListAllowancesResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_invoice_proto_rawDescOnce sync.Once
@@ -1130,7 +1387,7 @@ func file_creto_v1_invoice_proto_rawDescGZIP() []byte {
 	return file_creto_v1_invoice_proto_rawDescData
 }
 
-var file_creto_v1_invoice_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_creto_v1_invoice_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_creto_v1_invoice_proto_goTypes = []any{
 	(*InvoiceRequest)(nil),            // 0: creto.v1.InvoiceRequest
 	(*InvoiceOptions)(nil),            // 1: creto.v1.InvoiceOptions
@@ -1144,45 +1401,53 @@ var file_creto_v1_invoice_proto_goTypes = []any{
 	(*EvidenceChunk)(nil),             // 9: creto.v1.EvidenceChunk
 	(*GetBookTextRequest)(nil),        // 10: creto.v1.GetBookTextRequest
 	(*GetBookTextResponse)(nil),       // 11: creto.v1.GetBookTextResponse
-	(*Invoice)(nil),                   // 12: creto.v1.Invoice
-	(*ReadInfo)(nil),                  // 13: creto.v1.ReadInfo
-	(*Progress)(nil),                  // 14: creto.v1.Progress
+	(*ListAllowancesRequest)(nil),     // 12: creto.v1.ListAllowancesRequest
+	(*ListAllowancesResponse)(nil),    // 13: creto.v1.ListAllowancesResponse
+	(*Allowance)(nil),                 // 14: creto.v1.Allowance
+	(*Invoice)(nil),                   // 15: creto.v1.Invoice
+	(*ReadInfo)(nil),                  // 16: creto.v1.ReadInfo
+	(*Progress)(nil),                  // 17: creto.v1.Progress
 }
 var file_creto_v1_invoice_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.InvoiceRequest.options:type_name -> creto.v1.InvoiceOptions
 	2,  // 1: creto.v1.InvoiceOptions.taxes:type_name -> creto.v1.InvoiceRate
 	2,  // 2: creto.v1.InvoiceOptions.discounts:type_name -> creto.v1.InvoiceRate
 	2,  // 3: creto.v1.InvoiceOptions.extra_lines:type_name -> creto.v1.InvoiceRate
-	12, // 4: creto.v1.InvoiceResult.issued:type_name -> creto.v1.Invoice
+	15, // 4: creto.v1.InvoiceResult.issued:type_name -> creto.v1.Invoice
 	4,  // 5: creto.v1.InvoiceResult.warnings:type_name -> creto.v1.InvoiceProblem
 	4,  // 6: creto.v1.InvoiceResult.problem:type_name -> creto.v1.InvoiceProblem
-	13, // 7: creto.v1.InvoiceResult.read:type_name -> creto.v1.ReadInfo
+	16, // 7: creto.v1.InvoiceResult.read:type_name -> creto.v1.ReadInfo
 	1,  // 8: creto.v1.DraftInvoicesRequest.options:type_name -> creto.v1.InvoiceOptions
 	3,  // 9: creto.v1.DraftInvoicesResponse.result:type_name -> creto.v1.InvoiceResult
-	14, // 10: creto.v1.DraftInvoicesResponse.progress:type_name -> creto.v1.Progress
+	17, // 10: creto.v1.DraftInvoicesResponse.progress:type_name -> creto.v1.Progress
 	4,  // 11: creto.v1.DraftInvoicesResponse.warning:type_name -> creto.v1.InvoiceProblem
-	13, // 12: creto.v1.DraftInvoicesResponse.read:type_name -> creto.v1.ReadInfo
+	16, // 12: creto.v1.DraftInvoicesResponse.read:type_name -> creto.v1.ReadInfo
 	4,  // 13: creto.v1.EvidenceChunk.problem:type_name -> creto.v1.InvoiceProblem
-	14, // 14: creto.v1.EvidenceChunk.progress:type_name -> creto.v1.Progress
-	13, // 15: creto.v1.EvidenceChunk.read:type_name -> creto.v1.ReadInfo
-	13, // 16: creto.v1.GetBookTextResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 17: creto.v1.InvoiceService.PreviewInvoice:input_type -> creto.v1.InvoiceRequest
-	0,  // 18: creto.v1.InvoiceService.IssueInvoice:input_type -> creto.v1.InvoiceRequest
-	5,  // 19: creto.v1.InvoiceService.DraftInvoices:input_type -> creto.v1.DraftInvoicesRequest
-	7,  // 20: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
-	8,  // 21: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
-	10, // 22: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
-	3,  // 23: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
-	3,  // 24: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
-	6,  // 25: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
-	3,  // 26: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
-	9,  // 27: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
-	11, // 28: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
-	23, // [23:29] is the sub-list for method output_type
-	17, // [17:23] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	17, // 14: creto.v1.EvidenceChunk.progress:type_name -> creto.v1.Progress
+	16, // 15: creto.v1.EvidenceChunk.read:type_name -> creto.v1.ReadInfo
+	16, // 16: creto.v1.GetBookTextResponse.read:type_name -> creto.v1.ReadInfo
+	14, // 17: creto.v1.ListAllowancesResponse.allowances:type_name -> creto.v1.Allowance
+	14, // 18: creto.v1.ListAllowancesResponse.billed:type_name -> creto.v1.Allowance
+	16, // 19: creto.v1.ListAllowancesResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 20: creto.v1.InvoiceService.PreviewInvoice:input_type -> creto.v1.InvoiceRequest
+	0,  // 21: creto.v1.InvoiceService.IssueInvoice:input_type -> creto.v1.InvoiceRequest
+	5,  // 22: creto.v1.InvoiceService.DraftInvoices:input_type -> creto.v1.DraftInvoicesRequest
+	7,  // 23: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
+	8,  // 24: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
+	10, // 25: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
+	12, // 26: creto.v1.InvoiceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
+	3,  // 27: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
+	3,  // 28: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
+	6,  // 29: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
+	3,  // 30: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
+	9,  // 31: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
+	11, // 32: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
+	13, // 33: creto.v1.InvoiceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
+	27, // [27:34] is the sub-list for method output_type
+	20, // [20:27] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_invoice_proto_init() }
@@ -1199,7 +1464,7 @@ func file_creto_v1_invoice_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_invoice_proto_rawDesc), len(file_creto_v1_invoice_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	InvoiceService_GetInvoiceDocument_FullMethodName = "/creto.v1.InvoiceService/GetInvoiceDocument"
 	InvoiceService_StreamEvidence_FullMethodName     = "/creto.v1.InvoiceService/StreamEvidence"
 	InvoiceService_GetBookText_FullMethodName        = "/creto.v1.InvoiceService/GetBookText"
+	InvoiceService_ListAllowances_FullMethodName     = "/creto.v1.InvoiceService/ListAllowances"
 )
 
 // InvoiceServiceClient is the client API for InvoiceService service.
@@ -48,6 +49,9 @@ type InvoiceServiceClient interface {
 	StreamEvidence(ctx context.Context, in *StreamEvidenceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[EvidenceChunk], error)
 	// GetBookText returns the prices of a stored price book.
 	GetBookText(ctx context.Context, in *GetBookTextRequest, opts ...grpc.CallOption) (*GetBookTextResponse, error)
+	// ListAllowances returns the units that a customer's plans include in a period, with how many
+	// were used before it. It returns none below feature level 8.
+	ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error)
 }
 
 type invoiceServiceClient struct {
@@ -136,6 +140,16 @@ func (c *invoiceServiceClient) GetBookText(ctx context.Context, in *GetBookTextR
 	return out, nil
 }
 
+func (c *invoiceServiceClient) ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListAllowancesResponse)
+	err := c.cc.Invoke(ctx, InvoiceService_ListAllowances_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // InvoiceServiceServer is the server API for InvoiceService service.
 // All implementations must embed UnimplementedInvoiceServiceServer
 // for forward compatibility.
@@ -157,6 +171,9 @@ type InvoiceServiceServer interface {
 	StreamEvidence(*StreamEvidenceRequest, grpc.ServerStreamingServer[EvidenceChunk]) error
 	// GetBookText returns the prices of a stored price book.
 	GetBookText(context.Context, *GetBookTextRequest) (*GetBookTextResponse, error)
+	// ListAllowances returns the units that a customer's plans include in a period, with how many
+	// were used before it. It returns none below feature level 8.
+	ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error)
 	mustEmbedUnimplementedInvoiceServiceServer()
 }
 
@@ -184,6 +201,9 @@ func (UnimplementedInvoiceServiceServer) StreamEvidence(*StreamEvidenceRequest, 
 }
 func (UnimplementedInvoiceServiceServer) GetBookText(context.Context, *GetBookTextRequest) (*GetBookTextResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetBookText not implemented")
+}
+func (UnimplementedInvoiceServiceServer) ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListAllowances not implemented")
 }
 func (UnimplementedInvoiceServiceServer) mustEmbedUnimplementedInvoiceServiceServer() {}
 func (UnimplementedInvoiceServiceServer) testEmbeddedByValue()                        {}
@@ -300,6 +320,24 @@ func _InvoiceService_GetBookText_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _InvoiceService_ListAllowances_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListAllowancesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InvoiceServiceServer).ListAllowances(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: InvoiceService_ListAllowances_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InvoiceServiceServer).ListAllowances(ctx, req.(*ListAllowancesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // InvoiceService_ServiceDesc is the grpc.ServiceDesc for InvoiceService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -322,6 +360,10 @@ var InvoiceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetBookText",
 			Handler:    _InvoiceService_GetBookText_Handler,
+		},
+		{
+			MethodName: "ListAllowances",
+			Handler:    _InvoiceService_ListAllowances_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

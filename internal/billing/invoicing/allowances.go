@@ -1,0 +1,198 @@
+package invoicing
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// AllowanceTerm converts an allowance to the form that an invoice states.
+func AllowanceTerm(a billing.Allowance) invoice.Allowance {
+	out := invoice.Allowance{
+		Subscription: a.Subscription.String(), Meter: a.Meter, From: time.Unix(0, a.From).UTC(), To: time.Unix(0, a.To).UTC(),
+		Units: strconv.FormatUint(a.Amount, 10),
+	}
+	if a.Unlimited {
+		out.Units = invoice.Unlimited
+	}
+	return out
+}
+
+// fetchAllowances returns a customer's allowances, and those that an earlier invoice has applied.
+func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowancesRequest) (all, billed []invoice.Allowance, err error) {
+	r, err := cretov1.NewInvoiceServiceClient(cl).ListAllowances(ctx, req)
+	if status.Code(err) == codes.Unimplemented { // the cluster is below level 8
+		return nil, nil, nil
+	}
+	convert := func(a *cretov1.Allowance) invoice.Allowance {
+		used, bad := price.Parse(a.GetUsed())
+		err = cmp.Or(err, bad)
+		return invoice.Allowance{
+			Subscription: idString(a.GetSubscription()), Meter: a.GetMeter(), Units: a.GetUnits(), Used: used,
+			From: time.Unix(0, a.GetFromNs()).UTC(), To: time.Unix(0, a.GetToNs()).UTC(),
+		}
+	}
+	all, billed = mapSlice(r.GetAllowances(), convert), mapSlice(r.GetBilled(), convert)
+	return all, billed, err
+}
+
+// addAllowances replaces a meter's included units by its allowances, unless both give the same
+// result. Earlier releases can verify only invoices without allowances.
+func addAllowances(ctx context.Context, cl Client, h *verify.CompletenessHeader, customer nhi.ID, until int64, book *price.Book, meters []aggregate.Meter, t *invoice.Terms) error {
+	all, billed, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
+		Tenant: h.Tenant[:], Customer: customer[:], FromNs: h.From, ToNs: h.To, BilledUntilNs: until,
+	})
+	if err != nil || len(all)+len(billed) == 0 {
+		return err
+	}
+	draft, err := newDraft(book, meters, nil)
+	if err != nil {
+		return err
+	}
+	needed := func(list []invoice.Allowance, included []invoice.Included, to int64) []invoice.Allowance {
+		return slices.DeleteFunc(slices.Clone(list), func(a invoice.Allowance) bool {
+			return !draft.Additive(a.Meter) || equalsIncluded(list, included, a.Meter, h.From, to)
+		})
+	}
+	t.Allowances = needed(all, t.Included, h.To)
+	t.Included = withoutMeters(t.Included, t.Allowances)
+	if t.Billed != nil {
+		t.Billed.Allowances = needed(billed, t.Billed.Included, until)
+		t.Billed.Included = withoutMeters(t.Billed.Included, t.Billed.Allowances)
+	}
+	return nil
+}
+
+// equalsIncluded reports whether a meter's allowances cover all of [from, to), with its included
+// units.
+func equalsIncluded(list []invoice.Allowance, included []invoice.Included, meter string, from, to int64) bool {
+	i := slices.IndexFunc(included, func(i invoice.Included) bool { return i.Meter == meter })
+	if i < 0 {
+		return false
+	}
+	var sum price.Decimal
+	for _, a := range list {
+		switch {
+		case a.Meter != meter:
+		case a.From.UnixNano() > from || a.To.UnixNano() < to:
+			return false
+		case a.Units == invoice.Unlimited:
+			return included[i].Units == invoice.Unlimited
+		case a.From.UnixNano() < from:
+			return false
+		default:
+			units, _ := price.Parse(a.Units) // a draft refuses an invalid number
+			sum = sum.Add(units)
+		}
+	}
+	return sum.String() == included[i].Units
+}
+
+func withoutMeters(included []invoice.Included, list []invoice.Allowance) []invoice.Included {
+	return slices.DeleteFunc(included, func(i invoice.Included) bool {
+		return slices.ContainsFunc(list, func(a invoice.Allowance) bool { return a.Meter == i.Meter })
+	})
+}
+
+// setAllowances gives want the replica's allowances for the meters that stated has any of. How many
+// units were used, and what an earlier invoice has applied, are taken from stated.
+func (r *replica) setAllowances(want, stated *invoice.Terms, period *verify.CompletenessHeader) {
+	if stated.Billed != nil {
+		want.Billed.Allowances = stated.Billed.Allowances
+		want.Billed.Included = withoutMeters(want.Billed.Included, stated.Billed.Allowances)
+	}
+	loc, ok := meter.New().Location(r, cmp.Or(r.customerZone, r.tenant.Zone))
+	if !ok {
+		return
+	}
+	var subscriptions []nhi.ID
+	for _, text := range slices.Sorted(maps.Keys(r.subscriptions)) {
+		id, _ := nhi.ParseID(text) // apply has printed it
+		subscriptions = append(subscriptions, id)
+	}
+	for _, a := range mapSlice(billing.AllowancesOf(r, loc, subscriptions, period.From, period.To), AllowanceTerm) {
+		if i := slices.IndexFunc(stated.Allowances, a.SamePeriod); i >= 0 {
+			a.Used, a.Covered = stated.Allowances[i].Used, stated.Allowances[i].Covered
+		}
+		if slices.ContainsFunc(stated.Allowances, func(s invoice.Allowance) bool { return s.Meter == a.Meter }) {
+			want.Allowances = append(want.Allowances, a)
+		}
+	}
+	want.Included = withoutMeters(want.Included, want.Allowances)
+}
+
+// earlierUse returns the allowances of [from, to) before and after the reversals that an invoice of
+// h's period accounts for.
+func (s *Service) earlierUse(ctx context.Context, h *verify.CompletenessHeader, r *reversals, from, to int64) (before, after []invoice.Allowance, err error) {
+	err = s.call(ctx, func(ctx context.Context, cl Client) error {
+		req := &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: r.customer[:], FromNs: from, ToNs: to, ReversedUntilNs: r.from}
+		if before, _, err = fetchAllowances(ctx, cl, req); err != nil {
+			return err
+		}
+		req.ReversedUntilNs = h.To
+		after, _, err = fetchAllowances(ctx, cl, req)
+		return err
+	})
+	return before, after, err
+}
+
+// freeingLeaves returns the reversed leaves from before an issued invoice, if their reversal leaves
+// it more included units.
+func (s *Service) freeingLeaves(ctx context.Context, h *verify.CompletenessHeader, r *reversals, issued *cretov1.Invoice) (indices []uint64, err error) {
+	for _, l := range r.owed {
+		if l.Time < issued.GetFromNs() {
+			indices = append(indices, l.Index)
+		}
+	}
+	if len(indices) == 0 {
+		return nil, nil
+	}
+	before, after, err := s.earlierUse(ctx, h, r, issued.GetFromNs(), issued.GetToNs())
+	if err != nil || slices.EqualFunc(before, after, func(a, b invoice.Allowance) bool { return a.Used.Equal(b.Used) }) {
+		return nil, err
+	}
+	return indices, nil
+}
+
+// useChanges returns how reversals have changed the earlier use of an issued invoice's allowances,
+// or nil if they have not.
+func (s *Service) useChanges(ctx context.Context, h *verify.CompletenessHeader, r *reversals, issued *invoice.Invoice) ([]invoice.UseChange, error) {
+	ref, err := parseLogRef(issued)
+	if err != nil || len(issued.Terms.Allowances) == 0 {
+		return nil, err
+	}
+	before, after, err := s.earlierUse(ctx, h, r, ref.from, ref.to)
+	if err != nil {
+		return nil, err
+	}
+	changed := false
+	changes := mapSlice(issued.Terms.Allowances, func(a invoice.Allowance) invoice.UseChange {
+		used := func(list []invoice.Allowance) price.Decimal {
+			if i := slices.IndexFunc(list, a.SamePeriod); i >= 0 && !list[i].Used.Equal(a.Used) {
+				changed = true
+				return list[i].Used
+			}
+			return a.Used
+		}
+		return invoice.UseChange{Before: used(before), After: used(after)}
+	})
+	if !changed {
+		return nil, nil
+	}
+	return changes, nil
+}
