@@ -113,7 +113,7 @@ func (s *books) inForce(ctx context.Context) (*cretov1.PriceBook, error) {
 		}
 		now := r.GetRead().GetTimeNs()
 		found = append(found, slices.DeleteFunc(r.GetBooks(), func(b *cretov1.PriceBook) bool {
-			return s.id != "" && b.GetId() != s.id || b.ActivatedIndex == nil || now < b.GetEffectiveNs() || b.UntilNs != nil && now >= b.GetUntilNs()
+			return s.id != "" && b.GetId() != s.id || b.ActivatedIndex == nil || b.GetSales() || now < b.GetEffectiveNs() || b.UntilNs != nil && now >= b.GetUntilNs()
 		})...)
 	}
 	switch {

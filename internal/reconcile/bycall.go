@@ -147,7 +147,7 @@ func (m *match) byCall(ctx context.Context, events source) error {
 	for i := range t.size {
 		t.at(i).claimed = false
 	}
-	if err := followCalls(events, m.body, m.matchCall); err != nil {
+	if err := m.followCorrected(events, m.matchCall); err != nil {
 		return err
 	}
 	unclaimed := map[uint32]bool{} // by file
@@ -251,6 +251,9 @@ func (m *match) matchCall(c *call) {
 		if c.settlement != nil {
 			m.lacking[m.servedModel(c)] = true
 		}
+	}
+	if c.charged != nil {
+		notes = append(notes, "charged "+amountText(int64(c.charged.Cost), c.reservation.Currency)+" before its price was corrected")
 	}
 	f := Finding{RequestID: c.requestID, Call: c.id, Time: utc(c.start), Model: c.model(), Deployment: c.reservation.Deployment, Note: strings.Join(notes, ", ")}
 	if s := c.settlement; s != nil {

@@ -202,7 +202,7 @@ func (m *match) byDay(events source) error {
 		start, end := m.day(at)
 		return span{start, end}
 	}
-	err = followCalls(events, m.body, func(c *call) {
+	err = m.followCorrected(events, func(c *call) {
 		starts := m.inPeriod(c.start)
 		if !c.expected() || !starts && !m.inPeriod(c.end) {
 			return

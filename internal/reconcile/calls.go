@@ -29,11 +29,14 @@ type call struct {
 	id          uint64
 	reservation *kind.CallReserveBody
 	requestID   string
+	settled     int64 // commit time of the settlement
 	start, end  int64 // end is when the gateway last knew it to be running
 	reported    bool  // the gateway settled it, or reported it as unresolved
 	probe       bool  // the gateway's own call, which has no ID
 	// settlement is nil while the call is open.
 	settlement *kind.CallSettleBody
+	// charged is the settlement in the log, if a later price has corrected it.
+	charged *kind.CallSettleBody
 }
 
 func (c *call) model() string {
@@ -109,7 +112,7 @@ func followCalls(events source, b *kind.ReconcileBody, visit func(*call)) error 
 		}
 		if !s.Unresolved {
 			delete(open, c.id)
-			if c.settlement = s; c.isCall() {
+			if c.settlement, c.settled = s, leaf.Time; c.isCall() {
 				visit(c)
 			}
 		}

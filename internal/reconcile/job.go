@@ -111,7 +111,7 @@ func (j *Job) Run(ctx context.Context) (*Result, error) {
 		result.Entry = entry.Index
 	}
 	if err == nil && j.Pack != "" {
-		err = j.writePack(ctx, entry, files, findings.Name())
+		err = j.writePack(ctx, entry, files, findings.Name(), p)
 	}
 	return &result, err
 }
@@ -152,6 +152,9 @@ func (j *Job) match(ctx context.Context, p *records, b *kind.ReconcileBody, find
 	compare := func(all bool) (*match, error) {
 		_, err := findings.Seek(0, io.SeekStart)
 		if err := cmp.Or(err, findings.Truncate(0), j.setLogSize(ctx, b)); err != nil {
+			return nil, err
+		}
+		if p.prices, err = j.fetchPrices(ctx); err != nil {
 			return nil, err
 		}
 		return p.compare(ctx, clusterEvents(ctx, j.Client, j.Tenant, b), b, all, findings)

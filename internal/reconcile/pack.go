@@ -23,6 +23,10 @@ import (
 // PackFormat is the format of the packs that this release writes.
 const PackFormat = "creto-reconciliation/v2"
 
+// packFormatPrices is the format of a pack in which a later price has corrected a call. Other packs
+// keep PackFormat, which earlier releases can verify.
+const packFormatPrices = "creto-reconciliation/v3"
+
 // packFormatV1 is verified by its own matching rules, under which a skipped row is never a finding.
 const packFormatV1 = "creto-reconciliation/v1"
 
@@ -32,6 +36,7 @@ const (
 	logFile      = "log.creto-complete"
 	findingsFile = "differences.csv"
 	providerDir  = "provider"
+	pricesDir    = "prices"
 )
 
 // ErrNotRecorded means that a pack was requested for a result that the log lacks.
@@ -44,10 +49,12 @@ type manifest struct {
 	Body []byte `json:"body"`
 	// Exports has each File.export, in the order of the digests, because a pack can rename files.
 	Exports []int `json:"exports"`
+	// Approvals are those of all price books, in packFormatPrices.
+	Approvals []approval `json:"approvals,omitempty"`
 }
 
 // writePack creates the directory j.Pack, whole or not at all.
-func (j *Job) writePack(ctx context.Context, e *Entry, files []File, findings string) error {
+func (j *Job) writePack(ctx context.Context, e *Entry, files []File, findings string, p *records) error {
 	if e == nil {
 		return ErrNotRecorded
 	}
@@ -68,6 +75,12 @@ func (j *Job) writePack(ctx context.Context, e *Entry, files []File, findings st
 	m := manifest{Format: PackFormat, Entry: e.Index, Body: body}
 	for _, f := range files {
 		m.Exports = append(m.Exports, f.export)
+	}
+	if p.corrected {
+		m.Format = packFormatPrices
+		if m.Approvals, err = p.prices.write(temp, e.Body.LogSize); err != nil {
+			return err
+		}
 	}
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err := cmp.Or(err, os.WriteFile(filepath.Join(temp, manifestFile), text, 0o600), os.Mkdir(filepath.Join(temp, providerDir), 0o700)); err != nil {
@@ -168,8 +181,12 @@ func (v *packVerifier) verify(ctx context.Context) (step string, _ error) {
 		return stepInputs, fmt.Errorf("%s: %w", logFile, err)
 	}
 	var entry *Entry
+	var approvals approvalCheck
 	events := func(visit func(*verify.Leaf, []byte) (bool, error)) (err error) {
 		o.Visit = func(leaf *verify.Leaf, _, payload []byte) (err error) {
+			if err := approvals.add(leaf, payload); err != nil {
+				return err
+			}
 			if leaf.Index == index && leaf.Kind == kind.CallReconcile && leaf.Outcome.Code.Accepted() {
 				entry, err = decodeEntry(leaf, payload)
 				return err
@@ -193,6 +210,8 @@ func (v *packVerifier) verify(ctx context.Context) (step string, _ error) {
 		return stepRecord, fmt.Errorf("entry %d of the log is not the reconciliation that %s states", index, manifestFile)
 	case header.From > max(0, stated.From-margin):
 		return stepRecord, fmt.Errorf("%s starts too late to have every call of the period", logFile)
+	case p.prices != nil && !approvals.agrees(p.prices, stated.LogSize):
+		return stepRecord, fmt.Errorf("%s states other approvals of price books than the log has", manifestFile)
 	case !reflect.DeepEqual(&repeated, stated):
 		return stepMatch, fmt.Errorf("the ledger records %s, but the files and the log give other findings: %s", Summary(stated), Summary(&repeated))
 	}
@@ -208,7 +227,7 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 		return 0, nil, nil, err
 	}
 	defer in.Close()
-	if err = json.NewDecoder(io.LimitReader(in, 16<<20)).Decode(&m); err == nil && m.Format != PackFormat && m.Format != packFormatV1 {
+	if err = json.NewDecoder(io.LimitReader(in, 16<<20)).Decode(&m); err == nil && !slices.Contains([]string{packFormatV1, PackFormat, packFormatPrices}, m.Format) {
 		err = fmt.Errorf("%w: %q", verify.ErrNewerVersion, m.Format)
 	}
 	if err == nil {
@@ -219,6 +238,9 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 	}
 	names, err := os.ReadDir(v.dir)
 	for _, e := range names {
+		if e.Name() == pricesDir && m.Format == packFormatPrices {
+			continue
+		}
 		if !isClutter(e.Name()) && !slices.Contains([]string{manifestFile, logFile, findingsFile, providerDir}, e.Name()) {
 			err = fmt.Errorf("%s is not part of a pack; move it out of the directory", e.Name())
 		}
@@ -243,6 +265,9 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 		files[i].export = m.Exports[i]
 	}
 	p, err := load(ctx, files, b.TimeZone, m.Format == packFormatV1)
+	if err == nil && m.Format == packFormatPrices {
+		p.prices, err = readPrices(v.dir, m.Approvals)
+	}
 	return m.Entry, b, p, err
 }
 
@@ -254,6 +279,9 @@ func (v *packVerifier) conclude(e *Entry, m *match) {
 	r.Statement = append(r.Statement,
 		fmt.Sprintf("reconciliation of %s for the deployments %q: %s", span{b.From, b.To}, b.Deployments, Summary(b)),
 		fmt.Sprintf("the provider's files are unchanged since %s recorded them at %s", e.Signer, utc(e.Time).Format(time.RFC3339)))
+	for _, repriced := range m.Repriced {
+		r.Statement = append(r.Statement, "calls with a later price: "+repriced.String())
+	}
 	r.NotProved = append(r.NotProved, "that the provider wrote these files, or that they were complete and unchanged when they were recorded: providers do not sign them, so compare them with your own download")
 	for _, s := range m.Skipped {
 		r.NotProved = append(r.NotProved, fmt.Sprintf("anything about the skipped rows of %q (%s): %d, %s", s.Service, s.Reason, s.Rows, s.Amount()))

@@ -36,6 +36,8 @@ type Result struct {
 
 	Gaps []Gap `json:"gaps,omitempty"` // that overlap the period
 
+	Repriced []Repriced `json:"repriced,omitempty"` // by currency
+
 	Resolved uint64 `json:"resolved"`
 	// Entry is the index of the event that records the result, or 0.
 	Entry uint64 `json:"entry,omitempty,string"`

@@ -35,10 +35,12 @@ func (h Billing) Kinds() []ledger.Kind {
 	move := eventbody.Check(kind.DecodeMoveBody)
 	text := ask(kind.BookStore, eventbody.Check(kind.DecodeBookTextBody))
 	text.Since = level.StoredBooks
+	mark := ask(kind.BookMark, eventbody.Check(kind.DecodeMarkBody))
+	mark.Since = level.SalesBooks
 	issue := delegable(kind.InvoiceIssue, eventbody.Check(kind.DecodeInvoiceBody))
 	issue.Tokens, issue.TokensSince, issue.About = true, level.InvoiceService, aboutInvoices
 	return []ledger.Kind{
-		ask(kind.BookPropose, book), ask(kind.BookActivate, book), text, issue,
+		ask(kind.BookPropose, book), ask(kind.BookActivate, book), text, mark, issue,
 		delegable(kind.InvoicePay, move), delegable(kind.InvoiceDispute, move), delegable(kind.InvoiceVoid, move), delegable(kind.InvoiceCredit, eventbody.Check(kind.DecodeCreditNoteBody)),
 		delegable(kind.FundOpen, eventbody.Check(kind.DecodeFundBody)), delegable(kind.FundTopUp, eventbody.Check(kind.DecodeTopUpBody)), delegable(kind.FundClose, eventbody.Check(kind.DecodeFundCloseBody)),
 	}
@@ -66,6 +68,8 @@ func (h Billing) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 		return activateBook(v, ev)
 	case kind.BookStore:
 		return storeBook(v, ev)
+	case kind.BookMark:
+		return markBook(v, ev)
 	}
 	if d := Authorize(v, ev); !d.Outcome.Accepted() {
 		return d

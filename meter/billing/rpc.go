@@ -110,7 +110,7 @@ func (s *service) GetBook(ctx context.Context, req *cretov1.GetBookRequest) (*cr
 func bookProto(v ledger.View, hash nhi.Digest, b *Book, until int64) *cretov1.PriceBook {
 	out := &cretov1.PriceBook{
 		Sha256: hash[:], Id: b.ID, Currency: b.Currency, EffectiveNs: b.Effective, ProposedBy: b.ProposedBy[:], ProposedIndex: b.Proposed,
-		Stored: bookStored(v, hash),
+		Stored: bookStored(v, hash), Sales: IsSalesBook(v, b.ID),
 	}
 	if b.Activated != 0 {
 		out.ActivatedIndex, out.ActivatedBy = &b.Activated, b.ActivatedBy[:]

@@ -15,7 +15,7 @@ import (
 
 // Tables of the price books and invoice documents that the cluster stores.
 const (
-	tableBookText ledger.Table = 0x84 // hash ‖ part → text; hash → number of parts, once complete
+	tableBookText ledger.Table = 0x84 // hash ‖ part → text; hash → number of parts, once complete; see also markKey
 	tableDocument ledger.Table = 0x85 // customer ‖ 0 ‖ index of an invoice.issue with addenda
 )
 

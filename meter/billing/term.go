@@ -16,6 +16,7 @@ type BookTerm struct {
 	Hash         nhi.Digest
 	From, Until  int64 // ns, half-open; Until is Forever if no version follows
 	Stored       bool  // the cluster has the book's text
+	Sales        bool  // see IsSalesBook
 }
 
 // BooksInForce returns the versions of price books that are in force at some time in [from, to),
@@ -53,8 +54,18 @@ func BooksInForceBefore(v ledger.View, from, to int64, end uint64) []BookTerm {
 		if !ok {
 			panic(&meter.CorruptRowError{Table: TableBook, Key: t.Hash[:]})
 		}
-		t.Currency, t.Stored = b.Currency, bookStored(v, t.Hash)
+		t.Currency, t.Stored, t.Sales = b.Currency, bookStored(v, t.Hash), IsSalesBook(v, t.ID)
 		out = append(out, t)
 	}
 	return out
+}
+
+// Approvals returns the hashes of all approved versions, by the index of their approval.
+func Approvals(v ledger.View) map[uint64]nhi.Digest {
+	all := make(map[uint64]nhi.Digest)
+	v.Scan(TableForce, nil, nil, false, func(key, value []byte) bool {
+		all[binary.BigEndian.Uint64(key[len(key)-8:])] = *rows.Decode[nhi.Digest](TableForce, key, value)
+		return true
+	})
+	return all
 }

@@ -128,8 +128,9 @@ func (c *Books) evict() {
 	delete(c.books, hash)
 }
 
+// selects reports whether a book can price the query. Selling prices must be asked for by ID.
 func (q *Question) selects(t billing.BookTerm) bool {
-	return (q.BookID == "" || t.ID == q.BookID) && (q.Currency == "" || t.Currency == q.Currency)
+	return (q.BookID == "" && !t.Sales || t.ID == q.BookID) && (q.Currency == "" || t.Currency == q.Currency)
 }
 
 // chooseVersions returns the versions of the one book that prices a query, clipped to its range.
@@ -137,6 +138,7 @@ func chooseVersions(v ledger.View, q Question, now int64) ([]billing.BookTerm, e
 	// A version that begins in the future has priced nothing yet.
 	end := max(min(q.To, now+1), q.From+1)
 	terms := billing.BooksInForceBefore(v, q.From, end, cmp.Or(q.before, v.NextIndex()))
+	sales := slices.ContainsFunc(terms, func(t billing.BookTerm) bool { return t.Sales })
 	terms = slices.DeleteFunc(terms, func(t billing.BookTerm) bool { return !q.selects(t) })
 	var ids []string
 	for _, t := range terms {
@@ -147,6 +149,8 @@ func chooseVersions(v ledger.View, q Question, now int64) ([]billing.BookTerm, e
 		return nil, nil
 	case len(ids) == 0 && q.BookID+q.Currency != "":
 		return nil, noBook("no approved price book with this ID or currency is in force in the time range: see `creto price books`")
+	case len(ids) == 0 && sales:
+		return nil, noBook("only selling prices are in force in the time range: choose a book by its ID, or publish one with costs")
 	case len(ids) == 0:
 		return nil, noBook("no approved price book is in force in the time range, so spend is not measured: publish and approve one, or pass one with the query")
 	case len(ids) > 1:

@@ -66,15 +66,15 @@ type estimator struct {
 	ownMeter bool
 }
 
-// Quoter returns a Quoter for the stored books in force at a time, or nil if there are none. knows
-// reports whether the ledger has a kind of event.
+// Quoter returns a Quoter for the stored books in force at a time, or nil if there are none. It
+// ignores selling prices. knows reports whether the ledger has a kind of event.
 func (c *Books) Quoter(v ledger.View, now int64, knows func(kind string) bool) *Quoter {
 	if v.Active() < level.PricedUsage {
 		return nil
 	}
 	byMeter := make(map[string]*currency)
 	for _, t := range c.termsFrom(v, now) {
-		if !t.Stored || now < t.From || now >= t.Until {
+		if !t.Stored || t.Sales || now < t.From || now >= t.Until {
 			continue
 		}
 		name := kind.MoneyMeter(t.Currency)

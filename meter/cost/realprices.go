@@ -17,9 +17,9 @@ import (
 // that lists the model replaces that estimate in every query, so nobody has to backdate a price.
 
 const (
-	// realPriceWindow is how long after a version's end a real price still corrects it. It bounds the
+	// RealPriceWindow is how long after a version's end a real price still corrects it. It bounds the
 	// books that a query reads.
-	realPriceWindow = 90 * 24 * time.Hour
+	RealPriceWindow = 90 * 24 * time.Hour
 	maxCachedPairs  = 1 << 14
 )
 
@@ -33,7 +33,7 @@ type realPrices struct {
 func successors(terms []billing.BookTerm) (later []billing.BookTerm) {
 	first := terms[0]
 	for _, t := range terms[1:] {
-		if t.ID == first.ID && t.Currency == first.Currency && t.Stored && t.From-first.Until <= int64(realPriceWindow) {
+		if t.ID == first.ID && t.Currency == first.Currency && t.Stored && t.From-first.Until <= int64(RealPriceWindow) {
 			t.Until = 0 // it depends on still later versions
 			later = append(later, t)
 		}
@@ -74,7 +74,22 @@ func (c *Books) listedLater(v ledger.View, term, next billing.BookTerm) (models 
 		return nil
 	}
 	_, later, err := c.load(v, next)
-	if err != nil || later.ModelTable == nil {
+	if err != nil {
+		return nil
+	}
+	models = RealPrices(book, later)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pairs == nil || len(c.pairs) >= maxCachedPairs {
+		c.pairs = map[[2]nhi.Digest][]price.Model{}
+	}
+	c.pairs[key] = models
+	return models
+}
+
+// RealPrices returns an entry for each name that later prices and book estimates. later can be nil.
+func RealPrices(book, later *price.Book) (models []price.Model) {
+	if later == nil || later.ModelTable == nil {
 		return nil
 	}
 	for _, m := range later.ModelTable.Models {
@@ -87,12 +102,6 @@ func (c *Books) listedLater(v ledger.View, term, next billing.BookTerm) (models 
 			}
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.pairs == nil || len(c.pairs) >= maxCachedPairs {
-		c.pairs = map[[2]nhi.Digest][]price.Model{}
-	}
-	c.pairs[key] = models
 	return models
 }
 

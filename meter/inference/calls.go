@@ -78,6 +78,7 @@ func (h Calls) Kinds() []ledger.Kind {
 		{Name: kind.CallSettle, Since: level.Inference, Class: ledger.Fact, Handler: h, Relayed: true, Cites: citesCall, Check: checkSettle, Hold: atLevel},
 		{Name: kind.CallResolve, Right: ledger.AdminRight(), Since: level.Inference, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: checkSettle, Hold: atLevel},
 		{Name: kind.CallProgress, Since: level.CallLeases, Class: ledger.Fact, Handler: h, Check: checkProgress},
+		{Name: kind.CallReprice, Since: level.Repricing, Class: ledger.Ask, Handler: h, Nodes: true, InApply: true, Check: eventbody.Check(kind.DecodeRepriceBody)},
 		{
 			Name: kind.CallReconcile, Since: level.Reconciliation, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true,
 			Tokens: true, TokensSince: level.ReadingRoles, Check: eventbody.Check(kind.DecodeReconcileBody), Hold: atLevel,
@@ -90,7 +91,7 @@ func (Calls) Name() string { return "inference" }
 
 // Tables implements ledger.Handler.
 func (Calls) Tables() []ledger.Table {
-	return append(meter.Tables(), TableCall, TableDisabled, TableCount)
+	return append(meter.Tables(), TableCall, TableDisabled, TableCount, tableRepricing)
 }
 
 // Expire implements ledger.Handler. Calls have no timers.
@@ -105,6 +106,8 @@ func (h Calls) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 		return progress(v, ev, at)
 	case kind.CallReconcile:
 		return reconcile(v, ev)
+	case kind.CallReprice:
+		return h.reprice(v, ev, at)
 	}
 	if err := checkLevel(v, ev.Event); err != nil {
 		return meter.RefuseBody(err)
@@ -158,7 +161,7 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 		return meter.Refuse(verify.OutcomeUnauthorized, "the data class is less strict than the token's")
 	}
 	book, until, ok := billing.LookupBook(v, b.Book, versions.Latest)
-	if !ok || book.Problem(until, at.Time, at.Time+1) != "" || book.Currency != b.Currency {
+	if !ok || book.Problem(until, at.Time, at.Time+1) != "" || book.Currency != b.Currency || billing.IsSalesBook(v, book.ID) {
 		return meter.Refuse(verify.OutcomeConflict, HintBook)
 	}
 	if d, own := catalog.Lookup(v, kind.MoneyMeter(b.Currency), versions.Latest); own && !d.Retired && d.Scale != kind.MoneyScale {

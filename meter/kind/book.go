@@ -7,6 +7,7 @@ const (
 	BookPropose  = "book.propose"
 	BookActivate = "book.activate"
 	BookStore    = "book.store"
+	BookMark     = "book.mark"
 )
 
 // MaxBookID is how many bytes the id of a price book has at most.
@@ -76,6 +77,30 @@ func (b *BookTextBody) Check() error {
 		return invalid("part", "is not one of at most 80 parts")
 	case len(b.Text) == 0 || len(b.Text) > BookPartSize || b.Part < b.Parts-1 && len(b.Text) != BookPartSize:
 		return invalid("text", "must be 56 KiB, or 1 byte to 56 KiB in the last part")
+	}
+	return nil
+}
+
+// MarkBody is the body of `book.mark`.
+type MarkBody struct {
+	SHA256 nhi.Digest `cbor:"1,keyasint"` // of any version of the book
+	ID     string     `cbor:"2,keyasint"`
+	Sales  bool       `cbor:"3,keyasint"` // the book has selling prices
+}
+
+// Encode returns the canonical body.
+func (b MarkBody) Encode() ([]byte, error) { return encode(b, b.Check) }
+
+// DecodeMarkBody parses and checks the body of `book.mark`.
+func DecodeMarkBody(body []byte) (*MarkBody, error) {
+	var b MarkBody
+	return &b, decode(body, &b, b.Check, "price book mark")
+}
+
+// Check rejects values that are out of range.
+func (b *MarkBody) Check() error {
+	if b.ID == "" || !text(b.ID, MaxBookID) {
+		return invalid("id", "is not 1 to 200 bytes of text in one line")
 	}
 	return nil
 }

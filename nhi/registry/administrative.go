@@ -14,7 +14,7 @@ var administrative = []string{
 	"quota.account", "quota.account.close", "quota.account.move", "quota.correct", "quota.grant", "quota.raise",
 	"quota.set", "quota.share", "quota.writeoff",
 
-	"book.activate", "book.propose", "book.store", "customer.assign", "customer.set", "fund.close", "fund.open", "fund.topup",
+	"book.activate", "book.mark", "book.propose", "book.store", "customer.assign", "customer.set", "fund.close", "fund.open", "fund.topup",
 	"invoice.collect", "invoice.credit", "invoice.dispute", "invoice.issue", "invoice.pay", "invoice.void", "plan.set",
 	"stripe.cancel", "stripe.customer", "stripe.payer", "stripe.resolve", "stripe.set",
 	"subscription.cancel", "subscription.pause", "subscription.resume", "subscription.set",

@@ -51,22 +51,27 @@ func (s *Server) act(ctx context.Context, kind string, body interface{ Encode() 
 
 // actIn is act in the log of a tenant.
 func (s *Server) actIn(ctx context.Context, tenant nhi.ID, kind string, body interface{ Encode() ([]byte, error) }) error {
+	_, err := s.actInWithResult(ctx, tenant, kind, body)
+	return err
+}
+
+func (s *Server) actInWithResult(ctx context.Context, tenant nhi.ID, kind string, body interface{ Encode() ([]byte, error) }) (*edge.Result, error) {
 	raw, err := body.Encode()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	e, err := newEvent(rand.Reader, s.identity.LedgerID, tenant, kind, s.identity.ID, s.now(), raw)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	rs, err := s.commit(ctx, tenant, s.identity.Key, e)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if r := rs[0]; r.State != ledger.Sequenced || !r.Outcome.Accepted() {
-		return &Error{Kind: KindConflict, Message: fmt.Sprintf("%s was refused: %s", kind, r.Outcome), Cause: r.Err}
+		return nil, &Error{Kind: KindConflict, Message: fmt.Sprintf("%s was refused: %s", kind, r.Outcome), Cause: r.Err}
 	}
-	return nil
+	return &rs[0], nil
 }
 
 // newEvent makes an event that a process signs on its own account.

@@ -58,6 +58,7 @@ func (s *Server) Run(ctx context.Context) error {
 	task("retention", s.retention)
 	task("survey of retention", s.watchRetention)
 	task("cost rollups", s.prepareRollups)
+	task("repricing", s.repriceBudgets)
 	task("certificates", s.renewal)
 	task("log keys", s.logKeys.Run)
 	task("node key", s.watchNodeKey)

@@ -41,7 +41,8 @@ func (s *session) activeBooks(ctx context.Context) ([]*cretov1.PriceBook, error)
 }
 
 // chooseBook returns the book that is in force at the end of a job's period: the one with the
-// requested ID, or else with the ID that the customer's plans name, or else the only one.
+// requested ID, or else with the ID that the customer's plans name, or else the only one with
+// selling prices, or else the only one.
 func (b *batch) chooseBook(ctx context.Context, j *job) (*cretov1.PriceBook, error) {
 	id := b.options.GetBookId()
 	if id == "" {
@@ -61,6 +62,9 @@ func (b *batch) chooseBook(ctx context.Context, j *job) (*cretov1.PriceBook, err
 		if inForce && (book.GetId() == id || id == "" && book.GetCurrency() == j.customer.Currency) {
 			found, ids = append(found, book), append(ids, book.GetId())
 		}
+	}
+	if sales := slices.DeleteFunc(slices.Clone(found), func(b *cretov1.PriceBook) bool { return !b.GetSales() }); len(sales) == 1 {
+		found = sales
 	}
 	switch {
 	case len(found) == 1:

@@ -43,6 +43,7 @@ func inForce(b *cretov1.PriceBook, nowNs int64) bool {
 }
 
 // OnlyActiveBook returns the hash of the price book that is in force, if there is exactly one.
+// It ignores selling prices.
 func OnlyActiveBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (hash nhi.Digest, err error) {
 	var ids []string
 	req := &cretov1.ListBooksRequest{Tenant: tenant[:], PageSize: 1000}
@@ -51,7 +52,7 @@ func OnlyActiveBook(ctx context.Context, conn grpc.ClientConnInterface, tenant n
 			return hash, err
 		}
 		for _, b := range r.GetBooks() {
-			if inForce(b, r.GetRead().GetTimeNs()) {
+			if inForce(b, r.GetRead().GetTimeNs()) && !b.GetSales() {
 				copy(hash[:], b.GetSha256())
 				ids = append(ids, b.GetId())
 			}

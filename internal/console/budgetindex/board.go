@@ -121,7 +121,7 @@ func (b *Board) update(ctx context.Context, s State) error {
 // administrative lists the prefixes of the kinds that can change budgets other than those of their own
 // account and delegation, or who owns them.
 var administrative = []string{
-	kind.Account, subaccount.KindCreate, kind.Set, kind.Raise, kind.Credit, kind.Correct, kind.Share, kind.WriteOff,
+	kind.Account, subaccount.KindCreate, kind.Set, kind.Raise, kind.Credit, kind.Correct, kind.Share, kind.WriteOff, kind.CallReprice,
 	"admin.role.", "delegation.", "identity.", "meter.", "usage.reverse",
 	"system.recovered", "system.restored", "system.tenant.", "system.void", oversightkind.SetManagers,
 }
@@ -153,7 +153,7 @@ func (b *Board) follow(s State) (rebuild bool, err error) {
 			}
 			return b.followPerson(s, leaf.Index, touch)
 		}
-		if len(leaf.Quantities) > 0 || leaf.Kind == kind.BookActivate {
+		if len(leaf.Quantities) > 0 || leaf.Kind == kind.BookActivate || leaf.Kind == kind.BookMark {
 			b.usedAt = s.Now
 		}
 		account, err := chargedAccount(s, leaf)

@@ -82,6 +82,7 @@ var descriptions = map[string]description{
 	"inference.resolve":   {action: "resolve the call"},
 
 	"book.activate":       {"approve the price book", "book", by("ID"), 0},
+	"book.mark":           {"mark the price book", "mark", by("ID"), 0},
 	"book.propose":        {"propose the price book", "book", by("ID"), proposable},
 	"book.store":          {action: "store the price book", flags: proposable},
 	"customer.assign":     {action: "map the external ID"},

@@ -155,12 +155,19 @@ func (r *Reader) books(ctx context.Context) (books []*cretov1.PriceBook, now tim
 	return books, now, nil
 }
 
-// chooseBook lists the books in force and selects the wanted one, or else the first.
+// chooseBook lists the books in force and selects the wanted one, or else the first with costs.
 func (s *Spend) chooseBook(books []*cretov1.PriceBook, want string, now time.Time) error {
 	from, to := s.From.UnixNano(), min(s.To.UnixNano(), now.UnixNano()+1)
+	var first string
 	for _, b := range books {
 		if b.GetEffectiveNs() < to && (b.UntilNs == nil || b.GetUntilNs() > from) {
-			s.Books = append(s.Books, Option{b.GetId(), fmt.Sprintf("%s (%s)", b.GetId(), b.GetCurrency())})
+			about := b.GetCurrency()
+			if b.GetSales() {
+				about += ", selling prices"
+			} else if first == "" || b.GetId() < first {
+				first = b.GetId()
+			}
+			s.Books = append(s.Books, Option{b.GetId(), fmt.Sprintf("%s (%s)", b.GetId(), about)})
 		}
 	}
 	slices.SortFunc(s.Books, func(a, b Option) int { return cmp.Compare(a.Value, b.Value) })
@@ -169,7 +176,7 @@ func (s *Spend) chooseBook(books []*cretov1.PriceBook, want string, now time.Tim
 		return inputErrorf("The price book %q is not in force during this period.", want)
 	}
 	if len(s.Books) > 0 {
-		s.Book = cmp.Or(want, s.Books[0].Value)
+		s.Book = cmp.Or(want, first, s.Books[0].Value)
 	}
 	return nil
 }

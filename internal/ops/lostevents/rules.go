@@ -175,6 +175,7 @@ var rules = map[string]func(*event) rule{
 		return say("Reversed the usage of event {index}", "creto usage reverse {index}")
 	},
 	meter.BookActivate: always("Approved a price book", "run creto setup, or creto price publish and approve"),
+	meter.BookMark:     always("Marked the price book {id}", "creto price mark {id} --sales={sales}"),
 	meter.StripeEntitled: always("Stripe updated the entitlements of the customer {customer}",
 		"compare the customer's quotas with Stripe"),
 	meter.MeterRetire: always("Retired the meter {name}", "creto meter retire {name}"),

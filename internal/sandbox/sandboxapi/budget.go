@@ -49,7 +49,7 @@ func (c *caller) checkBudget(st *state, body *kind.CreateBody, asked kind.Amount
 	}
 	_, currency := budget.Split()
 	now := c.cfg.Now()
-	books := billing.BooksInForce(st, now, now+1)
+	books := slices.DeleteFunc(billing.BooksInForce(st, now, now+1), func(b billing.BookTerm) bool { return b.Sales })
 	if len(books) == 0 || slices.ContainsFunc(books, func(b billing.BookTerm) bool { return b.Currency == currency }) {
 		return nil
 	}

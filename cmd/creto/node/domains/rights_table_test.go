@@ -163,6 +163,8 @@ var rightsTable = map[string]rightsRow{
 	"subscription.resume": {optedIn, `{"subscription":$NEW,"change":1}`},
 	"subscription.set":    {optedIn, `{"id":$NEW,"customer":$NEW,"plan":"p","account":$TEAM,"change":1}`},
 	"book.activate":       {billers, `{"sha256":$BOOK,"id":"list","currency":"USD","effective":$SOON}`},
+	"book.mark":           {billers, `{"sha256":$BOOK,"id":"list","sales":true}`},
+	"inference.reprice":   {nobody, `{"end":1}`},
 	"book.propose":        {billers, `{"sha256":$DIGEST,"id":"b","currency":"USD","effective":$SOON}`},
 	"book.store":          {billers, `{"sha256":$BOOK,"part":0,"parts":1,"text":"hex:7b7d"}`},
 	"fund.close":          {billers + " opted-in", `{"fund":$NEW,"reason":"x"}`},

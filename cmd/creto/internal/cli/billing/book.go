@@ -31,6 +31,7 @@ type bookRow struct {
 	Since     cmdenv.Count   `json:"since_index"`
 	SHA256    string         `json:"sha256"`
 	Stored    bool           `json:"stored" table:"-"` // the cluster has the prices
+	Sales     bool           `json:"sales,omitempty"`
 }
 
 func (r bookRow) QuietID() string { return r.SHA256 }
@@ -38,7 +39,7 @@ func (r bookRow) QuietID() string { return r.SHA256 }
 func bookRowOf(b *cretov1.PriceBook) bookRow {
 	r := bookRow{
 		ID: b.GetId(), Currency: b.GetCurrency(), Standing: "proposed", Effective: cmdenv.InstantNs(b.GetEffectiveNs()), Proposed: cmdenv.IDOf(b.GetProposedBy()),
-		Since: cmdenv.Count(b.GetProposedIndex()), SHA256: cmdenv.HexOf(b.GetSha256()), Stored: b.GetStored(),
+		Since: cmdenv.Count(b.GetProposedIndex()), SHA256: cmdenv.HexOf(b.GetSha256()), Stored: b.GetStored(), Sales: b.GetSales(),
 	}
 	if b.ActivatedIndex != nil {
 		r.Standing, r.Activated, r.Since = "active", cmdenv.IDOf(b.GetActivatedBy()), cmdenv.Count(b.GetActivatedIndex())
@@ -101,6 +102,7 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 				if err != nil {
 					return err
 				}
+				warnSecondBook(ctx, env, w, book)
 				env.Infof("proposed but not in force yet; a second person with the billing role must review the file and run `creto price approve FILE`")
 				return env.PrintObject(proposedRow(book, w, r, stored))
 			})

@@ -96,7 +96,7 @@ func CheckBudget(ctx context.Context, env *Env, client *creto.Client, tenant nhi
 	for r, err := range paging.Pages(ctx, cretov1.NewBillingServiceClient(client).ListBooks, req) {
 		now := r.GetRead().GetTimeNs()
 		if err != nil || slices.ContainsFunc(r.GetBooks(), func(b *cretov1.PriceBook) bool {
-			return b.GetCurrency() == code && b.GetStored() && b.ActivatedIndex != nil && b.GetEffectiveNs() <= now && (b.UntilNs == nil || now < b.GetUntilNs())
+			return b.GetCurrency() == code && b.GetStored() && !b.GetSales() && b.ActivatedIndex != nil && b.GetEffectiveNs() <= now && (b.UntilNs == nil || now < b.GetUntilNs())
 		}) {
 			return nil // the warning is optional, so a failed read is no error
 		}

@@ -44,6 +44,9 @@ func printReconciliation(env *cmdenv.Env, r *reconcile.Result) error {
 	fmt.Fprintf(w, "deployments\t%s\n", plain(cmp.Or(strings.Join(r.Deployments, ", "), "none with calls")))
 	fmt.Fprintf(w, "matched\t%d\ndifferent\t%d\nonly at the provider\t%d\nonly in Creto\t%d\n", r.Matched, n.Different, n.OnlyProvider, n.OnlyCreto)
 	fmt.Fprintf(w, "rows in the files\t%d: %d matched, %d listed, %d skipped\n", r.Rows.Total, r.Rows.Matched, r.Rows.Listed, r.Rows.Skipped)
+	for _, repriced := range r.Repriced {
+		fmt.Fprintf(w, "calls with a later price\t%s\n", repriced)
+	}
 	for i := range r.Gaps {
 		g := &r.Gaps[i]
 		fmt.Fprintf(w, "gap of %s %d\t%s to %s\n", g.Cause, g.Entry, g.From.Format(time.RFC3339), g.To.Format(time.RFC3339))
