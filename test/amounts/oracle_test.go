@@ -1,0 +1,200 @@
+package amounts
+
+import (
+	"math/big"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+// oracle predicts amounts from the list of what happened, by the rules in docs/reference/billing.md
+// and usage.md. It shares no code with the product.
+type oracle struct {
+	now      time.Time
+	reports  []*report
+	calls    []*call
+	versions []version // of the model prices, in time order
+	limits   map[kind.Aggregation]int64
+	budgetOn int // step from which the budget counts, or 0
+	sales    bool
+	plan     *subscription
+}
+
+// report is usage of the meter of one aggregation.
+type report struct {
+	step        int
+	at          time.Time
+	aggregation kind.Aggregation
+	n           int64
+	user        string
+	drew        bool // its book was not marked
+	reversed    int  // step, or 0
+}
+
+type call struct {
+	step     int
+	at       time.Time
+	newModel bool
+	tokens   int64
+	settled  bool
+}
+
+// version has the prices of a token in cents. A new model without a price costs twice the old one.
+type version struct {
+	from     time.Time
+	old, new int64
+}
+
+type subscription struct {
+	start    time.Time
+	calendar bool // periods start on the 1st
+	months   int
+	units    int64
+	canceled time.Time // when it was canceled for the end of its period
+}
+
+// salesPrices has the price of a unit in USD, of the meters that customers pay for.
+var salesPrices = map[kind.Aggregation]int64{kind.Sum: 1, kind.Count: 2}
+
+func monthOf(t time.Time) time.Time { return time.Date(t.Year(), t.Month(), 1, 0, 0, 0, 0, time.UTC) }
+
+func (o *oracle) thisMonth(t time.Time) bool { return monthOf(t).Equal(monthOf(o.now)) }
+
+// aggregates has the value of a meter for its reports of the month, of which there is at least one.
+var aggregates = map[kind.Aggregation]func(o *oracle, list []*report) *big.Rat{
+	kind.Sum:    func(_ *oracle, list []*report) *big.Rat { return big.NewRat(total(list), 1) },
+	kind.Count:  func(_ *oracle, list []*report) *big.Rat { return big.NewRat(int64(len(list)), 1) },
+	kind.Latest: func(_ *oracle, list []*report) *big.Rat { return big.NewRat(list[len(list)-1].n, 1) },
+	kind.Max: func(_ *oracle, list []*report) *big.Rat {
+		return big.NewRat(slices.MaxFunc(list, func(a, b *report) int { return int(a.n - b.n) }).n, 1)
+	},
+	kind.Average: func(_ *oracle, list []*report) *big.Rat { return big.NewRat(total(list), int64(len(list))) },
+	kind.UniqueCount: func(_ *oracle, list []*report) *big.Rat {
+		users := map[string]bool{}
+		for _, r := range list {
+			users[r.user] = true
+		}
+		return big.NewRat(int64(len(users)), 1)
+	},
+	kind.WeightedSum: func(o *oracle, list []*report) *big.Rat {
+		sum := new(big.Rat)
+		for _, r := range list {
+			sum.Add(sum, big.NewRat(r.n*int64(o.now.Sub(r.at).Seconds()), int64(o.now.Sub(monthOf(o.now)).Seconds())))
+		}
+		return sum
+	},
+}
+
+func total(list []*report) (n int64) {
+	for _, r := range list {
+		n += r.n
+	}
+	return n
+}
+
+// returned reports whether a reversal gave a report back to a limit. One that was set again between
+// the two keeps it.
+func (r *report) returned(sets []int) bool {
+	return r.reversed != 0 && !slices.ContainsFunc(sets, func(step int) bool { return r.step < step && step < r.reversed })
+}
+
+// entitlement returns a meter's usage and balance. sets are the steps that set its quota.
+func (o *oracle) entitlement(a kind.Aggregation, sets []int) (usage, balance *big.Rat) {
+	list := slices.DeleteFunc(slices.Clone(o.reports), func(r *report) bool {
+		return r.aggregation != a || !o.thisMonth(r.at) || a == kind.Sum && r.returned(sets) || a != kind.Sum && r.reversed != 0
+	})
+	if usage = new(big.Rat); len(list) > 0 {
+		usage = aggregates[a](o, list)
+	}
+	if balance = new(big.Rat).Sub(big.NewRat(o.limits[a], 1), usage); balance.Sign() < 0 {
+		balance = new(big.Rat)
+	}
+	return usage, balance
+}
+
+// tokenPrice returns what a token of a time costs, by all that is known now.
+func (o *oracle) tokenPrice(at time.Time, newModel bool) int64 {
+	i := len(o.versions) - 1
+	for o.versions[i].from.After(at) {
+		i--
+	}
+	if !newModel {
+		return o.versions[i].old
+	}
+	for _, v := range o.versions[i:] {
+		if v.new != 0 {
+			return v.new
+		}
+	}
+	return 2 * o.versions[i].old
+}
+
+// callCost returns the month's cost, in cents, of the calls that began after a step.
+func (o *oracle) callCost(after int) (cents int64) {
+	for _, c := range o.calls {
+		if c.settled && c.step > after && o.thisMonth(c.at) {
+			cents += c.tokens * o.tokenPrice(c.at, c.newModel)
+		}
+	}
+	return cents
+}
+
+// spent returns what the budget has spent in the month, in cents. sets are the steps that set it.
+func (o *oracle) spent(sets []int) int64 {
+	cents := o.callCost(o.budgetOn)
+	for _, r := range o.reports {
+		if r.drew && r.step > o.budgetOn && o.thisMonth(r.at) && !r.returned(sets) {
+			cents += 100 * salesPrices[r.aggregation] * r.units()
+		}
+	}
+	return cents
+}
+
+func (r *report) units() int64 {
+	if r.aggregation == kind.Count {
+		return 1
+	}
+	return r.n
+}
+
+// periodStart returns the start of a subscription's nth period, which can be before its first day.
+func (s *subscription) periodStart(n int) time.Time {
+	month := monthOf(s.start).AddDate(0, n*s.months, 0)
+	if s.calendar {
+		return month
+	}
+	return month.AddDate(0, 0, min(s.start.Day(), month.AddDate(0, 1, -1).Day())-1)
+}
+
+// allowance returns the number of the period that a time is in, and its units.
+func (s *subscription) allowance(at time.Time) (period int, units int64) {
+	if s == nil || at.Before(s.start.Truncate(24*time.Hour)) {
+		return -1, 0
+	}
+	for !s.periodStart(period + 1).After(at) {
+		period++
+	}
+	from, to := s.periodStart(period), s.periodStart(period+1)
+	if !s.canceled.IsZero() && from.After(s.canceled) {
+		return -1, 0
+	}
+	of := int64(to.Sub(from).Hours()) / 24
+	days := min(of, int64(to.Sub(s.start.Truncate(24*time.Hour)).Hours())/24)
+	return period, (s.units*days + of - 1) / of
+}
+
+// billed returns the sum of all the customer's invoices, in USD.
+func (o *oracle) billed() (usd int64) {
+	for aggregation, price := range salesPrices {
+		used := map[int]int64{}
+		for _, r := range o.reports {
+			if r.aggregation == aggregation && r.reversed == 0 {
+				period, included := o.plan.allowance(r.at)
+				usd += price * (max(0, used[period]+r.units()-included) - max(0, used[period]-included))
+				used[period] += r.units()
+			}
+		}
+	}
+	return usd
+}
