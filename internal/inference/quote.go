@@ -108,7 +108,7 @@ func (b *book) quote(t target, req *wire.Request, limits wire.Limits) (*quote, *
 		return nil, b.notPriced(t, err)
 	}
 	if bounds.Searches > 0 {
-		dims := dimsOf(&genai.Call{Provider: entry.Provider, Model: entry.Model, InferenceGeo: entry.Geo, SearchContext: bounds.SearchContext})
+		dims := dimsOf(&genai.Call{Provider: entry.Provider, Model: entry.Model, InferenceGeo: entry.Geo, SearchContext: bounds.SearchContext, SearchTool: bounds.SearchTool})
 		unit, err := money.UnitPrice(b.Book, kind.WebSearches, dims)
 		if err != nil && limits.HostedSearch && t.Allowance != "" { // an allowance needs no price
 			limits.HostedSearch = false

@@ -26,6 +26,27 @@ type Call struct {
 
 	// These select among a model's prices. Each is empty for the provider's default.
 	ServiceTier, Speed, InferenceGeo, SearchContext string
+	// SearchTool is the OpenAI tool that made the searches: WebSearch, WebSearchPreview or empty.
+	SearchTool string
+}
+
+// DimSearchTool is the dimension that selects the fee of OpenAI's web search, and these are its values.
+const (
+	DimSearchTool    = "search_tool"
+	WebSearch        = "web_search"
+	WebSearchPreview = "web_search_preview"
+)
+
+// AddSearchTool returns the value of DimSearchTool for a request that also has a tool of this type,
+// given the value so far. A response does not say which tool searched, so the dearer preview wins.
+func AddSearchTool(value, toolType string) string {
+	switch {
+	case strings.HasPrefix(toolType, WebSearchPreview):
+		return WebSearchPreview
+	case value == "" && (toolType == WebSearch || strings.HasPrefix(toolType, WebSearch+"_2")):
+		return WebSearch
+	}
+	return value
 }
 
 // promptThresholds are the prompt sizes at which providers change prices, and round numbers between
@@ -65,6 +86,7 @@ func (c *Call) Dims() []kind.Dim {
 		{Name: kind.DimPromptAbove, Value: c.promptAbove()},
 		{Name: kind.DimProvider, Value: c.Provider},
 		{Name: kind.DimSearchContext, Value: c.SearchContext},
+		{Name: DimSearchTool, Value: c.SearchTool},
 		{Name: kind.DimServiceTier, Value: c.ServiceTier},
 		{Name: kind.DimSpeed, Value: c.Speed},
 	} {

@@ -124,6 +124,11 @@ func readResponse(r *response, usage []byte, batch bool) ([]Call, error) {
 	if c.WebSearches == 0 {
 		countSearches(r.object, c)
 	}
+	if c.WebSearches > 0 {
+		for _, tool := range decode[[]object](r.object["tools"]) { // OpenAI repeats the request's tools
+			c.SearchTool = AddSearchTool(c.SearchTool, decode[string](tool["type"]))
+		}
+	}
 	// OpenAI's Images API does not always itemize its output, which is all images.
 	if data := decode[[]object](r.object["data"]); len(data) > 0 && data[0].first("b64_json", "url") != nil && c.Tokens.ImageOutput == 0 {
 		c.Tokens.ImageOutput, c.Tokens.Output = c.Tokens.Output, 0

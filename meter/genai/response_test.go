@@ -48,6 +48,11 @@ var responses = []struct{ name, text, want string }{
 		"cache_write=20 cache_write_12h=50 input=30 output=1 web_searches=1 model:m service_tier:flex",
 	},
 	{
+		"OpenAI: the search tool",
+		`{"tools":[{"type":"function"},{"type":"web_search_preview_2025_03_11"}],"output":[{"type":"web_search_call"}],"usage":{"input_tokens":5,"output_tokens":1}}`,
+		"input=5 output=1 web_searches=1 search_tool:web_search_preview",
+	},
+	{
 		"OpenAI: Realtime",
 		`{"type":"response.done","response":{"usage":{"input_tokens":200,"output_tokens":50,"total_tokens":250,
 		  "input_token_details":{"text_tokens":100,"audio_tokens":90,"image_tokens":10,"cached_tokens":64,"cached_tokens_details":{"text_tokens":44,"audio_tokens":20}},

@@ -88,6 +88,7 @@ type Bounds struct {
 	Estimated, Unknown []string
 	Searches           uint64 // web searches
 	SearchContext      string
+	SearchTool         string
 	ToolSearches       uint64
 	// LacksCount means that the size of the prompt is unknown, and that it has reasoning or a stored
 	// ID whose count could be missing.

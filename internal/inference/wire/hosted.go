@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/creto-systems/creto/meter/genai"
 )
 
 const (
@@ -79,6 +81,9 @@ func (r *Request) Unmetered(unbounded []string) []string {
 func (p *parser) search(name string, v value) {
 	p.searchOptions(v)
 	p.addEstimable("tools.", name, asSearch)
+	if p.API == Responses {
+		p.searchTool = genai.AddSearchTool(p.searchTool, name)
+	}
 	if p.API.Anthropic() {
 		p.searchTools = append(p.searchTools, limitedSearch{v, "max_uses", statedLimit(v.get("max_uses"))})
 	}

@@ -60,8 +60,8 @@ type Request struct {
 	deferredSize   uint64          // bytes of the tools that only a tool search loads
 	maxToolCalls   uint64
 
-	tier, speed, geo, searchContext string
-	headerTier                      string // see WithHeaderTier
+	tier, speed, geo, searchContext, searchTool string
+	headerTier                                  string // see WithHeaderTier
 
 	unbounded  []string
 	estimable  map[string]estimate // entries of unbounded whose cost can be estimated

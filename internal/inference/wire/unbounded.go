@@ -87,7 +87,7 @@ func (r *Request) sortUnbounded(b *Bounds, l Limits) (passes uint64) {
 		case how == asToolSearch && l.HostedSearch:
 			b.ToolSearches = assumedToolSearches
 		case (how == asSearch || how == asSearchOptions) && l.SearchTokens > 0 && r.webSearches(how, l) <= maxSearches:
-			b.Searches, b.SearchContext = r.webSearches(how, l), r.searchContext
+			b.Searches, b.SearchContext, b.SearchTool = r.webSearches(how, l), r.searchContext, r.searchTool
 		default:
 			b.Unbounded = append(b.Unbounded, name)
 			continue

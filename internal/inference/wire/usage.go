@@ -146,6 +146,7 @@ func (o *observer) convertUsage(counts value, output string) (*genai.Call, strin
 	}
 	if c.WebSearches > 0 {
 		c.SearchContext = cmp.Or(c.SearchContext, o.request.searchContext)
+		c.SearchTool = o.request.searchTool
 	}
 	return c, ""
 }

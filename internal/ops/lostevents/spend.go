@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -140,7 +141,7 @@ func (s *spending) settle(leaf *verify.Leaf, b *kind.CallSettleBody) {
 
 // priceDims are the dimensions of a settlement that select a price, besides its model.
 var priceDims = []string{
-	kind.DimServiceTier, kind.DimPromptAbove, kind.DimSpeed, kind.DimInferenceGeo, kind.DimSearchContext,
+	kind.DimServiceTier, kind.DimPromptAbove, kind.DimSpeed, kind.DimInferenceGeo, kind.DimSearchContext, genai.DimSearchTool,
 }
 
 func settlementOf(leaf *verify.Leaf, b *kind.CallSettleBody) Settlement {

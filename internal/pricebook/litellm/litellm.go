@@ -57,6 +57,7 @@ func Convert(text []byte, id string, effective time.Time) (book *price.Book, not
 	}
 	table := &price.ModelTable{Fallbacks: Fallbacks(), Providers: providers(list)}
 	omitted := omissions{}
+	addSearchToolFees(list) // first, because it needs to know which fees the list has
 	addSearchPrices(list, "anthropic", omitted.add)
 	addSearchPrices(list, "openai", omitted.add)
 	rowOf := map[string]int{} // by the encoding of the rates

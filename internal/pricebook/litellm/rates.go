@@ -65,7 +65,10 @@ func ratesOf(e entry, effective time.Time, omit func(what string)) ([]price.Rate
 		omit("models without a price per token or image, whose usage stays unpriced")
 		return nil, nil
 	}
-	return withSearch(rates, e)
+	if rates, err = withSearch(rates, e); err != nil {
+		return nil, err
+	}
+	return withSearchTools(rates, e)
 }
 
 // applySchedule applies the announced price changes that are due when the book takes effect.
@@ -330,10 +333,7 @@ func withMultipliers(rates []price.Rate, e entry) ([]price.Rate, error) {
 
 // withSearch adds the price of web search to every rate.
 func withSearch(rates []price.Rate, e entry) ([]price.Rate, error) {
-	var sizes entry
-	if raw := e[searchKey]; raw != nil && json.Unmarshal(raw, &sizes) != nil {
-		sizes = entry{"search_context_size_medium": raw}
-	}
+	sizes := searchSizes(e[searchKey])
 	// Google charges once per prompt unless the entry says otherwise.
 	provider, unit := e.text("litellm_provider"), e.text("web_search_billing_unit")
 	billed, free := kind.WebSearches, kind.GroundedPrompts
