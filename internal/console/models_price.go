@@ -52,6 +52,7 @@ func (b bookPlan) Do(ctx context.Context, name string, body []byte, _ ...creto.E
 // priceModel proposes a version of the book with one more model. A book can have megabytes, so both
 // posts build it from the same base version and time.
 func (c *Console) priceModel(r *request) error {
+	var own *plannedPrice
 	_, err := c.confirmChecked(r, func(p *proposal) error {
 		base, err := c.priceBase(r)
 		if err != nil {
@@ -61,13 +62,12 @@ func (c *Console) priceModel(r *request) error {
 		p.Result["effective"] = strconv.FormatInt(max(r.Now-r.Now%int64(time.Second), base.GetEffectiveNs()), 10)
 		_, err = c.planPrice(r, p)
 		return asInputError(err)
-	}, func(p *proposal) error {
-		own, err := c.planPrice(r, p)
-		if err != nil {
+	}, func(p *proposal) (err error) {
+		if own, err = c.planPrice(r, p); err != nil {
 			return err
 		}
 		base, err := c.priceBase(r)
-		if err == nil && hex.EncodeToString(base.GetSha256()) != p.Result["base"] && !bytes.Equal(base.GetSha256(), own[:]) {
+		if err == nil && hex.EncodeToString(base.GetSha256()) != p.Result["base"] && !bytes.Equal(base.GetSha256(), own.hash[:]) {
 			return failure(http.StatusConflict, "The prices changed while you were confirming. Submit the form again.")
 		}
 		return err
@@ -75,7 +75,11 @@ func (c *Console) priceModel(r *request) error {
 	if err != nil {
 		return err
 	}
-	return c.done(r, r.Path("/prices"), "The price was proposed. It applies once it is approved on this page.")
+	notice := "The price was proposed. It applies once it is approved on this page."
+	if own.note != "" {
+		notice += " " + strings.Replace(own.note, "warning:", "Warning:", 1) + "."
+	}
+	return c.done(r, r.Path("/prices"), notice)
 }
 
 // priceBase returns the version to build on: the person's own pending proposal, or the one in force.
@@ -92,17 +96,16 @@ func (c *Console) priceBase(r *request) (*cretov1.PriceBook, error) {
 		return nil, failure(http.StatusConflict, "A later version of the price book is approved, and would drop this model. Add it to both with creto price add-model.")
 	}
 	pending, err := c.pendingBooks(r)
-	for _, b := range pending {
-		if b.GetId() != m.Version.GetId() {
-			continue
-		}
-		// Building on it would let its proposer approve their own prices.
-		if !bytes.Equal(b.GetProposedBy(), r.Human[:]) {
-			return nil, failure(http.StatusConflict, "Another proposal is waiting on the Prices page. Approve it first, or leave it out with creto price add-model --base.")
-		}
-		return b, nil
+	switch versions := pending[m.Version.GetId()]; {
+	case len(versions) == 0:
+		return m.Version, err
+	// Building on another person's version would let them approve their own prices. Building on a
+	// correction would leave its earlier versions out.
+	case len(versions) > 1 || !bytes.Equal(versions[0].GetProposedBy(), r.Human[:]):
+		return nil, failure(http.StatusConflict, "Another proposal is waiting on the Prices page. Approve it first, or leave it out with creto price add-model --base.")
+	default:
+		return versions[0], err
 	}
-	return m.Version, err
 }
 
 // plannedPrice is the last result of planPrice. It saves seconds if the second post reaches the same node.
@@ -110,64 +113,71 @@ type plannedPrice struct {
 	inputs string
 	hash   nhi.Digest
 	events []change.Event
+	note   string // about the cache prices
 }
 
-// planPrice adds the events that propose and store the new version, and returns its hash.
-func (c *Console) planPrice(r *request, p *proposal) (hash nhi.Digest, err error) {
+// planPrice adds the events that propose and store the new version.
+func (c *Console) planPrice(r *request, p *proposal) (*plannedPrice, error) {
 	form := maps.Clone(r.PostForm)
 	form.Del(passkeyField)
 	inputs := fmt.Sprint(r.Tenant, p.Result, form.Encode())
 	if last := c.price.Load(); last != nil && last.inputs == inputs {
 		p.Events = last.events
-		return last.hash, nil
+		return last, nil
 	}
+	var hash nhi.Digest
 	_, _ = hex.Decode(hash[:], []byte(p.Result["base"])) // the result is sealed, so it parses
 	effective, _ := strconv.ParseInt(p.Result["effective"], 10, 64)
 	book, err := c.fetchBook(r, hash)
-	if err == nil {
-		book, err = addFormModel(r, book)
-	}
 	if err != nil {
-		return hash, err
+		return nil, err
+	}
+	book, note, err := addFormModel(r, book)
+	if err != nil {
+		return nil, err
 	}
 	book.Effective = time.Unix(0, effective).UTC()
 	body, err := invoicing.BookBody(book)
 	if err != nil {
-		return hash, err
+		return nil, err
 	}
 	to := bookPlan{p, r.Tenant}
 	if _, err := invoicing.SignBook(r.Context(), to, kind.BookPropose, body); err != nil {
-		return hash, err
+		return nil, err
 	}
 	if err := invoicing.StoreBook(r.Context(), to, book); err != nil {
-		return hash, err
+		return nil, err
 	}
-	c.price.Store(&plannedPrice{inputs, body.SHA256, p.Events})
-	return body.SHA256, nil
+	planned := &plannedPrice{inputs, body.SHA256, p.Events, note}
+	c.price.Store(planned)
+	return planned, nil
 }
 
-// addFormModel returns a copy of the book with the form's model.
-func addFormModel(r *request, book *price.Book) (_ *price.Book, err error) {
+// addFormModel returns a copy of the book with the form's model, and a note on its cache prices.
+func addFormModel(r *request, book *price.Book) (_ *price.Book, note string, err error) {
 	field := func(name string) string { return strings.TrimSpace(r.PostForm.Get(name)) }
 	name, like, prices := field("model"), field("like"), map[string]price.Decimal{}
 	if err := modelprice.CheckName(name); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	for _, f := range priceFields {
 		if field(f.Name) == "" {
 			continue
 		}
 		if prices[f.meter], err = modelprice.ParsePerMillion(field(f.Name)); err != nil {
-			return nil, fmt.Errorf("%s %w", f.Label, err)
+			return nil, "", fmt.Errorf("%s %w", f.Label, err)
 		}
 	}
 	switch {
 	case like != "" && len(prices) == 0:
-		return modelprice.Alias(book, name, "", like)
+		book, err = modelprice.Alias(book, name, "", like)
+		return book, "", err
 	case like != "" || field("input") == "" || field("output") == "":
-		return nil, errors.New("enter either an input and an output price, or a model whose prices to copy; for an embedding model, the output price is 0")
+		return nil, "", errors.New("enter either an input and an output price, or a model whose prices to copy; for an embedding model, the output price is 0")
 	}
-	return modelprice.Add(book, name, []price.Rate{{Prices: prices}})
+	prices, note = modelprice.WithCachePrices(book, name, prices)
+	book, err = modelprice.Add(book, name, []price.Rate{{Prices: prices}})
+	return book, note, err
 }
 
 // parsedBook is the price book that was read last, because parsing a large one is slow.

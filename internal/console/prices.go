@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/hex"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -20,16 +21,18 @@ import (
 
 const maxPriceChanges = 500
 
-// pendingBooks returns the newest proposal of each book. It omits one that is older than an approval
-// of that book, because it could undo what was approved.
-func (c *Console) pendingBooks(r *request) ([]*cretov1.PriceBook, error) {
+// pendingBooks returns the newest proposal of each book, by ID. A correction has several versions.
+func (c *Console) pendingBooks(r *request) (map[string][]*cretov1.PriceBook, error) {
 	req := &cretov1.ListBooksRequest{Tenant: r.Tenant[:], PageSize: 1000}
 	all, err := paging.All(r.Context(), cretov1.NewBillingServiceClient(c.cfg.Conn).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
-	return slices.DeleteFunc(slices.Clone(all), func(b *cretov1.PriceBook) bool {
-		return b.ActivatedIndex != nil || !b.GetStored() || slices.ContainsFunc(all, func(other *cretov1.PriceBook) bool {
-			return other.GetId() == b.GetId() && max(other.GetProposedIndex(), other.GetActivatedIndex()) > b.GetProposedIndex()
-		})
-	}), err
+	pending := map[string][]*cretov1.PriceBook{}
+	for _, b := range all {
+		if _, seen := pending[b.GetId()]; !seen {
+			pending[b.GetId()] = modelprice.Pending(all, b.GetId())
+		}
+	}
+	maps.DeleteFunc(pending, func(_ string, versions []*cretov1.PriceBook) bool { return len(versions) == 0 })
+	return pending, err
 }
 
 // booksInForce returns the version in force of each price book, by ID.
@@ -42,12 +45,17 @@ func (c *Console) booksInForce(r *request) ([]*cretov1.PriceBook, error) {
 	}), err
 }
 
-// proposedBook is a proposal, and its difference from the version that it would replace.
+// priceProposal is the versions of a book that are approved together.
+type priceProposal struct {
+	Versions []proposedBook
+	Own      bool // the person proposed them, and cannot approve them
+}
+
+// proposedBook is a proposed version, and its difference from the one that it would replace.
 type proposedBook struct {
 	*cretov1.PriceBook
 	Changes []modelprice.Change
-	Total   int  // of changes
-	Own     bool // the person proposed it, and cannot approve it
+	Total   int // of changes
 }
 
 // replacedBook returns the version of a book that is in force at a time. It is empty if none is stored.
@@ -64,34 +72,48 @@ func (c *Console) pricesPage(r *request) error {
 	if err != nil {
 		return err
 	}
-	var books []proposedBook
-	for _, b := range pending {
-		proposed, err := c.fetchBook(r, nhi.Digest(b.GetSha256()))
-		if err != nil {
-			return err
+	var proposals []priceProposal
+	for _, id := range slices.Sorted(maps.Keys(pending)) {
+		var p priceProposal
+		for _, b := range pending[id] {
+			proposed, err := c.fetchBook(r, nhi.Digest(b.GetSha256()))
+			if err != nil {
+				return err
+			}
+			replaced, err := replacedBook(c, r, id, b.GetEffectiveNs())
+			if err != nil {
+				return err
+			}
+			alone := r.Roles.Has(roles.TenantAdmin) && replaced.Approval == price.OnePerson && proposed.Approval == price.OnePerson
+			changes := modelprice.Diff(replaced, proposed)
+			p.Versions = append(p.Versions, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes)})
+			p.Own = p.Own || !alone && bytes.Equal(b.GetProposedBy(), r.Human[:])
 		}
-		replaced, err := replacedBook(c, r, b.GetId(), b.GetEffectiveNs())
-		if err != nil {
-			return err
-		}
-		alone := r.Roles.Has(roles.TenantAdmin) && replaced.Approval == price.OnePerson && proposed.Approval == price.OnePerson
-		changes := modelprice.Diff(replaced, proposed)
-		books = append(books, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes), !alone && bytes.Equal(b.GetProposedBy(), r.Human[:])})
+		proposals = append(proposals, p)
 	}
-	return c.render(r, "prices", page{Title: "Prices", Section: "models", Data: books})
+	return c.render(r, "prices", page{Title: "Prices", Section: "models", Data: proposals})
 }
 
+// approvePrices approves exactly the versions that the page showed: the one in the path, and the later
+// ones of a correction in the form.
 func (c *Console) approvePrices(r *request) error {
 	_, err := c.confirm(r, func(p *proposal) error {
 		pending, err := c.pendingBooks(r)
 		if err != nil {
 			return err
 		}
-		for _, b := range pending {
-			if hex.EncodeToString(b.GetSha256()) == r.PathValue("hash") {
-				body := kind.BookBody{SHA256: nhi.Digest(b.GetSha256()), ID: b.GetId(), Currency: b.GetCurrency(), Effective: b.GetEffectiveNs()}
-				return change.Submit(r.Context(), p, kind.BookActivate, r.Tenant, body)
+		shown := append([]string{r.PathValue("hash")}, r.PostForm["later"]...)
+		for _, versions := range pending {
+			if !slices.EqualFunc(versions, shown, func(b *cretov1.PriceBook, hash string) bool { return hex.EncodeToString(b.GetSha256()) == hash }) {
+				continue
 			}
+			for _, b := range versions {
+				body := kind.BookBody{SHA256: nhi.Digest(b.GetSha256()), ID: b.GetId(), Currency: b.GetCurrency(), Effective: b.GetEffectiveNs()}
+				if err := change.Submit(r.Context(), p, kind.BookActivate, r.Tenant, body); err != nil {
+					return err
+				}
+			}
+			return nil
 		}
 		return failure(http.StatusConflict, "This proposal was approved or replaced in the meantime. Reload the page.")
 	})

@@ -100,8 +100,11 @@ func itemsByModel(book *price.Book) map[string]map[string]string {
 	for _, f := range book.ModelTable.Families {
 		add("", "fallback price for "+f.Name(), f.Factor.String()+" times "+f.Newest)
 	}
+	// Most of a coding agent's tokens are cached, so these prices appear even if they are fallbacks.
+	cache := maps.Clone(book.ModelTable.Fallbacks)
+	maps.DeleteFunc(cache, func(meter, _ string) bool { return meter != kind.TokensCacheRead && meter != kind.TokensCacheWrite })
 	for _, m := range book.ModelTable.Models {
-		rates := describeRates(m.Rates)
+		rates := describeRates(withFallbacks(m.Rates, cache))
 		for _, name := range m.Names {
 			for _, r := range rates {
 				add(name, r.item, r.value)

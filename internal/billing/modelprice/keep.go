@@ -61,6 +61,25 @@ func Keep(next, old *price.Book) (*price.Book, error) {
 	return reload(book)
 }
 
+// KeepModels returns a copy of next in which the named models have their prices of old.
+func KeepModels(next, old *price.Book, names []string) (*price.Book, error) {
+	book, err := without(next, names...)
+	if err != nil {
+		return nil, err
+	}
+	var families []price.Family
+	if book.ModelTable != nil { // a family can depend on one of the names
+		families, book.ModelTable.Families = book.ModelTable.Families, nil
+	}
+	if book, err = Keep(book, old); err != nil || book.ModelTable == nil {
+		return book, err
+	}
+	book.ModelTable.Families = slices.DeleteFunc(families, func(f price.Family) bool {
+		return !slices.ContainsFunc(book.ModelTable.Models, func(m price.Model) bool { return slices.Contains(m.Names, f.Newest) })
+	})
+	return reload(book)
+}
+
 // pricedModels returns the names that a book gives a price of their own.
 func pricedModels(book *price.Book) map[string]bool {
 	priced := map[string]bool{}

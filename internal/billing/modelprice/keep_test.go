@@ -37,3 +37,18 @@ func TestKeep(t *testing.T) {
 		t.Error("got no error for another currency")
 	}
 }
+
+func TestKeepModels(t *testing.T) {
+	old := bookWith(t, `"charges": [], "model_table": {"models": [{"names": ["gpt-5", "elm"], "rates": [{"prices": {"llm_tokens_input": "1"}}]}]}`)
+	next := bookWith(t, `"charges": [], "model_table": {"models": [{"names": ["gpt-5", "elm"], "rates": [{"prices": {"llm_tokens_input": "4"}}]}],
+		"families": [{"newest": "gpt-5", "factor": "2"}]}`)
+	got, err := KeepModels(next, old, []string{"gpt-5"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for model, want := range map[string]string{"gpt-5": "1 - -", "elm": "4 - -", "gpt-6": "2 - -"} {
+		if got := prices(got, model); got != want {
+			t.Errorf("%s: got %s, want %s", model, got, want)
+		}
+	}
+}

@@ -1,4 +1,4 @@
-// Package modelprice adds one model to a price book.
+// Package modelprice adds models to a price book, corrects their prices, and compares versions.
 package modelprice
 
 import (
@@ -125,16 +125,16 @@ func withFallbacks(rates []price.Rate, fallbacks map[string]string) []price.Rate
 	return out
 }
 
-// without returns a deep copy of the book that does not contain the name.
-func without(book *price.Book, name string) (*price.Book, error) {
+// without returns a deep copy of the book that does not contain the names.
+func without(book *price.Book, names ...string) (*price.Book, error) {
 	next, err := reload(book)
 	if err != nil {
 		return nil, err
 	}
-	isName := func(s string) bool { return s == name }
+	isName := func(s string) bool { return slices.Contains(names, s) }
 	var charges []price.Charge
 	for _, c := range next.Charges {
-		if models := c.Where[kind.DimModel]; slices.Contains(models, name) {
+		if models := c.Where[kind.DimModel]; slices.ContainsFunc(models, isName) {
 			if c.Where[kind.DimModel] = slices.DeleteFunc(models, isName); len(c.Where[kind.DimModel]) == 0 {
 				continue
 			}

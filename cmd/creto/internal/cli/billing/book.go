@@ -2,19 +2,15 @@ package billing
 
 import (
 	"context"
-	"encoding/hex"
-	"fmt"
+	"errors"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
-	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -108,68 +104,6 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 	}
 }
 
-func newPriceApproveCmd(env *cmdenv.Env) *cobra.Command {
-	var allowRemoval bool
-	c := &cobra.Command{
-		Use: "approve HASH|FILE", Short: "Approve a proposed price book",
-		Long: `Approve a price book that someone else proposed. Prefer the file to the hash: the command then
-checks that the prices you reviewed are the ones that were proposed.
-
-The command lists the models that the version adds, changes and removes; "creto price show --diff"
-shows their prices beforehand. Without --allow-removal, it refuses to remove models from a version
-that was approved after this one was proposed.
-
-Signed by a human with the billing role other than the proposer (--as).`,
-		Example: "  creto price approve prices.yaml --as bob", Args: cmdenv.ExactArgs("HASH|FILE"),
-		RunE: func(c *cobra.Command, args []string) error {
-			var hash nhi.Digest
-			var read *kind.BookBody // what the file says
-			var book *price.Book
-			if raw, err := hex.DecodeString(args[0]); err == nil && len(raw) == len(hash) {
-				hash = nhi.Digest(raw)
-			} else {
-				if book, err = env.ReadBook(args[0]); err != nil {
-					return err
-				}
-				if read, err = invoicing.BookBody(book); err != nil {
-					return err
-				}
-				hash = read.SHA256
-			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
-				tenant := w.Tenant()
-				r, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: hash[:]})
-				if status.Code(err) == codes.NotFound {
-					return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("no price book with hash %x has been proposed", hash),
-						Hints: []string{"`creto price books` lists the proposals; a different hash means different content"}}
-				}
-				if err != nil {
-					return err
-				}
-				b := r.GetBook()
-				if b.ActivatedIndex == nil {
-					if err := reviewProposal(ctx, env, w, b, book, allowRemoval); err != nil {
-						return err
-					}
-				}
-				body := read // the file's word before the server's
-				if body == nil {
-					body = &kind.BookBody{SHA256: hash, ID: b.GetId(), Currency: b.GetCurrency(), Effective: b.GetEffectiveNs()}
-				}
-				done, err := invoicing.SignBook(ctx, w, kind.BookActivate, body)
-				if err != nil {
-					return err
-				}
-				v := bookRowOf(b)
-				v.Standing, v.Activated, v.Since = "active", w.Key.ID.String(), cmdenv.Count(done.Index)
-				return env.PrintObject(v)
-			})
-		},
-	}
-	c.Flags().BoolVar(&allowRemoval, "allow-removal", false, "approve even if this removes models that were approved after the proposal")
-	return c
-}
-
 func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
@@ -194,20 +128,27 @@ func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
 func newPriceShowCmd(env *cmdenv.Env) *cobra.Command {
 	var diff bool
 	c := &cobra.Command{
-		Use: "show ID|HASH", Short: "Print a stored price book",
+		Use: "show ID|HASH...", Short: "Print a stored price book",
 		Long: `Print a price book that the cluster stores, as YAML. An ID selects the version in force now.
 
 With --diff, print only how it differs from the version that it would replace: the one in force at
-its effective time.`,
-		Example: "  creto price show standard > prices.yaml\n  creto price show HASH --diff", Args: cmdenv.ExactArgs("ID|HASH"),
-		RunE: func(c *cobra.Command, args []string) error {
-			book, err := env.LoadBook(c.Context(), args[0])
-			if err != nil {
-				return err
+its effective time. --diff also takes several versions, such as those of a correction, and then adds
+each one's effective time to its rows.`,
+		Example: "  creto price show standard > prices.yaml\n  creto price show HASH --diff", Args: cmdenv.MinOneArg("ID|HASH"),
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if len(args) > 1 && !diff {
+				return cmdenv.UsageError(errors.New("only --diff takes several versions"), "pass --diff, or one ID or hash")
+			}
+			books := make([]*price.Book, len(args))
+			for i, arg := range args {
+				if books[i], err = env.LoadBook(c.Context(), arg); err != nil {
+					return err
+				}
 			}
 			if diff {
-				return showChanges(c.Context(), env, book)
+				return showChanges(c.Context(), env, books)
 			}
+			book := books[0]
 			if env.Settings.Output == "json" {
 				return cmdenv.WriteJSON(env.Out, book, "  ")
 			}

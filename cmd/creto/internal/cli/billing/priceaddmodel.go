@@ -27,9 +27,9 @@ import (
 var tokenPriceFlags = []struct{ name, short, meter, usage string }{
 	{"input", "", kind.TokensInput, "`PRICE` of a million input tokens"},
 	{"output", "o", kind.TokensOutput, "`PRICE` of a million output or reasoning tokens; also takes an output format, as in -o json"},
-	{"cache-read", "", kind.TokensCacheRead, "`PRICE` of a million tokens read from the cache (default: --input)"},
-	{"cache-write", "", kind.TokensCacheWrite, "`PRICE` of a million tokens written to the cache (default: --input)"},
-	{"cache-write-hour", "", kind.TokensCacheWriteHour, "`PRICE` of a million tokens cached for an hour (default: --cache-write)"},
+	{"cache-read", "", kind.TokensCacheRead, "`PRICE` of a million tokens read from the cache (default: the family's ratio, or else --input)"},
+	{"cache-write", "", kind.TokensCacheWrite, "`PRICE` of a million tokens written to the cache (default: the family's ratio, or else --input)"},
+	{"cache-write-hour", "", kind.TokensCacheWriteHour, "`PRICE` of a million tokens cached for an hour (default: the family's ratio, or else --cache-write)"},
 }
 
 type addModelOptions struct {
@@ -38,7 +38,8 @@ type addModelOptions struct {
 	replace                                     bool
 	priceTexts                                  [][]string               // by position in tokenPriceFlags
 	prices                                      map[string]price.Decimal // of one token, by meter
-	listed                                      map[string][]price.Rate  // from --from, by model
+	listed                                      map[string][]price.Rate  // from --from, or the prices with their defaults, by model
+	notes                                       []string                 // about those defaults
 }
 
 func newPriceAddModelCmd(env *cmdenv.Env) *cobra.Command {
@@ -52,6 +53,10 @@ of prices:
   --input P --output P     prices per million tokens, in the book's currency
   --from LIST              the model's entry in a LiteLLM price list, as a file or URL
 
+With --input and --output, a cache price that you omit has the same ratio to the input price as in
+the newest model of the family, such as claude-opus. The command prints these prices. For a model
+without a family, the cache costs the input price.
+
 The version applies once a second person approves it; the command prints how. Gateways then serve
 the model without a restart. Signed by a human with the billing role (--as), or by the tenant's
 authority.
@@ -60,10 +65,16 @@ Each version replaces the whole book. While a newer version awaits approval, the
 requires --base: that version's hash to keep its changes, or the hash of the version in force to
 leave them out.
 
+To correct a price, pass --replace and an --effective time in the current month (UTC). If that time
+is before the version in force, the command proposes a replacement for each version since then, and
+prints a list. They are approved together, and budgets follow within seconds. The command refuses a
+time that an issued invoice covers.
+
 On a development cluster, dev-owner approves the version at once, unless you pass --as. It then
 replaces the book from the book's own effective time.`,
 		Example: `  creto price add-model maple-2 --like maple
   creto price add-model maple-2 --input 3 --output 15 --cache-read 0.30 --cache-write 3.75
+  creto price add-model maple-2 --input 2.50 --output 15 --replace --effective 2027-01-01
   creto price add-model maple-2 --from model_prices_and_context_window.json --as ada`,
 		Args: cmdenv.MinOneArg("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -138,17 +149,48 @@ func (o *addModelOptions) parse(ctx context.Context, env *cmdenv.Env) error {
 	return nil
 }
 
+// addCachePrices completes --input and --output for each model. It uses one version of the book, so
+// that a correction gives all versions the same prices.
+func (o *addModelOptions) addCachePrices(book *price.Book) {
+	if len(o.prices) == 0 {
+		return
+	}
+	o.listed = map[string][]price.Rate{}
+	for _, name := range o.names {
+		prices, note := modelprice.WithCachePrices(book, name, o.prices)
+		if o.listed[name] = []price.Rate{{Prices: prices}}; note != "" {
+			o.notes = append(o.notes, note)
+		}
+	}
+}
+
 // edit returns a copy of the book with the model.
 func (o *addModelOptions) edit(book *price.Book, name string) (*price.Book, error) {
 	switch {
 	case o.like != "":
 		return modelprice.Alias(book, name, o.provider, o.like)
-	case o.from == "":
-		return modelprice.Add(book, name, []price.Rate{{Prices: o.prices}})
-	case book.Currency != "USD":
+	case o.from != "" && book.Currency != "USD":
 		return nil, fmt.Errorf("the list's prices are in USD, but price book %q is in %s; pass --input and --output instead", book.ID, book.Currency)
 	}
 	return modelprice.Add(book, name, o.listed[name])
+}
+
+// editAll returns a copy of the book with all models, or the book itself if it has their prices.
+func (o *addModelOptions) editAll(book *price.Book) (*price.Book, error) {
+	next := book
+	for _, name := range o.names {
+		edited, err := o.edit(next, name)
+		switch {
+		case err != nil:
+			return nil, err
+		case len(modelprice.Diff(next, edited)) == 0:
+			continue
+		case modelprice.Has(book, name) && !o.replace:
+			return nil, cmdenv.LocalError(fmt.Errorf("price book %q already lists model %q", book.ID, name), "pass --replace to change its prices")
+		}
+		next = edited
+	}
+	return next, nil
 }
 
 func modelPriceError(err error) error {
@@ -168,39 +210,41 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModel
 	if err != nil {
 		return err
 	}
-	next, names := book, strings.Join(o.names, ", ")
-	for _, name := range o.names {
-		edited, err := o.edit(next, name)
-		switch {
-		case err != nil:
-			return modelPriceError(err)
-		case len(modelprice.Diff(next, edited)) == 0:
-			continue
-		case modelprice.Has(book, name) && !o.replace:
-			return cmdenv.LocalError(fmt.Errorf("price book %q already lists model %q", book.ID, name), "pass --replace to change its prices")
+	o.addCachePrices(book)
+	next, err := o.editAll(book)
+	if err != nil {
+		return modelPriceError(err)
+	}
+	now := time.Unix(0, status.GetRead().GetTimeNs()).UTC()
+	var effective time.Time
+	if o.effective != "" {
+		if effective, err = cmdenv.ParseTime("--effective", o.effective, now); err != nil {
+			return err
 		}
-		next = edited
+		inForce := base.ActivatedIndex != nil && !book.Effective.After(now) && (base.UntilNs == nil || base.GetUntilNs() > now.UnixNano())
+		// A script can repeat its command after the month has ended. That changes nothing, and succeeds.
+		repeated := next == book && effective.Before(modelprice.MonthStart(now))
+		if o.replace && inForce && effective.Before(book.Effective) && !repeated {
+			return correctPrices(ctx, env, w, o, base, effective, now)
+		}
 	}
 	if next == book {
-		env.Infof("nothing was changed: price book %q already has these prices for %s", book.ID, names)
+		env.Infof("nothing was changed: price book %q already has these prices for %s", book.ID, strings.Join(o.names, ", "))
 		if o.effective != "" {
 			env.Infof("--effective was not applied; reports already use these prices in place of earlier estimates. " +
-				"For the invoice of an earlier period, pass that period's version from `creto price books` with --base")
+				"To correct this month's earlier versions, pass --replace and a time in this month. For the invoice of an earlier month, pass that month's version from `creto price books` with --base")
 		}
 		return env.PrintObject(bookRowOf(base))
 	}
 	// A development cluster's book keeps its time, so that a changed --prices file still replaces it.
-	devOwner, now := env.Settings.DevOwnerKey(), time.Unix(0, status.GetRead().GetTimeNs()).UTC()
 	if o.effective != "" {
-		if next.Effective, err = cmdenv.ParseTime("--effective", o.effective, now); err != nil {
-			return err
-		}
-		if next.Effective = next.Effective.UTC(); next.Effective.Before(book.Effective) {
+		if next.Effective = effective.UTC(); next.Effective.Before(book.Effective) {
 			return cmdenv.UsageError(fmt.Errorf("--effective %s is before %s, the effective time of the version to build on", o.effective, cmdenv.Instant(book.Effective)),
-				"reports replace a model's estimated price without --effective; for an invoice, pass an earlier version with --base",
-				"to backdate as far as possible, pass --effective "+book.Effective.UTC().Format(time.RFC3339Nano))
+				"to correct every version since a time in this month, pass --replace with the version in force",
+				"reports replace a model's estimated price without --effective; for an earlier month's invoice, pass its version with --base",
+				"to backdate only this version, pass --effective "+book.Effective.UTC().Format(time.RFC3339Nano))
 		}
-	} else if second := now.Truncate(time.Second); devOwner == "" && second.After(book.Effective) {
+	} else if second := now.Truncate(time.Second); env.Settings.DevOwnerKey() == "" && second.After(book.Effective) {
 		next.Effective = second
 	}
 	versions, err := invoicing.ListBookVersions(ctx, w.Client, w.Tenant(), book.ID)
@@ -212,28 +256,40 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModel
 			return err
 		}
 	}
-	if _, cached := o.prices[kind.TokensCacheWrite]; len(o.prices) > 0 && !cached {
-		env.Infof("cache writes cost the input price; pass --cache-write if the provider charges more")
-	}
 	if later := versions.After(next.Effective.UnixNano()); later != nil {
 		env.Infof("warning: another version of %q takes effect at %s; add the model to it too, with --base %x",
 			book.ID, cmdenv.InstantNs(later.GetEffectiveNs()), later.GetSha256())
 	}
-	row, err := publishVersion(ctx, env, w, next, devOwner)
+	rows, err := o.publish(ctx, env, w, []*price.Book{next})
 	if err != nil {
 		return err
 	}
-	if row.Activated != "" {
-		env.Infof("dev-owner approved the price of %s; a restart with --dir keeps it unless the content of --prices has changed", names)
-	} else {
-		env.Infof("proposed but not in force yet; a second person with the billing role must review `creto price show %s --diff` and run:", row.SHA256)
-		signer := " --as NAME"
-		if env.Settings.SendsRequests(cmdenv.ByAuthority) { // a second admin uses their own login
-			signer = ""
-		}
-		env.Infof("  creto price approve %s%s", row.SHA256, signer)
+	return env.PrintObject(rows[0])
+}
+
+// publish proposes versions, and says what they assume and how to approve them.
+func (o *addModelOptions) publish(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, books []*price.Book) ([]bookRow, error) {
+	for _, note := range o.notes {
+		env.Infof("%s", note)
 	}
-	return env.PrintObject(row)
+	if len(o.notes) > 0 {
+		env.Infof("  hint: --cache-read and --cache-write set the provider's own cache prices")
+	}
+	rows, err := publishVersions(ctx, env, w, books, env.Settings.DevOwnerKey())
+	if err != nil {
+		return nil, err
+	}
+	if rows[0].Activated != "" {
+		env.Infof("dev-owner approved the price of %s; a restart with --dir keeps it unless the content of --prices has changed", strings.Join(o.names, ", "))
+		return rows, nil
+	}
+	hashes, signer := strings.Join(cmdenv.Map(rows, bookRow.QuietID), " "), " --as NAME"
+	if env.Settings.SendsRequests(cmdenv.ByAuthority) { // a second admin uses their own login
+		signer = ""
+	}
+	env.Infof("proposed but not in force yet; a second person with the billing role must review `creto price show %s --diff` and run:", hashes)
+	env.Infof("  creto price approve %s%s", hashes, signer)
+	return rows, nil
 }
 
 // checkNoNewerVersion refuses to build on a version if the result would drop a newer one's changes.
@@ -293,47 +349,54 @@ func bookInForce(ctx context.Context, w *cmdenv.Actor, id string) (*cretov1.GetB
 	return status, nil
 }
 
-// publishVersion proposes and stores a book. If devOwner names a key file, that key approves it.
-func publishVersion(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, book *price.Book, devOwner string) (bookRow, error) {
-	body, err := invoicing.BookBody(book)
-	if err != nil {
-		return bookRow{}, cmdenv.LocalError(err)
-	}
-	var r *creto.Result
-	err = w.Together(func() (err error) {
-		if r, err = invoicing.SignBook(ctx, w, kind.BookPropose, body); err != nil {
-			return err
+// publishVersions proposes and stores books. If devOwner names a key file, that key approves them.
+func publishVersions(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, books []*price.Book, devOwner string) (rows []bookRow, _ error) {
+	proposals, results := make([]*proposal, len(books)), make([]*creto.Result, len(books))
+	for i, book := range books {
+		body, err := invoicing.BookBody(book)
+		if err != nil {
+			return nil, cmdenv.LocalError(err)
 		}
-		// Nobody has a file of this version, so it must not be approved without its text.
-		return invoicing.StoreBook(ctx, w, book)
+		proposals[i] = &proposal{body: body, book: book}
+	}
+	err := w.Together(func() (err error) {
+		for i, p := range proposals {
+			if results[i], err = invoicing.SignBook(ctx, w, kind.BookPropose, p.body); err != nil {
+				return err
+			}
+			// Nobody has a file of this version, so it must not be approved without its text.
+			if err := invoicing.StoreBook(ctx, w, p.book); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 	if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeExists {
-		return bookRow{}, cmdenv.LocalError(errors.New("an earlier version had exactly these prices and this effective time"), "pass a later --effective time")
+		return nil, cmdenv.LocalError(errors.New("an earlier version had exactly these prices and this effective time"), "pass a later --effective time")
 	} else if err != nil {
-		return bookRow{}, err
+		return nil, err
 	}
-	row := proposedRow(book, w, r, true)
+	for i, p := range proposals {
+		rows = append(rows, proposedRow(p.book, w, results[i], true))
+		p.version = &cretov1.PriceBook{
+			Sha256: p.body.SHA256[:], Id: p.body.ID, Currency: p.body.Currency, EffectiveNs: p.body.Effective,
+			ProposedBy: w.Key.ID[:], ProposedIndex: results[i].Index, Stored: true,
+		}
+	}
 	if devOwner == "" {
-		return row, nil
+		return rows, nil
 	}
 	key, signer, err := env.ReadKey(ctx, devOwner)
 	if err != nil {
-		return row, err
+		return nil, err
 	}
 	owner, err := env.ActAs(ctx, w.Client, key, signer)
 	if err != nil {
-		return row, err
+		return nil, err
 	}
-	proposal := &cretov1.PriceBook{Sha256: body.SHA256[:], Id: body.ID, EffectiveNs: body.Effective, ProposedIndex: r.Index}
-	if err := reviewProposal(ctx, env, owner, proposal, book, false); err != nil {
-		return row, err
-	}
-	r, err = invoicing.SignBook(ctx, owner, kind.BookActivate, body)
+	approved, err := approveVersions(ctx, env, owner, proposals, false)
 	if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeUnauthorized {
-		return row, nil // dev-owner has the billing role only with --prices
-	} else if err != nil {
-		return row, err
+		return rows, nil // dev-owner has the billing role only with --prices
 	}
-	row.Standing, row.Activated, row.Since = "active", key.ID.String(), cmdenv.Count(r.Index)
-	return row, nil
+	return approved, err
 }

@@ -31,28 +31,52 @@ type changeRow struct {
 
 func (r changeRow) QuietID() string { return r.Model }
 
-// showChanges prints how a book differs from the version in force at its effective time.
-func showChanges(ctx context.Context, env *cmdenv.Env, book *price.Book) error {
-	return env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-		versions, err := invoicing.ListBookVersions(ctx, cl, nhi.ID(tenant), book.ID)
-		if err != nil {
-			return err
+// versionChangeRow is a changeRow of one of several versions.
+type versionChangeRow struct {
+	Effective cmdenv.Instant `json:"effective"`
+	changeRow
+}
+
+// showChanges prints how each book differs from the version in force at its effective time.
+func showChanges(ctx context.Context, env *cmdenv.Env, books []*price.Book) error {
+	return env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
+		var all []modelprice.Change
+		var rows []versionChangeRow
+		for _, book := range books {
+			changes, err := changesOf(ctx, env, cl, nhi.ID(tenant), book)
+			if err != nil {
+				return err
+			}
+			for _, c := range changes {
+				rows = append(rows, versionChangeRow{cmdenv.Instant(book.Effective), changeRow{c.Kind, c.Model, c.Item, c.Before, c.After}})
+			}
+			all = append(all, changes...)
 		}
-		old := &price.Book{Currency: book.Currency}
-		if replaced := versions.At(book.Effective.UnixNano()); replaced == nil {
-			env.Infof("no version of %q is in force at %s", book.ID, cmdenv.Instant(book.Effective))
-		} else if old, err = fetchVersion(ctx, cl, nhi.ID(tenant), replaced); err != nil {
-			return err
+		if len(books) == 1 {
+			err = cmdenv.PrintList(env, cmdenv.Map(rows, func(r versionChangeRow) changeRow { return r.changeRow }))
 		} else {
-			env.Infof("compared with version %x, in force at %s", replaced.GetSha256(), cmdenv.Instant(book.Effective))
+			err = cmdenv.PrintList(env, rows)
 		}
-		changes := modelprice.Diff(old, book)
-		err = cmdenv.PrintList(env, cmdenv.Map(changes, func(c modelprice.Change) changeRow {
-			return changeRow{c.Kind, c.Model, c.Item, c.Before, c.After}
-		}))
-		summarizeChanges(env, changes)
+		slices.SortStableFunc(all, func(a, b modelprice.Change) int { return strings.Compare(a.Model, b.Model) })
+		summarizeChanges(env, all)
 		return err
 	})
+}
+
+func changesOf(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, book *price.Book) ([]modelprice.Change, error) {
+	versions, err := invoicing.ListBookVersions(ctx, cl, tenant, book.ID)
+	if err != nil {
+		return nil, err
+	}
+	old := &price.Book{Currency: book.Currency}
+	if replaced := versions.At(book.Effective.UnixNano()); replaced == nil {
+		env.Infof("no version of %q is in force at %s", book.ID, cmdenv.Instant(book.Effective))
+	} else if old, err = fetchVersion(ctx, cl, tenant, replaced); err != nil {
+		return nil, err
+	} else {
+		env.Infof("compared with version %x, in force at %s", replaced.GetSha256(), cmdenv.Instant(book.Effective))
+	}
+	return modelprice.Diff(old, book), nil
 }
 
 func fetchVersion(ctx context.Context, cl *creto.Client, tenant nhi.ID, version *cretov1.PriceBook) (*price.Book, error) {
@@ -87,10 +111,10 @@ func listModels(models []string) string {
 	return strings.Join(models, ", ")
 }
 
-// reviewProposal reports what approving a proposal changes. The book is nil if the approver has no
-// file. If the prices cannot be read, the approval proceeds with a warning.
-func reviewProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, proposal *cretov1.PriceBook, book *price.Book, allowRemoval bool) error {
-	err := compareProposal(ctx, env, w, proposal, book, allowRemoval)
+// reviewProposal reports what approving a proposal changes, as one of several that are approved
+// together. If the prices cannot be read, the approval proceeds with a warning.
+func reviewProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, p *proposal, together []*proposal, allowRemoval bool) error {
+	err := compareProposal(ctx, env, w, p, together, allowRemoval)
 	if code := status.Code(err); errors.As(err, new(*pricebook.NotStoredError)) || code == codes.PermissionDenied || code == codes.Unimplemented {
 		env.Infof("warning: cannot compare this version with the approved ones: %v", err)
 		return nil
@@ -98,17 +122,18 @@ func reviewProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, propo
 	return err
 }
 
-func compareProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, proposal *cretov1.PriceBook, book *price.Book, allowRemoval bool) error {
-	versions, err := invoicing.ListBookVersions(ctx, w.Client, w.Tenant(), proposal.GetId())
+func compareProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, p *proposal, together []*proposal, allowRemoval bool) error {
+	version, book := p.version, p.book
+	versions, err := invoicing.ListBookVersions(ctx, w.Client, w.Tenant(), version.GetId())
 	if err != nil {
 		return err
 	}
-	replaced, successor := versions.At(proposal.GetEffectiveNs()), versions.After(proposal.GetEffectiveNs())
+	replaced, successor := versions.At(version.GetEffectiveNs()), versions.After(version.GetEffectiveNs())
 	if replaced == nil && successor == nil {
 		return nil
 	}
 	if book == nil {
-		if book, err = fetchVersion(ctx, w.Client, w.Tenant(), proposal); err != nil {
+		if book, err = fetchVersion(ctx, w.Client, w.Tenant(), version); err != nil {
 			return err
 		}
 	}
@@ -119,16 +144,16 @@ func compareProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, prop
 		}
 		changes := modelprice.Diff(old, book)
 		// The proposer cannot have meant to remove models from a version that was not approved yet.
-		outdated := replaced.GetActivatedIndex() > proposal.GetProposedIndex()
+		outdated := replaced.GetActivatedIndex() > version.GetProposedIndex()
 		if removed := modelprice.Models(changes, modelprice.Removed); outdated && len(removed) > 0 && !allowRemoval {
 			return cmdenv.LocalError(
 				fmt.Errorf("this version would remove %s: it was proposed before version %x was approved", listModels(removed), replaced.GetSha256()),
-				fmt.Sprintf("see the difference with `creto price show %x --diff`", proposal.GetSha256()),
+				fmt.Sprintf("see the difference with `creto price show %x --diff`", version.GetSha256()),
 				"propose any missing change again from the version in force, or pass --allow-removal")
 		}
 		summarizeChanges(env, changes)
 	}
-	if successor == nil {
+	if successor == nil || slices.ContainsFunc(together, func(o *proposal) bool { return o.replaces(successor) }) {
 		return nil
 	}
 	later, err := fetchVersion(ctx, w.Client, w.Tenant(), successor)
