@@ -66,7 +66,7 @@ func (t *run) planPrices(ctx context.Context) ([]*planItem, error) {
 		return nil, err
 	}
 	item.cluster = hex.EncodeToString(approved.GetSha256())
-	summary := "publish the prices"
+	summary, undisputed, offer := "publish the prices", book, ""
 	if current != nil {
 		changes := modelprice.Diff(current, book)
 		if unedited && len(changes) == 0 { // an admin has only added prices
@@ -76,41 +76,60 @@ func (t *run) planPrices(ctx context.Context) ([]*planItem, error) {
 		if len(changes) == 0 && (pending == nil || !slices.Equal(pending.GetSha256(), lastHash)) {
 			return []*planItem{item}, nil
 		}
-		changed := modelprice.Models(changes, modelprice.Changed)
-		summary = fmt.Sprintf("update the prices: %d models added, %d changed", len(modelprice.Models(changes, modelprice.Added)), len(changed))
+		item.cluster = last.Cluster // a price that an admin set changes only with an approval
+		if disputed := t.disputedModels(changes, applied, current, lastVersion.GetBook(), approved); len(disputed) > 0 {
+			offer = describeOffer(changes, disputed)
+			if alone {
+				if undisputed, err = modelprice.KeepModels(book, current, disputed); err != nil {
+					return nil, err
+				}
+				changes = modelprice.Diff(current, undisputed)
+			}
+		}
+		summary = fmt.Sprintf("update the prices: %d models added, %d changed",
+			len(modelprice.Models(changes, modelprice.Added)), len(modelprice.Models(changes, modelprice.Changed)))
 		if len(changes) == 1 && changes[0].Item == "approval" && !alone {
 			summary = "require a second person for later changes of prices; an admin must approve this once, and no price changes"
 		}
-		// Somebody else's version is a conflict only if this one would undo a price of theirs.
-		if applied != nil && (approved.GetProposedIndex() <= lastVersion.GetBook().GetProposedIndex() ||
-			!slices.ContainsFunc(modelprice.Diff(applied, current), func(c modelprice.Change) bool { return slices.Contains(changed, c.Model) })) {
-			item.cluster = last.Cluster
+		if offer != "" && len(changes) == 0 {
+			undisputed = nil
 		}
 	}
-	if proposed != nil && len(modelprice.Diff(proposed, book)) == 0 {
-		book = proposed // from an interrupted run
+	if proposed != nil && undisputed == book && len(modelprice.Diff(proposed, book)) == 0 {
+		undisputed = proposed // from an interrupted run
 	}
 	if approved == nil {
 		delete(t.state.Applied, item.name) // there is nothing to overwrite
 	}
-	if alone {
+	switch {
+	case !alone && offer != "":
+		summary += "; " + offer
+	case alone:
 		summary += ", with one-person pricing"
 	}
-	item.add(func(ctx context.Context) error {
-		body, err := invoicing.BookBody(book)
-		if err != nil {
-			return err
-		}
-		item.cluster = hex.EncodeToString(body.SHA256[:])
-		if _, err = invoicing.SignBook(ctx, t.authority, kind.BookPropose, body); err == nil {
-			err = invoicing.StoreBook(ctx, t.authority, book)
-		}
-		if err == nil && alone {
-			_, err = invoicing.SignBook(ctx, t.authority, kind.BookActivate, body)
-		}
-		return err
-	}, "%s", summary)
+	if undisputed != nil {
+		item.add(func(ctx context.Context) error { return t.publishPrices(ctx, item, undisputed, alone) }, "%s", summary)
+	}
+	if alone && offer != "" { // it comes last, because the console hides a proposal that precedes an approval
+		item.add(func(ctx context.Context) error { return t.publishPrices(ctx, item, book, false) }, "%s", offer)
+	}
 	return []*planItem{item}, nil
+}
+
+// publishPrices proposes a version, and approves it on request.
+func (t *run) publishPrices(ctx context.Context, item *planItem, book *price.Book, approve bool) error {
+	body, err := invoicing.BookBody(book)
+	if err != nil {
+		return err
+	}
+	item.cluster = hex.EncodeToString(body.SHA256[:])
+	if _, err = invoicing.SignBook(ctx, t.authority, kind.BookPropose, body); err == nil {
+		err = invoicing.StoreBook(ctx, t.authority, book)
+	}
+	if err == nil && approve {
+		_, err = invoicing.SignBook(ctx, t.authority, kind.BookActivate, body)
+	}
+	return err
 }
 
 func (t *run) reportWaitingPrices(ctx context.Context) error {
@@ -123,7 +142,8 @@ func (t *run) reportWaitingPrices(ctx context.Context) error {
 		effect = "Model calls fail until then."
 	}
 	report := t.Print
-	if hex.EncodeToString(pending.GetSha256()) == t.state.Applied[priceItem].Cluster { // they are the file's
+	// The file's prices are missing until then. A single admin is only offered those that replace their own.
+	if len(t.File.Admins) > 1 && hex.EncodeToString(pending.GetSha256()) == t.state.Applied[priceItem].Cluster {
 		report = t.Incomplete
 	}
 	report(fmt.Sprintf("The prices are waiting for an admin to approve them at %s/console/t/%s/prices. %s", t.File.URL, t.id, effect))
