@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/unresolved"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -28,6 +29,8 @@ type Session struct {
 	Agent     nhi.ID `json:"agent,omitzero" table:"identity"`
 	Cost      string `json:"cost"`
 	Currency  string `json:"currency"`
+	// Unresolved is the most that the session's unresolved calls can add, by currency.
+	Unresolved unresolved.Cost `json:"unresolved,omitempty" table:"-"`
 }
 
 // QuietID returns what the CLI prints with --quiet.
@@ -49,25 +52,32 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 	if s.Team != nil { // findStart needs the accounts that were in the team
 		topAccounts = maxSessions
 	}
-	cost, err := price(ctx, &cretov1.QueryCostRequest{
+	req := &cretov1.QueryCostRequest{
 		Tenant: s.Tenant, Owner: s.Person, Account: s.Team, FromTimeNs: s.From, ToTimeNs: s.To,
 		GroupBy: []string{kind.DimSession}, AtTimeOfUse: true, TopAccounts: &topAccounts, TopLinks: new(uint32),
 		TopGroups: new(uint32(min(offset+s.Limit+2, maxSessions))), // also the next page's first, and usage without a session
-	})
+	}
+	cost, err := price(ctx, req)
 	if err != nil {
 		return nil, err
 	}
+	calls, err := unresolved.List(ctx, s.Conn, req)
+	if err != nil {
+		return nil, err
+	}
+	open := calls.BySession()
 	groups := slices.DeleteFunc(cost.Groups, func(g *cretov1.GroupCost) bool { return g.Values[0] == "" })
 	s.noteIf(true, "Sessions with measured usage: %d. The period starts at %s.", len(groups)+int(cost.OmittedGroups), formatTime(s.From))
 	s.noteIf(cost.OmittedGroups > 0 && len(groups) <= offset+s.Limit, "The list ends here. To see cheaper sessions, select a team or fewer days.")
 	s.noteIf(!cost.Exact, "The list is incomplete: %s.", cost.Why)
 	s.noteIf(slices.ContainsFunc(groups, (*cretov1.GroupCost).GetUnpriced), "Some costs exclude usage that has no price.")
+	s.noteIf(len(calls.Cost()) > 0, "The costs are those of settled calls, %s in this period.", calls.Cost().Phrase())
 	groups = groups[min(offset, len(groups)):]
 	if len(groups) > s.Limit {
 		groups, s.Cursor = groups[:s.Limit], strconv.Itoa(offset+s.Limit)
 	}
 	for _, group := range groups {
-		session := Session{ID: group.Values[0], Cost: group.Amount, Currency: cost.Currency}
+		session := Session{ID: group.Values[0], Cost: group.Amount, Currency: cost.Currency, Unresolved: open[group.Values[0]]}
 		if err := s.findStart(ctx, &session, cost.Accounts); err != nil {
 			return nil, err
 		}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/unresolved"
 	"github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -21,33 +22,39 @@ const (
 	clockLead = 2 * time.Second
 )
 
-// countUnresolved counts the unresolved calls that the person can see. If more is true, there may
-// be others.
-func (c *Console) countUnresolved(r *request) (n int, more bool, err error) {
+type unresolvedSummary struct {
+	Count int
+	More  bool // there may be others
+	Cost  unresolved.Cost
+}
+
+// summarizeUnresolved sums the unresolved calls that the person can see.
+func (c *Console) summarizeUnresolved(r *request) (out unresolvedSummary, err error) {
 	var overdue []uint64
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		overdue = inference.Overdue(state.View, r.Now+int64(clockLead), maxOverdueCalls)
 		return nil
 	})
-	if err == nil {
-		n, err = confirmUnresolved(r.Context(), c.cfg.Conn, r.Tenant, overdue)
+	if err != nil {
+		return out, err
 	}
-	return min(n, maxCountedCalls), n > maxCountedCalls || len(overdue) == maxOverdueCalls, err
+	calls, err := confirmUnresolved(r.Context(), c.cfg.Conn, r.Tenant, overdue)
+	return unresolvedSummary{min(len(calls), maxCountedCalls), len(calls) > maxCountedCalls || len(overdue) == maxOverdueCalls, calls.Cost()}, err
 }
 
-// confirmUnresolved counts the overdue calls that the API shows as unresolved. The API decides what
+// confirmUnresolved returns the overdue calls that the API shows as unresolved. The API decides what
 // the person may see, and allows for outages. Listing all open calls instead would read the spares of
 // everybody who is working.
-func confirmUnresolved(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, overdue []uint64) (n int, err error) {
-	for len(overdue) > 0 && n <= maxCountedCalls {
+func confirmUnresolved(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, overdue []uint64) (calls unresolved.Calls, err error) {
+	for len(overdue) > 0 && len(calls) <= maxCountedCalls {
 		req := &cretov1.ListCallsRequest{Tenant: tenant[:], FromId: overdue[0], PageSize: uint32(min(len(overdue), 1000))}
 		page, err := cretov1.NewInferenceServiceClient(conn).ListCalls(ctx, req)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		for _, call := range page.GetCalls() {
 			if call.GetUnresolved() {
-				n++
+				calls = append(calls, call)
 			}
 		}
 		if page.GetNextId() <= req.FromId {
@@ -56,5 +63,5 @@ func confirmUnresolved(ctx context.Context, conn grpc.ClientConnInterface, tenan
 		listed, _ := slices.BinarySearch(overdue, page.GetNextId())
 		overdue = overdue[listed:]
 	}
-	return n, nil
+	return calls, nil
 }

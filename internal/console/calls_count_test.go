@@ -36,11 +36,11 @@ func TestUnresolvedCountDoesNotListRunningCalls(t *testing.T) {
 		// Call 100 is overdue, but the API allows for an outage.
 		overdue := []uint64{1, 2, 3, 100, size - 1}
 		api := &openCalls{size: size, unresolved: []uint64{1, 2, 3, size - 1}}
-		if n, err := confirmUnresolved(t.Context(), api, nhi.ID{}, nil); n != 0 || err != nil || api.read != 0 {
-			t.Errorf("%d open calls, none overdue: got %d, %v, after reading %d", size, n, err, api.read)
+		if calls, err := confirmUnresolved(t.Context(), api, nhi.ID{}, nil); len(calls) != 0 || err != nil || api.read != 0 {
+			t.Errorf("%d open calls, none overdue: got %d, %v, after reading %d", size, len(calls), err, api.read)
 		}
-		if n, err := confirmUnresolved(t.Context(), api, nhi.ID{}, overdue); n != 4 || err != nil || api.read > 11 {
-			t.Errorf("%d open calls: got %d, %v, after reading %d; want 4 after at most 11", size, n, err, api.read)
+		if calls, err := confirmUnresolved(t.Context(), api, nhi.ID{}, overdue); len(calls) != 4 || err != nil || api.read > 11 {
+			t.Errorf("%d open calls: got %d, %v, after reading %d; want 4 after at most 11", size, len(calls), err, api.read)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/internal/pricebook/models"
 	teamplan "github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/internal/unresolved"
 	"github.com/creto-systems/creto/meter/inference"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -36,6 +37,7 @@ type modelCatalog struct {
 	spend        map[string]report.Amount // this month, by model
 	used         []string                 // the most expensive first
 	SpendProblem string
+	Unresolved   unresolved.Cost // what the spend lacks
 }
 
 // readCatalog uses the book in the field "book", or else the gateway's, or else the first.
@@ -74,7 +76,7 @@ func (c *Console) readSpend(r *request, m *modelCatalog) {
 		m.SpendProblem = explain(asInputError(err)).Message
 		return
 	}
-	m.spend = make(map[string]report.Amount)
+	m.spend, m.Unresolved = make(map[string]report.Amount), spend.Unresolved
 	for _, row := range spend.Models.Rows {
 		if row.Filter != "" {
 			m.spend[row.Filter], m.used = row.Total, append(m.used, row.Filter)

@@ -177,16 +177,6 @@ func (c *Console) countDenials(r *request, state *approvalapi.State, from int64)
 	return t.count, nil
 }
 
-type unresolvedSummary struct {
-	Count int
-	More  bool
-}
-
-func (c *Console) summarizeUnresolved(r *request) (out unresolvedSummary, err error) {
-	out.Count, out.More, err = c.countUnresolved(r)
-	return out, err
-}
-
 type expiringSummary struct {
 	Rows  []expiringItem
 	Count int

@@ -22,6 +22,8 @@ func TestSandboxPageVariants(t *testing.T) {
 		session := &cretov1.SandboxSession{Run: &cretov1.SandboxRun{Cost: cost, Budget: "5 USD"}}
 		return &cretov1.Run{Sandbox: &cretov1.Sandbox{Session: session}, Partial: true}
 	}
+	crashed := runOf("1.25 USD")
+	crashed.Sandbox.Session.Run.UnresolvedCost = "3.18 USD"
 	for _, c := range []struct {
 		page   string
 		report any
@@ -31,6 +33,7 @@ func TestSandboxPageVariants(t *testing.T) {
 		{"sandbox", &report.Sandbox{Sandbox: batch}, []string{"Batch run", "&lt;b&gt;", "<dt>Exit code</dt><dd>3</dd>"}},
 		{"runs", &cretov1.ListRunsResponse{Runs: []*cretov1.Run{runOf("")}, SearchLimited: true}, []string{"Not counted", "limit of one search"}},
 		{"runs", &cretov1.ListRunsResponse{Runs: []*cretov1.Run{runOf("1.25 USD")}}, []string{"1.25 USD", "of 5 USD", "Earlier pushes were not searched"}},
+		{"runs", &cretov1.ListRunsResponse{Runs: []*cretov1.Run{crashed}}, []string{"1.25 USD <small>plus up to 3.18 USD unresolved"}},
 		{"sandboxes", &report.Sandboxes{Rows: []report.Sandbox{{Sandbox: batch}}}, []string{"Batch run", "finished"}},
 	} {
 		var html strings.Builder

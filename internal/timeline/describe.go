@@ -221,6 +221,7 @@ func (a *action) finishCall(r *Row) {
 		r.note(words("Its usage was recorded much later, or was pruned"))
 	case a.call.GetUnresolved():
 		r.Status = Unresolved
+		r.Held.AddCall(a.call)
 		r.note(excerpt(capital(cmp.Or(a.call.GetReason(), "no settlement by the call's deadline")), maxNote))
 		r.note(words(a.call.GetMaxCost() + " " + a.call.GetCurrency() + " is held"))
 	default:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/internal/unresolved"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/money"
@@ -62,6 +63,7 @@ type Row struct {
 	Model, Operation, Session string
 	InputTokens, OutputTokens uint64
 	Cost                      Costs
+	Held                      unresolved.Cost // by an unresolved call
 }
 
 // Note returns the notes as one line.
@@ -198,7 +200,8 @@ type Totals struct {
 	Actions, ModelCalls, ToolCalls, Refused, Unresolved int
 	Hidden                                              int // requests that ToolCalls and Refused may lack
 	Cost                                                Costs
-	Partial                                             bool // there are more rows than were counted
+	Held                                                unresolved.Cost // the most that the unresolved calls can add
+	Partial                                             bool            // there are more rows than were counted
 }
 
 // Add counts rows.
@@ -222,6 +225,9 @@ func (t *Totals) Add(rows []Row) {
 		}
 		for currency, amount := range r.Cost {
 			t.Cost.add(currency, amount)
+		}
+		for currency, amount := range r.Held {
+			t.Held.Add(currency, amount)
 		}
 	}
 }

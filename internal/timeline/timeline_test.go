@@ -328,8 +328,8 @@ func TestTotals(t *testing.T) {
 		t.Fatal(err)
 	}
 	cost, _ := totals.Cost.Cells()
-	got := fmt.Sprint(totals.Actions, totals.ModelCalls, totals.ToolCalls, totals.Refused, totals.Unresolved, totals.Partial, " ", cost)
-	if want := "17 3 5 4 1 false 1.0225"; got != want {
+	got := fmt.Sprint(totals.Actions, totals.ModelCalls, totals.ToolCalls, totals.Refused, totals.Unresolved, totals.Partial, " ", cost, " ", totals.Held.Phrase())
+	if want := "17 3 5 4 1 false 1.0225 plus up to 0.5 USD unresolved"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -43,6 +43,7 @@ func TestRunBudget(t *testing.T) {
 	e.countsWithoutBudget()
 	e.namesOverruns()
 	e.holdsUnresolvedCalls()
+	e.reportsOpenCallsAtTheEnd()
 	e.followsTemplate()
 	e.survivesKilledLeader()
 }
@@ -60,6 +61,15 @@ func (r *playedRun) wantMoney(budget, cost string) {
 	box := must(cretov1.NewSandboxServiceClient(r.admin).GetSandbox(r.t.Context(), &cretov1.GetSandboxRequest{Tenant: r.Tenant[:], Claim: r.id}))
 	if run := box.GetSandbox().GetSession().GetRun(); run.GetBudget() != budget || run.GetCost() != cost {
 		r.t.Errorf("got the budget %q and the cost %q, want %q and %q", run.GetBudget(), run.GetCost(), budget, cost)
+	}
+}
+
+// wantUnresolved checks the unresolved cost in the list of runs.
+func (r *playedRun) wantUnresolved(want string) {
+	r.t.Helper()
+	newest := must(cretov1.NewRunServiceClient(r.admin).ListRuns(r.t.Context(), &cretov1.ListRunsRequest{Tenant: r.Tenant[:]})).GetRuns()[0].GetSandbox()
+	if got := newest.GetSession().GetRun().GetUnresolvedCost(); newest.GetClaim() != r.id || got != want {
+		r.t.Errorf("run %d has the unresolved cost %q, want %q for run %d", newest.GetClaim(), got, want, r.id)
 	}
 }
 
@@ -121,10 +131,12 @@ func (e *runBudgetTest) holdsUnresolvedCalls() {
 	r := e.startWithBudget("0.015USD")
 	call := r.reserve()
 	r.wantRefused(inference.HintRunBudget, 5e6)
+	r.wantUnresolved("") // the call is running
 	r.submit(r.admin, r.gateway.key, r.modelEvent(meterkind.CallSettle, meterkind.CallSettleBody{
 		Call: call, Unresolved: true, Reason: "the stream broke", HoldCost: 6e6,
 	}))
 	r.wantRefused(inference.HintRunBudget, 9e6)
+	r.wantUnresolved("0.006 USD")
 	open := must(cretov1.NewInferenceServiceClient(r.admin).ListCalls(r.t.Context(), &cretov1.ListCallsRequest{Tenant: r.Tenant[:]})).GetCalls()
 	if len(open) != 1 || open[0].GetRun() != r.id {
 		e.t.Errorf("got the open calls %v, want one of run %d", open, r.id)
@@ -132,7 +144,23 @@ func (e *runBudgetTest) holdsUnresolvedCalls() {
 	r.gateway.resolveAll(modelcall.Filter{}, false, 1)
 	r.settle(r.reserve())
 	r.wantMoney("0.015 USD", "0.003 USD")
+	r.wantUnresolved("")
 	e.contains(e.text(r.finish()), "each of the 2 reservations fit in what was left of 0.015 USD")
+}
+
+// A gateway that has just died leaves calls that are open, and not yet unresolved.
+func (e *runBudgetTest) reportsOpenCallsAtTheEnd() {
+	r := e.startWithBudget("")
+	call := r.reserve()
+	r.sample(kind.EndIdle)
+	r.wantUnresolved("0.01 USD")
+	sessions := cretov1.NewSandboxSessionServiceClient(e.dial(0, r.creator, false))
+	killed := must(sessions.KillSandbox(e.t.Context(), &cretov1.KillSandboxRequest{Tenant: e.Tenant[:], Claim: r.id}))
+	if got := killed.GetSandbox().GetSession().GetRun().GetUnresolvedCost(); got != "0.01 USD" {
+		e.t.Errorf("the run's summary has the unresolved cost %q, want 0.01 USD", got)
+	}
+	r.settle(call)
+	r.wantUnresolved("")
 }
 
 func (e *runBudgetTest) followsTemplate() {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/timeline"
+	"github.com/creto-systems/creto/internal/unresolved"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
@@ -38,10 +39,11 @@ type Spend struct {
 	Filters        []Filter
 	Agent, Account nhi.ID // that the filters select, or zero
 
-	Total   Amount
-	Rounded string // as on an invoice
-	Usage   Usage
-	Chart   *Chart // nil if there is no cost, or if Notes says why
+	Total      Amount
+	Rounded    string          // as on an invoice
+	Unresolved unresolved.Cost // the most that unresolved calls can add
+	Usage      Usage
+	Chart      *Chart // nil if there is no cost, or if Notes says why
 
 	People, Agents, Teams, Models, Products, Delegations Table
 	Reported                                             []string // money that programs reported, by currency
@@ -132,6 +134,11 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 	if err := r.fill(ctx, s, total); err != nil {
 		return nil, err
 	}
+	calls, err := unresolved.List(ctx, r.conn, req)
+	if err != nil {
+		return nil, err
+	}
+	s.Unresolved = calls.Cost()
 	if s.Total.Exact != "0" && (!s.export || q.Get("table") == timeTable) {
 		err = r.chart(ctx, s, req, total)
 	}

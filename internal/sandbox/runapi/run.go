@@ -38,10 +38,11 @@ type reader struct {
 	*approvalapi.State
 	Viewer
 	owners map[nhi.LinkID]nhi.ID
+	calls  OpenCalls
 }
 
 func newReader(state *approvalapi.State, v Viewer) *reader {
-	return &reader{state, v, make(map[nhi.LinkID]nhi.ID)}
+	return &reader{state, v, make(map[nhi.LinkID]nhi.ID), OpenCalls{View: state.View, Now: state.Info.GetTimeNs()}}
 }
 
 func isRun(i *sandbox.Info) bool { return i.Session != nil && i.Session.Run }
@@ -81,6 +82,7 @@ func (r *reader) describe(run *sandbox.Info, texts bool, scan int) (*cretov1.Run
 	if err != nil {
 		return nil, err
 	}
+	r.calls.Describe(box)
 	p := &cretov1.Run{Sandbox: box, State: stateOf(run)}
 	p.Stoppable = r.Active() >= level.RunLists && run.Session.End == "" && sandbox.MayStop(r.View, r.stopBody(run.Claim))
 	if texts {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/unresolved"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -19,7 +20,7 @@ import (
 
 // BeginRun adds the ledger's facts, and relays the call.
 func (s *Service) BeginRun(ctx context.Context, req *cretov1.BeginRunRequest) (_ *cretov1.BeginRunResponse, err error) {
-	if req.Facts, err = s.runFacts(ctx, req); err != nil {
+	if req.Facts, err = s.runFacts(ctx, req, false); err != nil {
 		return nil, err
 	}
 	return relay(ctx, s, "BeginRun", req, new(cretov1.BeginRunResponse))
@@ -27,7 +28,7 @@ func (s *Service) BeginRun(ctx context.Context, req *cretov1.BeginRunRequest) (_
 
 // FinishRun adds the ledger's facts, and relays the call.
 func (s *Service) FinishRun(ctx context.Context, req *cretov1.FinishRunRequest) (_ *cretov1.FinishRunResponse, err error) {
-	if req.Facts, err = s.runFacts(ctx, req); err != nil {
+	if req.Facts, err = s.runFacts(ctx, req, true); err != nil {
 		return nil, err
 	}
 	return relay(ctx, s, "FinishRun", req, new(cretov1.FinishRunResponse))
@@ -39,8 +40,8 @@ func (s *Service) FailRun(ctx context.Context, req *cretov1.FailRunRequest) (*cr
 }
 
 // runFacts describes one of the caller's runs. Its person is who started its CI job, or else the one
-// for whom its agent acts.
-func (s *Service) runFacts(ctx context.Context, req processRequest) (*cretov1.RunFacts, error) {
+// for whom its agent acts. After the work has finished, the cost also has the unresolved calls.
+func (s *Service) runFacts(ctx context.Context, req processRequest, finished bool) (*cretov1.RunFacts, error) {
 	c, err := s.caller(ctx, req.GetTenant(), kind.Create)
 	if err != nil {
 		return nil, err
@@ -65,6 +66,9 @@ func (s *Service) runFacts(ctx context.Context, req processRequest) (*cretov1.Ru
 		}
 		described, err := sandbox.Describe(st.snap, st.Tenant(), i, false)
 		facts.Cost = described.GetSession().GetRun().GetCost()
+		if finished {
+			facts.Cost = unresolved.Qualify(facts.Cost, st.openCalls().Unresolved(i.Claim, true).String())
+		}
 		return err
 	})
 	if err != nil {

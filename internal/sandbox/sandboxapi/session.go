@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/internal/sandbox/runapi"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
@@ -157,6 +158,17 @@ func (c *caller) runs(st *state, nodes []sandbox.NodeInfo, template string) bool
 	})
 }
 
+// describeSession is sandbox.Describe with payloads and a run's unresolved cost.
+func (st *state) describeSession(i *sandbox.Info) (*cretov1.Sandbox, error) {
+	p, err := sandbox.Describe(st.snap, st.Tenant(), i, true)
+	st.openCalls().Describe(p)
+	return p, err
+}
+
+func (st *state) openCalls() *runapi.OpenCalls {
+	return &runapi.OpenCalls{View: st.View, Now: st.info.GetTimeNs()}
+}
+
 // await returns a session once done accepts it, or as it is after the wait. It reads this server's
 // state, which may not have the session yet.
 func (s *Service) await(ctx context.Context, tenant nhi.ID, claim uint64, wait time.Duration, done func(*sandbox.Info) bool) (i *sandbox.Info, p *cretov1.Sandbox, err error) {
@@ -167,7 +179,7 @@ func (s *Service) await(ctx context.Context, tenant nhi.ID, claim uint64, wait t
 		err = s.read(ctx, tenant, consistency, func(st *state) (err error) {
 			var ok bool
 			if i, ok = sandbox.Get(st, claim); ok && i.Session != nil && (done(i) || consistency == current) {
-				p, err = sandbox.Describe(st.snap, st.Tenant(), i, true)
+				p, err = st.describeSession(i)
 			}
 			return err
 		})
@@ -201,7 +213,7 @@ func (s *Service) ExtendSandbox(ctx context.Context, req *cretov1.ExtendSandboxR
 	err = s.read(ctx, c.tenant, current, func(st *state) error {
 		i, err := c.running(st, req.GetClaim())
 		if err = cmp.Or(err, refused); err == nil {
-			resp.Sandbox, err = sandbox.Describe(st.snap, st.Tenant(), i, true)
+			resp.Sandbox, err = st.describeSession(i)
 		}
 		return err
 	})
@@ -257,7 +269,7 @@ func (s *Service) ListRunningSandboxes(ctx context.Context, req *cretov1.ListRun
 				if !c.owns(i) || i.Session.Receipt == 0 || s.cfg.Sandbox.MustEnd(st, i.Claim, s.cfg.Now()) != "" {
 					continue
 				}
-				p, err := sandbox.Describe(st.snap, st.Tenant(), i, true)
+				p, err := st.describeSession(i)
 				if err != nil {
 					return err
 				}

@@ -904,9 +904,12 @@ type SandboxRun struct {
 	Budget string `protobuf:"bytes,5,opt,name=budget,proto3" json:"budget,omitempty"`
 	// What its settled model calls have cost, such as "1.25 USD". Several currencies are joined by " + ",
 	// and it is "0" while no currency is known. Empty if the run was created before feature level 7.
-	Cost          string `protobuf:"bytes,6,opt,name=cost,proto3" json:"cost,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Cost string `protobuf:"bytes,6,opt,name=cost,proto3" json:"cost,omitempty"`
+	// The most that its unresolved model calls can add to the cost, or empty. After the run has ended,
+	// that includes every open call. GetSandbox and ListSandboxes leave it empty.
+	UnresolvedCost string `protobuf:"bytes,7,opt,name=unresolved_cost,json=unresolvedCost,proto3" json:"unresolved_cost,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SandboxRun) Reset() {
@@ -977,6 +980,13 @@ func (x *SandboxRun) GetBudget() string {
 func (x *SandboxRun) GetCost() string {
 	if x != nil {
 		return x.Cost
+	}
+	return ""
+}
+
+func (x *SandboxRun) GetUnresolvedCost() string {
+	if x != nil {
+		return x.UnresolvedCost
 	}
 	return ""
 }
@@ -1388,7 +1398,7 @@ const file_creto_v1_sandbox_proto_rawDesc = "" +
 	"\asamples\x18\r \x01(\x04R\asamples\x12#\n" +
 	"\runmeasured_ns\x18\x0e \x01(\x03R\funmeasuredNs\x12\x18\n" +
 	"\adenials\x18\x0f \x01(\x04R\adenials\x12&\n" +
-	"\x03run\x18\x10 \x01(\v2\x14.creto.v1.SandboxRunR\x03run\"\xb2\x01\n" +
+	"\x03run\x18\x10 \x01(\v2\x14.creto.v1.SandboxRunR\x03run\"\xdb\x01\n" +
 	"\n" +
 	"SandboxRun\x12\x1f\n" +
 	"\vmodel_calls\x18\x01 \x01(\x04R\n" +
@@ -1397,7 +1407,8 @@ const file_creto_v1_sandbox_proto_rawDesc = "" +
 	"\x06claims\x18\x03 \x01(\x04R\x06claims\x12#\n" +
 	"\rtoken_digests\x18\x04 \x03(\fR\ftokenDigests\x12\x16\n" +
 	"\x06budget\x18\x05 \x01(\tR\x06budget\x12\x12\n" +
-	"\x04cost\x18\x06 \x01(\tR\x04cost\"\x91\x01\n" +
+	"\x04cost\x18\x06 \x01(\tR\x04cost\x12'\n" +
+	"\x0funresolved_cost\x18\a \x01(\tR\x0eunresolvedCost\"\x91\x01\n" +
 	"\x10SandboxResources\x12\x1d\n" +
 	"\n" +
 	"cpu_millis\x18\x01 \x01(\x04R\tcpuMillis\x12!\n" +

@@ -29,7 +29,7 @@ type RunFacts struct {
 	Person string `protobuf:"bytes,1,opt,name=person,proto3" json:"person,omitempty"`
 	// The run's page. Empty without a console.
 	Url string `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
-	// As in SandboxRun.
+	// As in SandboxRun. In FinishRun, it can end with text such as " plus up to 3.18 USD unresolved".
 	Cost          string `protobuf:"bytes,3,opt,name=cost,proto3" json:"cost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strings"
 
@@ -96,6 +97,11 @@ func printSessions(ctx context.Context, env *cmdenv.Env, s *activity.Search, pri
 	}
 	defer printNotes(env, s)
 	env.Settings.SayOwnOnly(env.Err, "its own agent's sessions")
+	for _, session := range sessions {
+		if len(session.Unresolved) > 0 {
+			s.Notes = append(s.Notes, fmt.Sprintf("Session %q: %s.", session.ID, session.Unresolved.Phrase()))
+		}
+	}
 	s.Notes = append(s.Notes, "Its owner or an investigator can open a session with `creto agent timeline --session ID`.")
 	return cmdenv.PrintList(env, sessions)
 }

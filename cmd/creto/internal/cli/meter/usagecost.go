@@ -24,6 +24,8 @@ import (
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/pricebook"
+	"github.com/creto-systems/creto/internal/unresolved"
+	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -35,20 +37,21 @@ import (
 
 // spentView is what was spent. Amounts are exact in JSON; tables show at least six places.
 type spentView struct {
-	Amount   string        `json:"amount"`
-	Rounded  string        `json:"rounded"`
-	Currency string        `json:"currency"`
-	Exact    bool          `json:"exact"`
-	Why      string        `json:"why,omitempty"`
-	Book     string        `json:"book_sha256"`
-	Problem  string        `json:"book_problem,omitempty"`
-	Reversed cmdenv.Count  `json:"reversed_later,omitempty"`
-	Ceilings []string      `json:"ceiling_charges,omitempty"`
-	AsOf     asOf          `json:"as_of"`
-	Products []chargeCost  `json:"products"`
-	Accounts []accountCost `json:"accounts"`
-	Links    []linkCost    `json:"links"`
-	Groups   []groupCost   `json:"groups,omitempty"`
+	Amount     string          `json:"amount"`
+	Rounded    string          `json:"rounded"`
+	Currency   string          `json:"currency"`
+	Exact      bool            `json:"exact"`
+	Why        string          `json:"why,omitempty"`
+	Book       string          `json:"book_sha256"`
+	Problem    string          `json:"book_problem,omitempty"`
+	Reversed   cmdenv.Count    `json:"reversed_later,omitempty"`
+	Ceilings   []string        `json:"ceiling_charges,omitempty"`
+	Unresolved unresolved.Cost `json:"unresolved,omitempty"` // the most that unresolved calls can add, by currency
+	AsOf       asOf            `json:"as_of"`
+	Products   []chargeCost    `json:"products"`
+	Accounts   []accountCost   `json:"accounts"`
+	Links      []linkCost      `json:"links"`
+	Groups     []groupCost     `json:"groups,omitempty"`
 
 	ByChain *chaincost.Table `json:"by_chain,omitempty"`
 }
@@ -121,7 +124,7 @@ see "creto invoice show --as csv".`
 // gatewayDimensions are the dimensions that the inference gateway records. Many calls omit some.
 var gatewayDimensions = []string{
 	kind.DimProvider, kind.DimModel, kind.DimRequestedModel, kind.DimSession, kind.DimSubagent, kind.DimRepository,
-	kind.DimServiceTier, kind.DimPromptAbove, kind.DimSpeed, kind.DimInferenceGeo, kind.DimSearchContext,
+	kind.DimServiceTier, kind.DimPromptAbove, kind.DimSpeed, kind.DimInferenceGeo, kind.DimSearchContext, genai.DimSearchTool,
 	dim.Service, dim.Bedrock, dim.Unchecked(dim.Service), dim.Unchecked(dim.Bedrock),
 }
 
@@ -207,10 +210,13 @@ was in force. A file or a hash prices the whole range.
 				req.TopAccounts, req.TopLinks = new(uint32), new(uint32)
 			}
 			var r *cretov1.QueryCostResponse
+			var open unresolved.Cost
 			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
 				env.Settings.SayUnmeasured(ctx, env.Err, cl, tenant)
 				req.Tenant = tenant
-				r, err = creto.Answer(ctx, cl, cretov1.NewCostServiceClient(cl).StreamCost, req, progress)
+				if r, err = creto.Answer(ctx, cl, cretov1.NewCostServiceClient(cl).StreamCost, req, progress); err == nil {
+					open = sayUnresolved(ctx, env, cl, req)
+				}
 				return err
 			})
 			if err != nil {
@@ -238,6 +244,7 @@ was in force. A file or a hash prices the whole range.
 				env.Infof("warning: %s", r.GetBookProblem())
 			}
 			v := costOf(r, groupBy)
+			v.Unresolved = open
 			if byChain {
 				if v.ByChain, err = chaincost.FromQuery(r); errors.Is(err, chaincost.ErrUnsupported) {
 					return cmdenv.LocalError(err, "upgrade the cluster")
@@ -279,6 +286,18 @@ was in force. A file or a hash prices the whole range.
 	c.Flags().BoolVar(&atTimeOfUse, "at-time-of-use", false, "use the account tree as it was at the time of each use")
 	cmdenv.StaleFlag(c, &stale)
 	return c
+}
+
+// sayUnresolved prints and returns the most that unresolved calls can add to the result of a query.
+func sayUnresolved(ctx context.Context, env *cmdenv.Env, cl *creto.Client, req *cretov1.QueryCostRequest) unresolved.Cost {
+	calls, err := unresolved.List(ctx, cl, req)
+	cost := calls.Cost()
+	if err != nil {
+		env.Infof("warning: cannot check for unresolved calls, which the cost excludes: %v", err)
+	} else if len(cost) > 0 {
+		env.Infof("warning: the cost is that of settled calls, %s; `creto inference calls --unresolved` lists the calls", cost.Phrase())
+	}
+	return cost
 }
 
 // filterCost applies --account and --link to a request.

@@ -47,7 +47,10 @@ A name that was erased, or that you may not read, appears as its ID.`,
 			var file *statement.File
 			err = env.LongCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte, progress func(done, total uint64)) (err error) {
 				req.Tenant = tenant
-				file, err = statement.Fetch(ctx, cl, req, period, mark, progress)
+				if file, err = statement.Fetch(ctx, cl, req, period, mark, progress); err == nil {
+					req.FromTimeNs, req.ToTimeNs = period.From.UnixNano(), period.To.UnixNano()
+					sayUnresolved(ctx, env, cl, req)
+				}
 				return err
 			})
 			if errors.Is(err, statement.ErrUnsupported) {

@@ -2,12 +2,14 @@ package meter
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/money"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -28,6 +30,11 @@ type delegatedRow struct {
 }
 
 func (r delegatedRow) QuietID() string { return r.Link }
+
+func isCost(row *cretov1.DelegatedUsage) bool {
+	_, ok := money.Currency(row.GetMeter())
+	return ok
+}
 
 func newUsageTreeCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct {
@@ -62,6 +69,11 @@ change the result.
 					req.ToTimeNs = time.Now().Truncate(time.Hour).Add(24 * time.Hour).UnixNano()
 				}
 				r, err = creto.Answer(ctx, cl, cretov1.NewMeterServiceClient(cl).StreamDelegation, req, progress)
+				if slices.ContainsFunc(r.GetRows(), isCost) {
+					sayUnresolved(ctx, env, cl, &cretov1.QueryCostRequest{
+						Tenant: tenant, Account: req.Account, LinkId: req.LinkId, FromTimeNs: req.FromTimeNs, ToTimeNs: req.ToTimeNs, Consistency: req.Consistency,
+					})
+				}
 				return err
 			})
 			if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
+	"github.com/creto-systems/creto/internal/unresolved"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -164,7 +165,7 @@ func oneLine(text string) string { return cmdenv.Visible(strings.Join(strings.Fi
 
 // summarize prints the branch, the pull request and the cost.
 func (r *agentRun) summarize(run *cretov1.SandboxRun) error {
-	cost := run.GetCost()
+	cost := unresolved.Qualify(run.GetCost(), run.GetUnresolvedCost())
 	if run.GetBudget() != "" {
 		cost += ", of a budget of " + run.GetBudget()
 	} else if run.GetModelCalls() == 0 {

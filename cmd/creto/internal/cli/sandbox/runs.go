@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -9,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/internal/unresolved"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -21,7 +23,8 @@ type runRow struct {
 	Task        untrusted      `json:"task"`
 	Branches    branchList     `json:"branches"`
 	PullRequest untrusted      `json:"pull_request"`
-	Cost        string         `json:"cost"` // empty if the ledger has not counted it
+	Cost        runCost        `json:"cost"` // empty if the ledger has not counted it
+	Unresolved  string         `json:"unresolved_cost,omitempty" table:"-"`
 	Budget      string         `json:"budget,omitempty" table:"-"`
 	Agent       string         `json:"agent" table:"-"`
 	Starters    []string       `json:"starters,omitempty" table:"-"`
@@ -31,6 +34,13 @@ type runRow struct {
 	Undelivered []string       `json:"undelivered,omitempty" table:"-"`
 	Partial     bool           `json:"branches_partial,omitempty" table:"-"`
 }
+
+// runCost is the settled cost in JSON. Tables add the unresolved cost.
+type runCost struct{ settled, unresolved string }
+
+func (c runCost) MarshalJSON() ([]byte, error) { return json.Marshal(c.settled) }
+
+func (c runCost) String() string { return unresolved.Qualify(c.settled, c.unresolved) }
 
 type branchList []string
 
@@ -43,7 +53,8 @@ func runRowOf(p *cretov1.Run) runRow {
 	return runRow{
 		ID: cmdenv.Count(p.GetSandbox().GetClaim()), State: p.GetState(), Created: cmdenv.InstantNs(session.GetCreatedNs()),
 		Task: untrusted(approvalapi.TaskTitle(p.GetTask())), Branches: append(branchList{}, p.GetBranches()...), PullRequest: untrusted(p.GetPullRequest()),
-		Cost: session.GetRun().GetCost(), Budget: session.GetRun().GetBudget(), Agent: cmdenv.IDOf(p.GetSandbox().GetAgent()),
+		Cost: runCost{session.GetRun().GetCost(), session.GetRun().GetUnresolvedCost()}, Unresolved: session.GetRun().GetUnresolvedCost(),
+		Budget: session.GetRun().GetBudget(), Agent: cmdenv.IDOf(p.GetSandbox().GetAgent()),
 		Command: p.GetTask().GetCommand(), Sources: cmdenv.Map(p.GetTask().GetSources(), (*cretov1.RunSource).GetUrl),
 		Undelivered: p.GetUndelivered(), Partial: p.GetPartial(), Starters: p.GetStarters(), StoppedBy: p.GetStoppedBy(),
 	}

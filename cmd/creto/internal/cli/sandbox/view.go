@@ -189,5 +189,5 @@ func printSandbox(env *cmdenv.Env, v sandboxView) error {
 		return env.PrintObject(t)
 	}
 	t.State = v.Run.State
-	return env.PrintObject(runTable{t, v.Run.Task, v.Run.Branches, v.Run.PullRequest, v.Run.Cost, v.Run.Budget})
+	return env.PrintObject(runTable{t, v.Run.Task, v.Run.Branches, v.Run.PullRequest, v.Run.Cost.String(), v.Run.Budget})
 }
