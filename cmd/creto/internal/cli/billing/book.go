@@ -98,7 +98,7 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 				if err != nil {
 					return err
 				}
-				warnSecondBook(ctx, env, w, book)
+				warnSecondBook(ctx, env, w, body)
 				env.Infof("proposed but not in force yet; a second person with the billing role must review the file and run `creto price approve FILE`")
 				return env.PrintObject(proposedRow(book, w, r, stored))
 			})

@@ -158,6 +158,10 @@ func (o *addModelOptions) addCachePrices(book *price.Book) {
 	o.listed = map[string][]price.Rate{}
 	for _, name := range o.names {
 		prices, note := modelprice.WithCachePrices(book, name, o.prices)
+		// A script can repeat a command that gave the model the input price for its cache.
+		if same, err := modelprice.Add(book, name, []price.Rate{{Prices: o.prices}}); !o.replace && err == nil && len(modelprice.Diff(book, same)) == 0 {
+			prices, note = o.prices, ""
+		}
 		if o.listed[name] = []price.Rate{{Prices: prices}}; note != "" {
 			o.notes = append(o.notes, note)
 		}

@@ -140,6 +140,7 @@ func approveVersions(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, prop
 	if err != nil {
 		return nil, err
 	}
+	warnSecondBook(ctx, env, w, proposals[0].body)
 	rows := make([]bookRow, len(proposals))
 	for i, p := range proposals {
 		if rows[i] = bookRowOf(p.version); results[i] != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/billing/invoicing"
-	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/meter/kind"
 )
 
 func newPriceMarkCmd(env *cmdenv.Env) *cobra.Command {
@@ -48,7 +48,7 @@ has one-person pricing. Signed by a human with the billing role, or by the tenan
 }
 
 // warnSecondBook warns if a book would draw on budgets beside another one.
-func warnSecondBook(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, book *price.Book) {
+func warnSecondBook(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, book *kind.BookBody) {
 	// The warning is optional, so a failed read is no error.
 	if other, err := invoicing.OtherCostBook(ctx, w.Client, w.Tenant(), book.ID, book.Currency); err == nil && other != "" {
 		env.Infof("warning: price books %q and %q both draw on budgets in %s, and cost reports then need --book", other, book.ID, book.Currency)

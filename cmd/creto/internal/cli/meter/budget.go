@@ -143,7 +143,7 @@ type budgetView struct {
 	Held       string         `json:"held"`
 	Remaining  string         `json:"remaining"`
 	ResetsAt   cmdenv.Instant `json:"resets_at"`
-	Over       string         `json:"over,omitempty"` // the part of Spent that does not reduce Remaining
+	Over       string         `json:"over,omitempty"` // the part of Spent that a limit had no room for
 	Thresholds []uint32       `json:"thresholds,omitempty" table:"-"`
 }
 
