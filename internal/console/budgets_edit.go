@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/console/budgetindex"
 	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -100,7 +101,8 @@ func planBudget(r *request, p *proposal, row budgetindex.Row) (notice string, er
 			b = budgets.WithLimit(&row.Budgets[i].Counter, amount)
 		}
 		b.Last, b.Reason = last, field("reason")
-		return fmt.Sprintf("Budget set to %s %s.", money.Format(amount, currency), per), budgets.Set(r.Context(), p, b)
+		notice = fmt.Sprintf("Budget set to %s %s.", money.Format(amount, currency), per)
+		return notice + budgetWarnings(&b, row), budgets.Set(r.Context(), p, b)
 	}
 	length, err := time.ParseDuration(field("for"))
 	switch {
@@ -115,4 +117,19 @@ func planBudget(r *request, p *proposal, row budgetindex.Row) (notice string, er
 		budgets.Raise(r.Context(), p, kind.RaiseBody{
 			Account: row.Account, Meter: kind.MoneyMeter(currency), Period: period, By: amount, Until: r.Now + int64(length), Reason: field("reason"),
 		})
+}
+
+// budgetWarnings returns the sentences to add to the notice about a budget that is set.
+func budgetWarnings(b *kind.QuotaBody, row budgetindex.Row) (text string) {
+	var counters limits.Counters
+	for i := range row.Budgets {
+		counters = append(counters, row.Budgets[i].Proto())
+	}
+	m := limits.MoneyMeter(b.Meter)
+	for _, warning := range append(limits.EndedRaises(counters.Find(b), m), limits.Restart(b, counters.Quotas())) {
+		if warning != "" {
+			text += " " + sentence(warning)
+		}
+	}
+	return text
 }

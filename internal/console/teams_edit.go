@@ -212,6 +212,9 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 	if err != nil {
 		return err
 	}
+	if budget.Warning != "" {
+		p.Result["notice"] += " " + sentence(budget.Warning)
+	}
 	if budget.Set != nil {
 		if err := budgets.Set(r.Context(), p, *budget.Set); err != nil {
 			return err

@@ -5,49 +5,25 @@ import (
 	"reflect"
 
 	"github.com/creto-systems/creto/internal/metering/budgets"
-	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // ReadBudgets returns an account's own budgets, without temporary raises. A missing account has none.
 func ReadBudgets(ctx context.Context, c policy.Cluster, account nhi.ID) (list []meter.QuotaBody, _ error) {
-	r, err := cretov1.NewMeterServiceClient(c.Conn).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: c.Tenant[:], Account: account[:]})
+	counters, err := limits.Read(ctx, c.Conn, c.Tenant, account, "")
 	if creto.NotFound(err) {
 		return nil, nil
 	}
-	for _, counter := range r.GetCounters() {
-		_, isMoney := meter.MoneyCurrency(counter.GetMeter())
-		if isMoney && names.ToID(counter.GetAccount()) == account && !counter.GetFromAbove() {
-			list = append(list, quotaOf(counter))
+	for _, counter := range counters {
+		if _, isMoney := meter.MoneyCurrency(counter.GetMeter()); isMoney && !counter.GetFromAbove() {
+			list = append(list, limits.QuotaOf(counter))
 		}
 	}
 	return list, err
-}
-
-// quotaOf returns the body that sets a counter's quota.
-func quotaOf(c *cretov1.Counter) meter.QuotaBody {
-	b := meter.QuotaBody{
-		Account: names.ToID(c.GetAccount()), Meter: c.GetMeter(), Limit: c.GetLimitSet(), Burst: c.GetBurst(), Each: c.Each, Beyond: c.GetBeyond(),
-	}
-	b.Period, b.Last, _ = meter.ParseSpan(c.GetPeriod()) // the node wrote both
-	b.Mode, _ = meter.ParseMode(c.GetMode())
-	if b.Mode == meter.Observe {
-		b.Until = c.GetUntilNs()
-	}
-	if c.GetAnchor() > 1 {
-		b.Anchor = uint8(c.GetAnchor())
-	}
-	if c.GetCarry() > 0 {
-		b.Carry = &meter.Carry{Min: c.GetCarryLeast(), Max: c.GetCarry()}
-	}
-	for _, percent := range c.GetThresholds() {
-		b.Thresholds = append(b.Thresholds, uint16(percent))
-	}
-	return b
 }
 
 // BudgetEdit replaces a team's budget. Old and New are nil for no budget.
@@ -64,6 +40,7 @@ type BudgetEdit struct {
 type BudgetPlan struct {
 	Set, Remove *meter.QuotaBody
 	Changes     *meter.QuotaBody // the stored budget that Set overwrites, or nil
+	Warning     string           // set if Set does not count what the team has spent
 }
 
 // Plan compares the edit with the result of ReadBudgets.
@@ -81,6 +58,7 @@ func (e BudgetEdit) Plan(stored []meter.QuotaBody) (p BudgetPlan) {
 		if have == nil || !reflect.DeepEqual(*have, want) {
 			p.Set = &want
 			p.Changes = have
+			p.Warning = limits.Restart(&want, stored)
 		}
 	}
 	// A budget with another currency or period does not replace the old one.

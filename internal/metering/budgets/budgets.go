@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -41,14 +42,8 @@ func Remove(ctx context.Context, to change.Submitter, account nhi.ID, currency, 
 
 // WithLimit returns the body that changes only the limit of an account's budget.
 func WithLimit(c *meter.Counter, limit uint64) kind.QuotaBody {
-	q := c.Quota
-	b := kind.QuotaBody{
-		Account: c.Account, Meter: c.Meter, Period: q.Period, Last: q.Last, Limit: limit, Mode: q.Mode, Anchor: uint8(q.Anchor),
-		Thresholds: q.Thresholds, Burst: q.Burst, Each: q.Each, Carry: &q.Carry, Beyond: q.Beyond,
-	}
-	if q.Mode == kind.Observe {
-		b.Until = q.Until
-	}
+	b := limits.QuotaOf(c.Proto())
+	b.Limit = limit
 	return b
 }
 
@@ -57,13 +52,10 @@ func WithLimit(c *meter.Counter, limit uint64) kind.QuotaBody {
 func SetThresholds(ctx context.Context, to change.Submitter, c *meter.Counter, thresholds []uint16) error {
 	b := WithLimit(c, c.Quota.Limit)
 	b.Thresholds = thresholds
-	err := Set(ctx, to, b)
-	for _, r := range c.Quota.Raises {
-		if err == nil {
-			err = Raise(ctx, to, kind.RaiseBody{Account: c.Account, Meter: c.Meter, Period: b.Period, By: r.By, Until: r.Until, Reason: r.Reason})
-		}
+	if err := Set(ctx, to, b); err != nil {
+		return err
 	}
-	return err
+	return limits.RepeatRaises(ctx, to, c.Proto())
 }
 
 // ParseAmount parses an amount in a known currency, with or without its code.

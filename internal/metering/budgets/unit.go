@@ -1,10 +1,9 @@
 package budgets
 
 import (
-	"fmt"
-	"strconv"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -12,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/meter/versions"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // Unit is what a budget or quota counts.
@@ -19,18 +19,21 @@ type Unit struct {
 	Currency string // empty unless it is money
 	Label    string // follows an amount: the currency, or the meter's name
 	Scale    uint8  // decimal places of a counted quantity
+
+	meter, symbol string // the meter's name and unit
 }
 
 // UnitOf returns the unit of a meter.
 func UnitOf(v ledger.View, meter string) Unit {
 	if currency, ok := catalog.Currency(v, meter, versions.Latest); ok {
-		return Unit{currency, currency, kind.MoneyScale}
+		return Unit{Currency: currency, Label: currency, Scale: kind.MoneyScale}
 	}
 	d, _ := catalog.Lookup(v, meter, versions.Latest) // an undefined meter counts whole units
+	u := Unit{Label: meter, Scale: d.Scale, meter: meter, symbol: d.Unit}
 	if !d.Standard && !strings.Contains(meter, d.Unit) {
-		meter += " (" + d.Unit + ")"
+		u.Label += " (" + d.Unit + ")"
 	}
-	return Unit{Label: meter, Scale: d.Scale}
+	return u
 }
 
 // Noun returns "budget" for money, and otherwise "quota".
@@ -62,16 +65,16 @@ func (u Unit) Number(n uint64) string {
 // Format is Number with the label.
 func (u Unit) Format(n uint64) string { return u.Number(n) + " " + u.Label }
 
-// Parse reads an amount of money, or a whole number of a quota's units.
+// Parse reads an amount of money, or one in a quota's unit, as Number shows it.
 func (u Unit) Parse(text string) (uint64, error) {
 	if u.Currency != "" {
 		return ParseAmount(u.Currency, text)
 	}
-	n, err := strconv.ParseUint(text+strings.Repeat("0", int(u.Scale)), 10, 63)
+	a, err := limits.ParseAmount("the amount", text)
 	if err != nil {
-		return 0, fmt.Errorf("the amount %q is not a whole number, or is too large", text)
+		return 0, err
 	}
-	return n, nil
+	return a.Scaled(limits.Meter{Name: u.meter, Definition: &cretov1.Meter{Unit: u.symbol, Scale: uint32(u.Scale)}})
 }
 
 // CurrentPeriod names the current period of a span such as "month" or "7d".

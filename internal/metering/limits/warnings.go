@@ -1,0 +1,67 @@
+package limits
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/meter/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Warnings says why a quota on the meter may not limit what its author expects.
+func (m Meter) Warnings() (warnings []string) {
+	d := m.Definition
+	if d == nil {
+		return []string{fmt.Sprintf("no meter %s is defined; the quota counts only usage recorded under that name, "+
+			"not the cost of other meters; check the name with `creto meter list`", m.Name)}
+	}
+	// Ingestion records 1 for each event of another system that a count matches, so their sum is the count.
+	countsByAdding := d.GetAggregation() == kind.Count.String() && d.GetKind() != "" && d.GetKind() != kind.Usage && !d.GetStandard()
+	if d.GetAggregation() != kind.Sum.String() && !countsByAdding {
+		warnings = append(warnings, fmt.Sprintf("meter %s aggregates by %s, but a quota adds the amounts recorded under that name, "+
+			"so it does not limit the meter's value", m.Name, d.GetAggregation()))
+	} else if p := d.GetProperty(); d.GetKind() == "" && p != "" && p != m.Name {
+		warnings = append(warnings, fmt.Sprintf("meter %s is computed from %s: its quota limits only usage recorded as %[1]s", m.Name, p))
+	}
+	return warnings
+}
+
+// Doubt says what a plain number comes to, and how to write it if whole units were meant. It is "" if
+// both readings are the same.
+func (m Meter) Doubt(what string, n uint64) string {
+	scale, unit := m.Definition.GetScale(), m.Definition.GetUnit()
+	if scale == 0 || n == 0 || n == kind.MaxAmount {
+		return ""
+	}
+	return fmt.Sprintf("%s: %s (a whole number is the stored integer, and %s has scale %d; for %d %s, write %d.0)",
+		what, m.InUnit(n), m.Name, scale, n, cmp.Or(unit, "units"), n)
+}
+
+// Restart warns that a quota starts at 0 although the account has been counting the meter for another
+// period. It is "" otherwise. stored are the account's quotas.
+func Restart(b *kind.QuotaBody, stored []kind.QuotaBody) string {
+	i := slices.IndexFunc(stored, func(q kind.QuotaBody) bool { return q.Meter == b.Meter })
+	if i < 0 || slices.ContainsFunc(stored, func(q kind.QuotaBody) bool { return q.Meter == b.Meter && q.Period == b.Period }) {
+		return ""
+	}
+	return fmt.Sprintf("the limit %s counts from now on: it omits what was used so far under the limit %s", per(b), per(&stored[i]))
+}
+
+func per(b *kind.QuotaBody) string {
+	if b.Period == kind.Total {
+		return "in total"
+	}
+	return "per " + b.Period.Span(b.Last)
+}
+
+// EndedRaises warns of each temporary raise that ends when a quota is set again. c can be nil.
+func EndedRaises(c *cretov1.Counter, m Meter) (warnings []string) {
+	for _, r := range c.GetRaises() {
+		warnings = append(warnings, fmt.Sprintf("this also ends the raise of %s until %s", m.Format(r.GetBy()), formatTime(r.GetUntilNs())))
+	}
+	return warnings
+}
+
+func formatTime(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339) }
