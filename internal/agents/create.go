@@ -261,8 +261,8 @@ func (m *Manager) checkUnchanged(ctx context.Context, p *Profile, spec Spec, iss
 	return nil
 }
 
-// sameQuota reports whether a counter is that of the account's own quota q.
-func sameQuota(c *cretov1.Counter, q kind.QuotaBody) bool {
+// SameQuota reports whether a counter is that of the account's own quota q.
+func SameQuota(c *cretov1.Counter, q kind.QuotaBody) bool {
 	period, last, _ := kind.ParseSpan(c.GetPeriod())
 	return !c.GetFromAbove() && c.GetMeter() == q.Meter && period == q.Period && last == q.Last &&
 		c.GetLimitSet() == q.Limit && c.GetMode() == q.Mode.String()
@@ -286,7 +286,7 @@ func (m *Manager) ensureAccount(ctx context.Context, to change.Submitter, p *Pro
 		}
 	}
 	for _, q := range quotas {
-		if slices.ContainsFunc(have, func(c *cretov1.Counter) bool { return sameQuota(c, q) }) {
+		if slices.ContainsFunc(have, func(c *cretov1.Counter) bool { return SameQuota(c, q) }) {
 			continue
 		}
 		q.Account = p.Account

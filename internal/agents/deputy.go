@@ -44,7 +44,7 @@ func (m *Manager) checkRegistrarQuotas(ctx context.Context, p *Profile, quotas [
 	for _, q := range quotas {
 		if slices.ContainsFunc(have, func(c *cretov1.Counter) bool {
 			period, _, _ := kind.ParseSpan(c.GetPeriod())
-			return !c.GetFromAbove() && c.GetMeter() == q.Meter && period == q.Period && !sameQuota(c, q)
+			return !c.GetFromAbove() && c.GetMeter() == q.Meter && period == q.Period && !SameQuota(c, q)
 		}) {
 			return fmt.Errorf("agent %q takes over an account that has another limit for %s, and a registrar cannot change an existing "+
 				"budget or quota; omit that limit to keep the account's, choose another name, or ask a tenant admin", p.Name, q.Meter)

@@ -47,6 +47,20 @@ func ID(parent nhi.ID, customerID string) nhi.ID {
 	return nhi.ID(sum[:])
 }
 
+// IDOfName is ID for an account's name. It returns false unless the name is Prefix and a customer's ID.
+func IDOfName(parent nhi.ID, name string) (nhi.ID, bool) {
+	customerID, ok := strings.CutPrefix(name, Prefix)
+	return ID(parent, customerID), ok && CheckID(customerID) == nil
+}
+
+// CheckID returns an error if an application cannot use a text as a customer's ID.
+func CheckID(customerID string) error {
+	if customerID == "" || len(customerID) > MaxID || strings.ContainsFunc(customerID, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return fmt.Errorf("invalid customer ID %.80q: use 1 to %d ASCII characters without spaces", customerID, MaxID)
+	}
+	return nil
+}
+
 // Resolve returns the account that a token means by a customer's ID. A billing customer with that
 // external ID comes first if its account is below the token's, because an admin made that choice.
 func Resolve(v ledger.View, token *registry.Token, customerID string) (nhi.ID, *Error) {
@@ -55,8 +69,9 @@ func Resolve(v ledger.View, token *registry.Token, customerID string) (nhi.ID, *
 		return nhi.ID{}, refuse("the token cannot name a customer: it lacks %s, which the key customers gives a workload in the set-up file, and a sub-agent must ask for", registry.ActionSubaccounts)
 	case v.Active() < level.CustomerAccounts:
 		return nhi.ID{}, refuse("naming a customer requires feature level %d", level.CustomerAccounts)
-	case customerID == "" || len(customerID) > MaxID || strings.ContainsFunc(customerID, func(r rune) bool { return r <= ' ' || r > '~' }):
-		return nhi.ID{}, refuse("invalid customer ID %.80q: use 1 to %d ASCII characters without spaces", customerID, MaxID)
+	}
+	if err := CheckID(customerID); err != nil {
+		return nhi.ID{}, refuse("%v", err)
 	}
 	tree := meter.Tree{View: v}
 	payer, ok := customer.Resolve(v, kind.External(v.Tenant().ID, kind.ExternalCustomer, customerID), versions.Latest)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -75,7 +76,8 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 		return cmdenv.UsageError(err)
 	}
 	spec := agents.Spec{Name: name, Parent: o.parent, AllowDuplicate: o.allowDuplicate}
-	if spec.Quotas, err = parseQuotas(o.quotas); err != nil {
+	var amounts []limits.Amount
+	if spec.Quotas, amounts, err = parseQuotas(o.quotas); err != nil {
 		return err
 	}
 	var moneyMeters []string
@@ -100,6 +102,13 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 				return nil, err
 			}
 		}
+		for i, amount := range amounts {
+			q := &spec.Quotas[i]
+			if q.Limit, err = env.ResolveLimit(ctx, m.Client, m.Tenant, q.Meter, amount); err != nil {
+				return nil, err
+			}
+		}
+		warnOfReplacedLimits(ctx, env, m, spec)
 		spec.Delegation, m.Suite = d, o.suite
 		p, err := m.Create(ctx, spec)
 		if e, ok := errors.AsType[*agents.UnfinishedError](err); ok {
@@ -110,7 +119,7 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 		}
 		if _, taken := errors.AsType[*names.TakenError](err); taken {
 			return nil, cmdenv.LocalError(err, "choose another name, or pass --allow-duplicate-name",
-				"if it is the same agent, `creto agent renew "+name+"` issues a token here, and `creto budget set` changes its budget")
+				"if it is the same agent, `creto agent renew "+name+"` issues a token here, and `creto budget set --keep` changes its budget")
 		}
 		if errors.Is(err, names.ErrPartial) {
 			return nil, &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err, Hints: []string{"connect as a registrar or tenant admin, or pass --allow-duplicate-name"}}
@@ -119,29 +128,45 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 	})
 }
 
+// warnOfReplacedLimits names what a repeated command removes from the limits that it changes. A caller
+// who cannot read them gets no warnings.
+func warnOfReplacedLimits(ctx context.Context, env *cmdenv.Env, m *agents.Manager, spec agents.Spec) {
+	p, err := m.Store.Load(spec.Name)
+	if err != nil || len(spec.Quotas) == 0 {
+		return
+	}
+	counters, _ := limits.Read(ctx, m.Client, m.Tenant, p.Account, "")
+	for _, q := range spec.Quotas {
+		if warning := limits.Restart(&q, counters.Quotas()); warning != "" {
+			env.Infof("warning: %s", warning)
+		}
+		old := counters.Find(&q)
+		if old == nil || old.GetFromAbove() || agents.SameQuota(old, q) {
+			continue
+		}
+		meter, _ := limits.ReadMeter(ctx, m.Client, m.Tenant, q.Meter) // without it, amounts are stored integers
+		for _, warning := range append(limits.Edit{Body: q}.Drops(limits.QuotaOf(old), meter), limits.EndedRaises(old, meter)...) {
+			env.Infof("warning: %s", warning)
+		}
+	}
+}
+
 func hasQuota(quotas []kind.QuotaBody, q kind.QuotaBody) bool {
 	return slices.ContainsFunc(quotas, func(p kind.QuotaBody) bool { return p.Meter == q.Meter && p.Period == q.Period })
 }
 
-// parseQuotas parses METER=N/PERIOD flags.
-func parseQuotas(texts []string) ([]kind.QuotaBody, error) {
-	var quotas []kind.QuotaBody
+// parseQuotas parses METER=N/PERIOD flags. The limit of each quota is still to be resolved from its amount.
+func parseQuotas(texts []string) (quotas []kind.QuotaBody, amounts []limits.Amount, _ error) {
 	for _, text := range texts {
-		amount, span, _ := strings.Cut(text, "/")
-		period, last, ok := kind.ParseSpan(span)
-		if !ok {
-			return nil, cmdenv.UsageError(fmt.Errorf("--quota %q is not METER=N/PERIOD", text),
-				"PERIOD is hour, day, week, month, total, or a rolling window such as 24h or 7d")
-		}
-		parsed, err := cmdenv.ParseQuantities([]string{amount})
+		meter, limit, _ := strings.Cut(text, "=")
+		l, err := limits.Parse(meter, limit)
 		if err != nil {
-			return nil, fmt.Errorf("--quota: %w", err)
+			return nil, nil, cmdenv.UsageError(fmt.Errorf("--quota %q is not METER=N/PERIOD: %w", text, err))
 		}
-		q := kind.QuotaBody{Meter: parsed[0].Meter, Limit: parsed[0].N, Period: period, Last: last, Mode: kind.Block}
-		if hasQuota(quotas, q) {
-			return nil, cmdenv.UsageError(fmt.Errorf("--quota %q repeats a meter and period", text))
+		if hasQuota(quotas, l.Quota) {
+			return nil, nil, cmdenv.UsageError(fmt.Errorf("--quota %q repeats a meter and period", text))
 		}
-		quotas = append(quotas, q)
+		quotas, amounts = append(quotas, l.Quota), append(amounts, l.Amount)
 	}
-	return quotas, nil
+	return quotas, amounts, nil
 }

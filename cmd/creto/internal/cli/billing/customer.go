@@ -1,6 +1,7 @@
 package billing
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/metering/customeraccount"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -93,10 +95,12 @@ customer.set on the root account.`,
 		Example: "  creto customer create --name Acme --currency EUR\n  creto customer create sales --name Acme --currency EUR --external-id cus_81",
 		Args:    cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) error {
+			var account customeraccount.Account
 			var err error
 			switch {
 			case len(args) == 1:
-				b.Account, err = env.ResolveAccount(c.Context(), args[0])
+				account, err = env.ResolveOrNewAccount(c.Context(), args[0])
+				b.Account = account.ID
 			case p.Name == "":
 				err = cmdenv.UsageError(errors.New("ACCOUNT or --name is required"))
 			default:
@@ -112,10 +116,13 @@ customer.set on the root account.`,
 				return cmdenv.UsageError(err)
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				if len(args) > 0 {
-					return setCustomer(ctx, env, w, &b, &p, nil)
+				switch {
+				case len(args) == 0:
+					return createWithAccount(ctx, env, w, kind.AccountBody{ID: b.Account, Type: "org"}, p.Name, &b, &p)
+				case !account.Exists:
+					return createWithAccount(ctx, env, w, account.Body(), account.Name, &b, &p)
 				}
-				return createWithAccount(ctx, env, w, &b, &p)
+				return setCustomer(ctx, env, w, &b, &p, nil)
 			})
 		},
 	}
@@ -134,14 +141,14 @@ func newAccountID(ctx context.Context, env *cmdenv.Env, name string) (nhi.ID, er
 }
 
 // createWithAccount creates a customer's account, and then the customer.
-func createWithAccount(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CustomerBody, p *names.Personal) error {
-	body, err := kind.AccountBody{ID: b.Account, Type: "org"}.Encode()
+func createWithAccount(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, a kind.AccountBody, name string, b *kind.CustomerBody, p *names.Personal) error {
+	body, err := a.Encode()
 	if err != nil {
 		return err
 	}
 	var account, customer *creto.Result
 	err = w.Together(func() (err error) {
-		if account, err = w.Do(ctx, kind.Account, body, append(cmdenv.NameAddendum(p.Name), creto.WithAccount(w.Tenant()))...); err != nil {
+		if account, err = w.Do(ctx, kind.Account, body, append(cmdenv.NameAddendum(name), creto.WithAccount(cmp.Or(a.Parent, w.Tenant())))...); err != nil {
 			return err
 		}
 		env.ForgetNames()
@@ -152,7 +159,7 @@ func createWithAccount(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b 
 		return printCustomer(env, b, p, customer)
 	}
 	if account != nil && account.Index > 0 && account.Err() == nil {
-		env.Infof("account %q was created; to try again, name it: creto customer create %s …", p.Name, b.Account)
+		env.Infof("account %q was created; to try again, name it: creto customer create %s …", name, b.Account)
 	}
 	return err
 }

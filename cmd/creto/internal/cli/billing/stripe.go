@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -86,7 +87,7 @@ stripe.set on the root account.`,
 				b.Meters = append(b.Meters, kind.StripeMeter{Meter: meter, Event: event})
 			}
 			for _, s := range features {
-				f, err := parseFeature(s)
+				f, err := parseFeature(c.Context(), env, s)
 				if err != nil {
 					return err
 				}
@@ -105,23 +106,16 @@ stripe.set on the root account.`,
 	return c
 }
 
-// warnStripeMeters warns about meters that probably do not do what the mapping intends. A caller
+// warnStripeMeters warns about sent meters that probably do not do what the mapping intends. A caller
 // who cannot read the catalog gets no warnings.
 func warnStripeMeters(ctx context.Context, env *cmdenv.Env, b *kind.StripeSetBody) {
-	sent, limited := make(map[string]bool), make(map[string]bool)
-	var names []string
-	for _, m := range b.Meters {
-		sent[m.Meter], names = true, append(names, m.Meter)
-	}
-	for _, f := range b.Features {
-		limited[f.Meter], names = true, append(names, f.Meter)
-	}
+	names := cmdenv.Map(b.Meters, func(m kind.StripeMeter) string { return m.Meter })
 	slices.Sort(names)
 	_ = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 		for _, name := range slices.Compact(names) {
 			r, err := cretov1.NewCatalogServiceClient(cl).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant, Name: name})
 			if status.Code(err) == codes.NotFound {
-				env.Infof("warning: meter %s is not defined: only usage recorded under exactly this name is sent or limited; check the name with `creto meter list`", name)
+				env.Infof("warning: meter %s is not defined: only usage recorded under exactly this name is sent; check the name with `creto meter list`", name)
 				continue
 			}
 			if err != nil {
@@ -129,22 +123,18 @@ func warnStripeMeters(ctx context.Context, env *cmdenv.Env, b *kind.StripeSetBod
 			}
 			m := r.GetMeter()
 			switch a := m.GetAggregation(); {
-			case !sent[name]:
 			case a != kind.Sum.String() && a != kind.Count.String(): // clusters below level 3 accept the mapping
 				env.Infof("warning: meter %s aggregates by %s, which Stripe cannot reproduce: its usage will not be sent", name, a)
 			case m.GetScale() > 0:
 				env.Infof("meter %s has %d decimal places: Stripe receives 1%s for each %s, so set the price accordingly",
 					name, m.GetScale(), strings.Repeat("0", int(m.GetScale())), m.GetUnit())
 			}
-			if p := m.GetProperty(); limited[name] && m.GetKind() == "" && p != "" && p != name {
-				env.Infof("warning: meter %s is computed from %s: its quota limits only usage recorded as %[1]s", name, p)
-			}
 		}
 		return nil
 	})
 }
 
-func parseFeature(s string) (f kind.StripeFeature, err error) {
+func parseFeature(ctx context.Context, env *cmdenv.Env, s string) (f kind.StripeFeature, err error) {
 	key, rest, _ := strings.Cut(s, "=")
 	words := strings.Split(rest, "/")
 	if len(words) != 3 {
@@ -155,9 +145,17 @@ func parseFeature(s string) (f kind.StripeFeature, err error) {
 	if !ok || last != 0 {
 		return f, cmdenv.UsageError(fmt.Errorf("period %q of --feature is not hour, day, week, month or total", words[1]))
 	}
-	if f.Period = p; words[2] != "unlimited" {
-		f.Limit, err = cmdenv.ParseAmount("limit", words[2])
+	if f.Period = p; words[2] == "unlimited" {
+		return f, nil
 	}
+	amount, err := limits.ParseAmount("limit", words[2])
+	if err != nil {
+		return f, cmdenv.UsageError(err)
+	}
+	err = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
+		f.Limit, err = env.ResolveLimit(ctx, cl, nhi.ID(tenant), f.Meter, amount)
+		return err
+	})
 	return f, err
 }
 

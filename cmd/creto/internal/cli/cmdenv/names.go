@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -163,6 +164,9 @@ func (env *Env) resolve(ctx context.Context, kind names.Kind, text string) (nhi.
 	id, err := d.Resolve(text)
 	if ambiguous, ok := errors.AsType[*names.AmbiguousError](err); ok {
 		return id, LocalError(err, Map(ambiguous.Candidates, func(e names.Entry) string { return "candidate: " + e.String() })...)
+	}
+	if err != nil && kind == names.Account && strings.HasPrefix(text, subaccount.Prefix) {
+		return id, LocalError(err, "before a customer's first usage, write WORKLOAD/"+text+" in `creto budget set`, `quota set` or `customer create`")
 	}
 	if err != nil && d.Partial && len(env.Settings.shortLived.roles) > 0 {
 		return id, LocalError(err, "write the name as the console shows it, or use the ID if your role cannot read names")

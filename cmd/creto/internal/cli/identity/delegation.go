@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -98,7 +99,7 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 	if err != nil {
 		return err
 	}
-	budgets, moneyMeters, err := parseBudgets(o.budgets)
+	budgets, amounts, moneyMeters, err := parseBudgets(o.budgets)
 	if err != nil {
 		return err
 	}
@@ -128,6 +129,13 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 		for _, name := range moneyMeters {
 			if err := cmdenv.CheckBudget(ctx, env, cl, w.Tenant(), name); err != nil {
 				return err
+			}
+		}
+		for i := range budgets {
+			if amount, ok := amounts[i]; ok {
+				if budgets[i].Limit, err = env.ResolveLimit(ctx, cl, w.Tenant(), budgets[i].Meter, amount); err != nil {
+					return err
+				}
 			}
 		}
 		l, err := newLink(ctx, env, w, to, o, scopes, budgets)
@@ -266,8 +274,10 @@ func registerLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, l *regi
 	})
 }
 
-// parseBudgets parses METER:LIMIT:WINDOW and AMOUNT/WINDOW. It also returns the meters of the latter.
-func parseBudgets(texts []string) (out []registry.Budget, moneyMeters []string, err error) {
+// parseBudgets parses METER:LIMIT:WINDOW and AMOUNT/WINDOW. It also returns the amounts of the former,
+// by position and still to be resolved, and the meters of the latter.
+func parseBudgets(texts []string) (out []registry.Budget, amounts map[int]limits.Amount, moneyMeters []string, err error) {
+	amounts = map[int]limits.Amount{}
 	for _, t := range texts {
 		if !strings.Contains(t, ":") {
 			q, err := money.ParseBudget(t)
@@ -275,7 +285,7 @@ func parseBudgets(texts []string) (out []registry.Budget, moneyMeters []string, 
 				err = fmt.Errorf("invalid budget %q: a delegation cannot have a rolling window", t)
 			}
 			if err != nil {
-				return nil, nil, cmdenv.UsageError(err, "--budget takes money, as in 5USD/day, or METER:LIMIT:WINDOW")
+				return nil, nil, nil, cmdenv.UsageError(err, "--budget takes money, as in 5USD/day, or METER:LIMIT:WINDOW")
 			}
 			out = append(out, registry.Budget{Meter: q.Meter, Unit: "1", Limit: q.Limit, Window: registry.Window(q.Period)})
 			moneyMeters = append(moneyMeters, q.Meter)
@@ -283,19 +293,19 @@ func parseBudgets(texts []string) (out []registry.Budget, moneyMeters []string, 
 		}
 		p, err := cmdenv.SplitColons("--budget", t, "METER", "LIMIT", "WINDOW")
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, nil, err
 		}
-		limit, err := cmdenv.ParseAmount("limit", p[1])
+		l, err := limits.Parse(p[0], p[1]+"/"+p[2])
+		if err == nil && l.Quota.Period.Rolling() {
+			err = fmt.Errorf("window %q is not hour, day, week, month or total", p[2])
+		}
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, nil, cmdenv.UsageError(err)
 		}
-		period, ok := meter.ParsePeriod(p[2])
-		if !ok {
-			return nil, nil, cmdenv.UsageError(fmt.Errorf("window %q is not hour, day, week, month or total", p[2]))
-		}
-		out = append(out, registry.Budget{Meter: p[0], Unit: "1", Limit: limit, Window: registry.Window(period)})
+		amounts[len(out)] = l.Amount
+		out = append(out, registry.Budget{Meter: p[0], Unit: "1", Window: registry.Window(l.Quota.Period)})
 	}
-	return out, slices.Compact(moneyMeters), nil
+	return out, amounts, slices.Compact(moneyMeters), nil
 }
 
 func newDelegationShowCmd(env *cmdenv.Env) *cobra.Command {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -44,6 +45,7 @@ func NewAccountCmd(env *cmdenv.Env) *cobra.Command {
 	create := &cobra.Command{
 		Use: "create", Short: "Create an account",
 		Long: `Create an account under a parent account. The root account is "/"; its ID is the tenant's ID.
+Below a workload, the name customer:ID creates the account that this customer's usage is charged to.
 
 Sign as the tenant authority or a tenant admin (--as), or use a delegation that allows
 quota.account on the parent.`,
@@ -67,6 +69,12 @@ quota.account on the parent.`,
 			if b.ID, err = cmdenv.NewID(); err != nil {
 				return err
 			}
+			if id, ok := subaccount.IDOfName(b.Parent, name); ok && parent != "" {
+				b.ID = id
+				if !c.Flags().Changed("type") {
+					b.Type = subaccount.AccountType
+				}
+			}
 			body, err := b.Encode()
 			if err != nil {
 				return cmdenv.UsageError(err)
@@ -76,7 +84,7 @@ quota.account on the parent.`,
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(accountCreated{b.ID.String(), cmp.Or(b.Parent, w.Tenant()).String(), typ, cmdenv.Count(r.Index)})
+				return env.PrintObject(accountCreated{b.ID.String(), cmp.Or(b.Parent, w.Tenant()).String(), b.Type, cmdenv.Count(r.Index)})
 			})
 		},
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -59,13 +60,15 @@ func newBudgetSetCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Set an account's budget for one currency and period. AMOUNT has an ISO 4217 code and at most 9
 decimal places. PERIOD is hour, day, week, month, total, or a rolling window such as 24h or 7d.
 
-A new budget counts spending from now on. Setting it again keeps the amount spent, replaces all its
-options and ends its raises. The flags work as for "creto quota set"; their amounts are money.
+A new budget counts spending from now on. The flags work as for "creto quota set"; their amounts
+are money.` + setHelp + `
 
 Sign as the tenant authority or a tenant admin (--as), or use a delegation that allows quota.set
 on the account.`,
 		Example: `  creto budget set bot 5USD/day
   creto budget set research 2000EUR/month --threshold 80 --each 100EUR
+  creto budget set research 3000EUR/month --keep
+  creto budget set refunds/customer:acme 20USD/month
   creto budget set / 500USD/7d --mode notify --threshold 100`,
 		Args: accountAndAmount("AMOUNT/PERIOD"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -82,23 +85,24 @@ on the account.`,
 			}); err != nil {
 				return err
 			}
-			if b.Account, err = env.ResolveAccount(c.Context(), args[0]); err != nil {
+			account, err := env.ResolveOrNewAccount(c.Context(), args[0])
+			if err != nil {
 				return err
 			}
-			if _, err := encodeQuota(&b); err != nil { // a usage error needs no connection
+			b.Account = account.ID
+			if err := o.check(&b); err != nil {
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 				if err := cmdenv.CheckBudget(ctx, env, w.Client, w.Tenant(), b.Meter); err != nil {
 					return err
 				}
-				warnOfLostDefault(ctx, env, w, &b)
-				r := recorder{actor: w}
-				if err := budgets.Set(ctx, &r, b); err != nil {
+				r, err := o.set(ctx, env, w, account, &b, limits.MoneyMeter(b.Meter))
+				if err != nil {
 					return err
 				}
 				return env.PrintObject(budgetChange{
-					b.Account.String(), money.Number(b.Limit, currency), currency, b.Period.Span(b.Last), b.Mode.String(), cmdenv.Count(r.result.Index),
+					b.Account.String(), money.Number(b.Limit, currency), currency, b.Period.Span(b.Last), b.Mode.String(), cmdenv.Count(r.Index),
 				})
 			})
 		},

@@ -1,13 +1,11 @@
 package meter
 
 import (
-	"bytes"
 	"context"
 	"strings"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/subaccount"
-	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -26,22 +24,6 @@ func sayDefaults(env *cmdenv.Env, counters []*cretov1.Counter) {
 	for _, c := range counters {
 		if subaccount.OnlyDefault(c.GetLimitSet(), c.Each) {
 			env.Infof("%s per %s has no overall limit; each account below has %s", c.GetMeter(), c.GetPeriod(), env.Quantity(c.GetMeter(), c.GetEach()))
-		}
-	}
-}
-
-// warnOfLostDefault warns if a quota replaces one that also limits each account below, such as a
-// workload's customers. A caller who cannot read the quota gets no warning.
-func warnOfLostDefault(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.QuotaBody) {
-	if b.Each != nil {
-		return
-	}
-	tenant := w.Tenant()
-	r, _ := cretov1.NewMeterServiceClient(w.Client).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: tenant[:], Account: b.Account[:], Meter: b.Meter})
-	for _, c := range r.GetCounters() {
-		if c.Each != nil && !c.GetFromAbove() && bytes.Equal(c.GetAccount(), b.Account[:]) && c.GetPeriod() == b.Period.Span(b.Last) {
-			env.Infof("warning: this also removes the limit of %s for each account below, such as a workload's customers; to keep it, pass --each",
-				env.Quantity(b.Meter, c.GetEach()))
 		}
 	}
 }

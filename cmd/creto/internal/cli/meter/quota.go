@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -107,9 +108,9 @@ func newQuotaSetCmd(env *cmdenv.Env) *cobra.Command {
 	var period string
 	c := &cobra.Command{
 		Use: "set ACCOUNT METER LIMIT", Short: "Set an account's quota for a meter",
-		Long: `Set an account's quota for a meter and period. A new quota counts usage from now on. Updating a
-quota keeps its counters. Calendar periods use the tenant's time zone. Periods such as 24h and
-7d are rolling windows that advance every hour or day.
+		Long: `Set an account's quota for a meter and period. A new quota counts usage from now on. Calendar
+periods use the tenant's time zone. Periods such as 24h and 7d are rolling windows that advance
+every hour or day. A quota adds amounts, whatever the meter's aggregation.` + setHelp + `
 
 --mode selects what happens at the limit:
 
@@ -124,17 +125,18 @@ every direct subaccount that has no quota; --each 0 blocks those subaccounts.
 Sign as the tenant authority or a tenant admin (--as), or use a delegation that allows quota.set
 on the account.` + amountHelp,
 		Example: `  creto quota set bot tokens 1_000_000 --period month --threshold 80 --threshold 100
+  creto quota set bot tokens 2_000_000 --keep
   creto quota set bot gpu_seconds 3600s --period day
   creto quota set search tokens 50_000 --period 24h --each 5_000
   creto quota set search/ranking calls 3_600 --period hour --mode throttle --burst 20
   creto quota set / minutes 600 --period month --carry 200 --reason 'contract 17'`,
 		Args: cmdenv.ExactArgs("ACCOUNT", "METER", "LIMIT"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := env.ResolveAccount(c.Context(), args[0])
+			account, err := env.ResolveOrNewAccount(c.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			b := kind.QuotaBody{Account: id, Meter: args[1]}
+			b := kind.QuotaBody{Account: account.ID, Meter: args[1]}
 			limit, err := parseAmount("limit", args[2], &b.Limit)
 			if err != nil {
 				return err
@@ -142,6 +144,9 @@ on the account.` + amountHelp,
 			amounts := []amount{limit}
 			if b.Period, b.Last, err = parsePeriod("--period", period); err != nil {
 				return err
+			}
+			if o.keep && !c.Flags().Changed("period") {
+				b.Period = 0
 			}
 			err = o.parse(&b, func(flag, text string, to *uint64) error {
 				a, err := parseAmount(flag, text, to)
@@ -151,7 +156,7 @@ on the account.` + amountHelp,
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(amounts, func(a amount) bool { return !a.plain() }) {
+			if slices.ContainsFunc(amounts, inUnit) {
 				err := env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 					return resolveAmounts(ctx, cl, nhi.ID(tenant), b.Meter, amounts...)
 				})
@@ -159,26 +164,27 @@ on the account.` + amountHelp,
 					return err
 				}
 			}
-			body, err := encodeQuota(&b)
-			if err != nil {
+			if err := o.check(&b); err != nil {
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				warnOfLostDefault(ctx, env, w, &b)
-				r, err := w.Do(ctx, kind.Set, body, creto.WithAccount(id))
+				m, unreadable := limits.ReadMeter(ctx, w.Client, w.Tenant(), b.Meter)
+				r, err := o.set(ctx, env, w, account, &b, m)
 				if err != nil {
 					return err
 				}
 				if err := env.PrintObject(cmdenv.SubmittedOf(r)); err != nil {
 					return err
 				}
-				echoLimits(ctx, env, w, b.Meter, amounts)
+				if unreadable == nil {
+					echoLimits(env, m, amounts)
+				}
 				sayEarlier(ctx, env, w, &b)
 				return nil
 			})
 		},
 	}
-	c.Flags().StringVar(&period, "period", "month", "hour, day, week, month, total, or a rolling window such as 24h or 7d")
+	c.Flags().StringVar(&period, "period", "month", "hour, day, week, month, total, or a rolling window such as 24h or 7d; with --keep, the default is that of the existing quota")
 	cmdenv.OneOf(c, "period", cmdenv.Periods...)
 	o.addFlags(c)
 	return c

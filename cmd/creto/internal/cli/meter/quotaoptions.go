@@ -16,10 +16,14 @@ type quotaOptions struct {
 	mode, until, each, burst, carry, carryLeast, beyond, reason string
 	anchor                                                      uint8
 	thresholds                                                  []uint
+	keep                                                        bool
+	changed                                                     func(flag string) bool
 }
 
 func (o *quotaOptions) addFlags(c *cobra.Command) {
 	f := c.Flags()
+	o.changed = f.Changed
+	f.BoolVar(&o.keep, "keep", false, "keep the options that you do not give, and the temporary raises")
 	f.StringVar(&o.mode, "mode", "block", "block, overage, notify, observe or throttle")
 	cmdenv.OneOf(c, "mode", "block", "overage", "notify", "observe", "throttle")
 	f.Uint8Var(&o.anchor, "anchor", 0, "day of the month on which a monthly period starts (default 1)")
@@ -31,6 +35,19 @@ func (o *quotaOptions) addFlags(c *cobra.Command) {
 	f.StringVar(&o.carryLeast, "carry-least", "", "minimum amount to carry over to the next period")
 	cmdenv.ReasonFlag(c, &o.reason)
 	f.StringVar(&o.beyond, "beyond", "", "amount that each lease holder may overspend while the cluster is unreachable (default: none)")
+}
+
+// given returns the fields of the quota that the command line states.
+func (o *quotaOptions) given() (fields []string) {
+	for flag, field := range map[string]string{
+		"mode": "Mode", "anchor": "Anchor", "threshold": "Thresholds", "until": "Until", "each": "Each", "burst": "Burst",
+		"carry": "Carry.Max", "carry-least": "Carry.Min", "beyond": "Beyond",
+	} {
+		if o.changed(flag) {
+			fields = append(fields, field)
+		}
+	}
+	return fields
 }
 
 // parse copies the flags into b. amount parses each flag that is an amount.
@@ -71,14 +88,18 @@ func (o *quotaOptions) parse(b *kind.QuotaBody, amount func(flag, text string, t
 	return nil
 }
 
-// encodeQuota encodes a body from quotaOptions.parse once its amounts are resolved.
-func encodeQuota(b *kind.QuotaBody) ([]byte, error) {
-	if *b.Carry == (kind.Carry{}) {
+// check validates a body from parse once its amounts are resolved, so that a usage error needs no
+// connection. With --keep, that depends on the stored quota.
+func (o *quotaOptions) check(b *kind.QuotaBody) error {
+	if o.keep {
+		return nil
+	}
+	return invalidAsUsage(checkQuota(b))
+}
+
+func checkQuota(b *kind.QuotaBody) error {
+	if b.Carry != nil && *b.Carry == (kind.Carry{}) {
 		b.Carry = nil
 	}
-	body, err := b.Encode()
-	if err != nil {
-		return nil, cmdenv.UsageError(err)
-	}
-	return body, nil
+	return b.Check()
 }

@@ -28,7 +28,7 @@ type quotaPath struct {
 }
 
 func parsePeriod(what, s string) (p kind.Period, last uint8, err error) {
-	p, last, ok := kind.ParseSpan(s)
+	p, last, ok := kind.ParseSpan(strings.ToLower(s))
 	if !ok {
 		return 0, 0, cmdenv.UsageError(fmt.Errorf("invalid %s %q: use hour, day, week, month, total, 2h to 32h, or 2d to 32d", what, s))
 	}
