@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -37,12 +38,16 @@ func planAccounts(tenant nhi.ID, spec *Manifest, ids map[string]nhi.ID, current 
 			}
 			continue
 		}
-		if id.IsZero() { // one that is in the file was asked for before, and nobody knows with what answer
+		isNew := id.IsZero()
+		if isNew { // one that is in the file was asked for before, and nobody knows with what answer
 			if id, err = nhi.NewID(rand.Reader); err != nil {
 				return nil, err
 			}
 		}
 		plan = append(plan, Change{Diff: Diff{Create, "account", name, "", spec.Accounts[name].Type}, kind: kind.Account, body: func() ([]byte, error) {
+			if charged, ok := subaccount.IDOfName(parent(), path.Base(name)); ok && isNew { // the parent has its ID only now
+				id = charged
+			}
 			return kind.AccountBody{ID: id, Type: spec.Accounts[name].Type, Parent: parent()}.Encode()
 		}, assignID: func() { ids[name] = id }, options: (&names.Personal{Name: path.Base(name)}).Addendum()})
 	}

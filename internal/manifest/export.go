@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"maps"
 	"path"
 	"slices"
 	"time"
@@ -41,16 +42,16 @@ func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, r
 		}
 		return full
 	}
+	counters, _, err := readCounters(ctx, conn, tenant, slices.Collect(maps.Keys(current)))
+	if err != nil {
+		return nil, err
+	}
 	for id, a := range current {
 		if id != tenant {
 			spec.Accounts[name(id)], ids[name(id)] = &Account{a.GetType(), a.GetClosedIndex() != 0}, id
 		}
-		r, err := cretov1.NewMeterServiceClient(conn).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: tenant[:], Account: id[:]})
-		if err != nil {
-			return nil, err
-		}
-		for _, c := range r.GetCounters() {
-			if !bytes.Equal(c.GetAccount(), id[:]) || c.GetFromAbove() {
+		for _, c := range counters[id] {
+			if c.GetFromAbove() {
 				continue
 			}
 			q := &Quota{

@@ -17,6 +17,12 @@ import (
 // IDsFile is the file in a manifest directory that maps account paths to their random IDs.
 const IDsFile = "creto.ids.yaml"
 
+// source is a file that Load has read.
+type source struct {
+	name string
+	doc  *yamlfile.Document
+}
+
 // Load merges and validates the *.yaml and *.yml files in dir.
 func Load(dir string) (*Manifest, error) {
 	entries, err := os.ReadDir(dir)
@@ -31,6 +37,7 @@ func Load(dir string) (*Manifest, error) {
 	}
 	spec, ids := &Manifest{Accounts: make(map[string]*Account), Meters: make(map[string]*Meter), Channels: make(map[string]*Channel)}, make(map[string]nhi.ID)
 	spec.SandboxTemplates = make(map[string]*sandboxspec.Template)
+	spec.templateFiles = make(map[string]source)
 	for _, name := range names {
 		b, err := yamlfile.Read(name)
 		if err != nil {
@@ -40,10 +47,18 @@ func Load(dir string) (*Manifest, error) {
 		if filepath.Base(name) == IDsFile {
 			into = &ids
 		}
-		if err := decodeStrict(b, into, spec.warnAbout(name)); err != nil {
+		inUnit := unitAmounts{}
+		doc, err := decodeStrict(b, into, spec.warnAbout(name), inUnit.collect())
+		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
 		if part, ok := into.(*Manifest); ok {
+			for i, amounts := range inUnit {
+				part.Quotas[i].inUnit = amounts
+			}
+			for template := range part.SandboxTemplates {
+				spec.templateFiles[template] = source{name, doc}
+			}
 			if err := spec.add(part); err != nil {
 				return nil, fmt.Errorf("read %s: %w", name, err)
 			}
@@ -73,13 +88,13 @@ func (spec *Manifest) Complete() error {
 }
 
 // decodeStrict decodes YAML or JSON, and refuses unknown and repeated keys.
-func decodeStrict(text []byte, into any, warn yamlfile.Option) error {
+func decodeStrict(text []byte, into any, options ...yamlfile.Option) (*yamlfile.Document, error) {
 	doc, err := yamlfile.Parse(text)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return doc.Decode(into, warn, yamlfile.Name("group", "filters"), yamlfile.Count("budget", "budgets"),
-		yamlfile.Text("description", "name", "address", "from"))
+	return doc, doc.Decode(into, append(options, yamlfile.Name("group", "filters"), yamlfile.Count("budget", "budgets"),
+		yamlfile.Text("description", "name", "address", "from"))...)
 }
 
 // warnAbout collects the warnings about a file.

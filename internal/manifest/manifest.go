@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -34,6 +35,8 @@ type Manifest struct {
 
 	// IDs maps account paths to ledger IDs. It is stored separately, in IDsFile.
 	IDs map[string]nhi.ID `json:"-"`
+
+	templateFiles map[string]source // by sandbox template
 }
 
 // Account is the desired state of an account.
@@ -76,6 +79,9 @@ type Quota struct {
 	Carry      uint64   `json:"carry,omitempty"`
 	CarryLeast uint64   `json:"carry_least,omitempty"`
 	Until      string   `json:"until,omitempty"` // of mode observe, RFC 3339
+
+	inUnit   map[string]limits.Amount // by key; their fields are 0 until resolved is set
+	resolved bool
 }
 
 // check refuses what cannot be made, before anything is.
@@ -171,7 +177,7 @@ func (q *Quota) expandBudget() error {
 		return err
 	}
 	// These are stored integers, so 1 would mean a billionth.
-	if q.Meter != "" || q.Period != "" || q.Limit != nil || q.Each != nil || q.Burst|q.Beyond|q.Carry|q.CarryLeast != 0 {
+	if q.Meter != "" || q.Period != "" || q.Limit != nil || q.Each != nil || q.Burst|q.Beyond|q.Carry|q.CarryLeast != 0 || len(q.inUnit) > 0 {
 		return fmt.Errorf("budget %q cannot be combined with meter, period, limit, each, burst, beyond or carry", q.Budget)
 	}
 	q.Meter, q.Period, q.Limit = b.Meter, b.Period.Span(b.Last), &b.Limit
@@ -205,6 +211,9 @@ func (q *Quota) body(account nhi.ID) (*kind.QuotaBody, error) {
 			return nil, fmt.Errorf("until %q is not an RFC 3339 time", q.Until)
 		}
 		b.Until = t.UnixNano()
+	}
+	if len(q.inUnit) > 0 && !q.resolved { // the plan checks the rest
+		return b, kind.CheckMeter(q.Meter)
 	}
 	return b, b.Check()
 }

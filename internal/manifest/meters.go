@@ -33,13 +33,7 @@ func planMeters(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		if m != nil && !m.GetRetired() {
 			was = meterText(m)
 		}
-		want := meterText(&cretov1.Meter{
-			Unit: b.Unit, Scale: uint32(b.Scale), Aggregation: b.Aggregation.String(), Kind: b.Kind, Property: b.Property, GroupBy: b.GroupBy, Description: b.Description,
-			Recurring: b.Recurring, Negative: b.Negative, EventTime: b.EventTime, Rounding: b.Rounding.String(),
-			Filters: mapSlice(b.Filters, func(f kind.Filter) *cretov1.MeterFilter {
-				return &cretov1.MeterFilter{Dimension: f.Dimension, Values: f.Values}
-			}),
-		})
+		want := meterText(meterOf(b))
 		if was == want {
 			continue
 		}
@@ -59,6 +53,17 @@ func planMeters(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		}
 	}
 	return plan, err
+}
+
+// meterOf returns a definition as the API has it.
+func meterOf(b *kind.MeterBody) *cretov1.Meter {
+	return &cretov1.Meter{
+		Unit: b.Unit, Scale: uint32(b.Scale), Aggregation: b.Aggregation.String(), Kind: b.Kind, Property: b.Property, GroupBy: b.GroupBy, Description: b.Description,
+		Recurring: b.Recurring, Negative: b.Negative, EventTime: b.EventTime, Rounding: b.Rounding.String(),
+		Filters: mapSlice(b.Filters, func(f kind.Filter) *cretov1.MeterFilter {
+			return &cretov1.MeterFilter{Dimension: f.Dimension, Values: f.Values}
+		}),
+	}
 }
 
 // listMeters returns the meters that the tenant has defined and not retired.

@@ -41,7 +41,7 @@ type Approval struct {
 type Change struct {
 	Diff
 	Approval *Approval // set for Propose and Pending
-	// FromText and ToText, if either is set, are From and To for people, with money in its currency.
+	// FromText and ToText, if either is set, are From and To for people, with amounts in their currency or unit.
 	FromText, ToText string
 	// Removes and Changes name what a new policy does to the published rules and chains.
 	Removes, Changes []string
@@ -92,7 +92,7 @@ func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	quotas, err := planQuotas(ctx, cfg.Conn, cfg.Tenant, spec, spec.IDs, current, cfg.Reason)
+	quotas, err := p.planQuotas(ctx, cfg, spec, current)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	templates, err := planSandboxTemplates(ctx, cfg, spec)
+	templates, err := p.planSandboxTemplates(ctx, cfg, spec)
 	if err != nil {
 		return nil, err
 	}

@@ -1,67 +1,76 @@
 package manifest
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
-	"google.golang.org/grpc"
-
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-func planQuotas(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, spec *Manifest, ids map[string]nhi.ID, current map[nhi.ID]*cretov1.Account, reason string) ([]Change, error) {
-	have := make(map[string]*cretov1.Counter)         // by account path:meter/period
-	named := slices.Collect(maps.Keys(spec.Accounts)) // of which the files say everything, quotas that they do not have included
-	for _, q := range spec.Quotas {
-		named = append(named, q.Account)
+// readQuotas returns the counters of the accounts that the files name, by path, and the ledger's time.
+func readQuotas(ctx context.Context, cfg Config, spec *Manifest, current map[nhi.ID]*cretov1.Account) (map[string]limits.Counters, int64, error) {
+	ids := make(map[string]nhi.ID)
+	for _, account := range slices.Concat(slices.Collect(maps.Keys(spec.Accounts)), mapSlice(spec.Quotas, func(q *Quota) string { return q.Account })) {
+		id := spec.IDs[account]
+		if account == "" {
+			id = cfg.Tenant
+		}
+		if current[id] != nil {
+			ids[account] = id
+		}
 	}
-	slices.Sort(named)
-	var now int64 // by the ledger
-	for _, account := range slices.Compact(named) {
-		id, ok := tenant, true
-		if account != "" {
-			id, ok = ids[account]
-		}
-		if !ok || current[id] == nil {
-			continue
-		}
-		r, err := cretov1.NewMeterServiceClient(conn).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: tenant[:], Account: id[:]})
-		if err != nil {
-			return nil, err
-		}
-		now = r.GetRead().GetTimeNs()
-		for _, c := range r.GetCounters() {
-			if bytes.Equal(c.GetAccount(), id[:]) && !c.GetFromAbove() {
+	byID, now, err := readCounters(ctx, cfg.Conn, cfg.Tenant, slices.Collect(maps.Values(ids)))
+	counters := make(map[string]limits.Counters)
+	for account, id := range ids {
+		counters[account] = byID[id]
+	}
+	return counters, now, err
+}
+
+func (p *Plan) planQuotas(ctx context.Context, cfg Config, spec *Manifest, current map[nhi.ID]*cretov1.Account) ([]Change, error) {
+	counters, now, err := readQuotas(ctx, cfg, spec, current)
+	if err != nil {
+		return nil, err
+	}
+	have := make(map[string]*cretov1.Counter) // by account path:meter/period
+	for account, list := range counters {
+		for _, c := range list {
+			if !c.GetFromAbove() {
 				have[(&Quota{Account: account, Meter: c.GetMeter(), Period: c.GetPeriod()}).name()] = c
 			}
 		}
 	}
+	meters, err := spec.quotaMeters(ctx, cfg, have)
+	if err != nil {
+		return nil, err
+	}
 	var plan []Change
+	warned := make(map[string]bool) // by meter
 	for _, q := range spec.Quotas {
+		m := meters[q.Meter]
+		switch {
+		case q.Budget == "":
+		case m.Definition == nil:
+			return nil, fmt.Errorf("budget %q: money meter %s requires feature level %d", q.Budget, q.Meter, level.Budgets)
+		case !m.Definition.GetStandard():
+			return nil, fmt.Errorf("budget %q: the tenant defines its own meter %s; use meter, period and limit instead", q.Budget, q.Meter)
+		}
+		doubts, err := q.resolveAmounts(m)
+		if err != nil {
+			return nil, fmt.Errorf("quota %s: %w", q.name(), err)
+		}
 		b, err := q.body(nhi.ID{1})
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("quota %s: %w", q.name(), err)
 		}
-		if q.Budget != "" {
-			r, err := cretov1.NewCatalogServiceClient(conn).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: q.Meter})
-			if err != nil {
-				return nil, fmt.Errorf("budget %q: read money meter %s, which requires feature level %d: %w", q.Budget, q.Meter, level.Budgets, err)
-			}
-			if !r.GetMeter().GetStandard() || spec.Meters[q.Meter] != nil {
-				return nil, fmt.Errorf("budget %q: the tenant defines its own meter %s; use meter, period and limit instead", q.Budget, q.Meter)
-			}
-		}
-		b.Reason = reason
+		b.Reason = cfg.Reason
 		if err := b.Check(); err != nil {
 			return nil, err
 		}
@@ -77,55 +86,53 @@ func planQuotas(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		}
 		was := have[q.name()]
 		delete(have, q.name())
-		if quotaText(was, "") == quotaText(want, "") {
+		if quotaText(was, limits.Meter{}) == quotaText(want, limits.Meter{}) {
 			continue
 		}
 		action := Update
 		if was == nil {
 			action = Create
 		}
-		change := quotaChange(ctx, conn, tenant, action, q.name(), was, want)
+		if !warned[q.Meter] {
+			warned[q.Meter] = true
+			p.Warnings = append(p.Warnings, m.Warnings()...)
+		}
+		stored := counters[q.Account]
+		for _, warning := range slices.Concat(doubts, limits.EndedRaises(stored.Find(b), m), []string{limits.Restart(b, stored.Quotas())}) {
+			if warning != "" {
+				p.Warnings = append(p.Warnings, fmt.Sprintf("quota %s: %s", q.name(), warning))
+			}
+		}
+		change := quotaChange(action, q.name(), was, want, m)
 		change.kind, change.body = kind.Set, func() ([]byte, error) {
-			b.Account = tenant
+			b.Account = cfg.Tenant
 			if q.Account != "" {
-				b.Account = ids[q.Account]
+				b.Account = spec.IDs[q.Account]
 			}
 			return b.Encode()
 		}
 		plan = append(plan, change)
 	}
 	for _, name := range slices.Sorted(maps.Keys(have)) {
-		plan = append(plan, quotaChange(ctx, conn, tenant, Extra, name, have[name], nil))
+		plan = append(plan, quotaChange(Extra, name, have[name], nil, meters[have[name].GetMeter()]))
 	}
 	return plan, nil
 }
 
 // quotaChange describes a change between two quotas, one of which can be nil.
-func quotaChange(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, action Action, name string, from, to *cretov1.Counter) Change {
-	c := Change{Diff: Diff{action, "quota", name, quotaText(from, ""), quotaText(to, "")}}
-	meter := cmp.Or(from, to).GetMeter()
-	if currency, ok := kind.MoneyCurrency(meter); ok {
-		// A tenant's own meter can have the name of a money meter, and another unit.
-		r, _ := cretov1.NewCatalogServiceClient(conn).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: meter})
-		if r.GetMeter().GetStandard() {
-			c.FromText, c.ToText = quotaText(from, currency), quotaText(to, currency)
-		}
+func quotaChange(action Action, name string, from, to *cretov1.Counter, m limits.Meter) Change {
+	return Change{
+		Diff:     Diff{action, "quota", name, quotaText(from, limits.Meter{}), quotaText(to, limits.Meter{})},
+		FromText: quotaText(from, m), ToText: quotaText(to, m),
 	}
-	return c
 }
 
-// quotaText describes a quota, in the meter's units if currency is empty. It returns "" for nil.
-func quotaText(c *cretov1.Counter, currency string) string {
+// quotaText describes a quota, with stored integers if the meter is zero. It returns "" for nil.
+func quotaText(c *cretov1.Counter, m limits.Meter) string {
 	if c == nil {
 		return ""
 	}
-	amount := func(n uint64) string {
-		if currency == "" {
-			return strconv.FormatUint(n, 10)
-		}
-		return money.Format(n, currency)
-	}
-	s := amount(c.GetLimitSet()) + ", " + c.GetMode()
+	s := m.Format(c.GetLimitSet()) + ", " + c.GetMode()
 	if c.GetAnchor() > 1 {
 		s += fmt.Sprintf(", anchor %d", c.GetAnchor())
 	}
@@ -138,7 +145,7 @@ func quotaText(c *cretov1.Counter, currency string) string {
 		{"carry", c.GetCarry(), c.GetCarry() > 0}, {"carry at least", c.GetCarryLeast(), c.GetCarryLeast() > 0},
 	} {
 		if p.have {
-			s += ", " + p.name + " " + amount(p.n)
+			s += ", " + p.name + " " + m.Format(p.n)
 		}
 	}
 	if c.GetUntilNs() != 0 {

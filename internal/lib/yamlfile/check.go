@@ -41,6 +41,8 @@ type checker struct {
 	roles   map[string]role // by key
 	warn    func(string)
 	lenient bool
+
+	takeUnits func(path, text string) bool // can be nil
 }
 
 // An aliasUse is an anchored value and a type that an alias decodes it into.
@@ -251,6 +253,9 @@ func (c *checker) checkValue(n *yaml.Node, t reflect.Type, path string, r role) 
 		return mismatch(n, path, "write a whole number without thousands separators, like 1000 or 1_000")
 	case groupedNumber.MatchString(n.Value):
 		return mismatch(n, path, numberAdvice)
+	case plain && c.takeUnits != nil && c.takeUnits(path, n.Value):
+		n.Tag, n.Value = "!!int", "0"
+		return nil
 	case s != accept:
 		return mismatchOfSecret(n, path, f.explain(found))
 	case t == reflect.TypeFor[time.Duration]():

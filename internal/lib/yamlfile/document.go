@@ -136,6 +136,21 @@ func (d *Document) IsEmpty(path string) bool {
 	return n != nil && n.Kind == yaml.ScalarNode && (n.Value == "" || n.ShortTag() == "!!null")
 }
 
+// CheckLimit returns an error if the key of a limit has no value, or a number that Count refuses. Use it
+// where only the cluster's state shows whether that is harmful.
+func (d *Document) CheckLimit(path string, warn func(string)) error {
+	n := d.nodes[path]
+	switch {
+	case n == nil:
+		return nil
+	case d.IsEmpty(path):
+		return d.ErrorAt(path, "without a value it sets no limit; write an amount, or remove the key")
+	case n.Alias != nil:
+		n = n.Alias
+	}
+	return (&checker{warn: warn}).checkNumber(n, path, roleCount)
+}
+
 // ErrorAtSecret is ErrorAt that omits a value that may contain a secret.
 func (d *Document) ErrorAtSecret(path, problem string) error {
 	if n := d.nodes[path]; n != nil {

@@ -49,6 +49,11 @@ func Amount(keys ...string) Option { return withRole(roleAmount, keys) }
 // Count marks decimals, or strings that hold one, that are usually whole and often in the thousands.
 func Count(keys ...string) Option { return withRole(roleCount, keys) }
 
+// Units offers take each value that is not the whole number that its key needs, such as 90s or 2.5. If
+// take returns true, the value decodes as 0, and the caller converts the text. It does not apply to
+// DecodeConfig.
+func Units(take func(path, text string) bool) Option { return func(c *checker) { c.takeUnits = take } }
+
 // Warn passes each warning, which starts with its line, to report.
 func Warn(report func(warning string)) Option { return func(c *checker) { c.warn = report } }
 

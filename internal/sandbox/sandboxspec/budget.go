@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/money"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -37,6 +39,26 @@ func (t *Template) BudgetBody(name string) (*kind.TemplateBudgetBody, error) {
 	most, mostErr := ParseBudget("max_budget", t.MaxBudget)
 	b := &kind.TemplateBudgetBody{Name: name, Default: initial, Max: most}
 	return b, cmp.Or(initialErr, mostErr, b.Check())
+}
+
+// CheckBudgetKeys refuses a template's budget or max_budget that has no value or an ambiguous number. A
+// key that leaves the template as it is gets only a warning, so that a file that earlier releases
+// accepted keeps working. path is the template's place in doc, and current is nil for a new template.
+func CheckBudgetKeys(doc *yamlfile.Document, path string, current, wanted *kind.TemplateBudgetBody, warn func(string)) error {
+	check := func(key string, harmless bool) error {
+		err := doc.CheckLimit(path+"."+key, warn)
+		if err != nil && harmless {
+			warn(fmt.Sprintf("%v; it is read as %s", err, cmp.Or(strings.TrimPrefix(BudgetText(wanted), ", "), "no budget")))
+			return nil
+		}
+		return err
+	}
+	// Decoding has checked the number in budget.
+	var empty error
+	if doc.IsEmpty(path + ".budget") {
+		empty = check("budget", current != nil && current.Default == "")
+	}
+	return cmp.Or(empty, check("max_budget", current != nil && current.Max == wanted.Max))
 }
 
 // BudgetText describes a template's budget as an addition to a list, such as ", budget 5 USD".

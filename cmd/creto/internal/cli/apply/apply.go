@@ -60,6 +60,7 @@ The configuration is the *.yaml and *.yml files in one directory:
     images: {unit: image, group_by: [model]}
   quotas:
     - {account: search, meter: llm_tokens_output, period: day, limit: 1_000_000, thresholds: [80, 100]}
+    - {account: search, meter: gpu_seconds, period: day, limit: 3600s}
   customers:
     - {account: search, currency: EUR, name: Acme GmbH, external_ids: [cus_81]}
   prices:
