@@ -3,6 +3,7 @@ package inference
 import (
 	"cmp"
 	"crypto/sha256"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -196,16 +197,26 @@ func (r *router) passesToBedrock(api wire.API) bool {
 }
 
 // models returns the names that requests can use, sorted.
-func (r *router) models(b *book) []string {
-	var names []string
-	for name, members := range r.named {
-		if slices.ContainsFunc(members, func(m member) bool { return b.prices(target{deployment: m.deployment, model: m.Model}) }) {
-			names = append(names, name)
+func (r *router) models(b *book) []string { return slices.Sorted(maps.Keys(r.pricedTargets(b))) }
+
+// pricedTargets returns the targets with a price, by the name that requests use.
+func (r *router) pricedTargets(b *book) map[string][]target {
+	targets := map[string][]target{}
+	for _, m := range r.passthrough {
+		for _, name := range b.modelsOf(m.deployment) {
+			targets[name] = append(targets[name], target{m.deployment, name})
 		}
 	}
-	for _, m := range r.passthrough {
-		names = append(names, b.modelsOf(m.deployment)...)
+	for name, members := range r.named {
+		var priced []target
+		for _, m := range members {
+			if t := (target{m.deployment, m.Model}); b.prices(t) {
+				priced = append(priced, t)
+			}
+		}
+		if len(priced) > 0 { // such a name is not passed through
+			targets[name] = priced
+		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return targets
 }

@@ -170,6 +170,9 @@ func (s *inferenceService) GetToken(ctx context.Context, req *cretov1.GetTokenRe
 			account = customer
 			resp.CustomerAccount = customer[:]
 		}
+		if len(req.GetModels()) > 0 && isGateway(ctx) {
+			resp.RefusedModels = refusedModels(v, account, req.GetModels())
+		}
 		if req.GetCurrency() == "" {
 			return nil
 		}

@@ -592,7 +592,10 @@ type GetTokenRequest struct {
 	Conversation []byte `protobuf:"bytes,6,opt,name=conversation,proto3" json:"conversation,omitempty"`
 	// The application's ID of the customer whom the call is for. If the token may create accounts,
 	// a gateway's request creates the customer's.
-	Customer      string `protobuf:"bytes,7,opt,name=customer,proto3" json:"customer,omitempty"`
+	Customer string `protobuf:"bytes,7,opt,name=customer,proto3" json:"customer,omitempty"`
+	// Models to check against the settings of the token's teams, as policies name them. Only a gateway
+	// gets an answer.
+	Models        []string `protobuf:"bytes,8,rep,name=models,proto3" json:"models,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -676,6 +679,13 @@ func (x *GetTokenRequest) GetCustomer() string {
 	return ""
 }
 
+func (x *GetTokenRequest) GetModels() []string {
+	if x != nil {
+		return x.Models
+	}
+	return nil
+}
+
 type GetTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent if the tenant has no such token.
@@ -702,8 +712,10 @@ type GetTokenResponse struct {
 	CustomerAccount []byte `protobuf:"bytes,11,opt,name=customer_account,json=customerAccount,proto3" json:"customer_account,omitempty"`
 	// Why the token cannot charge the request's customer.
 	CustomerRefusal string `protobuf:"bytes,12,opt,name=customer_refusal,json=customerRefusal,proto3" json:"customer_refusal,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Those of models that a team's list omits or the console forbids. Other policies are not evaluated.
+	RefusedModels []string `protobuf:"bytes,13,rep,name=refused_models,json=refusedModels,proto3" json:"refused_models,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTokenResponse) Reset() {
@@ -820,6 +832,13 @@ func (x *GetTokenResponse) GetCustomerRefusal() string {
 	return ""
 }
 
+func (x *GetTokenResponse) GetRefusedModels() []string {
+	if x != nil {
+		return x.RefusedModels
+	}
+	return nil
+}
+
 var File_creto_v1_inference_proto protoreflect.FileDescriptor
 
 const file_creto_v1_inference_proto_rawDesc = "" +
@@ -892,7 +911,7 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a=\n" +
 	"\x0fHoldBoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa3\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xc7\x02\n" +
 	"\x0fGetTokenRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x17\n" +
 	"\x02id\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x02id\x12#\n" +
@@ -902,7 +921,9 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\n" +
 	"tool_calls\x18\x05 \x03(\fB\x0f\xbaH\f\x92\x01\t\x10\x80\b\"\x04z\x02h R\ttoolCalls\x12+\n" +
 	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\x12$\n" +
-	"\bcustomer\x18\a \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\bcustomer\"\xc5\x03\n" +
+	"\bcustomer\x18\a \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\bcustomer\x12\"\n" +
+	"\x06models\x18\b \x03(\tB\n" +
+	"\xbaH\a\x92\x01\x04\x10\x80\x80\x04R\x06models\"\xec\x03\n" +
 	"\x10GetTokenResponse\x12%\n" +
 	"\x05token\x18\x01 \x01(\v2\x0f.creto.v1.TokenR\x05token\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12!\n" +
@@ -918,7 +939,8 @@ const file_creto_v1_inference_proto_rawDesc = "" +
 	"\town_login\x18\n" +
 	" \x01(\bR\bownLogin\x12)\n" +
 	"\x10customer_account\x18\v \x01(\fR\x0fcustomerAccount\x12)\n" +
-	"\x10customer_refusal\x18\f \x01(\tR\x0fcustomerRefusalB\f\n" +
+	"\x10customer_refusal\x18\f \x01(\tR\x0fcustomerRefusal\x12%\n" +
+	"\x0erefused_models\x18\r \x03(\tR\rrefusedModelsB\f\n" +
 	"\n" +
 	"_remaining2\x9b\x01\n" +
 	"\x10InferenceService\x12D\n" +

@@ -169,7 +169,11 @@ func (r *tenantRig) advance(d time.Duration) {
 
 // post sends JSON with a token.
 func (r *tenantRig) post(path, token, body string) (int, string) {
-	req := orPanic(http.NewRequestWithContext(r.Context(), http.MethodPost, r.url+path, strings.NewReader(body)))
+	return r.send(http.MethodPost, path, token, body)
+}
+
+func (r *tenantRig) send(method, path, token, body string) (int, string) {
+	req := orPanic(http.NewRequestWithContext(r.Context(), method, r.url+path, strings.NewReader(body)))
 	req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}}
 	resp := orPanic(http.DefaultClient.Do(req))
 	defer resp.Body.Close()

@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -34,6 +35,16 @@ func (r *tenantRig) callServer(token, server, want string) {
 	}
 }
 
+// wantListed checks whether the gateway lists and describes a model.
+func (r *tenantRig) wantListed(token, model string, want bool) {
+	r.Helper()
+	_, list := r.send(http.MethodGet, "/inference/v1/models", token, "")
+	status, _ := r.send(http.MethodGet, "/inference/v1/models/"+model, token, "")
+	if strings.Contains(list, `"`+model+`"`) != want || (status == http.StatusOK) != want {
+		r.Errorf("%s: got status %d and the list %s, want it listed: %t", model, status, list, want)
+	}
+}
+
 func TestTeamListsItsModelsAndServers(t *testing.T) {
 	lane.Integration(t)
 	r := newTenantRig(t)
@@ -50,6 +61,9 @@ func TestTeamListsItsModelsAndServers(t *testing.T) {
 	r.callModel(limited, provider.Small, 200)
 	r.callModel(limited, provider.Large, 403)
 	r.callModel(free, provider.Large, 200)
+	r.wantListed(limited, provider.Small, true)
+	r.wantListed(limited, provider.Large, false)
+	r.wantListed(free, provider.Large, true)
 	r.callServer(limited, "wiki", allowed)
 	r.callServer(limited, "payments", "may use only these MCP servers: wiki")
 	r.callServer(free, "payments", allowed)
