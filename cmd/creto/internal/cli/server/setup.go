@@ -62,7 +62,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
 	c.Flags().BoolVar(&strictNames, "strict-names", false, "with --yes, leave out a person who signed in under a name that the file was waiting for, until it has their ID")
-	c.Flags().BoolVar(&cfg.Overwrite, "overwrite", false, "apply these files although they lack changes that a run on another workstation has made")
+	c.Flags().BoolVar(&cfg.Overwrite, "overwrite", false, "apply these files although they lack changes from another workstation, or conflict with one from the console or CLI")
 	c.Flags().BoolVar(&cfg.Unlock, "unlock", false, "continue although a run on another workstation has not ended, as after its crash")
 	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup file, or from the newest in backups")
 	c.Flags().BoolVar(&testRestore, "test-restore", false, "restore the newest backup, or the one in --restore, into a temporary directory, and delete it")

@@ -3,6 +3,9 @@ package spec
 import (
 	"errors"
 	"fmt"
+
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
+	"github.com/creto-systems/creto/sandbox/kind"
 )
 
 // CheckEmptyKeys refuses a team's supervision and approvers if they have no value, because their
@@ -33,4 +36,14 @@ func (f *File) warnOfEmptyBudgets(team string) {
 			f.warnAt(key, "without a value it sets no limit; write an amount, or remove the key")
 		}
 	}
+}
+
+// CheckTemplateBudget applies [sandboxspec.CheckBudgetKeys]. current is nil for a new template.
+func (f *File) CheckTemplateBudget(name string, current *kind.TemplateBudgetBody, warn func(string)) error {
+	wanted, _ := f.Sandboxes.Templates[name].BudgetBody(name) // Load has checked it
+	err := sandboxspec.CheckBudgetKeys(f.doc, "sandboxes.templates."+name, current, wanted, func(w string) { warn(f.Path + ": " + w) })
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.Path, err)
+	}
+	return nil
 }

@@ -109,7 +109,7 @@ func Load(path string) (*File, error) {
 	}
 	f := &File{Path: path, text: text, files: map[string]string{}}
 	warn := yamlfile.Warn(func(w string) { f.Warnings = append(f.Warnings, path+": "+w) })
-	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers", "owner"), yamlfile.Count("budget", "member_budget"), yamlfile.Amount("allowance", "input", "output")); err != nil {
+	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers", "owner"), yamlfile.Count("budget", "member_budget", "quotas"), yamlfile.Amount("allowance", "input", "output")); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),

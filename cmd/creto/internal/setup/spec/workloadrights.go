@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -49,14 +49,22 @@ func (f *File) Delegation(team *Team, w *Workload, teamMCP bool) agents.Delegati
 	return agents.Delegation{Scopes: scopes, Supervised: new(team.Supervision != SupervisionOff)}
 }
 
+// An AmountResolver returns the stored integer of a quota's amount. key is its place within the workload.
+type AmountResolver func(key, meter string, a limits.Amount) (uint64, error)
+
+// HasLimits reports whether the workload or its customers have a budget or a quota.
+func (w *Workload) HasLimits() bool {
+	return w.Budget != "" || len(w.Quotas) > 0 || w.Customers != nil && (w.Customers.Budget != "" || len(w.Customers.Quotas) > 0)
+}
+
 // AccountQuotas returns the quotas of a workload's account, without the account. A customer's limit is
-// the default for each account below. Load has checked the texts.
-func (w *Workload) AccountQuotas() []kind.QuotaBody {
-	quotas, _ := w.parse()
-	if w.Customers == nil {
-		return quotas
+// the default for each account below.
+func (w *Workload) AccountQuotas(resolve AmountResolver) ([]kind.QuotaBody, error) {
+	quotas, err := w.parse("", resolve)
+	if w.Customers == nil || err != nil {
+		return quotas, err
 	}
-	each, _ := w.Customers.parse()
+	each, err := w.Customers.parse("customers.", resolve)
 	for _, q := range each {
 		limit := q.Limit
 		i := slices.IndexFunc(quotas, func(own kind.QuotaBody) bool { return own.Meter == q.Meter && own.Period == q.Period })
@@ -68,10 +76,11 @@ func (w *Workload) AccountQuotas() []kind.QuotaBody {
 		}
 		quotas[i].Each = &limit
 	}
-	return quotas
+	return quotas, err
 }
 
-func (l Limits) parse() (quotas []kind.QuotaBody, _ error) {
+// parse returns the limits. With a nil resolve it only checks them, and an amount with a unit is 0.
+func (l Limits) parse(prefix string, resolve AmountResolver) (quotas []kind.QuotaBody, _ error) {
 	if l.Budget != "" {
 		budget, err := money.ParseBudget(l.Budget)
 		if err != nil {
@@ -81,13 +90,19 @@ func (l Limits) parse() (quotas []kind.QuotaBody, _ error) {
 		quotas = append(quotas, budget)
 	}
 	for _, meter := range slices.Sorted(maps.Keys(l.Quotas)) {
-		amount, span, _ := strings.Cut(l.Quotas[meter], "/")
-		period, last, ok := kind.ParseSpan(span)
-		limit, err := strconv.ParseUint(strings.ReplaceAll(amount, "_", ""), 10, 63)
-		if _, isMoney := kind.MoneyCurrency(meter); err != nil || !ok || isMoney {
-			return nil, fmt.Errorf("invalid quota %.60q of %.60q; write a number and a period, such as 1000/day, and use budget for money", l.Quotas[meter], meter)
+		limit, err := limits.Parse(meter, l.Quotas[meter])
+		if _, isMoney := kind.MoneyCurrency(meter); isMoney {
+			err = errors.New("use budget for money")
 		}
-		quotas = append(quotas, kind.QuotaBody{Meter: meter, Limit: limit, Period: period, Last: last, Mode: kind.Block})
+		if err != nil {
+			return nil, fmt.Errorf("invalid quota %.60q of %.60q: %w", l.Quotas[meter], meter, err)
+		}
+		if resolve != nil {
+			if limit.Quota.Limit, err = resolve(prefix+"quotas."+meter, meter, limit.Amount); err != nil {
+				return nil, err
+			}
+		}
+		quotas = append(quotas, limit.Quota)
 	}
 	for _, q := range quotas {
 		q.Account = nhi.ID{1}
@@ -124,7 +139,7 @@ func (f *File) validateRights(key string, team *Team, w *Workload) error {
 }
 
 func (f *File) validateLimits(key string, l Limits) ([]kind.QuotaBody, error) {
-	quotas, err := l.parse()
+	quotas, err := l.parse("", nil)
 	return quotas, errors.Join(
 		f.Require(err == nil, key, "%v", err),
 		f.Require(l.Budget == "" || f.Prices != "", key+".budget", "spend is not measured; add providers and prices, or remove this budget"))

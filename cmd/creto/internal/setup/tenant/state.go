@@ -2,7 +2,6 @@ package tenant
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -69,7 +68,9 @@ type planItem struct {
 	read     func(context.Context) (string, error)
 	always   bool // the steps do not depend on what was last applied
 	tightens bool // the file wins over a change from the console
-	steps    []plannedStep
+	// conflicts means that both have changed it, although the last run recorded the cluster's value.
+	conflicts bool
+	steps     []plannedStep
 }
 
 type plannedStep struct {
@@ -185,10 +186,13 @@ func (t *run) fileWins(item *planItem) (bool, error) {
 	case known && item.file == last.File:
 		t.keep(item.name)
 		return false, nil
-	case item.cluster != last.Cluster:
+	case item.cluster == last.Cluster && !item.conflicts:
+	case t.Turn.Overwrite:
+		t.Warn(fmt.Sprintf("--overwrite replaces the %s from the console or CLI, which is %q", item.name, item.cluster))
+	default:
 		return false, t.File.ErrorAt(item.key,
-			"both this file and the console or CLI changed the %s, which is now %q; undo one of the changes, or, to let the file win, set \"cluster\" of %q to that value in %s",
-			item.name, item.cluster, cmp.Or(t.stateNames[item.name], item.name), StatePath(t.File.Path))
+			"both this file and the console or CLI changed the %s, which is now %q; undo one of the changes, or pass --overwrite to apply the file's value",
+			item.name, item.cluster)
 	}
 	return true, nil
 }

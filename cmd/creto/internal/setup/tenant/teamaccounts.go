@@ -182,14 +182,11 @@ func (t *run) renameInState(from, to string) error {
 	if _, hasNew := applied[teamItems[0]+to]; hasNew || !hasOld {
 		return nil
 	}
-	if t.stateNames == nil {
-		t.stateNames = map[string]string{}
-	}
+	t.renamed = true
 	for _, prefix := range teamItems {
 		if last, ok := applied[prefix+from]; ok {
 			applied[prefix+to] = last
 			delete(applied, prefix+from)
-			t.stateNames[prefix+to] = prefix + from
 		}
 	}
 	for name, last := range applied {

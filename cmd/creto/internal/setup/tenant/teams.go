@@ -151,6 +151,9 @@ func (t *run) planBudget(ctx context.Context, i int) (*planItem, error) {
 		b.Reason = reason
 		return func(ctx context.Context) error { return budgets.Set(ctx, change.SignedBy(t.authority), b) }
 	}
+	if item.file != t.state.Applied[item.name].File {
+		t.warnAt(item.key, plan.Warning)
+	}
 	if b := plan.Set; b != nil {
 		action, old := "create", ""
 		if plan.Changes != nil {

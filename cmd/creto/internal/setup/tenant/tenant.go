@@ -63,9 +63,9 @@ type run struct {
 	restored  bool    // this is the first run after a restore
 	waiting   []error // what the file asks for but cannot have yet
 
-	teams      *teamAccounts
-	stateNames map[string]string // for the items of a renamed team, their names in the state file
-	people     map[string]string // the value of each personItem that the plan changes
+	teams   *teamAccounts
+	renamed bool              // the state has items under a team's new name, and is not written yet
+	people  map[string]string // the value of each personItem that the plan changes
 
 	newWorkloads map[string]bool // whose agents the plan creates or replaces
 }
@@ -186,7 +186,7 @@ func (p *Plan) Apply(ctx context.Context) error {
 	if err := t.apply(ctx, p.items); err != nil {
 		return err
 	}
-	if p.Restore != t.state.Restore || len(t.stateNames) > 0 {
+	if p.Restore != t.state.Restore || t.renamed {
 		t.state.Restore = p.Restore
 		if err := t.state.Write(); err != nil {
 			return err

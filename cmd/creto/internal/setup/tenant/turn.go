@@ -31,7 +31,7 @@ const turnLimit = 2 * time.Hour
 type Turn struct {
 	File     *spec.File
 	Recovery *recovery.Data
-	// Overwrite accepts files that are behind, and Unlock ignores a run that has not ended.
+	// Overwrite accepts files that are behind or conflict with the console. Unlock ignores a run that has not ended.
 	Overwrite, Unlock bool
 	// Connect calls do with a cluster admin's connection.
 	Connect func(ctx context.Context, do func(*creto.Client) error) error

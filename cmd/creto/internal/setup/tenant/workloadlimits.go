@@ -4,22 +4,19 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"slices"
-	"strconv"
+	"reflect"
 	"strings"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // planWorkloadAccount returns the items of a workload's account and its limits. They must come before
@@ -29,35 +26,117 @@ func (t *run) planWorkloadAccount(ctx context.Context, key string, team spec.Tea
 	if err != nil {
 		return nil, err
 	}
-	items := []*planItem{placement}
+	meters := map[string]limits.Meter{}
+	quotas, err := w.AccountQuotas(func(field, meter string, a limits.Amount) (n uint64, err error) {
+		if meters[meter], err = limits.ReadMeter(ctx, t.conn, t.id, meter); err != nil {
+			return 0, err
+		}
+		if n, err = a.Stored(meters[meter]); err != nil {
+			return 0, t.File.ErrorAt(key+"."+field, "%v", err)
+		}
+		// An edit can fix these, so every run repeats them.
+		if meters[meter].Definition == nil {
+			t.warnAt(key+"."+field, meters[meter].Warnings()...)
+		}
+		t.warnAt(key+"."+field, a.Doubt(meters[meter]))
+		return n, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	counters, err := t.readCounters(ctx, account)
+	if err != nil {
+		return nil, err
+	}
 	prefix := "limit of the " + p.item.name + " for "
 	var listed []string
-	for _, q := range w.AccountQuotas() {
-		q.Account = account
+	for _, q := range quotas {
 		listed = append(listed, limitName(q))
-		items = append(items, t.limitItem(prefix+limitName(q), key, q))
 	}
-	var removals []*planItem // first, because a new rolling window takes the place of an old one
-	for _, name := range t.removedItems(prefix, listed) {
-		q := kind.QuotaBody{Account: account, Mode: kind.Remove}
+	items := []*planItem{placement}
+	for _, name := range t.removedItems(prefix, listed) { // first, because a new rolling window takes the place of an old one
+		q := kind.QuotaBody{Account: account, Mode: kind.Remove, Reason: reason}
 		meter, span, _ := strings.Cut(name, "/")
 		q.Meter = meter
 		q.Period, q.Last, _ = kind.ParseSpan(span) // limitName wrote it
-		removals = append(removals, t.limitItem(prefix+name, key, q))
+		item := t.limitItem(prefix+name, key, q, counters)
+		if item.tightens = p.creates; item.cluster != "" {
+			item.add(func(ctx context.Context) error { return budgets.Set(ctx, change.SignedBy(t.authority), q) }, "remove the %s", item.name)
+		}
+		items = append(items, item)
 	}
-	items = slices.Insert(items, 1, removals...)
-	for _, item := range items[1:] {
-		if err := item.refresh(ctx); err != nil {
-			return nil, err
+	for _, q := range quotas {
+		q.Account = account
+		item := t.limitItem(prefix+limitName(q), key, q, counters)
+		item.file = describeLimit(q, stateFormat(q.Meter))
+		item.tightens = p.creates // a new agent starts with the file's limits, whatever its account had
+		m, isQuota := meters[q.Meter]
+		if !isQuota {
+			m = limits.MoneyMeter(q.Meter)
 		}
-		if item.cluster == item.file {
-			item.steps = nil
+		if item.cluster != item.file {
+			t.planLimit(item, q, m, counters)
 		}
-		// A new agent starts with the file's limits, whatever its account had. A command that sets the
-		// agent's own limit replaces the whole quota, which must not leave its customers without one.
-		item.tightens = p.creates || strings.Contains(item.file, perCustomer) && !strings.Contains(item.cluster, perCustomer)
+		items = append(items, item)
 	}
 	return items, nil
+}
+
+// planLimit adds the step that sets a workload's quota, which differs from the file.
+func (t *run) planLimit(item *planItem, q kind.QuotaBody, m limits.Meter, counters limits.Counters) {
+	last, old := t.state.Applied[item.name], counters.Find(&q)
+	keepsRaises := false
+	if item.cluster != "" && last.File != "" && !item.tightens && !t.restored {
+		stored := limits.QuotaOf(old)
+		merged, ok := mergeLimit(q, stored, last.File)
+		unchanged := reflect.DeepEqual(merged, stored)
+		switch {
+		case !ok:
+			item.conflicts = true
+		case merged.Check() != nil: // an option from the CLI is in the way, so the whole quota is one value
+		case unchanged && item.file == last.File && !last.Started: // reconcile keeps it
+		default:
+			if describeLimit(merged, stateFormat(q.Meter)) != item.file {
+				t.Kept(fmt.Sprintf("%s: partly changed outside %s, and that part is left as it is", item.name, t.File.Path))
+			}
+			if unchanged {
+				return
+			}
+			q, item.tightens, keepsRaises = merged, true, merged.Limit == stored.Limit
+		}
+	}
+	// The customers get their limit back even if the file has not changed.
+	item.tightens = item.tightens || !item.conflicts && q.Each != nil && !strings.Contains(item.cluster, perCustomer)
+	if item.file != last.File {
+		if m.Definition != nil {
+			t.warnAt(item.key, m.Warnings()...)
+		}
+		t.warnAt(item.key, limits.Restart(&q, counters.Quotas()))
+		if !keepsRaises {
+			t.warnAt(item.key, limits.EndedRaises(old, m)...)
+		}
+	}
+	q.Reason = reason
+	item.add(func(ctx context.Context) error {
+		now, err := t.readCounters(ctx, q.Account) // a raise can end while the plan waits for confirmation
+		if err != nil {
+			return err
+		}
+		authority := change.SignedBy(t.authority)
+		if err := budgets.Set(ctx, authority, q); err != nil || !keepsRaises {
+			return err
+		}
+		return limits.RepeatRaises(ctx, authority, now.Find(&q))
+	}, "set the %s: %s", item.name, describeLimit(q, m.Format))
+}
+
+// warnAt reports the warnings that are not empty.
+func (t *run) warnAt(key string, warnings ...string) {
+	for _, warning := range warnings {
+		if warning != "" {
+			t.Warn(t.File.ErrorAt(key, "%s", warning).Error())
+		}
+	}
 }
 
 // planPlacement returns a workload's account, and the item that puts it below the team's.
@@ -93,7 +172,7 @@ func (t *run) planPlacement(ctx context.Context, team spec.Team, w spec.Workload
 		}
 	}
 	account, err := nhi.NewID(rand.Reader)
-	if len(w.AccountQuotas()) > 0 { // otherwise the agent's item creates one
+	if w.HasLimits() { // otherwise the agent's item creates one
 		item.add(func(ctx context.Context) error {
 			body := kind.AccountBody{ID: account, Parent: parent, Type: agents.AccountType}
 			return change.Submit(ctx, authority, kind.Account, parent, body, names.NewAddendum(w.Name))
@@ -102,53 +181,51 @@ func (t *run) planPlacement(ctx context.Context, team spec.Team, w spec.Workload
 	return account, item, err
 }
 
-// limitItem returns an item that sets or removes one quota. Other quotas of the account are not the file's.
-func (t *run) limitItem(name, key string, q kind.QuotaBody) *planItem {
-	item := &planItem{name: name, key: key, read: func(ctx context.Context) (string, error) {
-		counters, err := t.agents().Quotas(ctx, q.Account)
-		if status.Code(err) == codes.NotFound { // the plan creates the account
-			return "", nil
-		}
-		i := slices.IndexFunc(counters, func(c *cretov1.Counter) bool {
-			return !c.GetFromAbove() && c.GetMeter() == q.Meter && c.GetPeriod() == q.Period.Span(q.Last)
-		})
-		if i < 0 {
-			return "", err
-		}
-		return describeLimit(q.Meter, counters[i].GetLimitSet(), counters[i].Each, counters[i].GetMode()), err
-	}}
-	q.Reason = reason
-	set := func(ctx context.Context) error { return budgets.Set(ctx, change.SignedBy(t.authority), q) }
-	if q.Mode == kind.Remove {
-		item.add(set, "remove the %s", name)
-		return item
+// readCounters returns none for an account that the plan creates.
+func (t *run) readCounters(ctx context.Context, account nhi.ID) (limits.Counters, error) {
+	counters, err := limits.Read(ctx, t.conn, t.id, account, "")
+	if creto.NotFound(err) {
+		return nil, nil
 	}
-	item.file = describeLimit(q.Meter, q.Limit, q.Each, q.Mode.String())
-	item.add(set, "set the %s: %s", name, item.file)
-	return item
+	return counters, err
+}
+
+// limitItem returns the item of one quota, without steps. Other quotas of the account are not the file's.
+func (t *run) limitItem(name, key string, q kind.QuotaBody, counters limits.Counters) *planItem {
+	describe := func(counters limits.Counters) string {
+		c := counters.Find(&q)
+		if c == nil || c.GetFromAbove() || c.GetPeriod() != q.Period.Span(q.Last) {
+			return ""
+		}
+		return describeLimit(limits.QuotaOf(c), stateFormat(q.Meter))
+	}
+	return &planItem{name: name, key: key, cluster: describe(counters), read: func(ctx context.Context) (string, error) {
+		now, err := t.readCounters(ctx, q.Account)
+		return describe(now), err
+	}}
 }
 
 func limitName(q kind.QuotaBody) string { return q.Meter + "/" + q.Period.Span(q.Last) }
 
-const perCustomer = " for each customer"
+const (
+	perCustomer = " for each customer"
+	modePrefix  = "mode "
+)
 
-// describeLimit returns the text that the plan and creto.state have for a quota.
-func describeLimit(meter string, limit uint64, each *uint64, mode string) string {
-	format := func(n uint64) string {
-		if _, isMoney := kind.MoneyCurrency(meter); isMoney {
-			return formatLimit(kind.QuotaBody{Meter: meter, Limit: n})
-		}
-		return strconv.FormatUint(n, 10)
-	}
+// stateFormat returns how creto.state writes a meter's amounts: as money, or as stored integers.
+func stateFormat(meter string) func(uint64) string { return limits.MoneyMeter(meter).Format }
+
+// describeLimit returns the text that the plan or creto.state has for a quota.
+func describeLimit(q kind.QuotaBody, format func(uint64) string) string {
 	var parts []string
-	if !subaccount.OnlyDefault(limit, each) {
-		parts = append(parts, format(limit))
+	if !subaccount.OnlyDefault(q.Limit, q.Each) {
+		parts = append(parts, format(q.Limit))
 	}
-	if each != nil {
-		parts = append(parts, format(*each)+perCustomer)
+	if q.Each != nil {
+		parts = append(parts, format(*q.Each)+perCustomer)
 	}
-	if mode != kind.Block.String() {
-		parts = append(parts, "mode "+mode)
+	if q.Mode != kind.Block {
+		parts = append(parts, modePrefix+q.Mode.String())
 	}
 	return strings.Join(parts, ", ")
 }

@@ -48,7 +48,7 @@ func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
 			if p.binding != nil || p.creates { // otherwise it waits for its owner
 				limits, err := t.planWorkloadAccount(ctx, key, team, w, p)
 				if err != nil {
-					return nil, fmt.Errorf("read the account of the %s: %w", item.name, err)
+					return nil, fmt.Errorf("account of the %s: %w", item.name, err)
 				}
 				items = append(append(items, starters), limits...)
 			}
