@@ -29,7 +29,11 @@ type exception struct {
 }
 
 // exceptions lists the corrected results. Any other failure of a released script is a break.
-var exceptions = []exception{}
+var exceptions = []exception{{
+	script: "price_fallback.txt", old: "exec creto budget get bot\nstdout '4\\.988'\n",
+	new:         "exec timeout 60 sh -c 'until creto budget get bot | grep -q 4.9955; do sleep 0.1; done'\n",
+	wrongResult: "a budget kept a call's estimated price after the real one was approved",
+}}
 
 // TestReleasedScripts runs the latest release's scripts against this binary, without their checks
 // of wording. Their clusters are new, so they run at the current feature level. A script that

@@ -1,4 +1,4 @@
-package meter
+package limits
 
 import (
 	"strconv"
@@ -8,12 +8,14 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-func storedAmount(text string, scale uint32) (n uint64, err error) {
-	a, err := parseAmount("limit", text, &n)
-	if err == nil && !a.plain() {
-		err = a.convert(&cretov1.Meter{Name: "spend", Unit: "USD", Scale: scale})
+func spend(scale uint32) Meter { return Meter{"spend", &cretov1.Meter{Unit: "USD", Scale: scale}} }
+
+func storedAmount(text string, scale uint32) (uint64, error) {
+	a, err := ParseAmount("limit", text)
+	if err != nil {
+		return 0, err
 	}
-	return n, err
+	return a.Stored(spend(scale))
 }
 
 func TestAmounts(t *testing.T) {
@@ -41,9 +43,21 @@ func FuzzAmount(f *testing.F) {
 		if err != nil {
 			return
 		}
-		echo := inUnit(n, &cretov1.Meter{Unit: "USD", Scale: 2})
+		echo := spend(2).InUnit(n)
 		if again, err := storedAmount(echo, 2); err != nil || again != n {
 			t.Errorf("%q is echoed as %q: got %d, %v; want %d", text, echo, again, err, n)
+		}
+	})
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add("3600s/day")
+	f.Add("1_000 / 7d")
+	f.Add("5/hours")
+	f.Fuzz(func(t *testing.T, text string) {
+		l, err := Parse("spend", text)
+		if l.Quota.Account[0] = 1; err == nil && l.Quota.Check() != nil {
+			t.Errorf("%q: got the invalid quota %+v", text, l.Quota)
 		}
 	})
 }
