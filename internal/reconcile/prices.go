@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/billing/repricing"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -165,7 +166,7 @@ func readPrices(dir string, approvals []approval) (*prices, error) {
 		versions = append(versions, repricing.Version{BookBody: *body, Approved: a.Entry})
 	}
 	return newPrices(versions, func(hash nhi.Digest) (*price.Book, error) {
-		text, err := os.ReadFile(bookFile(dir, hash))
+		text, err := boundedfile.Read(bookFile(dir, hash), kind.MaxBookParts*kind.BookPartSize)
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // the cluster had only its hash
 			return nil, nil

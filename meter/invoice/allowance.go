@@ -1,16 +1,19 @@
 package invoice
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"math/big"
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/price"
 )
 
 // Allowance is the units of a meter that one period of a subscription includes. They cover the
-// first usage of that time, on whichever invoices it falls. Amounts are at the meter's scale.
+// usage of that time, on whichever invoices it falls. Amounts are at the meter's scale.
 type Allowance struct {
 	Subscription string        `json:"subscription"`
 	Meter        string        `json:"meter"`
@@ -72,6 +75,7 @@ func (d *Draft) Additive(meter string) bool {
 
 // allow checks the allowances of the terms.
 func (d *Draft) allow(t *Terms) error {
+	d.covered = make(map[segment]price.Decimal)
 	for _, a := range t.Allowances {
 		w := window{meter: a.Meter, from: a.From.UnixNano(), to: a.To.UnixNano(), unlimited: a.Units == Unlimited}
 		if !w.unlimited {
@@ -92,23 +96,110 @@ func (d *Draft) allow(t *Terms) error {
 	return nil
 }
 
-// cover draws an event's amount from the allowances of its time, and returns the priced units that
-// they cover. A negative amount gives back what they have covered.
-func (d *Draft) cover(meter string, at int64, n *big.Int) price.Decimal {
-	m := d.meters[meter]
+// segment is a time in which the same allowances of a meter apply.
+type segment struct {
+	meter     string
+	n         int // how many starts and ends of allowances precede it
+	unlimited bool
+}
+
+// cover draws an event's amount from the allowances of its time. A negative amount gives back what
+// they have covered.
+func (d *Draft) cover(g *group, meter string, leaf *verify.Leaf, n *big.Int) {
+	m, s := g.meter, segment{meter: meter}
 	amount := shift(price.BigInt(n), m.scale-m.def.Scale)
 	rest := amount
 	for i := range d.windows {
-		if w := &d.windows[i]; w.meter == meter && w.from <= at && at < w.to {
+		switch w := &d.windows[i]; {
+		case w.meter != meter || leaf.Time < w.from:
+		case leaf.Time >= w.to:
+			s.n += 2
+		default:
 			before := w.covered()
-			w.net = w.net.Add(rest)
+			w.net, s.n, s.unlimited = w.net.Add(rest), s.n+1, s.unlimited || w.unlimited
 			rest = rest.Sub(w.covered().Sub(before))
 		}
 	}
-	if m.unit == "" {
-		return amount.Sub(rest)
+	covered := amount.Sub(rest)
+	if m.unit != "" {
+		covered = shift(covered, m.def.Scale)
 	}
-	return shift(amount.Sub(rest), m.def.Scale)
+	d.covered[s] = d.covered[s].Add(covered)
+	units := m.priced(price.BigInt(n))
+	if last := len(g.claims) - 1; !m.single && last >= 0 && g.claims[last].segment == s {
+		g.claims[last].units = g.claims[last].units.Add(units)
+	} else {
+		g.claims = append(g.claims, claim{segment: s, leaf: leaf.Index, units: units})
+	}
+}
+
+// claim is a group's usage in one segment, or one event of a meter whose events are priced singly.
+type claim struct {
+	segment
+	leaf        uint64
+	units, free price.Decimal // priced
+}
+
+// allocate divides what the allowances have covered in each segment among the usage of that time.
+// It keeps the order of Included: by charge, by part, and then by time if the price depends on that.
+func (d *Draft) allocate(order []groupKey) {
+	if len(d.windows) == 0 {
+		return
+	}
+	type part struct {
+		charge *price.Charge
+		name   string
+	}
+	type ranked struct {
+		*claim
+		charge, part int
+		leaf         uint64
+	}
+	charges, parts := map[*price.Charge]int{nil: len(d.book.Charges)}, map[part]int{}
+	for i := range d.book.Charges {
+		charges[&d.book.Charges[i]] = i
+	}
+	var list []ranked
+	for _, k := range order {
+		g := d.groups[k]
+		p := part{charge: d.find(k, g)}
+		if p.charge != nil {
+			p.name = p.charge.Group(g.of)
+		}
+		if _, known := parts[p]; !known {
+			parts[p] = len(parts)
+		}
+		for i := range g.claims {
+			r := ranked{&g.claims[i], charges[p.charge], parts[p], 0}
+			if p.charge != nil && p.charge.Ordered() {
+				r.leaf = g.claims[i].leaf
+			}
+			list = append(list, r)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b ranked) int {
+		return cmp.Or(cmp.Compare(a.charge, b.charge), cmp.Compare(a.part, b.part), cmp.Compare(a.leaf, b.leaf))
+	})
+	left := maps.Clone(d.covered)
+	for _, c := range list {
+		var zero price.Decimal
+		rest := left[c.segment]
+		if c.free = c.units; !c.unlimited { // between zero and rest, which is negative after a refund
+			c.free = price.Min(price.Max(c.units, price.Min(rest, zero)), price.Max(rest, zero))
+		}
+		left[c.segment] = rest.Sub(c.free)
+	}
+}
+
+// free returns the units that allowances cover of each event of a group, or of all together.
+func (g *group) free(each bool) (list []price.Decimal) {
+	for _, c := range g.claims {
+		list = append(list, c.free)
+	}
+	if each {
+		return list
+	}
+	return []price.Decimal{price.Sum(list...)}
 }
 
 // Allowances returns those of the terms, with what they have covered of the leaves so far.
@@ -118,16 +209,4 @@ func (d *Draft) Allowances() []Allowance {
 		list[i].Covered = d.windows[i].covered()
 	}
 	return list
-}
-
-// covered is the part of a group's units that allowances cover.
-type covered struct {
-	sum  price.Decimal
-	each []price.Decimal // by position in group.each
-}
-
-func (c *covered) add(units price.Decimal, single bool) {
-	if c.sum = c.sum.Add(units); single {
-		c.each = append(c.each, units)
-	}
 }

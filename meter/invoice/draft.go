@@ -66,7 +66,8 @@ type Draft struct {
 	paid  map[Origin][]stretch // of terms: whose usage counts
 	cuts  []time.Time          // of terms: when funds start, renew or end
 
-	windows []window // of terms: by position in Allowances
+	windows []window                  // of terms: by position in Allowances
+	covered map[segment]price.Decimal // by windows, in priced units
 
 	costs   func(Cost) // see Split
 	groupBy []string   // see GroupBy
@@ -91,7 +92,7 @@ type group struct {
 	each    []price.Event        // with single
 	all     *aggregate.Aggregate // instead of units, if the meter is no sum
 	changes []levelChange        // of a recurring meter, besides all
-	free    covered
+	claims  []claim              // of a meter with allowances
 	when    weights
 	meter   *meterOf // nil: it has no price
 }
@@ -139,6 +140,7 @@ func (d *Draft) Again() bool {
 
 func (d *Draft) reset() {
 	clear(d.groups)
+	clear(d.covered)
 	for i := range d.windows {
 		d.windows[i].net = price.Decimal{}
 	}
@@ -346,7 +348,7 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) er
 	}
 	g.units.Add(&g.units, n)
 	if m != nil && m.windowed {
-		g.free.add(d.cover(u.meter, leaf.Time, n), m.single)
+		d.cover(g, u.meter, leaf, n)
 	}
 	if m != nil && m.single {
 		if d.single++; d.single > maxSingle {
@@ -489,6 +491,7 @@ func (d *Draft) sort(inv *Invoice, p Period) (map[*price.Charge]*charged, error)
 		return nil, err
 	}
 	order := slices.SortedFunc(maps.Keys(d.groups), compareGroups)
+	d.allocate(order)
 	by := make(map[*price.Charge]*charged)
 	unknown := make(map[string]int)
 	all, err := d.units(order, p)
@@ -566,10 +569,9 @@ func (c *charged) add(k groupKey, g *group, units price.Decimal) {
 		c.place[name] = i
 		c.parts = append(c.parts, price.Part{Name: name})
 	}
-	events, free, byKind := g.each, g.free.each, c.charge.ByKind()
+	events, free, byKind := g.each, g.free(c.charge.Ordered()), c.charge.ByKind()
 	if !c.charge.Ordered() || g.all != nil {
 		events = []price.Event{{Units: units, Count: int(min(g.events, 1<<31-1))}}
-		free = []price.Decimal{g.free.sum}
 	}
 	for n, e := range events {
 		if n < len(free) && !free[n].IsZero() {

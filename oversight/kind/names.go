@@ -17,7 +17,7 @@ const (
 // grant of an action, and these are events of their own. The claim of a quota.raise makes it.
 func Ungranted() []string {
 	return []string{
-		"book.activate", "book.mark", "book.propose", "customer.assign", "customer.set", "fund.close", "fund.open", "fund.topup", "invoice.credit", "invoice.dispute", "invoice.issue",
+		"book.activate", "book.propose", "customer.assign", "customer.set", "fund.close", "fund.open", "fund.topup", "invoice.credit", "invoice.dispute", "invoice.issue",
 		"invoice.pay", "invoice.void", "meter.define", "meter.retire", "plan.set", Publish, "quota.account", "quota.account.close",
 		"quota.account.move", "quota.correct", "quota.grant", "quota.reserve",
 		"quota.set", "quota.share", "quota.writeoff", "sandbox.claim",

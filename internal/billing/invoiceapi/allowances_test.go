@@ -49,7 +49,8 @@ func TestPartlyInvoicedPeriodKeepsItsUnusedUnits(t *testing.T) {
 	january := w.issue(who, "2026-01")
 	wantIncluded(t, january, "55")
 
-	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.Allowances})
+	order := w.Sign(w.SystemEvent(w.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.Allowances}))
+	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.Allowances, Order: order})
 	w.use(who, "tokens", 70)
 	w.goToDay(time.March, 2)
 	wantIncluded(t, w.issue(who, "2026-02"), "45")

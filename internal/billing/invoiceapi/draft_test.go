@@ -84,7 +84,8 @@ func TestIndexedDraftsEqualExportedOnes(t *testing.T) {
 					for _, line := range result.Unverified {
 						if strings.Contains(line, "reversed usage") {
 							adjustments++
-						} else if !strings.HasPrefix(line, "that no event") && !strings.HasPrefix(line, "which accounts") && !strings.HasPrefix(line, "tax rate") {
+						} else if !strings.HasPrefix(line, "that no event") && !strings.HasPrefix(line, "which accounts") && !strings.HasPrefix(line, "tax rate") &&
+							!strings.HasPrefix(line, "how many included units") {
 							t.Errorf("%s: the evidence does not confirm: %s", month, line)
 						}
 					}

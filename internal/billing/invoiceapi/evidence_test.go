@@ -154,7 +154,7 @@ func TestInflatedTermsFail(t *testing.T) {
 		"fee price":      func(inv *invoice.Invoice) { inv.Terms.Fees[0].Price = "99.00" },
 		"fee days":       func(inv *invoice.Invoice) { inv.Terms.Fees[0].Days = 31 },
 		"fee twice":      func(inv *invoice.Invoice) { inv.Terms.Fees = append(inv.Terms.Fees, inv.Terms.Fees[0]) },
-		"included units": func(inv *invoice.Invoice) { inv.Terms.Included = nil },
+		"included units": func(inv *invoice.Invoice) { inv.Terms.Allowances = nil },
 		"wallet":         func(inv *invoice.Invoice) { inv.Terms.Funds[0].Balance = price.Int(1) },
 		"aggregation":    func(inv *invoice.Invoice) { inv.Meters[0].Aggregation = "sum" },
 		"no definition":  func(inv *invoice.Invoice) { inv.Meters = nil },

@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -16,6 +15,9 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
+
+// recentCalls is how many reservations show which books the gateways use.
+const recentCalls = 250
 
 // Mark asks to mark a price book.
 type Mark struct {
@@ -67,14 +69,20 @@ func MarkBook(ctx context.Context, conn grpc.ClientConnInterface, signer Submitt
 	return r.GetBook(), err
 }
 
-// checkNotForCalls refuses the book of the latest model call. The ledger would refuse all later calls.
+// checkNotForCalls refuses a book of the latest model calls. The ledger would refuse all later calls.
 func checkNotForCalls(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, m Mark, versions []*cretov1.PriceBook) error {
 	used := m.ID == m.GatewayBook
-	for e, err := range modelcall.AcceptedEvents(ctx, conn, tenant, &cretov1.EventFilter{Kind: kind.CallReserve}, true) {
-		if err != nil {
-			return err
+	page, err := cretov1.NewEventServiceClient(conn).ListEvents(ctx, &cretov1.ListEventsRequest{
+		Tenant: tenant[:], Filter: &cretov1.EventFilter{Kind: kind.CallReserve}, NewestFirst: true, WithPayload: true, WithoutSignatures: true, PageSize: recentCalls,
+	})
+	if err != nil {
+		return err
+	}
+	for _, e := range page.GetEvents() {
+		if leaf, err := verify.DecodeLeaf(e.GetLeaf()); err != nil || !leaf.Outcome.Code.Accepted() {
+			continue
 		}
-		ev, err := nhi.DecodeEvent(e.Payload)
+		ev, err := nhi.DecodeEvent(e.GetPayload())
 		if err != nil {
 			return err
 		}
@@ -83,7 +91,6 @@ func checkNotForCalls(ctx context.Context, conn grpc.ClientConnInterface, tenant
 			return err
 		}
 		used = used || slices.ContainsFunc(versions, func(b *cretov1.PriceBook) bool { return slices.Equal(b.GetSha256(), call.Book[:]) })
-		break
 	}
 	if used {
 		return newError(Invalid, "price book %q prices model calls, which must draw on budgets; publish selling prices under another ID", m.ID)

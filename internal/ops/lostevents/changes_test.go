@@ -35,7 +35,7 @@ approval.report approval.request approval.review approval.standing approval.vote
 approver.away approver.confirm approver.enroll approver.invite approver.session attestation.sandbox
 book.propose book.store budget.request channel.test customer.assign customer.set delegation.assign
 delegation.guard delegation.register expiry.digest fund.open fund.topup identity.confirm
-identity.register inference.progress inference.reconcile inference.reserve inference.resolve
+identity.register inference.progress inference.reconcile inference.reprice inference.reserve inference.resolve
 inference.settle invoice.collect invoice.credit invoice.dispute invoice.issue invoice.pay
 invoice.void message.ack message.open message.prekeys message.send meter.define node.diverged
 outbox.callback outbox.sent outbox.take plan.set quota.account quota.close quota.correct quota.grant

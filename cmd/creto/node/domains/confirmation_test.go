@@ -257,7 +257,7 @@ func TestConfirmableKindsAreAdministrative(t *testing.T) {
 			t.Errorf("%s is not an administrative request of a tenant", k.Name)
 		}
 	}
-	if n != 34 {
-		t.Errorf("got %d confirmable kinds, want 34; is a name misspelled?", n)
+	if n != 35 {
+		t.Errorf("got %d confirmable kinds, want 35; is a name misspelled?", n)
 	}
 }
