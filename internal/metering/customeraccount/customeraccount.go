@@ -4,6 +4,7 @@ package customeraccount
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -23,22 +24,39 @@ import (
 // Account is the account that a workload's token charges for a customer.
 type Account struct {
 	ID, Parent nhi.ID
-	Name       string // customer:ID
+	Name       string // customer:ID; Parent and Name are set if it does not exist
 	Exists     bool
 }
 
-// Split cuts a path such as support/refunds/customer:acme before the customer's name, which can have
-// slashes of its own.
-func Split(path string) (parent, name string, ok bool) {
-	parent, id, ok := strings.Cut(path, "/"+subaccount.Prefix)
-	return parent, subaccount.Prefix + id, ok && parent != ""
+// A Session is a command's access to its tenant.
+type Session interface {
+	ResolveAccount(ctx context.Context, text string) (nhi.ID, error)
+	TenantCall(ctx context.Context, fn func(ctx context.Context, client *creto.Client, tenant []byte) error) error
 }
 
-// Find returns the account that the name customer:ID means below a workload's account. It follows
-// [subaccount.Resolve].
-func Find(ctx context.Context, conn grpc.ClientConnInterface, tenant, parent nhi.ID, name string) (Account, error) {
+// Resolve returns the account with an ID, name or path. It also accepts WORKLOAD/customer:ID for a
+// customer who has no account yet, which the caller then creates.
+func Resolve(ctx context.Context, s Session, text string) (account Account, _ error) {
+	id, err := s.ResolveAccount(ctx, text)
+	workload, customerID, isCustomer := strings.Cut(text, "/"+subaccount.Prefix) // the ID can have slashes
+	if _, unknown := errors.AsType[*names.NotFoundError](err); !unknown || !isCustomer || workload == "" {
+		return Account{ID: id, Exists: true}, err
+	}
+	parent, err := s.ResolveAccount(ctx, workload)
+	if err != nil {
+		return account, err
+	}
+	err = s.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) (err error) {
+		account, err = find(ctx, client, nhi.ID(tenant), parent, customerID)
+		return err
+	})
+	return account, err
+}
+
+// find returns a customer's account below a workload's. It follows [subaccount.Resolve].
+func find(ctx context.Context, conn grpc.ClientConnInterface, tenant, parent nhi.ID, customerID string) (Account, error) {
+	name := subaccount.Prefix + customerID
 	a := Account{Parent: parent, Name: name}
-	customerID := strings.TrimPrefix(name, subaccount.Prefix)
 	if err := subaccount.CheckID(customerID); err != nil {
 		return a, err
 	}

@@ -49,7 +49,7 @@ func Resolve(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, 
 	}
 	n, err := a.Stored(m)
 	if err != nil {
-		return 0, &AmountError{err}
+		return 0, err
 	}
 	for _, warning := range append(m.Warnings(), a.Doubt(m)) {
 		if warning != "" {
@@ -58,9 +58,6 @@ func Resolve(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, 
 	}
 	return n, nil
 }
-
-// AmountError is the error of Resolve for an amount that does not suit its meter.
-type AmountError struct{ error }
 
 // InUnit formats a stored integer in the meter's unit.
 func (m Meter) InUnit(stored uint64) string {

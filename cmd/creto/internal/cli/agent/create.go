@@ -104,7 +104,7 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 		}
 		for i, amount := range amounts {
 			q := &spec.Quotas[i]
-			if q.Limit, err = env.ResolveLimit(ctx, m.Client, m.Tenant, q.Meter, amount); err != nil {
+			if q.Limit, err = limits.Resolve(ctx, m.Client, m.Tenant, q.Meter, amount, env.Settings.Warner(env.Err)); err != nil {
 				return nil, err
 			}
 		}

@@ -99,7 +99,7 @@ customer.set on the root account.`,
 			var err error
 			switch {
 			case len(args) == 1:
-				account, err = env.ResolveOrNewAccount(c.Context(), args[0])
+				account, err = customeraccount.Resolve(c.Context(), env, args[0])
 				b.Account = account.ID
 			case p.Name == "":
 				err = cmdenv.UsageError(errors.New("ACCOUNT or --name is required"))

@@ -153,7 +153,7 @@ func parseFeature(ctx context.Context, env *cmdenv.Env, s string) (f kind.Stripe
 		return f, cmdenv.UsageError(err)
 	}
 	err = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
-		f.Limit, err = env.ResolveLimit(ctx, cl, nhi.ID(tenant), f.Meter, amount)
+		f.Limit, err = limits.Resolve(ctx, cl, nhi.ID(tenant), f.Meter, amount, env.Settings.Warner(env.Err))
 		return err
 	})
 	return f, err

@@ -43,6 +43,15 @@ func (env *Env) Infof(format string, args ...any) {
 	fmt.Fprintln(env.Err, Visible(fmt.Sprintf(format, args...)))
 }
 
+// Warner returns a function that prints a warning to w, unless the output is quiet.
+func (s *Settings) Warner(w io.Writer) func(warning string) {
+	return func(warning string) {
+		if !s.Quiet {
+			fmt.Fprintln(w, Visible("warning: "+warning))
+		}
+	}
+}
+
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w any) bool {
 	f, ok := w.(*os.File)

@@ -133,7 +133,7 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 		}
 		for i := range budgets {
 			if amount, ok := amounts[i]; ok {
-				if budgets[i].Limit, err = env.ResolveLimit(ctx, cl, w.Tenant(), budgets[i].Meter, amount); err != nil {
+				if budgets[i].Limit, err = limits.Resolve(ctx, cl, w.Tenant(), budgets[i].Meter, amount, env.Settings.Warner(env.Err)); err != nil {
 					return err
 				}
 			}

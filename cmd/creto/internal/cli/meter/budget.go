@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/metering/customeraccount"
 	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -85,7 +86,7 @@ on the account.`,
 			}); err != nil {
 				return err
 			}
-			account, err := env.ResolveOrNewAccount(c.Context(), args[0])
+			account, err := customeraccount.Resolve(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/metering/customeraccount"
 	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -132,7 +133,7 @@ on the account.` + amountHelp,
   creto quota set / minutes 600 --period month --carry 200 --reason 'contract 17'`,
 		Args: cmdenv.ExactArgs("ACCOUNT", "METER", "LIMIT"),
 		RunE: func(c *cobra.Command, args []string) error {
-			account, err := env.ResolveOrNewAccount(c.Context(), args[0])
+			account, err := customeraccount.Resolve(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}

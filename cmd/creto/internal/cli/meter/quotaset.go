@@ -56,8 +56,8 @@ func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor
 	if len(drops) > 0 {
 		env.Infof("  hint: --keep changes only what you give")
 	}
-	if warning := limits.Restart(b, counters.Quotas()); warning != "" && account.Exists && !env.Settings.Quiet {
-		env.Infof("warning: %s", warning)
+	if warning := limits.Restart(b, counters.Quotas()); warning != "" && account.Exists {
+		env.Settings.Warner(env.Err)(warning)
 	}
 	r := recorder{actor: w}
 	err = w.Together(func() error {
