@@ -16,7 +16,7 @@ import (
 type Allowance struct {
 	kind.Included
 	Subscription nhi.ID
-	From, To     int64 // ns: the start of the first charged day, and the end of the last
+	From, To     int64 // ns; whole days, without those of a trial or after the last charged day
 }
 
 // AllowancesOf returns the allowances of a customer's subscriptions that overlap [from, to). They
@@ -60,7 +60,7 @@ func periodAllowances(v ledger.View, loc *time.Location, id nhi.ID, start, end i
 			}
 			i := slices.IndexFunc(list, func(a Allowance) bool { return a.Meter == included.Meter && !a.Unlimited })
 			if i < 0 {
-				i, list = len(list), append(list, Allowance{kind.Included{Meter: included.Meter}, id, charged[0].from, charged[len(charged)-1].to})
+				i, list = len(list), append(list, Allowance{kind.Included{Meter: included.Meter}, id, c.first, charged[len(charged)-1].to})
 			}
 			list[i].Amount += share(included.Amount, c.days, of) // the days add up to one period at most
 		}

@@ -1,6 +1,7 @@
 package billing
 
 import (
+	"cmp"
 	"math/bits"
 	"slices"
 	"time"
@@ -134,13 +135,15 @@ type planDays struct {
 	days int
 
 	from, to int64 // the start of the first day, and the end of the last
+	first    int64 // the start of the period's first day after a trial, even if that is paused
 }
 
 // chargedDays returns which plans a period is charged by, and how many days it has. A day belongs to the terms that it begins with; days of
 // a trial or a pause belong to none. With a change that charges the running period in full, the first plan of the period has all of them.
 // Changes from the instant known on do not count: the terms before it are taken to last.
 func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end, known int64) (list []planDays, of int) {
-	full, all, last := false, 0, int64(0)
+	full, all := false, 0
+	var firstDay, last int64
 	first := time.Unix(0, start).In(loc)
 	midnight := func(n int) int64 {
 		return time.Date(first.Year(), first.Month(), first.Day()+n, 0, 0, 0, 0, loc).UnixNano()
@@ -154,7 +157,7 @@ func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end, known
 		if !ok || s.TrialEnd >= ends {
 			continue
 		}
-		all, last = all+1, ends
+		all, firstDay, last = all+1, cmp.Or(firstDay, begins), ends
 		full = full || s.Change == kind.ChangeNow && s.From > s.Start && s.From >= start
 		if s.Standing != customer.Active {
 			continue
@@ -162,12 +165,12 @@ func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end, known
 		if n := len(list); n > 0 && list[n-1].leaf == s.PlanLeaf {
 			list[n-1].days, list[n-1].to = list[n-1].days+1, ends
 		} else {
-			list = append(list, planDays{plan, s.PlanLeaf, 1, begins, ends})
+			list = append(list, planDays{plan, s.PlanLeaf, 1, begins, ends, firstDay})
 		}
 	}
 	if full && len(list) > 0 {
 		list = list[:1]
-		list[0].days, list[0].to = all, last
+		list[0].days, list[0].from, list[0].to = all, firstDay, last
 	}
 	return list, of
 }

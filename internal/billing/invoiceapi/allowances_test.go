@@ -1,6 +1,8 @@
 package invoiceapi
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -56,6 +58,27 @@ func TestPartlyInvoicedPeriodKeepsItsUnusedUnits(t *testing.T) {
 	wantIncluded(t, w.issue(who, "2026-02"), "45")
 	if _, err := w.check(january, w.evidence(january)); err != nil {
 		t.Errorf("verify the invoice of level 7: %v", err)
+	}
+
+	w.do(kind.InvoiceVoid, kind.MoveBody{Number: january.Details.Number, Reason: "wrong address"})
+	again := must(w.service.PreviewInvoice(t.Context(), w.request(who, "2026-01")))(t)
+	if got, want := fmt.Sprint(again.GetWarnings()), "counted 55 included units of tokens as used, but after this invoice 25 are"; !strings.Contains(got, want) {
+		t.Errorf("got %s, want %q", got, want)
+	}
+}
+
+func TestAllowanceCoversTheDayOfAResume(t *testing.T) {
+	for change, want := range map[kind.Change]string{kind.ChangeNow: "50", kind.ChangeProrated: "11"} { // 3 of 28 days
+		w := newWorld(t)
+		who := w.addCustomer("acme")
+		w.goToDay(time.January, 2)
+		w.subscribeTo(who, "first", "pro")
+		w.do(kind.SubscriptionPause, kind.StandingBody{Subscription: ledgertest.ID("first"), Change: kind.ChangeNext})
+		w.goToDay(time.February, 26)
+		w.do(kind.SubscriptionResume, kind.StandingBody{Subscription: ledgertest.ID("first"), Change: change})
+		w.use(who, "tokens", 50)
+		w.goToDay(time.March, 3)
+		wantIncluded(t, w.preview(who, "2026-02"), want)
 	}
 }
 

@@ -196,3 +196,31 @@ func (s *Service) useChanges(ctx context.Context, h *verify.CompletenessHeader, 
 	}
 	return changes, nil
 }
+
+// warnLaterUse warns if the next period's invoice is already issued, and has counted other included
+// units as used than inv leaves. That can happen when a void invoice is billed again.
+func (s *Service) warnLaterUse(ctx context.Context, req *DraftRequest, inv *invoice.Invoice) error {
+	if inv.Terms == nil || len(inv.Terms.Allowances) == 0 {
+		return nil
+	}
+	h := req.Log.Header()
+	return s.call(ctx, func(ctx context.Context, cl Client) error {
+		issued, err := listInvoices(ctx, cl, h.Tenant, *req.Customer)
+		i := slices.IndexFunc(issued, func(i *cretov1.Invoice) bool { return i.GetFromNs() == h.To && i.GetState() != billing.Void.String() })
+		if err != nil || i < 0 || inv.Terms.Interim {
+			return err
+		}
+		next := issued[i]
+		_, applied, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
+			Tenant: h.Tenant[:], Customer: req.Customer[:], FromNs: h.To, ToNs: next.GetToNs(), BilledUntilNs: next.GetToNs(),
+		})
+		for _, a := range inv.Terms.Allowances {
+			used := a.Used.Add(a.Covered)
+			if j := slices.IndexFunc(applied, a.SamePeriod); j >= 0 && a.Units != invoice.Unlimited && !applied[j].Used.Equal(used) {
+				s.warn(Notice, "invoice %s counted %s included units of %s as used, but after this invoice %s are; unless a reversal has adjusted %[1]s, void it and bill its period again",
+					next.GetNumber(), applied[j].Used, a.Meter, used)
+			}
+		}
+		return err
+	})
+}

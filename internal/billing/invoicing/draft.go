@@ -116,6 +116,9 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 		return nil, err
 	}
 	s.warnUnreturned(inv)
+	if err := s.warnLaterUse(ctx, req, inv); err != nil {
+		return nil, err
+	}
 	for _, u := range inv.Unpriced {
 		why := "no charge in the price book matches it"
 		if strings.HasPrefix(u.Units, "-") {
