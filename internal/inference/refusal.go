@@ -222,11 +222,16 @@ func raiseCommand(r *kind.Refusal) string {
 	if r.Last != 0 {
 		period = "" // a rolling period is optional if the account has no other
 	}
+	var used uint64
+	for _, n := range []uint64{r.Charged, r.Open, r.Excess, r.Over} {
+		used += min(n, kind.MaxAmount-used)
+	}
+	needed := r.Want + used - min(used, r.Limit) // a raise first covers what is above the limit
 	currency, isMoney := kind.MoneyCurrency(r.Meter)
 	if !isMoney {
-		return fmt.Sprintf("creto quota raise %s/%s%s +%d --for 4h --reason REASON", r.Account, r.Meter, period, r.Want)
+		return fmt.Sprintf("creto quota raise %s/%s%s +%d --for 4h --reason REASON", r.Account, r.Meter, period, needed)
 	}
-	return fmt.Sprintf("creto budget raise %s +%d%s%s --for 4h --reason REASON", r.Account, wholeAmount(r.Want+1), currency, period)
+	return fmt.Sprintf("creto budget raise %s +%d%s%s --for 4h --reason REASON", r.Account, wholeAmount(needed+1), currency, period)
 }
 
 // wholeAmount rounds money up to whole units of its currency.

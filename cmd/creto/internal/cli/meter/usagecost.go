@@ -262,7 +262,7 @@ was in force. A file or a hash prices the whole range.
 					env.Infof("the total excludes %s that was reported directly as a cost; budgets count it", amount)
 				} else if p.Charge == "" {
 					unpriced = true
-					env.Infof("warning: the total excludes usage of %s without a price; add a charge for it to the book", p.Meter)
+					env.Infof("warning: the total excludes usage of %s without a price; if it has a cost, add a charge for it to the book", p.Meter)
 				}
 			}
 			if books := r.GetBooks(); book == nil && len(books) > 0 && books[0].GetFromTimeNs() > req.FromTimeNs && unpriced {
