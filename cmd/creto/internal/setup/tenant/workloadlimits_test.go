@@ -18,7 +18,6 @@ import (
 
 // newWorkloadRig has applied a workload named bot with the given keys.
 func newWorkloadRig(t *testing.T, keys string) *tenantRig {
-	lane.Integration(t)
 	r := newTenantRig(t)
 	r.describe("ada", "{name: eng, group: eng, budget: 900USD/month}")
 	r.apply("create the tenant")
@@ -28,6 +27,7 @@ func newWorkloadRig(t *testing.T, keys string) *tenantRig {
 }
 
 func TestPlanShowsLimitsAsRead(t *testing.T) {
+	lane.Integration(t)
 	r := newWorkloadRig(t, "customers: {quotas: {refund: 3/day, gpu_seconds: 3600/day}}")
 	if plan, want := strings.Join(r.planned, "\n"), "gpu_seconds/day: 3.6 s for each customer"; !strings.Contains(plan, want) {
 		t.Errorf("got %q, want %q", plan, want)
@@ -59,6 +59,7 @@ func TestPlanShowsLimitsAsRead(t *testing.T) {
 }
 
 func TestSetupKeepsAWorkloadsHigherBudget(t *testing.T) {
+	lane.Integration(t)
 	r := newWorkloadRig(t, "budget: 200USD/month, customers: {budget: 1USD/month}")
 	ctx, read := t.Context(), r.reader()
 	authority := change.SignedBy(read.authority)
