@@ -172,6 +172,15 @@ func shrink(t *testing.T, steps []step, found *mismatch) ([]step, *mismatch) {
 	return steps, found
 }
 
+// regressions are sequences that new seeds have found.
+var regressions = [][]step{
+	// An interim invoice and the month's last one state different earlier use, and are adjusted later.
+	{
+		{"wait", 71, 32}, {"subscribe", 46, 60}, {"report sold units", 73, 0}, {"wait", 66, 62}, {"report sold units", 43, 69}, {"wait", 54, 71},
+		{"report sold units", 81, 41}, {"report sold units", 49, 46}, {"interim invoice", 86, 51}, {"reverse", 77, 50}, {"wait", 87, 22}, {"reverse", 0, 17},
+	},
+}
+
 // TestAmountsFollowTheModel runs fixed seeds. CRETO_AMOUNTS_FOR=20m runs new ones for that long.
 func TestAmountsFollowTheModel(t *testing.T) {
 	lane.Volume(t)
@@ -186,6 +195,11 @@ func TestAmountsFollowTheModel(t *testing.T) {
 		first, more = uint64(time.Now().UnixNano()), func(uint64) bool { return time.Now().Before(end) }
 	}
 	seen, seed := map[string]int{}, first
+	for _, steps := range regressions {
+		if found := play(t, steps, "", map[string]int{}); found != nil {
+			t.Errorf("%s\nsteps: %v", found.text, steps)
+		}
+	}
 	for ; more(seed); seed++ {
 		if found := play(t, generate(seed), "", seen); found != nil {
 			steps, found := shrink(t, generate(seed), found)

@@ -42,11 +42,13 @@ func priceArrivesLate(t *testing.T, c *company) {
 	}
 	wantBudgetsEqual(t, c, finance, sumMonth(t, r.stdout, "team", time.Now().UTC().Format("2006-01")))
 
-	auditor := c.people["audrey"]
+	auditor := c.hireInto(t, "abel", "audit")
+	auditor.login(t)
 	lines := billLines(c.providers["anthropic"].Bill(), c.founded)
 	auditor.write(t, "late.csv", "request_id,time,model,input_tokens,output_tokens,cost\n"+strings.Join(lines, ""))
-	find(t, auditor.creto(t, "inference", "reconcile", "late.csv", "--deployment", "anthropic", "--from", from, "--to", to,
-		"--fail-on-difference", "--pack", auditor.path("late")), `calls with a later price +\d+, charged`)
+	reconcile := []string{"inference", "reconcile", auditor.path("late.csv"), "--deployment", "anthropic", "--from", from, "--to", to}
+	find(t, finance.creto(t, append(reconcile, "--fail-on-difference")...), `calls with a later price +\d+, charged`)
+	auditor.creto(t, append(reconcile, "--pack", auditor.path("late"))...)
 	c.evidence.verify(t, auditor.path("late"), "0 different", "calls with a later price")
 
 	wantText(t, c.operator.authority.creto(t, "price", "add-model", provider.NewClaude, "--from", "prices.json", "--effective", from),

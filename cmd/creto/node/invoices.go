@@ -19,7 +19,7 @@ import (
 )
 
 // newInvoiceService wires InvoiceService to the node.
-func (s *Server) newInvoiceService() cretov1.InvoiceServiceServer {
+func (s *Server) newInvoiceService() invoiceapi.Server {
 	return invoiceapi.New(invoiceapi.Config{
 		Logs: snapshots{s}, Meter: s.domains.Meter, Scans: s.domains.Scans, Now: s.now, Seal: s.sealAfter, Anchor: s.anchor,
 		Publish: func(ctx context.Context, tenant nhi.ID) error {

@@ -117,6 +117,7 @@ func (s *Server) register() error {
 		r := admission.Registrar{Server: g, Wrap: wrap(local).stream}
 		s.services(r)
 		cretov1.RegisterInvoiceServiceServer(r, invoices)
+		cretov1.RegisterAllowanceServiceServer(r, invoices)
 		cretov1.RegisterCredentialServiceServer(r, issued)
 		healthpb.RegisterHealthServer(r, s.health)
 		reflection.Register(r)

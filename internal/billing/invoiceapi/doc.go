@@ -1,4 +1,4 @@
-// Package invoiceapi implements InvoiceService on a node.
+// Package invoiceapi implements InvoiceService and AllowanceService on a node.
 //
 // It applies the rules of package invoicing to one snapshot of the ledger. An in-memory index
 // finds each customer's leaves, so one invoice reads only that customer's events, and any number

@@ -45,13 +45,20 @@ type Issuer func(ctx context.Context, body, addendum []byte) (*cretov1.Result, e
 
 type service struct {
 	cretov1.UnsafeInvoiceServiceServer
+	cretov1.UnsafeAllowanceServiceServer
 	Config
 	cache  blockCache
 	parsed bookCache
 }
 
+// Server implements both services.
+type Server interface {
+	cretov1.InvoiceServiceServer
+	cretov1.AllowanceServiceServer
+}
+
 // New returns the service. Register the same one on every listener, so that they share its index.
-func New(cfg Config) cretov1.InvoiceServiceServer { return &service{Config: cfg} }
+func New(cfg Config) Server { return &service{Config: cfg} }
 
 // draft runs a batch, first forcing a checkpoint if its period has none after it.
 func (s *service) draft(ctx context.Context, req *cretov1.DraftInvoicesRequest, progress scan.Progress, emit func(*cretov1.InvoiceResult, *invoice.Invoice) error) (nobody int, err error) {

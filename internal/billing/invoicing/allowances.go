@@ -35,7 +35,7 @@ func AllowanceTerm(a billing.Allowance) invoice.Allowance {
 
 // fetchAllowances returns a customer's allowances, and those that an earlier invoice has applied.
 func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowancesRequest) (all, billed []invoice.Allowance, err error) {
-	r, err := cretov1.NewInvoiceServiceClient(cl).ListAllowances(ctx, req)
+	r, err := cretov1.NewAllowanceServiceClient(cl).ListAllowances(ctx, req)
 	if status.Code(err) == codes.Unimplemented { // the cluster is below level 8
 		return nil, nil, nil
 	}
@@ -180,21 +180,25 @@ func (s *Service) useChanges(ctx context.Context, h *verify.CompletenessHeader, 
 	if err != nil {
 		return nil, err
 	}
-	changed := false
-	changes := mapSlice(issued.Terms.Allowances, func(a invoice.Allowance) invoice.UseChange {
+	stated := issued.Terms.Allowances
+	if billed := issued.Terms.Billed; billed != nil { // an earlier invoice of the month can state another use
+		stated = slices.Concat(stated, billed.Allowances)
+	}
+	differs := func(a invoice.Allowance) bool {
+		return slices.ContainsFunc(slices.Concat(before, after), func(b invoice.Allowance) bool { return a.SamePeriod(b) && !a.Used.Equal(b.Used) })
+	}
+	if !slices.ContainsFunc(stated, differs) {
+		return nil, nil
+	}
+	return mapSlice(issued.Terms.Allowances, func(a invoice.Allowance) invoice.UseChange {
 		used := func(list []invoice.Allowance) price.Decimal {
-			if i := slices.IndexFunc(list, a.SamePeriod); i >= 0 && !list[i].Used.Equal(a.Used) {
-				changed = true
+			if i := slices.IndexFunc(list, a.SamePeriod); i >= 0 {
 				return list[i].Used
 			}
 			return a.Used
 		}
 		return invoice.UseChange{Before: used(before), After: used(after)}
-	})
-	if !changed {
-		return nil, nil
-	}
-	return changes, nil
+	}), nil
 }
 
 // warnLaterUse warns if the next period's invoice is already issued, and has counted other included

@@ -1365,14 +1365,15 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\afrom_ns\x18\x03 \x01(\x03R\x06fromNs\x12\x13\n" +
 	"\x05to_ns\x18\x04 \x01(\x03R\x04toNs\x12\x14\n" +
 	"\x05units\x18\x05 \x01(\tR\x05units\x12\x12\n" +
-	"\x04used\x18\x06 \x01(\tR\x04used2\xaf\x04\n" +
+	"\x04used\x18\x06 \x01(\tR\x04used2\xda\x03\n" +
 	"\x0eInvoiceService\x12C\n" +
 	"\x0ePreviewInvoice\x12\x18.creto.v1.InvoiceRequest\x1a\x17.creto.v1.InvoiceResult\x12A\n" +
 	"\fIssueInvoice\x12\x18.creto.v1.InvoiceRequest\x1a\x17.creto.v1.InvoiceResult\x12R\n" +
 	"\rDraftInvoices\x12\x1e.creto.v1.DraftInvoicesRequest\x1a\x1f.creto.v1.DraftInvoicesResponse0\x01\x12R\n" +
 	"\x12GetInvoiceDocument\x12#.creto.v1.GetInvoiceDocumentRequest\x1a\x17.creto.v1.InvoiceResult\x12L\n" +
 	"\x0eStreamEvidence\x12\x1f.creto.v1.StreamEvidenceRequest\x1a\x17.creto.v1.EvidenceChunk0\x01\x12J\n" +
-	"\vGetBookText\x12\x1c.creto.v1.GetBookTextRequest\x1a\x1d.creto.v1.GetBookTextResponse\x12S\n" +
+	"\vGetBookText\x12\x1c.creto.v1.GetBookTextRequest\x1a\x1d.creto.v1.GetBookTextResponse2g\n" +
+	"\x10AllowanceService\x12S\n" +
 	"\x0eListAllowances\x12\x1f.creto.v1.ListAllowancesRequest\x1a .creto.v1.ListAllowancesResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
@@ -1435,14 +1436,14 @@ var file_creto_v1_invoice_proto_depIdxs = []int32{
 	7,  // 23: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
 	8,  // 24: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
 	10, // 25: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
-	12, // 26: creto.v1.InvoiceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
+	12, // 26: creto.v1.AllowanceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
 	3,  // 27: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
 	3,  // 28: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
 	6,  // 29: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
 	3,  // 30: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
 	9,  // 31: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
 	11, // 32: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
-	13, // 33: creto.v1.InvoiceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
+	13, // 33: creto.v1.AllowanceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
 	27, // [27:34] is the sub-list for method output_type
 	20, // [20:27] is the sub-list for method input_type
 	20, // [20:20] is the sub-list for extension type_name
@@ -1466,7 +1467,7 @@ func file_creto_v1_invoice_proto_init() {
 			NumEnums:      0,
 			NumMessages:   15,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_creto_v1_invoice_proto_goTypes,
 		DependencyIndexes: file_creto_v1_invoice_proto_depIdxs,

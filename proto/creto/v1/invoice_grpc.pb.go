@@ -25,7 +25,6 @@ const (
 	InvoiceService_GetInvoiceDocument_FullMethodName = "/creto.v1.InvoiceService/GetInvoiceDocument"
 	InvoiceService_StreamEvidence_FullMethodName     = "/creto.v1.InvoiceService/StreamEvidence"
 	InvoiceService_GetBookText_FullMethodName        = "/creto.v1.InvoiceService/GetBookText"
-	InvoiceService_ListAllowances_FullMethodName     = "/creto.v1.InvoiceService/ListAllowances"
 )
 
 // InvoiceServiceClient is the client API for InvoiceService service.
@@ -49,9 +48,6 @@ type InvoiceServiceClient interface {
 	StreamEvidence(ctx context.Context, in *StreamEvidenceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[EvidenceChunk], error)
 	// GetBookText returns the prices of a stored price book.
 	GetBookText(ctx context.Context, in *GetBookTextRequest, opts ...grpc.CallOption) (*GetBookTextResponse, error)
-	// ListAllowances returns the units that a customer's plans include in a period, with how many
-	// were used before it. It returns none below feature level 8.
-	ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error)
 }
 
 type invoiceServiceClient struct {
@@ -140,16 +136,6 @@ func (c *invoiceServiceClient) GetBookText(ctx context.Context, in *GetBookTextR
 	return out, nil
 }
 
-func (c *invoiceServiceClient) ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ListAllowancesResponse)
-	err := c.cc.Invoke(ctx, InvoiceService_ListAllowances_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // InvoiceServiceServer is the server API for InvoiceService service.
 // All implementations must embed UnimplementedInvoiceServiceServer
 // for forward compatibility.
@@ -171,9 +157,6 @@ type InvoiceServiceServer interface {
 	StreamEvidence(*StreamEvidenceRequest, grpc.ServerStreamingServer[EvidenceChunk]) error
 	// GetBookText returns the prices of a stored price book.
 	GetBookText(context.Context, *GetBookTextRequest) (*GetBookTextResponse, error)
-	// ListAllowances returns the units that a customer's plans include in a period, with how many
-	// were used before it. It returns none below feature level 8.
-	ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error)
 	mustEmbedUnimplementedInvoiceServiceServer()
 }
 
@@ -201,9 +184,6 @@ func (UnimplementedInvoiceServiceServer) StreamEvidence(*StreamEvidenceRequest, 
 }
 func (UnimplementedInvoiceServiceServer) GetBookText(context.Context, *GetBookTextRequest) (*GetBookTextResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetBookText not implemented")
-}
-func (UnimplementedInvoiceServiceServer) ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ListAllowances not implemented")
 }
 func (UnimplementedInvoiceServiceServer) mustEmbedUnimplementedInvoiceServiceServer() {}
 func (UnimplementedInvoiceServiceServer) testEmbeddedByValue()                        {}
@@ -320,24 +300,6 @@ func _InvoiceService_GetBookText_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
-func _InvoiceService_ListAllowances_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ListAllowancesRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(InvoiceServiceServer).ListAllowances(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: InvoiceService_ListAllowances_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(InvoiceServiceServer).ListAllowances(ctx, req.(*ListAllowancesRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // InvoiceService_ServiceDesc is the grpc.ServiceDesc for InvoiceService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -361,10 +323,6 @@ var InvoiceService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "GetBookText",
 			Handler:    _InvoiceService_GetBookText_Handler,
 		},
-		{
-			MethodName: "ListAllowances",
-			Handler:    _InvoiceService_ListAllowances_Handler,
-		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -378,5 +336,115 @@ var InvoiceService_ServiceDesc = grpc.ServiceDesc{
 			ServerStreams: true,
 		},
 	},
+	Metadata: "creto/v1/invoice.proto",
+}
+
+const (
+	AllowanceService_ListAllowances_FullMethodName = "/creto.v1.AllowanceService/ListAllowances"
+)
+
+// AllowanceServiceClient is the client API for AllowanceService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// AllowanceService reports the included units of plans, for invoices that are made from a log.
+type AllowanceServiceClient interface {
+	// ListAllowances returns the units that a customer's plans include in a period, with how many
+	// were used before it. It returns none below feature level 8.
+	ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error)
+}
+
+type allowanceServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewAllowanceServiceClient(cc grpc.ClientConnInterface) AllowanceServiceClient {
+	return &allowanceServiceClient{cc}
+}
+
+func (c *allowanceServiceClient) ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListAllowancesResponse)
+	err := c.cc.Invoke(ctx, AllowanceService_ListAllowances_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// AllowanceServiceServer is the server API for AllowanceService service.
+// All implementations must embed UnimplementedAllowanceServiceServer
+// for forward compatibility.
+//
+// AllowanceService reports the included units of plans, for invoices that are made from a log.
+type AllowanceServiceServer interface {
+	// ListAllowances returns the units that a customer's plans include in a period, with how many
+	// were used before it. It returns none below feature level 8.
+	ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error)
+	mustEmbedUnimplementedAllowanceServiceServer()
+}
+
+// UnimplementedAllowanceServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedAllowanceServiceServer struct{}
+
+func (UnimplementedAllowanceServiceServer) ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListAllowances not implemented")
+}
+func (UnimplementedAllowanceServiceServer) mustEmbedUnimplementedAllowanceServiceServer() {}
+func (UnimplementedAllowanceServiceServer) testEmbeddedByValue()                          {}
+
+// UnsafeAllowanceServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to AllowanceServiceServer will
+// result in compilation errors.
+type UnsafeAllowanceServiceServer interface {
+	mustEmbedUnimplementedAllowanceServiceServer()
+}
+
+func RegisterAllowanceServiceServer(s grpc.ServiceRegistrar, srv AllowanceServiceServer) {
+	// If the following call panics, it indicates UnimplementedAllowanceServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&AllowanceService_ServiceDesc, srv)
+}
+
+func _AllowanceService_ListAllowances_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListAllowancesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AllowanceServiceServer).ListAllowances(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AllowanceService_ListAllowances_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AllowanceServiceServer).ListAllowances(ctx, req.(*ListAllowancesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// AllowanceService_ServiceDesc is the grpc.ServiceDesc for AllowanceService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var AllowanceService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "creto.v1.AllowanceService",
+	HandlerType: (*AllowanceServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ListAllowances",
+			Handler:    _AllowanceService_ListAllowances_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "creto/v1/invoice.proto",
 }
