@@ -277,6 +277,7 @@ func (s *services) callsModelsForCustomers(t *testing.T) {
 	wantText(t, s.admin.confirm(t, own), "|Limit of each account below|1.00 USD|not set|")
 	own.wantEnd(t, 0, "this also removes the limit of 1.00 USD for each account below")
 	wantText(t, s.operator.creto(t, "setup", "creto.yaml", "--yes"), "300.00 USD, 1.00 USD for each customer")
+	s.admin.change(t, "budget set refunds 200USD/month --keep") // as in the file
 
 	person := s.modelsAt(s.hosts[0], s.people["ada"].token)
 	person.header = "Creto-Customer: acme"
