@@ -141,11 +141,11 @@ mutation wrong-clock-keeps-leading ./cmd/creto/node 'TestRaft26LeaderClockAhead'
 
 # --- quotas, approvals
 mutation room-forgets-what-is-open ./meter TestModel meter/counter.go \
-	'return addSat(addSat(c.charged, c.excess), c.open)' 'return addSat(c.charged, c.excess)'
+	'addSat(c.open, c.counted)' 'c.counted'
 mutation over-claims-take-all-room ./meter 'TestModel|TestOverClaimTakesNobodysRoom' meter/lease.go \
 	'take = min(over, l.Granted-l.Taken)' 'take = over'
 mutation over-claims-pass-limits ./meter 'TestModel|TestOverClaimNeverPassesALimit' meter/lease.go \
-	'room < take {' 'room < take && false {'
+	'take = min(take, room)' ''
 mutation expiry-returns-units ./meter 'TestModel|TestExpiryReturnsNothing' meter/lease.go \
 	'func (s LeaseState) holdsUnits() bool { return s == LeaseOpen || s == LeaseExpired }' \
 	'func (s LeaseState) holdsUnits() bool { return s == LeaseOpen }'
