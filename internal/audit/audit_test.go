@@ -182,7 +182,7 @@ func TestChangesFailVerification(t *testing.T) {
 		{"added name", rows, namesFile, func(string) string { return fmt.Sprintf(`{"%s": "x"}`, f.bot) }, 14, "line 2"},
 		{"other population", rows, manifestFile, replace("approvals", "usage"), 14, "line 1"},
 		{"longer period", rows, manifestFile, replace(`"to": "2026`, `"to": "2027`), 14, "does not contain"},
-		{"later format", rows, manifestFile, replace("/v2", "/v4"), 14, "this release reads creto-audit/v1 to creto-audit/v3"},
+		{"later format", rows, manifestFile, replace("/v2", "/v5"), 14, "this release reads creto-audit/v1 to creto-audit/v4"},
 		{"edited log", rows, logFile, replace("invoice:2", "invoice:3"), 10, "does not match the digest"},
 		{"edited page", pack, "index.html", replace("No evidence in this period", "Log supports this"), 14, "index.html, line"},
 		{"edited list", pack, "entries/erasures.html", replace("accepted", "denied"), 14, "entries/erasures.html"},

@@ -35,7 +35,7 @@ type Builder struct {
 	Progress evidence.Progress // in bytes of the log; may be nil
 	Warn     func(message string)
 
-	v1, release05 bool // for tests of the released formats
+	v1, release05, release07 bool // for tests of the released formats
 }
 
 // Build creates a population or pack at out. A zero From or To in m means the start or the end of

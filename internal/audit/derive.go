@@ -39,6 +39,7 @@ type source struct {
 	entries         uint64
 	missingPayloads uint64
 	refusedSpares   uint64
+	newerEntries    uint64 // that the format does not list
 	restores        []*restore
 	omitted         []evidence.AuditRow // because of release05
 }
@@ -122,6 +123,7 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 	}
 	s.entries, s.missingPayloads, s.refusedSpares = 0, 0, 0
 	s.omitted = nil
+	s.newerEntries = 0
 	from, to := s.manifest.From.UnixNano(), s.manifest.To.UnixNano()
 	// The period is pinned to the header that load checked.
 	start, end := time.Unix(0, s.header.From), time.Unix(0, s.header.To)
@@ -129,13 +131,13 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 	o.Expect.From, o.Expect.To = &start, &end
 	restores := s.newRestores()
 	visitOutside := func(leaf *verify.Leaf, raw, payload []byte) {
-		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1(), release05: s.release05, outside: true}
+		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1(), v4: s.manifest.Format == formatV4, release05: s.release05, outside: true}
 		restores.add(e)
 		visit(e)
 	}
 	o.VisitOutside = visitOutside
 	o.Visit = func(leaf *verify.Leaf, raw, payload []byte) error {
-		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1(), release05: s.release05}
+		e := &entry{Leaf: leaf, raw: raw, payload: payload, people: s.people, owners: s.owners, v1: s.manifest.v1(), v4: s.manifest.Format == formatV4, release05: s.release05}
 		if e.accepted() && e.is("delegation.register", "delegation.assign") {
 			s.people.addLink(e.body().at(1).bytes())
 		}
@@ -145,6 +147,9 @@ func (s *source) scanAll(ctx context.Context, visit func(*entry)) error {
 				s.missingPayloads++
 			} else if e.refusedSpare() {
 				s.refusedSpares++
+			}
+			if !e.v4 && e.accepted() && isNewerKind(e.Kind) {
+				s.newerEntries++
 			}
 			if e.unlisted() {
 				s.noteOmitted(*e)
@@ -175,7 +180,7 @@ func (s *source) derive(ctx context.Context, out output) (*Summary, error) {
 	m := s.manifest
 	summary := &Summary{Format: m.Format, Type: m.Type, Tenant: s.header.Tenant.String(), From: timeText(m.From), To: timeText(m.To)}
 	err := s.readOutside(ctx)
-	if err == nil && m.Format == formatV3 {
+	if err == nil && m.hasOwners() {
 		s.owners, err = s.findOwners(ctx, func(*entry) {})
 	}
 	if err != nil {
@@ -191,6 +196,7 @@ func (s *source) derive(ctx context.Context, out output) (*Summary, error) {
 	}
 	summary.Entries, summary.MissingPayloads = s.entries, s.missingPayloads
 	summary.Release05 = s.release05
+	summary.NewerEntries = s.newerEntries
 	summary.Omitted = s.omitted
 	if m.Type == TypePack || m.Population == "refusals" {
 		summary.RefusedSpares = s.refusedSpares

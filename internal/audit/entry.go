@@ -28,7 +28,7 @@ type entry struct {
 	raw, payload []byte
 	people       *people
 	owners       *owners // nil before format v3
-	v1           bool    // the format being derived
+	v1, v4       bool    // the format being derived
 	release05    bool    // derive what release 0.5 does
 	outside      bool    // the period
 
@@ -188,6 +188,9 @@ func (e *entry) details() string {
 	fields, limit := detailFields[e.Kind], maxDetailsBytes
 	if old, differs := detailFields05[e.Kind]; differs && e.release05 {
 		fields = old
+	}
+	if newer, ok := findNewerKind(e.Kind); ok && e.v4 {
+		fields = newer.fields
 	}
 	if e.Kind == "approval.request" && !e.v1 && e.body().at(1, actionArguments).v != nil {
 		fields = erasableFields

@@ -221,8 +221,10 @@ func findList(name string) *list {
 func (m *Manifest) list(name string) *list {
 	l := findList(name)
 	switch {
-	case m.v1() && l.notInV1, name == listOwners && m.Format != formatV3:
+	case m.v1() && l.notInV1, name == listOwners && !m.hasOwners():
 		return nil
+	case m.Format == formatV4:
+		return l.inV4()
 	case m.v1() && l.inV1 != nil:
 		old := *l
 		l.inV1(&old)

@@ -15,7 +15,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
-// Format is the format version that this package writes, unless a directory needs formatV3.
+// Format is the format version that this package writes, unless a directory needs a later one.
 const Format = "creto-audit/v2"
 
 // formatV3 tells the confirmations of an agent's owner from approvals, and spare reservations from
@@ -75,6 +75,9 @@ type Manifest struct {
 
 func (m *Manifest) v1() bool { return m.Format == formatV1 }
 
+// hasOwners reports whether the format is v3 or later.
+func (m *Manifest) hasOwners() bool { return m.Format == formatV3 || m.Format == formatV4 }
+
 var kindPattern = regexp.MustCompile(`^[a-z][a-z0-9_.]{0,63}\*?$`)
 
 // Check validates everything except the format and the period.
@@ -111,7 +114,7 @@ func (m *Manifest) Check() error {
 		if !kindPattern.MatchString(kind) {
 			return fmt.Errorf("%q is not an event kind; use a name such as policy.publish, or a prefix such as approval.*", kind)
 		}
-		if err := findList(m.Population).checkKind(kind); err != nil {
+		if err := findList(m.Population).inV4().checkKind(kind); err != nil {
 			return err
 		}
 	}
@@ -132,8 +135,8 @@ func parseManifest(data []byte) (*Manifest, error) {
 	if err := json.Unmarshal(data, &version); err != nil {
 		return nil, errors.New("not a JSON object with a format")
 	}
-	if version.Format != Format && version.Format != formatV1 && version.Format != formatV3 {
-		err := fmt.Errorf("the format is %q, and this release reads %s to %s", version.Format, formatV1, formatV3)
+	if !slices.Contains([]string{formatV1, Format, formatV3, formatV4}, version.Format) {
+		err := fmt.Errorf("the format is %q, and this release reads %s to %s", version.Format, formatV1, formatV4)
 		if strings.HasPrefix(version.Format, "creto-audit/v") {
 			err = fmt.Errorf("%w; it %w", err, verify.ErrNewerVersion)
 		}

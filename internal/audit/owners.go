@@ -112,8 +112,9 @@ func (b *Builder) findAlways(ctx context.Context, o *owners) (indexes []uint64, 
 	return indexes, nil
 }
 
-// chooseFormat raises the directory's format if it has an owner's confirmation or a spare, so that
-// released verifiers still read all others. It returns the entries outside the export that this needs.
+// chooseFormat raises the directory's format if it has an owner's confirmation, a spare or a kind of
+// level 8, so that released verifiers still read all others. It returns the entries outside the export
+// that this needs.
 func (b *Builder) chooseFormat(ctx context.Context, s *source, w *writer) ([]uint64, error) {
 	if err := s.load(); err != nil || s.manifest.v1() {
 		return nil, err
@@ -122,17 +123,24 @@ func (b *Builder) chooseFormat(ctx context.Context, s *source, w *writer) ([]uin
 		return nil, nil
 	}
 	spares := false
-	o, err := s.findOwners(ctx, func(e *entry) { spares = spares || e.mentionsSpare() })
+	newer := slices.ContainsFunc(s.manifest.Kinds, isNewerKind)
+	o, err := s.findOwners(ctx, func(e *entry) {
+		spares = spares || e.mentionsSpare()
+		newer = newer || !b.release07 && !e.outside && isNewerKind(e.Kind)
+	})
 	if err != nil {
 		return nil, err
 	}
 	outside, err := b.findAlways(ctx, o)
-	if err != nil || !spares && len(o.decidedBy)+len(o.always)+len(outside) == 0 {
+	if err != nil || !newer && !spares && len(o.decidedBy)+len(o.always)+len(outside) == 0 {
 		return nil, err
 	}
 	if err := w.root.Remove(manifestFile); err != nil {
 		return nil, err
 	}
 	s.manifest.Format = formatV3
+	if newer {
+		s.manifest.Format = formatV4
+	}
 	return outside, writeJSON(w, manifestFile, s.manifest)
 }

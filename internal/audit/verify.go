@@ -174,6 +174,7 @@ func conclude(r *verify.Report, s *Summary) {
 		complete += " by the lists of release 0.5"
 		concludeRelease05(r, s)
 	}
+	concludeNewerKinds(r, s)
 	for i, restore := range s.Restores {
 		r.Statement = slices.Insert(r.Statement, i, restore.Type+": "+restore.Text)
 	}

@@ -27,6 +27,9 @@ type AuditSummary struct {
 	UnusedSpares  uint64 `json:"unused_spares,omitempty,string"`
 	RefusedSpares uint64 `json:"refused_spares,omitempty,string"`
 
+	// NewerEntries counts the entries whose kinds the format does not list. No file of a directory has it.
+	NewerEntries uint64 `json:"-"`
+
 	// Release05 is set if the files match only what release 0.5 derives. Omitted has the rows that
 	// they lack, or show without details.
 	Release05 bool       `json:"release_0_5,omitempty"`

@@ -1,0 +1,41 @@
+package audit
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/internal/evidence"
+)
+
+func markedFixture(t *testing.T) *fixture {
+	f := newFixture(t)
+	f.ledger.Level = 8
+	f.add("policy.publish", body{1: "permit (principal, action, resource);"})
+	f.add("book.mark", body{2: "shop", 3: true})
+	f.add("inference.reprice", body{2: 7})
+	return f
+}
+
+func TestKindsOfLevel8AreListed(t *testing.T) {
+	dir, summary := markedFixture(t).build(packOfAll())
+	if summary.Format != formatV4 {
+		t.Errorf("got the format %s, want %s", summary.Format, formatV4)
+	}
+	equal(t, "changes", column(dir, "entries/config-changes.csv", "kind"), "policy.publish", "book.mark")
+	equal(t, "details", column(dir, "entries/config-changes.csv", "details")[1:], "price book: shop | selling prices: true")
+	equal(t, "corrections", column(dir, "entries/corrections.csv", "kind"), "inference.reprice")
+}
+
+func TestEarlierFormatSaysWhatItOmits(t *testing.T) {
+	f := markedFixture(t)
+	dir := filepath.Join(t.TempDir(), "out")
+	must((&Builder{Trust: f.trust(), Export: f.export(), release07: true}).Build(t.Context(), population("config-changes"), dir))
+	res := must(Verify(t.Context(), dir, f.trust(), evidence.Options{}))
+	if got := res.Audit.Population.Rows; got != 1 {
+		t.Errorf("got %d rows, want only the policy", got)
+	}
+	if got := res.Report.NotProved[0]; !strings.Contains(got, "does not list the kinds of level 8 (entries: 2)") {
+		t.Errorf("got %q, want the omitted entries first", got)
+	}
+}
