@@ -126,12 +126,19 @@ func (p *pass) run(ctx context.Context, approvals map[uint64]nhi.Digest) error {
 		}
 		return book, nil
 	})
+	slot := p.view.Tenant().Slot
 	since := p.snap.Time() - int64(horizon)
 	q := ledger.Query{Kinds: &[]string{kind.CallSettle, kind.CallResolved}, FromTime: max(since, 0), ToIndex: p.end}
+	first, err := p.snap.IndexOfKindsAt(slot, q.FromTime, []string{kind.CallReserve})
+	if err != nil {
+		return err
+	}
+	if last < first { // every call within the horizon was charged the latest prices
+		return nil
+	}
 	if last < p.from { // only calls that have ended since can differ
 		q.FromIndex = p.from
 	}
-	slot := p.view.Tenant().Slot
 	for e, err := range logquery.Events(p.snap, slot, q) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
