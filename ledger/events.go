@@ -438,7 +438,12 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 	if !accepted && d.KeepWrites {
 		d = Decision{Outcome: d.Outcome, Detail: d.Detail, Writes: d.Writes, Timers: d.Timers, KeepWrites: true}
 	}
+	effect := Effect{Event: ev, Time: at.Time, Detail: d.Detail}
 	if accepted || d.KeepWrites {
+		effect.Writes = d.Writes
+		if err := a.notifyWatchers(ts, Watcher.Before, effect); err != nil {
+			return EventResult{}, err
+		}
 		if err := a.perform(ts, in.kind.handler, &d); err != nil {
 			return EventResult{}, fmt.Errorf("kind %q: %w", ev.Kind, err)
 		}
@@ -456,6 +461,10 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 	}
 	hash, err := a.appendLeaf(ts, &leaf, ev.Payload, d.Detail, in.k)
 	if err != nil {
+		return EventResult{}, err
+	}
+	effect.Leaf, effect.Hash = &leaf, hash
+	if err := a.notifyWatchers(ts, Watcher.After, effect); err != nil {
 		return EventResult{}, err
 	}
 	a.post(ts, &leaf, in.kind.term, ev)

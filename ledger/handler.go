@@ -257,6 +257,8 @@ type Kind struct {
 	// the leaf's effects, and hash is its leaf hash. Only the Writes and Timers of the result are used. It
 	// is a pure function and may be nil.
 	Observe func(v View, leaf *verify.Leaf, hash nhi.Digest, payload []byte) Decision
+	// Watcher sees every event of a tenant that gets a leaf, from the level Since. It may be nil.
+	Watcher Watcher
 	// DiscardRefused keeps the addenda of a refused event out of the store.
 	DiscardRefused bool
 	// Transient lets the handler's timers erase the addenda of the kind's leaves. Such a Decision must

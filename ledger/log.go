@@ -113,6 +113,7 @@ type Log struct {
 
 	finishing []*kindEntry // the kinds that have Finished
 	observers []*kindEntry // the kinds that have Observe
+	watchers  []*kindEntry // the kinds that have a Watcher
 
 	syncMu sync.Mutex // held by Sync, Durable and Close, before mu: a flush is not waited for while mu is held
 
@@ -265,6 +266,9 @@ func (l *Log) addKinds(kinds []Kind) error {
 		l.kinds[k.Name] = &kindEntry{Kind: k, term: store.TextTerm(k.Name), handler: h}
 		if k.Observe != nil {
 			l.observers = append(l.observers, l.kinds[k.Name])
+		}
+		if k.Watcher != nil {
+			l.watchers = append(l.watchers, l.kinds[k.Name])
 		}
 		if k.Finished != nil {
 			l.finishing = append(l.finishing, l.kinds[k.Name])

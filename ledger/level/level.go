@@ -177,4 +177,6 @@ const (
 	Allowances  = V8 // invoices apply included units to the days of their subscription's period
 	SalesBooks  = V8 // a price book can be marked as selling prices
 	Repricing   = V8 // budgets follow a price that is approved after the usage
+
+	Escapes = V8 // the ledger counts dangerous calls without a second person, and who is outside the rule
 )

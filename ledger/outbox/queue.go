@@ -100,8 +100,23 @@ func (o *Outbox) Wrap(kinds []ledger.Kind) []ledger.Kind {
 				return d
 			}
 		}
+		if kinds[i].Watcher != nil {
+			kinds[i].Watcher = wrappedWatcher{kinds[i].Watcher, o}
+		}
 	}
 	return kinds
+}
+
+// wrappedWatcher can queue messages after an event.
+type wrappedWatcher struct {
+	ledger.Watcher
+	outbox *Outbox
+}
+
+func (w wrappedWatcher) After(v ledger.View, e ledger.Effect) ledger.Decision {
+	d := w.Watcher.After(v, e)
+	w.outbox.complete(v, e.Time, &d)
+	return d
 }
 
 type wrapped struct {
