@@ -51,7 +51,7 @@ func ArgumentsRequest(agent nhi.ID, typ registry.Type, a *kind.Action, arguments
 
 // AddParsed lets policies read the result of parse as context.parsed, if the request is for an
 // erasable tool.* action, or as context.mcp_parsed for an mcp.* action. parse runs only when a policy
-// reads that key.
+// first reads that key, so the request is then not safe for concurrent use.
 func AddParsed(req *authz.Request, parse func(*authz.Request) (authz.Value, bool)) {
 	key := KeyParsed
 	switch {
@@ -65,7 +65,16 @@ func AddParsed(req *authz.Request, parse func(*authz.Request) (authz.Value, bool
 	if parse == nil { // the key is still reserved
 		parse = func(*authz.Request) (authz.Value, bool) { return authz.Value{}, false }
 	}
-	req.Arguments.Derived = map[string]func(*authz.Request) (authz.Value, bool){key: parse}
+	var parsed authz.Value
+	var done, ok bool
+	once := func(req *authz.Request) (authz.Value, bool) { // several policies can be asked about one call
+		if !done {
+			parsed, ok = parse(req)
+			done = true
+		}
+		return parsed, ok
+	}
+	req.Arguments.Derived = map[string]func(*authz.Request) (authz.Value, bool){key: once}
 }
 
 func isTool(operation string) bool { return strings.HasPrefix(operation, "tool.") }

@@ -24,6 +24,8 @@ type findings struct {
 	Hooked bool `cbor:"4,keyasint,omitzero"` // a coding client made an allowed call; from level.EarlyEviction
 
 	Counted bool `cbor:"5,keyasint,omitzero"` // a claim relies on its request's shares; from level.VoidedTotals
+
+	Escape []byte `cbor:"6,keyasint,omitempty"` // from Config.FindEscape
 }
 
 // findingsOf returns an event's findings. Only the edge writes them, so it panics if they are malformed:
@@ -39,7 +41,7 @@ func findingsOf(ev *ledger.Event) (f findings) {
 }
 
 func (f *findings) encode() (string, error) {
-	if len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 && !f.Hooked && !f.Counted {
+	if len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 && !f.Hooked && !f.Counted && len(f.Escape) == 0 {
 		return "", nil
 	}
 	b := canon.MustMarshal(f)
@@ -75,6 +77,8 @@ type Question struct {
 	plaintext  ledger.Plaintext
 	supersedes uint64     // of a request
 	memory     nhi.Digest // the addendum with the request's references
+
+	hadSecondPerson bool // a claim's request asked somebody other than the agent's owner
 }
 
 // Evaluate asks policy about the action of a request or a claim. It returns the decision, whose
@@ -137,8 +141,19 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	if ev.Kind == kind.Request && d.Outcome == authz.Allow && q.Request.Arguments != nil && v.Active() >= level.EarlyEviction {
 		f.Hooked = o.cfg.NamesClient != nil && o.cfg.NamesClient(q.Request.Arguments.References)
 	}
+	if d.Outcome == authz.Allow && v.Active() >= level.Escapes && o.cfg.FindEscape != nil && !q.hadSecondPerson {
+		f.Escape = o.cfg.FindEscape(q, chains)
+	}
 	encoded, err := f.encode()
 	return d, encoded, err
+}
+
+// EscapeOf returns what Config.FindEscape returned for a request or a claim, or nil.
+func EscapeOf(ev *ledger.Event) []byte {
+	if !Judges(ev.Kind) {
+		return nil
+	}
+	return findingsOf(ev).Escape
 }
 
 // errOtherAgent stops a claim of another agent's request before policy reads its arguments, because
@@ -158,6 +173,7 @@ func (q *Question) readAction(v ledger.View, p ledger.Plaintext) (erasable []byt
 		}
 		q.Action, q.Claimed = &r.Action, r.id
 		q.memory = r.Memory
+		q.hadSecondPerson = r.Owner.IsZero()
 	} else {
 		b, err := kind.DecodeRequestBody(q.Event.Body)
 		if err != nil {

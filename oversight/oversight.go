@@ -81,6 +81,9 @@ type Config struct {
 	ParseToolWithout func(req *authz.Request, commands []string) (parsed authz.Value, removed []string)
 	// NamesClient reports whether a tool call's references say that a coding client made it. It may be nil.
 	NamesClient func(references []byte) bool
+	// FindEscape examines an action that is allowed without a second person, from level.Escapes. chains
+	// are the policy's. Its result reaches Apply through EscapeOf, and changes no decision. It may be nil.
+	FindEscape func(q *Question, chains []byte) []byte
 	// PeriodEnd returns the end of the calendar period that contains a time, in the tenant's time zone.
 	// It must be a pure function, and is optional: periods then roll.
 	PeriodEnd func(v ledger.View, period kind.Period, at int64) int64

@@ -40,6 +40,17 @@ func (t Team) Groups() []string {
 	return []string{"supervision/" + t.Supervision, "team/" + t.Account.String()}
 }
 
+// AsEnforcing returns the groups that a caller would have if its team enforced, or if it were in
+// such a team. changed is false if it is.
+func AsEnforcing(groups []string) (enforcing []string, changed bool) {
+	const group = "supervision/" + Enforce
+	if slices.Contains(groups, group) {
+		return groups, false
+	}
+	isSupervision := func(g string) bool { return g == "supervision/"+Off || g == "supervision/"+Record }
+	return append(slices.DeleteFunc(slices.Clone(groups), isSupervision), group), true
+}
+
 // SupervisedAccounts returns the accounts of the links' supervised scopes, in order.
 func SupervisedAccounts(links ...*registry.Link) (accounts []nhi.ID) {
 	for _, link := range links {

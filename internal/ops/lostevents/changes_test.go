@@ -51,7 +51,7 @@ system.sandbox.expired system.sandbox.gap system.sandbox.node_lost system.sandbo
 system.skipped.signed system.tenant.restored system.time system.time.tainted system.update.accepted
 system.update.enrolled system.version time.anchor time.clear time.dissent token.create usage
 usage.external usage.import workload.bind workload.exchange workload.job
-quota.account.rename system.approval.causes supervision.gap setup.run control.statement
+quota.account.rename system.approval.causes supervision.gap setup.run control.statement control.statement.v2
 access.sender_token change.accept change.close change.request system.change.ended
 `
 

@@ -30,10 +30,10 @@ const (
 	KindVoid       = "system.void"
 )
 
-// Chain names one of a tenant's three chains. Each is in the order of the log.
+// Chain names one of a tenant's chains. Each is in the order of the log.
 type Chain uint8
 
-// The chains.
+// The chains of version 1.
 const (
 	Earlier       Chain = iota // the StateKinds from before the ledger counted
 	Configuration              // changes to the rule and to who decides
@@ -132,6 +132,11 @@ type Statement struct {
 	PrunedBefore int64 `cbor:"3,keyasint,omitzero"`
 	// Partial means that the chain Earlier is unfinished. The next statement continues it.
 	Partial bool `cbor:"4,keyasint,omitzero"`
+
+	// Only version 2 has these. They are CountedFrom for the chains Escapes and States.
+
+	EscapesFrom int64 `cbor:"5,keyasint,omitzero"`
+	StatesFrom  int64 `cbor:"6,keyasint,omitzero"`
 }
 
 // Selection decides which links have their facts in the record of the period [From, To).

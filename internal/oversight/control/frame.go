@@ -41,7 +41,7 @@ type Name struct {
 	Name string `cbor:"2,keyasint"`
 }
 
-// Frame is a *Header, *Start, *Entry or *Name.
+// Frame is a *Header, *Start, *Entry, *Name or *Renamed.
 type Frame interface{ frameType() byte }
 
 func (*Header) frameType() byte { return 'H' }
@@ -62,7 +62,7 @@ func ReadFrame(r io.Reader) (Frame, error) {
 		return nil, err
 	}
 	var frame Frame
-	for _, f := range []Frame{new(Entry), new(Name), new(Start), new(Header)} {
+	for _, f := range []Frame{new(Entry), new(Name), new(Start), new(Header), new(Renamed)} {
 		if f.frameType() == prefix[0] {
 			frame = f
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/callerteam"
+	"github.com/creto-systems/creto/internal/oversight/control/rules"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -22,7 +23,9 @@ const (
 // Change describes a configuration event. Its text is part of the record's format.
 type Change struct {
 	Text    string   // a phrase whose subject is the author; empty if the event does not concern the control
-	Weakens []string // the constants above
+	Weakens []string // the constants above, or those of version 2
+
+	Replaces bool // it comes from a State, and says more than the same event's Facts
 }
 
 func (c *Change) add(weakens, format string, args ...any) {
@@ -40,6 +43,7 @@ func (c *Change) add(weakens, format string, args ...any) {
 type History struct {
 	name   func(nhi.ID) string
 	policy *policy
+	rules  *rules.Policy // the same policy; nil in version 1
 	signIn *Facts
 	last   map[subject]*Facts
 
@@ -65,6 +69,11 @@ func (h *History) Add(l *Link, f *Facts, payload []byte) (c Change, err error) {
 			return c, fmt.Errorf("policy of event %d: %w", l.Index, err)
 		}
 		c = h.policy.changeTo(next)
+		if h.rules != nil {
+			if c, err = h.rulesChange(l, payload, c); err != nil {
+				return c, err
+			}
+		}
 		h.policy = next
 	case kind.SetTeam:
 		old := h.replace(l.Kind, f)
@@ -89,6 +98,9 @@ func (h *History) Add(l *Link, f *Facts, payload []byte) (c Change, err error) {
 		}
 	default:
 		c.Text = h.otherChange(l.Kind, f)
+		if l.Kind == kind.Away && h.rules != nil {
+			c = h.substituteChange(f)
+		}
 	}
 	return c, nil
 }

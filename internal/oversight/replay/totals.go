@@ -186,7 +186,7 @@ func (t *totals) add(s share, at int64) {
 }
 
 // level7Kinds show that the cluster is at level.VoidedTotals, which a tenant's log does not state.
-var level7Kinds = []string{setuprun.Kind, control.StatementKind, gap.Kind, access.Job, access.SubAgent}
+var level7Kinds = []string{setuprun.Kind, control.StatementKind, control.StatementKindV2, gap.Kind, access.Job, access.SubAgent}
 
 // noteLevel applies an accepted event, in any order.
 func (t *totals) noteLevel(e *entry) {

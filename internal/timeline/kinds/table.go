@@ -192,6 +192,8 @@ var table = map[string]Kind{
 		OCSF: "record/recorded the supervision gap {type} of {agent}[ in {client}]"},
 	control.StatementKind: {Body: struct{}{},
 		OCSF: "record/stated the counts of the control record"},
+	control.StatementKindV2: {Body: struct{}{},
+		OCSF: "record/stated the counts of the control record"},
 	setuprun.Kind: {Body: setuprun.Body{},
 		OCSF: "record/recorded a run of setup[, running {running}]"},
 

@@ -26,7 +26,11 @@ type StateControlRecordRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// End of the period. 0 means now.
-	ToTimeNs      int64 `protobuf:"varint,2,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
+	ToTimeNs int64 `protobuf:"varint,2,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
+	// Start of the period. The statement is later, if that time has passed.
+	FromTimeNs int64 `protobuf:"varint,3,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
+	// The newest version of the record that the caller reads. 0 means 1.
+	MaxVersion    uint32 `protobuf:"varint,4,opt,name=max_version,json=maxVersion,proto3" json:"max_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -75,6 +79,20 @@ func (x *StateControlRecordRequest) GetToTimeNs() int64 {
 	return 0
 }
 
+func (x *StateControlRecordRequest) GetFromTimeNs() int64 {
+	if x != nil {
+		return x.FromTimeNs
+	}
+	return 0
+}
+
+func (x *StateControlRecordRequest) GetMaxVersion() uint32 {
+	if x != nil {
+		return x.MaxVersion
+	}
+	return 0
+}
+
 type StateControlRecordResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Index of the statement's leaf.
@@ -82,7 +100,9 @@ type StateControlRecordResponse struct {
 	// Its commit time. No period can end later.
 	TimeNs int64 `protobuf:"varint,2,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	// Its detail.
-	Statement     []byte `protobuf:"bytes,3,opt,name=statement,proto3" json:"statement,omitempty"`
+	Statement []byte `protobuf:"bytes,3,opt,name=statement,proto3" json:"statement,omitempty"`
+	// Version of the record. 0 means 1, and 2 needs feature level 8.
+	Version       uint32 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -136,6 +156,13 @@ func (x *StateControlRecordResponse) GetStatement() []byte {
 		return x.Statement
 	}
 	return nil
+}
+
+func (x *StateControlRecordResponse) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
 }
 
 type ReadControlRecordRequest struct {
@@ -291,15 +318,20 @@ var File_creto_v1_control_proto protoreflect.FileDescriptor
 
 const file_creto_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x16creto/v1/control.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\"c\n" +
+	"\x16creto/v1/control.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\"\xa6\x01\n" +
 	"\x19StateControlRecordRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\n" +
-	"to_time_ns\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\"i\n" +
+	"to_time_ns\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\btoTimeNs\x12 \n" +
+	"\ffrom_time_ns\x18\x03 \x01(\x03R\n" +
+	"fromTimeNs\x12\x1f\n" +
+	"\vmax_version\x18\x04 \x01(\rR\n" +
+	"maxVersion\"\x83\x01\n" +
 	"\x1aStateControlRecordResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x17\n" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\x12\x1c\n" +
-	"\tstatement\x18\x03 \x01(\fR\tstatement\"\x98\x02\n" +
+	"\tstatement\x18\x03 \x01(\fR\tstatement\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\rR\aversion\"\x98\x02\n" +
 	"\x18ReadControlRecordRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12'\n" +
 	"\x0fstatement_index\x18\x02 \x01(\x04R\x0estatementIndex\x12 \n" +

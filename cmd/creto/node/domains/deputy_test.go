@@ -533,7 +533,7 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 		mailbox.keys message.ack message.close message.open message.prekeys message.send
 		sandbox.budget sandbox.claim sandbox.create sandbox.extend sandbox.kill`)
 	onlyNodes := strings.Fields(`attestation.sandbox budget.request expiry.digest inference.reprice sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.stop sandbox.token sandbox.usage
-		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent supervision.gap control.statement
+		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent supervision.gap control.statement control.statement.v2
 		change.close change.request`)
 	for _, k := range newOffice(t, level.Access).Log.Kinds() {
 		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || slices.Contains([]string{"inference.reconcile", meter.RenameAccount, "setup.run", "change.accept", "change.settings", "sandbox.template.budget"}, k.Name)

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/oversight/control/counter"
+	"github.com/creto-systems/creto/internal/oversight/escape"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/internal/oversight/notify"
@@ -65,6 +66,7 @@ func New() *Domains {
 		PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{},
 		ParseTool: toolinput.Parse, ParseToolWithout: toolinput.ParseWithout, RaiseBudget: performer{m}.raiseBudget,
 		InRun: inRun, Reassigned: signin.Reassigned, NamesClient: origin.NamesClient, GroupRoles: signin.ChainRoles{},
+		FindEscape: escape.Find,
 	})
 	return &Domains{
 		Meter:     m,

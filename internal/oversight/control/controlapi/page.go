@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -45,7 +46,7 @@ func newPage(state *approvalapi.State, req *cretov1.ReadControlRecordRequest) (*
 	p := &page{state: state, req: req, named: make(map[nhi.ID]bool)}
 	p.selection = control.Selection{From: req.GetFromTimeNs(), To: req.GetToTimeNs()}
 	leaf, ok := state.Leaf(req.GetStatementIndex())
-	if !ok || leaf.Kind != control.StatementKind || !leaf.Outcome.Code.Accepted() || canon.Unmarshal(leaf.Detail, &p.statement) != nil {
+	if !ok || leaf.Kind != control.StatementKind && leaf.Kind != control.StatementKindV2 || !leaf.Outcome.Code.Accepted() || canon.Unmarshal(leaf.Detail, &p.statement) != nil {
 		return nil, status.Errorf(codes.NotFound, "event %d is not a %s", req.GetStatementIndex(), control.StatementKind)
 	}
 	if req.GetCursor() == "" {
@@ -53,17 +54,17 @@ func newPage(state *approvalapi.State, req *cretov1.ReadControlRecordRequest) (*
 		return p, nil
 	}
 	_, err := fmt.Sscanf(req.GetCursor()+"\n", cursorFormat+"\n", &p.chain, &p.position, &p.selection.First, &p.selection.Last)
-	if err != nil || p.chain >= control.Chains {
+	if err != nil || int(p.chain) >= len(p.statement.Heads) {
 		return nil, rpcarg.ErrCursor
 	}
 	return p, nil
 }
 
-// begin starts a chain. That of requests starts one link before the period, which shows that the
+// begin starts a chain. One that is not whole starts one link before the period, which shows that the
 // period's first link is there.
 func (p *page) begin(chain control.Chain) {
 	var start control.Start
-	if chain == control.Requests {
+	if !chain.Whole() {
 		first := counter.PositionAt(p.state.View, chain, p.statement.Heads[chain].Count, p.selection.From)
 		start.Count = max(first, 1) - 1
 	}
@@ -83,7 +84,7 @@ func (p *page) fill() (string, error) {
 				return "", err
 			}
 			p.position++
-		case p.chain+1 < control.Chains:
+		case int(p.chain)+1 < len(p.statement.Heads):
 			p.begin(p.chain + 1)
 		default:
 			return "", nil
@@ -94,16 +95,24 @@ func (p *page) fill() (string, error) {
 
 func (p *page) add(row *counter.Row) error {
 	entry := &control.Entry{Link: row.Link}
-	if p.selection.Take(&row.Link) {
+	if p.selection.TakeFrom(p.chain, &row.Link) {
 		entry.Facts = row.Facts
-		var facts control.Facts
-		if err := canon.UnmarshalMax(row.Facts, &facts, len(row.Facts)); err != nil {
+		facts, err := control.DecodeFacts(p.chain, row.Facts)
+		if err != nil {
 			return err
 		}
 		for _, id := range facts.IDs() {
 			p.addName(id)
 		}
-		if err := p.addEvent(entry); err != nil {
+		if p.statement.Version() >= control.V2 {
+			p.addNewerNames(&row.Link, facts)
+		}
+		if content, ok := control.ContentOf(&row.Link, facts); ok {
+			if err := p.addEvent(entry, content); err != nil {
+				return err
+			}
+		}
+		if err := p.addPolicyNames(entry); err != nil {
 			return err
 		}
 	}
@@ -112,22 +121,18 @@ func (p *page) add(row *counter.Row) error {
 }
 
 // addEvent adds a policy, or a request with its arguments and origin.
-func (p *page) addEvent(entry *control.Entry) error {
-	link := &entry.Link
-	if !link.HasPayload() {
-		return nil
-	}
-	e, err := p.state.Log().Event(p.state.Tenant().Slot, link.Index)
+func (p *page) addEvent(entry *control.Entry, content control.Content) error {
+	e, err := p.state.Log().Event(p.state.Tenant().Slot, content.Index)
 	switch {
-	case errors.Is(err, ledger.ErrPruned) && link.Time < p.statement.PrunedBefore:
+	case errors.Is(err, ledger.ErrPruned) && content.Time < p.statement.PrunedBefore:
 		return nil
 	case errors.Is(err, ledger.ErrPruned):
-		return status.Errorf(codes.Aborted, "retention removed event %d while the record was read; request the record again", link.Index)
+		return status.Errorf(codes.Aborted, "retention removed event %d while the record was read; request the record again", content.Index)
 	case err != nil:
 		return err
 	}
 	entry.Payload = e.Payload
-	if link.Kind != kind.Request || p.req.GetWithoutArguments() {
+	if !content.Request || p.req.GetWithoutArguments() {
 		return nil
 	}
 	ev, err := nhi.DecodeEvent(e.Payload)
@@ -138,13 +143,47 @@ func (p *page) addEvent(entry *control.Entry) error {
 	if err != nil {
 		return err
 	}
-	if a, ok := p.state.SaltedAddendum(link.Index, body.Action.Arguments); ok {
+	if a, ok := p.state.SaltedAddendum(content.Index, body.Action.Arguments); ok {
 		entry.Addenda = append(entry.Addenda, a)
 	}
 	// Other references can be anything that the agent read, and the report does not show them.
-	if a, ok := p.state.SaltedAddendum(link.Index, body.Memory); ok && origin.NamesClient(a.Data) {
+	if a, ok := p.state.SaltedAddendum(content.Index, body.Memory); ok && origin.NamesClient(a.Data) {
 		entry.Addenda = append(entry.Addenda, a)
 	}
+	return nil
+}
+
+// addNewerNames adds the names that only version 2 shows: of an action's account, and of a rename.
+func (p *page) addNewerNames(l *control.Link, facts control.AnyFacts) {
+	var resource string
+	switch f := facts.(type) {
+	case *control.Facts:
+		resource = f.Resource
+	case *control.Escape:
+		resource = f.Resource
+	case *control.State:
+		if f.Type == control.RenameState && !p.req.GetWithoutNames() {
+			p.frames = control.AppendFrame(p.frames, &control.Renamed{Old: p.state.PersonalAt(f.NamedAt).Name, New: p.state.PersonalAt(l.Index).Name})
+		}
+	}
+	if account, ok := oversight.ResourceAccount(resource); ok {
+		p.addName(account)
+	}
+}
+
+// addPolicyNames adds the names of the people in a policy's chains, which version 2 shows.
+func (p *page) addPolicyNames(entry *control.Entry) error {
+	if entry.Link.Kind != kind.Publish || len(entry.Payload) == 0 || p.statement.Version() < control.V2 {
+		return nil
+	}
+	policy, err := control.ParseRules(entry.Payload)
+	if err != nil {
+		return err
+	}
+	policy.Text(func(id nhi.ID) string {
+		p.addName(id)
+		return ""
+	})
 	return nil
 }
 

@@ -40,48 +40,64 @@ type Service struct {
 // StateControlRecord implements cretov1.ControlServiceServer.
 func (s *Service) StateControlRecord(ctx context.Context, req *cretov1.StateControlRecordRequest) (*cretov1.StateControlRecordResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
-	resp, err := s.lastStatement(ctx, tenant, req.GetToTimeNs())
+	resp, version, err := s.lastStatement(ctx, tenant, req)
 	if resp != nil || err != nil {
 		return resp, err
 	}
 	for {
-		r, err := s.Submit(ctx, tenant, control.StatementKind, canon.MustMarshal(struct{}{}), nil)
+		r, err := s.Submit(ctx, tenant, version.StatementKind(), canon.MustMarshal(struct{}{}), nil)
 		if err != nil {
 			return nil, err
 		}
 		var stated control.Statement
 		if r.State != ledger.Sequenced && r.State != ledger.Duplicate || !r.Outcome.Accepted() || canon.Unmarshal(r.Detail, &stated) != nil {
-			return nil, errors.Join(fmt.Errorf("%s was not recorded: %s, %s", control.StatementKind, r.State, r.Outcome), r.Err)
+			return nil, errors.Join(fmt.Errorf("%s was not recorded: %s, %s", version.StatementKind(), r.State, r.Outcome), r.Err)
 		}
 		if !stated.Partial {
-			return &cretov1.StateControlRecordResponse{Index: r.Index, TimeNs: r.Time, Statement: r.Detail}, nil
+			return &cretov1.StateControlRecordResponse{Index: r.Index, TimeNs: r.Time, Statement: r.Detail, Version: versionField(version)}, nil
 		}
 	}
 }
 
-// lastStatement returns the last statement if it is as good as a new one, or else nil.
-func (s *Service) lastStatement(ctx context.Context, tenant nhi.ID, to int64) (resp *cretov1.StateControlRecordResponse, err error) {
+// versionField leaves the field out of the responses of version 1.
+func versionField(version control.Version) uint32 {
+	if version == control.V1 {
+		return 0
+	}
+	return uint32(version)
+}
+
+// lastStatement returns the newest version that the caller and the cluster have, and its last
+// statement if that is as good as a new one.
+func (s *Service) lastStatement(ctx context.Context, tenant nhi.ID, req *cretov1.StateControlRecordRequest) (resp *cretov1.StateControlRecordResponse, version control.Version, err error) {
+	version = control.V1
 	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
 		if state.Active() < level.ControlRecord {
 			return status.Errorf(codes.FailedPrecondition,
 				"the control record requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.ControlRecord)
 		}
-		query := ledger.Query{Kind: control.StatementKind, Outcome: new(verify.OutcomeAccepted), NewestFirst: true, Limit: 1}
+		if state.Active() >= level.Escapes && req.GetMaxVersion() >= uint32(control.V2) {
+			version = control.V2
+		}
+		query := ledger.Query{Kind: version.StatementKind(), Outcome: new(verify.OutcomeAccepted), NewestFirst: true, Limit: 1}
 		page, err := state.Log().List(state.Tenant().Slot, query)
 		if err != nil || len(page.Events) == 0 {
 			return err
 		}
-		last, current := page.Events[0], counter.Current(state.View)
+		last, current := page.Events[0], counter.Current(state.View, version)
 		needed := s.Now() - int64(maxStatementAge)
-		if to != 0 && to <= s.Now() {
+		if from := req.GetFromTimeNs(); from < s.Now() {
+			needed = max(needed, from+1)
+		}
+		if to := req.GetToTimeNs(); to != 0 && to <= s.Now() {
 			needed = to
 		}
 		if !current.Partial && last.Leaf.Time >= needed && bytes.Equal(last.Detail, canon.MustMarshal(current)) {
-			resp = &cretov1.StateControlRecordResponse{Index: last.Index, TimeNs: last.Leaf.Time, Statement: last.Detail}
+			resp = &cretov1.StateControlRecordResponse{Index: last.Index, TimeNs: last.Leaf.Time, Statement: last.Detail, Version: versionField(version)}
 		}
 		return nil
 	})
-	return resp, err
+	return resp, version, err
 }
 
 // ReadControlRecord implements cretov1.ControlServiceServer.

@@ -35,3 +35,15 @@ func Changes(v ledger.View, kinds []string, fn func(*control.Link, *control.Fact
 		}
 	}
 }
+
+// States calls fn for each link of the chain control.States before an index. Its work is not bounded,
+// so Apply must not call it.
+func States(v ledger.View, before uint64, fn func(*control.Link, *control.State)) {
+	for position := range loadProgressV2(v).Heads[control.States-control.Chains].Count {
+		row := Get(v, control.States, position)
+		if row.Link.Index >= before {
+			return
+		}
+		fn(&row.Link, unmarshal[control.State](row.Facts))
+	}
+}

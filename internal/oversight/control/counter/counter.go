@@ -18,7 +18,8 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// Table has a Row for each chain ‖ position, and the progress row under an empty key.
+// Table has a Row for each chain ‖ position, the progress row under an empty key, and the keys from
+// prefixProgress on.
 const Table ledger.Table = level.UnassignedTables
 
 // maxEarlierLinks is how many links one statement adds to control.Earlier.
@@ -73,9 +74,12 @@ func (p *progress) write() ledger.Write {
 	return ledger.Write{Table: Table, Value: canon.MustMarshal(p)}
 }
 
-// Kinds returns the statement's kind, which also observes all other leaves.
+// Kinds returns the statement's kind of each version, which also follows all other leaves.
 func Kinds() []ledger.Kind {
-	return []ledger.Kind{{Name: control.StatementKind, Since: level.ControlRecord, Handler: handler{}, Nodes: true, DiscardRefused: true, Observe: observe}}
+	return []ledger.Kind{
+		{Name: control.StatementKind, Since: level.ControlRecord, Handler: handler{}, Nodes: true, DiscardRefused: true, Observe: observe},
+		{Name: control.StatementKindV2, Since: level.Escapes, Handler: handler{}, Nodes: true, DiscardRefused: true, Watcher: Watcher{}},
+	}
 }
 
 // observe implements ledger.Kind.Observe.
@@ -106,8 +110,8 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 	return ledger.Decision{}
 }
 
-// Decide states the heads, after one more step of control.Earlier.
-func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) (d ledger.Decision) {
+// Decide states the heads, after one more step through what is older than the chains.
+func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) (d ledger.Decision) {
 	if !ev.SignerSystem || ev.Signer.Type != registry.Node || ev.Signer.Role != registry.RoleVoter {
 		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
 	}
@@ -116,7 +120,14 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) (d ledger
 		d.Writes = p.addEarlier(v)
 		d.Writes = append(d.Writes, p.write())
 	}
-	d.Detail = canon.MustMarshal(p.statement(v))
+	if ev.Kind == control.StatementKind {
+		d.Detail = canon.MustMarshal(p.statement(v))
+		return d
+	}
+	u := newUpdate(v, ev, v.NextIndex(), at.Time)
+	u.addEarlier()
+	d.Writes = append(d.Writes, u.finish()...)
+	d.Detail = canon.MustMarshal(statementV2(v, p, u.current()))
 	return d
 }
 
@@ -162,7 +173,12 @@ func (p *progress) statement(v ledger.View) control.Statement {
 }
 
 // Current returns what a statement would say now.
-func Current(v ledger.View) control.Statement { return loadProgress(v).statement(v) }
+func Current(v ledger.View, version control.Version) control.Statement {
+	if version >= control.V2 {
+		return statementV2(v, loadProgress(v), loadProgressV2(v))
+	}
+	return loadProgress(v).statement(v)
+}
 
 // Get returns the link at a position, which must be below its chain's count.
 func Get(v ledger.View, chain control.Chain, position uint64) *Row {

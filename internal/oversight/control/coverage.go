@@ -1,0 +1,294 @@
+package control
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/lib/callerteam"
+	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	// maxDepth is above the depth of any account, and ends the walk through a forged cycle.
+	maxDepth = 32
+	// maxNamedAgents is how many agents a sentence names.
+	maxNamedAgents = 20
+)
+
+// Place says whether the rule covers an agent.
+type Place struct {
+	Active bool   // it has a delegation
+	Reason string // why it is outside the rule, or ""
+	Team   nhi.ID
+	Person nhi.ID
+}
+
+// Move is a change of an agent's place.
+type Move struct {
+	Agent nhi.ID
+	To    Place
+
+	from Place // the last one in which it was active, if any
+}
+
+// ReasonOf returns why the rule does not cover a supervised agent of a team, or "".
+func ReasonOf(team callerteam.Team) string {
+	switch team.Supervision {
+	case callerteam.Enforce:
+		return ""
+	case callerteam.Record:
+		return TeamRecords
+	case callerteam.Off:
+		return TeamOff
+	}
+	return NoTeam
+}
+
+// Coverage follows the chain States, and works out whom the rule covers. Its texts are part of the
+// record's format.
+type Coverage struct {
+	name   func(nhi.ID) string
+	last   map[stateKey]*State
+	places map[nhi.ID]Move // each agent's last
+
+	// Of the links since Settle.
+	change   Change
+	agents   []nhi.ID
+	movedAll bool // a team or an account has changed
+}
+
+type stateKey struct {
+	stateType string
+	subject   nhi.ID
+	name      string
+}
+
+// NewCoverage returns the coverage of a new tenant. name returns the name of an identity or an account.
+func NewCoverage(name func(nhi.ID) string) *Coverage {
+	return &Coverage{name: name, last: make(map[stateKey]*State), places: make(map[nhi.ID]Move)}
+}
+
+// Add applies a link. Call Settle after the last link of each event.
+func (c *Coverage) Add(s *State) {
+	key := stateKey{s.Type, s.Subject, s.Name}
+	old := c.last[key]
+	c.last[key] = s
+	switch s.Type {
+	case AccountState:
+		c.movedAll = c.movedAll || old != nil
+	case TeamState:
+		c.movedAll = true
+		c.describeOwnLogin(old, s)
+	case AgentState:
+		c.agents = append(c.agents, s.Subject)
+		c.describeOwners(old, s)
+	case StartersState:
+		c.describeStarters(old, s)
+	case RetentionState:
+		c.describeRetention(old, s)
+	}
+}
+
+// Settle returns what the links of one event have changed.
+func (c *Coverage) Settle() (change Change, moves []Move) {
+	if c.movedAll {
+		c.agents = slices.AppendSeq(c.agents, maps.Keys(c.places))
+	}
+	slices.SortFunc(c.agents, func(a, b nhi.ID) int { return bytes.Compare(a[:], b[:]) })
+	for _, agent := range slices.Compact(c.agents) {
+		last := c.places[agent]
+		m := Move{Agent: agent, To: c.placeOf(agent), from: last.from}
+		if last.To.Active {
+			m.from = last.To
+		}
+		if m.To != last.To {
+			c.places[agent] = m
+			moves = append(moves, m)
+		}
+	}
+	c.describeMoves(moves)
+	change = c.change
+	c.change, c.agents, c.movedAll = Change{}, nil, false
+	return change, moves
+}
+
+// placeOf returns the place of an agent's first delegation that is outside the rule, or else of its last.
+func (c *Coverage) placeOf(agent nhi.ID) (p Place) {
+	directory := callerteam.Directory{Supervision: c.supervision, Ancestors: c.ancestors}
+	for _, d := range c.last[stateKey{AgentState, agent, ""}].Delegations {
+		team := directory.Find(d.Accounts, nhi.ID{})
+		p = Place{Active: true, Reason: ReasonOf(team), Team: team.Account, Person: d.Person}
+		if !d.Supervised {
+			p.Reason = Unsupervised
+		}
+		if p.Reason != "" {
+			break
+		}
+	}
+	return p
+}
+
+func (c *Coverage) supervision(account nhi.ID) string {
+	if team := c.last[stateKey{TeamState, account, ""}]; team != nil {
+		return team.Supervision
+	}
+	return ""
+}
+
+func (c *Coverage) ancestors(account nhi.ID) (above []nhi.ID) {
+	for range maxDepth {
+		s := c.last[stateKey{AccountState, account, ""}]
+		if s == nil {
+			break
+		}
+		account = s.Parent
+		above = append(above, account)
+	}
+	return above
+}
+
+// ReasonText says why an agent is outside the rule, given the name of its team.
+func ReasonText(reason, team string) string {
+	switch reason {
+	case TeamRecords:
+		return "the team " + team + " only records"
+	case TeamOff:
+		return "the team " + team + " has supervision off"
+	case NoTeam:
+		return "no team"
+	case Unsupervised:
+		return "no supervision"
+	}
+	return reason
+}
+
+func (c *Coverage) describeMoves(moves []Move) {
+	left := make(map[string][]string) // names by reason
+	var teamless, returned []string
+	for _, m := range moves {
+		wasCovered := m.from.Active && m.from.Reason == ""
+		switch name := c.name(m.Agent); {
+		case !m.To.Active:
+		case wasCovered && m.To.Reason != "":
+			reason := ReasonText(m.To.Reason, c.name(m.To.Team))
+			left[reason] = append(left[reason], name)
+		case !m.from.Active && m.To.Reason == NoTeam:
+			teamless = append(teamless, name)
+		case m.from.Reason != "" && m.To.Reason == "":
+			returned = append(returned, name)
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(left)) {
+		c.change.add(LeftRule, "took %s out of the rule (%s)", agentList(left[reason]), reason)
+	}
+	if len(teamless) > 0 {
+		c.change.add(LeftRule, "added %s without a team", agentList(teamless))
+	}
+	if len(returned) > 0 {
+		c.change.add("", "brought %s under the rule", agentList(returned))
+	}
+}
+
+func agentList(names []string) string {
+	slices.Sort(names)
+	switch {
+	case len(names) == 1:
+		return "the agent " + names[0]
+	case len(names) > maxNamedAgents:
+		return fmt.Sprintf("the agents %s and %d more", list(names[:maxNamedAgents]), len(names)-maxNamedAgents)
+	}
+	return "the agents " + list(names)
+}
+
+func (c *Coverage) describeOwnLogin(old, team *State) {
+	switch {
+	case old == nil || old.OwnLogin == team.OwnLogin:
+	case team.OwnLogin:
+		c.change.add(LoweredSupervision, "let %s use its own login at the model vendor, so the gateway no longer checks its hook", c.name(team.Subject))
+	default:
+		c.change.add("", "made %s call models through the gateway again", c.name(team.Subject))
+	}
+}
+
+// describeOwners marks a new owner, because the old one can then approve the agent's calls.
+func (c *Coverage) describeOwners(old, agent *State) {
+	owners := func(s *State) (people []nhi.ID) {
+		for _, d := range s.Delegations {
+			people = append(people, d.Person)
+		}
+		return slices.Compact(people)
+	}
+	var before []nhi.ID
+	if old != nil {
+		before = owners(old)
+	}
+	if last := c.places[agent.Subject]; len(before) == 0 && last.from.Active { // its delegation was revoked first
+		before = []nhi.ID{last.from.Person}
+	}
+	if added := without(owners(agent), before); len(before) > 0 && len(added) > 0 {
+		c.change.add(ChangedCaller, "gave the agent %s of %s to %s", c.name(agent.Subject), c.names(before), c.names(added))
+	}
+}
+
+func (c *Coverage) names(ids []nhi.ID) string {
+	var names []string
+	for _, id := range ids {
+		names = append(names, c.name(id))
+	}
+	return list(names)
+}
+
+// describeStarters marks what can let a job's starter approve it.
+func (c *Coverage) describeStarters(old, s *State) {
+	c.change.Replaces = true
+	was := cmp.Or(old, &State{Required: true, Claims: s.Claims})
+	switch {
+	case was.Required && !s.Required:
+		c.change.add(ChangedCaller, "let jobs of the workload %s ask for approval without a known starter", s.Name)
+	case s.Required && (old == nil || !old.Required):
+		c.change.add("", "required a known starter for the jobs of the workload %s", s.Name)
+	}
+	if !slices.Equal(was.Claims, s.Claims) {
+		c.change.add(ChangedCaller, "changed the claims that name the starter of %s from %s to %s", s.Name, list(was.Claims), list(s.Claims))
+	}
+	if was.Users != s.Users || !slices.Equal(was.People, s.People) {
+		c.change.add(ChangedCaller, "changed whom the CI users of the workload %s stand for, from %s to %s", s.Name, c.names(was.People), c.names(s.People))
+	}
+}
+
+// describeRetention marks a shorter life of requests or their arguments.
+func (c *Coverage) describeRetention(old, s *State) {
+	c.change.Replaces = true
+	var before map[string]uint64
+	if old != nil {
+		before = old.Days
+	}
+	classes := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(s.Days))
+	slices.Sort(classes)
+	for _, class := range slices.Compact(classes) {
+		was, is := before[class], s.Days[class]
+		var weakens string
+		if is != 0 && (was == 0 || is < was) && (class == "approvals" || class == "arguments") {
+			weakens = ShortenedRetention
+		}
+		switch {
+		case old == nil:
+			c.change.add(weakens, "set the retention of %s to %s", class, daysText(is))
+		case was != is:
+			c.change.add(weakens, "changed the retention of %s from %s to %s", class, daysText(was), daysText(is))
+		}
+	}
+}
+
+func daysText(days uint64) string {
+	switch days {
+	case 0:
+		return "no limit"
+	case 1:
+		return "1 day"
+	}
+	return fmt.Sprintf("%d days", days)
+}
