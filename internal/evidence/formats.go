@@ -49,10 +49,8 @@ var formats = []struct {
 		p.result.Report, p.result.Run, err = run.Verify(ctx, p.input, p.trust, p.options.Options)
 		return err
 	}},
-	{control.Magic, func(_ context.Context, p *pass) (err error) {
-		p.result.Report, p.result.Controls, err = controls.Verify(p.input, p.trust, p.options.Options, nil)
-		return err
-	}},
+	{control.Magic, verifyControls},
+	{control.MagicV2, verifyControls},
 	{message.Magic, func(_ context.Context, p *pass) (err error) {
 		p.result.Report, p.result.Message, err = message.Verify(p.input, p.trust, p.options.Options)
 		return err
@@ -93,5 +91,10 @@ func verifyLedgerProof(_ context.Context, p *pass) (err error) {
 		input = bytes.NewReader(p.first[:bytes.IndexByte(p.first, '/')])
 	}
 	p.result.Report, err = verify.VerifyAny(input, p.trust, p.options.Options)
+	return err
+}
+
+func verifyControls(_ context.Context, p *pass) (err error) {
+	p.result.Report, p.result.Controls, err = controls.Verify(p.input, p.trust, p.options.Options, nil)
 	return err
 }

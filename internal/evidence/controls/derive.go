@@ -13,8 +13,11 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-// maxNames is far above the people, agents and teams of a tenant.
-const maxNames = 2_000_000
+// The limits of a file's names are far above the people, agents and teams of a tenant.
+const (
+	maxNames     = 2_000_000
+	maxNameBytes = 128 << 20 // of all together
+)
 
 // deriver turns verified entries into the report's tables.
 type deriver struct {
@@ -25,6 +28,8 @@ type deriver struct {
 	names     map[nhi.ID]string
 	history   *control.History
 	requests  requests
+	nameBytes int
+	newer     *newer // nil in version 1
 
 	periods []*period          // ended or not, in the order of their starts
 	current map[nhi.ID]*period // by team; the zero ID has the policy's
@@ -32,7 +37,7 @@ type deriver struct {
 
 func newDeriver(h *control.Header, stated *control.Statement, proof *verify.EventProof, leaf *verify.Leaf, create func(string) io.Writer) *deriver {
 	d := &deriver{
-		from: h.From, to: h.To, statement: stated, files: &files{create: create},
+		from: h.From, to: h.To, statement: stated, files: &files{version: stated.Version(), create: create},
 		names: make(map[nhi.ID]string), current: make(map[nhi.ID]*period),
 	}
 	d.history = control.NewHistory(d.name)
@@ -47,12 +52,19 @@ func newDeriver(h *control.Header, stated *control.Statement, proof *verify.Even
 	if stated.CountedFrom > h.From {
 		d.addUnknown(0, h.From, stated.CountedFrom, "not counted", "The cluster was below feature level 7, and did not count requests or gaps. A pack has them.")
 	}
+	if stated.Version() >= control.V2 {
+		d.startVersion2()
+	}
 	return d
 }
 
 func (d *deriver) addName(n *control.Name) error {
-	if len(d.names) == maxNames {
+	d.nameBytes += len(n.Name)
+	if len(d.names) == maxNames || d.nameBytes > maxNameBytes {
 		return errors.New("the file has too many names")
+	}
+	if _, named := d.names[n.ID]; named && d.newer != nil {
+		return fmt.Errorf("the file names %s twice", n.ID)
 	}
 	if !n.ID.IsZero() { // or a request without a team would get one
 		d.names[n.ID] = visible(n.Name)
@@ -68,8 +80,14 @@ func (d *deriver) name(id nhi.ID) string {
 	return id.String()
 }
 
-func (d *deriver) add(chain control.Chain, e *control.Entry, f *control.Facts) error {
+func (d *deriver) add(chain control.Chain, e *control.Entry, facts control.AnyFacts) error {
+	f, _ := facts.(*control.Facts)
 	switch {
+	case chain == control.States:
+		d.newer.addState(&e.Link, facts.(*control.State))
+		return nil
+	case chain == control.Escapes:
+		return d.newer.addEscape(e, facts.(*control.Escape))
 	case chain != control.Requests:
 		return d.addChange(e, f)
 	case e.Link.Request != 0:
@@ -85,43 +103,71 @@ func (d *deriver) addChange(e *control.Entry, f *control.Facts) error {
 	if err != nil || change.Text == "" {
 		return err
 	}
-	author := d.name(f.Actor)
-	if l.Kind == control.KindPerson || l.Kind == control.KindSCIMMember {
-		author = "the identity provider"
-	}
+	author := control.Author(l.Kind, d.name(f.Actor))
+	var difference string
 	row := Period{Event: l.Index, SetBy: author}
 	switch l.Kind {
 	case kind.SetTeam:
 		row.Team, row.Supervision, row.OtherPrograms = d.name(f.Subject), f.State, f.OtherPrograms
 		row.Approvers = visible(strings.Join(d.history.Approvers(f), ", "))
+		row.TeamID = idText(f.Subject)
 		d.startPeriod(f.Subject, l.Time, row)
 	case kind.Publish:
 		row.Rules = visible(strings.Join(d.history.ApprovalRules(), ", "))
 		d.startPeriod(nhi.ID{}, l.Time, row)
+		if d.newer != nil {
+			difference = d.newer.addPolicy(l, author)
+		}
 	}
 	if l.Time < d.from {
 		return nil
 	}
-	c := Change{
-		Event: l.Index, Time: timeText(l.Time), Author: author, AuthorID: f.Actor.String(), Kind: l.Kind,
-		Text: visible(change.Text), Weakens: strings.Join(change.Weakens, ", "),
-	}
-	d.summary.Changes.add(c)
-	if c.Weakens != "" {
-		d.summary.Weakening.add(c)
+	c := described{Change: change, link: *l, actor: f.Actor, subject: f.Subject, difference: difference}
+	if d.newer != nil {
+		d.newer.changes[l.Index] = c // the chain States can add to it
+	} else {
+		d.writeChange(c)
 	}
 	return nil
+}
+
+// described is a change in words.
+type described struct {
+	control.Change
+	link           control.Link
+	actor, subject nhi.ID
+	difference     string
+}
+
+func (d *deriver) writeChange(c described) {
+	row := Change{
+		Event: c.link.Index, Time: timeText(c.link.Time), Author: control.Author(c.link.Kind, d.name(c.actor)), AuthorID: c.actor.String(),
+		Kind: c.link.Kind, Text: visible(c.Text), Weakens: strings.Join(c.Weakens, ", "), SubjectID: idText(c.subject), Difference: c.difference,
+	}
+	d.summary.Changes.add(row)
+	if row.Weakens != "" {
+		d.summary.Weakening.add(row)
+	}
+}
+
+// idText is empty for the zero ID.
+func idText(id nhi.ID) string {
+	if id.IsZero() {
+		return ""
+	}
+	return id.String()
 }
 
 // period is a Period with its exact times.
 type period struct {
 	Period
+	team     nhi.ID
 	from, to int64
 }
 
 // startPeriod ends a team's period, or the policy's, and starts the next.
 func (d *deriver) startPeriod(team nhi.ID, at int64, row Period) {
-	next := period{Period: row, from: max(at, d.from), to: d.to}
+	next := period{Period: row, team: team, from: max(at, d.from), to: d.to}
 	last := d.current[team]
 	if last != nil && at <= d.from { // it was never in force in the report's period
 		*last = next
@@ -135,7 +181,7 @@ func (d *deriver) startPeriod(team nhi.ID, at int64, row Period) {
 }
 
 func (d *deriver) addGap(l *control.Link, f *control.Facts) {
-	g := Gap{Event: l.Index, From: timeText(l.Time), Agent: d.name(f.Subject)}
+	g := Gap{Event: l.Index, From: timeText(l.Time), Agent: d.name(f.Subject), AgentID: idText(f.Subject)}
 	switch l.Kind {
 	case control.KindRestored:
 		if f.LostFrom < d.to {
@@ -181,6 +227,9 @@ func (d *deriver) finish() error {
 		if s.Periods.add(p.Period); p.Team != "" && p.Supervision != "enforce" {
 			s.Unenforced.add(p.Period)
 		}
+	}
+	if d.newer != nil {
+		d.newer.finish()
 	}
 	if s.Pruned > 0 {
 		d.warn("the arguments of %d of the requests, whose events retention has removed", s.Pruned)

@@ -3,6 +3,7 @@
 package controls
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ type Request struct {
 // Download writes a record file. It does not verify it.
 func Download(ctx context.Context, conn grpc.ClientConnInterface, r Request, w io.Writer) error {
 	service := cretov1.NewControlServiceClient(conn)
-	stated, err := service.StateControlRecord(ctx, &cretov1.StateControlRecordRequest{Tenant: r.Tenant[:], ToTimeNs: r.To})
+	stated, err := service.StateControlRecord(ctx, &cretov1.StateControlRecordRequest{Tenant: r.Tenant[:], FromTimeNs: r.From, ToTimeNs: r.To, MaxVersion: uint32(control.V2)})
 	if err != nil {
 		return err
 	}
@@ -44,23 +45,45 @@ func Download(ctx context.Context, conn grpc.ClientConnInterface, r Request, w i
 	if h.Proof, err = (container.Fetcher{Conn: conn, Tenant: r.Tenant}).Proof(ctx, stated.GetIndex()); err != nil {
 		return fmt.Errorf("prove the statement: %w", err)
 	}
-	if _, err := w.Write(control.AppendFrame([]byte(control.Magic), h)); err != nil {
+	if _, err := w.Write(control.AppendFrame([]byte(control.Version(stated.GetVersion()).Magic()), h)); err != nil {
 		return err
 	}
 	req := &cretov1.ReadControlRecordRequest{
 		Tenant: r.Tenant[:], StatementIndex: stated.GetIndex(), FromTimeNs: h.From, ToTimeNs: h.To,
 		WithoutNames: r.WithoutNames, WithoutArguments: r.WithoutArguments,
 	}
+	named := make(map[nhi.ID]bool)
 	for {
 		page, err := service.ReadControlRecord(ctx, req)
 		if err != nil {
 			return err
 		}
-		if _, err := w.Write(page.GetFrames()); err != nil {
+		if err := writePage(w, page.GetFrames(), named); err != nil {
 			return err
 		}
 		if req.Cursor = page.GetNextCursor(); req.Cursor == "" {
 			return nil
 		}
 	}
+}
+
+// writePage leaves out the names that an earlier page had, because one may have changed since.
+func writePage(w io.Writer, frames []byte, named map[nhi.ID]bool) error {
+	var kept []byte
+	for r := bytes.NewReader(frames); r.Len() > 0; {
+		start := len(frames) - r.Len()
+		frame, err := control.ReadFrame(r)
+		if err != nil {
+			return err
+		}
+		if name, ok := frame.(*control.Name); ok {
+			if named[name.ID] {
+				continue
+			}
+			named[name.ID] = true
+		}
+		kept = append(kept, frames[start:len(frames)-r.Len()]...)
+	}
+	_, err := w.Write(kept)
+	return err
 }

@@ -1,23 +1,16 @@
 package controls
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/oversight/control"
-	"github.com/creto-systems/creto/internal/oversight/origin"
-	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-const (
-	// maxWaitingRows is how many rows are held back to keep them in order behind an open request.
-	maxWaitingRows = 1000
-	// maxArguments is how many characters of a request's arguments a row has.
-	maxArguments = 4000
-)
+// maxWaitingRows is how many rows are held back to keep them in order behind an open request.
+const maxWaitingRows = 1000
 
 // requests assembles a row for each request from its links.
 type requests struct {
@@ -36,7 +29,7 @@ func (q *requests) add(e *control.Entry, f *control.Facts) error {
 	r := q.open[e.Link.Request]
 	if e.Link.Opens() {
 		r = &request{Approval: q.describe(&e.Link, f)}
-		if err := r.addArguments(e); err != nil {
+		if err := q.completeCall(&r.Call, e, e.Link.HasPayload()); err != nil {
 			return err
 		}
 		q.open[r.Request], q.queue = r, append(q.queue, r)
@@ -83,12 +76,7 @@ func (q *requests) write(r *request) {
 	s := q.summary
 	s.Approvals.add(r.Approval)
 	s.Decisions[r.Decision]++
-	switch r.ArgumentsState {
-	case argumentsPruned:
-		s.Pruned++
-	case argumentsAbsent:
-		s.WithoutArguments++
-	}
+	s.countArguments(&r.Call)
 }
 
 func (q *requests) describe(l *control.Link, f *control.Facts) Approval {
@@ -101,75 +89,14 @@ func (q *requests) describe(l *control.Link, f *control.Facts) Approval {
 		causes = append(causes, fmt.Sprintf("%s (%s)", who, c.Role))
 	}
 	return Approval{
-		Request: l.Request, Time: timeText(l.Time), Team: q.name(f.Team), Person: q.name(f.Subject), Agent: q.name(f.Actor),
-		Operation: visible(f.Operation), Resource: visible(f.Resource), Arguments: visible(f.Parameters), ArgumentsState: argumentsIncluded,
-		Rules: visible(strings.Join(f.Rules, ", ")), CausedBy: strings.Join(causes, ", "), Decision: undecided,
+		Call: Call{
+			Request: l.Request, Time: timeText(l.Time), Team: q.name(f.Team), Person: q.name(f.Subject), Agent: q.name(f.Actor),
+			Operation: visible(f.Operation), Resource: visible(f.Resource), Arguments: visible(f.Parameters), ArgumentsState: argumentsIncluded,
+			Rules: visible(strings.Join(f.Rules, ", ")),
+		},
+		CausedBy: strings.Join(causes, ", "), Decision: undecided, TeamID: idText(f.Team),
 		PersonID: f.Subject.String(), AgentID: f.Actor.String(), Leaf: fmt.Sprintf("%x", f.Leaf),
 	}
-}
-
-// Values of Approval.ArgumentsState.
-const (
-	argumentsIncluded  = "included"
-	argumentsShortened = "shortened"
-	argumentsAbsent    = "erased or withheld"
-	argumentsPruned    = "removed by retention"
-)
-
-// addArguments adds what a request's event and addenda say.
-func (r *request) addArguments(e *control.Entry) error {
-	if !e.Link.HasPayload() {
-		return nil
-	}
-	if len(e.Payload) == 0 {
-		r.ArgumentsState = argumentsPruned
-		return nil
-	}
-	ev, err := nhi.DecodeEvent(e.Payload)
-	if err != nil {
-		return err
-	}
-	body, err := kind.DecodeRequestBody(ev.Body)
-	if err != nil {
-		return err
-	}
-	from := origin.Decode(addendum(e, body.Memory))
-	r.Directory, r.Repository = visible(from.Directory), visible(from.Repository)
-	r.Branch, r.Client = visible(from.Branch), visible(from.Client)
-	arguments := body.Action.Parameters
-	if body.Action.Erasable() {
-		arguments = addendum(e, body.Action.Arguments)
-	}
-	if arguments == nil {
-		r.ArgumentsState = argumentsAbsent
-		return nil
-	}
-	text := []rune(commandOf(body.Action.Operation, arguments))
-	if len(text) > maxArguments {
-		text, r.ArgumentsState = text[:maxArguments], argumentsShortened
-	}
-	r.Arguments = visible(string(text))
-	return nil
-}
-
-func addendum(e *control.Entry, digest nhi.Digest) []byte {
-	for _, a := range e.Addenda {
-		if nhi.AddendumDigest(a) == digest {
-			return a.Data
-		}
-	}
-	return nil
-}
-
-// commandOf returns the command of a shell call, and otherwise all arguments as JSON.
-func commandOf(operation string, arguments []byte) string {
-	var members map[string]any // a struct would also accept "Command"
-	if operation == "tool.Bash" && json.Unmarshal(arguments, &members) == nil {
-		if command, ok := members["command"].(string); ok {
-			return command
-		}
-	}
-	return string(arguments)
 }
 
 // Values of Approval.Decision.

@@ -1,14 +1,11 @@
 package controls
 
 import (
-	_ "embed"
 	"fmt"
-	"html/template"
-	"io"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
+	"unicode/utf8"
 )
 
 // Summary is the report of a valid record. Its JSON form is stable.
@@ -36,6 +33,16 @@ type Summary struct {
 
 	Unenforced *Table[Period] `json:"unenforced_periods"` // in which a team's tool calls did not wait
 
+	// Version 1 has none of these.
+
+	Version      int             `json:"version,omitempty"`
+	Escapes      *Table[Escape]  `json:"escapes,omitempty"`
+	EscapeCauses map[string]int  `json:"escape_causes,omitempty"`
+	Outside      *Table[Outside] `json:"outside,omitempty"`
+	Needs        *Table[Need]    `json:"rules,omitempty"`
+	Unobserved   *Unobserved     `json:"unobserved,omitempty"`
+	Page         *pageV2         `json:"-"`
+
 	Files map[string]string `json:"files"` // SHA-256 of each derived file
 }
 
@@ -54,8 +61,13 @@ func (s *Summary) proved() []string {
 	if !s.Complete {
 		scope = "apart from what is not proved below, every"
 	}
-	return []string{fmt.Sprintf("as counted by a quorum of the nodes, the record has %s request for a second person, change to the rule and recorded gap from %s to %s",
+	proved := []string{fmt.Sprintf("as counted by a quorum of the nodes, the record has %s request for a second person, change to the rule and recorded gap from %s to %s",
 		scope, s.From, s.To)}
+	if s.Escapes != nil {
+		proved = append(proved, fmt.Sprintf("it also has %s dangerous call that reached the ledger and ran without a second person, "+
+			"and agent that no enforcing team covered", scope))
+	}
+	return proved
 }
 
 // Headline says whether the record is complete.
@@ -85,13 +97,25 @@ func (s *Summary) Lines() (lines []string) {
 	}
 	addRows := func(count int, file string, row func(i int) string) {
 		for i := range min(count, maxLines) {
-			add("", "%.200s", row(i))
+			add("", "%s", row(i))
 		}
 		if count > maxLines {
 			add("", "%d more are in %s", count-maxLines, file)
 		}
 	}
 	add("period", "%s to %s", s.From, s.To)
+	if s.Escapes == nil {
+		add("escapes", "not counted: that needs version 2 of the record, from feature level 8")
+	} else {
+		add("escapes", "%s", s.EscapeText())
+		addRows(s.Escapes.Count, EscapesFile, func(i int) string { return s.Escapes.Shown[i].line() })
+		add("", "%s", s.UnobservedText())
+		add("outside", "%s", s.OutsideText())
+		addRows(s.Outside.Count, OutsideFile, func(i int) string {
+			o := s.Outside.Shown[i]
+			return fmt.Sprintf("%s: %s for %s: %s", o.From, o.Agent, o.Duration, o.ReasonText())
+		})
+	}
 	add("requests", "%d needed a second person: %s", s.Approvals.Count, s.DecisionText())
 	addRows(s.Approvals.Count, ApprovalsFile, func(i int) string { return s.Approvals.Shown[i].line() })
 	if s.WithoutArguments > 0 {
@@ -100,7 +124,7 @@ func (s *Summary) Lines() (lines []string) {
 	add("changes", "%d, of which %d can weaken the control", s.Changes.Count, s.Weakening.Count)
 	addRows(s.Weakening.Count, ChangesFile, func(i int) string {
 		c := s.Weakening.Shown[i]
-		return fmt.Sprintf("%s %s %s", c.Time, c.Author, c.Text)
+		return fmt.Sprintf("%s %s %s", c.Time, c.Author, excerpt(c.Text))
 	})
 	add("gaps", "%d", s.Gaps.Count)
 	addRows(s.Gaps.Count, GapsFile, func(i int) string {
@@ -133,39 +157,46 @@ func (a Approval) line() string {
 	if a.Decision == undecided {
 		decision = "no decision"
 	}
-	what := a.Arguments
-	if what == "" {
-		what = "(" + a.ArgumentsState + ")"
-	}
-	if a.Operation != "tool.Bash" {
-		what = fmt.Sprintf("%s %.40s %s", a.Operation, a.Resource, what)
-	}
 	if a.Outcome != a.Decision {
 		decision += "; " + a.Outcome
 	}
-	return fmt.Sprintf("%d: %.80s; for %s; %s", a.Request, what, a.Person, decision)
+	return fmt.Sprintf("%d: %s; for %s; %s", a.Request, a.brief(ApprovalsFile), a.Person, decision)
 }
 
-//go:embed report.html
-var pageText string
+func (e Escape) line() string {
+	return fmt.Sprintf("%d: %s; for %s; %s", e.Request, e.brief(EscapesFile), e.Person, e.CauseText())
+}
 
-// Style is the style sheet of Body.
-//
-//go:embed report.css
-var Style string
+// maxLineText is how many characters of a call or a change a line has.
+const maxLineText = 200
 
-var page = sync.OnceValue(func() *template.Template {
-	return template.Must(template.New("page").Funcs(template.FuncMap{
-		"style": func() template.CSS { return template.CSS(Style) },
-		"when":  func(t string) string { return strings.NewReplacer("T", " ", "Z", "").Replace(t) },
-	}).Parse(pageText))
-})
+// brief shows a call's arguments whole or not at all, because their start can look harmless.
+func (c Call) brief(file string) string {
+	what := c.Arguments
+	switch n := utf8.RuneCountInString(what); {
+	case what == "":
+		what = "(" + c.ArgumentsState + ")"
+	case n > maxLineText || c.ArgumentsState == argumentsShortened:
+		what = fmt.Sprintf("(too long for this line; it matches %s; see %s)", c.Rules, file)
+	}
+	if c.Operation != "tool.Bash" {
+		what = fmt.Sprintf("%s %.40s %s", c.Operation, c.Resource, what)
+	}
+	return what
+}
 
-func (s *Summary) writePage(w io.Writer) error { return page().Execute(w, s) }
+func excerpt(change string) string {
+	if utf8.RuneCountInString(change) <= maxLineText {
+		return change
+	}
+	return fmt.Sprintf("%.*s... (the rest is in %s)", maxLineText, change, ChangesFile)
+}
 
-// Body returns the report as a part of another page.
-func (s *Summary) Body() (template.HTML, error) {
-	var b strings.Builder
-	err := page().ExecuteTemplate(&b, "body", s)
-	return template.HTML(b.String()), err
+func (s *Summary) countArguments(c *Call) {
+	switch c.ArgumentsState {
+	case argumentsPruned:
+		s.Pruned++
+	case argumentsAbsent:
+		s.WithoutArguments++
+	}
 }

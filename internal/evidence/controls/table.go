@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/table"
+	"github.com/creto-systems/creto/internal/oversight/control"
 )
 
 // The files of a directory. All but the first are derived.
@@ -20,13 +21,22 @@ const (
 	PeriodsFile   = "periods.csv"
 	ChangesFile   = "changes.csv"
 	GapsFile      = "gaps.csv"
+
+	// Only version 2 has these.
+
+	EscapesFile       = "escapes.csv"
+	OutsideFile       = "outside.csv"
+	RulesFile         = "rules.csv"
+	PoliciesFile      = "policies.txt"
+	LongArgumentsFile = "long-arguments.txt"
 )
 
 // maxShownRows is how many rows of a table a page has.
 const maxShownRows = 1000
 
-// Approval is a request that needed a second person.
-type Approval struct {
+// Call is what an agent asked to do. A field with the tag since is a column from that version on, and
+// one without the tag csv is only for the page.
+type Call struct {
 	Request        uint64 `csv:"request"`
 	Time           string `csv:"requested_at"`
 	Team           string `csv:"team"`
@@ -41,16 +51,65 @@ type Approval struct {
 	Branch         string `csv:"branch"`
 	Client         string `csv:"client"`
 	Rules          string `csv:"rules"`
-	CausedBy       string `csv:"caused_by"`
-	Decision       string `csv:"decision"`
-	DecidedBy      string `csv:"decided_by"`
-	DecidedAt      string `csv:"decided_at"`
-	Method         string `csv:"method"`
-	Outcome        string `csv:"outcome"`
-	PersonID       string `csv:"person_id"`
-	AgentID        string `csv:"agent_id"`
-	DeciderIDs     string `csv:"decided_by_ids"`
-	Leaf           string `csv:"leaf_hash"`
+
+	Sentence string
+	Values   []Value
+}
+
+// Escape is a dangerous call that ran without a second person.
+type Escape struct {
+	Call
+	Effects  string `csv:"effects"`
+	Cause    string `csv:"cause"`
+	RanAt    string `csv:"allowed_at"`
+	Event    uint64 `csv:"event"`
+	TeamID   string `csv:"team_id"`
+	PersonID string `csv:"person_id"`
+	AgentID  string `csv:"agent_id"`
+	Leaf     string `csv:"leaf_hash"`
+}
+
+// Outside is a time in which no enforcing team covered an agent.
+type Outside struct {
+	Agent    string `csv:"agent"`
+	Person   string `csv:"person"`
+	Team     string `csv:"team"`
+	Reason   string `csv:"reason"`
+	From     string `csv:"from"`
+	To       string `csv:"to"`
+	Duration string `csv:"duration"`
+	Event    uint64 `csv:"event"`
+	AgentID  string `csv:"agent_id"`
+	PersonID string `csv:"person_id"`
+	TeamID   string `csv:"team_id"`
+}
+
+// Need is what a dangerous call needed in a team for some time.
+type Need struct {
+	Team    string `csv:"team"`
+	From    string `csv:"from"`
+	To      string `csv:"to"`
+	Call    string `csv:"call"`
+	Command string `csv:"example"`
+	Needs   string `csv:"needs"`
+	Rules   string `csv:"rules"`
+	TeamID  string `csv:"team_id"`
+}
+
+// Approval is a request that needed a second person.
+type Approval struct {
+	Call
+	CausedBy   string `csv:"caused_by"`
+	Decision   string `csv:"decision"`
+	DecidedBy  string `csv:"decided_by"`
+	DecidedAt  string `csv:"decided_at"`
+	Method     string `csv:"method"`
+	Outcome    string `csv:"outcome"`
+	PersonID   string `csv:"person_id"`
+	AgentID    string `csv:"agent_id"`
+	DeciderIDs string `csv:"decided_by_ids"`
+	Leaf       string `csv:"leaf_hash"`
+	TeamID     string `csv:"team_id" since:"2"`
 }
 
 // Period is a time in which a team's settings did not change. Without a team, it is that of a policy.
@@ -65,42 +124,52 @@ type Period struct {
 	Rules         string `csv:"approval_rules"`
 	SetBy         string `csv:"set_by"`
 	Event         uint64 `csv:"event"`
+	TeamID        string `csv:"team_id" since:"2"`
 }
 
 // Change is a change to the rule, or to who decides.
 type Change struct {
-	Event    uint64 `csv:"event"`
-	Time     string `csv:"time"`
-	Author   string `csv:"author"`
-	Text     string `csv:"change"`
-	Weakens  string `csv:"weakens"`
-	Kind     string `csv:"kind"`
-	AuthorID string `csv:"author_id"`
+	Event     uint64 `csv:"event"`
+	Time      string `csv:"time"`
+	Author    string `csv:"author"`
+	Text      string `csv:"change"`
+	Weakens   string `csv:"weakens"`
+	Kind      string `csv:"kind"`
+	AuthorID  string `csv:"author_id"`
+	SubjectID string `csv:"subject_id" since:"2"`
+
+	Difference string // of a policy
 }
 
 // Gap is a sign that something escaped the control, or a time about which nothing is known.
 type Gap struct {
-	Event  uint64 `csv:"event"`
-	From   string `csv:"from"`
-	To     string `csv:"to"`
-	Type   string `csv:"type"`
-	Agent  string `csv:"agent"`
-	Client string `csv:"client"`
-	Text   string `csv:"description"`
+	Event   uint64 `csv:"event"`
+	From    string `csv:"from"`
+	To      string `csv:"to"`
+	Type    string `csv:"type"`
+	Agent   string `csv:"agent"`
+	Client  string `csv:"client"`
+	Text    string `csv:"description"`
+	AgentID string `csv:"agent_id" since:"2"`
 }
 
 // Table counts rows, writes them as CSV, and keeps the first ones for a page.
 type Table[R any] struct {
 	Count int `json:"rows"`
 	Shown []R `json:"-"`
-	out   io.Writer
+
+	out     io.Writer
+	columns [][]int // field indexes
 }
 
 func newTable[R any](f *files, name string) *Table[R] {
 	t := &Table[R]{out: f.open(name)}
 	var header []string
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[R]()) {
-		header = append(header, field.Tag.Get("csv"))
+		if name := field.Tag.Get("csv"); name != "" && (field.Tag.Get("since") == "" || f.version >= control.V2) {
+			header = append(header, name)
+			t.columns = append(t.columns, field.Index)
+		}
 	}
 	_, _ = io.WriteString(t.out, "\ufeff"+csvLine(header)) // the mark makes Excel read UTF-8
 	return t
@@ -114,9 +183,9 @@ func (t *Table[R]) add(row R) {
 		return
 	}
 	value := reflect.ValueOf(row)
-	cells := make([]string, value.NumField())
+	cells := make([]string, len(t.columns))
 	for i := range cells {
-		cells[i] = fmt.Sprint(value.Field(i))
+		cells[i] = fmt.Sprint(value.FieldByIndex(t.columns[i]))
 	}
 	_, _ = io.WriteString(t.out, csvLine(cells)) // the writer's owner keeps its errors
 }
@@ -134,8 +203,9 @@ func csvLine(cells []string) string {
 
 // files hashes the derived files, and passes them on.
 type files struct {
-	create func(name string) io.Writer // may be nil
-	hashes map[string]hash.Hash
+	version control.Version
+	create  func(name string) io.Writer // may be nil
+	hashes  map[string]hash.Hash
 }
 
 func (f *files) open(name string) io.Writer {

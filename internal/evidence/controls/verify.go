@@ -18,7 +18,6 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/oversight/kind"
 )
 
 // Kind is the kind of a record in a verification report.
@@ -27,14 +26,18 @@ const Kind verify.FileKind = "control-record"
 // filesUnchecked is a limit of a record file that is verified without its directory.
 const filesUnchecked = "the report and the CSV files beside this file: verify their directory, or compare their SHA-256"
 
-var chainNames = [control.Chains]string{"earlier", "configuration", "requests"}
+var chainNames = [control.ChainsV2]string{"earlier", "configuration", "requests", "states", "escapes"}
 
 // Verify verifies a record file and derives its report. create, which may be nil, returns a writer
 // for each derived file. The error is a *verify.Failure.
 func Verify(r io.Reader, t *verify.Trust, o verify.Options, create func(name string) io.Writer) (*verify.Report, *Summary, error) {
 	v := &verifier{input: bufio.NewReaderSize(r, 1<<16), trust: t, options: o, report: container.NewReport(Kind), create: create}
+	v.version = control.V1
+	if magic, _ := v.input.Peek(len(control.MagicV2)); string(magic) == control.MagicV2 {
+		v.version = control.V2
+	}
 	steps := []container.Step{{Name: verify.StepFile, Check: v.readHeader}, {Name: "statement", Check: v.checkStatement}}
-	for chain, name := range chainNames {
+	for chain, name := range chainNames[:v.version.Chains()] {
 		steps = append(steps, container.Step{Name: name, Check: func() (string, error) { return v.checkChain(control.Chain(chain)) }})
 	}
 	steps = append(steps, container.Step{Name: "report", Check: v.finish})
@@ -54,6 +57,7 @@ type verifier struct {
 	report  *verify.Report
 	create  func(name string) io.Writer
 
+	version   control.Version
 	header    *control.Header
 	statement control.Statement
 	selection control.Selection
@@ -80,6 +84,12 @@ func next[F control.Frame](v *verifier) (want F, err error) {
 			}
 			continue
 		}
+		if renamed, ok := frame.(*control.Renamed); ok && v.derived != nil {
+			if err := v.derived.addRenamed(renamed); err != nil {
+				return want, malformed(err)
+			}
+			continue
+		}
 		want, ok := frame.(F)
 		if !ok {
 			return want, errors.New("the file has more or fewer events than the ledger counted")
@@ -90,7 +100,7 @@ func next[F control.Frame](v *verifier) (want F, err error) {
 
 func (v *verifier) readHeader() (_ string, err error) {
 	magic := make([]byte, len(control.Magic))
-	if _, err := io.ReadFull(v.input, magic); err != nil || string(magic) != control.Magic {
+	if _, err := io.ReadFull(v.input, magic); err != nil || string(magic) != v.version.Magic() {
 		return "", malformed(errors.New("the file is not a control record"))
 	}
 	if v.header, err = next[*control.Header](v); err != nil {
@@ -131,14 +141,14 @@ func (v *verifier) checkStatement() (string, error) {
 	if _, err := container.CheckEntry(proof, leaf, nil, v.header.Statement); err != nil {
 		return "", err
 	}
-	if leaf.Kind != control.StatementKind {
-		return "", fmt.Errorf("leaf %d is of the kind %s, not %s", leaf.Index, leaf.Kind, control.StatementKind)
+	if leaf.Kind != v.version.StatementKind() {
+		return "", fmt.Errorf("leaf %d is of the kind %s, not %s", leaf.Index, leaf.Kind, v.version.StatementKind())
 	}
 	if err := canon.Unmarshal(v.header.Statement, &v.statement); err != nil {
 		return "", err
 	}
 	switch h := v.header; {
-	case len(v.statement.Heads) != int(control.Chains):
+	case len(v.statement.Heads) != int(v.version.Chains()):
 		return "", container.Uninterpreted(fmt.Errorf("the statement has %d chains", len(v.statement.Heads)))
 	case v.statement.Partial:
 		return "", errors.New("the statement does not yet cover the earlier configuration")
@@ -157,7 +167,7 @@ func (v *verifier) checkChain(chain control.Chain) (string, error) {
 		return "", err
 	}
 	head, want := control.Head(*start), v.statement.Heads[chain]
-	if head != (control.Head{}) && (chain != control.Requests || head.Count == 0 || head.Count >= want.Count) {
+	if head != (control.Head{}) && (chain.Whole() || head.Count == 0 || head.Count >= want.Count) {
 		return "", errors.New("the file lacks the start of the chain")
 	}
 	var undecoded error
@@ -184,7 +194,7 @@ func (v *verifier) checkChain(chain control.Chain) (string, error) {
 
 // checkEntry checks that an entry has exactly what the period needs, and passes it to the report.
 func (v *verifier) checkEntry(chain control.Chain, e *control.Entry) error {
-	if !v.selection.Take(&e.Link) {
+	if !v.selection.TakeFrom(chain, &e.Link) {
 		if len(e.Facts)+len(e.Payload)+len(e.Addenda) > 0 {
 			return errors.New("it is not part of the period")
 		}
@@ -193,17 +203,18 @@ func (v *verifier) checkEntry(chain control.Chain, e *control.Entry) error {
 	if sha256.Sum256(e.Facts) != e.Link.Facts {
 		return errors.New("its facts are missing or changed")
 	}
-	facts := new(control.Facts)
-	if err := canon.UnmarshalMax(e.Facts, facts, len(e.Facts)); err != nil {
+	facts, err := control.DecodeFacts(chain, e.Facts)
+	if err != nil {
 		return container.Uninterpreted(err)
 	}
-	pruned := len(e.Payload) == 0 && e.Link.Kind == kind.Request && e.Link.Time < v.statement.PrunedBefore
+	content, hasContent := control.ContentOf(&e.Link, facts)
+	pruned := len(e.Payload) == 0 && content.Request && content.Time < v.statement.PrunedBefore
 	switch {
-	case !e.Link.HasPayload() || pruned:
+	case !hasContent || pruned:
 		if len(e.Payload)+len(e.Addenda) > 0 {
 			return errors.New("it has content that the ledger did not count")
 		}
-	case nhi.PayloadDigest(e.Payload) != facts.Payload:
+	case nhi.PayloadDigest(e.Payload) != content.Payload:
 		return errors.New("its content is missing or changed")
 	case len(e.Addenda) > 0:
 		if err := checkAddenda(e); err != nil {

@@ -1,0 +1,123 @@
+package controls
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/lib/callerteam"
+	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// stay is a time in which an agent was outside the rule.
+type stay struct {
+	control.Move
+	from, to int64
+	event    uint64
+}
+
+// Unobserved names those whose tool calls did not have to reach the ledger for a part of the period.
+type Unobserved struct {
+	Agents []string `json:"agents"`
+	Teams  []string `json:"teams"` // whose supervision was off, or that allowed programs without a hook
+}
+
+// addState applies a link of the chain States.
+func (n *newer) addState(l *control.Link, s *control.State) {
+	if n.event != nil && !n.event.link.SameEvent(l) {
+		n.settle()
+	}
+	if n.event == nil {
+		n.event = &described{link: *l, actor: s.Actor}
+	}
+	n.event.subject = s.Subject
+	if s.Type == control.RenameState {
+		n.event.Text = n.renameText(l, s.Subject)
+	} else if n.startOf(l) < n.to {
+		n.coverage.Add(s)
+	}
+}
+
+// startOf returns when a link's state began to hold.
+func (n *newer) startOf(l *control.Link) int64 {
+	if l.Kind == control.KindEarlier {
+		return min(l.Time, n.statement.StatesFrom)
+	}
+	return l.Time
+}
+
+func (n *newer) renameText(l *control.Link, team nhi.ID) string {
+	names := cmp.Or(n.renamed, new(control.Renamed))
+	n.renamed = nil
+	text := fmt.Sprintf("renamed the team %s to %s", cmp.Or(names.Old, team.String()), cmp.Or(names.New, n.name(team)))
+	if l.Time >= n.to {
+		text += " after the period; this record uses its latest name"
+	}
+	return text
+}
+
+// settle adds what the states of one event have changed.
+func (n *newer) settle() {
+	e := n.event
+	if e == nil {
+		return
+	}
+	n.event = nil
+	change, moves := n.coverage.Settle()
+	at := max(n.startOf(&e.link), n.from)
+	for _, m := range moves {
+		if open := n.outside[m.Agent]; open != nil {
+			open.to = at
+			if at > n.from {
+				n.stays = append(n.stays, open)
+			}
+			delete(n.outside, m.Agent)
+		}
+		if m.To.Reason != "" {
+			n.outside[m.Agent] = &stay{Move: m, from: at, to: n.to, event: e.link.Index}
+		}
+	}
+	e.Change = e.With(change)
+	if e.Text == "" || e.link.Time < n.from || e.link.Kind == control.KindEarlier {
+		return
+	}
+	if c, ok := n.changes[e.link.Index]; ok {
+		c.Change = c.With(e.Change)
+		e = &c
+	}
+	n.changes[e.link.Index] = *e
+}
+
+func (n *newer) writeOutside() {
+	s := n.summary
+	n.stays = slices.AppendSeq(n.stays, maps.Values(n.outside))
+	slices.SortFunc(n.stays, func(a, b *stay) int {
+		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(n.name(a.Agent), n.name(b.Agent)), slices.Compare(a.Agent[:], b.Agent[:]), cmp.Compare(a.event, b.event))
+	})
+	agents, unobserved := make(map[nhi.ID]bool), make(map[nhi.ID]bool)
+	for _, x := range n.stays {
+		s.Outside.add(Outside{
+			Agent: n.name(x.Agent), Person: n.name(x.To.Person), Team: n.name(x.To.Team), Reason: x.To.Reason,
+			From: startText(x.from), To: timeText(x.to), Duration: durationText(x.to - x.from), Event: x.event,
+			AgentID: x.Agent.String(), PersonID: x.To.Person.String(), TeamID: idText(x.To.Team),
+		})
+		agents[x.Agent] = true
+		if (x.To.Reason == control.Unsupervised || x.To.Reason == control.TeamOff) && !unobserved[x.Agent] {
+			unobserved[x.Agent] = true
+			s.Unobserved.Agents = append(s.Unobserved.Agents, n.name(x.Agent))
+		}
+	}
+	s.Page.OutsideAgents = len(agents)
+	for _, p := range n.periods {
+		if p.Supervision == callerteam.Off || p.OtherPrograms {
+			s.Unobserved.Teams = append(s.Unobserved.Teams, p.Team)
+		}
+	}
+	slices.Sort(s.Unobserved.Agents)
+	s.Unobserved.Teams = slices.Compact(s.Unobserved.Teams) // the periods are sorted by team
+}
+
+// ReasonText says why the agent was outside the rule.
+func (o Outside) ReasonText() string { return control.ReasonText(o.Reason, o.Team) }
