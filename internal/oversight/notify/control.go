@@ -27,6 +27,9 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
+// substituteKinds show whether a substitute is a new approver. Only that is mailed about them.
+var substituteKinds = []string{kind.Away, control.KindPerson, control.KindSCIMMember}
+
 // setting is a configuration event. The zero value is a setting that was never made.
 type setting struct {
 	*control.Link
@@ -58,7 +61,7 @@ func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
 	if n.Message.Former != nil && slices.ContainsFunc(outbox.Channels(state.View), hasSameCopy) {
 		return nil
 	}
-	counter.Changes(state.View, announcedKinds, func(l *control.Link, f *control.Facts) {
+	counter.Changes(state.View, slices.Concat(announcedKinds, substituteKinds), func(l *control.Link, f *control.Facts) {
 		if l.Index < m.From {
 			m.before[settingKey{l.Kind, f.Subject}] = setting{l, f}
 		} else {
@@ -113,8 +116,18 @@ func (m *controlMail) changes() (weakening, other []announcement, _ error) {
 	add := func(list *[]announcement, index uint64, at int64, author nhi.ID, text string) {
 		*list = append(*list, announcement{index, time.Unix(0, at).UTC(), m.name(author) + " " + text})
 	}
-	history, last := control.NewHistory(m.name), maps.Clone(m.before)
-	for _, s := range slices.Concat(slices.Collect(maps.Values(m.before)), m.since) {
+	addChange := func(l *control.Link, author string, c control.Change) {
+		a := announcement{l.Index, time.Unix(0, l.Time).UTC(), author + " " + c.Text}
+		if len(c.Weakens) > 0 {
+			weakening = append(weakening, a)
+		} else if c.Text != "" {
+			other = append(other, a)
+		}
+	}
+	states := m.stateChanges()
+	history, last := control.NewHistoryV2(m.name), maps.Clone(m.before)
+	before := slices.SortedFunc(maps.Values(m.before), func(a, b setting) int { return cmp.Compare(a.Index, b.Index) })
+	for _, s := range slices.Concat(before, m.since) {
 		if s.Index >= m.To {
 			break
 		}
@@ -130,12 +143,17 @@ func (m *controlMail) changes() (weakening, other []announcement, _ error) {
 			continue
 		}
 		key := settingKey{s.Kind, s.Subject}
-		if text := m.news(last[key], s, c.Text); text != "" && len(c.Weakens) > 0 {
-			add(&weakening, s.Index, s.Time, s.Actor, text)
-		} else if text != "" {
-			add(&other, s.Index, s.Time, s.Actor, text)
+		isRoutine := slices.Contains(substituteKinds, s.Kind) && len(c.Weakens) == 0
+		if c.Text = m.news(last[key], s, c.Text); c.Text == "" || isRoutine {
+			c = control.Change{}
 		}
+		addChange(s.Link, control.Author(s.Kind, m.name(s.Actor)), c.With(states[s.Index].Change))
+		delete(states, s.Index)
 		last[key] = s
+	}
+	for _, index := range slices.Sorted(maps.Keys(states)) {
+		s := states[index]
+		addChange(s.link, control.Author(s.link.Kind, m.name(s.actor)), s.Change)
 	}
 	for _, index := range m.Statuses {
 		if leaf, ok := m.Leaf(index); ok {
@@ -150,6 +168,38 @@ func (m *controlMail) changes() (weakening, other []announcement, _ error) {
 		}
 	}
 	return weakening, other, nil
+}
+
+// stateChange is what one event did to the chain control.States.
+type stateChange struct {
+	control.Change
+	link  *control.Link
+	actor nhi.ID
+}
+
+// stateChanges returns the batch's changes to whom the rule covers, by event.
+func (m *controlMail) stateChanges() map[uint64]stateChange {
+	changes := make(map[uint64]stateChange)
+	coverage := control.NewCoverage(m.name)
+	var open stateChange
+	settle := func() {
+		if open.link == nil {
+			return
+		}
+		open.Change, _ = coverage.Settle()
+		if open.link.Index >= m.From && open.link.Kind != control.KindEarlier {
+			changes[open.link.Index] = open
+		}
+	}
+	counter.States(m.View, m.To, func(l *control.Link, s *control.State) {
+		if open.link != nil && !open.link.SameEvent(l) {
+			settle()
+		}
+		open = stateChange{link: l, actor: s.Actor}
+		coverage.Add(s)
+	})
+	settle()
+	return changes
 }
 
 // news returns what to say about a setting, given the record's text. It is empty if the setting

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/oversight/channel"
 	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/internal/oversight/control/counter"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -89,10 +90,10 @@ func retireChannel(v ledger.View, at int64, old outbox.Channel) []ledger.Write {
 	return []ledger.Write{row.write()}
 }
 
-// AnnounceChanges makes the control record's kind queue mail about changes. Pass the result through
+// AnnounceChanges makes the result of counter.Kinds queue mail about changes. Pass its result through
 // outbox.Outbox.Wrap.
 func AnnounceChanges(record []ledger.Kind) []ledger.Kind {
-	k := record[0]
+	k, newer := record[0], record[1]
 	a, count := announcer{k.Handler}, k.Observe
 	k.Handler = a
 	k.Observe = func(v ledger.View, leaf *verify.Leaf, hash nhi.Digest, payload []byte) ledger.Decision {
@@ -102,7 +103,13 @@ func AnnounceChanges(record []ledger.Kind) []ledger.Kind {
 		}
 		return d
 	}
-	return append([]ledger.Kind{k}, record[1:]...)
+	newer.Handler = a
+	newer.Watcher = counter.Watcher{Announce: func(v ledger.View, e ledger.Effect, d *ledger.Decision) {
+		if !slices.Contains(announcedKinds, e.Leaf.Kind) { // which the observer has added
+			a.extendBatch(v, e.Leaf, false, d)
+		}
+	}}
+	return []ledger.Kind{k, newer}
 }
 
 // announcer adds the batch's timer to the control record's handler, which has none of its own.
@@ -122,9 +129,15 @@ func (announcer) Expire(v ledger.View, _ ledger.Timer, at ledger.Stamp) ledger.D
 func (a announcer) gather(v ledger.View, leaf *verify.Leaf, payload []byte, d *ledger.Decision) {
 	ofChannel := leaf.Kind == outbox.KindSet || leaf.Kind == outbox.KindRemove
 	ofStatus := statusVerbs[leaf.Kind] != "" && changesOverseer(v, leaf, payload)
-	if !ofChannel && !ofStatus && !slices.Contains(announcedKinds, leaf.Kind) {
-		return
+	ofSubstitute := leaf.Kind == kind.Away && v.Active() >= level.Escapes && !eventBody[kind.AwayBody](payload).Substitute.IsZero()
+	if ofChannel || ofStatus || ofSubstitute || slices.Contains(announcedKinds, leaf.Kind) {
+		a.extendBatch(v, leaf, ofStatus, d)
 	}
+}
+
+// extendBatch adds a leaf to the open batch, and queues the batch if that ends it.
+func (a announcer) extendBatch(v ledger.View, leaf *verify.Leaf, ofStatus bool, d *ledger.Decision) {
+	ofChannel := leaf.Kind == outbox.KindSet || leaf.Kind == outbox.KindRemove
 	row := loadControlRow(v, leaf.Time)
 	hasMail := len(row.Former) > 0 || slices.ContainsFunc(outbox.Channels(v), func(c outbox.Channel) bool { return c.Type == channel.Email })
 	if !hasMail || ofChannel && row.Batch.Retired == nil {
