@@ -88,7 +88,7 @@ func TestControlChangesAreMailed(t *testing.T) {
 	c.supervise("enforce", "eng")
 	c.closeBatch()
 	c.wantMails(c.relay, "a0 a1", "[Creto] Control weakened: ", "the authority's key lowered the supervision of "+team+" from enforce to record.",
-		"from record to enforce", "removed the rules large, max", "added group eng to", "creto audit controls --from ")
+		"from record to enforce", "removed the rule large", "removed the rule max", "added group eng to", "creto audit controls --from ")
 
 	t.Log("Events that change nothing are not.")
 	c.supervise("enforce", "eng")
@@ -218,5 +218,5 @@ func TestControlMailKnowsSettingsFromBeforeTheUpgrade(t *testing.T) {
 	c.setRoles(1)
 	c.byAuthority(kind.Publish, &kind.PublishBody{Hard: `@id("all") permit (principal, action, resource);`})
 	c.closeBatch()
-	c.wantMails(c.relay, "a0 a1", "from enforce to record.", "removed the rules large, max")
+	c.wantMails(c.relay, "a0 a1", "from enforce to record.", "removed the rule large", "removed the rule max")
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -78,9 +79,20 @@ type controlRecord struct {
 
 func (e *evidenceTest) controlRecord(r controls.Request) controlRecord {
 	e.t.Helper()
+	return e.writeRecord(e.auditor, r)
+}
+
+// firstVersion returns the record that release 0.7 gets.
+func (e *evidenceTest) firstVersion(r controls.Request) controlRecord {
+	e.t.Helper()
+	return e.writeRecord(release07Conn{e.auditor}, r)
+}
+
+func (e *evidenceTest) writeRecord(conn grpc.ClientConnInterface, r controls.Request) controlRecord {
+	e.t.Helper()
 	r.Tenant = e.Tenant
 	dir := filepath.Join(e.t.TempDir(), "record")
-	s, err := controls.Write(e.t.Context(), e.auditor, r, e.trust(e.admin), dir)
+	s, err := controls.Write(e.t.Context(), conn, r, e.trust(e.admin), dir)
 	e.check(err)
 	return controlRecord{s, e.t, dir}
 }
@@ -141,7 +153,7 @@ func TestControlRecord(t *testing.T) {
 	e.decide(e.bob, kind.AssuranceSession, kind.Approve, late)
 	e.approvedPush()
 
-	r := e.controlRecord(controls.Request{From: from, To: to})
+	r := e.firstVersion(controls.Request{From: from, To: to})
 	r.want(controls.ApprovalsFile, "person agent arguments repository rules decision decided_by method outcome",
 		`ada|bot|'=git push --force\n"origin";' -main \u202e|example.test/shop|push|approved|bob|session|executed`,
 		`ada|bot|{"amount":500}||rule-one|approved|bob|session|approved`,
@@ -160,6 +172,9 @@ func TestControlRecord(t *testing.T) {
 	}
 	e.keepRecord(r, "controls")
 
+	r = e.controlRecord(controls.Request{From: from, To: to})
+	r.want(controls.ApprovalsFile, "decision", "approved", "approved", "denied", "break-glass")
+	r.want(controls.EscapesFile, "request")
 	for range 100 {
 		e.shell("ls")
 	}
@@ -185,6 +200,7 @@ func TestControlRecordAfterEvictionErasureAndRetention(t *testing.T) {
 	lane.Volume(t)
 	a := newAgingTest(t)
 	a.enforceShell()
+	a.shell("terraform destroy")
 	id := a.approvedPush()
 	last := a.detail(id).GetReportIndex()
 	a.byAuthority(ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: a.ada.id})
@@ -194,6 +210,7 @@ func TestControlRecordAfterEvictionErasureAndRetention(t *testing.T) {
 	const columns = "person arguments_state decided_by outcome"
 	r := a.controlRecord(controls.Request{})
 	r.want(controls.ApprovalsFile, columns, a.ada.id.String()+"|erased or withheld|bob|executed")
+	r.want(controls.EscapesFile, "arguments_state rules effects", "erased or withheld|infrastructure-and-data|destructive-verb, infrastructure-destroy")
 	if !r.Complete || a.reads.Load() != 0 {
 		t.Errorf("got %v and %d downloads, want a complete record without the archive", r.Warnings, a.reads.Load())
 	}
@@ -214,7 +231,8 @@ func TestControlRecordAfterEvictionErasureAndRetention(t *testing.T) {
 	if r.want(controls.ApprovalsFile, columns, a.ada.id.String()+"|removed by retention|bob|executed"); len(r.Warnings) != 2 {
 		t.Errorf("got %q, want warnings about the restore and retention", r.Warnings)
 	}
-	a.keepRecord(r, "controls-aged")
+	r.want(controls.EscapesFile, "arguments_state rules", "removed by retention|infrastructure-and-data")
+	a.keepRecord(a.firstVersion(controls.Request{}), "controls-aged")
 }
 
 func TestControlRecordOfAnUpgradedCluster(t *testing.T) {

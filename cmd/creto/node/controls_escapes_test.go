@@ -1,0 +1,155 @@
+package node
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/internal/evidence/controls"
+	"github.com/creto-systems/creto/internal/lib/callerteam"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// release07Conn sends what release 0.7 knows of a request for a statement.
+type release07Conn struct{ grpc.ClientConnInterface }
+
+func (c release07Conn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	if r, ok := req.(*cretov1.StateControlRecordRequest); ok {
+		req = &cretov1.StateControlRecordRequest{Tenant: r.GetTenant(), ToTimeNs: r.GetToTimeNs()}
+	}
+	return c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
+}
+
+func TestACutNeverHidesTheDangerousPart(t *testing.T) {
+	lane.Integration(t)
+	e := newEvidenceTest(t)
+	padded := func(n int) string { return "git status" + strings.Repeat(" ", n) + "; terraform destroy" }
+	e.shell(padded(5000))
+	e.shell(padded(40_000))
+
+	r := e.controlRecord(controls.Request{})
+	r.want(controls.EscapesFile, "arguments arguments_state", padded(5000)+"|included", "|in long-arguments.txt")
+	for _, file := range []string{controls.ReportFile, controls.LongArgumentsFile} {
+		if !strings.Contains(string(r.read(file)), "terraform destroy") {
+			t.Errorf("%s lacks the end of the command", file)
+		}
+	}
+	if lines := strings.Join(r.Lines(), "\n"); strings.Contains(lines, "git status") || !strings.Contains(lines, "it matches infrastructure-and-data") {
+		t.Errorf("got\n%s\nwant the rule in place of the command's start", lines)
+	}
+}
+
+func TestPageShowsArgumentsWithoutJSON(t *testing.T) {
+	lane.Integration(t)
+	e := newEvidenceTest(t)
+	e.open("one")
+	page := string(e.controlRecord(controls.Request{}).read(controls.ReportFile))
+	if !strings.Contains(page, "amount: <code>500</code>") || strings.Contains(page, "{&#34;") {
+		t.Errorf("got a page with JSON, or without the amount:\n%s", page)
+	}
+}
+
+func TestPeriodCanStartAfterTheLastStatement(t *testing.T) {
+	lane.Integration(t)
+	e := newEvidenceTest(t)
+	e.controlRecord(controls.Request{})
+	e.Clock.Advance(10 * time.Second)
+	e.controlRecord(controls.Request{From: e.Clock.Now().Add(-time.Second).UnixNano()}).want(controls.ApprovalsFile, "request")
+}
+
+func TestRecordSaysThatLevel7CountedNoEscapes(t *testing.T) {
+	lane.Integration(t)
+	supported := uint32(level.V7)
+	e := newEvidenceTestWith(t, DevConfig{Nodes: 1, edit: func(_ int, _ *datadir.Config, o *Options) { o.Level = supported }})
+	e.shell("git push --force origin before")
+	if lines := strings.Join(e.controlRecord(controls.Request{}).Lines(), "\n"); !strings.Contains(lines, "escapes   not counted") {
+		t.Errorf("got\n%s\nat level 7, want it to say that escapes are not counted", lines)
+	}
+	before := e.Clock.Now().UnixNano()
+	e.check(e.StopNode(0))
+	supported = level.Escapes
+	e.check(e.StartNode(t.Context(), 0))
+	order := e.sign(e.AdminKey, e.event(nhi.ID{}, e.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: supported}))
+	operator := e.dial(0, "", true)
+	eventually(t, "level 8", func() bool {
+		_, _ = cretov1.NewMaintenanceServiceClient(operator).Finalize(t.Context(), &cretov1.FinalizeRequest{Envelope: order}) // the status tells
+		st, _ := cretov1.NewClusterServiceClient(operator).Status(t.Context(), &cretov1.StatusRequest{})
+		return st.GetActiveLevel() == supported
+	})
+	after := e.Clock.Now().UnixNano()
+	e.shell("git push --force origin after")
+
+	r := e.controlRecord(controls.Request{})
+	r.want(controls.EscapesFile, "arguments", "git push --force origin after")
+	if r.Complete || !strings.Contains(r.EscapeText(), "when the count began") {
+		t.Errorf("got %q and the warnings %q, want both to name the time before level 8", r.EscapeText(), r.Warnings)
+	}
+	if text := e.controlRecord(controls.Request{To: before}).EscapeText(); !strings.HasPrefix(text, "not counted") {
+		t.Errorf("got %q for a period before level 8, want no number", text)
+	}
+	r = e.controlRecord(controls.Request{From: after})
+	r.want(controls.OutsideFile, "agent person reason", "bot|ada|unsupervised")
+	if !r.Complete {
+		t.Errorf("got the warnings %q for a period after the upgrade, want none", r.Warnings)
+	}
+}
+
+// superviseAgent delegates to a new agent whose account is below a parent, and returns both IDs.
+func (c *controlTest) superviseAgent(parent nhi.ID) (agent, account nhi.ID) {
+	admin := c.dial(0, c.ReadToken, false)
+	person, personKey := c.register(admin, registry.Human)
+	agent, agentKey := c.register(admin, registry.Agent)
+	account = agent
+	account[0]++
+	c.byAuthority(meterkind.Account, &meterkind.AccountBody{ID: account, Parent: parent, Type: "agent"})
+	c.registerLink(admin, personKey, &registry.Link{
+		Issuer: person, Subject: agent, SubjectKey: agentKey.Public().ID(), Purpose: registry.Purpose{Label: "test"},
+		Scopes: []registry.Scope{{Actions: []string{callerteam.SupervisedAction}, Resource: registry.AccountResource(account)}},
+	})
+	return agent, account
+}
+
+func TestLeavingTheRuleIsMailed(t *testing.T) {
+	lane.Integration(t)
+	c := newControlTest(t, DevConfig{})
+	agent, account := c.superviseAgent(controlTeam)
+	name := "the agent " + agent.String()
+	c.closeBatch()
+	c.wantMails(c.relay, "")
+
+	t.Log("A short move is told.")
+	c.byAuthority(meterkind.MoveAccount, &meterkind.MoveAccountBody{Account: account, Parent: c.Tenant})
+	c.byAuthority(meterkind.MoveAccount, &meterkind.MoveAccountBody{Account: account, Parent: controlTeam})
+	c.closeBatch()
+	c.wantMails(c.relay, "a0 a1", "Control weakened: ", "took "+name+" out of the rule (no team)", "brought "+name+" under the rule")
+
+	t.Log("A team's change names its agents, in the same line.")
+	c.supervise("record")
+	c.closeBatch()
+	c.wantMails(c.relay, "a0 a1", "from enforce to record; took "+name+" out of the rule")
+
+	t.Log("A new agent of that team is no news, but one without a team is.")
+	c.superviseAgent(controlTeam)
+	c.closeBatch()
+	c.wantMails(c.relay, "")
+	agent, _ = c.superviseAgent(c.Tenant)
+	c.closeBatch()
+	c.wantMails(c.relay, "a0 a1", "Control weakened: ", "added the agent "+agent.String()+" without a team")
+
+	t.Log("So are a team's own login, and a shorter retention.")
+	c.byAuthority(kind.SetTeam, &kind.TeamBody{Account: controlTeam, Supervision: "record", OwnLogin: true})
+	c.byAuthority(ledger.KindRetentionSet, &ledger.RetentionBody{Classes: []ledger.ClassDays{{Class: ledger.RetainApprovals, Days: 400}}})
+	c.closeBatch()
+	c.wantMails(c.relay, "a0 a1", "Control weakened: ", "use its own login", "set the retention of approvals to 400 days")
+}
