@@ -647,7 +647,10 @@ type SetBudgetResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Budget *Budget                `protobuf:"bytes,1,opt,name=budget,proto3" json:"budget,omitempty"`
 	// Log index of the change.
-	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// One sentence for each option that the request omitted and thereby removed, and for each
+	// temporary raise that it ended. The wording can change.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -694,6 +697,13 @@ func (x *SetBudgetResponse) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *SetBudgetResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type DeleteBudgetRequest struct {
@@ -1391,10 +1401,11 @@ const file_creto_v1_budget_proto_rawDesc = "" +
 	"\x06reason\x18\t \x01(\tB\b\xbaH\x05r\x03(\x80\x02R\x06reason\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12*\n" +
-	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\"S\n" +
+	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\"o\n" +
 	"\x11SetBudgetResponse\x12(\n" +
 	"\x06budget\x18\x01 \x01(\v2\x10.creto.v1.BudgetR\x06budget\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xf5\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xf5\x01\n" +
 	"\x13DeleteBudgetRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\aaccount\x12#\n" +

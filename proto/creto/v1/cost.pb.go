@@ -492,10 +492,12 @@ func (x *QueryCostResponse) GetOmittedGroups() uint32 {
 
 // StatementPage has consecutive rows of a statement.
 type StatementPage struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rows          []*StatementRow        `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rows  []*StatementRow        `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
+	// Meters whose usage no row has, because only selling prices cover it. Set in the last message.
+	SalesOnlyMeters []string `protobuf:"bytes,2,rep,name=sales_only_meters,json=salesOnlyMeters,proto3" json:"sales_only_meters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StatementPage) Reset() {
@@ -531,6 +533,13 @@ func (*StatementPage) Descriptor() ([]byte, []int) {
 func (x *StatementPage) GetRows() []*StatementRow {
 	if x != nil {
 		return x.Rows
+	}
+	return nil
+}
+
+func (x *StatementPage) GetSalesOnlyMeters() []string {
+	if x != nil {
+		return x.SalesOnlyMeters
 	}
 	return nil
 }
@@ -988,7 +997,10 @@ type ChargeCost struct {
 	Events uint64 `protobuf:"varint,4,opt,name=events,proto3" json:"events,omitempty"`
 	Amount string `protobuf:"bytes,5,opt,name=amount,proto3" json:"amount,omitempty"`
 	// True if the charge is a ceiling: the usage had no price of its own.
-	Ceiling       bool `protobuf:"varint,6,opt,name=ceiling,proto3" json:"ceiling,omitempty"`
+	Ceiling bool `protobuf:"varint,6,opt,name=ceiling,proto3" json:"ceiling,omitempty"`
+	// True if charge is empty because only a book with selling prices covers this usage. It is not a
+	// cost, so no price is missing, and groups and statement rows do not count it as unpriced.
+	SalesOnly     bool `protobuf:"varint,7,opt,name=sales_only,json=salesOnly,proto3" json:"sales_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1061,6 +1073,13 @@ func (x *ChargeCost) GetAmount() string {
 func (x *ChargeCost) GetCeiling() bool {
 	if x != nil {
 		return x.Ceiling
+	}
+	return false
+}
+
+func (x *ChargeCost) GetSalesOnly() bool {
+	if x != nil {
+		return x.SalesOnly
 	}
 	return false
 }
@@ -1466,9 +1485,10 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\x0eat_time_of_use\x18\x12 \x01(\bR\vatTimeOfUse\x12\x1a\n" +
 	"\brestated\x18\x13 \x01(\bR\brestated\x125\n" +
 	"\tstatement\x18\x14 \x01(\v2\x17.creto.v1.StatementPageR\tstatement\x12%\n" +
-	"\x0eomitted_groups\x18\x15 \x01(\rR\romittedGroups\";\n" +
+	"\x0eomitted_groups\x18\x15 \x01(\rR\romittedGroups\"g\n" +
 	"\rStatementPage\x12*\n" +
-	"\x04rows\x18\x01 \x03(\v2\x16.creto.v1.StatementRowR\x04rows\"\x89\x04\n" +
+	"\x04rows\x18\x01 \x03(\v2\x16.creto.v1.StatementRowR\x04rows\x12*\n" +
+	"\x11sales_only_meters\x18\x02 \x03(\tR\x0fsalesOnlyMeters\"\x89\x04\n" +
 	"\fStatementRow\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\tR\x03day\x12\x14\n" +
 	"\x05teams\x18\x02 \x03(\fR\x05teams\x12\x16\n" +
@@ -1510,7 +1530,7 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\vProductCost\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\tR\x06amount\x12.\n" +
-	"\acharges\x18\x03 \x03(\v2\x14.creto.v1.ChargeCostR\acharges\"\x9a\x01\n" +
+	"\acharges\x18\x03 \x03(\v2\x14.creto.v1.ChargeCostR\acharges\"\xb9\x01\n" +
 	"\n" +
 	"ChargeCost\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x16\n" +
@@ -1518,7 +1538,9 @@ const file_creto_v1_cost_proto_rawDesc = "" +
 	"\x05units\x18\x03 \x01(\tR\x05units\x12\x16\n" +
 	"\x06events\x18\x04 \x01(\x04R\x06events\x12\x16\n" +
 	"\x06amount\x18\x05 \x01(\tR\x06amount\x12\x18\n" +
-	"\aceiling\x18\x06 \x01(\bR\aceiling\"\xba\x01\n" +
+	"\aceiling\x18\x06 \x01(\bR\aceiling\x12\x1d\n" +
+	"\n" +
+	"sales_only\x18\a \x01(\bR\tsalesOnly\"\xba\x01\n" +
 	"\vAccountCost\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\fR\x06parent\x12\x14\n" +
