@@ -66,6 +66,8 @@ type Question struct {
 	before uint64 // for a statement: ignore the price books and reversals from this leaf on
 	// realPrices replaces estimates with the prices of later versions.
 	realPrices bool
+	// noCarry starts recurring meters at zero, so that no leaf before the range is read.
+	noCarry bool
 }
 
 // Options are what a server contributes to every query. All are optional.
@@ -107,6 +109,8 @@ type Answer struct {
 	Usage        ModelUsage
 	AccountUsage map[nhi.ID]ModelUsage
 	LinkUsage    map[nhi.LinkID]ModelUsage
+
+	unpriced []meterSet // by position in Groups, until Query has set their Unpriced
 }
 
 // Group is the cost of usage with one combination of values of the question's dimensions.
@@ -129,6 +133,7 @@ type Charge struct {
 	Units, Amount          price.Decimal
 	Events                 uint64
 	Ceiling                bool
+	SalesOnly              bool // it has no charge because only selling prices cover it
 }
 
 // Account is what an account costs at one position in the tree. With AtTimeOfUse it can have several.
@@ -181,6 +186,9 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 		if err != nil {
 			return nil, err
 		}
+	}
+	if err := a.markSalesOnly(ctx, q, windows, now); err != nil {
+		return nil, err
 	}
 	if q.AtTimeOfUse {
 		r, err := newRevisions(s, t, Question{From: q.From, To: last.q.To, Options: q.Options})
@@ -332,7 +340,7 @@ func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window,
 		return nil, err
 	}
 	needed := w.first
-	if invoice.Recurring(q.Book, w.meters) {
+	if invoice.Recurring(q.Book, w.meters) && !q.noCarry {
 		needed = 0
 	}
 	w.whole, w.first, w.carryFrom = needed >= since, min(max(w.first, since), w.end), min(max(needed, since), w.end)

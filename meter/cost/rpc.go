@@ -216,7 +216,10 @@ func (a *Answer) fill(res *cretov1.QueryCostResponse) {
 		p := res.Products[n-1]
 		amount = amount.Add(c.Amount)
 		p.Amount = amount.String()
-		p.Charges = append(p.Charges, &cretov1.ChargeCost{Meter: c.Meter, Charge: c.Charge, Units: c.Units.String(), Events: c.Events, Amount: c.Amount.String(), Ceiling: c.Ceiling})
+		p.Charges = append(p.Charges, &cretov1.ChargeCost{
+			Meter: c.Meter, Charge: c.Charge, Units: c.Units.String(), Events: c.Events, Amount: c.Amount.String(),
+			Ceiling: c.Ceiling, SalesOnly: c.SalesOnly,
+		})
 	}
 	for _, x := range a.Accounts {
 		row := &cretov1.AccountCost{Account: x.ID[:], Depth: uint32(x.Depth), Direct: x.Direct.String(), Total: x.Total.String()}

@@ -2,6 +2,7 @@ package cost
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -25,6 +26,7 @@ func fillStatement(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Q
 		return ErrLong
 	}
 	res.Statement, res.Exact, res.AtTimeOfUse = new(cretov1.StatementPage), st.whole, true
+	res.Statement.SalesOnlyMeters = slices.Sorted(maps.Keys(st.sold))
 	if !st.whole {
 		res.Why = "adjustments may be missing, because retention has pruned the usage that they correct"
 	}

@@ -58,7 +58,8 @@ const (
 type statementSums struct {
 	numbers   [rowNumbers]price.Decimal
 	unpriced  bool
-	estimated bool // part of the amount is at a fallback price
+	uncharged meterSet // of the usage that no charge covers
+	estimated bool     // part of the amount is at a fallback price
 }
 
 func tokenColumn(meter string) (column int, ok bool) {
@@ -94,6 +95,7 @@ type statement struct {
 	// whole is false if adjustments may be missing, because the usage that they correct was pruned.
 	whole bool
 	teams map[nhi.ID]bool // whether an account can be a team
+	sold  meterSet        // whose usage only selling prices cover
 }
 
 func newStatement(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*statement, error) {
@@ -113,7 +115,7 @@ func newStatement(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Qu
 	if q.BookID+q.Currency != "" && !slices.ContainsFunc(billing.BooksInForce(r.view, 0, billing.Forever), q.selects) {
 		return nil, noBook("no approved price book has this ID or currency: see `creto price books`")
 	}
-	st := &statement{revisions: r, q: q, now: now, whole: true, teams: make(map[nhi.ID]bool)}
+	st := &statement{revisions: r, q: q, now: now, whole: true, teams: make(map[nhi.ID]bool), sold: make(meterSet)}
 	if st.rows, err = st.price(ctx, r.period, r.period.end); err != nil {
 		return nil, err
 	}
@@ -138,14 +140,14 @@ func (st *statement) price(ctx context.Context, in span, before uint64) (stateme
 	if err != nil {
 		return nil, err
 	}
-	rows, err := st.priceWindows(ctx, windows)
+	rows, err := st.priceWindows(ctx, q, windows)
 	if err != nil || !rows.hasEstimate() {
 		return rows, err
 	}
 	if windows, err = replanWithRealPrices(st.snap, st.tenant, q, st.now); windows == nil {
 		return rows, err
 	}
-	return st.priceWindows(ctx, windows)
+	return st.priceWindows(ctx, q, windows)
 }
 
 func (r statementRows) hasEstimate() bool {
@@ -157,7 +159,7 @@ func (r statementRows) hasEstimate() bool {
 	return false
 }
 
-func (st *statement) priceWindows(ctx context.Context, windows []*window) (statementRows, error) {
+func (st *statement) priceWindows(ctx context.Context, q Question, windows []*window) (statementRows, error) {
 	rows := make(statementRows)
 	for _, w := range windows {
 		st.whole = st.whole && w.whole
@@ -165,7 +167,16 @@ func (st *statement) priceWindows(ctx context.Context, windows []*window) (state
 			return nil, err
 		}
 	}
-	return rows, nil
+	uncharged := make(meterSet)
+	for _, sums := range rows {
+		maps.Copy(uncharged, sums.uncharged)
+	}
+	sold, err := salesOnly(ctx, q, windows, slices.Collect(maps.Keys(uncharged)), st.now)
+	maps.Copy(st.sold, sold)
+	for _, sums := range rows {
+		sums.unpriced = !sums.uncharged.within(sold)
+	}
+	return rows, err
 }
 
 func (st *statement) add(rows statementRows, w *window, c *invoice.Cost) error {
@@ -190,7 +201,9 @@ func (st *statement) add(rows statementRows, w *window, c *invoice.Cost) error {
 	}
 	_, isMoney := kind.MoneyCurrency(c.Meter)
 	sums.numbers[rowAmount] = sums.numbers[rowAmount].Add(c.Amount)
-	sums.unpriced = sums.unpriced || c.Charge == "" && !c.Units.IsZero() && !isMoney
+	if c.Charge == "" && !c.Units.IsZero() && !isMoney {
+		sums.uncharged = sums.uncharged.with(c.Meter)
+	}
 	sums.estimated = sums.estimated || price.IsEstimate(c.Charge) && !c.Units.IsZero()
 	if len(rows) > maxStatementRows {
 		return ErrTooWide

@@ -21,6 +21,7 @@ type totals struct {
 	products map[nhi.LinkID]map[string]price.Decimal // direct costs
 	dims     int
 	groups   map[string]*Group
+	unpriced map[string]meterSet // by group
 
 	calls callCounter
 	usage ModelUsage
@@ -40,7 +41,8 @@ func newTotals(q *Question) *totals {
 		charges: make(map[[2]string]*Charge), accounts: newTree[nhi.ID](), links: newTree[nhi.LinkID](),
 		dims: len(q.GroupBy), groups: make(map[string]*Group), products: make(map[nhi.LinkID]map[string]price.Decimal),
 		calls: make(callCounter), moved: make(map[nhi.ID]bool), parties: make(map[nhi.LinkID]parties),
-		trees: trees{q.topAccounts == nil || *q.topAccounts > 0, q.topLinks == nil || *q.topLinks > 0},
+		unpriced: make(map[string]meterSet),
+		trees:    trees{q.topAccounts == nil || *q.topAccounts > 0, q.topLinks == nil || *q.topLinks > 0},
 	}
 }
 
@@ -126,7 +128,11 @@ func (t *totals) addGroup(c *invoice.Cost, usage ModelUsage) {
 		t.groups[key] = g
 	}
 	g.Usage = g.Usage.plus(usage)
-	g.Amount, g.Unpriced = g.Amount.Add(c.Amount), g.Unpriced || c.Charge == "" && !c.Units.IsZero()
+	g.Amount = g.Amount.Add(c.Amount)
+	if c.Charge == "" && !c.Units.IsZero() {
+		values := strings.Join(g.Values, invoice.GroupSeparator)
+		t.unpriced[values] = t.unpriced[values].with(c.Meter)
+	}
 }
 
 // fill writes the breakdowns into an answer.
@@ -150,6 +156,9 @@ func (t *totals) fill(a *Answer, w *window) error {
 			}
 		}
 		a.Groups = a.Groups[:*limit]
+	}
+	for _, g := range a.Groups { // the cache keeps adding to t
+		a.unpriced = append(a.unpriced, maps.Clone(t.unpriced[strings.Join(g.Values, invoice.GroupSeparator)]))
 	}
 	for _, n := range t.accounts.list() {
 		if limit := w.q.topAccounts; limit != nil && len(t.accounts.nodes) > int(*limit) && n.depth > 1 {

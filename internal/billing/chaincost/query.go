@@ -38,7 +38,7 @@ func FromQuery(r *cretov1.QueryCostResponse) (*Table, error) {
 	}
 	for _, p := range r.GetProducts() {
 		for _, c := range p.GetCharges() {
-			if c.GetCharge() == "" && c.GetUnits() != "0" {
+			if c.GetCharge() == "" && c.GetUnits() != "0" && !c.GetSalesOnly() {
 				b.unpriced[c.GetMeter()] = true
 			}
 		}

@@ -34,10 +34,11 @@ var header = []string{
 // File is a statement.
 type File struct {
 	CSV        []byte
-	Open       bool   // the period has not ended, so its rows can change
-	Unpriced   bool   // some row excludes usage without a price
-	Estimated  bool   // some row has a fallback price
-	Incomplete string // why rows may be missing
+	Open       bool     // the period has not ended, so its rows can change
+	Unpriced   bool     // some row excludes usage without a price
+	Estimated  bool     // some row has a fallback price
+	Incomplete string   // why rows may be missing
+	SalesOnly  []string // meters whose usage no row has, because only selling prices cover it
 }
 
 // Fetch returns the statement of a period. The request has the tenant, and can have filters and a
@@ -74,7 +75,10 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.Quer
 		}
 		if read := res.GetRead(); read != nil {
 			open := read.GetTimeNs() < req.GetToTimeNs()
-			return &File{CSV: w.csv.Bytes(), Open: open, Unpriced: w.unpriced, Estimated: w.estimated, Incomplete: res.GetWhy()}, nil
+			return &File{
+				CSV: w.csv.Bytes(), Open: open, Unpriced: w.unpriced, Estimated: w.estimated, Incomplete: res.GetWhy(),
+				SalesOnly: res.GetStatement().GetSalesOnlyMeters(),
+			}, nil
 		}
 	}
 }

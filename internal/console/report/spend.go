@@ -253,12 +253,14 @@ func (r *Reader) fill(ctx context.Context, s *Spend, res *cretov1.QueryCostRespo
 	products := slices.SortedStableFunc(slices.Values(res.GetProducts()), func(a, b *cretov1.ProductCost) int {
 		return d.parse(b.GetAmount()).Cmp(d.parse(a.GetAmount()))
 	})
-	var ceilings []string
+	var ceilings, sold []string
 	for _, p := range products {
 		product, priced := b.row(productName(p), d.parse(p.GetAmount()), Usage{}), false
 		for _, c := range p.GetCharges() {
 			before := len(s.Unpriced)
-			if c.GetCharge() == "" {
+			if c.GetSalesOnly() {
+				sold = append(sold, timeline.MeterWords(c.GetMeter()))
+			} else if c.GetCharge() == "" {
 				s.exclude(c.GetMeter(), c.GetUnits())
 			} else if priced = true; c.GetCeiling() {
 				ceilings = append(ceilings, c.GetCharge())
@@ -275,6 +277,9 @@ func (r *Reader) fill(ctx context.Context, s *Spend, res *cretov1.QueryCostRespo
 	b.agents(ctx, res.GetLinks())
 	b.delegations(ctx, res.GetLinks())
 	s.addNotes(res, ceilings)
+	if len(sold) > 0 {
+		s.Notes = append(s.Notes, fmt.Sprintf("Usage of %s has only selling prices, which are not costs.", strings.Join(sold, ", ")))
+	}
 	s.Command = fmt.Sprintf("creto usage cost --from %s --to %s --at-time-of-use", cliTime(s.From), cliTime(s.To))
 	if len(s.Books) > 1 {
 		s.Command += " --book '" + strings.ReplaceAll(s.Book, "'", `'\''`) + "'"

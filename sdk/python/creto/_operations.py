@@ -309,7 +309,8 @@ class Operations:
         body = {**self._selection(start, end), "group_by": dims, "currency": currency or ""}
         answer = yield from self._nodes.call("POST", f"{self._tenant}/cost", body=body)
         charges = [charge for product in answer["products"] for charge in product["charges"]]
-        unpriced = {charge["meter"]: charge["units"] for charge in charges if not charge["charge"]}
+        costs = [charge for charge in charges if not charge.get("sales_only")]
+        unpriced = {charge["meter"]: charge["units"] for charge in costs if not charge["charge"]}
         reported = unpriced.pop(values.money_meter(answer["currency"]), 0)
         return Cost(
             amount=Decimal(answer["amount"]),

@@ -78,7 +78,7 @@ export function readCost(response: Fields, groupBy: readonly string[]): Cost {
   const charges = response.objects("products").flatMap((product) => product.objects("charges"));
   const meters = (list: Fields[]): string[] => [...new Set(list.map((charge) => charge.text("meter")))].sort();
   const currency = response.text("currency");
-  const unpriced = charges.filter((charge) => charge.text("charge") === "");
+  const unpriced = charges.filter((charge) => charge.text("charge") === "" && !charge.flag("sales_only"));
   const reported = unpriced.find((charge) => charge.text("meter") === moneyMeter(currency));
   return {
     amount: response.require("amount").text("amount"),

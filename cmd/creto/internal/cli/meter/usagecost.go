@@ -81,6 +81,8 @@ type chargeCost struct {
 	Units   string       `json:"units"`
 	Events  cmdenv.Count `json:"events"`
 	Amount  string       `json:"amount"`
+
+	SalesOnly bool `json:"sales_only,omitempty" table:"-"`
 }
 
 func (r chargeCost) QuietID() string { return r.Charge }
@@ -257,14 +259,18 @@ was in force. A file or a hash prices the whole range.
 			}
 			cmdenv.WarnCeilingIDs(env, v.Ceilings)
 			unpriced := false
+			var sold []string
 			for _, p := range v.Products {
 				if amount, ok := p.reported(); ok {
 					env.Infof("the total excludes %s that was reported directly as a cost; budgets count it", amount)
+				} else if p.SalesOnly {
+					sold = append(sold, p.Meter)
 				} else if p.Charge == "" {
 					unpriced = true
 					env.Infof("warning: the total excludes usage of %s without a price; if it has a cost, add a charge for it to the book", p.Meter)
 				}
 			}
+			saySalesOnly(env, sold)
 			if books := r.GetBooks(); book == nil && len(books) > 0 && books[0].GetFromTimeNs() > req.FromTimeNs && unpriced {
 				env.Infof("usage before %s has no price, because no book was in force", cmdenv.InstantNs(books[0].GetFromTimeNs()))
 			}
@@ -286,6 +292,13 @@ was in force. A file or a hash prices the whole range.
 	c.Flags().BoolVar(&atTimeOfUse, "at-time-of-use", false, "use the account tree as it was at the time of each use")
 	cmdenv.StaleFlag(c, &stale)
 	return c
+}
+
+// saySalesOnly names the meters that a report omits because they have no cost.
+func saySalesOnly(env *cmdenv.Env, meters []string) {
+	if len(meters) > 0 {
+		env.Infof("usage of %s has only selling prices, which are not costs; --book selects them", strings.Join(meters, ", "))
+	}
 }
 
 // sayUnresolved prints and returns the most that unresolved calls can add to the result of a query.
@@ -331,7 +344,7 @@ func costOf(r *cretov1.QueryCostResponse, groupBy []string) spentView {
 	}
 	for _, p := range r.GetProducts() {
 		for _, c := range p.GetCharges() {
-			v.Products = append(v.Products, chargeCost{p.GetProduct(), c.GetMeter(), c.GetCharge(), c.GetUnits(), cmdenv.Count(c.GetEvents()), c.GetAmount()})
+			v.Products = append(v.Products, chargeCost{p.GetProduct(), c.GetMeter(), c.GetCharge(), c.GetUnits(), cmdenv.Count(c.GetEvents()), c.GetAmount(), c.GetSalesOnly()})
 			if c.GetCeiling() {
 				v.Ceilings = append(v.Ceilings, c.GetCharge())
 			}
@@ -364,6 +377,8 @@ func showSpent(env *cmdenv.Env, v spentView, groupBy []string) error {
 		p := &v.Products[i]
 		if amount, ok := p.reported(); ok {
 			p.Charge, p.Units, p.Amount = "(reported directly)", amount, "-"
+		} else if p.SalesOnly {
+			p.Charge, p.Amount = "(selling price only)", "-"
 		} else if p.Amount = chaincost.FormatAmount(p.Amount); p.Charge == "" {
 			p.Charge, p.Amount = "(no price)", "-"
 		}

@@ -67,6 +67,7 @@ A name that was erased, or that you may not read, appears as its ID.`,
 			if file.Unpriced {
 				env.Infof("warning: rows marked partly_unpriced exclude usage without a price")
 			}
+			saySalesOnly(env, file.SalesOnly)
 			if file.Incomplete != "" {
 				env.Infof("warning: %s", file.Incomplete)
 			}
