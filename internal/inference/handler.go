@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/internal/inference/accounting"
 	"github.com/creto-systems/creto/internal/inference/guardrail"
 	"github.com/creto-systems/creto/internal/inference/platform"
 	"github.com/creto-systems/creto/internal/inference/telemetry"
@@ -49,6 +50,8 @@ type exchange struct {
 	attempts int
 	callID   uint64 // of the latest attempt; 0 for a probe
 	hasSpare bool   // while useSpare checks the call
+	// reservations links the reservations on all targets.
+	reservations accounting.Attempts
 	// hasFallback means that another target follows that of the current attempt.
 	hasFallback bool
 	// screened is the answer of the current attempt's guardrail service, or nil before screen.

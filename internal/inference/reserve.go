@@ -208,7 +208,7 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 			body.HostedTools = x.request.HostedInRun()
 		}
 	}
-	r, err := g.accounting.Reserve(ctx, x.caller.Caller, body)
+	r, err := g.accounting.Reserve(ctx, x.caller.Caller, body, &x.reservations)
 	if err != nil {
 		return nil, nil, g.unavailable(err)
 	}

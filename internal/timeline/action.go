@@ -6,7 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/inference/retryid"
 	"github.com/creto-systems/creto/internal/oversight/display"
+	"github.com/creto-systems/creto/ledger/verify"
+	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -50,10 +53,30 @@ type start struct {
 	action  *action // nil if the request is not among the events
 }
 
+// withoutRetried removes the reservations that a budget refused and the gateway then tried again, so
+// that a model call has one row.
+func withoutRetried(events []*event) []*event {
+	type attempt struct {
+		agent nhi.ID
+		id    [16]byte
+	}
+	attempts := make(map[attempt]bool)
+	for _, e := range events {
+		if e.Kind == meter.CallReserve && e.Assurance == verify.AssuranceGateway {
+			attempts[attempt{e.Agent, e.ID}] = true
+		}
+	}
+	return slices.DeleteFunc(events, func(e *event) bool {
+		overBudget := e.Outcome.Code == verify.OutcomeQuotaExhausted || e.Outcome.Code == verify.OutcomeLimit
+		return overBudget && e.Kind == meter.CallReserve && attempts[attempt{e.Agent, retryid.Next(e.ID)}]
+	})
+}
+
 // merge groups events into actions, in log order. The events can repeat and be in any order.
 func merge(events []*event) (actions []*action) {
 	slices.SortFunc(events, func(a, b *event) int { return cmp.Compare(a.Index, b.Index) })
 	events = slices.CompactFunc(slices.Clone(events), func(a, b *event) bool { return a.Index == b.Index })
+	events = withoutRetried(events)
 	byIndex := make(map[uint64]*action)
 	var started []start
 	for _, e := range events {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/creto-systems/creto/internal/inference/retryid"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -69,5 +70,27 @@ func TestSpares(t *testing.T) {
 	hidden.Outcome.Detail = ledger.DetailDigest((&meter.Refusal{Hint: budget.HintRoom}).Encode())
 	if !kinds.RefusedSpare(hidden, nil) {
 		t.Error("without its body, a spare that lacked room counts as a refusal")
+	}
+}
+
+func TestRetriedReservationHasOneRow(t *testing.T) {
+	l := newLog(t)
+	reserve := func(id [16]byte, outcome verify.OutcomeCode) [16]byte {
+		index := l.add(bot, meter.CallReserve, outcome, call("large"), nil)
+		leaf := l.leaves[index]
+		leaf.ID = id
+		leaf.Assurance = verify.AssuranceGateway
+		leaf.Token = nhi.Digest{1}
+		l.views[index].Leaf, _ = leaf.AppendTo(nil)
+		return retryid.Next(id)
+	}
+	const refused = verify.OutcomeQuotaExhausted
+	reserve(reserve([16]byte{2}, refused), refused)
+	reserve(reserve([16]byte{3}, refused), verify.OutcomeAccepted)
+	reserve([16]byte{4}, refused)
+	var got Totals
+	got.Add(readPage(t, l, Query{}).Rows)
+	if got.Refused != 2 || got.ModelCalls != 1 {
+		t.Errorf("got %d refused and %d other calls, want 2 and 1", got.Refused, got.ModelCalls)
 	}
 }

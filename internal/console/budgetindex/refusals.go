@@ -3,8 +3,12 @@ package budgetindex
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/inference/retryid"
+	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -15,50 +19,122 @@ import (
 // maxRefusals is the most refusals that one update reads, newest first.
 const maxRefusals = 20 * ledger.MaxPage
 
-// refusals counts the events that a budget or quota refused today, in the tenant's time zone.
+// retryWindow is how long after a refused reservation its gateway may still try again.
+const retryWindow = 2 * time.Minute
+
+// refusals counts the events that a budget or quota refused today, in the tenant's time zone. A model
+// call counts once however often its gateway tried, and not at all if it ran in the end.
 type refusals struct {
 	day     meter.Instance
-	next    uint64 // the first event that is not counted
-	partial bool   // some were not read
+	next    uint64    // the first event that is not counted
+	partial bool      // some were not read
+	recent  []refusal // counted reservations that can still be retried
 
 	byAccount map[nhi.ID]int     // that the event would have been charged to
 	byLink    map[nhi.LinkID]int // whose budget refused
 }
 
-// update counts new refusals. It uses the ledger's list of them, so other events cost nothing.
+type refusal struct {
+	leaf    *verify.Leaf
+	account nhi.ID
+	link    nhi.LinkID
+}
+
+// update counts new refusals, and takes back those that were retried since.
 func (r *refusals) update(ctx context.Context, s State, zone *time.Location) error {
 	if s.Now >= r.day.End {
 		*r = refusals{day: meter.InstanceAt(kind.Day, 0, zone, s.Now), byAccount: make(map[nhi.ID]int), byLink: make(map[nhi.LinkID]int)}
 	}
+	found, partial, err := r.readNew(ctx, s)
+	if err != nil {
+		return err
+	}
+	var final []refusal // counted only once all are checked
+	for _, x := range slices.Concat(r.recent, found) {
+		retried, err := wasRetried(s, x.leaf)
+		if err != nil {
+			return err
+		}
+		if !retried {
+			final = append(final, x)
+		}
+	}
+	r.add(r.recent, -1)
+	r.add(final, 1)
+	r.recent = nil
+	for _, x := range final {
+		if isReservation(x.leaf) && s.Now-x.leaf.Time < int64(retryWindow) {
+			r.recent = append(r.recent, x)
+		}
+	}
+	r.next = s.NextIndex()
+	r.partial = r.partial || partial
+	return nil
+}
+
+func (r *refusals) add(list []refusal, n int) {
+	for _, x := range list {
+		r.byAccount[x.account] += n
+		r.byLink[x.link] += n
+	}
+}
+
+// readNew uses the ledger's list of refusals, so other events cost nothing.
+func (r *refusals) readNew(ctx context.Context, s State) (found []refusal, partial bool, _ error) {
 	outcome := verify.OutcomeQuotaExhausted
 	q := ledger.Query{Outcome: &outcome, FromIndex: r.next, NewestFirst: true, Limit: ledger.MaxPage}
 	if r.next == 0 {
 		q.FromTime = r.day.Start
 	}
-	type refusal struct {
-		account nhi.ID
-		link    nhi.LinkID
-	}
-	found := make(map[refusal]int) // counted only once all pages are read
 	for read, more := 0, true; more; more = q.Cursor != "" && read < maxRefusals {
 		if err := ctx.Err(); err != nil {
-			return err
+			return nil, false, err
 		}
 		page, err := s.Log.List(s.Tenant().Slot, q)
 		if err != nil {
-			return err
+			return nil, false, err
 		}
 		for _, e := range page.Events {
-			if detail, err := kind.DecodeRefusal(e.Detail); err == nil && detail.Meter != "" {
-				found[refusal{cmp.Or(e.Leaf.Account, detail.Account), detail.Link}]++
+			if detail, err := kind.DecodeRefusal(e.Detail); err == nil && detail.Meter != "" && !isSpare(e) {
+				found = append(found, refusal{e.Leaf, cmp.Or(e.Leaf.Account, detail.Account), detail.Link})
 			}
 		}
 		q.Cursor, read = page.Next, read+ledger.MaxPage
 	}
-	for key, n := range found {
-		r.byAccount[key.account] += n
-		r.byLink[key.link] += n
+	return found, q.Cursor != "", nil
+}
+
+func isReservation(leaf *verify.Leaf) bool {
+	return leaf.Kind == kind.CallReserve && leaf.Assurance == verify.AssuranceGateway
+}
+
+func isSpare(e *ledger.StoredEvent) bool {
+	if !isReservation(e.Leaf) {
+		return false
 	}
-	r.next, r.partial = s.NextIndex(), r.partial || q.Cursor != ""
-	return nil
+	signed, err := nhi.DecodeEvent(e.Payload)
+	return err == nil && kinds.RefusedSpare(e.Leaf, signed.Body)
+}
+
+// wasRetried reports whether a later reservation of the same call was granted, or counts as its refusal.
+func wasRetried(s State, leaf *verify.Leaf) (bool, error) {
+	if !isReservation(leaf) {
+		return false, nil
+	}
+	for id := retryid.Next(leaf.ID); ; id = retryid.Next(id) {
+		retry, err := s.Log.Request(s.Tenant().Slot, leaf.Agent, id)
+		if errors.Is(err, ledger.ErrNotFound) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+		// The agent can give this ID to an event of its own.
+		e, err := s.Log.Event(s.Tenant().Slot, retry.Index)
+		if err != nil || !isReservation(e.Leaf) {
+			return false, err
+		}
+		if retry.Outcome.Accepted() || retry.Outcome == verify.OutcomeQuotaExhausted {
+			return true, nil
+		}
+	}
 }

@@ -126,10 +126,15 @@ func (c *Client) newEvent(by Caller, kind string, body []byte) *nhi.Event {
 		V: 1, LedgerID: c.config.LedgerID, Tenant: c.config.Tenant, Kind: kind, Agent: by.Agent, Link: by.Link, Account: by.Account, Body: body,
 		Seq: nhi.Seq{Instance: c.instance}, ClientTime: time.Now().UnixNano(),
 	}
-	// IDs that ascend are cheaper for the ledger to store.
-	binary.BigEndian.PutUint64(ev.ID[:], uint64(time.Now().UnixMilli())<<16)
-	rand.Read(ev.ID[6:]) // never fails
+	ev.ID = newEventID()
 	rand.Read(ev.Nonce[:])
 	ev.Gateway = &nhi.Gateway{Token: by.Token, Intent: sha256.Sum256(slices.Concat(ev.Nonce[:], body))}
 	return ev
+}
+
+// newEventID starts with the time, because IDs that ascend are cheaper for the ledger to store.
+func newEventID() (id [16]byte) {
+	binary.BigEndian.PutUint64(id[:], uint64(time.Now().UnixMilli())<<16)
+	rand.Read(id[6:]) // never fails
+	return id
 }

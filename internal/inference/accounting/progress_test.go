@@ -13,7 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/inference/retryid"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -27,6 +29,8 @@ type recordingLedger struct {
 	grpc.ClientConnInterface
 	mu       sync.Mutex
 	down     bool
+	refuse   bool       // every event exceeds a quota
+	ids      [][16]byte // of the reservations
 	open     []*cretov1.OpenCall
 	reserved []*kind.CallReserveBody
 	progress []*kind.CallProgressBody
@@ -49,13 +53,18 @@ func (l *recordingLedger) Submit(_ context.Context, req *cretov1.SubmitRequest) 
 		case kind.CallReserve:
 			b := must(kind.DecodeCallReserveBody(ev.Body))
 			l.reserved = append(l.reserved, b)
+			l.ids = append(l.ids, ev.ID)
 			l.open = append(l.open, &cretov1.OpenCall{Id: uint64(len(l.reserved)), Replica: b.Replica[:], Gateway: gatewayID[:]})
 		case kind.CallProgress:
 			l.progress = append(l.progress, must(kind.DecodeCallProgressBody(ev.Body)))
 		default:
 			l.settled = append(l.settled, must(kind.DecodeCallSettleBody(ev.Body)))
 		}
-		results = append(results, &creto.Result{State: creto.StateSequenced, Index: uint64(len(l.reserved))})
+		result := &creto.Result{State: creto.StateSequenced, Index: uint64(len(l.reserved))}
+		if l.refuse {
+			result.Outcome = verify.OutcomeQuotaExhausted
+		}
+		results = append(results, result)
 	}
 	return results, nil
 }
@@ -100,7 +109,7 @@ func (l *recordingLedger) start(t *testing.T, dir string, active uint32) (c *Cli
 func stream(t *testing.T, c *Client) kind.RunningCall {
 	id := must(c.Reserve(t.Context(), Caller{}, &kind.CallReserveBody{
 		Deployment: "d", Model: "m", DataClass: kind.DataInternal, Book: nhi.Digest{1}, Currency: "USD", Timeout: int64(10 * time.Minute),
-	})).Index
+	}, new(Attempts))).Index
 	known := kind.RunningCall{Call: id, RequestID: "req"}
 	c.Note(known)
 	known.Reported, known.HoldCost = map[string]uint64{kind.TokensInput: 7}, 40
@@ -215,6 +224,27 @@ func TestAdoptTakesOnlyAbandonedCalls(t *testing.T) {
 		pass(time.Second)
 		if diff := cmp.Diff([]*kind.CallSettleBody{known.Unresolved("silent")}, l.settled); diff != "" {
 			t.Errorf("settlements (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestOnlyARetryDerivesItsID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := new(recordingLedger)
+		c, _ := l.start(t, t.TempDir(), 4)
+		var attempts Attempts
+		for _, refuse := range []bool{true, true, false, false} {
+			l.mu.Lock()
+			l.refuse = refuse
+			l.mu.Unlock()
+			must(c.Reserve(t.Context(), Caller{}, &kind.CallReserveBody{
+				Deployment: "d", Model: "m", DataClass: kind.DataInternal, Book: nhi.Digest{1}, Currency: "USD", Timeout: int64(time.Minute),
+			}, &attempts))
+		}
+		for i, want := range []bool{true, true, false} {
+			if got := l.ids[i+1] == retryid.Next(l.ids[i]); got != want || l.ids[i+1] == l.ids[i] {
+				t.Errorf("reservation %d: got ID %x after %x, want a new one (derived: %t)", i+1, l.ids[i+1], l.ids[i], want)
+			}
 		}
 	})
 }

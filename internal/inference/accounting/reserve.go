@@ -1,22 +1,31 @@
 package accounting
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
+	"github.com/creto-systems/creto/internal/inference/retryid"
 	"github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 var errNoAnswer = errors.New("the ledger did not answer in time")
 
+// Attempts links the reservations of one call; see [retryid]. The zero value precedes the first.
+type Attempts struct {
+	nextID [16]byte // zero unless the last reservation was refused
+}
+
 // Reserve asks for a reservation once, and returns the ledger's decision, which can be a refusal. If
 // none comes in time, the reservation may still be granted later, and is then settled as unbilled.
 // From level 5, it asks for a lease and renews that until the call's settlement or timeout.
-func (c *Client) Reserve(ctx context.Context, by Caller, call *kind.CallReserveBody) (*creto.Result, error) {
+func (c *Client) Reserve(ctx context.Context, by Caller, call *kind.CallReserveBody, attempts *Attempts) (*creto.Result, error) {
 	asked := time.Now()
-	payload, leaseFor, err := c.encodeReservation(by, *call)
+	id := cmp.Or(attempts.nextID, newEventID())
+	*attempts = Attempts{}
+	payload, leaseFor, err := c.encodeReservation(by, id, *call)
 	if err != nil {
 		return nil, err
 	}
@@ -31,6 +40,8 @@ func (c *Client) Reserve(ctx context.Context, by Caller, call *kind.CallReserveB
 		}
 		if r.Err() == nil {
 			c.running.start(r.Index, asked, leaseFor)
+		} else {
+			attempts.nextID = retryid.Next(id)
 		}
 		return r, nil
 	case <-time.After(c.config.Timeout):
@@ -56,14 +67,16 @@ func (c *Client) Reserve(ctx context.Context, by Caller, call *kind.CallReserveB
 }
 
 // encodeReservation also returns how long to renew the call's lease, or 0 if it has none.
-func (c *Client) encodeReservation(by Caller, b kind.CallReserveBody) (payload []byte, leaseFor time.Duration, _ error) {
+func (c *Client) encodeReservation(by Caller, id [16]byte, b kind.CallReserveBody) (payload []byte, leaseFor time.Duration, _ error) {
 	b.Replica = c.config.Spool.replica
 	if c.leases() {
 		leaseFor, b.Timeout = time.Duration(b.Timeout), int64(kind.CallLease)
 	}
 	body, err := b.Encode()
 	if err == nil {
-		payload, err = c.newEvent(by, kind.CallReserve, body).Encode()
+		ev := c.newEvent(by, kind.CallReserve, body)
+		ev.ID = id
+		payload, err = ev.Encode()
 	}
 	return payload, leaseFor, err
 }
@@ -72,7 +85,7 @@ func (c *Client) encodeReservation(by Caller, b kind.CallReserveBody) (payload [
 // returns an error, it later calls done, which must not block. Settle a granted spare like any call.
 func (c *Client) ReserveSpare(by Caller, call kind.CallReserveBody, linger time.Duration, done func(*creto.Result)) error {
 	asked := time.Now()
-	payload, leaseFor, err := c.encodeReservation(by, call)
+	payload, leaseFor, err := c.encodeReservation(by, newEventID(), call)
 	if err != nil {
 		return err
 	}
