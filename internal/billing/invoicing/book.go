@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -80,7 +77,7 @@ func (s *Service) BookStatus(ctx context.Context, inv *invoice.Invoice) (string,
 	})
 	switch {
 	case err != nil:
-		s.warn(Notice, "price book status not checked: %w", err)
+		s.warn(Notice, "price book status not checked: %w", explainHidden(err))
 		return NotChecked, nil
 	case problem != "":
 		s.warn(BookNotInForce, "%s", problem)
@@ -92,7 +89,7 @@ func (s *Service) BookStatus(ctx context.Context, inv *invoice.Invoice) (string,
 // bookProblem asks the ledger why a price book cannot price a period; "" if it can.
 func bookProblem(ctx context.Context, cl Client, tenant []byte, hash nhi.Digest, from, to int64) (string, error) {
 	r, err := cretov1.NewBillingServiceClient(cl).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant, Sha256: hash[:]})
-	if status.Code(err) == codes.NotFound {
+	if isAbsent(err) {
 		return "the price book has not been proposed", nil
 	}
 	if err != nil {

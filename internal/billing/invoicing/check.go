@@ -2,12 +2,14 @@ package invoicing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -164,12 +166,12 @@ func (s *Service) ledgerState(ctx context.Context, inv *invoice.Invoice) (string
 		return err
 	})
 	hash := inv.Hash()
-	switch c := status.Code(err); {
-	case c == codes.NotFound || c == codes.InvalidArgument:
+	switch {
+	case isAbsent(err) || status.Code(err) == codes.InvalidArgument:
 		s.warn(Notice, "invoice %s is not on the ledger: it was never issued, or another system numbered it", inv.Details.Number)
 		return NotIssued, nil
 	case err != nil:
-		s.warn(Notice, "ledger record not checked: %w", err)
+		s.warn(Notice, "could not check whether invoice %s was issued: %w", inv.Details.Number, explainHidden(err))
 		return NotChecked, nil
 	case string(known.GetSha256()) != string(hash[:]) || !matchesRecord(inv, known):
 		return "", newError(RecordMismatch, "the ledger has a different invoice %s: total %s %s, hash %x", inv.Details.Number,
@@ -180,6 +182,26 @@ func (s *Service) ledgerState(ctx context.Context, inv *invoice.Invoice) (string
 		return "", newError(FundMismatch, "the invoice's wallets or contracts differ from the ledger: %s", funds)
 	}
 	return known.GetState(), nil
+}
+
+// isAbsent reports whether the ledger lacks a billing record. A node also answers NotFound, with
+// another message, to a caller who may not see the tenant.
+func isAbsent(err error) bool {
+	s, ok := errors.AsType[statusError](err)
+	return ok && s.GRPCStatus().Code() == codes.NotFound && s.GRPCStatus().Message() == billing.ErrNotFound.Error()
+}
+
+type statusError interface {
+	error
+	GRPCStatus() *status.Status
+}
+
+// explainHidden words the NotFound of a tenant that the caller cannot see.
+func explainHidden(err error) error {
+	if status.Code(err) == codes.NotFound {
+		return errors.New("the cluster does not show the invoice's tenant; sign in, or pass a token of that tenant")
+	}
+	return err
 }
 
 // matchesRecord says whether what was signed beside an invoice's hash is what the invoice says.
