@@ -169,6 +169,19 @@ func TestBudgetAdministration(t *testing.T) {
 	b.want(b.bot.token, "POST /reservations", reservation("c", "1", "USD"), 409)
 }
 
+func TestSetBudgetNamesWhatItDrops(t *testing.T) {
+	lane.Integration(t)
+	b := newBudgetTest(t)
+	put := "PUT " + budgetsOf(b.bot.account)
+	b.byAuthority(meterkind.Set, &meterkind.QuotaBody{
+		Account: b.bot.account, Meter: "cost_usd", Period: meterkind.Day, Limit: 9e9, Mode: meterkind.Notify, Thresholds: []uint16{80}, Each: new(uint64(1e9)),
+	})
+	b.want(b.admin.token, put, `{"limit": "5", "currency": "USD", "period": "week"}`, 200, "warnings.#=0")
+	b.want(b.admin.token, put, `{"limit": "5", "currency": "USD", "period": "day", "mode": "block", "thresholds": [90]}`, 200, "warnings.#=1",
+		"warnings.0=this also removes the limit of 1.00 USD for each account below, such as a workload's customers")
+	b.want(b.admin.token, put, `{"limit": "6", "currency": "USD", "period": "day"}`, 200, "warnings.#=1", "warnings.0=this also removes the alerts at 90%")
+}
+
 func TestTokenReservations(t *testing.T) {
 	lane.Integration(t)
 	b := newBudgetTest(t)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
@@ -119,7 +120,7 @@ func (s *service) SetBudget(ctx context.Context, req *cretov1.SetBudgetRequest) 
 	for _, percent := range slices.Compact(slices.Sorted(slices.Values(req.GetThresholds()))) {
 		q.Thresholds = append(q.Thresholds, uint16(percent))
 	}
-	index, err := s.change(ctx, req, &q)
+	index, old, err := s.change(ctx, req, &q)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +128,7 @@ func (s *service) SetBudget(ctx context.Context, req *cretov1.SetBudgetRequest) 
 	if err != nil {
 		return nil, err
 	}
-	resp := &cretov1.SetBudgetResponse{Index: index}
+	resp := &cretov1.SetBudgetResponse{Index: index, Warnings: drops(req, q, old)}
 	for _, b := range now.GetBudgets() {
 		if b.GetAccount() == now.GetAccount() && kind.MoneyMeter(b.GetCurrency()) == q.Meter && b.GetPeriod() == q.Period.Span(q.Last) {
 			resp.Budget = b
@@ -136,9 +137,28 @@ func (s *service) SetBudget(ctx context.Context, req *cretov1.SetBudgetRequest) 
 	return resp, nil
 }
 
+// drops names the options and raises of the old budget that a request has removed. old can be nil.
+func drops(req *cretov1.SetBudgetRequest, q kind.QuotaBody, old *cretov1.Counter) []string {
+	if old == nil || old.GetFromAbove() {
+		return nil
+	}
+	edit := limits.Edit{Body: q}
+	if req.GetMode() != "" {
+		edit.Given = append(edit.Given, "Mode")
+	}
+	if req.GetAnchor() != 0 {
+		edit.Given = append(edit.Given, "Anchor")
+	}
+	if len(req.GetThresholds()) > 0 {
+		edit.Given = append(edit.Given, "Thresholds")
+	}
+	m := limits.MoneyMeter(q.Meter)
+	return append(edit.Drops(limits.QuotaOf(old), m), limits.EndedRaises(old, m)...)
+}
+
 // DeleteBudget removes a budget.
 func (s *service) DeleteBudget(ctx context.Context, req *cretov1.DeleteBudgetRequest) (*cretov1.DeleteBudgetResponse, error) {
-	index, err := s.change(ctx, req, &kind.QuotaBody{Mode: kind.Remove})
+	index, _, err := s.change(ctx, req, &kind.QuotaBody{Mode: kind.Remove})
 	if err != nil {
 		return nil, err
 	}
@@ -153,38 +173,60 @@ type budgetKey interface {
 	GetPeriod() string
 }
 
-// change completes a quota.set with the budget that req identifies, and commits it.
-func (s *service) change(ctx context.Context, req budgetKey, q *kind.QuotaBody) (index uint64, err error) {
+// change completes a quota.set with the budget that req identifies, and commits it. old is
+// the counter of the budget that it replaces, or nil.
+func (s *service) change(ctx context.Context, req budgetKey, q *kind.QuotaBody) (index uint64, old *cretov1.Counter, err error) {
 	tenant := nhi.ID(req.GetTenant())
 	token, err := s.Token(ctx, tenant)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	// A wildcard does not count, so that tokens made before this method existed gain no authority.
 	if !slices.Contains(token.Actions, kind.Set) {
-		return 0, failure(codes.PermissionDenied, "denied", "changing a budget requires a service token for quota.set",
+		return 0, nil, failure(codes.PermissionDenied, "denied", "changing a budget requires a service token for quota.set",
 			"create one with creto token create --agent SERVICE --under LINK --kind quota.set")
 	}
 	if q.Period, q.Last, err = money.ParsePeriod(req.GetPeriod()); err != nil {
-		return 0, invalid(err)
+		return 0, nil, invalid(err)
 	}
 	var u unit
 	if err := s.view(ctx, tenant, func(v ledger.View) (err error) {
 		u, err = moneyUnit(v, req.GetCurrency())
 		return err
 	}); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	q.Account, q.Meter = nhi.ID(req.GetAccount()), u.meter
 	body, err := q.Encode()
 	if err != nil {
-		return 0, invalid(err)
+		return 0, nil, invalid(err)
+	}
+	if old, err = s.counter(ctx, tenant, q); err != nil {
+		return 0, nil, err
 	}
 	r, err := s.Submit(ctx, tenant, token, Event{Key: rand.Text(), Kind: kind.Set, Account: q.Account, Body: body})
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
-	return r.GetIndex(), resultError(r, kind.Set, u)
+	return r.GetIndex(), old, resultError(r, kind.Set, u)
+}
+
+// counter returns the counter that a quota would take over, or nil.
+func (s *service) counter(ctx context.Context, tenant nhi.ID, q *kind.QuotaBody) (*cretov1.Counter, error) {
+	var own limits.Counters
+	err := s.Reads.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, info *cretov1.ReadInfo) error {
+		counters, err := s.Meter.QueryQuota(v, q.Account, q.Meter, nhi.LinkID{}, info.GetTimeNs())
+		for i := range counters {
+			if counters[i].Account == q.Account {
+				own = append(own, counters[i].Proto())
+			}
+		}
+		return err
+	})
+	if errors.Is(err, meter.ErrNoAccount) { // the ledger refuses the change, without revealing why
+		return nil, nil
+	}
+	return own.Find(q), err
 }
 
 // view reads the current state for a write, which requires the feature level of budgets.
