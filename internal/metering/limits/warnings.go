@@ -64,4 +64,23 @@ func EndedRaises(c *cretov1.Counter, m Meter) (warnings []string) {
 	return warnings
 }
 
+// KeptRaises names each temporary raise that adds to a limit that was just set. c can be nil.
+func KeptRaises(c *cretov1.Counter, m Meter) (notes []string) {
+	for _, r := range c.GetRaises() {
+		notes = append(notes, fmt.Sprintf("the raise of %s continues until %s, on top of this limit", m.Format(r.GetBy()), formatTime(r.GetUntilNs())))
+	}
+	return notes
+}
+
+// OtherDefaults names each of the parent's defaults that a quota does not replace, because it has
+// another period. counters are the account's for the quota's meter.
+func OtherDefaults(b *kind.QuotaBody, counters Counters, m Meter) (notes []string) {
+	for _, c := range counters {
+		if q := QuotaOf(c); c.GetFromAbove() && q.Period != b.Period {
+			notes = append(notes, fmt.Sprintf("the parent's default of %s %s still applies; a limit %[2]s on this account replaces it", m.Format(q.Limit), per(&q)))
+		}
+	}
+	return notes
+}
+
 func formatTime(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339) }

@@ -202,7 +202,7 @@ External IDs remain until you drop them. The account and currency cannot change.
 		Example: "  creto customer update Acme --external-id cus_82 --drop-external-id cus_81",
 		Args:    cmdenv.ExactArgs("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := env.ResolveCustomer(c.Context(), args[0])
+			id, err := resolveCustomer(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
@@ -283,7 +283,7 @@ func newCustomerShowCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "show CUSTOMER", Short: "Show a customer and its assigned usage",
 		Example: "  creto customer show Acme\n  creto customer show Acme -o json", Args: cmdenv.ExactArgs("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := env.ResolveCustomer(c.Context(), args[0])
+			id, err := resolveCustomer(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
@@ -446,7 +446,7 @@ Issued invoices do not change; "creto invoice rerate --payers" computes the corr
 				return err
 			}
 			if instead != "" {
-				if b.Instead, err = env.ResolveCustomer(c.Context(), instead); err != nil {
+				if b.Instead, err = resolveCustomer(c.Context(), env, instead); err != nil {
 					return err
 				}
 			}

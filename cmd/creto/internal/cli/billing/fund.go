@@ -193,7 +193,7 @@ func newFundListCmd(env *cmdenv.Env, what string) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			var customer []byte
 			if of != "" {
-				id, err := env.ResolveCustomer(c.Context(), of)
+				id, err := resolveCustomer(c.Context(), env, of)
 				if err != nil {
 					return err
 				}

@@ -94,7 +94,7 @@ draws it down, and the remainder expires.
 
 func createFund(ctx context.Context, env *cmdenv.Env, o *fundOptions, customer, amount string) (err error) {
 	b := &o.body
-	if b.Customer, err = env.ResolveCustomer(ctx, customer); err != nil {
+	if b.Customer, err = resolveCustomer(ctx, env, customer); err != nil {
 		return err
 	}
 	if b.ID, err = cmdenv.NewID(); err != nil {

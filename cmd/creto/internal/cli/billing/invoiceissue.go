@@ -144,7 +144,7 @@ func newInvoiceListCmd(env *cmdenv.Env) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			var customer []byte
 			if of != "" {
-				id, err := env.ResolveCustomer(c.Context(), of)
+				id, err := resolveCustomer(c.Context(), env, of)
 				if err != nil {
 					return err
 				}

@@ -69,7 +69,7 @@ of the customer's plan or the only active one.`,
 	f := c.Flags()
 	f.StringVar(&o.from, "from", "", "without --log: start of the period, by commit time")
 	f.StringVar(&o.to, "to", "", "without --log: end of the period (exclusive)")
-	f.StringVar(&o.customer, "customer", "", "name or ID of the customer to bill (default: price all of the tenant's usage)")
+	f.StringVar(&o.customer, "customer", "", "name, ID, external ID or customer:ID of the customer to bill (default: price all of the tenant's usage)")
 	f.StringVar(&o.out, "out", "", "JSON file to create")
 	f.StringArrayVar(&o.discounts, "discount", nil, "with --customer: discount on fees and usage, as NAME=PERCENT% or NAME=AMOUNT (repeatable)")
 	f.BoolVar(&o.interim, "interim", false, "with --customer: bill part of a period and defer end-of-period charges to its last invoice")
@@ -174,7 +174,7 @@ func (o *makeOptions) request(ctx context.Context, env *cmdenv.Env) (req invoici
 		}
 	}
 	if o.customer != "" {
-		id, err := env.ResolveCustomer(ctx, o.customer)
+		id, err := resolveCustomer(ctx, env, o.customer)
 		if err != nil {
 			return req, err
 		}

@@ -68,7 +68,7 @@ payments; "creto invoice collect" does.`,
 	f.StringVar(&o.period, "period", "", "month to bill, such as 2027-01, or last for the previous month")
 	f.StringVar(&o.out, "out", "", "directory for the files")
 	f.BoolVar(&o.issue, "issue", false, "number the invoices and record them on the ledger")
-	f.StringArrayVar(&o.customers, "customer", nil, "name or ID of a customer to bill (repeatable; default: all)")
+	f.StringArrayVar(&o.customers, "customer", nil, "name, ID, external ID or customer:ID of a customer to bill (repeatable; default: all)")
 	f.StringVar(&o.book, "book", "", "price book ID or file (default: the book of each customer's plan, or the only active one)")
 	f.StringVar(&o.series, "series", "", "number prefix (default "+kind.InvoiceSeries+")")
 	f.BoolVar(&o.leaveUnpriced, "leave-unpriced", false, "issue invoices without billing usage that has no price")
@@ -99,7 +99,7 @@ func runInvoices(ctx context.Context, env *cmdenv.Env, o *runOptions) error {
 		return err
 	}
 	for _, name := range o.customers {
-		id, err := env.ResolveCustomer(ctx, name)
+		id, err := resolveCustomer(ctx, env, name)
 		if err != nil {
 			return err
 		}

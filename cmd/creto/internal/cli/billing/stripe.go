@@ -235,7 +235,7 @@ the billing role can sign it. It sends no usage and sets no quotas. The two kind
 independent: setting or removing one keeps the other.`,
 		Args: cmdenv.ExactArgs("CUSTOMER", "STRIPE-ID"), Example: "  creto stripe link Acme cus_NffrFeUfNV2Hib",
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := env.ResolveCustomer(c.Context(), args[0])
+			id, err := resolveCustomer(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
@@ -253,7 +253,7 @@ func newStripeUnlinkCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Stop billing a customer through Stripe. Earlier usage is still sent, and quotas are unchanged.`,
 		Args: cmdenv.ExactArgs("CUSTOMER"), Example: "  creto stripe unlink Acme",
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := env.ResolveCustomer(c.Context(), args[0])
+			id, err := resolveCustomer(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}

@@ -313,7 +313,7 @@ subscription.set on the root account.`,
 		Args:    cmdenv.ExactArgs("CUSTOMER", "PLAN"),
 		RunE: func(c *cobra.Command, args []string) error {
 			var err error
-			if b.Customer, err = env.ResolveCustomer(c.Context(), args[0]); err != nil {
+			if b.Customer, err = resolveCustomer(c.Context(), env, args[0]); err != nil {
 				return err
 			}
 			if at != "" {
@@ -433,7 +433,7 @@ func newSubscriptionListCmd(env *cmdenv.Env) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			var of []byte
 			if customer != "" {
-				id, err := env.ResolveCustomer(c.Context(), customer)
+				id, err := resolveCustomer(c.Context(), env, customer)
 				if err != nil {
 					return err
 				}

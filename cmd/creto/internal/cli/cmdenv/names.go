@@ -210,7 +210,7 @@ func prefetchLabels[T any](env *Env, rows []T) {
 		return
 	}
 	for _, f := range fields(reflect.TypeOf(rows[0])) {
-		if f.kind == "" || f.kind == "quantity" {
+		if f.kind == "" || f.kind == "quantity" || f.kind == "limit" {
 			continue
 		}
 		var column strings.Builder

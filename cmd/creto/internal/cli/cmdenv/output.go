@@ -64,7 +64,8 @@ type Identified interface{ QuietID() string }
 // Names come from the json tags; a field tagged table:"-" is left out of tables. In a field
 // tagged table:"account", "identity" or "customer", tables show names instead of IDs. A Count
 // tagged table:"quantity" is shown as money if the field Meter beside it names a money meter, and
-// so is a Count in a map by meter.
+// so is a Count in a map by meter. table:"limit" is the same, but a table shows "unlimited" if the
+// field Unlimited beside it is true.
 func (env *Env) PrintObject(v Identified) error {
 	if env.Settings.Quiet {
 		_, err := fmt.Fprintln(env.Stdout(), v.QuietID())
@@ -226,7 +227,9 @@ func (f field) cell(env *Env, in reflect.Value) string {
 		return ""
 	case f.kind == "":
 		return cell(env, x)
-	case f.kind == "quantity":
+	case f.kind == "limit" && env.Settings.Output == "table" && in.FieldByName("Unlimited").Bool():
+		return "unlimited"
+	case f.kind == "quantity", f.kind == "limit":
 		return env.Quantity(in.FieldByName("Meter").String(), x.Uint())
 	default:
 		return env.Label(f.kind, cell(env, x))

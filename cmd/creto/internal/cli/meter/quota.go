@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/metering/customeraccount"
 	"github.com/creto-systems/creto/internal/metering/limits"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -23,15 +24,16 @@ type counterView struct {
 	Meter     string         `json:"meter"`
 	Period    string         `json:"period"`
 	Mode      string         `json:"mode"`
-	Limit     cmdenv.Count   `json:"limit" table:"quantity"`
+	Limit     cmdenv.Count   `json:"limit" table:"limit"`
 	LimitSet  cmdenv.Count   `json:"limit_set" table:"-"`
 	Charged   cmdenv.Count   `json:"charged" table:"quantity"`
 	Open      cmdenv.Count   `json:"open" table:"quantity"`
 	Excess    cmdenv.Count   `json:"excess" table:"quantity"`
 	Over      cmdenv.Count   `json:"over" table:"quantity"`
-	Remaining cmdenv.Count   `json:"remaining" table:"quantity"`
+	Remaining cmdenv.Count   `json:"remaining" table:"limit"`
 	Start     cmdenv.Instant `json:"period_start" table:"-"`
 	ResetsAt  cmdenv.Instant `json:"resets_at"`
+	Unlimited bool           `json:"-"`
 
 	Carried cmdenv.Count  `json:"carried,omitempty" table:"-"`
 	Earlier cmdenv.Count  `json:"earlier,omitempty" table:"-"`
@@ -52,6 +54,7 @@ func counterOf(p *cretov1.Counter) counterView {
 		Remaining: cmdenv.Count(p.GetRemaining()), Start: cmdenv.InstantNs(p.GetPeriodStartNs()), ResetsAt: cmdenv.InstantNs(p.GetResetsAtNs()),
 	}
 	v.Carried, v.Earlier, v.Burst, v.Beyond = cmdenv.Count(p.GetCarried()), cmdenv.Count(p.GetEarlier()), cmdenv.Count(p.GetBurst()), cmdenv.Count(p.GetBeyond())
+	v.Unlimited = p.GetLimitSet() == subaccount.NoLimit
 	if p.Each != nil {
 		each := cmdenv.Count(p.GetEach())
 		v.Each = &each

@@ -36,13 +36,13 @@ func parsePeriod(what, s string) (p kind.Period, last uint8, err error) {
 	return p, last, nil
 }
 
-// find completes a path that names a meter or a period of the account's only quota that fits.
+// find completes a path that names a meter or a period of the account's only quota that fits. It
+// refuses a missing quota before anybody has to confirm a change.
 func (p *quotaPath) find(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID) error {
-	if p.meter != "" && p.period != 0 {
-		return nil
-	}
 	r, err := cretov1.NewMeterServiceClient(cl).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: tenant[:], Account: p.account[:], Meter: p.meter})
-	if err != nil {
+	if err != nil && p.meter != "" && p.period != 0 {
+		return nil // a caller who cannot read the quota gets the ledger's answer
+	} else if err != nil {
 		return err
 	}
 	var found []string

@@ -28,7 +28,7 @@ func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor
 	var err error
 	if account.Exists {
 		counters, err = limits.Read(ctx, w.Client, w.Tenant(), account.ID, b.Meter)
-	} else if o.keep {
+	} else {
 		counters, err = limits.Read(ctx, w.Client, w.Tenant(), account.Parent, b.Meter)
 		counters = counters.Defaults()
 	}
@@ -72,10 +72,20 @@ func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor
 		}
 		return nil
 	})
-	if err == nil && !account.Exists && !env.Settings.Quiet {
+	if err != nil || env.Settings.Quiet {
+		return r.result, err
+	}
+	if !account.Exists {
 		env.Infof("created the account %s", account.Name)
 	}
-	return r.result, err
+	notes := limits.OtherDefaults(b, counters, m)
+	if o.keep {
+		notes = append(notes, limits.KeptRaises(old, m)...)
+	}
+	for _, note := range notes {
+		env.Infof("%s", note)
+	}
+	return r.result, nil
 }
 
 // onlyPeriod returns the period of the only counter, or a month if there is none.
