@@ -37,7 +37,7 @@ has one-person pricing. Signed by a human with the billing role, or by the tenan
 					return err
 				}
 				if book.GetSales() != sales {
-					env.Infof("proposed but not in force yet; a second person with the billing role must run the same command")
+					env.Infof("proposed but not in force yet; a second admin, or a second person with the billing role and a signing key, must run the same command")
 				}
 				return env.PrintObject(bookRowOf(book))
 			})
