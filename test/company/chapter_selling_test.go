@@ -1,0 +1,115 @@
+//go:build linux
+
+package company
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+)
+
+const sellingPrices = `id: scanning
+currency: USD
+effective: 2026-01-01
+charges:
+  - {id: pages, meter: pages, tiers: [{price: 0.02}]}
+`
+
+// serviceIsSold: engineering sells scanning. Initech subscribes in mid-month, for 49 USD with 1,000
+// pages, and scans 1,250. It pays for 250, and the sale is not a cost of the team. The admin and Flora
+// from finance have only their logins and passkeys.
+func serviceIsSold(t *testing.T, c *company) {
+	admin := c.admin
+	admin.loginAs(t, "tenant-admin")
+	finance := c.hireInto(t, "flora", "fin")
+	admin.change(t, "meter define pages --unit page --kind scan --property pages")
+	publishSellingPrices(t, c, finance)
+
+	today := time.Now().UTC()
+	start := today.Format(time.DateOnly)
+	if today.Day() == 1 {
+		start = today.AddDate(0, 0, -14).Format(time.DateOnly)
+	}
+	admin.change(t, "account create --type project --name initech --parent engineering")
+	admin.change(t, "customer create initech --name Initech --currency USD --external-id cus_7")
+	admin.change(t, "plan set starter --currency USD --fee base=49 --included pages=1000")
+	admin.change(t, "subscription create Initech starter --start "+start)
+	admin.change(t, "identity create --type service --name scanner --out scanner.key --plain")
+	admin.change(t, "token create --agent scanner --out scanner-token")
+
+	token := strings.TrimSpace(readFile(t, admin.path("scanner-token")))
+	scanner := modelClient{transport: c.transport, url: c.url + "/v1", key: token}
+	scan := func(id string, pages int) {
+		event := object{"specversion": "1.0", "source": "scanner", "id": id, "type": "scan", "subject": "cus_7", "data": object{"pages": pages}}
+		scanner.post(t, "/events", event).want(t, http.StatusOK, `"accepted"`)
+	}
+	finance.login(t)
+	before := readCosts(t, finance)
+	invoice := []string{"invoice", "make", "--customer", "Initech", "--from", start, "--one-period"}
+
+	// The rest of the calendar month has all included pages, and a repeated event uses none.
+	scan("first", 1000)
+	scan("first", 1000)
+	find(t, admin.creto(t, invoice...), `(?m)^total +49\.00$`)
+	scan("second", 250)
+
+	after := readCosts(t, finance)
+	if after.report != before.report {
+		t.Errorf("the cost report has %s USD after the sale, want %s", after.report, before.report)
+	}
+	if after.Spent != before.Spent && after.ResetsAt == before.ResetsAt {
+		t.Errorf("engineering has spent %s USD after the sale, want %s", after.Spent, before.Spent)
+	}
+	find(t, finance.creto(t, "usage", "cost", "--book", "scanning"), `(?m)^25\.00 USD$`)
+
+	to := time.Now().UTC().Format(time.RFC3339Nano)
+	admin.creto(t, append(invoice, "--to", to, "--tax", "VAT=19", "--out", "initech.json")...)
+	admin.change(t, "invoice issue initech.json", "|Total|64.26 USD|")
+	customer := c.newShell("initech")
+	admin.creto(t, "invoice", "download", "initech.json", "--out", customer.home)
+	admin.creto(t, "logout")
+	customer.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
+	report := customer.creto(t, "invoice", "verify", "INV-000001.json", "--trust", "trust.txt")
+	find(t, report, `(?s)\nnet +54\.00\ntotal +64\.26\n.*\nverdict +pass\n`)
+}
+
+// publishSellingPrices activates and marks the book. The mark needs a second admin's login, and the
+// company has one admin, so finance has that role meanwhile.
+func publishSellingPrices(t *testing.T, c *company, finance *person) {
+	admin := c.admin
+	page := c.console("/people/" + finance.id)
+	setRole := func(role string) {
+		held := admin.browser.Get(t, page).Field(t, "held")
+		admin.browser.Confirm(t, page+"/roles", url.Values{"role": {role}, "held": {held}})
+	}
+	finance.signIn(t)
+	finance.acceptInvitation(t, admin.browser.Confirm(t, page+"/invite", url.Values{}).Body)
+	setRole("tenant-admin")
+	defer setRole("member")
+	finance.loginAs(t, "tenant-admin")
+
+	admin.write(t, "scanning.yaml", sellingPrices)
+	book := admin.change(t, "price publish scanning.yaml -q")
+	finance.browser.Confirm(t, c.console("/prices/"+book+"/approve"), url.Values{})
+	admin.change(t, "price mark scanning --sales", "|Sales|yes|")
+	find(t, finance.change(t, "price mark scanning --sales"), `(?m)^sales +true$`)
+	finance.creto(t, "logout")
+}
+
+// costs has engineering's budget, and the total of the company's cost report.
+type costs struct {
+	Spent    string
+	ResetsAt string `json:"resets_at"`
+	report   string
+}
+
+func readCosts(t *testing.T, finance *person) costs {
+	t.Helper()
+	var budgets []costs
+	finance.cretoJSON(t, &budgets, "budget", "get", "engineering")
+	got := budgets[0]
+	got.report = find(t, finance.creto(t, "usage", "cost"), `(?m)^([\d.]+) USD\b`)
+	return got
+}
