@@ -152,7 +152,11 @@ func (c *Console) readModelsPage(r *request) (*modelsPage, error) {
 	}
 	c.readSpend(r, m)
 	pending, err := c.pendingBooks(r)
-	return &modelsPage{modelCatalog: m, Fields: priceFields, Pending: len(pending) > 0}, err
+	if err != nil {
+		return nil, err
+	}
+	marks, err := pendingMarks(c, r)
+	return &modelsPage{modelCatalog: m, Fields: priceFields, Pending: len(pending)+len(marks) > 0}, err
 }
 
 func (c *Console) modelsPage(r *request) error {

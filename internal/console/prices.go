@@ -21,10 +21,15 @@ import (
 
 const maxPriceChanges = 500
 
+// listBooks returns every version of every price book.
+func listBooks(c *Console, r *request) ([]*cretov1.PriceBook, error) {
+	req := &cretov1.ListBooksRequest{Tenant: r.Tenant[:], PageSize: 1000}
+	return paging.All(r.Context(), cretov1.NewBillingServiceClient(c.cfg.Conn).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
+}
+
 // pendingBooks returns the newest proposal of each book, by ID. A correction has several versions.
 func (c *Console) pendingBooks(r *request) (map[string][]*cretov1.PriceBook, error) {
-	req := &cretov1.ListBooksRequest{Tenant: r.Tenant[:], PageSize: 1000}
-	all, err := paging.All(r.Context(), cretov1.NewBillingServiceClient(c.cfg.Conn).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
+	all, err := listBooks(c, r)
 	pending := map[string][]*cretov1.PriceBook{}
 	for _, b := range all {
 		if _, seen := pending[b.GetId()]; !seen {
@@ -37,12 +42,17 @@ func (c *Console) pendingBooks(r *request) (map[string][]*cretov1.PriceBook, err
 
 // booksInForce returns the version in force of each price book, by ID.
 func (c *Console) booksInForce(r *request) ([]*cretov1.PriceBook, error) {
-	req := &cretov1.ListBooksRequest{Tenant: r.Tenant[:], PageSize: 1000}
-	all, err := paging.All(r.Context(), cretov1.NewBillingServiceClient(c.cfg.Conn).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
+	all, err := listBooks(c, r)
 	slices.SortFunc(all, func(a, b *cretov1.PriceBook) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	return slices.DeleteFunc(all, func(b *cretov1.PriceBook) bool {
 		return b.ActivatedIndex == nil || r.Now < b.GetEffectiveNs() || b.UntilNs != nil && r.Now >= b.GetUntilNs()
 	}), err
+}
+
+// pendingPrices is what the Prices page shows.
+type pendingPrices struct {
+	Books []priceProposal
+	Marks []markProposal
 }
 
 // priceProposal is the versions of a book that are approved together.
@@ -91,7 +101,11 @@ func (c *Console) pricesPage(r *request) error {
 		}
 		proposals = append(proposals, p)
 	}
-	return c.render(r, "prices", page{Title: "Prices", Section: "models", Data: proposals})
+	marks, err := pendingMarks(c, r)
+	if err != nil {
+		return err
+	}
+	return c.render(r, "prices", page{Title: "Prices", Section: "models", Data: pendingPrices{Books: proposals, Marks: marks}})
 }
 
 // approvePrices approves exactly the versions that the page showed: the one in the path, and the later

@@ -98,6 +98,7 @@ func (c *Console) privateRoutes() {
 	c.private("POST /models/price", changePrices, c.priceModel)
 	c.private("GET /prices", changePrices, c.pricesPage)
 	c.private("POST /prices/{hash}/approve", changePrices, c.approvePrices)
+	c.private("POST /prices/{hash}/mark", changePrices, c.approveMark)
 
 	c.private("GET /teams", readTeams, budgets.teamsPage)
 	c.private("GET /teams/{account}", readTeams, budgets.teamPage)

@@ -42,6 +42,22 @@ func markOf(v ledger.View, id string) mark {
 // IsSalesBook reports whether the book with an ID has selling prices, which draw on no budget.
 func IsSalesBook(v ledger.View, id string) bool { return markOf(v, id).Sales }
 
+// MarkProposal is a change of a book's mark that waits for a second person.
+type MarkProposal struct {
+	Sales      bool // the mark after approval
+	ProposedBy nhi.ID
+	OnePerson  bool // the book has one-person pricing, so a tenant admin can approve their own proposal
+}
+
+// PendingMark returns the proposal for the book with an ID, if there is one.
+func PendingMark(v ledger.View, id string) (MarkProposal, bool) {
+	m := markOf(v, id)
+	if m.ProposedBy.IsZero() {
+		return MarkProposal{}, false
+	}
+	return MarkProposal{Sales: !m.Sales, ProposedBy: m.ProposedBy, OnePerson: needsOnePerson(v, lastActivated(v, id))}, true
+}
+
 // markBook changes a book's mark with the approval that its prices need: two people send the same
 // event, unless the book has one-person pricing.
 func markBook(v ledger.View, ev *ledger.Event) ledger.Decision {

@@ -21,8 +21,9 @@ Cost reports and statements ignore it unless you pass --book, and invoices prefe
 books in its currency. What the book has already drawn stays on budgets until their period ends.
 The book that prices model calls cannot be marked. --sales=false removes the mark.
 
-The mark needs the same approval as a price: a second person runs the same command, unless the book
-has one-person pricing. Signed by a human with the billing role, or by the tenant's authority (--as).`,
+The mark needs the same approval as a price: unless the book has one-person pricing, a second person
+approves it on the console's Prices page, or runs the same command. Signed by a human with the
+billing role, or by the tenant's authority (--as).`,
 		Example: "  creto price mark services --sales", Args: cmdenv.ExactArgs("BOOK"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flags().Changed("sales") {
@@ -37,7 +38,7 @@ has one-person pricing. Signed by a human with the billing role, or by the tenan
 					return err
 				}
 				if book.GetSales() != sales {
-					env.Infof("proposed but not in force yet; a second admin, or a second person with the billing role and a signing key, must run the same command")
+					env.Infof("proposed but not in force yet; a second person with the billing or tenant-admin role must approve it on the console's Prices page, or run the same command")
 				}
 				return env.PrintObject(bookRowOf(book))
 			})
