@@ -75,27 +75,23 @@ func serviceIsSold(t *testing.T, c *company) {
 	find(t, report, `(?s)\nnet +54\.00\ntotal +64\.26\n.*\nverdict +pass\n`)
 }
 
-// publishSellingPrices activates and marks the book. The mark needs a second admin's login, and the
-// company has one admin, so finance has that role meanwhile.
+// publishSellingPrices activates and marks the book. The admin proposes both changes, and finance
+// approves them in the console with the billing role.
 func publishSellingPrices(t *testing.T, c *company, finance *person) {
 	admin := c.admin
 	page := c.console("/people/" + finance.id)
-	setRole := func(role string) {
-		held := admin.browser.Get(t, page).Field(t, "held")
-		admin.browser.Confirm(t, page+"/roles", url.Values{"role": {role}, "held": {held}})
-	}
 	finance.signIn(t)
 	finance.acceptInvitation(t, admin.browser.Confirm(t, page+"/invite", url.Values{}).Body)
-	setRole("tenant-admin")
-	defer setRole("member")
-	finance.loginAs(t, "tenant-admin")
+	held := admin.browser.Get(t, page).Field(t, "held")
+	admin.browser.Confirm(t, page+"/roles", url.Values{"role": {"member", "billing"}, "held": {held}})
 
 	admin.write(t, "scanning.yaml", sellingPrices)
 	book := admin.change(t, "price publish scanning.yaml -q")
 	finance.browser.Confirm(t, c.console("/prices/"+book+"/approve"), url.Values{})
 	admin.change(t, "price mark scanning --sales", "|Sales|yes|")
-	find(t, finance.change(t, "price mark scanning --sales"), `(?m)^sales +true$`)
-	finance.creto(t, "logout")
+	prices := finance.browser.Get(t, c.console("/prices"))
+	mark := find(t, prices.Body, `(?s)(/prices/\w+/mark).*scanning.*draws on no budget.*Approve mark`)
+	finance.browser.Confirm(t, c.console(mark), url.Values{"sales": {prices.Field(t, "sales")}})
 }
 
 // costs has engineering's budget, and the total of the company's cost report.
