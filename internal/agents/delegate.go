@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/subaccount"
 	message "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
@@ -186,7 +187,7 @@ func (d Delegation) CheckScopes() error {
 			Subject: nhi.ID{2}, SubjectKey: nhi.KeyID{2}, NotBefore: 1, Expires: 2, Scopes: []registry.Scope{s},
 		}
 		if _, err := link.Encode(); err != nil {
-			return fmt.Errorf("invalid scope %q: %w", strings.Join(s.Actions, ","), err)
+			return fmt.Errorf("invalid scope %s: %w", textfile.Quote(strings.Join(s.Actions, ",")), err)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package yamlfile
 
 import (
+	"bytes"
 	"cmp"
 	"regexp"
 	"slices"
@@ -13,25 +14,22 @@ import (
 // wholeDays matches a duration in days. Five digits cannot overflow.
 var wholeDays = regexp.MustCompile(`^\d{1,5}d$`)
 
-// daysToHours rewrites the given durations in text, because the decoder knows no days. A value that
-// is not at its node's position stays, and the decoder refuses it.
-func daysToHours(text []byte, days []*yaml.Node) []byte {
-	if len(days) == 0 {
-		return text
-	}
-	lines := strings.SplitAfter(string(text), "\n")
-	// From right to left, so that the other columns stay valid.
-	slices.SortFunc(days, func(a, b *yaml.Node) int { return cmp.Compare(b.Column, a.Column) })
-	for _, n := range days {
-		if n.Line > len(lines) {
+// textInHours returns the text with its durations in days rewritten, because the decoder knows no
+// days. A value that is not at its node's position stays, and the decoder refuses it.
+func (d *Document) textInHours() []byte {
+	slices.SortFunc(d.days, func(a, b *yaml.Node) int { return cmp.Compare(d.offset(a), d.offset(b)) })
+	var text []byte
+	copied := 0
+	for _, n := range d.days {
+		rest := bytes.TrimLeft(d.text[d.offset(n):], `"'`)
+		at := len(d.text) - len(rest)
+		if at < copied || !bytes.HasPrefix(rest, []byte(n.Value)) { // an alias can list a value twice
 			continue
 		}
-		line := []rune(lines[n.Line-1])
-		at := min(n.Column-1, len(line))
-		if rest := string(line[at:]); strings.HasPrefix(strings.TrimLeft(rest, `"'`), n.Value) {
-			count, _ := strconv.Atoi(strings.TrimSuffix(n.Value, "d")) // it matches wholeDays
-			lines[n.Line-1] = string(line[:at]) + strings.Replace(rest, n.Value, strconv.Itoa(24*count)+"h", 1)
-		}
+		count, _ := strconv.Atoi(strings.TrimSuffix(n.Value, "d")) // it matches wholeDays
+		text = append(text, d.text[copied:at]...)
+		text = append(text, strconv.Itoa(24*count)+"h"...)
+		copied = at + len(n.Value)
 	}
-	return []byte(strings.Join(lines, ""))
+	return append(text, d.text[copied:]...)
 }

@@ -24,7 +24,8 @@ type Document struct {
 	nodes  map[string]*yaml.Node // by path; set by Conform
 
 	text       []byte                // of YAML
-	lineBreaks [][]int               // in text; set by source
+	lineBreaks [][]int               // in text; set by offset
+	columns    map[int][]int         // the offsets of a line's characters; set by offset
 	strings    map[*yaml.Node]string // of JSON, as they are written
 	days       []*yaml.Node          // durations such as 30d
 }
@@ -172,7 +173,7 @@ func ParseConfig(data []byte, v any, options ...Option) (*Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	root, err := parseYAML(text)
+	root, err := parseForDecoder(text)
 	if err != nil || root == nil {
 		return &Document{}, err
 	}
@@ -180,7 +181,7 @@ func ParseConfig(data []byte, v any, options ...Option) (*Document, error) {
 	if err := newChecker(doc, "yaml", options).check(root, reflect.TypeOf(v), "", roleNameOrPath); err != nil {
 		return nil, err
 	}
-	d := yaml.NewDecoder(bytes.NewReader(daysToHours(text, doc.days)))
+	d := yaml.NewDecoder(bytes.NewReader(doc.textInHours()))
 	d.KnownFields(true)
 	if err := d.Decode(v); err != nil {
 		// Only values behind an alias get here.

@@ -12,7 +12,6 @@ import (
 
 var (
 	escapable    = regexp.MustCompile(`[$\p{Cf}\x{3000}` + blanks + quotes + dashes + `]`)
-	lineBreak    = regexp.MustCompile(`[\n\x{85}\x{2028}\x{2029}]`) // as the YAML parser counts lines
 	doubleQuoted = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"`)
 )
 
@@ -56,15 +55,7 @@ func (d *Document) source(n *yaml.Node) string {
 	if d.isJSON {
 		return d.strings[n]
 	}
-	if d.lineBreaks == nil {
-		d.lineBreaks = append([][]int{{0, 0}}, lineBreak.FindAllIndex(d.text, -1)...)
-	}
-	rest := d.text[d.lineBreaks[min(n.Line, len(d.lineBreaks))-1][1]:]
-	for range n.Column - 1 {
-		_, size := utf8.DecodeRune(rest)
-		rest = rest[size:]
-	}
-	if quoted := doubleQuoted.Find(rest); quoted != nil {
+	if quoted := doubleQuoted.Find(d.text[d.offset(n):]); quoted != nil {
 		return string(quoted[1 : len(quoted)-1])
 	}
 	return n.Value

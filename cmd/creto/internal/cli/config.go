@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/inference"
@@ -115,7 +114,7 @@ func checkGatewayFile(env *cmdenv.Env, path string, nodeErr error) error {
 		Servers              []server
 	}
 	text, _ := yamlfile.Read(path) // nodeErr or the loader reports what is wrong with the file
-	_ = yaml.Unmarshal(text, &keys)
+	_ = yamlfile.Peek(text, &keys)
 	var err error
 	switch warn := cmdenv.FileWarnings(env, path); {
 	case keys.Cluster != nil:

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -117,12 +116,13 @@ func Load(path string) (*File, error) {
 		f.validateOtherTenants(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
 		return nil, err
 	}
+	f.limitWarnings()
 	return f, nil
 }
 
 // ErrorAt returns an error with the file, the line and the value of a key such as "teams[0].budget".
 func (f *File) ErrorAt(key, format string, args ...any) error {
-	return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAt(key, fmt.Sprintf(format, args...)))
+	return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAt(key, shorten(fmt.Sprintf(format, args...))))
 }
 
 func (f *File) warnAt(key, text string) {
@@ -257,8 +257,10 @@ func (f *File) validateFiles() error {
 
 func (f *File) validatePeople() error {
 	errs := []error{f.Require(len(f.Admins) > 0, "admins", "name at least one person, as in admins: [ada]"), f.requirePrintable("admins", f.Admins)}
+	taken := map[string]bool{}
 	for i, name := range f.Admins {
-		errs = append(errs, f.Require(name != "" && slices.Index(f.Admins, name) == i, fmt.Sprintf("admins[%d]", i), "give each admin a different name"))
+		errs = append(errs, f.Require(name != "" && !taken[name], fmt.Sprintf("admins[%d]", i), "give each admin a different name"))
+		taken[name] = true
 	}
 	if s := f.SignIn; s != nil {
 		u, err := url.Parse(s.Issuer)

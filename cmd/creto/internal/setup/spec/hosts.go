@@ -94,13 +94,15 @@ func OnThisMachine(n datadir.InitNode) bool {
 
 func (f *File) validateHosts() error {
 	errs := []error{f.Require(slices.Contains([]int{1, 3, 5}, len(f.Hosts)), "hosts", "list one, three or five hosts, not %d", len(f.Hosts))}
-	var used []string
+	used := map[string]bool{}
 	for i, host := range f.Hosts {
 		key := fmt.Sprintf("hosts[%d]", i)
 		n, err := ParseHost(host)
-		errs = append(errs, f.Require(err == nil, key, "%v", err), f.Require(err != nil || !slices.Contains(used, n.Peer) && !slices.Contains(used, n.API),
+		errs = append(errs, f.Require(err == nil, key, "%v", err), f.Require(err != nil || !used[n.Peer] && !used[n.API],
 			key, "an earlier entry uses the same ports; give each node its own host, or base ports at least 5 apart"))
-		used = append(used, n.Peer, n.GRPC, n.Read, n.Metrics, n.API)
+		for _, address := range []string{n.Peer, n.GRPC, n.Read, n.Metrics, n.API} {
+			used[address] = true
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -44,3 +44,40 @@ func TestLoadRefusesOversizedInput(t *testing.T) {
 		t.Errorf("got %v, want no error about 200 teams", err)
 	}
 }
+
+func TestLoadReportsLongInputBriefly(t *testing.T) {
+	const start = "url: https://creto.example.com\nhosts: [10.0.0.1]\nadmins: [ada]\n"
+	repeat := func(format string) string {
+		var text strings.Builder
+		for i := range 20_000 {
+			fmt.Fprintf(&text, format+", ", i)
+		}
+		return text.String()
+	}
+	workload := func(keys string) string {
+		return start + "teams: [{name: t, group: g, workloads: [{name: w, owner: ada, subject: s, " + keys + "}]}]"
+	}
+	for text, want := range map[string]string{
+		workload("starters: {" + repeat("u%d: ada") + "}"):              "line 4: the mapping has 20000 keys; write at most 5000",
+		workload("quotas: {" + repeat("m%d: 1/day") + "}"):              "line 4: the mapping has 20000 keys; write at most 5000",
+		workload("scope: [" + repeat("A %d") + "]"):                     "teams[0].workloads[0].scope: invalid scope",
+		workload("scope: [admin." + strings.Repeat("a", 100_000) + "]"): "covers an administrative action",
+	} {
+		_, err := Load(writeTestFile(t.TempDir(), "creto.yaml", text))
+		got := fmt.Sprint(err)
+		if !strings.Contains(got, want) {
+			t.Errorf("got %.900s, want %q", got, want)
+		}
+		if len(got) > 10_000 {
+			t.Errorf("got an error of %d bytes: %.900s", len(got), got)
+		}
+	}
+
+	f, err := Load(writeTestFile(t.TempDir(), "creto.yaml", strings.Replace(start, "ada", repeat("Sales – %d"), 1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if last := f.Warnings[len(f.Warnings)-1]; !strings.HasSuffix(last, "further warnings: 19900") {
+		t.Errorf("got %d warnings that end with %q, want a count of the rest", len(f.Warnings), last)
+	}
+}

@@ -24,27 +24,44 @@ func (p *Provider) priceProvider() string { return cmp.Or(p.Provider, p.Name) }
 
 func (p *Provider) priceName() string { return p.priceProvider() + "/" + p.Model }
 
-func (f *File) validatePrice(i int) error {
-	p, key := f.Providers[i], fmt.Sprintf("providers[%d].price", i)
-	if p.Price == nil {
-		return nil
+func (f *File) validatePrices() error {
+	unpriced := map[[2]string]bool{} // by provider and model
+	for _, p := range f.Providers {
+		if p.Price == nil {
+			unpriced[[2]string{p.Provider, p.Model}] = true
+		}
 	}
+	var errs []error
+	first := map[string]*ModelPrice{} // by priceName
+	for i, p := range f.Providers {
+		if p.Price == nil {
+			continue
+		}
+		name := p.priceName()
+		first[name] = cmp.Or(first[name], p.Price)
+		errs = append(errs, f.validatePrice(i, unpriced[[2]string{p.priceProvider(), p.Model}]),
+			f.Require(*first[name] == *p.Price, fmt.Sprintf("providers[%d].price", i),
+				"an earlier entry has another price for this provider and model; use one price, or another provider"))
+	}
+	return errors.Join(errs...)
+}
+
+// validatePrice checks one entry. shared says that an entry without a price has its provider and model.
+func (f *File) validatePrice(i int, shared bool) error {
+	p, key := f.Providers[i], fmt.Sprintf("providers[%d].price", i)
 	_, badInput := modelprice.ParsePerMillion(p.Price.Input)
 	_, badOutput := modelprice.ParsePerMillion(p.Price.Output)
 	badName := modelprice.CheckName(p.priceName())
-	conflicts := func(o Provider) bool { return o.Price != nil && o.priceName() == p.priceName() && *o.Price != *p.Price }
-	sharesProvider := func(o Provider) bool { return o.Price == nil && o.Model == p.Model && o.Provider == p.priceProvider() }
 	isVendor := inference.IsKnownProvider(p.priceProvider()) || inference.IsPlatform(p.priceProvider())
 	const amount = "write the price of a million tokens without a currency, such as 0.25 or 0"
 	return errors.Join(
 		f.Require(p.Model != "", key, "a price is for one model; add model, and give each further model its own entry"),
 		f.Require(p.Platform == "" && p.Credentials == "", key, "a cloud's prices depend on the region; put them in the prices file"),
-		f.Require(!isVendor && !slices.ContainsFunc(f.Providers, sharesProvider), key,
+		f.Require(!isVendor && !shared, key,
 			"it would also apply to other calls to %s; set provider to a name of your own, such as in-house", p.priceProvider()),
 		f.Require(badInput == nil, key+".input", amount),
 		f.Require(badOutput == nil, key+".output", amount),
 		f.Require(badName == nil, key, "%v", badName),
-		f.Require(!slices.ContainsFunc(f.Providers[:i], conflicts), key, "an earlier entry has another price for this provider and model; use one price, or another provider"),
 	)
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/meter/kind"
@@ -25,14 +24,16 @@ func (f *File) validateProviders() error {
 	f.Admission = cmp.Or(f.Admission, inference.AdmissionAhead)
 	badMode := inference.CheckAdmission(f.Admission)
 	errs := []error{f.Require(badMode == nil, "admission", "%v", badMode)}
+	taken := map[string]bool{}
 	for i, p := range f.Providers {
 		key := fmt.Sprintf("providers[%d]", i)
 		p.Defaults = cmp.Or(p.Defaults, inference.RecommendedDeployment().Defaults)
 		err := p.Complete()
-		errs = append(errs, f.Require(err == nil, key, "%v", err), f.validatePrice(i),
-			f.Require(!slices.ContainsFunc(f.Providers[:i], func(o Provider) bool { return o.Name == p.Name }), key+".name", "give each provider a different name"))
+		errs = append(errs, f.Require(err == nil, key, "%v", err),
+			f.Require(!taken[p.Name], key+".name", "give each provider a different name"))
+		taken[p.Name] = true
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, f.validatePrices())...)
 }
 
 // UnknownProviders returns an error for each entry that could get another server's prompts.
