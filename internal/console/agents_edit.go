@@ -63,7 +63,13 @@ func (c *Console) createAgent(r *request) error {
 			err = workload.Bind(r.Context(), p, name, *selector, issued, false)
 			issued.Token = ""
 		}
-		return issued, asInputError(err)
+		if err != nil {
+			return nil, asInputError(err)
+		}
+		return issued, c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+			p.Result["warning"] = unenforcedWarning(state.View, issued, spec.ParentAccount)
+			return checkTeamChoice(r, p.Result["warning"])
+		})
 	})
 	if err != nil {
 		return err
@@ -152,6 +158,7 @@ type issuedKey struct {
 	ModelCalls bool   // the scope allows them
 	Settings   string // of model clients; empty if the tenant names no gateway
 	NameTaken  bool
+	Warning    string // about the supervision of a new agent
 	Variables  string // that a new workload needs
 }
 
@@ -162,10 +169,10 @@ func (c *Console) issueAgentKey(r *request, build func(*proposal) (*agents.Issue
 		if err != nil {
 			return err
 		}
-		p.Result = map[string]string{
-			"agent": issued.Agent.String(), "token": issued.Token, "expires": strconv.FormatInt(issued.Link.Expires, 10),
-			"calls": strconv.FormatBool(agents.AllowsModelCalls(issued.Link.Scopes)),
-		}
+		p.Result["agent"] = issued.Agent.String()
+		p.Result["token"] = issued.Token
+		p.Result["expires"] = strconv.FormatInt(issued.Link.Expires, 10)
+		p.Result["calls"] = strconv.FormatBool(agents.AllowsModelCalls(issued.Link.Scopes))
 		// Nothing may fail after the commit, because the key would be lost.
 		return c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 			p.Result["gateway"] = c.gatewayURL(r, state.View)
@@ -175,7 +182,7 @@ func (c *Console) issueAgentKey(r *request, build func(*proposal) (*agents.Issue
 	if err != nil {
 		return nil, err
 	}
-	key := &issuedKey{Token: p.Result["token"], ModelCalls: p.Result["calls"] == "true"}
+	key := &issuedKey{Token: p.Result["token"], ModelCalls: p.Result["calls"] == "true", Warning: p.Result["warning"]}
 	key.Agent, _ = nhi.ParseID(p.Result["agent"]) // the result is sealed, so it parses
 	expires, _ := strconv.ParseInt(p.Result["expires"], 10, 64)
 	key.Expires = expires * int64(time.Millisecond)

@@ -1,6 +1,7 @@
 // Creates, stops, renews and revokes an agent, and calls a model with its key after each step.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { browse, checkPage, creto, enroll, signIn, url } from "./harness.mjs";
 
 const gateway = process.env.CRETO_INFERENCE_URL;
@@ -158,4 +159,40 @@ await browse(async (newPage) => {
   assert.equal(await page.locator("#model-settings").count(), 0);
   await page.getByRole("link", { name: "View agent" }).click();
   await page.getByText("of 5.00 USD per day").waitFor();
+
+  // A supervised agent outside the teams that enforce is a deliberate choice.
+  await page.goto(url("agents/new"));
+  const allow = page.getByLabel("Allow without an enforcing team");
+  assert.equal(await allow.isVisible(), false);
+  await fill(page, { Name: "loner" });
+  await page.getByLabel("Supervise a coding agent").check();
+  await click(page, "Create agent");
+  await page.getByRole("alert").getByText(/in no supervised team.*will not wait for anybody/).waitFor();
+  await checkPage(page, "agent-new-unenforced");
+  await allow.check();
+  await click(page, "Create agent");
+  await shownKey(page);
+  assert.match(await page.locator("#result .notice.warning").innerText(), /in no supervised team.*will not wait for anybody/);
+
+  const prepare = (fields) => post(page, "agents", { name: "coder", days: "90", supervised: "on", passkey: "prepare", ...fields });
+  assert.equal((await prepare({})).status(), 200, "the form of release 0.7");
+  for (const supervision of ["record", "enforce"]) {
+    await page.goto(url("teams/new"));
+    await fill(page, { Name: `to-${supervision}`, Group: supervision, "Team budget": "100" });
+    await page.getByLabel("Supervision", { exact: true }).selectOption(supervision);
+    await click(page, "Create team");
+    await page.getByText("of 100.00 USD per month").waitFor();
+  }
+  const recorded = await prepare({ check_team: "on", team: "to-record" });
+  assert.equal(recorded.status(), 400);
+  assert.match(await recorded.text(), /is set to record.*will not wait for anybody/);
+  const warnings = (team) => spawnSync("creto", ["agent", "create", `cli-${team}`, "--supervised", "--account", team], { encoding: "utf8" }).stderr;
+  assert.match(warnings("to-record"), /only records, so even its force-push runs at once/);
+  assert.doesNotMatch(warnings("to-enforce"), /force-push|error/);
+  await page.goto(url("agents/new"));
+  await fill(page, { Name: "coder", Team: "to-enforce" });
+  await page.getByLabel("Supervise a coding agent").check();
+  await click(page, "Create agent");
+  await shownKey(page);
+  assert.equal(await page.locator("#result .notice.warning").count(), 0);
 });

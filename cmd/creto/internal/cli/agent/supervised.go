@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/internal/oversight/hook"
 	"github.com/creto-systems/creto/internal/oversight/origin"
@@ -264,10 +265,13 @@ func warnIfUncovered(ctx context.Context, env *cmdenv.Env, m *agents.Manager, ag
 		env.Infof("warning: cannot read the policy to check that it covers the agent: %s", status.Convert(err).Message())
 		return
 	}
-	uncovered, err := cluster.Uncovered(ctx, published, policy.Requester{ID: agent.ID, Account: agent.Account, Link: agent.Link})
-	if err != nil {
+	runs, team, err := cluster.TryForcePush(ctx, published, policy.Requester{ID: agent.ID, Account: agent.Account, Link: agent.Link})
+	switch {
+	case err != nil:
 		env.Infof("warning: cannot check that the policy covers the agent: %s", status.Convert(err).Message())
-	} else if uncovered {
+	case runs && team.Supervision == callerteam.Record:
+		env.Infof("warning: the team of agent %s only records, so even its force-push runs at once; use a team whose supervision is enforce", agent.Name)
+	case runs:
 		env.Infof("warning: no approval rule covers agent %s, so even its force-push runs at once; %s", agent.Name, policy.CoverageFix)
 	}
 }
