@@ -4,14 +4,17 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 )
 
 func TestEveryConfirmableKindIsDescribed(t *testing.T) {
 	for _, name := range kinds.Names() {
-		if _, described := descriptions[name]; described != ledger.ConfirmableOnRequest(name) {
-			t.Errorf("%s: described is %t, and confirmable is not", name, described)
+		row, _ := adminkinds.Of(name)
+		_, described := descriptions[name]
+		if described != ledger.ConfirmableOnRequest(name) || described != (row.Confirmable != 0) {
+			t.Errorf("%s: described is %t, which ConfirmableOnRequest or adminkinds contradicts", name, described)
 		}
 	}
 	for name, d := range descriptions {

@@ -3,6 +3,7 @@ package lostevents
 import (
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,6 +11,8 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
@@ -22,47 +25,37 @@ import (
 	oversight "github.com/creto-systems/creto/oversight/kind"
 )
 
-// withoutRule has the kinds that restrict nothing, that are only in the system log, or whose effect
-// has a leaf of its own. Invoices and payments have their own advice in the checklist.
+// withoutRule has the kinds outside adminkinds that restrict nothing, that are only in the system log,
+// or whose effect has a leaf of its own.
 const withoutRule = `
-delegation.subagent quota.account.customer
-access.agent access.connect access.profile access.role_token access.rotate_tokens access.scim_link
-access.token admin.act admin.finalize admin.join_token.add admin.join_token.redeem admin.kek.rotate
+admin.act admin.finalize admin.join_token.add admin.join_token.redeem admin.kek.rotate
 admin.log_key.add admin.log_key.retire admin.member admin.min_suite admin.node.add admin.node.remove
-admin.read_token.add admin.retention.terms admin.tenant.create admin.tenant.limits admin.tz
-admin.update.accept admin.update.enroll approval.claim approval.comment approval.decide
-approval.report approval.request approval.review approval.standing approval.vote approval.withdraw
-approver.away approver.confirm approver.enroll approver.invite approver.session attestation.sandbox
-book.propose book.store budget.request channel.test customer.assign customer.set delegation.assign
-delegation.guard delegation.register expiry.digest fund.open fund.topup identity.confirm
-identity.register inference.progress inference.reconcile inference.reprice inference.reserve inference.resolve
-inference.settle invoice.collect invoice.credit invoice.dispute invoice.issue invoice.pay
-invoice.void message.ack message.open message.prekeys message.send meter.define node.diverged
-outbox.callback outbox.sent outbox.take plan.set quota.account quota.close quota.correct quota.grant
-quota.raise quota.reserve quota.settle quota.writeoff sandbox.bind sandbox.claim sandbox.create
-sandbox.extend sandbox.node sandbox.offer sandbox.sample sandbox.token sandbox.usage stripe.batch
-stripe.cancel stripe.customer stripe.notice stripe.payer stripe.payment stripe.refresh
-stripe.resolve stripe.sent stripe.set subscription.set system.approval.closed
+admin.retention.terms admin.tenant.create admin.tenant.limits admin.tz admin.update.accept
+admin.update.enroll approval.claim approval.request delegation.subagent inference.reserve
+message.open message.prekeys message.send node.diverged quota.account.customer quota.reserve
+sandbox.claim sandbox.create sandbox.extend system.approval.causes system.approval.closed
 system.approval.escalated system.approval.expired system.approval.granted system.approval.lapsed
-system.approval.unknown system.archived system.conflict system.erased system.genesis
-system.inference.resolved system.kek.rotated system.lease.expired system.message.expired
-system.pruned system.quota.threshold system.recovered system.restored system.sandbox.allocated
-system.sandbox.expired system.sandbox.gap system.sandbox.node_lost system.sandbox.run system.skipped
-system.skipped.signed system.tenant.restored system.time system.time.tainted system.update.accepted
-system.update.enrolled system.version time.anchor time.clear time.dissent token.create usage
-usage.external usage.import workload.bind workload.exchange workload.job
-quota.account.rename system.approval.causes supervision.gap setup.run control.statement
-access.sender_token change.accept change.close change.request system.change.ended
+system.approval.unknown system.archived system.change.ended system.conflict system.erased
+system.genesis system.inference.resolved system.kek.rotated system.lease.expired
+system.message.expired system.pruned system.quota.threshold system.recovered system.restored
+system.sandbox.allocated system.sandbox.expired system.sandbox.gap system.sandbox.node_lost
+system.sandbox.run system.skipped system.skipped.signed system.tenant.restored system.time
+system.time.tainted system.update.accepted system.update.enrolled system.version time.anchor
+time.clear time.dissent usage usage.external
 `
 
 func TestEveryKindIsClassified(t *testing.T) {
-	harmless := map[string]bool{}
-	for _, name := range strings.Fields(withoutRule) {
-		harmless[name] = true
-	}
+	harmless := strings.Fields(withoutRule)
 	for _, name := range kinds.Names() {
-		if harmless[name] == (rules[name] != nil) {
-			t.Errorf("%s must be in either rules or withoutRule", name)
+		row, administrative := adminkinds.Of(name)
+		hasRule := rules[name] != nil
+		switch listed := slices.Contains(harmless, name); {
+		case administrative && listed:
+			t.Errorf("%s has a row in adminkinds; remove it from withoutRule", name)
+		case administrative && row.Lost != hasRule:
+			t.Errorf("%s: having a rule is %t, but Lost in adminkinds is %t", name, hasRule, row.Lost)
+		case !administrative && listed == hasRule:
+			t.Errorf("%s must be in one of adminkinds, rules and withoutRule", name)
 		}
 	}
 }
@@ -161,6 +154,24 @@ func TestChanges(t *testing.T) {
 			{ledger.KindRoleSet, &ledger.RoleSetBody{ID: w.ada.ID}, nil, "Removed all roles of ADA: creto role set ADA --none"},
 			{oversight.Stop, &oversight.StopBody{Agent: bot.ID}, nil, "Set the kill switch of BOT: creto kill-switch set BOT"},
 			{oversight.Stop, &oversight.StopBody{Resume: true}, nil, ""},
+			{workload.KindBind, &workload.BindBody{Name: "ci", Agent: newer}, nil, ""},
+			{workload.KindBind, &workload.BindBody{Name: "ci", Agent: bot.ID}, nil,
+				"Bound the workload ci to BOT, replacing any earlier binding: run creto setup with the current file, or repeat it with creto workload unbind and bind"},
+			{oversight.Away, &oversight.AwayBody{Human: w.ada.ID}, nil, "Ended the absence of ADA: creto approver away ADA --clear"},
+			{oversight.Away, &oversight.AwayBody{Human: w.ada.ID, Until: 1, Substitute: bot.ID}, nil,
+				"Set the absence of ADA, with the substitute BOT: repeat it with creto approver away"},
+			{oversight.Invite, &oversight.InviteBody{Human: newer}, nil, ""},
+			{oversight.Invite, &oversight.InviteBody{Human: w.ada.ID}, nil, "Invited ADA, replacing any earlier invitation: " + inviteAgain},
+			{oversight.Enroll, &oversight.EnrollBody{Human: w.ada.ID}, nil, ""},
+			{oversight.Enroll, &oversight.EnrollBody{Human: w.ada.ID, Invitation: []byte("secret")}, nil,
+				"ADA used an invitation or linked an account: " + inviteAgain},
+			{request.KindClose, &request.CloseBody{Request: 999, State: request.Rejected}, nil, ""},
+			{request.KindClose, &request.CloseBody{Request: 1, State: request.Rejected}, nil,
+				"Closed change request 1 as rejected: if it is waiting again, reject it in the console"},
+			{meter.SubscriptionSet, &meter.SubscriptionBody{ID: newer, Plan: "free"}, nil,
+				"Set the plan of the subscription NEWER to free: repeat it with creto subscription change or create"},
+			{meter.StripeCustomer, &meter.StripeCustomerBody{Customer: newer}, nil,
+				"Changed the Stripe link of the customer NEWER: repeat it with creto stripe link or unlink"},
 			{meter.Set, budget(6000), nil, ""},
 			{meter.Set, budget(0), nil, "Set the budget of / (ROOT) to 0.00USD/month: creto budget set ROOT 0.00USD/month"},
 			{meter.Set, budget(6000), nil, "Set the budget of / (ROOT) to 6000.00USD/month: creto budget set ROOT 6000.00USD/month"},

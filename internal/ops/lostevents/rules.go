@@ -74,6 +74,7 @@ func say(text, repeat string) rule { return rule{text: text, repeat: repeat} }
 const (
 	statusFlags = "[ --reason {reason}][ --compromised-since {compromised_since}]"
 	resend      = "have the identity provider send it again"
+	inviteAgain = "invite them again with creto approver invite, because an earlier link or account can work again"
 	reapply     = "run creto setup or creto apply with the current file"
 )
 
@@ -87,6 +88,8 @@ var (
 	subscription = toggle("subscription {subscription}", of(meter.SubscriptionPause),
 		say("Paused the subscription {subscription}", "creto subscription pause {subscription}"),
 		say("Resumed the subscription {subscription}", "creto subscription resume {subscription}"))
+	stripeLink = always("Changed the Stripe link of the customer {customer}[ to {stripe}]",
+		"repeat it with creto stripe link or unlink")
 )
 
 // unlessSetupDid starts the advice about a key that `creto setup --rotate-keys` can have replaced.
@@ -133,6 +136,8 @@ var rules = map[string]func(*event) rule{
 	access.Rules:         always("Changed the sign-in rules", reapply),
 	access.GroupRoles:    always("Changed the roles that groups grant", reapply),
 	request.KindSettings: always("Changed who can send change requests", "run creto setup, or repeat creto tenant set --change-requests"),
+	request.KindClose: ifKnown("Closed change request {request:index} as {state}",
+		"if it is waiting again, reject it in the console"),
 	access.Person: ifKnown("The identity provider changed the groups of {human:identity}",
 		"have them sign in again, or run creto identity suspend {human} until they can"),
 	access.SignOut: ifKnown("Ended a token of {token:token}", "creto token revoke {token}"),
@@ -154,7 +159,9 @@ var rules = map[string]func(*event) rule{
 		say("SCIM removed {human:identity} from the group {group}", resend),
 		say("SCIM added {human:identity} to the group {group}", resend)),
 	workload.KindStarters: always("Set how the workload {name} identifies who starts its jobs", "creto setup FILE"),
-	workload.KindUnbind:   always("Unbound the workload {name}", "creto workload unbind {name}"),
+	workload.KindBind: ifKnown("Bound the workload {name} to {agent:identity}, replacing any earlier binding",
+		"run creto setup with the current file, or repeat it with creto workload unbind and bind"),
+	workload.KindUnbind: always("Unbound the workload {name}", "creto workload unbind {name}"),
 
 	meter.Set: quotaRule,
 	meter.Share: always("Changed the share of {for:account} in the {meter} quota of {account:account}[ to {amount}]",
@@ -178,6 +185,10 @@ var rules = map[string]func(*event) rule{
 	meter.BookMark:     always("Marked the price book {id}", "creto price mark {id} --sales={sales}"),
 	meter.StripeEntitled: always("Stripe updated the entitlements of the customer {customer}",
 		"compare the customer's quotas with Stripe"),
+	meter.StripeSet:      always("Changed which usage is sent to Stripe", "repeat it with creto stripe set"),
+	meter.StripeCustomer: stripeLink, meter.StripePayer: stripeLink,
+	meter.SubscriptionSet: always("Set the plan of the subscription {id} to {plan}",
+		"repeat it with creto subscription change or create"),
 	meter.MeterRetire: always("Retired the meter {name}", "creto meter retire {name}"),
 	meter.FundClose: always("Closed the wallet or contract {fund}",
 		"repeat it with creto wallet or creto contract"),
@@ -199,6 +210,21 @@ var rules = map[string]func(*event) rule{
 			return say("Left {human:identity} without approver groups", "creto approver set {human} --group ''")
 		}
 		return say("Set the approver groups of {human:identity} to {groups}", "creto approver set {human} {groups:group}")
+	},
+	oversight.Away: func(e *event) rule {
+		if !e.has("until") {
+			return ifKnown("Ended the absence of {human:identity}", "creto approver away {human} --clear")(e)
+		}
+		return ifKnown("Set the absence of {human:identity}[, with the substitute {substitute:identity}]",
+			"repeat it with creto approver away")(e)
+	},
+	oversight.Invite: ifKnown("Invited {human:identity}, replacing any earlier invitation", inviteAgain),
+	oversight.Enroll: func(e *event) rule {
+		var b oversight.EnrollBody // e.body omits the invitation's secret
+		if canon.Unmarshal(e.encoded, &b) == nil && len(b.Invitation) == 0 && !e.has("subject") {
+			return rule{lifts: true} // it only adds a passkey
+		}
+		return ifKnown("{human:identity} used an invitation or linked an account", inviteAgain)(e)
 	},
 	oversight.Join: toggle("", without("different"),
 		say("Joined {human:identity} and {other:identity} as one person", "creto identity join {human} {other}"), rule{}),

@@ -5,6 +5,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -23,12 +24,14 @@ var housekeeping = []string{
 	access.RotateTokens, message.Prekeys, sandbox.Offer, sandbox.Allocated, sandbox.Sample, sandbox.Token,
 }
 
-// Changes are the kinds that change roles, budgets or policy.
-var Changes = []string{
-	ledger.KindRoleSet, ledger.KindTenantDelegate, ledger.KindTenantMemberDefault, ledger.KindTenantStrict,
-	access.GroupRoles, access.Rules, access.SCIMMember, oversight.SetApprover, oversight.SetManagers,
+// Changes are the kinds that change access, budgets or policy.
+var Changes = slices.Concat(controlChanges(), []string{
 	meter.Set, meter.Raise, meter.Share, meter.Credit, oversight.BudgetRequest, oversight.Closed,
-	oversight.Publish, oversight.SetTeam, oversight.Stop,
+})
+
+func controlChanges() []string {
+	kinds := adminkinds.Where(func(r adminkinds.Row) bool { return r.Recorded != 0 || r.Mailed != 0 })
+	return slices.DeleteFunc(kinds, func(kind string) bool { return slices.Contains(housekeeping, kind) })
 }
 
 // Housekeeping reports whether an event is routine upkeep, such as a token refresh or a spare

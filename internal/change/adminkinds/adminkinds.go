@@ -1,0 +1,42 @@
+// Package adminkinds says how each administrative event kind is treated. A kind is administrative if
+// it can be signed in a tenant's log and has no ledger.WorkRight.
+//
+// The lists that implement a column stay in their packages, because released ones are formats or run
+// in Apply. A test in each package compares its list with this table.
+package adminkinds
+
+import (
+	"maps"
+	"slices"
+)
+
+// Since is the feature level from which a column applies to a kind. Zero means never.
+type Since uint32
+
+// At reports whether the column applies at a feature level.
+func (s Since) At(level uint32) bool { return s != 0 && uint32(s) <= level }
+
+// Row describes a kind. A column that applies to only some of the kind's events is set.
+type Row struct {
+	Recorded    Since // the control record lists it as a change
+	State       bool  // it replaces a setting, so a record also has it from before its period
+	Mailed      Since // admins and auditors get mail about it
+	Confirmable Since // a change request can contain it
+	// Lost means that a restore's checklist lists it. Set it if the kind can take access away or
+	// restrict something, unless that effect has a leaf of its own.
+	Lost bool
+}
+
+// Of returns the row of a kind, and whether the kind is administrative.
+func Of(kind string) (Row, bool) {
+	row, ok := table[kind]
+	return row, ok
+}
+
+// Names returns the administrative kinds, sorted.
+func Names() []string { return slices.Sorted(maps.Keys(table)) }
+
+// Where returns the kinds whose rows match, sorted.
+func Where(match func(Row) bool) []string {
+	return slices.DeleteFunc(Names(), func(kind string) bool { return !match(table[kind]) })
+}
