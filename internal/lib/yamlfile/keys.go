@@ -9,12 +9,13 @@ import (
 // The YAML decoder compares every pair of keys in a mapping, and keeps a message for each equal pair.
 // These limits keep its time and memory proportional to the file's size.
 const (
-	maxKeys         = 5000 // of one mapping
+	maxKeys         = 5000 // of one mapping, for CheckKeyCounts
 	maxRepeatedKeys = 100  // of the document; the checker has better errors for a few
 )
 
 // keyLimiter refuses a document that would be too costly to decode.
 type keyLimiter struct {
+	limitsCount bool
 	repeated    int
 	firstRepeat error
 }
@@ -34,7 +35,7 @@ func (l *keyLimiter) check(n *yaml.Node) error {
 }
 
 func (l *keyLimiter) checkMapping(n *yaml.Node) error {
-	if count := len(n.Content) / 2; count > maxKeys {
+	if count := len(n.Content) / 2; l.limitsCount && count > maxKeys {
 		return errorAt(n.Line, "the mapping has %d keys; write at most %d", count, maxKeys)
 	}
 	lines := map[string]int{}
@@ -61,6 +62,16 @@ func parseForDecoder(text []byte) (*yaml.Node, error) {
 		return nil, err
 	}
 	return root, new(keyLimiter).check(root)
+}
+
+// CheckKeyCounts refuses a mapping that would take seconds to decode. It is for a format in which no
+// valid file has one. It leaves syntax errors to the decoder.
+func CheckKeyCounts(text []byte) error {
+	root, _ := parseYAML(text)
+	if root == nil {
+		return nil
+	}
+	return (&keyLimiter{limitsCount: true}).check(root)
 }
 
 // Peek stores the keys that v has, by its yaml tags, and ignores the others. It does not check values.

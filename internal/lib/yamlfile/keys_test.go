@@ -17,25 +17,25 @@ func flowMapping(keys int) string {
 
 func TestKeysAreLimitedBeforeDecoding(t *testing.T) {
 	const tooMany = "line 2: the mapping has 5001 keys; write at most 5000"
-	for text, want := range map[string]string{
-		"on: true\ntags: " + flowMapping(maxKeys+1):         tooMany,
-		"on: true\nname: " + flowMapping(maxKeys+1):         tooMany,
-		"on: true\nitems: [" + flowMapping(maxKeys+1) + "]": tooMany,
-		"name:\n" + strings.Repeat("  a: b\n", maxKeys):     "line 3: duplicate key, first used in line 2",
-	} {
-		if err := DecodeConfig([]byte(text), new(sample)); fmt.Sprint(err) != want {
-			t.Errorf("DecodeConfig(%.30q) = %.200v, want %q", text, err, want)
-		}
-		if err := Peek([]byte(text), new(sample)); fmt.Sprint(err) != want {
-			t.Errorf("Peek(%.30q) = %.200v, want %q", text, err, want)
+	for _, text := range []string{"on: true\ntags: " + flowMapping(maxKeys+1), "on: true\nitems: [" + flowMapping(maxKeys+1) + "]"} {
+		if err := CheckKeyCounts([]byte(text)); fmt.Sprint(err) != tooMany {
+			t.Errorf("CheckKeyCounts(%.30q) = %.200v, want %q", text, err, tooMany)
 		}
 	}
+	const duplicate = "line 3: duplicate key, first used in line 2"
+	repeated := []byte("name:\n" + strings.Repeat("  a: b\n", maxKeys))
+	for _, err := range []error{DecodeConfig(repeated, new(sample)), Peek(repeated, new(sample))} {
+		if fmt.Sprint(err) != duplicate {
+			t.Errorf("got %.200v, want %q", err, duplicate)
+		}
+	}
+	// Other formats, such as that of creto apply, can have more keys.
 	var s sample
-	if err := DecodeConfig([]byte("tags: "+flowMapping(maxKeys)), &s); err != nil {
+	if err := DecodeConfig([]byte("tags: "+flowMapping(maxKeys+1)), &s); err != nil {
 		t.Fatal(err)
 	}
-	if len(s.Tags) != maxKeys {
-		t.Errorf("got %d tags, want %d", len(s.Tags), maxKeys)
+	if len(s.Tags) != maxKeys+1 {
+		t.Errorf("got %d tags, want %d", len(s.Tags), maxKeys+1)
 	}
 }
 

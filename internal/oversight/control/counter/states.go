@@ -70,8 +70,7 @@ func isWatched(t ledger.Table) bool {
 
 // canChangeState is false for nearly all events, and reads nothing.
 func canChangeState(e ledger.Effect) bool {
-	switch e.Event.Kind {
-	case access.Token, control.KindRename, workload.KindStarters, ledger.KindRetentionSet:
+	if k := e.Event.Kind; k == access.Token || k == control.KindRename || slices.Contains(settingKinds, k) {
 		return true
 	}
 	return slices.ContainsFunc(e.Writes, func(w ledger.Write) bool { return isWatched(w.Table) })
@@ -237,7 +236,10 @@ func (u *update) followRevocation(key []byte) {
 	}
 }
 
-// linkSetting links the values that the chain Configuration lacks.
+// settingKinds have values that the chain Configuration lacks. Each change of those is mailed.
+var settingKinds = []string{workload.KindStarters, ledger.KindRetentionSet}
+
+// linkSetting links the values of an event of the settingKinds.
 func (u *update) linkSetting(e ledger.Effect) {
 	switch e.Event.Kind {
 	case workload.KindStarters:

@@ -106,6 +106,9 @@ func Load(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := yamlfile.CheckKeyCounts(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	f := &File{Path: path, text: text, files: map[string]string{}}
 	warn := yamlfile.Warn(func(w string) { f.Warnings = append(f.Warnings, path+": "+w) })
 	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers", "owner"), yamlfile.Count("budget", "member_budget", "quotas"), yamlfile.Amount("allowance", "input", "output")); err != nil {
