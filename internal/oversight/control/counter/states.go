@@ -146,10 +146,14 @@ func (u *update) delegationsOf(agent nhi.ID) (list []control.Delegation) {
 	if who, err := registry.ResolveIdentity(rv, agent, asOf); err != nil || who.Type == registry.Human {
 		return nil
 	}
+	now := u.link.Time
+	if u.link.Kind == control.KindEarlier { // the state holds from StatesFrom, and a link can have expired since
+		now = u.current().StatesFrom
+	}
 	login, _ := u.get(loginKey(agent))
 	for _, id := range registry.NewestLinksTo(rv, agent, maxAgentLinks) {
 		record, err := registry.ResolveLink(rv, id, asOf)
-		if err != nil || record.Link.Expires <= u.link.Time/int64(time.Millisecond) || !isFromPerson(rv, record.Link, asOf) {
+		if err != nil || record.Link.Expires <= now/int64(time.Millisecond) || !isFromPerson(rv, record.Link, asOf) {
 			continue
 		}
 		if isFromSignIn(record.Link) {
@@ -269,16 +273,16 @@ func (u *update) addEarlier() {
 		return
 	}
 	page := registry.ListIdentities(ledger.RegistryView(u.view), p.EarlierAfter, maxEarlierIdentities, u.view.NextIndex())
+	p.StatesFrom = u.link.Time
+	if p.EarlierAfter.IsZero() { // nothing has changed since the level was raised
+		p.StatesFrom = ledger.RaisedAt(u.view, level.Escapes)
+	}
 	eventKind := u.link.Kind
 	u.link.Kind = control.KindEarlier
 	for _, who := range page {
 		u.linkAgent(who.ID)
 	}
 	u.link.Kind = eventKind
-	p.StatesFrom = u.link.Time
-	if p.EarlierAfter.IsZero() { // nothing has changed since the level was raised
-		p.StatesFrom = ledger.RaisedAt(u.view, level.Escapes)
-	}
 	if p.EarlierDone = len(page) < maxEarlierIdentities; !p.EarlierDone {
 		p.EarlierAfter = page[len(page)-1].ID
 	}
