@@ -76,7 +76,7 @@ func (r *run) delegate(a *agent, s step) (d *delegation, actions []string) {
 		var registered registry.RegisteredLink
 		must(0, canon.Unmarshal(result.Detail, &registered))
 		d = &delegation{
-			id: registered.Link, agent: a, owner: owner, account: own,
+			id: registered.Link, agent: a, owner: owner, account: own, expires: link.Expires * int64(time.Millisecond),
 			supervised: allowed.name == supervisedScope.name, hasTools: slices.Contains(allowed.actions, kind.Request),
 		}
 		a.delegations = append(a.delegations, d)

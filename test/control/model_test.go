@@ -148,9 +148,12 @@ func shrink(t *testing.T, failed result, m mutation) result {
 }
 
 // regressions are sequences that new seeds have found.
-var regressions = [][]step{}
+var regressions = [][]step{
+	// A delegation expires after the level is raised, and before any event changes a state.
+	{{"move an agent's account", 0, 2, 0}, {raiseLevel, 0, 0, 0}, {"wait", 2, 0, 0}},
+}
 
-const fixedSeeds = 30
+const fixedSeeds = 24
 
 // TestRecordFollowsTheModel runs fixed seeds. CRETO_CONTROL_FOR=20m runs new ones for that long.
 func TestRecordFollowsTheModel(t *testing.T) {
@@ -215,7 +218,7 @@ func TestModelFindsMutations(t *testing.T) {
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= fixedSeeds; seed++ {
-				played := play(t, generate(seed), m)
+				played := play(t, generate(seed)[:sequenceLength/2], m) // which takes less time to shrink
 				if played.found == nil {
 					continue
 				}

@@ -47,6 +47,11 @@ type delegation struct {
 	supervised bool
 	hasTools   bool // its scope allows tool calls
 	revoked    bool
+	expires    int64
+
+	// replaced means that a later login has another delegation. The record lists only that one, although
+	// the last token of this one still works until it expires.
+	replaced bool
 }
 
 func (d *delegation) live() bool {
@@ -145,7 +150,10 @@ type escape struct {
 }
 
 // exposure is why no enforcing team covers an agent, in the words of outside.csv.
-type exposure struct{ reason, team, person string }
+type exposure struct {
+	reason, team, person string
+	expires              int64 // from then on, the record need not list it
+}
 
 // moment has the agents that are not covered from a time on. An agent with several delegations can be
 // exposed in several ways, of which the record must name one.
@@ -191,9 +199,10 @@ func (o *oracle) ran(c *call, at int64) string {
 		return ""
 	case cause == "" && policyAsks:
 		panic(differ("bypass", "%s ran %q alone, although its team enforces the rule", c.delegation.agent.name, c.command.text))
+	case policyAsks: // the team is the cause only if enforcing would have helped
 	case c.waited:
 		cause = "owner-confirmed"
-	case cause == "":
+	default:
 		cause = "policy-allows"
 	}
 	o.escapes = append(o.escapes, escape{call: c, at: at, cause: cause, team: teamID(team)})
@@ -210,8 +219,8 @@ func (o *oracle) observe(at int64) {
 			if !d.supervised {
 				reason = "unsupervised"
 			}
-			if id := a.id.String(); reason != "" && d.live() {
-				now.exposed[id] = append(now.exposed[id], exposure{reason, teamID(team), d.owner.id.String()})
+			if id := a.id.String(); reason != "" && d.live() && !d.replaced {
+				now.exposed[id] = append(now.exposed[id], exposure{reason, teamID(team), d.owner.id.String(), d.expires})
 			}
 		}
 	}
@@ -293,17 +302,22 @@ func (o *oracle) compareOutsideAt(at int64, rows []row) (wrong []*mismatch) {
 			continue
 		}
 		id := r["agent_id"]
+		named := func(e exposure) bool {
+			return e.reason == r["reason"] && e.team == r["team_id"] && e.person == r["person_id"]
+		}
 		switch {
 		case exposed[id] == nil || listed[id]:
 			wrong = append(wrong, differ("extra time outside", "at %s: %v", clock(at), r))
-		case !slices.Contains(exposed[id], exposure{r["reason"], r["team_id"], r["person_id"]}):
+		case !slices.ContainsFunc(exposed[id], named):
 			wrong = append(wrong, differ("wrong time outside", "at %s: got %v, want one of %v", clock(at), r, exposed[id]))
 		}
 		listed[id] = true
 	}
 	for _, a := range o.agents {
-		if id := a.id.String(); exposed[id] != nil && !listed[id] {
-			wrong = append(wrong, differ("missing time outside, "+exposed[id][0].reason, "%s at %s", a.name, clock(at)))
+		for _, e := range exposed[a.id.String()] {
+			if at < e.expires && !listed[a.id.String()] {
+				wrong = append(wrong, differ("missing time outside, "+e.reason, "%s at %s", a.name, clock(at)))
+			}
 		}
 	}
 	return wrong

@@ -2,6 +2,7 @@ package control
 
 import (
 	"slices"
+	"time"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/ledger"
@@ -25,6 +26,9 @@ type employee struct {
 	provisioned bool // SCIM knows them
 	deactivated bool // SCIM has suspended them
 }
+
+// loginLifetime is how long the delegation of a login lasts.
+const loginLifetime = 30 * 24 * time.Hour
 
 // scimGroup is the group whose members the provider changes by SCIM.
 var scimGroup = ledgertest.ID("group")
@@ -88,8 +92,12 @@ func (r *run) logIn(e *employee) bool {
 		must(0, canon.Unmarshal(result.Detail, &issued))
 		e.follow(rule)
 		if e.latest == nil || e.latest.id != issued.Link {
+			if e.latest != nil {
+				e.latest.replaced = true
+			}
 			e.latest = &delegation{
 				id: issued.Link, agent: e.agent, owner: e.person, account: e.account, supervised: rule.supervised, hasTools: rule.supervised,
+				expires: result.Time + int64(loginLifetime),
 			}
 			e.agent.delegations = append(e.agent.delegations, e.latest)
 		}
