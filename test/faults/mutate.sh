@@ -66,7 +66,7 @@ mutation() {
 
 # --- rules of the transaction
 mutation refusal-writes ./ledger TestWhatARefusalReturnsIsNotApplied ledger/events.go \
-	$'	if accepted || d.KeepWrites {\n		if err := a.perform(' $'	if true {\n		if err := a.perform('
+	$'	if accepted || d.KeepWrites {\n		effect.Writes' $'	if true {\n		effect.Writes'
 mutation apply-reads-a-clock ./ledger 'TestReplayGivesTheSameStateHoweverCommandsAreBatched|TestStampsRiseWhateverIsProposed' ledger/apply.go \
 	$'	a.next = proposed\n' $'	a.next = max(proposed, time.Now().UnixNano())\n' time
 mutation handler-reads-a-clock ./meter 'TestLeaseOnTheLedger|TestOnTheLedger' meter/lease.go \

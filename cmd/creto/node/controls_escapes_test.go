@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/evidence/controls"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/ledger"
@@ -152,4 +156,51 @@ func TestLeavingTheRuleIsMailed(t *testing.T) {
 	c.byAuthority(ledger.KindRetentionSet, &ledger.RetentionBody{Classes: []ledger.ClassDays{{Class: ledger.RetainApprovals, Days: 400}}})
 	c.closeBatch()
 	c.wantMails(c.relay, "a0 a1", "Control weakened: ", "use its own login", "set the retention of approvals to 400 days")
+}
+
+func TestOneReorderDoesNotMailEachSignIn(t *testing.T) {
+	lane.Integration(t)
+	c := newControlTest(t, DevConfig{})
+	encoded := func(body access.Body) encodeFunc {
+		return func() ([]byte, error) { return access.Encode(body) }
+	}
+	general := nhi.ID{9}
+	c.byAuthority(meterkind.Account, &meterkind.AccountBody{ID: general, Type: "team"})
+	c.byAuthority(kind.SetTeam, &kind.TeamBody{Account: general, Supervision: "record"})
+	rules := &access.RulesBody{Rules: []access.Rule{signinrule.New("eng", controlTeam, nil, true), signinrule.New("all", general, nil, true)}}
+	for _, rule := range rules.Rules {
+		rules.Budgets = append(rules.Budgets, access.Budget{Meter: "cost_usd", Period: meterkind.Total, Limit: 5, Group: rule.Group})
+	}
+	c.byAuthority(access.Rules, encoded(rules))
+	byNode := func(body access.Body) {
+		if err := c.Servers()[0].actIn(t.Context(), c.Tenant, body.Kind(), encoded(body)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	signIn := func(person byte, first bool) (agent nhi.ID) {
+		human, agent := nhi.ID{20, person}, nhi.ID{21, person}
+		byNode(&access.PersonBody{Human: human, Subject: nhi.Digest{person}, Rule: rules.Rules[0].Group, Groups: []string{"all", "eng"}})
+		if first {
+			byNode(&access.AgentBody{Human: human, Agent: agent, Account: nhi.ID{22, person}})
+		}
+		byNode(&access.TokenBody{Human: human, Agent: agent, Token: digestOf(rand.Text()), Provider: "https://id.example.com"})
+		c.closeBatch()
+		return agent
+	}
+	c.closeBatch()
+	c.wantMails(c.relay, "a0 a1", "sent the group eng to")
+	for person := range byte(3) {
+		signIn(person+1, true)
+	}
+	c.wantMails(c.relay, "")
+
+	slices.Reverse(rules.Rules)
+	c.byAuthority(access.Rules, encoded(rules))
+	c.closeBatch()
+	c.wantMails(c.relay, "a0 a1", "Control weakened: ", "put the group all before eng")
+	c.wantMails(c.relay, "a0 a1", "a sign-in took the agent "+signIn(1, false).String()+" out of the rule")
+	second, third := signIn(2, false), signIn(3, false)
+	c.wantMails(c.relay, "")
+	c.Clock.Advance(time.Hour)
+	c.wantMails(c.relay, "a0 a1", second.String(), third.String())
 }

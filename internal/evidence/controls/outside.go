@@ -36,7 +36,7 @@ func (n *newer) addState(l *control.Link, s *control.State) {
 	if s.Type == control.RenameState {
 		n.event.Text = n.renameText(l, s.Subject)
 	} else if n.startOf(l) < n.to {
-		n.coverage.Add(s)
+		n.coverage.Add(l, s)
 	}
 }
 

@@ -41,7 +41,7 @@ type spanGroup struct {
 
 var causeTitles = map[string]string{
 	control.PolicyAllows:   "The policy allowed it",
-	control.OwnerConfirmed: "Only the agent's owner confirmed it",
+	control.OwnerConfirmed: "Only the agent's owner was asked",
 	control.NoTeam:         "The agent had no team",
 	control.TeamRecords:    "The team only recorded",
 	control.TeamOff:        "The team had supervision off",

@@ -2,7 +2,6 @@ package control
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,8 +13,8 @@ import (
 const (
 	// maxDepth is above the depth of any account, and ends the walk through a forged cycle.
 	maxDepth = 32
-	// maxNamedAgents is how many agents a sentence names.
-	maxNamedAgents = 20
+	// maxNamed is how many agents or groups a sentence names.
+	maxNamed = 20
 )
 
 // Place says whether the rule covers an agent.
@@ -72,13 +71,16 @@ func NewCoverage(name func(nhi.ID) string) *Coverage {
 }
 
 // Add applies a link. Call Settle after the last link of each event.
-func (c *Coverage) Add(s *State) {
+func (c *Coverage) Add(l *Link, s *State) {
 	key := stateKey{s.Type, s.Subject, s.Name}
 	old := c.last[key]
 	c.last[key] = s
 	switch s.Type {
 	case AccountState:
 		c.movedAll = c.movedAll || old != nil
+		if old != nil && !IsSignIn(l.Kind) {
+			c.describeMove(old, s)
+		}
 	case TeamState:
 		c.movedAll = true
 		c.describeOwnLogin(old, s)
@@ -89,6 +91,12 @@ func (c *Coverage) Add(s *State) {
 		c.describeStarters(old, s)
 	case RetentionState:
 		c.describeRetention(old, s)
+	case SignInState:
+		c.describeSignIn(old, s)
+	case GroupRolesState:
+		c.describeValues(old, s, "changed the reading roles of the group %s from %s to %s")
+	case SwitchesState:
+		c.describeValues(old, s, "turned %s from %s to %s")
 	}
 }
 
@@ -117,9 +125,8 @@ func (c *Coverage) Settle() (change Change, moves []Move) {
 
 // placeOf returns the place of an agent's first delegation that is outside the rule, or else of its last.
 func (c *Coverage) placeOf(agent nhi.ID) (p Place) {
-	directory := callerteam.Directory{Supervision: c.supervision, Ancestors: c.ancestors}
 	for _, d := range c.last[stateKey{AgentState, agent, ""}].Delegations {
-		team := directory.Find(d.Accounts, nhi.ID{})
+		team := c.directory().Find(d.Accounts, nhi.ID{})
 		p = Place{Active: true, Reason: ReasonOf(team), Team: team.Account, Person: d.Person}
 		if !d.Supervised {
 			p.Reason = Unsupervised
@@ -129,6 +136,10 @@ func (c *Coverage) placeOf(agent nhi.ID) (p Place) {
 		}
 	}
 	return p
+}
+
+func (c *Coverage) directory() callerteam.Directory {
+	return callerteam.Directory{Supervision: c.supervision, Ancestors: c.ancestors}
 }
 
 func (c *Coverage) supervision(account nhi.ID) string {
@@ -194,13 +205,17 @@ func (c *Coverage) describeMoves(moves []Move) {
 
 func agentList(names []string) string {
 	slices.Sort(names)
-	switch {
-	case len(names) == 1:
+	if len(names) == 1 {
 		return "the agent " + names[0]
-	case len(names) > maxNamedAgents:
-		return fmt.Sprintf("the agents %s and %d more", list(names[:maxNamedAgents]), len(names)-maxNamedAgents)
 	}
-	return "the agents " + list(names)
+	return "the agents " + someOf(names)
+}
+
+func someOf(names []string) string {
+	if len(names) > maxNamed {
+		return fmt.Sprintf("%s and %d more", list(names[:maxNamed]), len(names)-maxNamed)
+	}
+	return list(names)
 }
 
 func (c *Coverage) describeOwnLogin(old, team *State) {
@@ -239,56 +254,4 @@ func (c *Coverage) names(ids []nhi.ID) string {
 		names = append(names, c.name(id))
 	}
 	return list(names)
-}
-
-// describeStarters marks what can let a job's starter approve it.
-func (c *Coverage) describeStarters(old, s *State) {
-	c.change.Replaces = true
-	was := cmp.Or(old, &State{Required: true, Claims: s.Claims})
-	switch {
-	case was.Required && !s.Required:
-		c.change.add(ChangedCaller, "let jobs of the workload %s ask for approval without a known starter", s.Name)
-	case s.Required && (old == nil || !old.Required):
-		c.change.add("", "required a known starter for the jobs of the workload %s", s.Name)
-	}
-	if !slices.Equal(was.Claims, s.Claims) {
-		c.change.add(ChangedCaller, "changed the claims that name the starter of %s from %s to %s", s.Name, list(was.Claims), list(s.Claims))
-	}
-	if was.Users != s.Users || !slices.Equal(was.People, s.People) {
-		c.change.add(ChangedCaller, "changed whom the CI users of the workload %s stand for, from %s to %s", s.Name, c.names(was.People), c.names(s.People))
-	}
-}
-
-// describeRetention marks a shorter life of requests or their arguments.
-func (c *Coverage) describeRetention(old, s *State) {
-	c.change.Replaces = true
-	var before map[string]uint64
-	if old != nil {
-		before = old.Days
-	}
-	classes := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(s.Days))
-	slices.Sort(classes)
-	for _, class := range slices.Compact(classes) {
-		was, is := before[class], s.Days[class]
-		var weakens string
-		if is != 0 && (was == 0 || is < was) && (class == "approvals" || class == "arguments") {
-			weakens = ShortenedRetention
-		}
-		switch {
-		case old == nil:
-			c.change.add(weakens, "set the retention of %s to %s", class, daysText(is))
-		case was != is:
-			c.change.add(weakens, "changed the retention of %s from %s to %s", class, daysText(was), daysText(is))
-		}
-	}
-}
-
-func daysText(days uint64) string {
-	switch days {
-	case 0:
-		return "no limit"
-	case 1:
-		return "1 day"
-	}
-	return fmt.Sprintf("%d days", days)
 }

@@ -37,18 +37,32 @@ func TestCoverageDescribesEachEvent(t *testing.T) {
 		return State{Type: StartersState, Name: "ci", Required: required, People: people}
 	}
 	retention := func(days map[string]uint64) State { return State{Type: RetentionState, Days: days} }
+	root := named("root")
+	signIn := func(rules ...SignInRule) State { return State{Type: SignInState, Rules: rules} }
+	devs, all := SignInRule{"devs", eng, true}, SignInRule{"all", lab, true}
+	switches := func(value string) State {
+		return State{Type: SwitchesState, Values: map[string]string{"least privilege": value}}
+	}
 	c := NewCoverage(nameOf)
 	for _, step := range []struct {
 		states        []State
 		text, weakens string
 	}{
-		{[]State{team(eng, "enforce"), under(home, eng), agent(from(ada))}, "", ""},
-		{[]State{team(lab, "record"), under(home, lab)}, "took the agent bot out of the rule (the team lab only records)", LeftRule},
+		{[]State{under(eng, root), under(lab, root), team(eng, "enforce"), under(home, eng), agent(from(ada))}, "", ""},
+		{[]State{team(lab, "record"), under(home, lab)}, "moved the account home from eng to lab; took the agent bot out of the rule (the team lab only records)", LeftRule},
 		{[]State{team(lab, "off")}, "", ""},
-		{[]State{under(home, eng)}, "brought the agent bot under the rule", ""},
+		{[]State{under(home, eng)}, "moved the account home from lab to eng; brought the agent bot under the rule", ""},
 		{[]State{agent()}, "", ""},
 		{[]State{agent(from(bob))}, "gave the agent bot of ada to bob", ChangedCaller},
 		{[]State{agent(from(bob), Delegation{Person: bob})}, "took the agent bot out of the rule (no supervision)", LeftRule},
+		{[]State{signIn(), switches("on")}, "", ""},
+		{[]State{signIn(devs, all)}, "sent the group devs to eng; sent the group all to lab", ""},
+		{[]State{signIn(all, devs)}, "put the group all before devs", LeftRule},
+		{[]State{signIn(devs, all)}, "put the group devs before all", ""},
+		{[]State{signIn(SignInRule{"ops", lab, true}, devs, all)}, "sent the group ops to lab; put the group ops before devs, all", LeftRule},
+		{[]State{signIn(devs, all)}, "removed the sign-in rule of the group ops, which led to lab", ""},
+		{[]State{signIn(SignInRule{"devs", root, true}, all)}, "sent the group devs to the top level instead of eng", LeftRule},
+		{[]State{switches("off")}, "turned least privilege from on to off", ""},
 		{[]State{starters(true)}, "required a known starter for the jobs of the workload ci", ""},
 		{[]State{starters(true, bob)}, "changed whom the CI users of the workload ci stand for, from none to bob", ChangedCaller},
 		{[]State{starters(false, bob)}, "let jobs of the workload ci ask for approval without a known starter", ChangedCaller},
@@ -57,7 +71,7 @@ func TestCoverageDescribesEachEvent(t *testing.T) {
 		{[]State{retention(map[string]uint64{"arguments": 30, "usage": 90})}, "changed the retention of arguments from 1 day to 30 days", ""},
 	} {
 		for _, s := range step.states {
-			c.Add(&s)
+			c.Add(new(Link), &s)
 		}
 		got, _ := c.Settle()
 		wantChange(t, got, step.text, step.weakens)

@@ -177,6 +177,10 @@ func (h *History) rolesChange(old, f *Facts) (c Change) {
 	if slices.Contains(without(f.Roles, old.Roles), "tenant-admin") {
 		weakens = NewAdmin
 	}
+	if h.rules != nil && len(old.Roles) > 0 && !slices.Equal(old.Roles, f.Roles) {
+		c.add(weakens, "changed the roles of %s from %s to %s", h.name(f.Subject), list(old.Roles), list(f.Roles))
+		return c
+	}
 	c.add(weakens, "set the roles of %s to %s", h.name(f.Subject), list(f.Roles))
 	return c
 }

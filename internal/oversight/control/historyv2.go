@@ -38,13 +38,17 @@ func ParseRules(payload []byte) (*rules.Policy, error) {
 // SameEvent reports whether two links of the chain States belong to one change.
 func (l *Link) SameEvent(other *Link) bool { return l.Index == other.Index && l.Kind == other.Kind }
 
-// Author returns who made a change, given the name of its event's signer. A node signs what follows
-// from a sign-in.
+// IsSignIn reports whether a node signs events of a kind because of what the identity provider said.
+func IsSignIn(kindName string) bool {
+	return slices.Contains([]string{KindPerson, KindSCIMMember, "access.agent", "access.token"}, kindName)
+}
+
+// Author returns who made a change, given the name of its event's signer.
 func Author(kindName, signer string) string {
-	switch kindName {
-	case KindPerson, KindSCIMMember:
+	switch {
+	case kindName == KindPerson, kindName == KindSCIMMember:
 		return "the identity provider"
-	case "access.agent", "access.token":
+	case IsSignIn(kindName):
 		return "a sign-in"
 	}
 	return signer
@@ -52,14 +56,14 @@ func Author(kindName, signer string) string {
 
 // With returns one change for an event that is in both the chains Configuration and States.
 func (c Change) With(state Change) Change {
-	if c.Text == "" || state.Replaces && state.Text != "" {
-		return state
+	if state.Text == "" {
+		return c
 	}
-	if state.Text != "" {
-		c.Text += "; " + state.Text
-		c.Weakens = append(slices.Clone(c.Weakens), without(state.Weakens, c.Weakens)...)
+	if c.Text != "" && !state.Replaces {
+		state.Text = c.Text + "; " + state.Text
 	}
-	return c
+	state.Weakens = slices.Concat(c.Weakens, without(state.Weakens, c.Weakens))
+	return state
 }
 
 // rulesChange replaces version 1's description of a publication, except that of the first.

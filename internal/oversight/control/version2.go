@@ -110,12 +110,15 @@ type Escape struct {
 
 // The types of a State.
 const (
-	AccountState   = "account"
-	TeamState      = "team"
-	AgentState     = "agent"
-	RenameState    = "rename"
-	StartersState  = "starters"
-	RetentionState = "retention"
+	AccountState    = "account"
+	TeamState       = "team"
+	AgentState      = "agent"
+	RenameState     = "rename"
+	StartersState   = "starters"
+	RetentionState  = "retention"
+	SignInState     = "sign-in"
+	GroupRolesState = "group-roles"
+	SwitchesState   = "switches"
 )
 
 // Kinds of links of the chain States.
@@ -125,7 +128,7 @@ const (
 )
 
 // State is the facts of a link of the chain States. It replaces the last one with the same Type,
-// Subject and Name. The chain has only the accounts that are above an agent, or are a team.
+// Subject and Name. The chain has only the accounts of agents, teams and sign-in rules, and those above.
 type State struct {
 	Type    string `cbor:"1,keyasint"`
 	Subject nhi.ID `cbor:"2,keyasint,omitzero"`
@@ -147,6 +150,16 @@ type State struct {
 	People   []nhi.ID   `cbor:"14,keyasint,omitempty"`
 
 	Days map[string]uint64 `cbor:"15,keyasint,omitempty"` // by retention class; others are kept for ever
+
+	Rules  []SignInRule      `cbor:"16,keyasint,omitempty"` // the first that matches applies
+	Values map[string]string `cbor:"17,keyasint,omitempty"` // roles by group, or on or off by switch
+}
+
+// SignInRule puts the agents of a group's members below an account.
+type SignInRule struct {
+	Group      string `cbor:"1,keyasint"`
+	Account    nhi.ID `cbor:"2,keyasint"`
+	Supervised bool   `cbor:"3,keyasint,omitzero"`
 }
 
 // Delegation is what decides whether the rule covers the calls under a delegation.

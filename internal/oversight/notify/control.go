@@ -187,7 +187,8 @@ func (m *controlMail) stateChanges() map[uint64]stateChange {
 			return
 		}
 		open.Change, _ = coverage.Settle()
-		if open.link.Index >= m.From && open.link.Kind != control.KindEarlier {
+		isRoutine := open.link.Kind == control.KindEarlier || control.IsSignIn(open.link.Kind) && len(open.Weakens) == 0
+		if open.link.Index >= m.From && !isRoutine {
 			changes[open.link.Index] = open
 		}
 	}
@@ -196,7 +197,7 @@ func (m *controlMail) stateChanges() map[uint64]stateChange {
 			settle()
 		}
 		open = stateChange{link: l, actor: s.Actor}
-		coverage.Add(s)
+		coverage.Add(l, s)
 	})
 	settle()
 	return changes

@@ -31,6 +31,9 @@ const (
 
 	batchWindow     = 30 * time.Second
 	maxBatchChanges = 500
+	// One change of the sign-in rules moves each person when their token is next renewed. So after a
+	// mail about such moves, the next ones wait, unless another change is mailed first.
+	signInWindow    = signin.TokenLifetime
 	controlLifetime = 7 * 24 * time.Hour // a broken channel may be repaired only after a weekend
 
 	// A replaced or removed channel gets copies for formerLifetime, so that an admin cannot hide a
@@ -58,6 +61,10 @@ type controlRow struct {
 	Count  int             `cbor:"2,keyasint,omitzero"` // of the batch's changes
 	Due    int64           `cbor:"3,keyasint,omitzero"` // of the batch's timer
 	Former []formerChannel `cbor:"4,keyasint,omitempty"`
+
+	// From level.Escapes; see signInWindow.
+	HasSignIn  bool  `cbor:"5,keyasint,omitzero"`
+	QuietUntil int64 `cbor:"6,keyasint,omitzero"`
 }
 
 type formerChannel struct {
@@ -143,8 +150,16 @@ func (a announcer) extendBatch(v ledger.View, leaf *verify.Leaf, ofStatus bool, 
 	if !hasMail || ofChannel && row.Batch.Retired == nil {
 		return
 	}
+	due := leaf.Time + int64(batchWindow)
+	if control.IsSignIn(leaf.Kind) {
+		row.HasSignIn = true
+		due = max(due, row.QuietUntil)
+	}
 	if row.Count++; row.Count == 1 {
-		row.Batch.From, row.Due = leaf.Index, leaf.Time+int64(batchWindow)
+		row.Batch.From, row.Due = leaf.Index, due
+	} else if due < row.Due {
+		d.Timers = append(d.Timers, a.timer(row.Due, true))
+		row.Due = due
 	}
 	if ofStatus {
 		row.Batch.Statuses = append(row.Batch.Statuses, leaf.Index)
@@ -187,6 +202,9 @@ func (r *controlRow) flush(v ledger.View, at int64, to uint64) []ledger.Write {
 	writes = append(writes, outbox.Queue(v, at, m, outbox.Routing{Accepts: func(t string) bool { return t == channel.Email }})...)
 	// The oldest configurations stay, so that a series of new ones cannot push out the one that people read.
 	slices.SortFunc(r.Former, func(a, b formerChannel) int { return cmp.Compare(a.Channel.Index, b.Channel.Index) })
-	next := controlRow{Former: r.Former[:min(len(r.Former), maxFormer)]}
+	next := controlRow{Former: r.Former[:min(len(r.Former), maxFormer)], QuietUntil: r.QuietUntil}
+	if r.HasSignIn {
+		next.QuietUntil = at + int64(signInWindow)
+	}
 	return append(writes, next.write())
 }

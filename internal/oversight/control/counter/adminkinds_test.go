@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/ledger/level"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -18,7 +19,11 @@ func TestKindsOfLevel8MatchAdminKinds(t *testing.T) {
 		t.Errorf("recorded kinds (-table +code):\n%s", diff)
 	}
 	mailed := adminkinds.Where(func(r adminkinds.Row) bool { return r.Mailed == level.Escapes })
-	got := append([]string{kind.Away}, settingKinds...) // package notify adds substitutes itself
+	got := slices.DeleteFunc(slices.Clone(settingKinds), func(name string) bool {
+		row, _ := adminkinds.Of(name)
+		return row.Mailed.At(level.ControlRecord)
+	})
+	got = append(got, kind.Away, meterkind.MoveAccount) // package notify adds the first, and follow finds the second
 	slices.Sort(got)
 	if diff := cmp.Diff(mailed, got); diff != "" {
 		t.Errorf("mailed kinds (-table +code):\n%s", diff)

@@ -6,13 +6,11 @@ import (
 	"time"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
-	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -56,7 +54,9 @@ func (u *update) follow(e ledger.Effect) {
 			u.followRevocation(w.Key)
 		}
 	}
-	u.linkSetting(e)
+	if slices.Contains(settingKinds, e.Event.Kind) {
+		u.linkSetting(e.Event)
+	}
 }
 
 func isWatched(t ledger.Table) bool {
@@ -96,17 +96,23 @@ func (u *update) linkState(s control.State) {
 	u.set(key, encoded)
 	if u.link.Kind != control.KindEarlier {
 		s.Actor = u.actor
-		u.announce = u.announce || known || isNewsAtFirst(u.view, &s)
+		u.announce = u.announce || canBeNews(u.view, &s, known)
 	}
 	u.append(control.States, 0, &s)
 }
 
-// isNewsAtFirst reports whether a subject's first state can need a mail. Most are of new people.
-func isNewsAtFirst(v ledger.View, s *control.State) bool {
+// canBeNews reports whether a state can need a mail. Most are of people who join or leave.
+func canBeNews(v ledger.View, s *control.State, known bool) bool {
 	hasNoTeam := func(d control.Delegation) bool {
 		return d.Supervised && !slices.ContainsFunc(d.Accounts, func(id nhi.ID) bool { return !teamOf(v, id).IsZero() })
 	}
-	return s.Type != control.AccountState && s.Type != control.AgentState || slices.ContainsFunc(s.Delegations, hasNoTeam)
+	switch s.Type {
+	case control.AccountState, control.TeamState:
+		return known
+	case control.AgentState:
+		return known && len(s.Delegations) > 0 || slices.ContainsFunc(s.Delegations, hasNoTeam)
+	}
+	return true
 }
 
 // linkAccount links the place of an account and of those above it, and the teams among them.
@@ -240,34 +246,6 @@ func (u *update) followRevocation(key []byte) {
 	}
 }
 
-// settingKinds have values that the chain Configuration lacks. Each change of those is mailed.
-var settingKinds = []string{workload.KindStarters, ledger.KindRetentionSet}
-
-// linkSetting links the values of an event of the settingKinds.
-func (u *update) linkSetting(e ledger.Effect) {
-	switch e.Event.Kind {
-	case workload.KindStarters:
-		b := unmarshal[workload.StartersBody](e.Event.Body)
-		u.linkState(control.State{Type: control.StartersState, Name: b.Name, Required: b.Required, Claims: b.Claims, Users: b.Users, People: b.People})
-	case ledger.KindRetentionSet:
-		days := make(map[string]uint64)
-		for _, c := range unmarshal[ledger.RetentionBody](e.Event.Body).Classes {
-			days[c.Class.String()] = c.Days
-		}
-		u.linkState(control.State{Type: control.RetentionState, Days: days})
-	}
-}
-
-// linkRename needs the view from before the event, which has the old name.
-func (u *update) linkRename(ev *ledger.Event) {
-	account, ok := meter.LookupAccount(u.view, unmarshal[meterkind.RenameAccountBody](ev.Body).Account)
-	if ok && oversight.TeamOf(u.view, account.ID) != nil {
-		u.append(control.States, 0, &control.State{
-			Type: control.RenameState, Subject: account.ID, Actor: u.actor, NamedAt: meter.NameIndex(u.view, account),
-		})
-	}
-}
-
 // addEarlier links the next agents from before level.Escapes. The view must not show the event yet.
 func (u *update) addEarlier() {
 	p := u.current()
@@ -281,6 +259,7 @@ func (u *update) addEarlier() {
 	}
 	eventKind := u.link.Kind
 	u.link.Kind = control.KindEarlier
+	u.linkAccess()
 	for _, who := range page {
 		u.linkAgent(who.ID)
 	}
