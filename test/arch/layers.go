@@ -18,7 +18,7 @@ var layers = []struct {
 		"a library may import only other libraries within internal, because lower layers import it",
 	},
 	{
-		[]string{"agents", "authn", "change", "names", "pricebook", "readyfile", "refusal", "setuprun", "subaccount", "suites", "unresolved"},
+		[]string{"agents", "authn", "change", "githost", "names", "pricebook", "readyfile", "refusal", "setuprun", "subaccount", "suites", "unresolved"},
 		"a shared package may import only other shared packages and libraries within internal",
 	},
 	{

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/githost"
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	"github.com/creto-systems/creto/internal/sandboxd/egress/gitwire"
 )
@@ -14,7 +15,7 @@ import (
 const (
 	Read    = "read"       // GET, HEAD, a fetch of git or Git LFS, or the audit of "npm install"
 	Upload  = "lfs_upload" // Git LFS stores an object in the repository that the run has cloned
-	MoveRef = "move_ref"   // a push, or a write to a route of a git host that can change a ref
+	MoveRef = "move_ref"   // a push, or a write to a route of a git host that can change a ref or its protection
 	Write   = "write"      // any other request
 )
 
@@ -33,7 +34,7 @@ func Of(req *http.Request, host, path string) string {
 		return Read
 	case service == gitwire.UploadPack && !gitwire.InAPI(host, path):
 		return Read
-	case gitwire.MayMoveRef(host, path):
+	case githost.MayMoveRef(host, path):
 		return MoveRef
 	case req.Method == http.MethodPost && req.URL.RawQuery == "" && npmAudit.MatchString(path):
 		return Read

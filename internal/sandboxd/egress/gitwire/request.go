@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
-	"github.com/creto-systems/creto/internal/sandboxd/egress/target"
+	"github.com/creto-systems/creto/internal/lib/percent"
 )
 
 // The last segments of the three requests of the protocol.
@@ -77,7 +77,7 @@ func Classify(req *http.Request, path string) (repository, service string) {
 func MayPush(req *http.Request, path string) bool {
 	text := strings.Join(req.Header["Content-Type"], " ")
 	if req.Method != http.MethodGet && req.Method != http.MethodHead || req.ContentLength != 0 {
-		text += " " + target.Unescape(target.Unescape(path+"?"+req.URL.RawQuery))
+		text += " " + percent.Decode(percent.Decode(path+"?"+req.URL.RawQuery))
 	}
 	return strings.Contains(strings.ToLower(text), ReceivePack)
 }

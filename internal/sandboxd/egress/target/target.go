@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/lib/percent"
 )
 
 // MaxPath is the length limit of a path in bytes.
@@ -19,7 +20,6 @@ var (
 	hostSyntax = regexp.MustCompile(`^([A-Za-z0-9_-]{1,63}\.)*[A-Za-z0-9_-]{1,63}$`)
 	// URL parsers and resolvers read a name that ends in a number as an IPv4 address.
 	numericHost = regexp.MustCompile(`(^|\.)([0-9]+|0[xX][0-9A-Fa-f]*)$`)
-	escape      = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
 	// Some servers treat a backslash as a slash, or drop what follows a semicolon.
 	dotSegment = regexp.MustCompile(`[/\\]\.\.?([/\\;]|$)`)
 )
@@ -44,7 +44,7 @@ func Path(escaped string) (string, error) {
 	for i := 0; i < len(escaped); i++ {
 		c, literal := escaped[i], "-._~!$&'()*+,;=:@[]/"
 		if c == '%' {
-			c, literal = Unescape(escaped[i : i+3])[0], "-._~"
+			c, literal = percent.Decode(escaped[i : i+3])[0], "-._~"
 			i += 2
 		}
 		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte(literal, c) >= 0 {
@@ -60,16 +60,8 @@ func Path(escaped string) (string, error) {
 	if len(normal) > MaxPath {
 		return "", fmt.Errorf("the path is longer than %d bytes", MaxPath)
 	}
-	if twice := Unescape(Unescape(normal)); dotSegment.MatchString(twice) || strings.Contains(twice, "\x00") {
+	if twice := percent.Decode(percent.Decode(normal)); dotSegment.MatchString(twice) || strings.Contains(twice, "\x00") {
 		return "", errors.New("the path has an encoded dot segment or NUL")
 	}
 	return normal, nil
-}
-
-// Unescape decodes the valid escapes in s.
-func Unescape(s string) string {
-	return escape().ReplaceAllStringFunc(s, func(e string) string {
-		c, _ := url.PathUnescape(e) // e is valid
-		return c
-	})
 }
