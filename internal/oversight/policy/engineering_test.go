@@ -32,9 +32,15 @@ func decideAt(t *testing.T, p *Policy, tool string, input any, origin map[string
 }
 
 func TestEngineeringSpellings(t *testing.T) {
+	for _, name := range []string{"engineering.txt", "requests.txt", "inline.txt"} {
+		t.Run(name, func(t *testing.T) { testSpellings(t, name) })
+	}
+}
+
+func testSpellings(t *testing.T, name string) {
 	engineering, _ := starter(t, "engineering")
 	strict, _ := starter(t, "coding-agents")
-	text, err := os.ReadFile("testdata/engineering.txt")
+	text, err := os.ReadFile(filepath.Join("testdata", name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,6 +80,7 @@ func TestPaddingNeedsASecondPerson(t *testing.T) {
 	for _, padding := range []string{
 		strings.Repeat(" ", 300<<10), strings.Repeat("env ", 40), strings.Repeat("eval ", 40), strings.Repeat("ls | ", 20000),
 		strings.Repeat("( ", 20000), "a=aaaa;" + strings.Repeat("a=$a$a;", 60), "sudo " + strings.Repeat("python ", 60),
+		"curl -X PUT " + strings.Repeat("$A/b ", 20000) + ";", `python -c "os.system(` + strings.Repeat("'a'+f(", 30000) + `";`,
 	} {
 		if r := decideTool(t, p, "Bash", map[string]string{"command": padding + "git push -f"}); r.Outcome != Approval {
 			t.Errorf("%.20q: got %s, want approval", padding, r.Why())

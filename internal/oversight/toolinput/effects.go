@@ -28,7 +28,8 @@ func operandsOf(args []string) []string { return slices.DeleteFunc(slices.Clone(
 func (s *scan) call(words []string, input string) {
 	s.depth++
 	defer func() { s.depth-- }()
-	if len(words) == 0 || !s.spend(512+len(input)+len(strings.Join(words, " "))) {
+	size := len(input) + len(strings.Join(words, " "))
+	if len(words) == 0 || !s.spend(512+size) {
 		return
 	}
 	program, args := programName(words[0]), words[1:]
@@ -44,8 +45,9 @@ func (s *scan) call(words []string, input string) {
 	if !slices.ContainsFunc(args, func(arg string) bool {
 		return matches("--help|--dry-run|--dryrun|--dry-run=client|--dry-run=server", arg)
 	}) {
-		for effect, rules := range effectRules {
-			s.note(effect, slices.ContainsFunc(rules, func(rule string) bool { return ruleMatches(rule, program, args) }))
+		s.apply(effectRules, program, args)
+		if s.readsAPIs && matches("gh|glab", program) {
+			s.apply(hostRules, program, args)
 		}
 		s.files(program, args)
 		if s.extended {
@@ -54,6 +56,17 @@ func (s *scan) call(words []string, input string) {
 	}
 	s.code(program, args, input)
 	s.wrapped(program, args, input)
+	if s.readsAPIs {
+		s.apiCall(program, args, input, size)
+		s.inline(program, args, input)
+	}
+}
+
+// apply adds the effects of the rules that match a command.
+func (s *scan) apply(table map[string][]string, program string, args []string) {
+	for effect, rules := range table {
+		s.note(effect, slices.ContainsFunc(rules, func(rule string) bool { return ruleMatches(rule, program, args) }))
+	}
 }
 
 // code scans a program that takes code in its arguments or its input.

@@ -28,6 +28,8 @@ type scan struct {
 	work, depth   int
 	copilot       bool // level.CopilotFiles is active
 	extended      bool // level.CallOrigins is active
+	readsAPIs     bool // level 8 is active: requests and inline code count as commands
+	piped         bool // the commands being scanned read from a pipe
 	namesSettings bool // a path matches userSettings
 	// How many programs only print their version, and how many do something else.
 	versions, others int
@@ -100,7 +102,10 @@ func (s *scan) walk(root syntax.Node, input string) {
 		case *syntax.BinaryCmd:
 			if n.Op == syntax.Pipe || n.Op == syntax.PipeAll {
 				s.withOwnVariables(func() { s.walk(n.X, input) })
+				piped := s.piped
+				s.piped = true
 				s.withOwnVariables(func() { s.walk(n.Y, s.output(n.X)) })
+				s.piped = piped
 				return false
 			}
 		case *syntax.CallExpr:

@@ -14,12 +14,15 @@ const (
 	destructiveVerb       = "destructive-verb"
 	downloadRun           = "download-run"
 	exceedsLimit          = "exceeds-limit"
+	gitDeleteRemote       = "git-delete-remote"
 	gitDiscard            = "git-discard"
+	gitForcePush          = "git-force-push"
 	githubRead            = "github-read"
 	infrastructureDestroy = "infrastructure-destroy"
 	localDelete           = "local-delete"
 	otherRemote           = "other-remote"
 	programWrite          = "program-write"
+	publish               = "publish"
 	secretRead            = "secret-read"
 	supervisionChange     = "supervision-change"
 	versionOnly           = "version-only"
@@ -29,8 +32,8 @@ const (
 // first is the program, and the second its subcommand or an option. Each other one must match some
 // argument, or none if it starts with "!".
 var effectRules = map[string][]string{
-	"git-force-push": {"git push -f|--for*|--mi*|+*", "gh repo sync --force", "gh pr merge --admin"},
-	"git-delete-remote": {
+	gitForcePush: {"git push -f|--for*|--mi*|+*", "gh repo sync --force", "gh pr merge --admin"},
+	gitDeleteRemote: {
 		"git push -d|--de*|--mi*|--pru*|:*", "gh|glab repo|release delete|delete-asset|archive", "gh|glab api DELETE|delete|*=DELETE|-XDELETE",
 	},
 	gitDiscard: {
@@ -55,7 +58,7 @@ var effectRules = map[string][]string{
 		"dotnet|dotnet-ef|sqlx|diesel * database drop|reset", "liquibase * drop-all|dropAll", "mvn|mvnw|gradle|gradlew * flyway:clean|flywayClean",
 		"curl|http|xh * DELETE|-XDELETE|--request=DELETE !*localhost*|*127.0.0.1*",
 	},
-	"publish": {
+	publish: {
 		"npm|pnpm|yarn|bun|lerna|changeset * publish|unpublish|deprecate|release !install|i|add|view|test", "npm dist-tag add|rm", "semantic-release|release-it",
 		"cargo|uv|poetry|hatch|flit|pdm|maturin|deno|jsr|vsce publish|yank|release", "twine|setup.py * upload", "gem|nuget|helm|oras|crane push|yank|delete",
 		"mvn|mvnw * deploy|deploy:*|*:deploy|release:perform", "gradle|gradlew|sbt * publish*|*:publish* !*ToMavenLocal|publishLocal", "dotnet nuget push|delete",

@@ -104,6 +104,9 @@ func (f *facts) node(text string, n syntax.Node, depth int) bool {
 			f.unreadable = true
 			break
 		}
+		if f.startsAtRoot(text, n) {
+			return false
+		}
 		words := make([]word, len(n.Args))
 		for i, arg := range n.Args {
 			words[i] = wordOf(arg)

@@ -31,7 +31,8 @@ type facts struct {
 	programs, commands, flags set
 	names, writes, writeNames set
 
-	inProjectRoot bool // a path matched projectRoot, so ".." may lead to protected files
+	inProjectRoot bool   // a path matched projectRoot, so ".." may lead to protected files
+	root          string // where the call may go with its first command, if that matches changeToRoot
 	scan          *scan
 }
 
@@ -124,10 +125,8 @@ func stringSet(entries []string) authz.Value {
 }
 
 func describe(tool string, active uint32, from origin.Origin, argument func(name string) (string, bool)) *facts {
-	f := newFacts()
-	f.scan.copilot = active >= level.CopilotFiles
+	f := factsAt(active, from)
 	if active >= level.CallOrigins {
-		f.scan.startAt(from)
 		f.scan.tool(tool, argument)
 	}
 	switch tool {
@@ -153,6 +152,24 @@ func describe(tool string, active uint32, from origin.Origin, argument func(name
 		}
 	}
 	f.scan.finish(f)
+	if f.scan.readsAPIs && f.scan.effects[exceedsLimit] { // a costly request must not hide the commands after it
+		maps.Copy(f.scan.effects, describe(tool, level.V7, from, argument).scan.effects)
+	}
+	if f.root != "" && !f.opaque {
+		command, _ := argument("command")
+		f.checkRoot(command, factsAt(active, from))
+	}
+	return f
+}
+
+// factsAt returns the empty facts of a call from an origin, at a feature level.
+func factsAt(active uint32, from origin.Origin) *facts {
+	f := newFacts()
+	f.scan.copilot = active >= level.CopilotFiles
+	f.scan.readsAPIs = active >= level.V8
+	if active >= level.CallOrigins {
+		f.scan.startAt(from)
+	}
 	return f
 }
 

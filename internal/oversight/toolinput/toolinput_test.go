@@ -131,6 +131,9 @@ func FuzzScript(f *testing.F) {
 			f.Add(command)
 		}
 	}
+	for _, command := range level8Commands {
+		f.Add(command)
+	}
 	f.Fuzz(func(t *testing.T, command string) {
 		if !bash(command).understood() || strings.Contains(command, "<<") {
 			return
