@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/oversight/policy"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -99,8 +98,8 @@ func (t *Tenant) nextPolicy(file FileRules) (next *policy.Source, s *sharing, er
 	soft = append(soft, serverRules(file.SecondPerson)...)
 	next.Hard = s.replaceGenerated(next.Hard, hard)
 	next.Soft = s.replaceGenerated(s.adaptToRuns(next.Soft, len(templates) > 0), soft)
-	if t.active >= level.CallOrigins && isShared(next) {
-		next.Soft = s.updateRules(next.Soft)
+	if isShared(next) {
+		next.Soft = s.updateRules(next.Soft, t.active)
 	}
 	if s.addedChain || len(s.added)+len(s.written) == 0 {
 		return next, s, nil

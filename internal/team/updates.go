@@ -7,17 +7,19 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/ledger/level"
 )
 
 // A ruleUpdate is how a rule of the engineering starter has changed since release 0.6.
 type ruleUpdate struct {
 	id     string
-	effect string   // that the rule has gained
+	level  uint32   // from which setup offers the change
+	effect string   // that the rule has gained; empty if only its reason has changed
 	undo   []string // pairs of a part of the current rule, and its released form
 }
 
 var ruleUpdates = []ruleUpdate{
-	{"infrastructure-and-data", "destructive-verb", []string{
+	{"infrastructure-and-data", level.CallOrigins, "destructive-verb", []string{
 		`action in [Action::"tool", Action::"mcp"]`, `action in Action::"tool"`,
 		`{
   context has parsed && action in Action::"tool" &&
@@ -25,14 +27,16 @@ var ruleUpdates = []ruleUpdate{
   context has mcp_parsed && action in Action::"mcp" && context.mcp_parsed.effects.contains("destructive-verb")
 }`, `{ context has parsed && context.parsed.effects.containsAny(["data-destroy", "infrastructure-destroy"]) }`,
 	}},
-	{"local-loss", "local-delete", []string{" or data files", "", `, "local-delete"`, ""}},
-	{"unlisted-command", "other-remote", []string{
+	{"local-loss", level.CallOrigins, "local-delete", []string{" or data files", "", `, "local-delete"`, ""}},
+	{"unlisted-command", level.CallOrigins, "other-remote", []string{
 		// Below level 7, parsed has neither other-remote nor the directory, so the rule asks about every fetch.
 		`containsAny(["other-remote", "other-task"]) &&
   (context.parsed has directory || !context.parsed.commands.contains("git fetch"))`, `contains("other-task")`,
 		`Local git, fetching from a named remote, and reading GitHub.
     "git count-objects", "git fetch",`, "Git without the network, and reading GitHub.",
 	}},
+	{"destructive-git", level.V8, "", []string{" changes or bypasses branch protection,", ""}},
+	{"publishing", level.V8, "", []string{", or makes code public", ""}},
 }
 
 func (u ruleUpdate) released(current rule) rule {
@@ -66,13 +70,14 @@ func (r rule) countComments() int {
 	return strings.Count(body, "//")
 }
 
-// updateRules replaces the shared rules that the company has not edited with the starter's current ones.
-func (s *sharing) updateRules(soft string) string {
+// updateRules replaces the shared rules that the company has not edited with the starter's current ones,
+// as far as the active feature level has them.
+func (s *sharing) updateRules(soft string, active uint32) string {
 	source, _ := policy.Starter("engineering") // embedded, so it exists
 	starter, list := splitRules(source.Soft), splitRules(soft)
 	for _, u := range ruleUpdates {
 		i := list.index(u.id)
-		if i < 0 || strings.Contains(list[i].formatted, u.effect) {
+		if i < 0 || active < u.level || u.effect != "" && strings.Contains(list[i].formatted, u.effect) {
 			continue
 		}
 		current := starter[starter.index(u.id)].asking(Chain).restricted(callerteam.EnforceCondition)
@@ -81,8 +86,10 @@ func (s *sharing) updateRules(soft string) string {
 		}
 		released := u.released(current)
 		if list[i].formatted != released.formatted || list[i].countComments() > released.countComments() {
-			s.kept = append(s.kept, fmt.Sprintf("the rule %s was edited, so it lacks the starter's new effect %s; "+
-				"`creto policy init engineering --dir DIR` writes the current rule", u.id, u.effect))
+			if u.effect != "" {
+				s.kept = append(s.kept, fmt.Sprintf("the rule %s was edited, so it lacks the starter's new effect %s; "+
+					"`creto policy init engineering --dir DIR` writes the current rule", u.id, u.effect))
+			}
 			continue
 		}
 		list[i] = list[i].replacedBy(current)

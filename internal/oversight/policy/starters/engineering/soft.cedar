@@ -5,7 +5,7 @@
 
 @id("destructive-git")
 @oversight("tools")
-@reason("It force-pushes, or deletes a remote branch or repository.")
+@reason("It force-pushes, changes or bypasses branch protection, or deletes a remote branch or repository.")
 forbid (principal, action in Action::"tool", resource)
 when { context has parsed && context.parsed.effects.containsAny(["git-delete-remote", "git-force-push"]) }
 unless { principal in Group::"supervision/sandbox" };
@@ -29,7 +29,7 @@ when {
 
 @id("publishing")
 @oversight("tools")
-@reason("It publishes or withdraws a package, an image or a release.")
+@reason("It publishes or withdraws a package, an image or a release, or makes code public.")
 forbid (principal, action in Action::"tool", resource)
 when { context has parsed && context.parsed.effects.contains("publish") };
 

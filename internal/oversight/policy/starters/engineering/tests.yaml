@@ -65,6 +65,13 @@ tests:
     expect: approval
     rules: [destructive-git]
 
+  - name: a forced push through the API needs approval
+    operation: tool.Bash
+    resource: tools
+    parameters: {command: "gh api -X PATCH repos/acme/app/git/refs/heads/main -f sha=1a2b3c -F force=true"}
+    expect: approval
+    rules: [destructive-git]
+
   - name: deleting outside the project needs approval
     operation: tool.Bash
     resource: tools
