@@ -18,8 +18,19 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-// TestControlRecord in cmd/creto/node writes this directory with -update.
-const recorded = "../testdata/controls"
+// recording is a directory that a test in cmd/creto/node has written.
+type recording struct {
+	dir     string
+	version control.Version
+}
+
+var (
+	// These two are frozen: version 1 must always derive the same bytes.
+	recordedV1 = recording{"../testdata/controls", control.V1}
+	agedV1     = recording{"../testdata/controls-aged", control.V1}
+	// TestRecordedControlsV2 writes this one with -update.
+	recordedV2 = recording{"../testdata/controls-v2", control.V2}
+)
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -28,10 +39,10 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func recordedFile() []byte { return must(os.ReadFile(filepath.Join(recorded, RecordFile))) }
+func (r recording) file() []byte { return must(os.ReadFile(filepath.Join(r.dir, RecordFile))) }
 
-func recordedTrust() *verify.Trust {
-	return must(verify.ParseTrust(must(os.ReadFile(recorded + "-trust.txt"))))
+func (r recording) trust() *verify.Trust {
+	return must(verify.ParseTrust(must(os.ReadFile(r.dir + "-trust.txt"))))
 }
 
 func framesOf(file []byte) (frames []control.Frame) {
@@ -41,26 +52,49 @@ func framesOf(file []byte) (frames []control.Frame) {
 	return frames
 }
 
-func fileOf(frames []control.Frame) []byte {
-	file := []byte(control.Magic)
+func (r recording) encode(frames []control.Frame) []byte {
+	file := []byte(r.version.Magic())
 	for _, f := range frames {
 		file = control.AppendFrame(file, f)
 	}
 	return file
 }
 
-func TestEveryChangeOfAnEventFails(t *testing.T) {
-	file, trust := recordedFile(), recordedTrust()
-	wantFailure := func(what string, frames []control.Frame) {
-		t.Helper()
-		report, s, err := Verify(bytes.NewReader(fileOf(frames)), trust, verify.Options{}, nil)
-		if f, ok := errors.AsType[*verify.Failure](err); !ok || report.OK || s != nil || errors.Is(f, verify.ErrNewerVersion) {
-			t.Errorf("%s: got %v, want a failure", what, err)
+// wantFailure checks that a changed record fails with one of some classes.
+func (r recording) wantFailure(t *testing.T, what string, frames []control.Frame, classes ...verify.FailureClass) {
+	t.Helper()
+	report, s, err := Verify(bytes.NewReader(r.encode(frames)), r.trust(), verify.Options{}, nil)
+	f, ok := errors.AsType[*verify.Failure](err)
+	if !ok || report.OK || s != nil || errors.Is(f, verify.ErrNewerVersion) || !slices.Contains(classes, f.Class) {
+		t.Errorf("%s: got %v, want a failure of the classes %v", what, err, classes)
+	}
+}
+
+// indexesOf returns where the frames of a type are.
+func indexesOf[F control.Frame](frames []control.Frame) (indexes []int) {
+	for i, frame := range frames {
+		if _, ok := frame.(F); ok {
+			indexes = append(indexes, i)
 		}
 	}
+	return indexes
+}
+
+func TestEveryChangeOfAnEventFails(t *testing.T) {
+	t.Run("version 1", recordedV1.testChangedEvents)
+	t.Run("version 2", recordedV2.testChangedEvents)
+}
+
+func (r recording) testChangedEvents(t *testing.T) {
+	wantFailure := func(what string, frames []control.Frame) {
+		t.Helper()
+		r.wantFailure(t, what, frames, verify.ClassTampering, verify.ClassDamaged)
+	}
+	file := r.file()
 	frames := framesOf(file)
 	for i, frame := range frames {
-		if _, isName := frame.(*control.Name); isName {
+		switch frame.(type) {
+		case *control.Name, *control.Renamed: // nothing proves them
 			continue
 		}
 		wantFailure(fmt.Sprint("without frame ", i), slices.Delete(slices.Clone(frames), i, i+1))
@@ -78,6 +112,7 @@ func TestEveryChangeOfAnEventFails(t *testing.T) {
 		edit("at another time", true, func(e *control.Entry) { e.Link.Time++ })
 		edit("without facts", e.Facts != nil, func(e *control.Entry) { e.Facts, e.Payload, e.Addenda = nil, nil, nil })
 		edit("with undecodable facts", e.Facts != nil, func(e *control.Entry) { e.Facts, e.Link.Facts = []byte{0}, sha256.Sum256([]byte{0}) })
+		edit("with other facts", e.Facts != nil, func(e *control.Entry) { e.Facts[len(e.Facts)-1] ^= 1 })
 		edit("with another outcome", bytes.Contains(e.Facts, []byte("denied")), func(e *control.Entry) {
 			e.Facts = bytes.Replace(e.Facts, []byte("denied"), []byte("lapsed"), 1)
 		})
@@ -85,17 +120,25 @@ func TestEveryChangeOfAnEventFails(t *testing.T) {
 		edit("with another command", e.Addenda != nil, func(e *control.Entry) { e.Addenda[0].Data = []byte(`{"command":"ls"}`) })
 	}
 
-	// A later start is a valid suffix of the chain, but hides the period's first request.
-	start := len(frames) - 1
-	for ; ; start-- {
-		if _, ok := frames[start].(*control.Start); ok {
-			break
-		}
+	entries := indexesOf[*control.Entry](frames)
+	for n := range entries[1:] {
+		i, j := entries[n], entries[n+1]
+		swapped := slices.Clone(frames)
+		swapped[i] = frames[j]
+		swapped[j] = frames[i]
+		wantFailure(fmt.Sprint("with frame ", j, " before ", i), swapped)
 	}
-	head := control.Head(*frames[start].(*control.Start))
-	for i := start + 1; i < len(frames); i++ {
-		if e, ok := frames[i].(*control.Entry); ok {
-			head = head.Append(&e.Link)
+
+	// A later start is a valid suffix of the chain, but hides the period's first link.
+	var start int
+	var head control.Head
+	for i, frame := range frames {
+		switch f := frame.(type) {
+		case *control.Start:
+			start = i
+			head = control.Head(*f)
+		case *control.Entry:
+			head = head.Append(&f.Link)
 			wantFailure(fmt.Sprint("from frame ", i), slices.Concat(frames[:start], []control.Frame{new(control.Start(head))}, frames[i+1:]))
 		}
 	}
@@ -106,13 +149,77 @@ func TestEveryChangeOfAnEventFails(t *testing.T) {
 	}
 }
 
+func TestAnEscapeCannotBeMovedOutOfThePeriod(t *testing.T) {
+	frames := framesOf(recordedV2.file())
+	start := indexesOf[*control.Start](frames)[control.Escapes]
+	var moved int
+	for _, i := range indexesOf[*control.Entry](frames) {
+		e := frames[i].(*control.Entry)
+		if i < start || e.Facts == nil {
+			continue
+		}
+		edited := slices.Clone(frames)
+		later := &control.Entry{Link: e.Link}
+		later.Link.Time = frames[0].(*control.Header).To
+		edited[i] = later
+		recordedV2.wantFailure(t, fmt.Sprint("escape ", e.Link.Index), edited, verify.ClassTampering)
+		moved++
+	}
+	if moved != 6 {
+		t.Errorf("got %d escapes, want 6", moved)
+	}
+}
+
+func TestVersion2CannotPassAsVersion1(t *testing.T) {
+	frames := framesOf(recordedV2.file())
+	states := indexesOf[*control.Start](frames)[control.States]
+	relabeled := recording{recordedV2.dir, control.V1}
+	relabeled.wantFailure(t, "without the chains of version 2", frames[:states], verify.ClassTampering)
+}
+
+func TestAnIDHasOneName(t *testing.T) {
+	frames := framesOf(recordedV2.file())
+	last := len(frames) - 1
+	for _, i := range indexesOf[*control.Name](frames) {
+		name := frames[i].(*control.Name)
+		second := control.Frame(&control.Name{ID: name.ID, Name: name.Name + "-demo"})
+		recordedV2.wantFailure(t, "a second name for "+name.Name, slices.Insert(slices.Clone(frames), last, second), verify.ClassDamaged)
+	}
+}
+
+func TestARenameHasOneFrame(t *testing.T) {
+	frames := framesOf(recordedV2.file())
+	i := indexesOf[*control.Renamed](frames)[0]
+	recordedV2.wantFailure(t, "two frames", slices.Insert(slices.Clone(frames), i, frames[i]), verify.ClassDamaged)
+	recordedV1.wantFailure(t, "in version 1", slices.Insert(framesOf(recordedV1.file()), 1, frames[i]), verify.ClassDamaged)
+}
+
+func TestTooManyBytesOfNamesFail(t *testing.T) {
+	for _, r := range []recording{recordedV1, recordedV2} {
+		d := newDeriver(&control.Header{To: 1}, &control.Statement{Heads: make([]control.Head, r.version.Chains())}, new(verify.EventProof), new(verify.Leaf), nil)
+		d.nameBytes = maxNameBytes - len("é")
+		if err := d.addName(&control.Name{ID: nhi.ID{1}, Name: "é"}); err != nil {
+			t.Errorf("version %d: got %v at the limit", r.version, err)
+		}
+		if d.addName(&control.Name{ID: nhi.ID{2}, Name: "x"}) == nil {
+			t.Errorf("version %d: got no error above the limit", r.version)
+		}
+	}
+}
+
 func TestEveryChangeOfAFileFails(t *testing.T) {
+	t.Run("version 1", recordedV1.testChangedFiles)
+	t.Run("version 1 after retention", agedV1.testChangedFiles)
+	t.Run("version 2", recordedV2.testChangedFiles)
+}
+
+func (r recording) testChangedFiles(t *testing.T) {
 	check := func(change func(dir string) error) error {
 		dir := t.TempDir()
-		if err := errors.Join(os.CopyFS(dir, os.DirFS(recorded)), change(dir)); err != nil {
+		if err := errors.Join(os.CopyFS(dir, os.DirFS(r.dir)), change(dir)); err != nil {
 			t.Fatal(err)
 		}
-		report, s, err := Verify(bytes.NewReader(recordedFile()), recordedTrust(), verify.Options{}, nil)
+		report, s, err := Verify(bytes.NewReader(r.file()), r.trust(), verify.Options{}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -124,8 +231,12 @@ func TestEveryChangeOfAFileFails(t *testing.T) {
 	if err := check(func(string) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{ReportFile, ApprovalsFile, PeriodsFile, ChangesFile, GapsFile, "added.csv"} {
-		text, _ := os.ReadFile(filepath.Join(recorded, name)) // the added file has none
+	names := []string{ReportFile, ApprovalsFile, PeriodsFile, ChangesFile, GapsFile, "added.csv"}
+	if r.version == control.V2 {
+		names = append(names, EscapesFile, LongArgumentsFile, OutsideFile, RulesFile, PoliciesFile)
+	}
+	for _, name := range names {
+		text, _ := os.ReadFile(filepath.Join(r.dir, name)) // the added file has none
 		shorter := text[:bytes.LastIndexByte(text[:max(len(text)-1, 0)], '\n')+1]
 		if check(func(dir string) error { return os.WriteFile(filepath.Join(dir, name), shorter, 0o600) }) == nil {
 			t.Errorf("%s without its last line verifies", name)
@@ -178,10 +289,11 @@ func BenchmarkMemory(b *testing.B) {
 }
 
 func FuzzVerify(f *testing.F) {
-	f.Add(recordedFile())
-	trust := recordedTrust()
-	f.Fuzz(func(t *testing.T, file []byte) {
-		if report, s, err := Verify(bytes.NewReader(file), trust, verify.Options{}, nil); report.OK != (err == nil) || report.OK != (s != nil) {
+	f.Add(recordedV1.file(), false)
+	f.Add(recordedV2.file(), true)
+	trusts := map[bool]*verify.Trust{false: recordedV1.trust(), true: recordedV2.trust()}
+	f.Fuzz(func(t *testing.T, file []byte, isV2 bool) {
+		if report, s, err := Verify(bytes.NewReader(file), trusts[isV2], verify.Options{}, nil); report.OK != (err == nil) || report.OK != (s != nil) {
 			t.Errorf("got OK %t, a summary %t and %v", report.OK, s != nil, err)
 		}
 	})
