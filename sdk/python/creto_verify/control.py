@@ -10,7 +10,23 @@ from typing import Any, BinaryIO
 from . import bodies, cbor, events
 from .asked import Asked
 from .bodies import Record
-from .control_table import ABSENT, PRUNED, ApprovalsTable, event_cells, format_time, visible
+from .control_format import BY_MAGIC, FRAMES, V1, V2, Version, decode
+from .control_table import (
+    ABSENT,
+    APPROVALS,
+    COLUMNS,
+    COLUMNS_V2,
+    ESCAPES,
+    LONG_ARGUMENTS,
+    PRUNED,
+    ApprovalsTable,
+    EscapesTable,
+    LongArguments,
+    Names,
+    Row,
+    event_cells,
+    format_time,
+)
 from .errors import DAMAGED, EXIT_MALFORMED, EXTRA_FILE, DecodeError, NewerFormatError, StepError
 from .evidence import Entry, Mismatch, Prover, require
 from .page import CONTROL_RECORD, file_hash
@@ -19,47 +35,28 @@ from .report import Report
 from .text import id_text
 from .trust import Trust
 
-MAGIC = b"creto-control/v1\n"
+MAGIC = V1.magic
+MAGICS = tuple(BY_MAGIC)
 KIND = "control-record"
-APPROVALS = "approvals.csv"
-UNCHECKED_FILES = ("report.html", "periods.csv", "changes.csv", "gaps.csv")
+UNCHECKED_FILES = V1.unchecked_files
 
 _MAX_FRAME = 4 << 20
-_MAX_NAMES = 2_000_000
-_CHAINS = ("earlier", "configuration", "requests")
+_FACTS = {"states": "state", "escapes": "escape"}  # the layout by chain, if it is not "facts"
 _FILE_MANAGER_FILES = (".DS_Store", "Thumbs.db", "desktop.ini")
 _REQUEST, _RESTORED = "approval.request", "system.tenant.restored"
 _STATE_KINDS = ("policy.publish", "team.set", "approver.set", "admin.role.set", "access.rules", "access.person", "access.scim_member")
-_FRAMES = {b"H": "header", b"S": "head", b"E": "entry", b"N": "name"}
-_LAYOUTS = {
-    "header": "1 begin:int 2 end:int 3 proof:bytes 4 statement:bytes",
-    "head": "1 count:uint 2 hash:digest",
-    "entry": "1 link:link 2? facts:bytes 3? event:bytes 4? addenda:[addendum]",
-    "link": "1 index:uint 2 time:int 3 kind:text 4? request:uint 5 facts:digest",
-    "statement": "1 heads:[head] 2? counted_from:int 3? pruned_before:int 4? partial:bool",
-    "facts": """1 leaf:digest 2? payload:digest 3? actor:id 4? subject:id 5? team:id 6? name:text
-        7? state:text 8? operation:text 9? resource:text 10? parameters:text 11? rules:[text]
-        12? causes:[cause] 13? votes:[counted_vote] 14? roles:[text] 15? groups:[text]
-        16? unsupervised:[text] 17? people:[id] 18? other_programs:bool
-        19? lost_from:int 20? lost_to:int""",
-    "counted_vote": "1 human:id 2 choice:text 3 assurance:text 4? standing:bool",
-    "cause": "1 role:text 2? human:id 3 index:uint 4? barred:bool",
-    "name": bodies.LAYOUTS["name"],
-    "addendum": bodies.LAYOUTS["addendum"],
-}
+_TIMELESS_STATES = ("quota.account.rename", "earlier")  # they are selected also after the period
 _LIMITS = (
-    f"{', '.join(UNCHECKED_FILES)}: this verifier does not check their content; use `creto verify`",
-    "names, which are erasable and stored outside the log; approvals.csv also has IDs",
     "that a majority of the nodes counted honestly: only `creto audit pack` proves completeness against the operator",
     "the approvers' signatures: `creto approval evidence REQUEST` has them",
     "anything that ran where Creto could not see it, such as a coding agent without the hook and the gateway",
     "that an action ran as it was approved, or where: its client reports both",
     "the members of groups that the identity provider has not reported",
 )
-
-
-def _decode(data: bytes, layout: str) -> Any:
-    return bodies.read(cbor.decode(data), layout, layouts=_LAYOUTS)
+_LIMITS_V2 = (
+    "that a call is harmless if neither the tenant's rules nor the built-in ones describe it, such as a script in a file",
+    "the nodes' own settings, such as their MCP servers",
+)
 
 
 def _damaged(detail: str) -> StepError:
@@ -74,9 +71,14 @@ def _format_start(ns: int) -> str:
 class _Verifier(Prover):
     """One verification of a record file."""
 
-    def __init__(self, report: Report, file: BinaryIO, trust: Trust, asked: Asked) -> None:
+    def __init__(self, report: Report, file: BinaryIO, trust: Trust, asked: Asked, version: Version) -> None:
         super().__init__(report, trust, replace(asked, begin=None, end=None))
-        self.file, self.table = file, ApprovalsTable()
+        self.file, self.version = file, version
+        self.names = Names(unique=version is V2)
+        self.table = ApprovalsTable(self.names, COLUMNS_V2 if version is V2 else COLUMNS)
+        self.escapes = EscapesTable(self.names)
+        self.long_arguments = LongArguments()
+        self.has_rename = False  # whether an R frame waits for its entry
         self.header = self.statement = Record()
         self.first = self.last = 0  # of the requests that opened in the period so far
         self.changes = self.gaps = 0
@@ -89,22 +91,24 @@ class _Verifier(Prover):
         return data
 
     def read_frame(self, want: bytes) -> Any:
-        """Return the next frame, which must have the given type. It stores the names before it."""
+        """Return the next frame, which must have the given type. It takes in the names before it."""
         while True:
             tag, size = self._read(1), int.from_bytes(self._read(4), "big")
-            if tag not in _FRAMES or size > _MAX_FRAME:
+            if tag not in FRAMES or size > _MAX_FRAME:
                 raise _damaged(f"a frame has the type 0x{tag.hex()} and {size} bytes")
             try:
-                frame = _decode(self._read(size), _FRAMES[tag])
+                frame = decode(self._read(size), FRAMES[tag])
+                if tag == b"N" and want != b"H":
+                    self.names.add(frame.id, frame.name)
+                    continue
             except DecodeError as err:  # nothing has proved the frame, so it is not a newer format
                 raise _damaged(str(err)) from None
-            if tag != b"N" or want == b"H":
+            if tag != b"R" or want == b"H":
                 require(tag == want, "the file has more or fewer events than the ledger counted")
                 return frame
-            if len(self.table.names) == _MAX_NAMES:
-                raise _damaged("the file has too many names")
-            if any(frame.id):  # or a request without a team would get one
-                self.table.names[frame.id] = visible(frame.name)
+            if self.version is V1 or self.has_rename:
+                raise _damaged("the file has a rename that the ledger did not count")
+            self.has_rename = True
 
     def _prove_statement(self) -> Entry:
         intact = True
@@ -121,21 +125,35 @@ class _Verifier(Prover):
     def check_statement(self) -> Entry:
         header, entry = self.header, self._prove_statement()
         require(hashlib.sha256(header.statement).digest() == entry.leaf.detail, f"the detail of {entry} does not match its digest")
-        require(entry.kind == "control.statement", f"{entry} is not a control.statement")
-        self.statement = _decode(header.statement, "statement")
-        if len(self.statement.heads) != len(_CHAINS):
+        require(entry.kind == self.version.statement_kind, f"{entry} is not a {self.version.statement_kind}")
+        self.statement = decode(header.statement, "statement")
+        if len(self.statement.heads) != len(self.version.chains):
             raise NewerFormatError(f"the statement has {len(self.statement.heads)} chains")
         require(not self.statement.partial, "the statement does not yet cover the earlier configuration")
         in_order = 0 <= header.begin < header.end <= entry.time
         require(in_order, f"the period must end after its start, and by the statement at {format_time(entry.time)}")
         if self.statement.counted_from > header.begin:
             self._add_unknown(header.begin, self.statement.counted_from, "not counted")
+        if self.version is V2:
+            self._add_uncounted()
         return entry
+
+    def _add_uncounted(self) -> None:
+        """Note the times before the chains of version 2 were complete."""
+        begin, end = self.header.begin, self.header.end
+        escapes_from = max(begin, min(self.statement.escapes_from, end))
+        for what, start, stop in (
+            ("which dangerous calls ran without a second person, and who was outside the rule,", begin, escapes_from),
+            ("who was outside the rule", escapes_from, min(self.statement.states_from, end)),
+        ):
+            if start < stop:
+                self.gaps += 1
+                self.warnings.append(f"{what} from {_format_start(start)} to {format_time(stop)}")
 
     def check_chain(self, name: str, want: Record) -> str:
         start = self.read_frame(b"S")
         empty = start.count == 0 and not any(start.hash)
-        require(empty or (name == "requests" and 0 < start.count < want.count), "the file lacks the start of the chain")
+        require(empty or (name in ("requests", "escapes") and 0 < start.count < want.count), "the file lacks the start of the chain")
         digest, undecoded = start.hash, None
         for count in range(start.count, want.count):
             entry = self.read_frame(b"E")
@@ -156,9 +174,13 @@ class _Verifier(Prover):
             raise undecoded
         return f"the last {want.count - start.count} of {want.count} counted events match the statement's hash"
 
-    def _select(self, link: Record) -> bool:
+    def _select(self, chain: str, link: Record) -> bool:
         """Report whether the record needs a link's facts. It must see the links in order."""
         begin, end = self.header.begin, self.header.end
+        if chain == "states":
+            return bool(link.time < end or link.kind in _TIMELESS_STATES)
+        if chain == "escapes":
+            return bool(begin <= link.time < end)
         if link.request:
             if link.request == link.index and begin <= link.time < end:
                 self.first, self.last = self.first or link.request, link.request
@@ -167,13 +189,18 @@ class _Verifier(Prover):
 
     def _check_entry(self, chain: str, entry: Record) -> None:
         link = entry.link
-        if not self._select(link):
+        if not self._select(chain, link):
             require(not (entry.facts or entry.event or entry.addenda), "it is not part of the period")
             return
         require(hashlib.sha256(entry.facts).digest() == link.facts, "its facts are missing or changed")
-        facts = _decode(entry.facts, "facts")
-        cells = self._check_event(entry, facts)
-        if chain != "requests":
+        facts = decode(entry.facts, _FACTS.get(chain, "facts"))
+        cells = self._check_event(chain, entry, facts)
+        if chain == "states":
+            if facts.type == "rename":
+                self.has_rename = False
+        elif chain == "escapes":
+            self.escapes.add(link, facts, cells)
+        elif chain != "requests":
             self.changes += link.time >= self.header.begin
         elif link.request:
             if link.request == link.index:
@@ -184,26 +211,55 @@ class _Verifier(Prover):
         elif facts.lost_from < self.header.end:
             self._add_unknown(facts.lost_from, facts.lost_to, "restore")
 
-    def _check_event(self, entry: Record, facts: Record) -> dict[str, str]:
+    def _check_event(self, chain: str, entry: Record, facts: Record) -> Row:
         """Check a selected entry's event and addenda, and return the cells that they yield."""
         link = entry.link
-        pruned = link.kind == _REQUEST and not entry.event and link.time < self.statement.pruned_before
-        if pruned or link.kind not in (_REQUEST, "policy.publish"):
+        kind, time = (_REQUEST, facts.requested) if chain == "escapes" else (link.kind, link.time)
+        pruned = kind == _REQUEST and not entry.event and time < self.statement.pruned_before
+        if pruned or chain == "states" or kind not in (_REQUEST, "policy.publish"):
             require(not (entry.event or entry.addenda), "it has content that the ledger did not count")
             return {"arguments_state": PRUNED} if pruned else {}
         require(events.payload_digest(entry.event) == facts.payload, "its content is missing or changed")
         event = events.parse_event(entry.event)
         addenda = {hashlib.sha256(b"creto/addendum/v1\0" + a.salt + a.data).digest(): a.data for a in entry.addenda}
         require(addenda.keys() <= set(event.addenda), "its arguments or its origin were changed")
-        return event_cells(bodies.read(event.body, _REQUEST), addenda) if link.kind == _REQUEST else {}
+        if kind != _REQUEST:
+            return {}
+        body = bodies.read(event.body, _REQUEST)
+        if self.version is V1:
+            return event_cells(body, addenda)
+        return self.long_arguments.take(link.request, event_cells(body, addenda, whole=True))
 
     def _add_unknown(self, begin: int, end: int, cause: str) -> None:
         self.gaps += 1
         self.warnings.append(f"what happened from {_format_start(begin)} to {format_time(end)} ({cause})")
 
+    def _digests(self) -> dict[str, str]:
+        """Return the SHA-256 of each file that this verifier derives."""
+        digests = {APPROVALS: self.table.digest}
+        if self.version is V2:
+            digests |= {ESCAPES: self.escapes.digest, LONG_ARGUMENTS: self.long_arguments.digest}
+        return {name: digest.hexdigest() for name, digest in digests.items()}
+
+    def _escape_facts(self) -> list[tuple[str, str]]:
+        """Count the escapes. The count means little without those who were not observed."""
+        causes, counted_from = self.escapes.causes, self.statement.escapes_from
+        if self.version is V1:
+            return [("escapes", "not counted: that needs version 2 of the record, from feature level 8")]
+        if counted_from >= self.header.end:
+            return [("escapes", "not counted: the cluster was below feature level 8")]
+        text = f"{causes.total()} of the dangerous calls that reached the ledger ran without a second person"
+        if counted_from > self.header.begin:
+            text += f" since {format_time(counted_from)}"
+        if causes:
+            text += ": " + ", ".join(f"{count} {cause}" for cause, count in sorted(causes.items()))
+        return [("escapes", text), ("unobserved", "not checked: `creto verify` names the teams and agents whose calls did not have to reach it")]
+
     def summarize(self, stated: Entry) -> None:
         report, table, warnings = self.report, self.table, self.warnings
-        decisions, absent, pruned = table.decisions, table.argument_states[ABSENT], table.argument_states[PRUNED]
+        argument_states = table.argument_states + self.escapes.argument_states
+        decisions, absent, pruned = table.decisions, argument_states[ABSENT], argument_states[PRUNED]
+        digests, unchecked = self._digests(), self.version.unchecked_files
         if pruned:
             warnings.append(f"the arguments of {pruned} of the requests, whose events retention has removed")
         begin, end = _format_start(self.header.begin), format_time(self.header.end)
@@ -224,14 +280,15 @@ class _Verifier(Prover):
             "without_arguments": absent,
             "pruned": pruned,
             "gaps": {"rows": gaps},
-            "files": {APPROVALS: table.digest.hexdigest()},
-            "not_checked": [APPROVALS, *UNCHECKED_FILES, "names"],
+            "files": digests,
+            "not_checked": [*digests, *unchecked, "names"],
         }
         labels = {"approved": "approved", "denied": "denied", "none": "without a decision", "break-glass": "by break-glass"}
         counts = ", ".join(f"{decisions[decision]} {label}" for decision, label in labels.items())
         report.facts = [
             ("period", f"{begin} to {end}"),
             ("record", "INCOMPLETE: it cannot show " + "; ".join(warnings) if warnings else "complete, as counted by a quorum of the nodes"),
+            *self._escape_facts(),
             ("requests", f"{decisions.total()} needed a second person: {counts}"),
             *([("arguments", f"those of {absent} were erased or withheld")] if absent else []),
             ("changes", f"{self.changes} configuration events"),
@@ -243,15 +300,26 @@ class _Verifier(Prover):
             f"as counted by a quorum of the nodes, the record has {scope} request for a second person, "
             f"change to the rule and recorded gap from {begin} to {end}"
         ]
-        report.not_proved = [*warnings, *_LIMITS]
+        report.not_proved = [
+            *warnings,
+            f"{', '.join(unchecked)}: this verifier does not check their content; use `creto verify`",
+            "names, which are erasable and stored outside the log; the CSV files also have IDs",
+            *_LIMITS,
+        ]
+        if self.version is V2:
+            causes = self.escapes.causes
+            report.summary |= {"version": V2.number, "escapes": {"rows": causes.total()}, "escape_causes": dict(causes)}
+            report.statement.append(f"it also has {scope} dangerous call that reached the ledger and ran without a second person")
+            report.not_proved += _LIMITS_V2
         if report.test:
             report.not_proved.append("real time: this is a test ledger whose clock can be moved")
 
 
 def check(report: Report, file: BinaryIO, trust: Trust, asked: Asked) -> None:
-    """Run every step on a file that starts with MAGIC. Raises StepError."""
-    verifier = _Verifier(report, file, trust, asked)
-    file.seek(len(MAGIC))
+    """Run every step on a file that starts with one of MAGICS. Raises StepError."""
+    file.seek(0)
+    version = BY_MAGIC[file.read(len(MAGIC))]
+    verifier = _Verifier(report, file, trust, asked, version)
     with verifier.step("file"):
         verifier.header = header = verifier.read_frame(b"H")
         asked.check_period(header.begin, header.end)
@@ -259,7 +327,7 @@ def check(report: Report, file: BinaryIO, trust: Trust, asked: Asked) -> None:
     with verifier.step("statement"):
         stated = verifier.check_statement()
         report.passed("statement", f"leaf {stated.index}, in which the ledger stated its counts at {format_time(stated.time)}")
-    for name, head in zip(_CHAINS, verifier.statement.heads):
+    for name, head in zip(version.chains, verifier.statement.heads):
         with verifier.step(name):
             report.passed(name, verifier.check_chain(name, head))
     with verifier.step("report", "nothing follows the last counted event"):
@@ -277,16 +345,19 @@ def check_directory(report: Report, directory: str) -> None:
 
     if report.kind != KIND or report.summary is None:
         raise damaged(f"{CONTROL_RECORD} is not a control record")
-    derived = (APPROVALS, *UNCHECKED_FILES)
+    digests = report.summary["files"]
+    unchecked = (V2 if report.summary.get("version") == V2.number else V1).unchecked_files
+    derived = (*digests, *unchecked)
     for name in derived:
         path = os.path.join(directory, name)
         if os.path.islink(path) or not os.path.isfile(path):
             raise damaged(f"{name}: it is missing, or not a regular file")
-    if file_hash(os.path.join(directory, APPROVALS))[1] != report.summary["files"][APPROVALS]:
-        raise damaged(f"{APPROVALS}: it differs from what the record yields")
+    for name, digest in digests.items():
+        if file_hash(os.path.join(directory, name))[1] != digest:
+            raise damaged(f"{name}: it differs from what the record yields")
     if extra := set(os.listdir(directory)) - {CONTROL_RECORD, *derived, *_FILE_MANAGER_FILES}:
         raise StepError("files", EXIT_MALFORMED, EXTRA_FILE, f"{min(extra)!r} is not part of the record")
-    report.passed("files", f"{APPROVALS} matches the record, and no file was added")
-    report.summary["not_checked"].remove(APPROVALS)
-    report.caveat = f", except for {len(UNCHECKED_FILES)} files that only `creto verify` checks"
+    report.passed("files", f"the record yields {', '.join(digests)}, and no file was added")
+    report.summary["not_checked"] = [*unchecked, "names"]
+    report.caveat = f", except for {len(unchecked)} files that only `creto verify` checks"
     report.facts[-1] = ("not checked", ", ".join(report.summary["not_checked"]))

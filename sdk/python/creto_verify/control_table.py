@@ -1,4 +1,4 @@
-"""The table approvals.csv, derived from a control record (docs/formats.md, 20)."""
+"""approvals.csv, escapes.csv and long-arguments.txt, derived from a control record (docs/formats.md, 20)."""
 
 from __future__ import annotations
 
@@ -21,9 +21,18 @@ COLUMNS = (
     *("decision", "decided_by", "decided_at", "method", "outcome"),
     *("person_id", "agent_id", "decided_by_ids", "leaf_hash"),
 )
+COLUMNS_V2 = (*COLUMNS, "team_id")
+ESCAPE_COLUMNS = (
+    *COLUMNS[: COLUMNS.index("caused_by")],
+    *("effects", "cause", "allowed_at", "event", "team_id", "person_id", "agent_id", "leaf_hash"),
+)
+APPROVALS, ESCAPES, LONG_ARGUMENTS = "approvals.csv", "escapes.csv", "long-arguments.txt"
 ABSENT, PRUNED = "erased or withheld", "removed by retention"
 MAX_WAITING_ROWS = 1000
-MAX_ARGUMENTS = 4000
+MAX_ARGUMENTS = 4000  # characters; version 1 cuts longer ones
+MAX_CELL_BYTES = 32_000  # version 2 moves longer arguments to a file
+MAX_NAMES = 2_000_000
+MAX_NAME_BYTES = 128 << 20  # of all together
 
 _OPEN_STATES = ("pending", "approved", "claimed")
 _FINAL_STATES = ("denied", "expired", "cancelled", "withdrawn", "executed", "failed", "unknown", "lapsed")
@@ -76,8 +85,8 @@ def _origin_cells(addendum: bytes) -> Row:
     return cells
 
 
-def event_cells(body: Record, addenda: dict[bytes, bytes]) -> Row:
-    """Return the cells that come from the body and the addenda of an approval.request."""
+def event_cells(body: Record, addenda: dict[bytes, bytes], whole: bool = False) -> Row:
+    """Return the cells that come from an approval.request. Unless whole, it cuts long arguments."""
     action, cells = body.action, _origin_cells(addenda.get(body.memory, b""))
     arguments = addenda.get(action.arguments) if action.arguments else action.parameters
     if arguments is None:
@@ -85,44 +94,124 @@ def event_cells(body: Record, addenda: dict[bytes, bytes]) -> Row:
     members = _parse_json(arguments) if action.operation == "tool.Bash" else None
     command = members.get("command") if isinstance(members, dict) else None
     text = command if isinstance(command, str) else _text(arguments)
-    state = "shortened" if len(text) > MAX_ARGUMENTS else "included"
-    return cells | {"arguments": visible(text[:MAX_ARGUMENTS]), "arguments_state": state}
+    if not whole and len(text) > MAX_ARGUMENTS:
+        return cells | {"arguments": visible(text[:MAX_ARGUMENTS]), "arguments_state": "shortened"}
+    return cells | {"arguments": visible(text), "arguments_state": "included"}
 
 
-class ApprovalsTable:
-    """Hashes and counts the rows. It keeps the open requests and a bounded number of ended ones."""
+class Names:
+    """The names that a record has given so far. With unique, it may name an ID only once."""
+
+    def __init__(self, unique: bool = False) -> None:
+        self._unique = unique
+        self._names: dict[bytes, str] = {}
+        self._size = 0
+
+    def add(self, who: bytes, name: str) -> None:
+        """Store a name. Raises DecodeError."""
+        self._size += len(name.encode())
+        if len(self._names) == MAX_NAMES or self._size > MAX_NAME_BYTES:
+            raise DecodeError("the file has too many names")
+        if self._unique and who in self._names:
+            raise DecodeError(f"the file names {id_text(who)} twice")
+        if any(who):  # or a request without a team would get one
+            self._names[who] = name
+
+    def get(self, who: bytes) -> str:
+        """Return a name, or else the ID. Escaping is slow, so it is left until a row needs the name."""
+        return visible(self._names.get(who, "")) or _optional_id(who)
+
+
+def _optional_id(who: bytes) -> str:
+    return id_text(who) if any(who) else ""
+
+
+class LongArguments:
+    """Hashes long-arguments.txt."""
 
     def __init__(self) -> None:
-        self.names: dict[bytes, str] = {}
-        self.digest = hashlib.sha256("\ufeff".encode() + csv_line(COLUMNS))
-        self.decisions: Counter[str] = Counter()
+        self.digest = hashlib.sha256()
+
+    def take(self, request: int, cells: Row) -> Row:
+        """Return the cells of a request's event, after moving long arguments to the file."""
+        arguments = cells.get("arguments", "").encode()
+        if len(arguments) <= MAX_CELL_BYTES:
+            return cells
+        self.digest.update(b"Request %d:\n%b\n\n" % (request, arguments))
+        return cells | {"arguments": "", "arguments_state": f"in {LONG_ARGUMENTS}"}
+
+
+class _Table:
+    """Hashes the rows of a CSV file of calls."""
+
+    def __init__(self, names: Names, columns: tuple[str, ...]) -> None:
+        self.digest = hashlib.sha256("\ufeff".encode() + csv_line(columns))
         self.argument_states: Counter[str] = Counter()
+        self._name = names.get
+        self._columns = columns
+
+    def _call_cells(self, link: Record, facts: Record, person: bytes, agent: bytes) -> Row:
+        """Return the cells that a request's facts and an escape's have in common."""
+        return {
+            "request": str(link.request),
+            "team": self._name(facts.team),
+            "person": self._name(person),
+            "agent": self._name(agent),
+            "operation": visible(facts.operation),
+            "resource": visible(facts.resource),
+            "arguments_state": "included",
+            "rules": visible(", ".join(facts.rules)),
+            "team_id": _optional_id(facts.team),
+            "person_id": id_text(person or ZERO_ID),
+            "agent_id": id_text(agent or ZERO_ID),
+            "leaf_hash": facts.leaf.hex(),
+        }
+
+    def _write(self, row: Row) -> None:
+        self.digest.update(csv_line(row.get(column, "") for column in self._columns))
+        self.argument_states[row["arguments_state"]] += 1
+
+
+class EscapesTable(_Table):
+    """Hashes and counts the rows of escapes.csv."""
+
+    def __init__(self, names: Names) -> None:
+        super().__init__(names, ESCAPE_COLUMNS)
+        self.causes: Counter[str] = Counter()
+
+    def add(self, link: Record, facts: Record, cells: Row) -> None:
+        """Write the row of a link, with the cells that come from its request's event."""
+        row = {
+            **self._call_cells(link, facts, facts.person, facts.agent),
+            "requested_at": format_time(facts.requested),
+            "effects": visible(", ".join(facts.effects)),
+            "cause": visible(facts.cause),
+            "allowed_at": format_time(link.time),
+            "event": str(link.index),
+            **cells,
+        }
+        self._write(row)
+        self.causes[row["cause"]] += 1
+
+
+class ApprovalsTable(_Table):
+    """Hashes and counts the rows. It keeps the open requests and a bounded number of ended ones."""
+
+    def __init__(self, names: Names | None = None, columns: tuple[str, ...] = COLUMNS) -> None:
+        super().__init__(names or Names(), columns)
+        self.decisions: Counter[str] = Counter()
         self._open: dict[int, Row] = {}
         self._queue: deque[tuple[int, Row]] = deque()  # not written yet, in the order of the log
-
-    def _name(self, who: bytes) -> str:
-        who = who or ZERO_ID
-        return self.names.get(who) or (id_text(who) if any(who) else "")
 
     def open(self, link: Record, facts: Record, cells: Row) -> None:
         """Start a row from a request's first link, and the cells that come from its event."""
         causes = (f"{self._name(c.human) if c.human else 'not identified'} ({c.role})" for c in facts.causes)
         row = {
-            "request": str(link.request),
+            **self._call_cells(link, facts, facts.subject, facts.actor),
             "requested_at": format_time(link.time),
-            "team": self._name(facts.team),
-            "person": self._name(facts.subject),
-            "agent": self._name(facts.actor),
-            "operation": visible(facts.operation),
-            "resource": visible(facts.resource),
             "arguments": visible(facts.parameters),
-            "arguments_state": "included",
-            "rules": visible(", ".join(facts.rules)),
             "caused_by": ", ".join(causes),
             "decision": "none",
-            "person_id": id_text(facts.subject or ZERO_ID),
-            "agent_id": id_text(facts.actor or ZERO_ID),
-            "leaf_hash": facts.leaf.hex(),
             **cells,
         }
         self._open[link.request] = row
@@ -169,6 +258,5 @@ class ApprovalsTable:
             self._write(self._queue.popleft()[1])
 
     def _write(self, row: Row) -> None:
-        self.digest.update(csv_line(row.get(column, "") for column in COLUMNS))
+        super()._write(row)
         self.decisions[row["decision"]] += 1
-        self.argument_states[row["arguments_state"]] += 1

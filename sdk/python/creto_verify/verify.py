@@ -97,7 +97,7 @@ class _Checker:
             elif start.startswith(approval.MAGIC):
                 self.report.kind = "approval"
                 approval.check(self.report, _read(file, approval.MAX_FILE), self.trust, self.asked)
-            elif start.startswith(control.MAGIC):
+            elif start.startswith(control.MAGICS):
                 self.report.kind = control.KIND
                 control.check(self.report, file, self.trust, self.asked)
             elif start.startswith(MAGIC):

@@ -1,9 +1,10 @@
-"""Control records: the directory that the Go tests record, and changed copies of it."""
+"""Control records: the directories that the Go tests record, and changed copies of it."""
 
 import contextlib
 import csv
 import hashlib
 import io
+import itertools
 import json
 import shutil
 import tempfile
@@ -12,12 +13,13 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from creto_verify import cbor, control, control_table, load_trust, verify_file
+from creto_verify import cbor, control, control_format, control_table, load_trust, verify_file
 from creto_verify.__main__ import main
 from creto_verify.bodies import Record
 from tests.paths import evidence_testdata
 
 RECORD = "record.creto-control"
+UNPROVED = (b"N", b"R")
 
 
 def sha256(data):
@@ -28,32 +30,35 @@ def advance(head, link):
     return {1: head[1] + 1, 2: sha256(b"creto/control/v1\0" + head[2] + cbor.encode(link))}
 
 
-def encode(frames):
+def encode(frames, magic):
     contents = [(tag, cbor.encode(value)) for tag, value in frames]
-    return control.MAGIC + b"".join(tag + len(data).to_bytes(4, "big") + data for tag, data in contents)
+    return magic + b"".join(tag + len(data).to_bytes(4, "big") + data for tag, data in contents)
 
 
-class Directory(unittest.TestCase):
+class EveryVersion:
+    """The tests that each version's recorded directory must pass."""
+
     def setUp(self):
-        self.trust_path = evidence_testdata(self, "controls-trust.txt")
+        self.trust_path = evidence_testdata(self, f"{self.recorded}-trust.txt")
         self.trust = load_trust(self.trust_path)
         temp = tempfile.TemporaryDirectory()
         self.addCleanup(temp.cleanup)
         self.temp = Path(temp.name)
-        self.dir = shutil.copytree(evidence_testdata(self, "controls"), self.temp / "controls")
+        self.dir = shutil.copytree(evidence_testdata(self, self.recorded), self.temp / "controls")
         self.data = (self.dir / RECORD).read_bytes()
-        self.frames, at = [], len(control.MAGIC)
+        self.magic = self.data[: len(control.MAGIC)]
+        self.frames, at = [], len(self.magic)
         while at < len(self.data):
             end = at + 5 + int.from_bytes(self.data[at + 1 : at + 5], "big")
             self.frames.append((self.data[at : at + 1], cbor.decode(self.data[at + 5 : end])))
             at = end
         self.header = self.frames[0][1]
-        self.requests_start = max(i for i, (tag, _) in enumerate(self.frames) if tag == b"S")
-        self.entries = [value for tag, value in self.frames[self.requests_start :] if tag == b"E"]
+        self.starts = [i for i, (tag, _) in enumerate(self.frames) if tag == b"S"]
+        self.entries = [value for tag, value in self.frames[self.starts[2] :] if tag == b"E"]
 
     def verify(self, frames=None, **asked):
         """Verify the record file alone, so that approvals.csv cannot be what fails."""
-        (self.dir / RECORD).write_bytes(encode(self.frames if frames is None else frames))
+        (self.dir / RECORD).write_bytes(encode(self.frames if frames is None else frames, self.magic))
         return verify_file(self.dir / RECORD, self.trust, **asked)
 
     def verify_restated(self, fields=None):
@@ -87,6 +92,140 @@ class Directory(unittest.TestCase):
         out.seek(0)
         return code, out.read()
 
+    def test_asked(self):
+        self.assertTrue(self.verify(begin=self.header[1], end=self.header[2]).ok)
+        for asked in ({"begin": self.header[1] + 1}, {"end": 1}, {"tenant": b"x" * 16}):
+            self.assert_fails(self.verify(**asked), "not-what-was-asked")
+
+    def test_frame_removed_or_repeated(self):
+        for i, (tag, _) in enumerate(self.frames):
+            for copies in (0, 2) if tag not in UNPROVED else ():
+                with self.subTest(frame=i, copies=copies):
+                    frames = self.frames[:i] + [self.frames[i]] * copies + self.frames[i + 1 :]
+                    self.assert_fails(self.verify(frames), "tampering", "damaged")
+
+    def test_frame_edited(self):
+        def edits(value):
+            if isinstance(value, dict):
+                for key, item in value.items():
+                    yield from ({**value, key: edit} for edit in edits(item))
+            elif isinstance(value, list):
+                for i, item in enumerate(value):
+                    yield from ([*value[:i], edit, *value[i + 1 :]] for edit in edits(item))
+            elif isinstance(value, bytes):
+                yield value[:-1] + bytes([value[-1] ^ 1])
+            else:
+                yield value + ("x" if isinstance(value, str) else 1)
+
+        for i, (tag, value) in enumerate(self.frames):
+            for n, edit in enumerate(edits(value) if tag not in UNPROVED else ()):
+                if tag == b"H" and (edit[1], edit[2]) != (value[1], value[2]):
+                    continue  # another period with the same events is also a valid record
+                with self.subTest(frame=i, edit=n):
+                    frames = [*self.frames[:i], (tag, edit), *self.frames[i + 1 :]]
+                    self.assert_fails(self.verify(frames), "tampering", "damaged")
+
+    def test_names_change_only_the_table(self):
+        self.assertTrue(self.verify([f for f in self.frames if f[0] != b"N"]).ok)
+        self.assert_fails(verify_file(self.dir, self.trust), "damaged")
+
+    def test_facts_or_event_withheld(self):
+        for entry in self.entries:
+            for key in entry.keys() & {2, 3}:
+                value = entry.pop(key)
+                self.assert_fails(self.verify(), "tampering")
+                entry[key] = value
+
+    def test_period_edited(self):
+        for end in (next(e[1][2] for e in self.entries if 2 in e), 2**62):
+            self.header[2] = end
+            self.assert_fails(self.verify(), "tampering")
+
+    def test_later_start(self):
+        for start in self.starts:
+            head = self.frames[start][1]
+            for i in range(start + 1, len(self.frames)):
+                tag, value = self.frames[i]
+                if tag == b"S":
+                    break
+                if tag == b"E":
+                    head = advance(head, value[1])
+                if tag == b"E" and 2 in value:
+                    frames = [*self.frames[:start], (b"S", head), *self.frames[i + 1 :]]
+                    self.assert_fails(self.verify(frames), "tampering")
+
+    def test_truncated(self):
+        ends = {len(encode(self.frames[:i], self.magic)) + extra for i in range(len(self.frames)) for extra in (0, 6)}
+        for size in (*ends, len(self.data) - 1):
+            (self.dir / RECORD).write_bytes(self.data[:size])
+            self.assert_fails(verify_file(self.dir, self.trust), "damaged")
+
+    def test_entries_swapped(self):
+        at = [i for i, (tag, _) in enumerate(self.frames) if tag == b"E"]
+        for i, j in itertools.pairwise(at):
+            with self.subTest(frames=(i, j)):
+                frames = list(self.frames)
+                frames[i] = self.frames[j]
+                frames[j] = self.frames[i]
+                self.assert_fails(self.verify(frames), "tampering", "damaged")
+
+    def test_rows(self):
+        for name in self.checked:
+            path = self.dir / name
+            original = path.read_bytes()
+            lines = original.splitlines(keepends=True)
+            self.assertGreater(len(lines), 2, name)
+            changed = [lines[:i] + put + lines[i + 1 :] for i, line in enumerate(lines) for put in ([], [line, line], [b"x" + line])]
+            for edit in (*changed, [lines[0], lines[2], lines[1], *lines[3:]]):
+                path.write_bytes(b"".join(edit))
+                report = verify_file(self.dir, self.trust)
+                self.assert_fails(report, "damaged")
+                self.assertEqual((report.failure.step, report.exit_code), ("files", 14))
+                self.assertIn(name, report.failure.detail)
+            path.write_bytes(original)
+
+    def test_every_file_is_checked_or_named(self):
+        report = verify_file(self.dir, self.trust)
+        self.assertEqual(tuple(report.summary["files"]), self.checked)
+        named = [RECORD, *self.checked, *report.summary["not_checked"]]
+        self.assertCountEqual(named, [*(path.name for path in self.dir.iterdir()), "names"])
+
+    def test_too_many_bytes_of_names(self):
+        """Names that are slow to escape must not delay the answer."""
+        size = sum(len(value[2].encode()) for tag, value in self.frames if tag == b"N")
+        padding = (b"N", {1: b"x" * 16, 2: "\u202e" * 1000})
+        frames = [self.frames[0], padding, *self.frames[1:]]
+        with mock.patch.object(control_table, "visible", wraps=control_table.visible) as visible:
+            with mock.patch.object(control_table, "MAX_NAME_BYTES", size + 3000):
+                self.assertTrue(self.verify(frames).ok)
+            with mock.patch.object(control_table, "MAX_NAME_BYTES", size + 2999):
+                report = self.verify(frames)
+        self.assert_fails(report, "damaged")
+        self.assertIn("too many names", report.failure.detail)
+        self.assertNotIn(mock.call(padding[1][2]), visible.mock_calls)
+
+    def test_files(self):
+        (self.dir / ".DS_Store").touch()
+        self.assertTrue(verify_file(self.dir, self.trust).ok)
+        (self.dir / "notes.txt").touch()
+        self.assert_fails(verify_file(self.dir, self.trust), "extra-file")
+        (self.dir / "gaps.csv").unlink()
+        self.assert_fails(verify_file(self.dir, self.trust), "damaged")
+
+    def test_unknown_facts_need_a_newer_version_only_if_proved(self):
+        entry = next(e for e in self.entries if 2 in e)
+        entry[2] = cbor.encode({**cbor.decode(entry[2]), 99: 1})
+        entry[1][5] = sha256(entry[2])
+        self.assert_fails(self.verify(), "tampering")
+        for report in (self.verify_restated(), self.verify_restated({99: 1})):
+            self.assertEqual((report.failure.failure_class, report.exit_code), ("malformed", 14))
+            self.assertIn("needs a newer version", report.advice())
+
+
+class Version1(EveryVersion, unittest.TestCase):
+    recorded = "controls"
+    checked = ("approvals.csv",)
+
     def test_valid(self):
         code, text = self.run_main(self.dir, "--report", self.temp / "report.html")
         self.assertEqual(code, 0, text)
@@ -115,101 +254,6 @@ class Directory(unittest.TestCase):
         (self.dir / RECORD).write_bytes(self.header[3])
         self.assert_fails(verify_file(self.dir, self.trust), "damaged")
 
-    def test_asked(self):
-        self.assertTrue(self.verify(begin=self.header[1], end=self.header[2]).ok)
-        for asked in ({"begin": self.header[1] + 1}, {"end": 1}, {"tenant": b"x" * 16}):
-            self.assert_fails(self.verify(**asked), "not-what-was-asked")
-
-    def test_frame_removed_or_repeated(self):
-        for i, (tag, _) in enumerate(self.frames):
-            for copies in (0, 2) if tag != b"N" else ():
-                with self.subTest(frame=i, copies=copies):
-                    frames = self.frames[:i] + [self.frames[i]] * copies + self.frames[i + 1 :]
-                    self.assert_fails(self.verify(frames), "tampering", "damaged")
-
-    def test_frame_edited(self):
-        def edits(value):
-            if isinstance(value, dict):
-                for key, item in value.items():
-                    yield from ({**value, key: edit} for edit in edits(item))
-            elif isinstance(value, list):
-                for i, item in enumerate(value):
-                    yield from ([*value[:i], edit, *value[i + 1 :]] for edit in edits(item))
-            elif isinstance(value, bytes):
-                yield value[:-1] + bytes([value[-1] ^ 1])
-            else:
-                yield value + ("x" if isinstance(value, str) else 1)
-
-        for i, (tag, value) in enumerate(self.frames):
-            for n, edit in enumerate(edits(value) if tag != b"N" else ()):
-                if tag == b"H" and (edit[1], edit[2]) != (value[1], value[2]):
-                    continue  # another period with the same events is also a valid record
-                with self.subTest(frame=i, edit=n):
-                    frames = [*self.frames[:i], (tag, edit), *self.frames[i + 1 :]]
-                    self.assert_fails(self.verify(frames), "tampering", "damaged")
-
-    def test_names_change_only_the_table(self):
-        self.assertTrue(self.verify([f for f in self.frames if f[0] != b"N"]).ok)
-        self.assert_fails(verify_file(self.dir, self.trust), "damaged")
-
-    def test_facts_or_event_withheld(self):
-        for entry in self.entries:
-            for key in entry.keys() & {2, 3}:
-                value = entry.pop(key)
-                self.assert_fails(self.verify(), "tampering")
-                entry[key] = value
-
-    def test_period_edited(self):
-        for end in (next(e[1][2] for e in self.entries if 2 in e), 2**62):
-            self.header[2] = end
-            self.assert_fails(self.verify(), "tampering")
-
-    def test_later_start(self):
-        for start in (i for i, (tag, _) in enumerate(self.frames) if tag == b"S"):
-            head = self.frames[start][1]
-            for i in range(start + 1, len(self.frames)):
-                tag, value = self.frames[i]
-                if tag == b"S":
-                    break
-                if tag == b"E":
-                    head = advance(head, value[1])
-                if tag == b"E" and 2 in value:
-                    frames = [*self.frames[:start], (b"S", head), *self.frames[i + 1 :]]
-                    self.assert_fails(self.verify(frames), "tampering")
-
-    def test_truncated(self):
-        ends = {len(encode(self.frames[:i])) + extra for i in range(len(self.frames)) for extra in (0, 6)}
-        for size in (*ends, len(self.data) - 1):
-            (self.dir / RECORD).write_bytes(self.data[:size])
-            self.assert_fails(verify_file(self.dir, self.trust), "damaged")
-
-    def test_rows(self):
-        path = self.dir / "approvals.csv"
-        lines = path.read_bytes().splitlines(keepends=True)
-        for i, line in enumerate(lines):
-            for put in ([], [line, line], [line.replace(b'","', b'x","', 1)]):
-                path.write_bytes(b"".join(lines[:i] + put + lines[i + 1 :]))
-                report = verify_file(self.dir, self.trust)
-                self.assert_fails(report, "damaged")
-                self.assertEqual((report.failure.step, report.exit_code), ("files", 14))
-
-    def test_files(self):
-        (self.dir / ".DS_Store").touch()
-        self.assertTrue(verify_file(self.dir, self.trust).ok)
-        (self.dir / "notes.txt").touch()
-        self.assert_fails(verify_file(self.dir, self.trust), "extra-file")
-        (self.dir / "gaps.csv").unlink()
-        self.assert_fails(verify_file(self.dir, self.trust), "damaged")
-
-    def test_unknown_facts_need_a_newer_version_only_if_proved(self):
-        entry = next(e for e in self.entries if 2 in e)
-        entry[2] = cbor.encode({**cbor.decode(entry[2]), 99: 1})
-        entry[1][5] = sha256(entry[2])
-        self.assert_fails(self.verify(), "tampering")
-        for report in (self.verify_restated(), self.verify_restated({99: 1})):
-            self.assertEqual((report.failure.failure_class, report.exit_code), ("malformed", 14))
-            self.assertIn("needs a newer version", report.advice())
-
     def test_incomplete(self):
         begin, end = self.header[1], self.header[2]
         facts = cbor.encode({1: b"x" * 32, 19: end - 1, 20: end + 1})
@@ -224,12 +268,91 @@ class Directory(unittest.TestCase):
         self.assertRegex(report.to_text(""), r"INCOMPLETE.*\(not counted\).*\(restore\).*retention")
         self.assert_fails(self.verify_restated({3: end, 4: True}), "tampering")
 
+    def test_escapes_are_not_counted(self):
+        self.assertRegex(self.run_main(self.dir)[1], "escapes +not counted")
+
+    def test_a_name_can_be_replaced(self):
+        name = next(value for tag, value in self.frames if tag == b"N")
+        self.frames.insert(-1, (b"N", {1: name[1], 2: "other"}))
+        self.assertTrue(self.verify().ok)
+
+    def test_rename(self):
+        self.frames.insert(1, (b"R", {1: "old", 2: "new"}))
+        self.assert_fails(self.verify(), "damaged")
+
+
+class Version2(EveryVersion, unittest.TestCase):
+    recorded = "controls-v2"
+    checked = ("approvals.csv", "escapes.csv", "long-arguments.txt")
+
+    def escapes(self):
+        return [value for tag, value in self.frames[self.starts[4] :] if tag == b"E" and 2 in value]
+
+    def test_valid(self):
+        code, text = self.run_main(self.dir, "--report", self.temp / "report.html")
+        self.assertEqual(code, 0, text)
+        self.assertIn("except for 7 files", text.splitlines()[0])
+        self.assertIn("not checked report.html, periods.csv, changes.csv, gaps.csv, outside.csv, rules.csv, policies.txt, names", text)
+        self.assertRegex(text, r"escapes +6 of the dangerous calls .*\n +unobserved +not checked")
+        self.assertIn("not checked approvals.csv, escapes.csv, long-arguments.txt,", self.run_main(self.dir / RECORD)[1])
+        summary = json.loads(self.run_main(self.dir, "-o", "json")[1])[0]["controls"]
+        self.assertEqual((summary["version"], summary["escapes"], summary["complete"]), (2, {"rows": 6}, True))
+        causes = {"team-records": 2, "team-off": 1, "no-team": 1, "policy-allows": 1, "owner-confirmed": 1}
+        self.assertEqual(summary["escape_causes"], causes)
+
+    def test_as_version_1(self):
+        self.magic = control.MAGIC
+        self.assert_fails(self.verify(self.frames[: self.starts[3]]), "tampering")
+
+    def test_escape_moved_out_of_the_period(self):
+        for escape in self.escapes():
+            moved = (b"E", {1: {**escape[1], 2: self.header[2]}})
+            frames = [moved if frame[1] is escape else frame for frame in self.frames]
+            self.assert_fails(self.verify(frames), "tampering")
+
+    def test_arguments_withheld(self):
+        for escape in self.escapes():
+            del escape[4]
+        self.assertEqual(self.verify().summary["without_arguments"], 6)
+        self.assert_fails(verify_file(self.dir, self.trust), "damaged")
+
+    def test_second_name(self):
+        for name in (value for tag, value in self.frames if tag == b"N"):
+            report = self.verify([*self.frames[:-1], (b"N", {1: name[1], 2: name[2] + "-demo"}), self.frames[-1]])
+            self.assert_fails(report, "damaged")
+            self.assertIn("twice", report.failure.detail)
+
+    def test_second_frame_of_a_rename(self):
+        i = next(i for i, (tag, _) in enumerate(self.frames) if tag == b"R")
+        self.frames.insert(i, self.frames[i])
+        self.assert_fails(self.verify(), "damaged")
+
+    def test_before_level_8(self):
+        begin, end = self.header[1], self.header[2]
+        for fields, pattern in (
+            ({5: begin + 1, 6: begin + 1}, r"(?s)INCOMPLETE: it cannot show which dangerous calls[^;]*\n  escapes +6 .* since "),
+            ({5: end, 6: end}, r"(?s)INCOMPLETE.*escapes +not counted"),
+            ({6: begin + 1}, "INCOMPLETE: it cannot show who was outside the rule from"),
+        ):
+            self.assertRegex(self.verify_restated(fields).to_text(""), pattern)
+        self.assertTrue(self.verify_restated({5: begin, 6: begin}).summary["complete"])
+
+    def test_retention_goes_by_the_time_of_the_request(self):
+        claim = next(e for e in self.escapes() if e[1][3] == "approval.claim")
+        del claim[3]
+        del claim[4]
+        requested = cbor.decode(claim[2])[3]
+        self.assertLess(requested, claim[1][2])
+        self.assert_fails(self.verify_restated({3: requested}), "tampering")
+        summary = self.verify_restated({3: requested + 1}).summary
+        self.assertEqual((summary["pruned"], summary["complete"]), (1, False))
+
 
 class Table(unittest.TestCase):
     @staticmethod
     def add(table, request, state):
         link = Record(request=request, time=0)
-        facts = control._decode(cbor.encode({1: bytes(32), 7: state}), "facts")
+        facts = control_format.decode(cbor.encode({1: bytes(32), 7: state}), "facts")
         table.open(link, facts, {})
         table.update(link, facts)
 
@@ -265,6 +388,14 @@ class Table(unittest.TestCase):
             body = Record(action=Record(operation="tool.Bash", arguments=b"a"), memory=b"")
             cells = control_table.event_cells(body, {b"a": data} if data else {})
             self.assertEqual((cells.get("arguments", ""), cells["arguments_state"]), (text, state))
+
+    def test_long_arguments_are_measured_in_bytes(self):
+        long_arguments = control_table.LongArguments()
+        fits = {"arguments": "é" * 16_000}
+        self.assertEqual(long_arguments.take(7, fits), fits)
+        moved = long_arguments.take(8, {"arguments": "é" * 16_000 + "x"})
+        self.assertEqual(moved, {"arguments": "", "arguments_state": "in long-arguments.txt"})
+        self.assertEqual(long_arguments.digest.digest(), sha256(f"Request 8:\n{'é' * 16_000}x\n\n".encode()))
 
     def test_formulas(self):
         self.assertEqual(control_table.csv_line([' "=1', "a;;-b", ""]), b'"\' ""=1","a;;\'-b",""\r\n')

@@ -1,0 +1,67 @@
+"""The versions of a control record, and their CBOR layouts (docs/formats.md, 20)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from . import bodies, cbor
+
+
+@dataclass(frozen=True)
+class Version:
+    """What differs between the versions of a record."""
+
+    number: int
+    magic: bytes
+    statement_kind: str
+    chains: tuple[str, ...]
+    unchecked_files: tuple[str, ...]  # of a directory; only `creto verify` derives them
+
+
+V1 = Version(
+    number=1,
+    magic=b"creto-control/v1\n",
+    statement_kind="control.statement",
+    chains=("earlier", "configuration", "requests"),
+    unchecked_files=("report.html", "periods.csv", "changes.csv", "gaps.csv"),
+)
+V2 = Version(
+    number=2,
+    magic=b"creto-control/v2\n",
+    statement_kind="control.statement.v2",
+    chains=(*V1.chains, "states", "escapes"),
+    unchecked_files=(*V1.unchecked_files, "outside.csv", "rules.csv", "policies.txt"),
+)
+BY_MAGIC = {version.magic: version for version in (V1, V2)}
+
+FRAMES = {b"H": "header", b"S": "head", b"E": "entry", b"N": "name", b"R": "rename"}
+_LAYOUTS = {
+    "header": "1 begin:int 2 end:int 3 proof:bytes 4 statement:bytes",
+    "head": "1 count:uint 2 hash:digest",
+    "entry": "1 link:link 2? facts:bytes 3? event:bytes 4? addenda:[addendum]",
+    "link": "1 index:uint 2 time:int 3 kind:text 4? request:uint 5 facts:digest",
+    "statement": """1 heads:[head] 2? counted_from:int 3? pruned_before:int 4? partial:bool
+        5? escapes_from:int 6? states_from:int""",
+    "facts": """1 leaf:digest 2? payload:digest 3? actor:id 4? subject:id 5? team:id 6? name:text
+        7? state:text 8? operation:text 9? resource:text 10? parameters:text 11? rules:[text]
+        12? causes:[cause] 13? votes:[counted_vote] 14? roles:[text] 15? groups:[text]
+        16? unsupervised:[text] 17? people:[id] 18? other_programs:bool
+        19? lost_from:int 20? lost_to:int""",
+    "counted_vote": "1 human:id 2 choice:text 3 assurance:text 4? standing:bool",
+    "cause": "1 role:text 2? human:id 3 index:uint 4? barred:bool",
+    "state": """1 type:text 2? subject:id 3? name:text 4? actor:id 6? parent:id 7? supervision:text
+        8? own_login:bool 9? delegations:[delegation] 10? named_at:uint 11? required:bool
+        12? claims:[text] 13? users:digest 14? people:[id] 15? days:{uint}""",
+    "delegation": "1 person:id 2? supervised:bool 3? accounts:[id]",
+    "escape": """1 leaf:digest 2 payload:digest 3 requested:int 4 agent:id 5 person:id 6? team:id
+        7 cause:text 8 operation:text 9 resource:text 10 rules:[text] 11? effects:[text]""",
+    "rename": "1 old:text 2 new:text",
+    "name": bodies.LAYOUTS["name"],
+    "addendum": bodies.LAYOUTS["addendum"],
+}
+
+
+def decode(data: bytes, layout: str) -> Any:
+    """Decode a frame, a statement or a link's facts. Raises DecodeError."""
+    return bodies.read(cbor.decode(data), layout, layouts=_LAYOUTS)
