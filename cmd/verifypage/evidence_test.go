@@ -136,6 +136,7 @@ func testSummaries(t *testing.T, c *chromium) {
 		{"testdata/hello.creto-message", "testdata/trust.txt"},
 		{recorded + "controls/record.creto-control", recorded + "controls-trust.txt"},
 		{recorded + "controls-aged/record.creto-control", recorded + "controls-aged-trust.txt"},
+		{recorded + "controls-v2/record.creto-control", recorded + "controls-v2-trust.txt"},
 		{recorded + "valid.creto-approval", recorded + "cluster-trust.txt"},
 	} {
 		res := must(evidence.VerifyFile(t.Context(), tt.file, must(evidence.ReadTrust(tt.trust)).Trust, evidence.Options{}))

@@ -268,5 +268,6 @@ func TestPage(t *testing.T) {
 	}
 	testSharedSet(t, c, 12)
 	testSummaries(t, c)
+	testControlRecord(t, c, write)
 	testUnchecked(t, c, write)
 }
