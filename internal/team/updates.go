@@ -35,8 +35,8 @@ var ruleUpdates = []ruleUpdate{
 		`Local git, fetching from a named remote, and reading GitHub.
     "git count-objects", "git fetch",`, "Git without the network, and reading GitHub.",
 	}},
-	{"destructive-git", level.V8, "", []string{" changes or bypasses branch protection,", ""}},
-	{"publishing", level.V8, "", []string{", or makes code public", ""}},
+	{"destructive-git", level.APICalls, "", []string{" changes or bypasses branch protection,", ""}},
+	{"publishing", level.APICalls, "", []string{", or makes code public", ""}},
 }
 
 func (u ruleUpdate) released(current rule) rule {

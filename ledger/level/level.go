@@ -178,5 +178,6 @@ const (
 	SalesBooks  = V8 // a price book can be marked as selling prices
 	Repricing   = V8 // budgets follow a price that is approved after the usage
 
-	Escapes = V8 // the ledger counts dangerous calls without a second person, and who is outside the rule
+	Escapes  = V8 // the ledger counts dangerous calls without a second person, and who is outside the rule
+	APICalls = V8 // tool calls are classified by the API routes and the inline code that they contain
 )

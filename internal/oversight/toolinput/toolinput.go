@@ -166,7 +166,7 @@ func describe(tool string, active uint32, from origin.Origin, argument func(name
 func factsAt(active uint32, from origin.Origin) *facts {
 	f := newFacts()
 	f.scan.copilot = active >= level.CopilotFiles
-	f.scan.readsAPIs = active >= level.V8
+	f.scan.readsAPIs = active >= level.APICalls
 	if active >= level.CallOrigins {
 		f.scan.startAt(from)
 	}
