@@ -36,6 +36,7 @@ var features = []func(*site) exports{
 // featuresOfLevel7 follow features for the releases from 0.7 on.
 var featuresOfLevel7 = []func(*site) exports{
 	useDelivery,
+	useEscape,
 	useControlRecord,
 }
 
@@ -153,7 +154,17 @@ func useDelivery(s *site) exports {
 	return exports{"delivery.creto-run": fmt.Sprintf("sandbox evidence %d --run --out", run.Claim)}
 }
 
-// useControlRecord exports the record of the earlier features.
+// useEscape has an agent without a team force-push, which needs no second person.
+func useEscape(s *site) exports {
+	s.run("authority", "agent create stray --as ada --supervised")
+	hook := s.pushHook(s.run("authority", "agent env stray --api -q"))
+	if out, err := hook("PreToolUse"); err != nil {
+		s.t.Fatalf("force-push without a team: %v\n%s", err, out)
+	}
+	return nil
+}
+
+// useControlRecord exports the record of the earlier features. Release 0.7 writes version 1.
 func useControlRecord(*site) exports {
 	return exports{"controls": "audit controls --out"}
 }
@@ -265,18 +276,23 @@ func (s *site) forcePush(token, approver string) string {
 func (s *site) requestPush(token string) (request string, hook func(event string) ([]byte, error)) {
 	t := s.t
 	t.Helper()
-	session := rand.Text()
-	hook = func(event string) ([]byte, error) {
-		cmd := s.command("", "hook claude --wait 0s")
-		cmd.Env = append(cmd.Env, "CRETO_ADDR="+s.api, "CRETO_TOKEN="+token)
-		cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"hook_event_name": %q, "session_id": %q, "tool_use_id": "toolu_1", "cwd": "/home/eve/app",
-			"tool_name": "Bash", "tool_input": {"command": "git push --force"}}`, event, session))
-		return cmd.CombinedOutput()
-	}
+	hook = s.pushHook(token)
 	out, err := hook("PreToolUse")
 	pending := pendingRequest.FindSubmatch(out)
 	if err == nil || pending == nil {
 		t.Fatalf("force-push: got %v, want a pending request:\n%s", err, out)
 	}
 	return string(pending[1]), hook
+}
+
+// pushHook returns a function that gives the hook an event of one force-push.
+func (s *site) pushHook(token string) func(event string) ([]byte, error) {
+	session := rand.Text()
+	return func(event string) ([]byte, error) {
+		cmd := s.command("", "hook claude --wait 0s")
+		cmd.Env = append(cmd.Env, "CRETO_ADDR="+s.api, "CRETO_TOKEN="+token)
+		cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"hook_event_name": %q, "session_id": %q, "tool_use_id": "toolu_1", "cwd": "/home/eve/app",
+			"tool_name": "Bash", "tool_input": {"command": "git push --force"}}`, event, session))
+		return cmd.CombinedOutput()
+	}
 }

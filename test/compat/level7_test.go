@@ -41,7 +41,7 @@ func TestContinueSetupCluster(t *testing.T) {
 			s.exportDeliveredRun()
 			s.continueCustomers()
 			s.continueChangeRequest()
-			s.continueControlRecord()
+			s.continueControlRecord(level)
 			s.continueSubscription(clock)
 		})
 	}
@@ -147,12 +147,16 @@ func (s *site) continueChangeRequest() {
 	s.run("authority", quota, `"limit": "?80\b`)
 }
 
-// continueControlRecord adds an approval. The new record must be complete, and have the rows of both
-// versions.
-func (s *site) continueControlRecord() {
+// continueControlRecord adds an approval. The new record must have the rows of both versions. After
+// finalizing, it must also say that the release counted no escapes.
+func (s *site) continueControlRecord(level uint32) {
 	push := s.forcePush(s.person("eve").Login().Token, "lee")
 	s.run("authority", "audit controls --out controls")
-	s.run("", "verify controls"+trustFlags, `"complete": true`)
+	want := `"complete": true`
+	if level > s.level {
+		want = `"warnings": \[\s*"which dangerous calls ran without a second person[^"]*"(,\s*"who was outside the rule[^"]*")?\s*\]`
+	}
+	s.run("", "verify controls"+trustFlags, want)
 	for file, patterns := range map[string][]string{
 		"approvals.csv": {`(?m)^"$PUSH",.*"lee"`, `(?m)^"$SEAT_PUSH",.*"tom"`, `(?m)^"` + push + `",.*"lee"`},
 		"changes.csv": {

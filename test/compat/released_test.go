@@ -27,7 +27,20 @@ import (
 // that uses all features, and checks the files with the current and the released verifiers.
 func TestReleasedCLI(t *testing.T) {
 	lane.E2E(t)
-	testReleasedCLI(t, level7, limitsOfLevel7, featuresOfLevel7...)
+	s, released := testReleasedCLI(t, level7, limitsOfLevel7, featuresOfLevel7...)
+	s.wantBothRecordVersions(released)
+}
+
+// wantBothRecordVersions checks that the release has written version 1 of the control record, and that it
+// reports version 2, which has the escape, as newer.
+func (s *site) wantBothRecordVersions(released string) {
+	if !strings.HasPrefix(readText(s.t, s.path("controls/record.creto-control")), "creto-control/v1\n") {
+		s.t.Error("the release's control record is not of version 1")
+	}
+	s.run("authority", "audit controls --out controls-v2 -o json", `"version": 2\b`, `"no-team": 1\b`)
+	if got := s.verifyWithGo(released, []string{"controls-v2"})["controls-v2"]; !strings.Contains(got, needsNewer) {
+		s.t.Errorf("the release's verdict on version 2: got %q, want %q", got, needsNewer)
+	}
 }
 
 // The earlier releases are in the long lane, because the gate builds only the latest.
@@ -42,7 +55,8 @@ func TestReleasedCLILevel5(t *testing.T) {
 	testReleasedCLI(t, level5, limitsOfLevel5)
 }
 
-func testReleasedCLI(t *testing.T, release string, known limits, more ...func(*site) exports) {
+// testReleasedCLI returns the cluster and the release's binary.
+func testReleasedCLI(t *testing.T, release string, known limits, more ...func(*site) exports) (*site, string) {
 	python := lane.Python(t)
 	released, err := cluster.ReleaseBinary(t.TempDir(), release)
 	check(t, err)
@@ -68,6 +82,7 @@ func testReleasedCLI(t *testing.T, release string, known limits, more ...func(*s
 	known.compare(t, releasedGo, s.verifyWithGo(released, written))
 	known.compare(t, currentPython, s.verifyWithPython(python, moduleRoot, written))
 	known.compare(t, releasedPython, s.verifyWithPython(python, source, written))
+	return s, released
 }
 
 const prices = `{"small": {"litellm_provider": "openai", "mode": "chat", "max_input_tokens": 8000,
