@@ -12,15 +12,8 @@ import (
 func weakeningIsAnnounced(t *testing.T, c *company) {
 	auditor := c.hireInto(t, "alba", "audit")
 	auditor.signIn(t)
-	teams := c.admin.browser.Get(t, c.console("/teams?q=research"))
-	team := c.console(find(t, teams.Body, `(/teams/\w+)">(?:<bdi>)?research<`))
-	for _, supervision := range []string{"record", "enforce"} {
-		page, form := c.admin.browser.Get(t, team), url.Values{"supervision": {supervision}}
-		for _, name := range []string{"version", "group", "budget", "member_budget", "managers"} {
-			form.Set(name, page.Field(t, name))
-		}
-		c.admin.browser.Confirm(t, team, form)
-	}
+	c.editTeam(t, "research", "supervision", "record")
+	c.editTeam(t, "research", "supervision", "enforce")
 	c.operator.edit(t, "from: creto@example.com", "from: notices@example.com")
 	c.operator.creto(t, "setup", "creto.yaml", "--yes")
 
@@ -32,4 +25,23 @@ func weakeningIsAnnounced(t *testing.T, c *company) {
 		p.awaitMail(t, "platform-lead@example.com raised the supervision of research from record to enforce")
 		p.awaitMail(t, "the authority's key replaced the channel mail")
 	}
+}
+
+// teamID returns the ID of a team's account, as the admin finds it in the console.
+func (c *company) teamID(t *testing.T, name string) string {
+	t.Helper()
+	return find(t, c.admin.browser.Get(t, c.console("/teams?q="+name)).Body, `/teams/(\w+)">(?:<bdi>)?`+name+"<")
+}
+
+// editTeam has the admin change one field of a team's form. The team has the default approvers.
+func (c *company) editTeam(t *testing.T, name, field, value string) {
+	t.Helper()
+	team := c.console("/teams/" + c.teamID(t, name))
+	page := c.admin.browser.Get(t, team)
+	form := url.Values{}
+	for _, kept := range []string{"version", "group", "budget", "member_budget", "managers"} {
+		form.Set(kept, page.Field(t, kept))
+	}
+	form.Set(field, value)
+	c.admin.browser.Confirm(t, team, form)
 }

@@ -78,9 +78,28 @@ func controlRecord(t *testing.T, c *company) {
 // wantRows requires a row for each pattern. A row is the cells of the columns, joined by "|".
 func wantRows(t *testing.T, path, columns string, patterns ...string) {
 	t.Helper()
+	rows := readRows(t, path, columns)
+	for _, pattern := range patterns {
+		if !slices.ContainsFunc(rows, regexp.MustCompile(pattern).MatchString) {
+			t.Errorf("%s has no row like %s:\n%s", path, pattern, strings.Join(rows, "\n"))
+		}
+	}
+}
+
+// wantOnlyRows requires exactly these rows, in this order, among those that match a filter.
+func wantOnlyRows(t *testing.T, path, columns, filter string, want ...string) {
+	t.Helper()
+	matches := regexp.MustCompile(filter).MatchString
+	got := slices.DeleteFunc(readRows(t, path, columns), func(row string) bool { return !matches(row) })
+	if !slices.Equal(got, want) {
+		t.Errorf("%s has the rows:\n%s\nwant:\n%s", path, strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func readRows(t *testing.T, path, columns string) (rows []string) {
+	t.Helper()
 	table, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(readFile(t, path), "\ufeff"))).ReadAll()
 	expect.NoError(t, err)
-	var rows []string
 	for _, row := range table[1:] {
 		var cells []string
 		for column := range strings.FieldsSeq(columns) {
@@ -88,9 +107,5 @@ func wantRows(t *testing.T, path, columns string, patterns ...string) {
 		}
 		rows = append(rows, strings.Join(cells, "|"))
 	}
-	for _, pattern := range patterns {
-		if !slices.ContainsFunc(rows, regexp.MustCompile(pattern).MatchString) {
-			t.Errorf("%s has no row like %s:\n%s", path, pattern, strings.Join(rows, "\n"))
-		}
-	}
+	return rows
 }

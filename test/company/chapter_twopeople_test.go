@@ -112,24 +112,25 @@ func (p *person) wantCannotApprove(t *testing.T, request, why string, colleague 
 type script struct {
 	*shell
 	session string
+	push    string // its command
 }
 
 func (c *company) newScript(token string) *script {
-	return &script{c.newShell("script", "CRETO_ADDR="+c.url, "CRETO_TOKEN="+token), rand.Text()}
+	return &script{c.newShell("script", "CRETO_ADDR="+c.url, "CRETO_TOKEN="+token), rand.Text(), forcePush}
 }
 
 func (s *script) hook(t *testing.T, event string) result {
 	t.Helper()
 	cmd := s.command(t.Context(), "hook", "claude", "--wait", "0s")
 	cmd.Stdin = bytes.NewReader(marshal(t, object{
-		"hook_event_name": event, "session_id": s.session, "tool_use_id": "toolu_1", "tool_name": "Bash", "tool_input": object{"command": forcePush},
+		"hook_event_name": event, "session_id": s.session, "tool_use_id": "toolu_1", "tool_name": "Bash", "tool_input": object{"command": s.push},
 	}))
 	return runCommand(t, "script$ creto hook claude", cmd)
 }
 
 func (s *script) wantWaits(t *testing.T) (request string) {
 	t.Helper()
-	return find(t, s.hook(t, "PreToolUse").stderr, `Approval request (\d+) is pending`)
+	return find(t, s.hook(t, "PreToolUse").String(), `Approval request (\d+) is pending`)
 }
 
 func (s *script) wantRuns(t *testing.T) {

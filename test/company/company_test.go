@@ -60,6 +60,7 @@ var chapters = []chapter{
 	{name: "two people", story: twoPeople, needs: []string{firstDay}},
 	{name: "an admin's commands", story: adminCommands, needs: []string{budgetRaised}},
 	{name: "a team is renamed", story: teamIsRenamed},
+	{name: "ways around the rule", story: waysAroundTheRule, needs: []string{"an admin's commands"}},
 	{name: "a service is sold", story: serviceIsSold, needs: []string{"every team"}},
 	{name: "weakening is announced", story: weakeningIsAnnounced},
 	{name: "a hook stops working", story: hookStopsWorking, leaves: missingHook},
