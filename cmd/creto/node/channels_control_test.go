@@ -108,7 +108,7 @@ func TestControlChangesAreMailed(t *testing.T) {
 	c.supervise("off")
 	c.closeBatch()
 	c.wantMails(c.relay, "a0 a1 a2 elsewhere", "from enforce to off", "changed the e-mail address of "+c.approvers[0].String(),
-		c.approvers[1].String()+" to none", c.approvers[2].String()+" to tenant-admin")
+		c.approvers[1].String()+" from auditor to none", c.approvers[2].String()+" from developer to tenant-admin")
 
 	t.Log("So is a suspended admin. One without an address is named.")
 	silent, _ := c.register(c.dial(0, c.ReadToken, false), registry.Human)

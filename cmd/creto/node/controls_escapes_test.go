@@ -169,7 +169,9 @@ func TestOneReorderDoesNotMailEachSignIn(t *testing.T) {
 	c.byAuthority(kind.SetTeam, &kind.TeamBody{Account: general, Supervision: "record"})
 	rules := &access.RulesBody{Rules: []access.Rule{signinrule.New("eng", controlTeam, nil, true), signinrule.New("all", general, nil, true)}}
 	for _, rule := range rules.Rules {
-		rules.Budgets = append(rules.Budgets, access.Budget{Meter: "cost_usd", Period: meterkind.Total, Limit: 5, Group: rule.Group})
+		budget := access.Budget{Meter: "cost_usd", Period: meterkind.Total, Limit: 5, Group: rule.Group}
+		c.byAuthority(meterkind.Set, budget.Quota(rule.Account))
+		rules.Budgets = append(rules.Budgets, budget)
 	}
 	c.byAuthority(access.Rules, encoded(rules))
 	byNode := func(body access.Body) {

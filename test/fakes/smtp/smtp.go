@@ -4,6 +4,7 @@ package smtp
 
 import (
 	"io"
+	"mime"
 	"mime/quotedprintable"
 	"net"
 	"net/mail"
@@ -13,7 +14,7 @@ import (
 	"testing"
 )
 
-// A Mail is a plain-text message, with its body decoded.
+// A Mail is a plain-text message, with its subject and body decoded.
 type Mail struct{ To, Subject, Body string }
 
 // Server is a running mail server. Its methods are safe for concurrent use.
@@ -83,8 +84,12 @@ func (s *Server) receive(c *textproto.Conn) error {
 	if err != nil {
 		return err
 	}
+	subject, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject"))
+	if err != nil {
+		return err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mails = append(s.mails, Mail{To: m.Header.Get("To"), Subject: m.Header.Get("Subject"), Body: string(body)})
+	s.mails = append(s.mails, Mail{To: m.Header.Get("To"), Subject: subject, Body: string(body)})
 	return nil
 }
