@@ -54,12 +54,47 @@ func TestACutNeverHidesTheDangerousPart(t *testing.T) {
 	}
 }
 
+// A verifier compares the page's bytes, so these texts are part of version 2.
 func TestPageShowsArgumentsWithoutJSON(t *testing.T) {
 	lane.Integration(t)
 	e := newEvidenceTest(t)
-	e.open("one")
-	page := string(e.controlRecord(controls.Request{}).read(controls.ReportFile))
-	if !strings.Contains(page, "amount: <code>500</code>") || strings.Contains(page, "{&#34;") {
+	publish := func(annotations string) {
+		e.byAuthority(kind.Publish, &kind.PublishBody{
+			Hard: `@id("all") permit (principal, action, resource);`,
+			Soft: annotations + `@id("ask") @oversight("bob") forbid (principal, action in [Action::"pay", Action::"quota.raise"], resource);`,
+			Chains: must(kind.EncodeChains([]kind.Chain{
+				{Name: "bob", Steps: []kind.Step{{Eligible: []nhi.ID{e.bob.id}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}}},
+			})),
+		})
+	}
+	bank := recordedTest{e}.newTeam("bank", callerteam.Enforce)
+	e.byAuthority(meterkind.Set, access.Budget{Meter: "cost_usd", Period: meterkind.Day, Limit: 5}.Quota(bank))
+	const declared = `@amount("amount: EUR, scale 2; fee.cents: {currency}, minor units") @summary("pay {amount} to {to}")`
+	tests := []struct{ annotations, operation, parameters, want string }{
+		{"", "pay", `{"amount":52000,"to":["a","b"]}`, "Run the operation pay on the account bank: amount: 52000, to 1: a, to 2: b"},
+		{declared, "pay", `{"amount":152000,"to":"Hosting \"Ltd\""}`, `Pay 1,520.00 EUR to "Hosting \"Ltd\"", on the account bank`},
+		{declared, "pay", `{"amount":5,"currency":"JPY","fee":{"cents":7},"to":"a"}`, `Pay 5 to "a", on the account bank: currency: JPY, fee / cents: 7 JPY`},
+		{declared, "pay", `{"amount":100,"currency":"EUR","fee.cents":7}`, "Run the operation pay on the account bank: amount: 1.00 EUR, currency: EUR, fee.cents: 7"},
+		{
+			"", meterkind.Raise, `{"by":5000000000,"meter":"cost_usd","period":"day","reason":"a long night","seconds":172800}`,
+			"Raise the budget of the account bank by 5.00 USD/day, for 2 days: reason: a long night",
+		},
+	}
+	for _, test := range tests {
+		publish(test.annotations)
+		must(e.agent.RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
+			Tenant: e.Tenant[:], IdempotencyKey: rand.Text(),
+			Action: &cretov1.ApprovalAction{Operation: test.operation, Resource: registry.AccountResource(bank), Parameters: test.parameters},
+		}))
+	}
+	r := e.controlRecord(controls.Request{})
+	lines, page := strings.Join(r.Lines(), "\n"), string(r.read(controls.ReportFile))
+	for _, test := range tests {
+		if !strings.Contains(lines, ": "+test.want+"; for ada") {
+			t.Errorf("got\n%s\nwant %s", lines, test.want)
+		}
+	}
+	if !strings.Contains(page, "amount: <code>1.00 EUR</code>") || strings.Contains(page, "{&#34;") {
 		t.Errorf("got a page with JSON, or without the amount:\n%s", page)
 	}
 }

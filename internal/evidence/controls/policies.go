@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/callerteam"
@@ -19,13 +20,14 @@ type published struct {
 	*rules.Policy
 	previous *rules.Policy // nil for the default policy
 	from     int64
+	event    uint64
 	heading  string
 }
 
 // addPolicy notes the history's current policy, and returns its difference for the page.
 func (n *newer) addPolicy(l *control.Link, author string) string {
 	p := published{
-		Policy: n.history.Rules(), previous: n.policies[len(n.policies)-1].Policy, from: max(l.Time, n.from),
+		Policy: n.history.Rules(), previous: n.policies[len(n.policies)-1].Policy, from: max(l.Time, n.from), event: l.Index,
 		heading: fmt.Sprintf("The policy of event %d, which %s published at %s", l.Index, author, timeText(l.Time)),
 	}
 	if l.Time <= n.from { // the last one was never in force in the period
@@ -40,6 +42,12 @@ func (n *newer) addPolicy(l *control.Link, author string) string {
 		return "The difference is too long for this page. " + PoliciesFile + " has it."
 	}
 	return difference
+}
+
+// policyAt returns the policy that decided a request, or else the first of the period.
+func (n *newer) policyAt(request uint64) *rules.Policy {
+	later := sort.Search(len(n.policies), func(i int) bool { return n.policies[i].event > request })
+	return n.policies[max(later-1, 0)].Policy
 }
 
 func (n *newer) difference(p published) string {

@@ -29,7 +29,7 @@ func (q *requests) add(e *control.Entry, f *control.Facts) error {
 	r := q.open[e.Link.Request]
 	if e.Link.Opens() {
 		r = &request{Approval: q.describe(&e.Link, f)}
-		if err := q.completeCall(&r.Call, e, e.Link.HasPayload()); err != nil {
+		if err := q.completeCall(&r.Call, e, f.Rules, e.Link.HasPayload()); err != nil {
 			return err
 		}
 		q.open[r.Request], q.queue = r, append(q.queue, r)

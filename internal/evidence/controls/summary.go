@@ -173,14 +173,21 @@ const maxLineText = 200
 // brief shows a call's arguments whole or not at all, because their start can look harmless.
 func (c Call) brief(file string) string {
 	what := c.Arguments
+	if c.Values != nil && c.Operation != "tool.Bash" {
+		var values []string
+		for _, v := range c.Values {
+			values = append(values, strings.TrimPrefix(v.Name+": ", ": ")+strings.ReplaceAll(v.Text, "\n", `\n`))
+		}
+		what = strings.Join(values, ", ")
+	}
 	switch n := utf8.RuneCountInString(what); {
-	case what == "":
+	case c.Arguments == "":
 		what = "(" + c.ArgumentsState + ")"
 	case n > maxLineText || c.ArgumentsState == argumentsShortened:
 		what = fmt.Sprintf("(too long for this line; it matches %s; see %s)", c.Rules, file)
 	}
 	if c.Operation != "tool.Bash" {
-		what = fmt.Sprintf("%s %.40s %s", c.Operation, c.Resource, what)
+		what = strings.TrimSuffix(c.Sentence+": "+what, ": ")
 	}
 	return what
 }

@@ -88,7 +88,7 @@ func (n *newer) addEscape(e *control.Entry, f *control.Escape) error {
 		Effects: visible(strings.Join(f.Effects, ", ")), Cause: visible(f.Cause), RanAt: timeText(e.Link.Time), Event: e.Link.Index,
 		TeamID: idText(f.Team), PersonID: f.Person.String(), AgentID: f.Agent.String(), Leaf: fmt.Sprintf("%x", f.Leaf),
 	}
-	if err := n.completeCall(&row.Call, e, true); err != nil {
+	if err := n.completeCall(&row.Call, e, f.Rules, true); err != nil {
 		return err
 	}
 	s := n.summary

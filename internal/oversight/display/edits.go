@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/oversight/amount"
 )
 
 // maxCompared is the size of the largest arguments that are shown as a diff.
@@ -26,7 +28,7 @@ func ArgumentsOf(operation string, parameters []byte) Arguments {
 	if len(parameters) > maxCompared || json.Unmarshal(parameters, &members) != nil {
 		return a
 	}
-	switch patch, isText := stringOf(members["command"]); {
+	switch patch, isText := amount.StringOf(members["command"]); {
 	case operation == "tool.apply_patch" && isText:
 		a.Changes = []Change{{"Patch", patch, strings.Count(patch, "\n+"), strings.Count(patch, "\n-")}}
 		delete(members, "command")
@@ -55,8 +57,8 @@ func ArgumentsOf(operation string, parameters []byte) Arguments {
 
 // takeEdit removes the two texts from an edit, and compares them. A carriage return is part of its line.
 func takeEdit(edit object, name string) []Change {
-	before, hasBefore := stringOf(edit["old_string"])
-	after, hasAfter := stringOf(edit["new_string"])
+	before, hasBefore := amount.StringOf(edit["old_string"])
+	after, hasAfter := amount.StringOf(edit["new_string"])
 	if !hasBefore || !hasAfter || before == after {
 		return nil
 	}

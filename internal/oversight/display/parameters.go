@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/oversight/amount"
 )
 
 const (
@@ -92,7 +93,7 @@ func fields(parameters []byte) (list []field) {
 
 // appendFields gives each member of a nested value its own field if the value has a line break.
 func appendFields(list []field, label, name string, value json.RawMessage, depth int) []field {
-	if text, ok := stringOf(value); ok {
+	if text, ok := amount.StringOf(value); ok {
 		return append(list, field{label, text, true, languageOf(name, text)})
 	}
 	var members object

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/oversight/amount"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
 )
 
@@ -18,8 +19,8 @@ func (s *Summary) pushUpdates(d declarations, rest object, inRun bool) {
 	}
 	separator := ": "
 	for _, u := range updates[:min(len(updates), maxListed)] {
-		from, _ := stringOf(u["old"])
-		to, _ := stringOf(u["new"])
+		from, _ := amount.StringOf(u["old"])
+		to, _ := amount.StringOf(u["new"])
 		verb, commits := "move ", fmt.Sprintf(" from %.12s to %.12s", from, to)
 		if isZeroID(u["new"]) {
 			verb, commits = "delete ", fmt.Sprintf(" at %.12s", from)
@@ -42,7 +43,7 @@ func (s *Summary) pushUpdates(d declarations, rest object, inRun bool) {
 	}
 	unreviewed := false
 	for _, u := range updates {
-		ref, _ := stringOf(u["ref"])
+		ref, _ := amount.StringOf(u["ref"])
 		if i := slices.IndexFunc(reviews, func(r runspec.Review) bool { return r.Ref == ref }); i >= 0 {
 			s.review(reviews[i], isZeroID(u["old"]))
 		} else if !isZeroID(u["old"]) && !isZeroID(u["new"]) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/oversight/amount"
 	"github.com/creto-systems/creto/internal/oversight/origin"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -43,6 +44,8 @@ type Request struct {
 	// the parameters of a git.push.
 	InRun bool
 }
+
+type object = amount.Object
 
 // Rule is a policy's ID and Cedar text.
 type Rule struct{ ID, Text string }
@@ -87,7 +90,7 @@ func Summarize(r Request) Summary {
 	rest := maps.Clone(members)
 	for path, a := range d.amounts {
 		if d.showsCurrency(path) {
-			delete(rest, a.currencyFrom)
+			delete(rest, a.CurrencyFrom)
 		}
 	}
 	if !s.phrase(append(d.phrases, builtinPhrases(r.Operation)...), d, members, rest) {
@@ -191,14 +194,14 @@ func (s *Summary) phrase(phrases []string, d declarations, members, rest object)
 	for _, phrase := range phrases {
 		phrase = strings.TrimSpace(phrase)
 		matches := placeholder.FindAllStringSubmatchIndex(phrase, -1)
-		if phrase == "" || slices.ContainsFunc(matches, func(m []int) bool { return members.at(phrase[m[2]:m[3]]) == nil }) {
+		if phrase == "" || slices.ContainsFunc(matches, func(m []int) bool { return members.At(phrase[m[2]:m[3]]) == nil }) {
 			continue
 		}
 		at := 0
 		for _, m := range matches {
 			path := phrase[m[2]:m[3]]
 			s.write(phrase[at:m[0]])
-			s.value(d, path, members.at(path), maxPhraseValue)
+			s.value(d, path, members.At(path), maxPhraseValue)
 			if at = m[1]; !strings.Contains(path, ".") {
 				delete(rest, path)
 			}
@@ -249,13 +252,13 @@ var escapeQuotes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 // value writes a parameter. A string keeps its quotes, so that it cannot pass for the sentence.
 func (s *Summary) value(d declarations, path string, value json.RawMessage, limit int) {
 	if a, ok := d.amounts[path]; ok && d.byAgent {
-		s.write(a.raw + " [" + a.text + ", says the agent]")
+		s.write(a.Raw + " [" + a.Text + ", says the agent]")
 		return
 	} else if ok {
-		s.write(a.text)
+		s.write(a.Text)
 		return
 	}
-	text, isString := stringOf(value)
+	text, isString := amount.StringOf(value)
 	if !isString {
 		text = validUTF8(string(value))
 	}

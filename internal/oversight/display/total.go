@@ -59,14 +59,14 @@ func totalValue(r Request, t *kind.Total, value int64) string {
 	d := new(Summary).declare(r, members)
 	a, declared := d.amounts[t.Amount]
 	// Unless the total is grouped by a variable currency, it can mix currencies.
-	if !declared || d.byAgent || a.unit.currency[0] == '{' && !slices.Contains(t.GroupBy, a.currencyFrom) {
+	if !declared || d.byAgent || a.Unit.Currency[0] == '{' && !slices.Contains(t.GroupBy, a.CurrencyFrom) {
 		return number
 	}
-	sum, problem := a.unit.format(number, members)
+	sum, problem := a.Unit.Format(number, members)
 	if problem != "" {
 		return number
 	}
-	return sum.text
+	return sum.Text
 }
 
 // windowText writes a window as totals.yaml does, without parts that are zero.

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/cedar-policy/cedar-go"
+	"github.com/cedar-policy/cedar-go/types"
 
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -85,6 +86,16 @@ func (p *Policy) rule(id string) *rule {
 		return nil
 	}
 	return p.rules[i]
+}
+
+// Annotations returns the values of one annotation of some rules. It skips those that lack it.
+func (p *Policy) Annotations(name string, ids []string) (values []string) {
+	for _, id := range ids {
+		if r := p.rule(id); r != nil && r.annotations[types.Ident(name)] != "" {
+			values = append(values, string(r.annotations[types.Ident(name)]))
+		}
+	}
+	return values
 }
 
 // chain returns the chain that the policy defines under a name, or nil.
