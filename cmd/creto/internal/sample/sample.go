@@ -70,6 +70,7 @@ func Fill(ctx context.Context, c Config) error {
 		w.work(n)
 	}
 	w.advanceTo(time.Now().Add(-5 * time.Minute))
+	w.tool("clean-up", "0", "git push origin --delete release-2", true) // the policy has no rule for this, so it escapes
 	w.codingSession("fix-refunds", "go test ./billing/...", "git commit -am 'Fix the rounding of refunds'")
 	w.advanceTo(time.Now().Add(day))
 	w.exhaust(evalRunner)
