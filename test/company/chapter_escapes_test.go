@@ -107,17 +107,16 @@ func (s *escapeStory) weakenPolicy(t *testing.T) {
 		s.admin.write(t, "weakened/policy/soft.cedar", rules)
 		s.admin.change(t, "policy publish --prune --dir weakened/policy")
 	}
-	wantLaterRecord := func(from time.Time, cause, needs string, pushes ...*script) {
+	wantLaterRecord := func(dir string, from time.Time, needs string, rows ...string) {
 		t.Helper()
-		var rows []string
-		for _, push := range pushes {
-			rows = append(rows, "ines-agent|treasury|"+cause+"|"+push.push)
+		for i := range rows {
+			rows[i] = "ines-agent|treasury|" + rows[i]
 		}
 		s.escapes = append(s.escapes, rows...)
-		s.writeRecord(t, cause, from)
-		wantOnlyRows(t, s.auditor.path(cause+"/escapes.csv"), escapeColumns, "", rows...)
-		wantOnlyRows(t, s.auditor.path(cause+"/rules.csv"), "team call needs", `^treasury\|Force-push`, "treasury|Force-push|"+needs)
-		wantOnlyRows(t, s.auditor.path(cause+"/changes.csv"), "weakens", ".")
+		s.writeRecord(t, dir, from)
+		wantOnlyRows(t, s.auditor.path(dir+"/escapes.csv"), escapeColumns, "", rows...)
+		wantOnlyRows(t, s.auditor.path(dir+"/rules.csv"), "team call needs", `^treasury\|Force-push`, "treasury|Force-push|"+needs)
+		wantOnlyRows(t, s.auditor.path(dir+"/changes.csv"), "weakens", ".")
 	}
 
 	rule := find(t, original, `(?s)(@id\("destructive-git"\).*?);\n`)
@@ -128,17 +127,17 @@ func (s *escapeStory) weakenPolicy(t *testing.T) {
 	s.ines.decide(t, push.wantWaits(t), "approve")
 	push.wantRuns(t)
 	prompted := s.newScript(s.ines.token)
-	wantText(t, prompted.hook(t, "PreToolUse").stdout, `"ask"`) // she confirms this one in her terminal
-	wantLaterRecord(from, "owner-confirmed", "owner", push, prompted)
-	wantRows(t, s.auditor.path("owner-confirmed/rules.csv"), "team call needs", `^engineering\|Force-push\|second person$`)
-	wantText(t, readFile(t, s.auditor.path("owner-confirmed/policies.txt")), `unless { principal in Group::"team/`)
+	wantText(t, prompted.hook(t, "PreToolUse").stdout, `"ask"`) // her terminal asks her about this one
+	wantLaterRecord("exception", from, "owner", "owner-confirmed|"+push.push, "owner-prompted|"+prompted.push)
+	wantRows(t, s.auditor.path("exception/rules.csv"), "team call needs", `^engineering\|Force-push\|second person$`)
+	wantText(t, readFile(t, s.auditor.path("exception/policies.txt")), `unless { principal in Group::"team/`)
 	publish(original)
 
 	publish("")
 	from = time.Now()
 	push = s.pushTo("no-rules", s.ines.token)
 	push.wantRuns(t)
-	wantLaterRecord(from, "policy-allows", "nobody", push)
+	wantLaterRecord("no-rules", from, "nobody", "policy-allows|"+push.push)
 	publish(original)
 	s.wantInesCovered(t)
 }
@@ -238,7 +237,7 @@ func (s *escapeStory) writeRecord(t *testing.T, dir string, from time.Time) stri
 func (s *escapeStory) checkRecord(t *testing.T, start time.Time) {
 	auditor := s.auditor
 	const storyAgents = `^(ines-agent|lead-bot|payout|stray-bot)\|`
-	wantText(t, s.writeRecord(t, "record", start), "10 of the dangerous calls that reached the ledger ran without a second person")
+	wantText(t, s.writeRecord(t, "record", start), "10 of the dangerous calls that reached the ledger were allowed without a second person")
 	wantOnlyRows(t, auditor.path("record/escapes.csv"), escapeColumns, "", s.escapes...)
 	wantOnlyRows(t, auditor.path("record/outside.csv"), "agent team reason", storyAgents, s.outside...)
 	wantOnlyRows(t, auditor.path("record/rules.csv"), "team call needs", `^treasury\|Force-push`,

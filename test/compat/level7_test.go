@@ -154,7 +154,7 @@ func (s *site) continueControlRecord(level uint32) {
 	s.run("authority", "audit controls --out controls")
 	want := `"complete": true`
 	if level > s.level {
-		want = `"warnings": \[\s*"which dangerous calls ran without a second person[^"]*"(,\s*"who was outside the rule[^"]*")?\s*\]`
+		want = `"warnings": \[\s*"which dangerous calls were allowed without a second person[^"]*"(,\s*"who was outside the rule[^"]*")?\s*\]`
 	}
 	s.run("", "verify controls"+trustFlags, want)
 	for file, patterns := range map[string][]string{

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -135,12 +136,14 @@ func session(p *person) kind.Actor { return kind.Actor{Human: p.id, Assurance: k
 
 // claim reports whether the call runs. A second claim must not run it again.
 func (r *run) claim(q *request, way string) bool {
+	var shown oversight.Verdict // as the client sees the request before it claims
+	r.p.WithView(r.p.Tenant, func(v ledger.View) { shown, _ = oversight.VerdictOf(v, q.request) })
 	body := &kind.ClaimBody{Request: q.ballot.Request, ActionDigest: q.ballot.ActionDigest, Prompted: way == byPrompt}
 	result := r.submit(r.relay(q.token, kind.Claim, body))
 	if !accepted(result) {
 		return false
 	}
-	q.waited = true
+	q.waited, q.prompted = true, !shown.Approved
 	r.ran(q.call, result.Time, way)
 	if accepted(r.submit(r.relay(q.token, kind.Claim, body))) {
 		panic(differ("bypass", "request %d was claimed twice", q.request))

@@ -193,7 +193,7 @@ func TestRecordFollowsTheModel(t *testing.T) {
 func wanted() []string {
 	names := []string{
 		"held call", "refused call", "call with two humans", "escape before level 8", "token for a sub-account",
-		"escape, policy-allows", "escape, owner-confirmed", "time outside, unsupervised",
+		"escape, policy-allows", "escape, owner-confirmed", "escape, owner-prompted", "time outside, unsupervised",
 		"record with complete=true", "record with complete=false",
 	}
 	for _, reason := range []string{"team-records", "team-off", "no-team"} {

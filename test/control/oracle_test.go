@@ -139,6 +139,7 @@ type call struct {
 	delegation *delegation
 	humans     map[human]bool // whose credentials took part
 	waited     bool           // it ran after a claim
+	prompted   bool           // that claim had no approval
 }
 
 // escape is a dangerous call that ran with one human's credentials.
@@ -200,6 +201,8 @@ func (o *oracle) ran(c *call, at int64) string {
 	case cause == "" && policyAsks:
 		panic(differ("bypass", "%s ran %q alone, although its team enforces the rule", c.delegation.agent.name, c.command.text))
 	case policyAsks: // the team is the cause only if enforcing would have helped
+	case c.prompted:
+		cause = "owner-prompted"
 	case c.waited:
 		cause = "owner-confirmed"
 	default:

@@ -138,7 +138,7 @@ func TestRecordSaysThatLevel7CountedNoEscapes(t *testing.T) {
 		t.Errorf("got %q for a period before level 8, want no number", text)
 	}
 	r = e.controlRecord(controls.Request{From: after})
-	r.want(controls.OutsideFile, "agent person reason", "bot|ada|unsupervised")
+	r.want(controls.OutsideFile, "agent person reason event", "bot|ada|unsupervised|")
 	if !r.Complete {
 		t.Errorf("got the warnings %q for a period after the upgrade, want none", r.Warnings)
 	}
@@ -146,6 +146,10 @@ func TestRecordSaysThatLevel7CountedNoEscapes(t *testing.T) {
 
 // superviseAgent delegates to a new agent whose account is below a parent, and returns both IDs.
 func (c *controlTest) superviseAgent(parent nhi.ID) (agent, account nhi.ID) {
+	return c.addAgent(parent, callerteam.SupervisedAction)
+}
+
+func (c *controlTest) addAgent(parent nhi.ID, action string) (agent, account nhi.ID) {
 	admin := c.dial(0, c.ReadToken, false)
 	person, personKey := c.register(admin, registry.Human)
 	agent, agentKey := c.register(admin, registry.Agent)
@@ -154,7 +158,7 @@ func (c *controlTest) superviseAgent(parent nhi.ID) (agent, account nhi.ID) {
 	c.byAuthority(meterkind.Account, &meterkind.AccountBody{ID: account, Parent: parent, Type: "agent"})
 	c.registerLink(admin, personKey, &registry.Link{
 		Issuer: person, Subject: agent, SubjectKey: agentKey.Public().ID(), Purpose: registry.Purpose{Label: "test"},
-		Scopes: []registry.Scope{{Actions: []string{callerteam.SupervisedAction}, Resource: registry.AccountResource(account)}},
+		Scopes: []registry.Scope{{Actions: []string{action}, Resource: registry.AccountResource(account)}},
 	})
 	return agent, account
 }
@@ -171,7 +175,13 @@ func TestLeavingTheRuleIsMailed(t *testing.T) {
 	c.byAuthority(meterkind.MoveAccount, &meterkind.MoveAccountBody{Account: account, Parent: c.Tenant})
 	c.byAuthority(meterkind.MoveAccount, &meterkind.MoveAccountBody{Account: account, Parent: controlTeam})
 	c.closeBatch()
-	c.wantMails(c.relay, "a0 a1", "Control weakened: ", "took "+name+" out of the rule (no team)", "brought "+name+" under the rule")
+	c.wantMails(c.relay, "a0 a1", "Control weakened: ", "to the top level; … (and 1 more)\n", "took "+name+" out of the rule (no team)",
+		"brought "+name+" under the rule")
+
+	t.Log("So is an unsupervised agent of that team.")
+	service, _ := c.addAgent(controlTeam, "inference.*")
+	c.closeBatch()
+	c.wantMails(c.relay, "a0 a1", "Control changed: ", "added the agent "+service.String()+" without supervision to the team")
 
 	t.Log("A team's change names its agents, in the same line.")
 	c.supervise("record")
@@ -240,4 +250,13 @@ func TestOneReorderDoesNotMailEachSignIn(t *testing.T) {
 	c.wantMails(c.relay, "")
 	c.Clock.Advance(time.Hour)
 	c.wantMails(c.relay, "a0 a1", second.String(), third.String())
+
+	t.Log("A return is told too.")
+	slices.Reverse(rules.Rules)
+	c.byAuthority(access.Rules, encoded(rules))
+	c.closeBatch()
+	c.wantMails(c.relay, "a0 a1", "put the group eng before all")
+	signIn(2, false)
+	c.Clock.Advance(time.Hour)
+	c.wantMails(c.relay, "a0 a1", "Control changed: a sign-in brought the agent "+second.String()+" under the rule")
 }

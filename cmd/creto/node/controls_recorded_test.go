@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/evidence/controls"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/names"
@@ -63,7 +65,7 @@ when { context.command like "*git push*" }
 	})
 }
 
-func (e recordedTest) confirmAsOwner(id uint64) {
+func (e recordedTest) promptOwner(id uint64) {
 	_, err := e.agent.ClaimApproval(e.t.Context(), &cretov1.ClaimApprovalRequest{
 		Tenant: e.Tenant[:], RequestId: id, Action: e.detail(id).GetAction(), ExecutionId: rand.Text(), Prompted: true,
 	})
@@ -77,6 +79,10 @@ func TestRecordedControlsV2(t *testing.T) {
 	e.askAboutPushes("bob")
 	payments := e.newTeam("payments", callerteam.Enforce)
 	labs := e.newTeam("labs", callerteam.Record)
+	budget := access.Budget{Meter: "cost_usd", Period: meterkind.Total, Limit: 5}
+	e.byAuthority(meterkind.Set, budget.Quota(labs))
+	rules := &access.RulesBody{Rules: []access.Rule{signinrule.New("labs", labs, nil, true)}}
+	e.byAuthority(access.Rules, encodeFunc(func() ([]byte, error) { return access.Encode(rules) }))
 	enforced := e.newCoder("ada-coder", e.ada, payments)
 	recorded := e.newCoder("cy-coder", e.cy, labs)
 	recorded.shell("git push --force origin long-before")
@@ -97,7 +103,7 @@ func TestRecordedControlsV2(t *testing.T) {
 	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: labs, Supervision: callerteam.Off, Groups: []string{"finance"}})
 	recorded.shell("git push origin release")
 	e.askAboutPushes(kind.OwnerChain)
-	enforced.confirmAsOwner(enforced.shell("git push --force origin confirmed"))
+	enforced.promptOwner(enforced.shell("git push --force origin prompted"))
 	to := e.Clock.Now().UnixNano()
 
 	enforced.shell("terraform destroy -target after")
@@ -111,7 +117,7 @@ func TestRecordedControlsV2(t *testing.T) {
 		`no-team||dee|dee-coder|git push --force origin main|included`,
 		`policy-allows|billing|ada|ada-coder|terraform destroy -auto-approve|included`,
 		`team-off|research|cy|cy-coder|git push origin release|included`,
-		`owner-confirmed|billing|ada|ada-coder|git push --force origin confirmed|included`)
+		`owner-prompted|billing|ada|ada-coder|git push --force origin prompted|included`)
 	r.want(controls.ApprovalsFile, "team team_id arguments_state outcome",
 		fmt.Sprintf("billing|%s|included|executed", payments),
 		fmt.Sprintf("billing|%s|in long-arguments.txt|pending", payments),
@@ -120,8 +126,11 @@ func TestRecordedControlsV2(t *testing.T) {
 	if got := strings.Count(string(r.read(controls.LongArgumentsFile)), `git push --force origin 'long\né'`); got != 2 {
 		t.Errorf("got the end of %d long commands, want 2", got)
 	}
-	if got := string(r.read(controls.ChangesFile)); !strings.Contains(got, "payments to billing") || !strings.Contains(got, "labs to research") {
-		t.Errorf("got these changes, want both renames:\n%s", got)
+	if got := string(r.read(controls.ChangesFile)); !strings.Contains(got, "payments to billing") || strings.Contains(got, "labs to research") {
+		t.Errorf("got these changes, want only the period's rename:\n%s", got)
+	}
+	if got := string(r.read(controls.ReportFile)); !strings.Contains(got, "Renamed after the period: labs to research.") {
+		t.Errorf("got this page, want the later rename:\n%s", got)
 	}
 	if !r.Complete {
 		t.Errorf("got %q, want a complete record", r.Warnings)

@@ -15,7 +15,7 @@ import (
 type stay struct {
 	control.Move
 	from, to int64
-	event    uint64
+	link     control.Link // that began it
 }
 
 // Unobserved names those whose tool calls did not have to reach the ledger for a part of the period.
@@ -33,10 +33,15 @@ func (n *newer) addState(l *control.Link, s *control.State) {
 		n.event = &described{link: *l, actor: s.Actor}
 	}
 	n.event.subject = s.Subject
-	if s.Type == control.RenameState {
-		n.event.Text = n.renameText(l, s.Subject)
-	} else if n.startOf(l) < n.to {
-		n.coverage.Add(l, s)
+	switch {
+	case s.Type != control.RenameState:
+		if n.startOf(l) < n.to {
+			n.coverage.Add(l, s)
+		}
+	case l.Time < n.to:
+		n.event.Text = "renamed the team " + n.renameText(s.Subject)
+	default:
+		n.summary.Page.LaterRenames = append(n.summary.Page.LaterRenames, visible(n.renameText(s.Subject)))
 	}
 }
 
@@ -48,14 +53,10 @@ func (n *newer) startOf(l *control.Link) int64 {
 	return l.Time
 }
 
-func (n *newer) renameText(l *control.Link, team nhi.ID) string {
+func (n *newer) renameText(team nhi.ID) string {
 	names := cmp.Or(n.renamed, new(control.Renamed))
 	n.renamed = nil
-	text := fmt.Sprintf("renamed the team %s to %s", cmp.Or(names.Old, team.String()), cmp.Or(names.New, n.name(team)))
-	if l.Time >= n.to {
-		text += " after the period; this record uses its latest name"
-	}
-	return text
+	return cmp.Or(names.Old, team.String()) + " to " + cmp.Or(names.New, n.name(team))
 }
 
 // settle adds what the states of one event have changed.
@@ -76,7 +77,7 @@ func (n *newer) settle() {
 			delete(n.outside, m.Agent)
 		}
 		if m.To.Reason != "" {
-			n.outside[m.Agent] = &stay{Move: m, from: at, to: n.to, event: e.link.Index}
+			n.outside[m.Agent] = &stay{Move: m, from: at, to: n.to, link: e.link}
 		}
 	}
 	e.Change = e.With(change)
@@ -94,13 +95,17 @@ func (n *newer) writeOutside() {
 	s := n.summary
 	n.stays = slices.AppendSeq(n.stays, maps.Values(n.outside))
 	slices.SortFunc(n.stays, func(a, b *stay) int {
-		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(n.name(a.Agent), n.name(b.Agent)), slices.Compare(a.Agent[:], b.Agent[:]), cmp.Compare(a.event, b.event))
+		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(n.name(a.Agent), n.name(b.Agent)), slices.Compare(a.Agent[:], b.Agent[:]), cmp.Compare(a.link.Index, b.link.Index))
 	})
 	agents, unobserved := make(map[nhi.ID]bool), make(map[nhi.ID]bool)
 	for _, x := range n.stays {
+		var event string
+		if x.link.Kind != control.KindEarlier {
+			event = fmt.Sprint(x.link.Index)
+		}
 		s.Outside.add(Outside{
 			Agent: n.name(x.Agent), Person: n.name(x.To.Person), Team: n.name(x.To.Team), Reason: x.To.Reason,
-			From: startText(x.from), To: timeText(x.to), Duration: durationText(x.to - x.from), Event: x.event,
+			From: startText(x.from), To: timeText(x.to), Duration: durationText(x.to - x.from), Event: event,
 			AgentID: x.Agent.String(), PersonID: x.To.Person.String(), TeamID: idText(x.To.Team),
 		})
 		agents[x.Agent] = true

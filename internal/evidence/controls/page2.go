@@ -15,7 +15,8 @@ const maxNamed = 10
 
 // pageV2 is what only the page of version 2 needs.
 type pageV2 struct {
-	UncountedUntil string // if escapes were not counted from the period's start
+	UncountedUntil string   // if escapes were not counted from the period's start
+	LaterRenames   []string // of teams, after the period
 	OutsideAgents  int
 	WeakSpans      int // in which a team enforced, but a dangerous call needed no second person
 
@@ -41,7 +42,8 @@ type spanGroup struct {
 
 var causeTitles = map[string]string{
 	control.PolicyAllows:   "The policy allowed it",
-	control.OwnerConfirmed: "Only the agent's owner was asked",
+	control.OwnerConfirmed: "Only the agent's owner confirmed it",
+	control.OwnerPrompted:  "The client asked only the agent's owner, who may have declined",
 	control.NoTeam:         "The agent had no team",
 	control.TeamRecords:    "The team only recorded",
 	control.TeamOff:        "The team had supervision off",
@@ -109,7 +111,7 @@ func (s *Summary) EscapeText() string {
 	if s.Page.UncountedUntil == s.To {
 		return "not counted: the cluster was below feature level 8"
 	}
-	text := fmt.Sprintf("%d of the dangerous calls that reached the ledger ran without a second person", s.Escapes.Count)
+	text := fmt.Sprintf("%d of the dangerous calls that reached the ledger were allowed without a second person", s.Escapes.Count)
 	if s.Page.UncountedUntil != "" {
 		text += " since " + secondsText(s.Page.UncountedUntil) + ", when the count began"
 	}
@@ -127,7 +129,7 @@ func (s *Summary) EscapeText() string {
 func (s *Summary) UnobservedText() string {
 	var parts []string
 	if agents := s.Unobserved.Agents; len(agents) > 0 {
-		parts = append(parts, "agents without supervision ("+someOf(agents)+")")
+		parts = append(parts, "agents whose calls were not supervised ("+someOf(agents)+")")
 	}
 	if teams := s.Unobserved.Teams; len(teams) > 0 {
 		parts = append(parts, "teams that did not require the hook ("+someOf(teams)+")")
@@ -144,6 +146,14 @@ func (s *Summary) OutsideText() string {
 		return "not counted: the cluster was below feature level 8"
 	}
 	return fmt.Sprintf("%d of the agents were outside the rule for some of the time", s.Page.OutsideAgents)
+}
+
+// RenameText explains the teams' names. It is empty if no team was renamed after the period.
+func (s *Summary) RenameText() string {
+	if len(s.Page.LaterRenames) == 0 {
+		return ""
+	}
+	return "Teams have their latest names. Renamed after the period: " + strings.Join(s.Page.LaterRenames, ", ") + "."
 }
 
 func someOf(names []string) string {

@@ -57,15 +57,15 @@ var limits = []string{
 }
 
 func (s *Summary) proved() []string {
-	scope := "every"
+	var exception string
 	if !s.Complete {
-		scope = "apart from what is not proved below, every"
+		exception = ", apart from what is not proved below"
 	}
-	proved := []string{fmt.Sprintf("as counted by a quorum of the nodes, the record has %s request for a second person, change to the rule and recorded gap from %s to %s",
-		scope, s.From, s.To)}
+	proved := []string{fmt.Sprintf("as counted by a quorum of the nodes, the record has every request for a second person, change to the rule and recorded gap from %s to %s%s",
+		s.From, s.To, exception)}
 	if s.Escapes != nil {
-		proved = append(proved, fmt.Sprintf("it also has %s dangerous call that reached the ledger and ran without a second person, "+
-			"and agent that no enforcing team covered", scope))
+		proved = append(proved, "it also has every dangerous call that reached the ledger and was allowed without a second person, "+
+			"and every agent that no enforcing team covered"+exception)
 	}
 	return proved
 }
@@ -107,6 +107,9 @@ func (s *Summary) Lines() (lines []string) {
 	if s.Escapes == nil {
 		add("escapes", "not counted: that needs version 2 of the record, from feature level 8")
 	} else {
+		if text := s.RenameText(); text != "" {
+			add("", "%s", text)
+		}
 		add("escapes", "%s", s.EscapeText())
 		addRows(s.Escapes.Count, EscapesFile, func(i int) string { return s.Escapes.Shown[i].line() })
 		add("", "%s", s.UnobservedText())

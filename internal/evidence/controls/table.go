@@ -56,7 +56,7 @@ type Call struct {
 	Values   []Value
 }
 
-// Escape is a dangerous call that ran without a second person.
+// Escape is a dangerous call that was allowed without a second person.
 type Escape struct {
 	Call
 	Effects  string `csv:"effects"`
@@ -78,7 +78,7 @@ type Outside struct {
 	From     string `csv:"from"`
 	To       string `csv:"to"`
 	Duration string `csv:"duration"`
-	Event    uint64 `csv:"event"`
+	Event    string `csv:"event"` // empty if it was outside before level 8
 	AgentID  string `csv:"agent_id"`
 	PersonID string `csv:"person_id"`
 	TeamID   string `csv:"team_id"`

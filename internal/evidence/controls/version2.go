@@ -57,7 +57,7 @@ func (d *deriver) startVersion2() {
 	escapesFrom := min(d.statement.EscapesFrom, d.to)
 	if escapesFrom > d.from {
 		s.Page.UncountedUntil = timeText(escapesFrom)
-		d.addPartlyUnknown(d.from, escapesFrom, "which dangerous calls ran without a second person, and who was outside the rule,", "The cluster was below feature level 8.")
+		d.addPartlyUnknown(d.from, escapesFrom, "which dangerous calls were allowed without a second person, and who was outside the rule,", "The cluster was below feature level 8.")
 	}
 	if start, end := max(d.from, escapesFrom), min(d.statement.StatesFrom, d.to); end > start {
 		d.addPartlyUnknown(start, end, "who was outside the rule", "The ledger was still listing the agents from before feature level 8.")

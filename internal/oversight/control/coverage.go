@@ -188,6 +188,9 @@ func (c *Coverage) describeMoves(moves []Move) {
 			left[reason] = append(left[reason], name)
 		case !m.from.Active && m.To.Reason == NoTeam:
 			teamless = append(teamless, name)
+		case !m.from.Active && m.To.Reason == Unsupervised && c.supervision(m.To.Team) == callerteam.Enforce:
+			c.change.Replaces = true // not marked, because it is also how a team gets a service without tools
+			c.change.add("", "added the agent %s without supervision to the team %s, which enforces", name, c.name(m.To.Team))
 		case m.from.Reason != "" && m.To.Reason == "":
 			returned = append(returned, name)
 		}

@@ -61,7 +61,7 @@ func TestCoverageDescribesEachEvent(t *testing.T) {
 		{[]State{signIn(devs, all)}, "put the group devs before all", ""},
 		{[]State{signIn(SignInRule{"ops", lab, true}, devs, all)}, "sent the group ops to lab; put the group ops before devs, all", LeftRule},
 		{[]State{signIn(devs, all)}, "removed the sign-in rule of the group ops, which led to lab", ""},
-		{[]State{signIn(SignInRule{"devs", root, true}, all)}, "sent the group devs to the top level instead of eng", LeftRule},
+		{[]State{signIn(SignInRule{"devs", root, true}, all)}, "changed the sign-in rule of the group devs from eng to the top level", LeftRule},
 		{[]State{switches("off")}, "turned least privilege from on to off", ""},
 		{[]State{starters(true)}, "required a known starter for the jobs of the workload ci", ""},
 		{[]State{starters(true, bob)}, "changed whom the CI users of the workload ci stand for, from none to bob", ChangedCaller},

@@ -94,7 +94,7 @@ func (h *History) Add(l *Link, f *Facts, payload []byte) (c Change, err error) {
 	case KindPerson, KindSCIMMember: // the identity provider decides these, so they are not marked
 		old := h.replace(KindPerson, f)
 		if c = h.groupsChange(old, f, ""); old != nil && old.Name != f.Name {
-			c.add("", "moved %s from the sign-in rule %q to %q", h.name(f.Subject), old.Name, f.Name)
+			c.add("", "%s", h.ruleChange(old, f))
 		}
 	default:
 		c.Text = h.otherChange(l.Kind, f)

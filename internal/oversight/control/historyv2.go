@@ -85,6 +85,18 @@ func (h *History) rulesChange(l *Link, payload []byte, released Change) (c Chang
 	return c, nil
 }
 
+// ruleChange describes a person's move to another sign-in rule.
+func (h *History) ruleChange(old, f *Facts) string {
+	switch name := h.name(f.Subject); {
+	case h.rules != nil && f.Name == "":
+		return fmt.Sprintf("took %s out of the sign-in rule %q, so that none applies", name, old.Name)
+	case h.rules != nil && old.Name == "":
+		return fmt.Sprintf("put %s under the sign-in rule %q", name, f.Name)
+	default:
+		return fmt.Sprintf("moved %s from the sign-in rule %q to %q", name, old.Name, f.Name)
+	}
+}
+
 // substituteChange marks a substitute who cannot already approve all that the absent person can.
 func (h *History) substituteChange(f *Facts) (c Change) {
 	if len(f.People) == 0 {

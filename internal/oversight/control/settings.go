@@ -44,7 +44,7 @@ func (c *Coverage) describeSignIn(old, s *State) {
 		if before < 0 {
 			c.change.add("", "sent the group %s to %s", rule.Group, c.ruleText(rule))
 		} else if was := old.Rules[before]; was != rule {
-			c.change.add(weakens[covers(was) && !covers(rule)], "sent the group %s to %s instead of %s", rule.Group, c.ruleText(rule), c.ruleText(was))
+			c.change.add(weakens[covers(was) && !covers(rule)], "changed the sign-in rule of the group %s from %s to %s", rule.Group, c.ruleText(was), c.ruleText(rule))
 		}
 		var overtaken []string
 		var exposes bool
@@ -64,7 +64,7 @@ func (c *Coverage) ruleText(r SignInRule) string {
 	if r.Supervised {
 		return c.parentName(r.Account)
 	}
-	return c.parentName(r.Account) + " without supervision"
+	return c.parentName(r.Account) + " (unsupervised)"
 }
 
 // describeValues gives each old and new value. format takes the key and those two.

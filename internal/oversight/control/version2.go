@@ -15,7 +15,7 @@ const MagicV2 = "creto-control/v2\n"
 // The chains that version 2 adds. Their facts are a State and an Escape.
 const (
 	States   Chain = Chains + iota // where each agent is, and settings that Facts lacks
-	Escapes                        // dangerous calls that ran without a second person
+	Escapes                        // dangerous calls that were allowed without a second person
 	ChainsV2                       // the number of all chains
 )
 
@@ -90,6 +90,7 @@ const (
 	NoTeam         = "no-team"
 	PolicyAllows   = "policy-allows"
 	OwnerConfirmed = "owner-confirmed"
+	OwnerPrompted  = "owner-prompted" // the owner may have declined
 	Unsupervised   = "unsupervised"
 )
 

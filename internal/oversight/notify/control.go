@@ -84,7 +84,7 @@ func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
 	if len(other) > 0 {
 		n.details = append(n.details, heading+listChanges(other))
 	}
-	if n.subject = n.title + ": " + display.Excerpt(all[0].text, 160); len(all) > 1 {
+	if n.subject = n.title + ": " + firstClauses(all[0].text); len(all) > 1 {
 		n.subject += fmt.Sprintf(" (and %d more)", len(all)-1)
 	}
 	first := slices.MinFunc(all, func(a, b announcement) int { return cmp.Compare(a.index, b.index) })
@@ -93,6 +93,15 @@ func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
 		n.details = append(n.details, "These admins and auditors have no e-mail address, and were not told: "+display.Line(strings.Join(unreachable, ", "))+".")
 	}
 	return nil
+}
+
+// firstClauses shortens a change for a mail's subject.
+func firstClauses(text string) string {
+	const limit = 160
+	if end := strings.LastIndex(text[:min(len(text), limit)], "; "); len(text) > limit && end > 0 {
+		return display.Line(text[:end]) + "; …"
+	}
+	return display.Excerpt(text, limit)
 }
 
 // announcement is one change in words, beginning with its author.
@@ -187,8 +196,7 @@ func (m *controlMail) stateChanges() map[uint64]stateChange {
 			return
 		}
 		open.Change, _ = coverage.Settle()
-		isRoutine := open.link.Kind == control.KindEarlier || control.IsSignIn(open.link.Kind) && len(open.Weakens) == 0
-		if open.link.Index >= m.From && !isRoutine {
+		if open.link.Index >= m.From && open.link.Kind != control.KindEarlier {
 			changes[open.link.Index] = open
 		}
 	}

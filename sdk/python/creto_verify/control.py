@@ -143,7 +143,7 @@ class _Verifier(Prover):
         begin, end = self.header.begin, self.header.end
         escapes_from = max(begin, min(self.statement.escapes_from, end))
         for what, start, stop in (
-            ("which dangerous calls ran without a second person, and who was outside the rule,", begin, escapes_from),
+            ("which dangerous calls were allowed without a second person, and who was outside the rule,", begin, escapes_from),
             ("who was outside the rule", escapes_from, min(self.statement.states_from, end)),
         ):
             if start < stop:
@@ -248,7 +248,7 @@ class _Verifier(Prover):
             return [("escapes", "not counted: that needs version 2 of the record, from feature level 8")]
         if counted_from >= self.header.end:
             return [("escapes", "not counted: the cluster was below feature level 8")]
-        text = f"{causes.total()} of the dangerous calls that reached the ledger ran without a second person"
+        text = f"{causes.total()} of the dangerous calls that reached the ledger were allowed without a second person"
         if counted_from > self.header.begin:
             text += f" since {format_time(counted_from)}"
         if causes:
@@ -295,10 +295,10 @@ class _Verifier(Prover):
             ("gaps", str(gaps)),
             ("not checked", ", ".join(report.summary["not_checked"])),
         ]
-        scope = "apart from what is not proved below, every" if warnings else "every"
+        exception = ", apart from what is not proved below" if warnings else ""
         report.statement = [
-            f"as counted by a quorum of the nodes, the record has {scope} request for a second person, "
-            f"change to the rule and recorded gap from {begin} to {end}"
+            f"as counted by a quorum of the nodes, the record has every request for a second person, "
+            f"change to the rule and recorded gap from {begin} to {end}{exception}"
         ]
         report.not_proved = [
             *warnings,
@@ -309,7 +309,7 @@ class _Verifier(Prover):
         if self.version is V2:
             causes = self.escapes.causes
             report.summary |= {"version": V2.number, "escapes": {"rows": causes.total()}, "escape_causes": dict(causes)}
-            report.statement.append(f"it also has {scope} dangerous call that reached the ledger and ran without a second person")
+            report.statement.append(f"it also has every dangerous call that reached the ledger and was allowed without a second person{exception}")
             report.not_proved += _LIMITS_V2
         if report.test:
             report.not_proved.append("real time: this is a test ledger whose clock can be moved")

@@ -52,7 +52,9 @@ _LAYOUTS = {
     "cause": "1 role:text 2? human:id 3 index:uint 4? barred:bool",
     "state": """1 type:text 2? subject:id 3? name:text 4? actor:id 6? parent:id 7? supervision:text
         8? own_login:bool 9? delegations:[delegation] 10? named_at:uint 11? required:bool
-        12? claims:[text] 13? users:digest 14? people:[id] 15? days:{uint}""",
+        12? claims:[text] 13? users:digest 14? people:[id] 15? days:{uint}
+        16? rules:[sign_in_rule] 17? values:{text}""",
+    "sign_in_rule": "1 group:text 2 account:id 3? supervised:bool",
     "delegation": "1 person:id 2? supervised:bool 3? accounts:[id]",
     "escape": """1 leaf:digest 2 payload:digest 3 requested:int 4 agent:id 5 person:id 6? team:id
         7 cause:text 8 operation:text 9 resource:text 10 rules:[text] 11? effects:[text]""",

@@ -297,7 +297,7 @@ class Version2(EveryVersion, unittest.TestCase):
         self.assertIn("not checked approvals.csv, escapes.csv, long-arguments.txt,", self.run_main(self.dir / RECORD)[1])
         summary = json.loads(self.run_main(self.dir, "-o", "json")[1])[0]["controls"]
         self.assertEqual((summary["version"], summary["escapes"], summary["complete"]), (2, {"rows": 6}, True))
-        causes = {"team-records": 2, "team-off": 1, "no-team": 1, "policy-allows": 1, "owner-confirmed": 1}
+        causes = {"team-records": 2, "team-off": 1, "no-team": 1, "policy-allows": 1, "owner-prompted": 1}
         self.assertEqual(summary["escape_causes"], causes)
 
     def test_as_version_1(self):

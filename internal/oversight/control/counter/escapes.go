@@ -35,6 +35,9 @@ func (u *update) countEscape(e ledger.Effect) {
 		facts.Cause = control.ReasonOf(team)
 	case e.Leaf.Kind == kind.Claim:
 		facts.Cause = control.OwnerConfirmed
+		if verdict, _ := oversight.VerdictOf(u.view, request.Index); verdict.Prompted {
+			facts.Cause = control.OwnerPrompted
+		}
 	}
 	u.append(control.Escapes, request.Index, facts)
 }

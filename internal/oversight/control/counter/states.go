@@ -103,14 +103,17 @@ func (u *update) linkState(s control.State) {
 
 // canBeNews reports whether a state can need a mail. Most are of people who join or leave.
 func canBeNews(v ledger.View, s *control.State, known bool) bool {
-	hasNoTeam := func(d control.Delegation) bool {
-		return d.Supervised && !slices.ContainsFunc(d.Accounts, func(id nhi.ID) bool { return !teamOf(v, id).IsZero() })
+	startsOutside := func(d control.Delegation) bool {
+		if d.Supervised {
+			return !slices.ContainsFunc(d.Accounts, func(id nhi.ID) bool { return !teamOf(v, id).IsZero() })
+		}
+		return len(d.Accounts) > 0 && oversight.CallerTeam(v, nil, d.Accounts[0], meter.Ancestors).Supervision == callerteam.Enforce
 	}
 	switch s.Type {
 	case control.AccountState, control.TeamState:
 		return known
 	case control.AgentState:
-		return known && len(s.Delegations) > 0 || slices.ContainsFunc(s.Delegations, hasNoTeam)
+		return known && len(s.Delegations) > 0 || slices.ContainsFunc(s.Delegations, startsOutside)
 	}
 	return true
 }
