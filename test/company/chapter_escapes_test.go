@@ -237,7 +237,7 @@ func (s *escapeStory) writeRecord(t *testing.T, dir string, from time.Time) stri
 func (s *escapeStory) checkRecord(t *testing.T, start time.Time) {
 	auditor := s.auditor
 	const storyAgents = `^(ines-agent|lead-bot|payout|stray-bot)\|`
-	wantText(t, s.writeRecord(t, "record", start), "10 of the dangerous calls that reached the ledger were allowed without a second person")
+	wantText(t, s.writeRecord(t, "record", start), "10 dangerous calls reached the ledger and were allowed without a second person")
 	wantOnlyRows(t, auditor.path("record/escapes.csv"), escapeColumns, "", s.escapes...)
 	wantOnlyRows(t, auditor.path("record/outside.csv"), "agent team reason", storyAgents, s.outside...)
 	wantOnlyRows(t, auditor.path("record/rules.csv"), "team call needs", `^treasury\|Force-push`,

@@ -99,6 +99,20 @@ func TestPageShowsArgumentsWithoutJSON(t *testing.T) {
 	}
 }
 
+func TestRulesBeforeTheFirstAgentAreNotFlagged(t *testing.T) {
+	lane.Integration(t)
+	e := recordedTest{newEvidenceTest(t)}
+	team := e.newTeam("payments", callerteam.Enforce)
+	if r := e.controlRecord(controls.Request{}); r.Page.WeakSpans != 0 {
+		t.Errorf("got %d weak times of a team without agents, want 0", r.Page.WeakSpans)
+	}
+	e.newCoder("coder", e.ada, team)
+	e.Clock.Advance(10 * time.Second)
+	if r := e.controlRecord(controls.Request{}); r.Page.WeakSpans != 1 {
+		t.Errorf("got %d weak times of a team without rules, want 1", r.Page.WeakSpans)
+	}
+}
+
 func TestPeriodCanStartAfterTheLastStatement(t *testing.T) {
 	lane.Integration(t)
 	e := newEvidenceTest(t)
@@ -236,7 +250,7 @@ func TestOneReorderDoesNotMailEachSignIn(t *testing.T) {
 	}
 	c.closeBatch()
 	c.wantMails(c.relay, "a0 a1", "sent the group eng to")
-	for person := range byte(3) {
+	for person := range byte(5) {
 		signIn(person+1, true)
 	}
 	c.wantMails(c.relay, "")
@@ -245,18 +259,18 @@ func TestOneReorderDoesNotMailEachSignIn(t *testing.T) {
 	c.byAuthority(access.Rules, encoded(rules))
 	c.closeBatch()
 	c.wantMails(c.relay, "a0 a1", "Control weakened: ", "put the group all before eng")
-	c.wantMails(c.relay, "a0 a1", "a sign-in took the agent "+signIn(1, false).String()+" out of the rule")
-	second, third := signIn(2, false), signIn(3, false)
+	for person := range byte(3) {
+		c.wantMails(c.relay, "a0 a1", "a sign-in took the agent "+signIn(person+1, false).String()+" out of the rule")
+	}
+	fourth, fifth := signIn(4, false), signIn(5, false)
 	c.wantMails(c.relay, "")
 	c.Clock.Advance(time.Hour)
-	c.wantMails(c.relay, "a0 a1", second.String(), third.String())
+	c.wantMails(c.relay, "a0 a1", fourth.String(), fifth.String())
 
 	t.Log("A return is told too.")
 	slices.Reverse(rules.Rules)
 	c.byAuthority(access.Rules, encoded(rules))
 	c.closeBatch()
 	c.wantMails(c.relay, "a0 a1", "put the group eng before all")
-	signIn(2, false)
-	c.Clock.Advance(time.Hour)
-	c.wantMails(c.relay, "a0 a1", "Control changed: a sign-in brought the agent "+second.String()+" under the rule")
+	c.wantMails(c.relay, "a0 a1", "Control changed: a sign-in brought the agent "+signIn(2, false).String()+" under the rule")
 }

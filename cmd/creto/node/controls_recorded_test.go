@@ -132,6 +132,9 @@ func TestRecordedControlsV2(t *testing.T) {
 	if got := string(r.read(controls.ReportFile)); !strings.Contains(got, "Renamed after the period: labs to research.") {
 		t.Errorf("got this page, want the later rename:\n%s", got)
 	}
+	if r.Page.WeakSpans != 2 {
+		t.Errorf("got %d weak times of enforcing teams, want one for each of billing's policies", r.Page.WeakSpans)
+	}
 	if !r.Complete {
 		t.Errorf("got %q, want a complete record", r.Warnings)
 	}

@@ -76,6 +76,9 @@ func (n *newer) settle() {
 			}
 			delete(n.outside, m.Agent)
 		}
+		if _, ok := n.joined[m.To.Team]; m.To.Active && !ok {
+			n.joined[m.To.Team] = at
+		}
 		if m.To.Reason != "" {
 			n.outside[m.Agent] = &stay{Move: m, from: at, to: n.to, link: e.link}
 		}

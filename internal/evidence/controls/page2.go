@@ -111,7 +111,7 @@ func (s *Summary) EscapeText() string {
 	if s.Page.UncountedUntil == s.To {
 		return "not counted: the cluster was below feature level 8"
 	}
-	text := fmt.Sprintf("%d of the dangerous calls that reached the ledger were allowed without a second person", s.Escapes.Count)
+	text := counted(s.Escapes.Count, "dangerous call reached the ledger and was", "dangerous calls reached the ledger and were") + " allowed without a second person"
 	if s.Page.UncountedUntil != "" {
 		text += " since " + secondsText(s.Page.UncountedUntil) + ", when the count began"
 	}
@@ -145,7 +145,14 @@ func (s *Summary) OutsideText() string {
 	if s.Page.UncountedUntil == s.To {
 		return "not counted: the cluster was below feature level 8"
 	}
-	return fmt.Sprintf("%d of the agents were outside the rule for some of the time", s.Page.OutsideAgents)
+	return counted(s.Page.OutsideAgents, "agent was", "agents were") + " outside the rule for some of the time"
+}
+
+func counted(n int, singular, plural string) string {
+	if n == 1 {
+		return "1 " + singular
+	}
+	return fmt.Sprintf("%d %s", n, plural)
 }
 
 // RenameText explains the teams' names. It is empty if no team was renamed after the period.

@@ -102,11 +102,20 @@ func (n *newer) writeNeeds() {
 				Rules: visible(strings.Join(need.Rules, ", ")), TeamID: s.TeamID,
 			})
 		}
+		if n.hadNoAgent(s) {
+			continue
+		}
 		n.summary.Page.addSpan(s)
 		if s.Supervision == callerteam.Enforce && slices.ContainsFunc(s.needs, lacksSecondPerson) {
 			n.summary.Page.WeakSpans++
 		}
 	}
+}
+
+// hadNoAgent reports whether a span is known to end before its team's first agent, as during setup.
+func (n *newer) hadNoAgent(s *span) bool {
+	joined, ok := n.joined[s.team]
+	return s.from >= max(n.statement.EscapesFrom, n.statement.StatesFrom) && (!ok || joined >= s.to)
 }
 
 // needsIn returns what the calls need in a team. Without supervision, no call reaches the policy.

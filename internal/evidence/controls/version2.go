@@ -35,6 +35,7 @@ type newer struct {
 	renamed  *control.Renamed // for the next link
 	outside  map[nhi.ID]*stay // the open ones, by agent
 	stays    []*stay
+	joined   map[nhi.ID]int64 // when each team got its first agent; the zero ID is for no team
 
 	policyFile io.Writer
 	policies   []published // in force during the period
@@ -44,7 +45,7 @@ func (d *deriver) startVersion2() {
 	d.history = control.NewHistoryV2(d.name)
 	d.newer = &newer{
 		deriver: d, longArguments: d.files.open(LongArgumentsFile), changes: make(map[uint64]described),
-		coverage: control.NewCoverage(d.name), outside: make(map[nhi.ID]*stay),
+		coverage: control.NewCoverage(d.name), outside: make(map[nhi.ID]*stay), joined: make(map[nhi.ID]int64),
 		policyFile: d.files.open(PoliciesFile), policies: []published{{Policy: rules.Default(), from: d.from}},
 	}
 	s := d.summary

@@ -12,6 +12,7 @@ import (
 // The ways to weaken the control that version 2 adds.
 const (
 	LeftRule           = "left the rule"
+	OpenedExit         = "lets agents leave the rule"
 	ChangedCaller      = "changed who is barred from approving"
 	ShortenedRetention = "shortened retention"
 )
@@ -78,6 +79,9 @@ func (h *History) rulesChange(l *Link, payload []byte, released Change) (c Chang
 		return released, nil
 	}
 	c.add("", "published a policy")
+	if len(h.policy.approvalRules) > 0 && !next.AsksAnyone() {
+		c.add("", "left no rule that asks for approval")
+	}
 	weakens := map[rules.Effect]string{rules.WeakensRule: ChangedRule, rules.WidensApprovers: WidenedApprovers}
 	for _, d := range old.Compare(next, h.name) {
 		c.add(weakens[d.Effect], "%s", d.Text)

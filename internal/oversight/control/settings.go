@@ -32,7 +32,7 @@ func (c *Coverage) describeSignIn(old, s *State) {
 	position := func(rules []SignInRule, group string) int {
 		return slices.IndexFunc(rules, func(r SignInRule) bool { return r.Group == group })
 	}
-	weakens := map[bool]string{true: LeftRule}
+	weakens := map[bool]string{true: OpenedExit}
 	for _, was := range old.Rules {
 		if position(s.Rules, was.Group) < 0 {
 			fallsThrough := covers(was) && slices.ContainsFunc(s.Rules, func(r SignInRule) bool { return !covers(r) })
@@ -104,7 +104,7 @@ func (c *Coverage) describeStarters(old, s *State) {
 	}
 }
 
-// describeRetention marks a shorter life of requests or their arguments.
+// describeRetention marks a shorter life of requests or their arguments, once the tenant has had an agent.
 func (c *Coverage) describeRetention(old, s *State) {
 	c.change.Replaces = true
 	var before map[string]uint64
@@ -114,7 +114,7 @@ func (c *Coverage) describeRetention(old, s *State) {
 	for _, class := range keysOfBoth(before, s.Days) {
 		was, is := before[class], s.Days[class]
 		var weakens string
-		if is != 0 && (was == 0 || is < was) && (class == "approvals" || class == "arguments") {
+		if len(c.places) > 0 && is != 0 && (was == 0 || is < was) && (class == "approvals" || class == "arguments") {
 			weakens = ShortenedRetention
 		}
 		switch {

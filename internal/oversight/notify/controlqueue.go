@@ -31,9 +31,10 @@ const (
 
 	batchWindow     = 30 * time.Second
 	maxBatchChanges = 500
-	// One change of the sign-in rules moves each person when their token is next renewed. So after a
-	// mail about such moves, the next ones wait, unless another change is mailed first.
+	// One change of the sign-in rules moves each person when their token is next renewed. So after
+	// maxSignInMails about such moves, the next ones wait for the window's end, or for another change.
 	signInWindow    = signin.TokenLifetime
+	maxSignInMails  = 3
 	controlLifetime = 7 * 24 * time.Hour // a broken channel may be repaired only after a weekend
 
 	// A replaced or removed channel gets copies for formerLifetime, so that an admin cannot hide a
@@ -63,8 +64,9 @@ type controlRow struct {
 	Former []formerChannel `cbor:"4,keyasint,omitempty"`
 
 	// From level.Escapes; see signInWindow.
-	HasSignIn  bool  `cbor:"5,keyasint,omitzero"`
-	QuietUntil int64 `cbor:"6,keyasint,omitzero"`
+	OnlySignIns bool  `cbor:"5,keyasint,omitzero"` // the batch has no other change
+	SignInMails int   `cbor:"6,keyasint,omitzero"` // such batches in the window
+	WindowEnd   int64 `cbor:"7,keyasint,omitzero"`
 }
 
 type formerChannel struct {
@@ -151,9 +153,9 @@ func (a announcer) extendBatch(v ledger.View, leaf *verify.Leaf, ofStatus bool, 
 		return
 	}
 	due := leaf.Time + int64(batchWindow)
-	if control.IsSignIn(leaf.Kind) {
-		row.HasSignIn = true
-		due = max(due, row.QuietUntil)
+	row.OnlySignIns = control.IsSignIn(leaf.Kind) && (row.Count == 0 || row.OnlySignIns)
+	if row.OnlySignIns && row.SignInMails >= maxSignInMails {
+		due = max(due, row.WindowEnd)
 	}
 	if row.Count++; row.Count == 1 {
 		row.Batch.From, row.Due = leaf.Index, due
@@ -202,9 +204,12 @@ func (r *controlRow) flush(v ledger.View, at int64, to uint64) []ledger.Write {
 	writes = append(writes, outbox.Queue(v, at, m, outbox.Routing{Accepts: func(t string) bool { return t == channel.Email }})...)
 	// The oldest configurations stay, so that a series of new ones cannot push out the one that people read.
 	slices.SortFunc(r.Former, func(a, b formerChannel) int { return cmp.Compare(a.Channel.Index, b.Channel.Index) })
-	next := controlRow{Former: r.Former[:min(len(r.Former), maxFormer)], QuietUntil: r.QuietUntil}
-	if r.HasSignIn {
-		next.QuietUntil = at + int64(signInWindow)
+	next := controlRow{Former: r.Former[:min(len(r.Former), maxFormer)], SignInMails: r.SignInMails, WindowEnd: r.WindowEnd}
+	if r.OnlySignIns {
+		if at >= next.WindowEnd {
+			next.SignInMails, next.WindowEnd = 0, at+int64(signInWindow)
+		}
+		next.SignInMails++
 	}
 	return append(writes, next.write())
 }

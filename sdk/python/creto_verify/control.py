@@ -248,7 +248,8 @@ class _Verifier(Prover):
             return [("escapes", "not counted: that needs version 2 of the record, from feature level 8")]
         if counted_from >= self.header.end:
             return [("escapes", "not counted: the cluster was below feature level 8")]
-        text = f"{causes.total()} of the dangerous calls that reached the ledger were allowed without a second person"
+        calls = "call reached the ledger and was" if causes.total() == 1 else "calls reached the ledger and were"
+        text = f"{causes.total()} dangerous {calls} allowed without a second person"
         if counted_from > self.header.begin:
             text += f" since {format_time(counted_from)}"
         if causes:

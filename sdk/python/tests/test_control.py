@@ -293,7 +293,7 @@ class Version2(EveryVersion, unittest.TestCase):
         self.assertEqual(code, 0, text)
         self.assertIn("except for 7 files", text.splitlines()[0])
         self.assertIn("not checked report.html, periods.csv, changes.csv, gaps.csv, outside.csv, rules.csv, policies.txt, names", text)
-        self.assertRegex(text, r"escapes +6 of the dangerous calls .*\n +unobserved +not checked")
+        self.assertRegex(text, r"escapes +6 dangerous calls .*\n +unobserved +not checked")
         self.assertIn("not checked approvals.csv, escapes.csv, long-arguments.txt,", self.run_main(self.dir / RECORD)[1])
         summary = json.loads(self.run_main(self.dir, "-o", "json")[1])[0]["controls"]
         self.assertEqual((summary["version"], summary["escapes"], summary["complete"]), (2, {"rows": 6}, True))

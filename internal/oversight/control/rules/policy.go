@@ -88,6 +88,11 @@ func (p *Policy) rule(id string) *rule {
 	return p.rules[i]
 }
 
+// AsksAnyone reports whether a rule asks for approval.
+func (p *Policy) AsksAnyone() bool {
+	return slices.ContainsFunc(p.rules, func(r *rule) bool { return r.chain != "" })
+}
+
 // Annotations returns the values of one annotation of some rules. It skips those that lack it.
 func (p *Policy) Annotations(name string, ids []string) (values []string) {
 	for _, id := range ids {
