@@ -151,6 +151,9 @@ func shrink(t *testing.T, failed result, m mutation) result {
 var regressions = [][]step{
 	// A delegation expires after the level is raised, and before any event changes a state.
 	{{"move an agent's account", 0, 2, 0}, {raiseLevel, 0, 0, 0}, {"wait", 2, 0, 0}},
+	// An agent, or its person, is suspended while the level is raised.
+	{{"suspend or revoke an agent", 342, 1, 0}, {raiseLevel, 0, 0, 0}, {"move an agent's account", 662, 696, 195}, {"resume", 0, 0, 0}},
+	{{"suspend or revoke a person", 342, 1, 0}, {raiseLevel, 0, 0, 0}, {"move an agent's account", 662, 696, 195}, {"resume", 0, 0, 0}},
 }
 
 const fixedSeeds = 24

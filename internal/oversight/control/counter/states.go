@@ -139,10 +139,6 @@ func (u *update) linkAgent(agent nhi.ID) {
 		for _, account := range d.Accounts {
 			u.linkAccount(account)
 		}
-		owner := slices.Concat([]byte{prefixOwner}, d.Person[:], agent[:])
-		if _, known := u.get(owner); !known {
-			u.set(owner, []byte{})
-		}
 	}
 	u.linkState(control.State{Type: control.AgentState, Subject: agent, Delegations: delegations})
 }
@@ -172,6 +168,7 @@ func (u *update) delegationsOf(agent nhi.ID) (list []control.Delegation) {
 				continue
 			}
 		}
+		u.noteOwners(agent, id)
 		if chain, err := registry.ResolveChain(rv, id, asOf); err == nil {
 			list = append(list, delegationOf(chain))
 		}
@@ -183,6 +180,17 @@ func (u *update) delegationsOf(agent nhi.ID) (list []control.Delegation) {
 		list = append(list[:maxDelegations], control.Delegation{Person: list[maxDelegations].Person})
 	}
 	return list
+}
+
+// noteOwners makes an agent follow the people in its chain, also while one of them is suspended.
+func (u *update) noteOwners(agent nhi.ID, link nhi.LinkID) {
+	chain, _ := registry.Walk(ledger.RegistryView(u.view), link, u.view.NextIndex())
+	for _, record := range chain {
+		key := slices.Concat([]byte{prefixOwner}, record.Link.Issuer[:], agent[:])
+		if _, known := u.get(key); !known {
+			u.set(key, []byte{})
+		}
+	}
 }
 
 func isFromPerson(rv registry.View, l *registry.Link, asOf uint64) bool {
@@ -227,10 +235,7 @@ func (u *update) followLogin(agent nhi.ID, link nhi.LinkID) {
 
 // followIdentity links an agent that was suspended, resumed or revoked, or the agents of such a person.
 func (u *update) followIdentity(id nhi.ID) {
-	var agents []nhi.ID
-	if u.has(control.AgentState, id) {
-		agents = append(agents, id)
-	}
+	agents := []nhi.ID{id} // an agent that was suspended before level.Escapes has no state yet
 	prefix := append([]byte{prefixOwner}, id[:]...)
 	u.view.Scan(Table, prefix, nil, false, func(key, _ []byte) bool {
 		agents = append(agents, nhi.ID(key[len(prefix):]))

@@ -96,8 +96,8 @@ func (p *Policy) AsksAnyone() bool {
 // Annotations returns the values of one annotation of some rules. It skips those that lack it.
 func (p *Policy) Annotations(name string, ids []string) (values []string) {
 	for _, id := range ids {
-		if r := p.rule(id); r != nil && r.annotations[types.Ident(name)] != "" {
-			values = append(values, string(r.annotations[types.Ident(name)]))
+		if r := p.rule(id); r != nil && r.annotations[types.AnnotationKey(name)] != "" {
+			values = append(values, string(r.annotations[types.AnnotationKey(name)]))
 		}
 	}
 	return values
