@@ -26,7 +26,9 @@ ESCAPE_COLUMNS = (
     *COLUMNS[: COLUMNS.index("caused_by")],
     *("effects", "cause", "allowed_at", "event", "team_id", "person_id", "agent_id", "leaf_hash"),
 )
-APPROVALS, ESCAPES, LONG_ARGUMENTS = "approvals.csv", "escapes.csv", "long-arguments.txt"
+APPROVALS = "approvals.csv"
+ESCAPES = "escapes.csv"
+LONG_ARGUMENTS = "long-arguments.txt"
 ABSENT, PRUNED = "erased or withheld", "removed by retention"
 MAX_WAITING_ROWS = 1000
 MAX_ARGUMENTS = 4000  # characters; version 1 cuts longer ones
@@ -99,27 +101,27 @@ def event_cells(body: Record, addenda: dict[bytes, bytes], whole: bool = False) 
     return cells | {"arguments": visible(text), "arguments_state": "included"}
 
 
-class Names:
+class Names(dict[bytes, str]):
     """The names that a record has given so far. With unique, it may name an ID only once."""
 
     def __init__(self, unique: bool = False) -> None:
+        super().__init__()
         self._unique = unique
-        self._names: dict[bytes, str] = {}
         self._size = 0
 
     def add(self, who: bytes, name: str) -> None:
         """Store a name. Raises DecodeError."""
         self._size += len(name.encode())
-        if len(self._names) == MAX_NAMES or self._size > MAX_NAME_BYTES:
+        if len(self) == MAX_NAMES or self._size > MAX_NAME_BYTES:
             raise DecodeError("the file has too many names")
-        if self._unique and who in self._names:
+        if self._unique and who in self:
             raise DecodeError(f"the file names {id_text(who)} twice")
         if any(who):  # or a request without a team would get one
-            self._names[who] = name
+            self[who] = name
 
-    def get(self, who: bytes) -> str:
+    def text(self, who: bytes) -> str:
         """Return a name, or else the ID. Escaping is slow, so it is left until a row needs the name."""
-        return visible(self._names.get(who, "")) or _optional_id(who)
+        return visible(self.get(who, "")) or _optional_id(who)
 
 
 def _optional_id(who: bytes) -> str:
@@ -147,7 +149,7 @@ class _Table:
     def __init__(self, names: Names, columns: tuple[str, ...]) -> None:
         self.digest = hashlib.sha256("\ufeff".encode() + csv_line(columns))
         self.argument_states: Counter[str] = Counter()
-        self._name = names.get
+        self._name = names.text
         self._columns = columns
 
     def _call_cells(self, link: Record, facts: Record, person: bytes, agent: bytes) -> Row:
@@ -198,7 +200,8 @@ class ApprovalsTable(_Table):
     """Hashes and counts the rows. It keeps the open requests and a bounded number of ended ones."""
 
     def __init__(self, names: Names | None = None, columns: tuple[str, ...] = COLUMNS) -> None:
-        super().__init__(names or Names(), columns)
+        self.names = Names() if names is None else names
+        super().__init__(self.names, columns)
         self.decisions: Counter[str] = Counter()
         self._open: dict[int, Row] = {}
         self._queue: deque[tuple[int, Row]] = deque()  # not written yet, in the order of the log
