@@ -23,6 +23,7 @@ func TestConsoleApprovesASalesMark(t *testing.T) {
 	bob.accept()
 	eve.signIn()
 	ada.approvePrices()
+	r.callModel(eve.login(200).Token, provider.Large, 200) // the gateway chooses its book while there is only one
 	setup := r.reader()
 	orPanic(0, setup.publishPrices(t.Context(), new(planItem), orPanic(invoicing.ParseBook([]byte(sellingPrices))), false))
 	ada.approvePrices()
