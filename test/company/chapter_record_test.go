@@ -45,7 +45,7 @@ func controlRecord(t *testing.T, c *company) {
 	wantRows(t, auditor.path("record/approvals.csv"), "request directory", "^"+request+`\|.`)
 	wantRows(t, auditor.path("record/approvals.csv"), "arguments", `^raise by [\d.]+ USD \(period: \w+\) until 2`)
 	wantRows(t, auditor.path("record/periods.csv"), "team supervision duration set_by", `^research\|record\|[\d.]+m?s\|platform-lead@example.com$`)
-	wantRows(t, auditor.path("record/changes.csv"), "author weakens", `^platform-lead@example.com\|lowered supervision$`)
+	wantRows(t, auditor.path("record/changes.csv"), "author weakens", `^platform-lead@example.com\|lowered supervision, left the rule$`)
 	wantRows(t, auditor.path("record/gaps.csv"), "type agent", `^hook_missing\|cleo-agent$`, `^restore\|$`)
 
 	c.directory.deactivate(t, approver)
