@@ -47,7 +47,7 @@ func wantNewer(t *testing.T, name string, file []byte, trust *verify.Trust, want
 func TestNewerFileFormats(t *testing.T) {
 	trust := readTestTrust(t, "cluster-trust.txt")
 	for _, f := range formats {
-		wantNewer(t, "version of "+f.magic, bytes.Replace([]byte(f.magic), []byte("/v1"), []byte("/v2"), 1), trust, true)
+		wantNewer(t, "version of "+f.magic, []byte(f.magic[:len(f.magic)-2]+"9\n"), trust, true)
 		if _, err := verify.VerifyAny(bytes.NewReader([]byte(f.magic)), trust, verify.Options{}); errors.Is(err, verify.ErrNewerVersion) {
 			t.Errorf("package verify takes the current format %q for a newer one", f.magic)
 		}
