@@ -23,7 +23,11 @@ func TestConsoleApprovesASalesMark(t *testing.T) {
 	bob.accept()
 	eve.signIn()
 	ada.approvePrices()
-	r.callModel(eve.login(200).Token, provider.Large, 200) // the gateway chooses its book while there is only one
+	token := eve.login(200).Token
+	r.await("the gateway to choose its book, while there is only one", func() bool {
+		status, _ := r.post("/inference/v1/chat/completions", token, "{}")
+		return status != 503
+	})
 	setup := r.reader()
 	orPanic(0, setup.publishPrices(t.Context(), new(planItem), orPanic(invoicing.ParseBook([]byte(sellingPrices))), false))
 	ada.approvePrices()
@@ -69,7 +73,7 @@ func TestConsoleApprovesASalesMark(t *testing.T) {
 
 	// Marking the book of model calls would stop them.
 	send(spec.PriceBookID, true)
-	r.callModel(eve.login(200).Token, provider.Large, 200)
+	r.callModel(token, provider.Large, 200)
 	path = "~" + ada.see(200, "~/prices", nil, `/prices/\w+/mark`)
 	ada.see(409, path, formOf("sales=true&passkey=prepare"), "prices model calls")
 }
