@@ -40,7 +40,9 @@ func TestHeartbeatsThatChangeSomethingAreQueued(t *testing.T) {
 			if c.at != nil {
 				self = c.at
 			}
-			beside(rpc, self, func(raft.RPC) {
+			terms := newTermGuard(nil)
+			terms.term.Store(5)
+			beside(rpc, self, terms, func(raft.RPC) {
 				handled++
 				c.at.state = c.then
 			}, func(q raft.RPC) {

@@ -30,6 +30,7 @@ type Node struct {
 
 	raft     *raft.Raft
 	store    *failstop
+	terms    *termGuard
 	wal      storage
 	segments *segments // of wal
 	end      *endNote  // of wal
@@ -207,6 +208,7 @@ func (n *Node) openStore() error {
 		late: n.storageLate, leading: n.rawLeading, fail: n.storageFailed, dead: n.dead, release: n.closed,
 		observe: n.observeStore,
 	}
+	n.terms = newTermGuard(n.store)
 	raw, err := n.wal.Get(keyHistory)
 	if err != nil {
 		return fmt.Errorf("read configuration history: %w", err)
@@ -319,7 +321,7 @@ func (n *Node) start() (err error) {
 			err = fmt.Errorf("start raft: %v", p)
 		}
 	}()
-	n.raft, err = raft.NewRaft(rc, &adapter{n: n, last: applied}, cache, n.store, &snapshotStore{*snapshots, n.started}, n.trans)
+	n.raft, err = raft.NewRaft(rc, &adapter{n: n, last: applied}, cache, n.terms, &snapshotStore{*snapshots, n.started}, n.trans)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}

@@ -276,7 +276,7 @@ func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 			self = t.n.raft
 		default:
 		}
-		beside(t.withCondition(rpc), self, handle, t.enqueue)
+		beside(t.withCondition(rpc), self, t.n.terms, handle, t.enqueue)
 	})
 }
 
@@ -301,7 +301,7 @@ type standing interface {
 // leader, and does not forget it while it is a candidate: if its log is the shorter one, a cluster that has no third node elects nobody
 // any more. A heartbeat that such a change has overtaken goes through the queue once more, where it makes a follower, which does forget.
 // self is nil until the library has started.
-func beside(rpc raft.RPC, self standing, handle, enqueue func(raft.RPC)) {
+func beside(rpc raft.RPC, self standing, terms *termGuard, handle, enqueue func(raft.RPC)) {
 	beat, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || self != nil && beat.Term < self.CurrentTerm() {
 		handle(rpc) // refuses it
@@ -311,7 +311,10 @@ func beside(rpc raft.RPC, self standing, handle, enqueue func(raft.RPC)) {
 		enqueue(rpc)
 		return
 	}
-	handle(rpc)
+	if !terms.during(beat.Term, func() { handle(rpc) }) {
+		enqueue(rpc)
+		return
+	}
 	if self.State() != raft.Follower {
 		enqueue(raft.RPC{Command: beat, RespChan: make(chan raft.RPCResponse, 1)})
 	}
