@@ -328,8 +328,11 @@ func TestSummaryRepeatsBoundedFailureMessages(t *testing.T) {
 	for i := range 20 {
 		name := fmt.Sprint("TestNoisy", i)
 		emit("output", name, "first line")
-		for range 100 {
+		for j := range 100 {
 			emit("output", name, strings.Repeat("x", 1000))
+			if j == 50 {
+				emit("output", name, "    a_test.go:7: the cause")
+			}
 		}
 		emit("output", name, "last line")
 		emit(failed, name, "")
@@ -350,7 +353,7 @@ func TestSummaryRepeatsBoundedFailureMessages(t *testing.T) {
 	emit("output", "TestHung/Sub", "panic: test timed out")
 	got += summary("TestHung")
 	for _, want := range []string{
-		"got 60 processes", "first line", "[90 lines omitted]", "last line", "16 more failed tests", "panic: test timed out",
+		"got 60 processes", "first line", "[48 lines omitted]", "the cause", "[46 lines omitted]", "last line", "16 more failed tests", "panic: test timed out",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the summary lacks %q:\n%s", want, got)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -166,7 +167,7 @@ func (r *report) summary() string {
 // Limits of the failure messages in a summary.
 const (
 	excerptTests = 5
-	excerptLines = 12 // per test, half from the start and half from the end
+	excerptLines = 12 // per test
 	excerptWidth = 240
 )
 
@@ -184,14 +185,36 @@ func (r *report) excerpts() string {
 			break
 		}
 		fmt.Fprintf(&b, "  output of %s %s:\n", res.dir, res.name)
-		lines := res.output
-		if extra := len(lines) - excerptLines; extra > 0 {
-			const half = excerptLines / 2
-			lines = slices.Concat(lines[:half], []string{fmt.Sprintf("[%d lines omitted]", extra)}, lines[half+extra:])
-		}
-		for _, line := range lines {
+		for _, line := range excerpt(res.output) {
 			fmt.Fprintf(&b, "    %.*s\n", excerptWidth, line)
 		}
 	}
 	return b.String()
+}
+
+// testMessage matches the first line of a call of t.Log or t.Error.
+var testMessage = regexp.MustCompile(`^\s*\w+\.go:\d+: `)
+
+// excerpt returns the start and the end of a test's output. It also has the first lines of the last
+// messages, because the logs of servers often follow the failure.
+func excerpt(lines []string) []string {
+	const third = excerptLines / 3
+	var kept []string
+	messages, omitted := 0, 0
+	for i, line := range slices.Backward(lines) {
+		atEdge := i < third || i >= len(lines)-third || len(lines) <= excerptLines
+		if !atEdge && (messages == third || !testMessage.MatchString(line)) {
+			omitted++
+			continue
+		}
+		if !atEdge {
+			messages++
+		}
+		if omitted > 0 {
+			kept = append(kept, fmt.Sprintf("[%d lines omitted]", omitted))
+		}
+		kept, omitted = append(kept, line), 0
+	}
+	slices.Reverse(kept)
+	return kept
 }
