@@ -60,7 +60,9 @@ var tasks = map[string][]string{
 
 func workOnTasks(_ string, body []byte) provider.Script {
 	turn := bytes.Count(body, []byte(`"type":"tool_result"`))
-	if bytes.Contains(body, []byte("Ask the wiki")) && bytes.Contains(body, []byte("creto-wiki__whoami")) && turn == 0 {
+	// The gateway waits only 45 seconds for an approval, and then tells the model to repeat the call.
+	pending := turn > 0 && bytes.Contains(body[bytes.LastIndex(body, []byte(`"type":"tool_result"`)):], []byte("Approval request"))
+	if bytes.Contains(body, []byte("Ask the wiki")) && bytes.Contains(body, []byte("creto-wiki__whoami")) && (turn == 0 || pending) {
 		return provider.Script{Tool: "mcp__creto-wiki__whoami", Arguments: "{}"}
 	}
 	for prompt, commands := range tasks {

@@ -30,10 +30,12 @@ func newRunNode(g *callSigner) *runNode {
 	return n
 }
 
-func (n *runNode) offer() {
+func (n *runNode) offer() { n.offerFor(int64(10*time.Minute), int64(2*time.Minute)) }
+
+func (n *runNode) offerFor(ttl, lease int64) {
 	n.submit(n.admin, n.node.key, n.event(n.Tenant, n.node.id, kind.Offer, &kind.OfferBody{
 		Classes: []kind.Class{kind.UserspaceKernel}, Templates: []nhi.Digest{n.template.ID()},
-		Capacity: 8, TTL: int64(10 * time.Minute), Lease: int64(2 * time.Minute),
+		Capacity: 8, TTL: ttl, Lease: lease,
 	}))
 }
 

@@ -53,6 +53,7 @@ func TestFindRuns(t *testing.T) {
 	lane.Integration(t)
 	s := startMemberTenant(t)
 	e := &findRunsTest{runNode: newRunNode(s.calls), tenant: s, judge: s.newPerson("judge", roles.Approver)}
+	e.offerFor(kind.MaxNodeTTL, kind.MaxLease) // its runs stay open through the steps, however long those take
 	e.service = e.Servers()[0].newApprovalService()
 	e.byAuthority(approvalkind.Publish, &approvalkind.PublishBody{
 		Hard: `@id("all") permit (principal, action, resource);`,
