@@ -42,6 +42,7 @@ func (h mcpHost) newGateway(ctx context.Context, conn grpc.ClientConnInterface, 
 		Log: s.log.With("component", "mcp"), Origin: s.consoleOrigin(), Peers: h, Tokens: tokens,
 		OpenClientToken: func(text string) (token, server string) { return signIn.OpenClientToken(s.cfg.MCP.Tenant, text) },
 		ConnectionsURL:  s.consoleOrigin() + console.ConnectionsPath(s.cfg.MCP.Tenant),
+		SetAliases:      s.domains.Escapes.SetAliases,
 	}
 	for _, provider := range s.cfg.Console.OIDC {
 		if provider.Tenant == o.Tenant {

@@ -77,7 +77,7 @@ func (s *Selection) TakeFrom(chain Chain, l *Link) bool {
 // Finding is what the edge knows about an escape.
 type Finding struct {
 	// Unenforced means that the tenant's Rules would have asked in a team that enforces. Otherwise
-	// the Rules are built in.
+	// the Rules are built in, or are for another name of the call's MCP server.
 	Unenforced bool     `cbor:"1,keyasint,omitzero"`
 	Rules      []string `cbor:"2,keyasint"`
 	Effects    []string `cbor:"3,keyasint,omitempty"`

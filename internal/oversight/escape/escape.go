@@ -42,11 +42,11 @@ var builtIn = sync.OnceValue(func() *authz.Engine {
 
 // Find returns an encoded control.Finding, or nil if the call has not escaped. It has the type of
 // oversight.Config.FindEscape.
-func Find(q *oversight.Question, chains []byte) []byte {
+func (finder *Finder) Find(q *oversight.Question, chains []byte) []byte {
 	f := control.Finding{Rules: askedIfEnforced(q, chains)}
 	f.Unenforced = len(f.Rules) > 0
 	if !f.Unenforced {
-		f.Rules = askedByBuiltIn(q.Request)
+		f.Rules = append(finder.askedUnderAlias(q, chains), askedByBuiltIn(q.Request)...)
 	}
 	if len(f.Rules) == 0 {
 		return nil

@@ -57,6 +57,8 @@ type Options struct {
 	OpenClientToken func(text string) (token, server string)
 	// ConnectionsURL is the console's page on which a person accepts an agent.
 	ConnectionsURL string
+	// SetAliases is told, before a configuration applies, the other names of each server that has several.
+	SetAliases func(tenant nhi.ID, aliases map[string][]string)
 }
 
 // Gateway is the HTTP handler for Prefix and MetadataPrefix.
@@ -147,6 +149,9 @@ func (g *Gateway) apply(c *Config) error {
 		g.memory = newMemory(c.MaxRequestBytes)
 	} else if c.Listen != old.Listen || c.MetricsListen != old.MetricsListen || c.TLS != old.TLS || c.StateDir != old.StateDir || c.MaxRequestBytes != old.MaxRequestBytes {
 		return errors.New("a change of listen, metrics_listen, tls, state_dir or max_request_bytes needs a restart")
+	}
+	if g.SetAliases != nil {
+		g.SetAliases(g.Tenant, c.aliases())
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

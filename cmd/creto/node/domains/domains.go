@@ -54,6 +54,7 @@ type Domains struct {
 	Stripe    *stripe.Stripe
 	Calls     inference.Calls
 	Oversight *oversight.Oversight
+	Escapes   *escape.Finder
 	Sandbox   *sandbox.Sandbox
 	Outbox    *outbox.Outbox
 	Messaging *messaging.Messaging
@@ -61,12 +62,12 @@ type Domains struct {
 
 // New makes the rooms and wires them.
 func New() *Domains {
-	m := meter.New()
+	m, escapes := meter.New(), new(escape.Finder)
 	o := oversight.New(oversight.Config{
 		PeriodEnd: periodEnd(m), Reserver: reserver{m}, Performer: performer{m}, Tree: Tree, Ancestors: Ancestors, Notifier: notify.Notifier{},
 		ParseTool: toolinput.Parse, ParseToolWithout: toolinput.ParseWithout, RaiseBudget: performer{m}.raiseBudget,
 		InRun: inRun, Reassigned: signin.Reassigned, NamesClient: origin.NamesClient, GroupRoles: signin.ChainRoles{},
-		FindEscape: escape.Find,
+		FindEscape: escapes.Find,
 	})
 	return &Domains{
 		Meter:     m,
@@ -80,6 +81,7 @@ func New() *Domains {
 		Stripe:    stripe.New(m),
 		Calls:     inference.New(m).WithTeams(ownLoginTeams{}),
 		Oversight: o,
+		Escapes:   escapes,
 		Messaging: messaging.New(messaging.Config{Meter: m, Stopped: killSwitched}),
 		Outbox:    notify.NewOutbox(o),
 		Sandbox:   sandbox.New(charger{m}).WithSessions(sandbox.SessionConfig{Spend: charger{m}.spend, Stopped: killSwitched, Shortfall: describeShortfall}),

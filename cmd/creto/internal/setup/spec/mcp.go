@@ -62,6 +62,22 @@ func (f *File) MCPConfig(include Include) ([]byte, error) {
 // serverProblem matches the gateway's error about one of its servers.
 var serverProblem = regexp.MustCompile(`servers(\[\d+\])(?:: |\.)(.*)`)
 
+// warnOfUnguardedAliases names the entries through which one person can call a server that needs two.
+func (f *File) warnOfUnguardedAliases() {
+	guarded := make(map[string]string) // by endpoint
+	for _, s := range f.MCPServers {
+		if s.Approval == secondPerson && s.Endpoint() != "" {
+			guarded[s.Endpoint()] = s.Name
+		}
+	}
+	for i, s := range f.MCPServers {
+		if name, ok := guarded[s.Endpoint()]; ok && s.Approval != secondPerson {
+			f.warnAt(fmt.Sprintf("mcp_servers[%d].name", i), fmt.Sprintf(
+				"is the same server as %s but needs no second person, so the control record lists its calls as escapes; add approval: %s", name, secondPerson))
+		}
+	}
+}
+
 // validateMCP loads mcp.yaml as a node would, and reports a problem at its place in the description.
 func (f *File) validateMCP() error {
 	if len(f.MCPServers) == 0 {
@@ -75,6 +91,7 @@ func (f *File) validateMCP() error {
 			return f.ErrorAt(key, "write %s, or remove this key", secondPerson)
 		}
 	}
+	f.warnOfUnguardedAliases()
 	text, err := f.MCPConfig(func(_, source string) string { return source })
 	if err != nil {
 		return f.ErrorAt("mcp_servers", "%v", err)
