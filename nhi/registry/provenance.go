@@ -17,6 +17,7 @@ type Provenance struct {
 	Job          uint64   `cbor:"4,keyasint,omitzero"`  // index of the event that describes the CI job
 	Starters     []nhi.ID `cbor:"5,keyasint,omitempty"` // the people who match the job's user
 	NeedsStarter bool     `cbor:"6,keyasint,omitzero"`  // without Starters, no second person can be asked
+	Workload     bool     `cbor:"7,keyasint,omitzero"`  // a workload obtained the token; from level 8
 }
 
 // The last byte of a provenance's key in TableRegistration.
@@ -48,7 +49,7 @@ func TokenProvenance(v View, id nhi.Digest) Provenance { return provenanceOf(v, 
 func SetTokenProvenance(id nhi.Digest, p Provenance) []Write { return p.writes(id[:], ofToken) }
 
 func (p Provenance) writes(id []byte, what byte) []Write {
-	if p.Maker.IsZero() && p.Job == 0 {
+	if p.Maker.IsZero() && p.Job == 0 && !p.Workload {
 		return nil
 	}
 	return []Write{set(TableRegistration, provenanceKey(id, what), p)}

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 
@@ -79,6 +80,17 @@ func twoPeople(t *testing.T, c *company) {
 		request := job.wantWaits(t)
 		approveWithTom(t, request, sue, "started the CI job", func() { job.wantRuns(t) })
 		wantText(t, tom.browser.Get(t, c.console("/approvals/"+request)).Body, "octo-sue", "4711")
+
+		// A JWT that names no user lets anybody approve, so the record marks the request.
+		from := time.Now().UTC().Format(time.RFC3339Nano)
+		job = c.newScript(c.jobToken(t, jwt.MapClaims{"repository_id": "8", "event_name": "push"}))
+		sue.decide(t, job.wantWaits(t), "approve")
+		job.wantRuns(t)
+		const marked = "1 approved request came from a workload whose starter was not identified"
+		wantText(t, o.authority.creto(t, "audit", "controls", "--from", from, "--out", "no-starter"), marked)
+		wantOnlyRows(t, o.authority.path("no-starter/approvals.csv"), "agent caused_by decided_by", "", "release|not identified (starter)|sue@example.com")
+		wantText(t, readFile(t, o.authority.path("no-starter/report.html")), marked, "Starter not identified")
+		wantText(t, o.authority.runPythonVerifier(t, "--trust", o.path("cluster/trust.txt"), "no-starter").stdout, "may be the approver: 1")
 	})
 
 	t.Run("an agent in a colleague's name", func(t *testing.T) {

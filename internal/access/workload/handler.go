@@ -216,10 +216,11 @@ func exchange(v ledger.View, body *ExchangeBody, at ledger.Stamp) ledger.Decisio
 	if !d.Outcome.Accepted() {
 		return d
 	}
+	provenance := registry.Provenance{Workload: v.Active() >= level.Escapes}
 	if b.ByPerson {
-		maker := registry.Provenance{Maker: b.By, Made: b.Index, Binding: true}
-		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.SetTokenProvenance(body.Token, maker)...)...)
+		provenance.Maker, provenance.Made, provenance.Binding = b.By, b.Index, true
 	}
+	d.Writes = append(d.Writes, ledger.RegistryWrites(registry.SetTokenProvenance(body.Token, provenance)...)...)
 	d.Detail = canon.MustMarshal(issued)
 	return d
 }

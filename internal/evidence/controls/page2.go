@@ -148,6 +148,12 @@ func (s *Summary) OutsideText() string {
 	return counted(s.Page.OutsideAgents, "agent was", "agents were") + " outside the rule for some of the time"
 }
 
+// StarterText counts the approvals that may have had no second person.
+func (s *Summary) StarterText() string {
+	return counted(s.ApprovedWithoutStarter, "approved request came", "approved requests came") +
+		" from a workload whose starter was not identified, and who may be the approver"
+}
+
 func counted(n int, singular, plural string) string {
 	if n == 1 {
 		return "1 " + singular

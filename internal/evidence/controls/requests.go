@@ -77,15 +77,21 @@ func (q *requests) write(r *request) {
 	s.Approvals.add(r.Approval)
 	s.Decisions[r.Decision]++
 	s.countArguments(&r.Call)
+	if s.Page != nil && r.UnknownStarter && (r.Decision == approved || r.Decision == breakGlass) {
+		s.ApprovedWithoutStarter++
+	}
 }
 
 func (q *requests) describe(l *control.Link, f *control.Facts) Approval {
-	var causes []string
+	var causes, named []string
+	var unknownStarter bool
 	for _, c := range f.Causes {
 		who := "not identified"
 		if !c.Human.IsZero() {
 			who = q.name(c.Human)
+			named = append(named, fmt.Sprintf("%s (%s)", who, c.Role))
 		}
+		unknownStarter = unknownStarter || c.Human.IsZero()
 		causes = append(causes, fmt.Sprintf("%s (%s)", who, c.Role))
 	}
 	return Approval{
@@ -94,6 +100,7 @@ func (q *requests) describe(l *control.Link, f *control.Facts) Approval {
 			Operation: visible(f.Operation), Resource: visible(f.Resource), Arguments: visible(f.Parameters), ArgumentsState: argumentsIncluded,
 			Rules: visible(strings.Join(f.Rules, ", ")),
 		},
+		NamedCauses: strings.Join(named, ", "), UnknownStarter: unknownStarter,
 		CausedBy: strings.Join(causes, ", "), Decision: undecided, TeamID: idText(f.Team),
 		PersonID: f.Subject.String(), AgentID: f.Actor.String(), Leaf: fmt.Sprintf("%x", f.Leaf),
 	}

@@ -42,6 +42,8 @@ type Summary struct {
 	Needs        *Table[Need]    `json:"rules,omitempty"`
 	Unobserved   *Unobserved     `json:"unobserved,omitempty"`
 	Page         *pageV2         `json:"-"`
+	// ApprovedWithoutStarter counts the approved requests of workloads whose starter was not identified.
+	ApprovedWithoutStarter int `json:"approved_without_starter,omitempty"`
 
 	Files map[string]string `json:"files"` // SHA-256 of each derived file
 }
@@ -121,6 +123,9 @@ func (s *Summary) Lines() (lines []string) {
 	}
 	add("requests", "%d needed a second person: %s", s.Approvals.Count, s.DecisionText())
 	addRows(s.Approvals.Count, ApprovalsFile, func(i int) string { return s.Approvals.Shown[i].line() })
+	if s.ApprovedWithoutStarter > 0 {
+		add("", "%s", s.StarterText())
+	}
 	if s.WithoutArguments > 0 {
 		add("", "the arguments of %d were erased or withheld", s.WithoutArguments)
 	}

@@ -110,6 +110,10 @@ type Approval struct {
 	DeciderIDs string `csv:"decided_by_ids"`
 	Leaf       string `csv:"leaf_hash"`
 	TeamID     string `csv:"team_id" since:"2"`
+
+	// The page of version 2 shows CausedBy in these two parts.
+	NamedCauses    string
+	UnknownStarter bool
 }
 
 // Period is a time in which a team's settings did not change. Without a team, it is that of a policy.

@@ -20,7 +20,7 @@ var limitsV2 = []string{
 	"that a call is harmless if neither the tenant's rules nor the built-in ones describe it, such as a script in a file",
 	"that an action ran as it was allowed, or where, or how its owner answered the client's own prompt: the client reports those",
 	"that an earlier login was supervised: its token lasts for up to an hour after a later one has come under the rule",
-	"the nodes' own settings, such as their MCP servers, and the members of groups that the identity provider has not reported",
+	"the gateways' own settings, such as the URL of an MCP server, and the members of groups that the identity provider has not reported",
 	"names, which are erasable and stored outside the log; the CSV files also have IDs",
 }
 

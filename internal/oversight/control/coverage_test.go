@@ -63,7 +63,7 @@ func TestCoverageDescribesEachEvent(t *testing.T) {
 		{[]State{signIn(devs, all)}, "removed the sign-in rule of the group ops, which led to lab", ""},
 		{[]State{signIn(SignInRule{"devs", root, true}, all)}, "changed the sign-in rule of the group devs from eng to the top level", OpenedExit},
 		{[]State{switches("off")}, "turned least privilege from on to off", ""},
-		{[]State{starters(true)}, "required a known starter for the jobs of the workload ci", ""},
+		{[]State{starters(true)}, "required a known starter for the jobs of the workload ci, unless their JWT names none", ""},
 		{[]State{starters(true, bob)}, "changed whom the CI users of the workload ci stand for, from none to bob", ChangedCaller},
 		{[]State{starters(false, bob)}, "let jobs of the workload ci ask for approval without a known starter", ChangedCaller},
 		{[]State{retention(map[string]uint64{"usage": 90})}, "set the retention of usage to 90 days", ""},

@@ -93,6 +93,8 @@ func (c *Coverage) describeStarters(old, s *State) {
 	switch {
 	case was.Required && !s.Required:
 		c.change.add(ChangedCaller, "let jobs of the workload %s ask for approval without a known starter", s.Name)
+	case s.Required && (old == nil || !old.Required) && len(s.Claims) == 0:
+		c.change.add("", "required a known starter for the jobs of the workload %s, unless their JWT names none", s.Name)
 	case s.Required && (old == nil || !old.Required):
 		c.change.add("", "required a known starter for the jobs of the workload %s", s.Name)
 	}

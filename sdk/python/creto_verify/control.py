@@ -55,7 +55,7 @@ _LIMITS = (
 )
 _LIMITS_V2 = (
     "that a call is harmless if neither the tenant's rules nor the built-in ones describe it, such as a script in a file",
-    "the nodes' own settings, such as their MCP servers",
+    "the gateways' own settings, such as the URL of an MCP server",
 )
 
 
@@ -312,6 +312,9 @@ class _Verifier(Prover):
             report.summary |= {"version": V2.number, "escapes": {"rows": causes.total()}, "escape_causes": dict(causes)}
             report.statement.append(f"it also has every dangerous call that reached the ledger and was allowed without a second person{exception}")
             report.not_proved += _LIMITS_V2
+            if count := table.approved_without_starter:
+                report.summary["approved_without_starter"] = count
+                report.facts.insert(-1, ("starters", f"approved requests of a workload whose starter was not identified, and may be the approver: {count}"))
         if report.test:
             report.not_proved.append("real time: this is a test ledger whose clock can be moved")
 

@@ -203,6 +203,7 @@ class ApprovalsTable(_Table):
         self.names = Names() if names is None else names
         super().__init__(self.names, columns)
         self.decisions: Counter[str] = Counter()
+        self.approved_without_starter = 0
         self._open: dict[int, Row] = {}
         self._queue: deque[tuple[int, Row]] = deque()  # not written yet, in the order of the log
 
@@ -214,6 +215,7 @@ class ApprovalsTable(_Table):
             "requested_at": format_time(link.time),
             "arguments": visible(facts.parameters),
             "caused_by": ", ".join(causes),
+            "unknown_starter": "" if all(c.human for c in facts.causes) else "true",  # not a column
             "decision": "none",
             **cells,
         }
@@ -263,3 +265,5 @@ class ApprovalsTable(_Table):
     def _write(self, row: Row) -> None:
         super()._write(row)
         self.decisions[row["decision"]] += 1
+        if row["unknown_starter"] and row["decision"] in ("approved", "break-glass"):
+            self.approved_without_starter += 1

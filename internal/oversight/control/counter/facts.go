@@ -101,6 +101,10 @@ func requestFacts(v ledger.View, leaf *verify.Leaf, payload []byte) []linked {
 	f.Team = cmp.Or(r.Team, teamOf(v, r.Account))
 	f.Operation, f.Resource = r.Action.Operation, r.Action.Resource
 	f.Rules, f.Causes = r.Policies, r.Causes
+	// A JWT that names no starter records no job, so the request has no such cause.
+	if token := registry.TokenProvenance(ledger.RegistryView(v), leaf.Token); token.Workload && token.Job == 0 {
+		f.Causes = append(slices.Clone(f.Causes), kind.Cause{Role: kind.CauseStarter, Index: id})
+	}
 	if leaf.Kind == kind.BudgetRequest {
 		f.Parameters = raiseText(&bodyOf[kind.BudgetRequestBody](payload).Raise)
 	} else {

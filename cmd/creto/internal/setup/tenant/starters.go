@@ -61,6 +61,9 @@ func (t *run) planStarters(ctx context.Context, key string, w spec.Workload, bin
 	if want.Required {
 		mode = spec.StarterRequired
 	}
+	if want.Required && len(want.Claims) == 0 {
+		mode += " unless the JWT names none"
+	}
 	item.add(func(ctx context.Context) error { return t.setStarters(ctx, want) },
 		"set the starter of the %s%s: %s, from the claim %s, with %d mapped CI users",
 		workloadItem, w.Name, mode, cmp.Or(w.StarterClaim, strings.Join(workload.UserClaims, " or ")), len(want.users))
