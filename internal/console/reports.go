@@ -121,7 +121,7 @@ var invoiceRenderer = sync.OnceValues(func() (*pdf.Renderer, error) { return pdf
 
 func (c *Console) invoicePDF(r *request) error {
 	number := r.PathValue("number")
-	document, err := report.NewReader(c.cfg.Conn, r.Tenant).InvoiceDocument(r.Context(), number)
+	document, _, err := report.NewReader(c.cfg.Conn, r.Tenant).InvoiceDocument(r.Context(), number)
 	if err != nil {
 		return err
 	}

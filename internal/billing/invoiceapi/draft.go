@@ -189,12 +189,10 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 	j.request.Customer, j.request.Details.Preview = &j.customer.ID, j.preview
 	j.request.Log = &indexedLog{s: b.session, span: j.span, header: header, customer: j.customer.ID}
 	j.request.FindEarlier = func(record *cretov1.Invoice) (*invoicing.Source, error) { return b.earlier(ctx, record) }
-	j.service = invoicing.New(invoicing.Config{
-		Call: func(ctx context.Context, fn func(context.Context, invoicing.Client) error) error {
-			return fn(ctx, b.client)
-		},
-		Warn: func(w *invoicing.Error) { j.warnings = append(j.warnings, w.Problem()) },
-	})
+	j.service = b.newInvoicing(&j.warnings)
+	if err := b.reviewPrevious(ctx, j); err != nil {
+		return err
+	}
 	if j.draft, err = j.service.Prepare(ctx, &j.request); err != nil {
 		return err
 	}
@@ -283,7 +281,7 @@ func (b *batch) issuedIn(ctx context.Context, j *job) ([]*cretov1.Invoice, error
 			return nil, err
 		}
 		r := j.result()
-		r.Issued, r.AlreadyIssued = record, true
+		r.Issued, r.AlreadyIssued, r.Warnings = record, true, b.review(ctx, record, inv)
 		if err := b.emit(r, inv); err != nil {
 			return nil, err
 		}

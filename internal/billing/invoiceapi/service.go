@@ -187,7 +187,9 @@ func (s *session) record(ctx context.Context, number string) (*cretov1.Invoice, 
 
 // GetInvoiceDocument returns the document that is stored with an issued invoice.
 func (s *service) GetInvoiceDocument(ctx context.Context, req *cretov1.GetInvoiceDocumentRequest) (r *cretov1.InvoiceResult, err error) {
-	err = s.withSession(ctx, req.GetTenant(), nil, func(x *session) error {
+	progress, end := s.Scans.Begin(ctx, nhi.ID(req.GetTenant()), func(uint64, uint64) error { return nil })
+	defer end()
+	err = s.withSession(ctx, req.GetTenant(), progress, func(x *session) error {
 		record, err := x.record(ctx, req.GetNumber())
 		if err != nil {
 			return err
@@ -199,7 +201,7 @@ func (s *service) GetInvoiceDocument(ctx context.Context, req *cretov1.GetInvoic
 		if inv == nil {
 			return invoicing.MissingDocument(record)
 		}
-		r = &cretov1.InvoiceResult{Customer: record.GetCustomer(), Issued: record, AlreadyIssued: true, Read: x.info}
+		r = &cretov1.InvoiceResult{Customer: record.GetCustomer(), Issued: record, AlreadyIssued: true, Read: x.info, Warnings: x.review(ctx, record, inv)}
 		return setDocument(r, inv)
 	})
 	return r, toStatus(err)

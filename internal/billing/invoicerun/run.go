@@ -133,8 +133,9 @@ func Download(ctx context.Context, cfg Config, number string, inv *invoice.Invoi
 	if err != nil {
 		return nil, err
 	}
+	var warnings []*invoicing.Error
 	if inv == nil {
-		if inv, err = invoicing.FetchDocument(ctx, cfg.Conn, cfg.Tenant, record.GetNumber()); err != nil {
+		if inv, warnings, err = invoicing.FetchDocument(ctx, cfg.Conn, cfg.Tenant, record.GetNumber()); err != nil {
 			return nil, err
 		}
 	}
@@ -142,7 +143,7 @@ func Download(ctx context.Context, cfg Config, number string, inv *invoice.Invoi
 		return nil, &invoicing.Error{Code: invoicing.RecordMismatch, Err: fmt.Errorf("the ledger has a different invoice %s", number)}
 	}
 	o := &Outcome{Customer: nhi.ID(record.GetCustomer()), State: record.GetState(), Number: record.GetNumber(), Total: inv.Total, Currency: inv.Currency, invoice: inv}
-	o.Payment = record.GetPayment().GetStatus()
+	o.Payment, o.Warnings = record.GetPayment().GetStatus(), warnings
 	o.Name, _, _ = strings.Cut(inv.Details.Buyer, "\n")
 	if err := r.write(ctx, []*Outcome{o}); err != nil {
 		return nil, err

@@ -64,18 +64,20 @@ func addAllowances(ctx context.Context, cl Client, h *verify.CompletenessHeader,
 	if err != nil {
 		return err
 	}
-	needed := func(list []invoice.Allowance, included []invoice.Included, to int64) []invoice.Allowance {
-		return slices.DeleteFunc(slices.Clone(list), func(a invoice.Allowance) bool {
-			return !draft.Additive(a.Meter) || equalsIncluded(list, included, a.Meter, h.From, to)
-		})
-	}
-	t.Allowances = needed(all, t.Included, h.To)
+	t.Allowances = neededAllowances(draft, all, t.Included, h.From, h.To)
 	t.Included = withoutMeters(t.Included, t.Allowances)
 	if t.Billed != nil {
-		t.Billed.Allowances = needed(billed, t.Billed.Included, until)
+		t.Billed.Allowances = neededAllowances(draft, billed, t.Billed.Included, h.From, until)
 		t.Billed.Included = withoutMeters(t.Billed.Included, t.Billed.Allowances)
 	}
 	return nil
+}
+
+// neededAllowances returns the allowances of [from, to) that included units cannot stand for.
+func neededAllowances(draft *invoice.Draft, list []invoice.Allowance, included []invoice.Included, from, to int64) []invoice.Allowance {
+	return slices.DeleteFunc(slices.Clone(list), func(a invoice.Allowance) bool {
+		return !draft.Additive(a.Meter) || equalsIncluded(list, included, a.Meter, from, to)
+	})
 }
 
 // equalsIncluded reports whether a meter's allowances cover all of [from, to), with its included
@@ -104,36 +106,41 @@ func equalsIncluded(list []invoice.Allowance, included []invoice.Included, meter
 }
 
 func withoutMeters(included []invoice.Included, list []invoice.Allowance) []invoice.Included {
-	return slices.DeleteFunc(included, func(i invoice.Included) bool {
-		return slices.ContainsFunc(list, func(a invoice.Allowance) bool { return a.Meter == i.Meter })
-	})
+	return slices.DeleteFunc(included, func(i invoice.Included) bool { return hasMeter(list, i.Meter) })
+}
+
+func hasMeter(list []invoice.Allowance, meter string) bool {
+	return slices.ContainsFunc(list, func(a invoice.Allowance) bool { return a.Meter == meter })
 }
 
 // setAllowances gives want the replica's allowances for the meters that stated has any of. How many
-// units were used, and what an earlier invoice has applied, are taken from stated.
-func (r *replica) setAllowances(want, stated *invoice.Terms, period *verify.CompletenessHeader) {
+// units were used, and what an earlier invoice has applied, are taken from stated. It returns the
+// allowances of all meters, unless the rules of the customer's time zone are unknown.
+func (r *replica) setAllowances(want, stated *invoice.Terms, period *verify.CompletenessHeader) (all []invoice.Allowance, ok bool) {
 	if stated.Billed != nil {
 		want.Billed.Allowances = stated.Billed.Allowances
 		want.Billed.Included = withoutMeters(want.Billed.Included, stated.Billed.Allowances)
 	}
 	loc, ok := meter.New().Location(r, cmp.Or(r.customerZone, r.tenant.Zone))
 	if !ok {
-		return
+		return nil, false
 	}
 	var subscriptions []nhi.ID
 	for _, text := range slices.Sorted(maps.Keys(r.subscriptions)) {
 		id, _ := nhi.ParseID(text) // apply has printed it
 		subscriptions = append(subscriptions, id)
 	}
-	for _, a := range mapSlice(billing.AllowancesOf(r, loc, subscriptions, period.From, period.To), AllowanceTerm) {
+	all = mapSlice(billing.AllowancesOf(r, loc, subscriptions, period.From, period.To), AllowanceTerm)
+	for _, a := range all {
 		if i := slices.IndexFunc(stated.Allowances, a.SamePeriod); i >= 0 {
 			a.Used, a.Covered = stated.Allowances[i].Used, stated.Allowances[i].Covered
 		}
-		if slices.ContainsFunc(stated.Allowances, func(s invoice.Allowance) bool { return s.Meter == a.Meter }) {
+		if hasMeter(stated.Allowances, a.Meter) {
 			want.Allowances = append(want.Allowances, a)
 		}
 	}
 	want.Included = withoutMeters(want.Included, want.Allowances)
+	return all, true
 }
 
 // earlierUse returns the allowances of [from, to) before and after the reversals that an invoice of

@@ -71,6 +71,9 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if err := past.check(ctx, given, src, &done); err != nil {
 		return nil, err
 	}
+	if done.aboutIncluded, err = s.checkIncluded(ctx, src, &done); err != nil {
+		return nil, err
+	}
 	adjustments, err := s.checkAdjustments(ctx, earlier, inv)
 	if err != nil {
 		return nil, err
@@ -101,6 +104,9 @@ type checked struct {
 	selected              bool            // the issuer chose the events, so some may be missing
 	included              bool            // included units, and whether the customer had a plan
 	subscriptions         map[string]bool // by ID: the fees of these
+
+	periods       []invoice.Allowance // as the log's records give them, without their earlier use
+	aboutIncluded string              // what is unverified of the included units
 }
 
 // unverified lists the inputs that rest on the issuer's statement alone.
@@ -118,7 +124,7 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 		for _, f := range t.Fees {
 			note(f.Adjusts == nil && !c.subscriptions[f.Subscription], "%s", describeFee(f))
 		}
-		note(!c.included, "the plan's included units")
+		note(c.aboutIncluded != "", "%s", c.aboutIncluded)
 		note(slices.ContainsFunc(t.Allowances, func(a invoice.Allowance) bool { return ref.from > a.From.UnixNano() }),
 			"how many included units were used before the period")
 		note(t.Opening != nil, "the levels of recurring meters at the start of the period")

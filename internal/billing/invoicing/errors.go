@@ -50,6 +50,8 @@ const (
 	SettledFund                           // an adjustment affects a term that is already settled
 	Ceiling                               // some usage was priced at a ceiling charge
 	MissingGlyph                          // no font has a character of the PDF
+	WrongIncluded                         // the subscription's periods give other included units
+	UncheckedIncluded                     // they may, depending on the usage before the invoice
 )
 
 // codeNames are the names of codes in the API.
@@ -62,7 +64,7 @@ var codeNames = map[Code]string{
 	NoBook: "no_book", Pruned: "pruned", NeedsHistory: "needs_history", NoDocument: "no_document", EstimatedPrice: "estimated_price",
 	Notice: "notice", NoPayer: "no_payer", BookNotInForce: "book_not_in_force", AlreadyCredited: "already_credited",
 	UncheckedAdjustment: "unchecked_adjustment", ExcessAdjustment: "excess_adjustment", SettledFund: "settled_fund", Ceiling: "ceiling",
-	MissingGlyph: "missing_glyph",
+	MissingGlyph: "missing_glyph", WrongIncluded: "wrong_included_units", UncheckedIncluded: "unchecked_included_units",
 }
 
 // Error is a violated invoicing rule or a warning. Failed calls and proofs keep their own types.

@@ -39,7 +39,7 @@ func (s *Service) checkMeters(ctx context.Context, log Log, book *price.Book, in
 	}
 	list, err := s.fetchMeters(ctx, log, book, nil)
 	if err != nil {
-		s.warn(Notice, "meter definitions not checked: %w", err)
+		s.warn(Notice, "meter definitions not compared with the cluster's catalog: %w", explainHidden(err))
 		return false, nil
 	}
 	if d := invoice.Diff(&invoice.Invoice{Meters: inv.Meters}, &invoice.Invoice{Meters: list}); d != "" {

@@ -81,11 +81,11 @@ func (h *history) compareFees(ctx context.Context, r *replica, inv *invoice.Invo
 		return contradiction("%s", d)
 	}
 	done.subscriptions = r.subscriptions
-	r.setAllowances(want, stated, period)
+	periods, derived := r.setAllowances(want, stated, period)
 	d := diffTerms(
 		invoice.Terms{Included: stated.Included, Subscribed: stated.Subscribed, Billed: stated.Billed, Allowances: stated.Allowances},
 		invoice.Terms{Included: want.Included, Subscribed: want.Subscribed, Billed: want.Billed, Allowances: want.Allowances})
-	done.included = d == ""
+	done.included, done.periods = d == "" && (derived || len(r.subscriptions) == 0), periods
 	if d != "" && (h.final || endsWithPlanMonths(r, period.To) && includesLess(stated.Included, want.Included)) {
 		return contradiction("%s", d)
 	}

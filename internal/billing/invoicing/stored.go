@@ -56,13 +56,14 @@ func SignBook(ctx context.Context, signer Submitter, name string, body *kind.Boo
 	return signer.Do(ctx, name, raw, creto.WithLink(nhi.LinkID{}), creto.WithAccount(signer.Tenant()))
 }
 
-// FetchDocument downloads the stored document of an issued invoice.
-func FetchDocument(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, number string) (*invoice.Invoice, error) {
+// FetchDocument downloads the stored document of an issued invoice, with the cluster's warnings about it.
+func FetchDocument(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, number string) (*invoice.Invoice, []*Error, error) {
 	r, err := cretov1.NewInvoiceServiceClient(conn).GetInvoiceDocument(ctx, &cretov1.GetInvoiceDocumentRequest{Tenant: tenant[:], Number: number})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return Parse([]byte(r.GetDocument()))
+	inv, err := Parse([]byte(r.GetDocument()))
+	return inv, mapSlice(r.GetWarnings(), ErrorOf), err
 }
 
 // NotStored reports that the cluster does not have the text of a price book.

@@ -52,6 +52,7 @@ type Invoice struct {
 	Document    *invoice.Invoice
 	Lines, Sums []invoice.Row
 	Unbilled    []string // usage without a price
+	Warnings    []string // from the cluster, such as about a wrong amount
 }
 
 // Path returns the path of the invoice's page below its tenant.
@@ -144,7 +145,7 @@ func (r *Reader) Invoice(ctx context.Context, number string) (*Invoice, error) {
 		return nil, err
 	}
 	out := r.invoiceOf(ctx, res.GetInvoice())
-	doc, err := r.InvoiceDocument(ctx, number)
+	doc, warnings, err := r.InvoiceDocument(ctx, number)
 	if status.Code(err) == codes.NotFound {
 		return &out, nil
 	}
@@ -154,6 +155,7 @@ func (r *Reader) Invoice(ctx context.Context, number string) (*Invoice, error) {
 	if out.Lines, err = invoiceLines(*doc); err != nil {
 		return nil, err
 	}
+	out.Warnings = warnings
 	out.Document, out.Sums = doc, []invoice.Row{{Name: "Net", Amount: invoice.Grouped(doc.Net)}}
 	for _, u := range doc.Unpriced {
 		text := u.String()
@@ -217,15 +219,19 @@ func shortMillion(rate string) string {
 	return rate
 }
 
-// InvoiceDocument reads the document of an issued invoice.
-func (r *Reader) InvoiceDocument(ctx context.Context, number string) (*invoice.Invoice, error) {
+// InvoiceDocument reads the document of an issued invoice, and the warnings about it.
+func (r *Reader) InvoiceDocument(ctx context.Context, number string) (_ *invoice.Invoice, warnings []string, _ error) {
 	req := &cretov1.GetInvoiceDocumentRequest{Tenant: r.tenant[:], Number: number}
 	res, err := cretov1.NewInvoiceServiceClient(r.conn).GetInvoiceDocument(ctx, req)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if res.GetDocument() == "" {
-		return nil, status.Error(codes.NotFound, "the invoice's document was erased or never stored")
+		return nil, nil, status.Error(codes.NotFound, "the invoice's document was erased or never stored")
 	}
-	return invoicing.Parse([]byte(res.GetDocument()))
+	for _, w := range res.GetWarnings() {
+		warnings = append(warnings, w.GetMessage())
+	}
+	doc, err := invoicing.Parse([]byte(res.GetDocument()))
+	return doc, warnings, err
 }

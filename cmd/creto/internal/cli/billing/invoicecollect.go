@@ -59,6 +59,9 @@ delegation allows invoice.collect on the root account.`,
 				if err != nil {
 					return err
 				}
+				for _, number := range req.Numbers {
+					warnOfIssued(ctx, env, cl, signer.Tenant(), number)
+				}
 				results, err := invoicing.Collect(ctx, cl, signer, req)
 				if err != nil {
 					return invoiceError(err)

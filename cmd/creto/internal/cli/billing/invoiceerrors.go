@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -28,6 +30,22 @@ func printWarning(env *cmdenv.Env, prefix string, w *invoicing.Error) {
 		env.Infof("  hint: %s", hint)
 	}
 }
+
+// warnOfIssued prints the cluster's warnings about an issued invoice. They only add to a command's
+// result, so a caller who may not read the document, or a cluster that lacks it, is no error.
+func warnOfIssued(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, number string) {
+	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
+	defer cancel()
+	_, warnings, err := invoicing.FetchDocument(ctx, cl, tenant, number)
+	if err != nil && ctx.Err() != nil {
+		env.Infof("warning: included units of invoice %s not checked in time; `creto invoice download %[1]s` checks them", number)
+	}
+	for _, w := range warnings {
+		printWarning(env, "", w)
+	}
+}
+
+const reviewTimeout = 5 * time.Second
 
 const (
 	adjustHint = "pass the earlier invoice and its inputs with --adjust INVOICE,EVIDENCE or --adjust INVOICE,LOG[,BOOK], to `creto invoice make` or `verify`"
@@ -67,6 +85,11 @@ var invoiceHints = map[invoicing.Code][]string{
 	invoicing.UncheckedAdjustment: {adjustHint},
 	invoicing.ExcessAdjustment:    {"refund the remainder and its tax with `creto invoice credit`"},
 	invoicing.SettledFund:         {"restore credit with `creto wallet create`, or bill a true-up with --add"},
+	invoicing.WrongIncluded: {
+		"the issuer corrects it with `creto invoice void NUMBER --reason TEXT`, and bills the period again with `creto invoice run --period MONTH --issue`",
+		"if it is paid, see \"Invoices by calendar month\" in docs/reference/billing.md; upgrade every CLI that runs `creto invoice make --log`",
+	},
+	invoicing.UncheckedIncluded: {"the issuer gets the exact figure from `creto invoice verify` with a connection to a cluster at feature level 8"},
 }
 
 // invoiceError adds the exit code and hints to an invoicing error. Other errors are unchanged.

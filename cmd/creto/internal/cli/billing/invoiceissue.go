@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -126,6 +127,7 @@ that allows invoice.issue on the root account.`,
 					env.Infof("the invoice was issued as %s; run the command again to update the file", row.GetNumber())
 					return err
 				}
+				warnOfIssued(ctx, env, w.Client, w.Tenant(), row.GetNumber())
 				return env.PrintObject(issuedRowOf(row))
 			})
 		},
@@ -158,6 +160,7 @@ func newInvoiceListCmd(env *cmdenv.Env) *cobra.Command {
 						return err
 					}
 					env.SayRead(r.GetRead())
+					warnOfIssued(ctx, env, cl, nhi.ID(tenant), r.GetInvoice().GetNumber())
 					return env.PrintObject(issuedViewOf(r.GetInvoice()))
 				}
 				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]issuedRow, string, error) {

@@ -124,7 +124,11 @@ func loadInvoice(ctx context.Context, env *cmdenv.Env, name string) (inv *invoic
 		return readInvoice(name)
 	}
 	err = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
-		inv, err = invoicing.FetchDocument(ctx, cl, nhi.ID(tenant), name)
+		var warnings []*invoicing.Error
+		inv, warnings, err = invoicing.FetchDocument(ctx, cl, nhi.ID(tenant), name)
+		for _, w := range warnings {
+			printWarning(env, "", w)
+		}
 		return err
 	})
 	return inv, err
@@ -137,6 +141,7 @@ func showIssued(ctx context.Context, env *cmdenv.Env, number string) error {
 		if err != nil {
 			return err
 		}
+		warnOfIssued(ctx, env, cl, nhi.ID(tenant), record.GetNumber())
 		return env.PrintObject(issuedViewOf(record))
 	})
 }

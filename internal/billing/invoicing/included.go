@@ -1,0 +1,184 @@
+package invoicing
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Release 0.7 applies included units by calendar month. Its invoices must still verify, so this file
+// only warns where the subscription's periods give another result.
+
+// uncheckedIncluded names included units in CheckResult.Unverified.
+const uncheckedIncluded = "the plan's included units"
+
+// checkIncluded compares an invoice with the subscription's periods, and returns what to list as
+// unverified. Only the cluster knows how many units were used before the invoice. Without it, the
+// invoice is compared with both extremes.
+func (s *Service) checkIncluded(ctx context.Context, src Source, done *checked) (unverified string, err error) {
+	inv := src.Invoice
+	if inv.Terms == nil {
+		return "", nil
+	}
+	if !done.included {
+		unverified = uncheckedIncluded
+	}
+	periods, _ := s.periodsOf(ctx, inv) // a customer may verify without access to the cluster
+	useKnown := len(periods) > 0
+	if !useKnown && done.included {
+		periods = done.periods
+	}
+	missing, err := missingAllowances(src, periods)
+	if err != nil || len(missing) == 0 {
+		return unverified, err
+	}
+	most, err := recomputeWith(ctx, src, missing)
+	least := most
+	if err == nil && !useKnown {
+		least, err = recomputeWith(ctx, src, usedUp(missing, src.Log.Header().From))
+	}
+	switch {
+	case err != nil:
+		s.warn(Notice, "included units not checked: %w", err)
+		return uncheckedIncluded, ctx.Err()
+	case !sameUsage(most, least):
+		s.warn(UncheckedIncluded, "%s applies included units by calendar month, and may be wrong: it has %s; the subscription's periods give "+
+			"between %s and %s, depending on how many units were used before %s",
+			invoiceName(inv), describeIncluded(inv, missing), describeIncluded(most, missing), describeIncluded(least, missing), inv.From)
+		return uncheckedIncluded + ": the invoice applies them by calendar month, and their earlier use is unknown", nil
+	case !sameUsage(inv, most):
+		s.warnIncluded(inv, most, missing)
+		return uncheckedIncluded + ": they differ from the subscription's periods, which give " + describeIncluded(most, missing), nil
+	}
+	return unverified, nil
+}
+
+// ReviewIncluded warns if an issued invoice bills another amount than the subscription's periods
+// give. src needs no log: openLog is called only if the periods are not calendar months.
+func (s *Service) ReviewIncluded(ctx context.Context, src Source, openLog func() (Log, error)) error {
+	periods, err := s.periodsOf(ctx, src.Invoice)
+	if err != nil {
+		return err
+	}
+	missing, err := missingAllowances(src, periods)
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	if src.Log, err = openLog(); err != nil {
+		return err
+	}
+	right, err := recomputeWith(ctx, src, missing)
+	if err == nil && !sameAmounts(src.Invoice, right) {
+		s.warnIncluded(src.Invoice, right, missing)
+	}
+	return err
+}
+
+func (s *Service) warnIncluded(inv, right *invoice.Invoice, meters []invoice.Allowance) {
+	s.warn(WrongIncluded, "%s has the wrong included units, because it applies them by calendar month as release 0.7 does: "+
+		"it has %s, but the subscription's periods give %s", invoiceName(inv), describeIncluded(inv, meters), describeIncluded(right, meters))
+}
+
+// periodsOf asks the cluster for the allowances of an invoice's log. Below level 8 there are none.
+func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list []invoice.Allowance, err error) {
+	h, _, err := Inputs(inv)
+	if err != nil {
+		return nil, err
+	}
+	who, err := nhi.ParseID(inv.Terms.Customer)
+	if err != nil {
+		return nil, err
+	}
+	err = s.call(ctx, func(ctx context.Context, cl Client) (err error) {
+		list, _, err = fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: who[:], FromNs: h.From, ToNs: h.To})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return list, nil
+}
+
+// missingAllowances returns the allowances that a draft would state, for the meters of which the
+// invoice states none.
+func missingAllowances(src Source, periods []invoice.Allowance) ([]invoice.Allowance, error) {
+	if len(periods) == 0 {
+		return nil, nil
+	}
+	t := src.Invoice.Terms
+	h, _, err := Inputs(src.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	draft, err := newDraft(src.Book, src.Invoice.Meters, nil)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(neededAllowances(draft, periods, t.Included, h.From, h.To), func(a invoice.Allowance) bool {
+		return hasMeter(t.Allowances, a.Meter)
+	}), nil
+}
+
+// usedUp returns allowances with nothing left of those that began before a time.
+func usedUp(list []invoice.Allowance, before int64) []invoice.Allowance {
+	return mapSlice(list, func(a invoice.Allowance) invoice.Allowance {
+		if units, err := price.Parse(a.Units); err == nil && a.From.Before(time.Unix(0, before)) {
+			a.Used = units
+		}
+		return a
+	})
+}
+
+// recomputeWith computes an invoice with more allowances, in place of their meters' included units.
+func recomputeWith(ctx context.Context, src Source, more []invoice.Allowance) (*invoice.Invoice, error) {
+	taxes, err := taxesOf(src.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	terms := *src.Invoice.Terms
+	terms.Allowances = slices.Concat(terms.Allowances, more)
+	terms.Included = withoutMeters(slices.Clone(terms.Included), more)
+	return compute(ctx, src.Log, src.Book, src.Invoice.Meters, taxes, &terms)
+}
+
+// sameAmounts also compares the items, because a wallet can pay for a difference.
+func sameAmounts(a, b *invoice.Invoice) bool {
+	return a.Total == b.Total && slices.EqualFunc(a.Items, b.Items, func(x, y invoice.Item) bool { return x.Amount == y.Amount })
+}
+
+func sameUsage(a, b *invoice.Invoice) bool {
+	return sameAmounts(a, b) && slices.EqualFunc(a.Items, b.Items, func(x, y invoice.Item) bool { return cmp.Or(x.Included, "0") == cmp.Or(y.Included, "0") })
+}
+
+// describeIncluded states an invoice's total, and what it includes of the meters of some allowances.
+func describeIncluded(inv *invoice.Invoice, of []invoice.Allowance) string {
+	var parts []string
+	for i, a := range of {
+		if hasMeter(of[:i], a.Meter) {
+			continue
+		}
+		var sum price.Decimal
+		for _, item := range inv.Items {
+			if n, err := price.ParseAmount(item.Included); err == nil && item.Meter == a.Meter {
+				sum = sum.Add(n)
+			}
+		}
+		parts = append(parts, fmt.Sprintf("%s %s", sum, a.Meter))
+	}
+	return fmt.Sprintf("a total of %s %s (%s included)", inv.Total, inv.Currency, strings.Join(parts, ", "))
+}
+
+func invoiceName(inv *invoice.Invoice) string {
+	if inv.Details.Number == "" {
+		return "the draft"
+	}
+	return "invoice " + inv.Details.Number
+}
