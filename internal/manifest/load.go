@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,12 +17,6 @@ import (
 
 // IDsFile is the file in a manifest directory that maps account paths to their random IDs.
 const IDsFile = "creto.ids.yaml"
-
-// source is a file that Load has read.
-type source struct {
-	name string
-	doc  *yamlfile.Document
-}
 
 // Load merges and validates the *.yaml and *.yml files in dir.
 func Load(dir string) (*Manifest, error) {
@@ -37,7 +32,6 @@ func Load(dir string) (*Manifest, error) {
 	}
 	spec, ids := &Manifest{Accounts: make(map[string]*Account), Meters: make(map[string]*Meter), Channels: make(map[string]*Channel)}, make(map[string]nhi.ID)
 	spec.SandboxTemplates = make(map[string]*sandboxspec.Template)
-	spec.templateFiles = make(map[string]source)
 	for _, name := range names {
 		b, err := yamlfile.Read(name)
 		if err != nil {
@@ -56,9 +50,7 @@ func Load(dir string) (*Manifest, error) {
 			for i, amounts := range inUnit {
 				part.Quotas[i].inUnit = amounts
 			}
-			for template := range part.SandboxTemplates {
-				spec.templateFiles[template] = source{name, doc}
-			}
+			spec.warnOfTemplateBudgets(name, doc, part)
 			if err := spec.add(part); err != nil {
 				return nil, fmt.Errorf("read %s: %w", name, err)
 			}
@@ -95,6 +87,22 @@ func decodeStrict(text []byte, into any, options ...yamlfile.Option) (*yamlfile.
 	}
 	return doc, doc.Decode(into, append(options, yamlfile.Name("group", "filters"), yamlfile.Count("budget", "budgets"),
 		yamlfile.Text("description", "name", "address", "from"))...)
+}
+
+// warnOfTemplateBudgets collects sandboxspec.BudgetWarnings for the templates of one file.
+func (spec *Manifest) warnOfTemplateBudgets(file string, doc *yamlfile.Document, part *Manifest) {
+	for _, name := range slices.Sorted(maps.Keys(part.SandboxTemplates)) {
+		if part.SandboxTemplates[name] == nil {
+			continue
+		}
+		read, err := part.SandboxTemplates[name].BudgetBody(name)
+		if err != nil {
+			continue // checkSandboxTemplates reports it
+		}
+		for _, warning := range sandboxspec.BudgetWarnings(doc, "sandbox_templates."+name, read) {
+			spec.Warnings = append(spec.Warnings, file+": "+warning)
+		}
+	}
 }
 
 // warnAbout collects the warnings about a file.

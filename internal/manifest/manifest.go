@@ -35,8 +35,6 @@ type Manifest struct {
 
 	// IDs maps account paths to ledger IDs. It is stored separately, in IDsFile.
 	IDs map[string]nhi.ID `json:"-"`
-
-	templateFiles map[string]source // by sandbox template
 }
 
 // Account is the desired state of an account.

@@ -108,7 +108,7 @@ func NewPlan(ctx context.Context, cfg Config, spec *Manifest) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	templates, err := p.planSandboxTemplates(ctx, cfg, spec)
+	templates, err := planSandboxTemplates(ctx, cfg, spec)
 	if err != nil {
 		return nil, err
 	}

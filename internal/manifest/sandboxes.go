@@ -41,7 +41,7 @@ func listSandboxTemplates(ctx context.Context, conn grpc.ClientConnInterface, te
 	return templates, err
 }
 
-func (p *Plan) planSandboxTemplates(ctx context.Context, cfg Config, spec *Manifest) ([]Change, error) {
+func planSandboxTemplates(ctx context.Context, cfg Config, spec *Manifest) ([]Change, error) {
 	const resource = "sandbox template"
 	if len(spec.SandboxTemplates) == 0 {
 		return nil, nil
@@ -54,9 +54,6 @@ func (p *Plan) planSandboxTemplates(ctx context.Context, cfg Config, spec *Manif
 	for _, name := range slices.Sorted(maps.Keys(spec.SandboxTemplates)) {
 		want, err := spec.SandboxTemplates[name].Body(name)
 		if err != nil {
-			return nil, err
-		}
-		if err := p.checkBudgetKeys(spec, name, listed[name]); err != nil {
 			return nil, err
 		}
 		budget, err := planSandboxBudget(ctx, cfg, name, listed[name], spec.SandboxTemplates[name])
@@ -80,26 +77,6 @@ func (p *Plan) planSandboxTemplates(ctx context.Context, cfg Config, spec *Manif
 		}
 	}
 	return plan, nil
-}
-
-// checkBudgetKeys applies sandboxspec.CheckBudgetKeys to a template from a file. current can be nil.
-func (p *Plan) checkBudgetKeys(spec *Manifest, name string, current *sandboxspec.Template) (err error) {
-	file, ok := spec.templateFiles[name]
-	if !ok {
-		return nil
-	}
-	var from *kind.TemplateBudgetBody
-	if current != nil {
-		if from, err = current.BudgetBody(name); err != nil {
-			return err
-		}
-	}
-	to, _ := spec.SandboxTemplates[name].BudgetBody(name) // Load has checked it
-	warn := func(warning string) { p.Warnings = append(p.Warnings, file.name+": "+warning) }
-	if err := sandboxspec.CheckBudgetKeys(file.doc, "sandbox_templates."+name, from, to, warn); err != nil {
-		return fmt.Errorf("%s: %w", file.name, err)
-	}
-	return nil
 }
 
 // planSandboxBudget returns the change of a template's budget, if it has one. current can be nil.

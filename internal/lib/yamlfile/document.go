@@ -138,14 +138,14 @@ func (d *Document) IsEmpty(path string) bool {
 }
 
 // CheckLimit returns an error if the key of a limit has no value, or a number that Count refuses. Use it
-// where only the cluster's state shows whether that is harmful.
+// to warn about a key that earlier releases accepted in that form.
 func (d *Document) CheckLimit(path string, warn func(string)) error {
 	n := d.nodes[path]
 	switch {
 	case n == nil:
 		return nil
 	case d.IsEmpty(path):
-		return d.ErrorAt(path, "without a value it sets no limit; write an amount, or remove the key")
+		return d.ErrorAt(path, "without a value it sets no limit; write an amount such as 20USD, or remove the key")
 	case n.Alias != nil:
 		n = n.Alias
 	}

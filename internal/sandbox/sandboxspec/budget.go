@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"google.golang.org/grpc"
 
@@ -41,24 +40,21 @@ func (t *Template) BudgetBody(name string) (*kind.TemplateBudgetBody, error) {
 	return b, cmp.Or(initialErr, mostErr, b.Check())
 }
 
-// CheckBudgetKeys refuses a template's budget or max_budget that has no value or an ambiguous number. A
-// key that leaves the template as it is gets only a warning, so that a file that earlier releases
-// accepted keeps working. path is the template's place in doc, and current is nil for a new template.
-func CheckBudgetKeys(doc *yamlfile.Document, path string, current, wanted *kind.TemplateBudgetBody, warn func(string)) error {
-	check := func(key string, harmless bool) error {
-		err := doc.CheckLimit(path+"."+key, warn)
-		if err != nil && harmless {
-			warn(fmt.Sprintf("%v; it is read as %s", err, cmp.Or(strings.TrimPrefix(BudgetText(wanted), ", "), "no budget")))
-			return nil
+// BudgetWarnings says how a template's budget or max_budget is read if it has no value or an ambiguous
+// number. Release 0.7 accepted both, so neither is refused. path is the template's place in doc.
+func BudgetWarnings(doc *yamlfile.Document, path string, read *kind.TemplateBudgetBody) (warnings []string) {
+	check := func(key, meaning string) {
+		warn := func(doubt string) { warnings = append(warnings, doubt+"; it is read as "+meaning) }
+		if err := doc.CheckLimit(path+"."+key, warn); err != nil {
+			warn(err.Error())
 		}
-		return err
 	}
 	// Decoding has checked the number in budget.
-	var empty error
 	if doc.IsEmpty(path + ".budget") {
-		empty = check("budget", current != nil && current.Default == "")
+		check("budget", "no default: a run without --budget gets "+cmp.Or(string(read.Max), "no limit"))
 	}
-	return cmp.Or(empty, check("max_budget", current != nil && current.Max == wanted.Max))
+	check("max_budget", cmp.Or(string(read.Max), "no maximum: a run can ask for any budget"))
+	return warnings
 }
 
 // BudgetText describes a template's budget as an addition to a list, such as ", budget 5 USD".

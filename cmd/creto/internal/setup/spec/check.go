@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -111,11 +110,6 @@ func (p *preflight) checkPrices(prices []byte) {
 // checkTenant finds what the cluster would otherwise refuse only after the nodes have started.
 func (p *preflight) checkTenant(prices []byte) {
 	p.checkTeams()
-	if !p.laterRun { // a later plan compares with the cluster, and each plan prints the warnings
-		for _, name := range slices.Sorted(maps.Keys(p.Sandboxes.Templates)) {
-			p.problems = append(p.problems, p.CheckTemplateBudget(name, nil, func(string) {}))
-		}
-	}
 	if p.Prices != "" {
 		p.checkPrices(prices)
 	}

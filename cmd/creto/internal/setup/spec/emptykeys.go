@@ -3,9 +3,10 @@ package spec
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
-	"github.com/creto-systems/creto/sandbox/kind"
 )
 
 // CheckEmptyKeys refuses a team's supervision and approvers if they have no value, because their
@@ -38,12 +39,12 @@ func (f *File) warnOfEmptyBudgets(team string) {
 	}
 }
 
-// CheckTemplateBudget applies [sandboxspec.CheckBudgetKeys]. current is nil for a new template.
-func (f *File) CheckTemplateBudget(name string, current *kind.TemplateBudgetBody, warn func(string)) error {
-	wanted, _ := f.Sandboxes.Templates[name].BudgetBody(name) // Load has checked it
-	err := sandboxspec.CheckBudgetKeys(f.doc, "sandboxes.templates."+name, current, wanted, func(w string) { warn(f.Path + ": " + w) })
-	if err != nil {
-		return fmt.Errorf("%s: %w", f.Path, err)
+// warnOfTemplateBudgets adds [sandboxspec.BudgetWarnings] to the warnings of a valid file.
+func (f *File) warnOfTemplateBudgets() {
+	for _, name := range slices.Sorted(maps.Keys(f.Sandboxes.Templates)) {
+		read, _ := f.Sandboxes.Templates[name].BudgetBody(name) // Load has checked it
+		for _, w := range sandboxspec.BudgetWarnings(f.doc, "sandboxes.templates."+name, read) {
+			f.Warnings = append(f.Warnings, f.Path+": "+w)
+		}
 	}
-	return nil
 }

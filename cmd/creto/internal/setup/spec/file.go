@@ -120,6 +120,7 @@ func Load(path string) (*File, error) {
 		return nil, err
 	}
 	f.limitWarnings()
+	f.warnOfTemplateBudgets() // after the limit, so that none is omitted
 	return f, nil
 }
 

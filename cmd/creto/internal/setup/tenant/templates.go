@@ -92,16 +92,6 @@ func (t *run) planTemplates(ctx context.Context) (items []*planItem, _ error) {
 			return nil, t.File.ErrorAt(item.key, "%v", err)
 		}
 		item.file = file.Image + " " + describeTemplate(body, budget)
-		var current *kind.TemplateBudgetBody
-		if pool != nil {
-			current, _ = sandboxspec.FromAPI(pool.GetTemplate()).BudgetBody(name) // readTemplate has checked it
-		}
-		if item.file == t.state.Applied[item.name].File && !t.restored { // a change from the CLI stays
-			current = budget
-		}
-		if err := t.File.CheckTemplateBudget(name, current, t.Warn); err != nil {
-			return nil, err
-		}
 		if item.cluster != describeTemplate(body, budget) {
 			setBudget := budget.Initial() != "" || pool.GetTemplate().GetBudget() != nil
 			item.add(func(ctx context.Context) error {
