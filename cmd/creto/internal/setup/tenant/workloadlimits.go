@@ -86,11 +86,15 @@ func (t *run) planWorkloadAccount(ctx context.Context, key string, team spec.Tea
 func (t *run) planLimit(item *planItem, q kind.QuotaBody, m limits.Meter, counters limits.Counters) {
 	last, old := t.state.Applied[item.name], counters.Find(&q)
 	keepsRaises := false
+	// The customers get their limit back even if the file has not changed, or if both have.
+	lostEach := q.Each != nil && !strings.Contains(item.cluster, perCustomer)
 	if item.cluster != "" && last.File != "" && !item.tightens && !t.restored {
 		stored := limits.QuotaOf(old)
 		merged, ok := mergeLimit(q, stored, last.File)
 		unchanged := reflect.DeepEqual(merged, stored)
 		switch {
+		case !ok && lostEach:
+			t.warnAt(item.key, fmt.Sprintf("the console or CLI changed the %s to %q, without a limit for each customer; this file's limits replace it", item.name, item.cluster))
 		case !ok:
 			item.conflicts = true
 		case merged.Check() != nil: // an option from the CLI is in the way, so the whole quota is one value
@@ -105,8 +109,7 @@ func (t *run) planLimit(item *planItem, q kind.QuotaBody, m limits.Meter, counte
 			q, item.tightens, keepsRaises = merged, true, merged.Limit == stored.Limit
 		}
 	}
-	// The customers get their limit back even if the file has not changed.
-	item.tightens = item.tightens || !item.conflicts && q.Each != nil && !strings.Contains(item.cluster, perCustomer)
+	item.tightens = item.tightens || lostEach
 	if item.file != last.File {
 		if m.Definition != nil {
 			t.warnAt(item.key, m.Warnings()...)

@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -100,17 +101,35 @@ func TestDoubtfulTemplateBudget(t *testing.T) {
 	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day}")
 	r.apply("create the tenant")
 	r.edit("teams:", `sandboxes: {templates: {coder: {max_budget: 20.000USD, image: "registry.invalid/coder@sha256:`+strings.Repeat("a", 64)+`"}}}`+"\nteams:")
-	r.wantRefusal("ambiguous number; write 20 or 20000")
+	check := func(limit, warning string) {
+		t.Helper()
+		if got := strings.Join(r.cfg.File.Warnings, "\n"); !strings.Contains(got, warning) {
+			t.Errorf("got the warnings %q, want %q", got, warning)
+		}
+		orPanic(0, r.run(t.Context()))
+		_, pool, err := r.reader().readTemplate(t.Context(), "coder")
+		if got := sandboxspec.FromAPI(orPanic(pool, err).GetTemplate()).MaxBudget; got != limit {
+			t.Errorf("got the max_budget %q, want %q", got, limit)
+		}
+	}
+	check("20 USD", `max_budget is "20.000USD": ambiguous number; write 20 or 20000; it is read as 20 USD`)
 	r.edit("20.000USD", "null")
-	r.wantRefusal("without a value it sets no limit")
-	r.edit("null", "20USD")
-	orPanic(0, r.run(t.Context()))
+	check("", "write an amount such as 20USD, or remove the key; it is read as no maximum")
+	r.edit("max_budget: null", "budget: null, max_budget: 5USD")
+	check("5 USD", "it is read as no default: a run without --budget gets 5 USD")
+}
 
-	r.edit("20USD", "20.000USD") // as if release 0.7 had applied it
-	r.apply()
-	r.wantPrinted("it is read as max budget 20 USD")
-	r.edit("20.000USD", "null")
-	r.wantRefusal("without a value it sets no limit")
+// Release 0.7 applies the file if a command has dropped the customers' limit, whatever else has changed.
+func TestFileWinsOverAQuotaWithoutTheCustomersLimit(t *testing.T) {
+	lane.Integration(t)
+	r := newWorkloadRig(t, "budget: 200USD/month, customers: {budget: 1USD/month}")
+	ctx, read := t.Context(), r.reader()
+	replaced := *parseBudget("300USD/month")
+	replaced.Account = orPanic(orPanic(names.Lookup(ctx, read.conn, read.id, names.Account, "bot")).Resolve("bot"))
+	orPanic(0, budgets.Set(ctx, change.SignedBy(read.authority), replaced))
+	r.edit("200USD", "250USD")
+	r.apply("set the limit of the workload bot for cost_usd/month: 250.00 USD, 1.00 USD for each customer")
+	r.wantPrinted(`to "300.00 USD", without a limit for each customer; this file's limits replace it`)
 }
 
 func TestConsoleSaysThatANewPeriodStartsAtZero(t *testing.T) {
