@@ -27,6 +27,10 @@ func planAccounts(tenant nhi.ID, spec *Manifest, ids map[string]nhi.ID, current 
 			}
 			return tenant
 		}
+		// A customer's usage can have created the account under a name that the caller cannot read.
+		if charged, ok := subaccount.IDOfName(parent(), path.Base(name)); ok && id.IsZero() && idString(current[charged].GetParent()) == parent().String() {
+			id, ids[name] = charged, charged
+		}
 		if a := current[id]; !id.IsZero() && a != nil {
 			if a.GetType() != spec.Accounts[name].Type {
 				plan = append(plan, Change{Diff: Diff{Extra, "account type", name, a.GetType(), spec.Accounts[name].Type + " (an account keeps its type)"}})
@@ -45,7 +49,7 @@ func planAccounts(tenant nhi.ID, spec *Manifest, ids map[string]nhi.ID, current 
 			}
 		}
 		plan = append(plan, Change{Diff: Diff{Create, "account", name, "", spec.Accounts[name].Type}, kind: kind.Account, body: func() ([]byte, error) {
-			if charged, ok := subaccount.IDOfName(parent(), path.Base(name)); ok && isNew { // the parent has its ID only now
+			if charged, ok := subaccount.IDOfName(parent(), path.Base(name)); ok && isNew && current[charged] == nil { // the parent has its ID only now
 				id = charged
 			}
 			return kind.AccountBody{ID: id, Type: spec.Accounts[name].Type, Parent: parent()}.Encode()

@@ -33,9 +33,6 @@ func planText(t *testing.T, l *fakeLedger, text string) (*Manifest, *Plan, error
 func TestLimitsAreReadAsInCommands(t *testing.T) {
 	const meters = "meters: {gpu: {unit: s, scale: 3}, seats: {unit: seat, aggregation: max}}\n"
 	quota := func(keys string) string { return meters + "quotas: [{period: day, " + keys + "}]" }
-	template := func(keys string) string {
-		return `sandbox_templates: {a: {image: "oci:/a", digest: "sha256:` + strings.Repeat("a", 64) + `", ` + keys + "}}"
-	}
 	for text, want := range map[string]string{
 		quota("meter: gpu, limit: 3600s, each: 2.5"):              "3600000, block, each 2500|3600 s, block, each 2.5 s|",
 		quota("meter: gpu, limit: 1s, burst: 20, mode: throttle"): "1 s, throttle, burst 0.02 s|quota :gpu/day: burst: 0.02 s",
@@ -48,8 +45,6 @@ func TestLimitsAreReadAsInCommands(t *testing.T) {
 		quota("meter: gpus, limit: 3s"):                           "no meter gpus is defined to give it a unit",
 		quota("meter: seats, limit: 3"):                           "|meter seats aggregates by max",
 		"quotas: [{budget: 5USD/day, beyond: 1USD}]":              "cannot be combined",
-		template("max_budget: 20.000USD"):                         `max_budget is "20.000USD": ambiguous number`,
-		template("max_budget: null"):                              "without a value it sets no limit",
 	} {
 		var got string
 		if _, p, err := planText(t, new(fakeLedger), text); err != nil {
@@ -60,6 +55,26 @@ func TestLimitsAreReadAsInCommands(t *testing.T) {
 		}
 		if !strings.Contains(got, want) || strings.HasSuffix(want, "|") && got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestDoubtfulTemplateBudgetIsAWarning(t *testing.T) {
+	for value, want := range map[string][2]string{
+		"20.000USD": {"20 USD", `max_budget is "20.000USD": ambiguous number; write 20 or 20000; it is read as 20 USD`},
+		"null":      {"", "or remove the key; it is read as no maximum"},
+	} {
+		dir := t.TempDir()
+		text := `sandbox_templates: {a: {image: "oci:/a", digest: "sha256:` + strings.Repeat("a", 64) + `", max_budget: ` + value + "}}"
+		if err := os.WriteFile(filepath.Join(dir, "a.yaml"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		m, err := Load(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if b, _ := m.SandboxTemplates["a"].BudgetBody("a"); string(b.Max) != want[0] || !strings.Contains(strings.Join(m.Warnings, "\n"), want[1]) {
+			t.Errorf("%s: got %q with the warnings %q, want %q", value, b.Max, m.Warnings, want)
 		}
 	}
 }
@@ -76,6 +91,17 @@ func TestNewCustomerGetsTheAccountOfItsUsage(t *testing.T) {
 	want := subaccount.ID(m.IDs["bot"], "acme")
 	if saved, created := m.IDs["bot/customer:acme"], nhi.ID(l.accounts[1].GetId()); saved != want || created != want {
 		t.Errorf("got the account %s, saved as %s; want %s", created, saved, want)
+	}
+}
+
+func TestCustomersAccountWithoutAReadableNameIsNotCreatedAgain(t *testing.T) {
+	tenant, bot := nhi.ID{9}, nhi.ID{1}
+	charged := subaccount.ID(bot, "acme")
+	spec := &Manifest{Accounts: map[string]*Account{"bot": {Type: "agent"}, "bot/customer:acme": {Type: "customer"}}}
+	ids := map[string]nhi.ID{"bot": bot}
+	plan, err := planAccounts(tenant, spec, ids, map[nhi.ID]*cretov1.Account{bot: {Type: "agent", Parent: tenant[:]}, charged: {Type: "customer", Parent: bot[:]}})
+	if err != nil || len(plan) > 0 || ids["bot/customer:acme"] != charged {
+		t.Errorf("got %v, the IDs %v and %v; want no change and %s", plan, ids, err, charged)
 	}
 }
 

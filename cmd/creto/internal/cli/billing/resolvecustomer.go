@@ -19,9 +19,12 @@ import (
 )
 
 // resolveCustomer returns the billing customer that a text refers to. It tries an ID, a name, an
-// external ID and [WORKLOAD/]customer:ID, in that order.
+// external ID, [WORKLOAD/]customer:ID and customer: with Creto's own ID, in that order.
 func resolveCustomer(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, error) {
 	id, notNamed := env.ResolveCustomer(ctx, text)
+	if status.Code(notNamed) == codes.PermissionDenied { // an ID needs no permission to read names
+		return ownID(text, notNamed)
+	}
 	if !isUnknownName(notNamed) || text == "" {
 		return id, notNamed
 	}
@@ -30,9 +33,17 @@ func resolveCustomer(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID,
 		id, err = customerOfAccount(ctx, env, text)
 	}
 	if err == nil && id.IsZero() || status.Code(err) == codes.PermissionDenied {
-		return id, notNamed
+		return ownID(text, notNamed)
 	}
 	return id, err
+}
+
+// ownID returns the ID in customer:ID, or notFound if the text has another form.
+func ownID(text string, notFound error) (nhi.ID, error) {
+	if id, err := nhi.ParseID(strings.TrimPrefix(text, subaccount.Prefix)); err == nil {
+		return id, nil
+	}
+	return nhi.ID{}, notFound
 }
 
 func isUnknownName(err error) bool {

@@ -133,6 +133,9 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 		}
 		for i := range budgets {
 			if amount, ok := amounts[i]; ok {
+				if meter.CheckMeter(budgets[i].Meter) != nil {
+					env.Infof("warning: the budget of %q limits nothing, because no usage can have that meter; a meter's name starts with a lowercase letter", budgets[i].Meter)
+				}
 				if budgets[i].Limit, err = limits.Resolve(ctx, cl, w.Tenant(), budgets[i].Meter, amount, env.Settings.Warner(env.Err)); err != nil {
 					return err
 				}
@@ -295,7 +298,8 @@ func parseBudgets(texts []string) (out []registry.Budget, amounts map[int]limits
 		if err != nil {
 			return nil, nil, nil, err
 		}
-		l, err := limits.Parse(p[0], p[1]+"/"+p[2])
+		// A delegation allows more meter names than usage does, so only the rest is parsed.
+		l, err := limits.Parse("any", p[1]+"/"+p[2])
 		if err == nil && l.Quota.Period.Rolling() {
 			err = fmt.Errorf("window %q is not hour, day, week, month or total", p[2])
 		}

@@ -8,8 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -69,6 +71,7 @@ quota.account on the parent.`,
 			if b.ID, err = cmdenv.NewID(); err != nil {
 				return err
 			}
+			random := b.ID
 			if id, ok := subaccount.IDOfName(b.Parent, name); ok && parent != "" {
 				b.ID = id
 				if !c.Flags().Changed("type") {
@@ -80,7 +83,20 @@ quota.account on the parent.`,
 				return cmdenv.UsageError(err)
 			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				r, err := w.Do(ctx, kind.Account, body, append(opts, cmdenv.NameAddendum(name)...)...)
+				opts = append(opts, cmdenv.NameAddendum(name)...)
+				r, err := w.Do(ctx, kind.Account, body, opts...)
+				// Release 0.7 succeeded here, with a second account of that name.
+				if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeExists && b.ID != random {
+					if a := findOpenAccount(ctx, w, b.ID, b.Parent); a != nil {
+						env.Infof("warning: %s exists already, so nothing was created; the customer's usage is charged to that account", name)
+						return env.PrintObject(accountCreated{b.ID.String(), b.Parent.String(), a.GetType(), cmdenv.Count(a.GetCreatedIndex())})
+					}
+					env.Infof("warning: the customer's usage is charged to account %s, not to the one that this command creates", b.ID)
+					b.ID = random
+					if body, err = b.Encode(); err == nil {
+						r, err = w.Do(ctx, kind.Account, body, opts...)
+					}
+				}
 				if err != nil {
 					return err
 				}
@@ -185,4 +201,16 @@ func closeAccount(ctx context.Context, env *cmdenv.Env, account string, reopen b
 		return cmdenv.UsageError(err)
 	}
 	return env.Do(ctx, cmdenv.ByAuthority, kind.CloseAccount, body, creto.WithAccount(id))
+}
+
+// findOpenAccount returns an account if it is open, is directly below parent, and can be read.
+func findOpenAccount(ctx context.Context, w *cmdenv.Actor, id, parent nhi.ID) *cretov1.Account {
+	tenant := w.Tenant()
+	req := &cretov1.ListAccountsRequest{Tenant: tenant[:], PageSize: 1000}
+	for a, err := range paging.Items(ctx, cretov1.NewMeterServiceClient(w.Client).ListAccounts, req, (*cretov1.ListAccountsResponse).GetAccounts) {
+		if err == nil && names.ToID(a.GetId()) == id && names.ToID(a.GetParent()) == parent && a.GetClosedIndex() == 0 {
+			return a
+		}
+	}
+	return nil
 }

@@ -191,8 +191,10 @@ requester starts the raise with "creto approval claim".
 				return err
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
-				if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
-					return err
+				if q.meter == "" || q.period == 0 { // otherwise the ledger refuses a missing quota, with its own exit code
+					if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
+						return err
+					}
 				}
 				if err := resolveAmounts(ctx, w.Client, w.Tenant(), q.meter, by); err != nil {
 					return err
