@@ -101,6 +101,10 @@ type Config struct {
 	NodeKey  nhi.Signer
 	LedgerID func() nhi.Digest
 
+	// Screen can refuse an authorized event with addenda for a reason that Apply cannot see; optional. It runs outside
+	// the workers, so it may take time.
+	Screen func(ctx context.Context, ev *nhi.Event, addenda []nhi.Addendum) error
+
 	// Waited is told how long what goes into a command has waited for it since it was verified; optional.
 	Waited func(time.Duration)
 
@@ -304,7 +308,13 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 			}
 			taken += more
 		}
-		if err = e.seal(checked, sub); err == nil {
+		if results == nil {
+			err = e.screen(ctx, checked, sub)
+		}
+		if err == nil {
+			err = e.seal(checked, sub)
+		}
+		if err == nil {
 			err = checked.measure()
 		}
 		if err != nil {
@@ -329,6 +339,22 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 		}
 	}
 	return e.ended(sub, results, fmt.Errorf("submit: permissions kept changing during authorization, or ledger time is behind: %w", ErrUnavailable))
+}
+
+// screen calls Config.Screen for each event with addenda, unless Apply will refuse part of the envelope.
+func (e *Edge) screen(ctx context.Context, it *item, sub *Submission) error {
+	if e.cfg.Screen == nil || it.refused > 0 {
+		return nil
+	}
+	for i, addenda := range sub.Addenda {
+		if len(addenda) == 0 {
+			continue
+		}
+		if err := e.cfg.Screen(ctx, it.events[i], addenda); err != nil {
+			return &InvalidError{i, err}
+		}
+	}
+	return nil
 }
 
 // ended answers an envelope whose last round ended in an error, which is about the events that were stale until then: what became of

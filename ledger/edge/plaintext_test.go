@@ -2,6 +2,7 @@ package edge_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -78,6 +79,12 @@ func (c *callWorld) restart(kek keyring.KEK) {
 	c.edge = edge.New(edge.Config{
 		State: c.world, Proposer: c.world, Authorizer: c, KEK: kek, Random: rand.Reader, Workers: nhi.NewVerifyPool(2), Now: c.now.Load,
 		Node: c.Node.ID, NodeKey: c.Node.Key, LedgerID: func() nhi.Digest { return c.LedgerID }, Logger: slog.New(slog.DiscardHandler),
+		Screen: func(_ context.Context, _ *nhi.Event, addenda []nhi.Addendum) error {
+			if string(addenda[0].Data) == "wrong" {
+				return errors.New("the addendum is wrong")
+			}
+			return nil
+		},
 	})
 	c.commands = make(chan command, 16)
 }
@@ -104,6 +111,18 @@ func (c *callWorld) submit(t *testing.T, kind string, addenda ...nhi.Addendum) (
 		t.Errorf("got %d bytes held after the call, want 0", held)
 	}
 	return result, err
+}
+
+func TestScreenSeesOnlyAuthorizedEvents(t *testing.T) {
+	c, wrong := newCallWorld(t, level.Supported), nhi.Addendum{Data: []byte("wrong")}
+	if r, err := c.submit(t, kindCall, wrong); err != nil || r.State != ledger.Invalid || !strings.Contains(r.Reason, "the addendum is wrong") {
+		t.Errorf("got %+v, %v, want the screen's refusal", r, err)
+	}
+	c.restart(testKEK(t, 1))
+	c.link = nhi.LinkID{1}
+	if r, err := c.submit(t, kindCall, wrong); err != nil || r.Outcome.Accepted() || strings.Contains(r.Reason, "wrong") {
+		t.Errorf("under an unknown delegation: got %+v, %v, want the ledger's refusal", r, err)
+	}
 }
 
 func sized(n int) nhi.Addendum { return nhi.Addendum{Data: bytes.Repeat([]byte{byte(n)}, n)} }

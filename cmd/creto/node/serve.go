@@ -77,7 +77,7 @@ func (s *Server) register() error {
 	s.limiter = admission.NewLimiter(s.cfg.Limits.Tenant.Limits(), special, s.limitsOnLog, time.Now)
 	s.health = health.NewServer()
 	s.health.SetServingStatus(healthService, healthpb.HealthCheckResponse_NOT_SERVING)
-	invoices, issued := s.newInvoiceService(), newCredentialService(s)
+	invoices, issued := s.invoices, newCredentialService(s)
 	s.sandboxes = s.newSandboxService()
 	s.messages = s.newMessageService()
 	s.usageBatches = s.newUsageBatches()

@@ -26,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/access/workloadapi"
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/billing/invoiceapi"
 	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/messaging/messageapi"
 	"github.com/creto-systems/creto/internal/names/nameapi"
@@ -142,6 +143,7 @@ type Server struct {
 	workloads *workloadapi.Service
 	sandboxes *sandboxapi.Service
 	messages  *messageapi.Service
+	invoices  invoiceapi.Server
 	names     *nameapi.Service
 
 	usageBatches *usageBatches
@@ -365,11 +367,12 @@ func (s *Server) open() error {
 		return err
 	}
 	s.pool = nhi.NewVerifyPool(0)
+	s.invoices = s.newInvoiceService()
 	s.edge = edge.New(edge.Config{
 		State: edgeState{s.ledger, s.views}, Proposer: timedProposer{proposer{s.raft}, s.time}, Authorizer: s.domains.Authorizer(), Forwarder: s, KEK: s.keys,
 		Pricer: s.domains.Pricer(func(name string) bool { _, ok := s.ledger.Kind(name); return ok }),
 		Random: rand.Reader, Workers: s.pool, Now: s.now, Node: s.identity.ID, NodeKey: s.identity.Key,
-		LedgerID: func() nhi.Digest { return s.identity.LedgerID }, Logger: s.log,
+		LedgerID: func() nhi.Digest { return s.identity.LedgerID }, Logger: s.log, Screen: s.invoices.Screen,
 		Waited: func(d time.Duration) { s.metrics.waited.Observe(d.Seconds()) },
 	})
 	s.openStripe()

@@ -3,6 +3,7 @@ package invoiceapi
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
@@ -49,12 +50,15 @@ type service struct {
 	Config
 	cache  blockCache
 	parsed bookCache
+
+	subscriptions atomic.Pointer[subscriptionIndex] // of the last tenant that issued an invoice
 }
 
 // Server implements both services.
 type Server interface {
 	cretov1.InvoiceServiceServer
 	cretov1.AllowanceServiceServer
+	Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Addendum) error
 }
 
 // New returns the service. Register the same one on every listener, so that they share its index.

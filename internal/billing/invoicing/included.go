@@ -15,7 +15,7 @@ import (
 )
 
 // Release 0.7 applies included units by calendar month. Its invoices must still verify, so this file
-// only warns where the subscription's periods give another result.
+// only reports where the subscription's periods give another result.
 
 // uncheckedIncluded names included units in CheckResult.Unverified.
 const uncheckedIncluded = "the plan's included units"
@@ -105,6 +105,13 @@ func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list []i
 		return nil, err
 	}
 	return list, nil
+}
+
+// LacksAllowances reports whether a draft would state some of the periods, and the invoice does not.
+// src needs no log.
+func LacksAllowances(src Source, periods []invoice.Allowance) bool {
+	missing, _ := missingAllowances(src, periods)
+	return len(missing) > 0
 }
 
 // missingAllowances returns the allowances that a draft would state, for the meters of which the

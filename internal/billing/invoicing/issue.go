@@ -152,11 +152,17 @@ func RecordOf(body *kind.InvoiceBody, detail []byte, index uint64, timeNs int64)
 	if err != nil {
 		return nil, fmt.Errorf("decode response: %w", err)
 	}
+	r := UnnumberedRecord(body)
+	r.Number, r.IssuedNs, r.IssuedIndex, r.SinceIndex = n.Number, timeNs, index, index
+	return r, nil
+}
+
+// UnnumberedRecord is RecordOf without what the ledger adds to a body.
+func UnnumberedRecord(body *kind.InvoiceBody) *cretov1.Invoice {
 	return &cretov1.Invoice{
-		Number: n.Number, Sha256: body.SHA256[:], Customer: body.Customer[:], FromNs: body.From, ToNs: body.To, Currency: body.Currency, Total: body.Total,
-		Interim: body.Interim, Refund: body.Refund, State: "issued", IssuedNs: timeNs, IssuedIndex: index, SinceIndex: index,
-		FirstIndex: body.First, EndIndex: body.End, Book: body.Book[:],
-	}, nil
+		Sha256: body.SHA256[:], Customer: body.Customer[:], FromNs: body.From, ToNs: body.To, Currency: body.Currency, Total: body.Total,
+		Interim: body.Interim, Refund: body.Refund, State: "issued", FirstIndex: body.First, EndIndex: body.End, Book: body.Book[:],
+	}
 }
 
 // issueBody is what the ledger has to know of an invoice.

@@ -1,0 +1,117 @@
+package invoiceapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/versions"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// screenTimeout is below the time for which a client waits for its event.
+const screenTimeout = 8 * time.Second
+
+// Screen refuses to issue an invoice whose amount is wrong because a client applied included units by
+// calendar month. It has the type of edge.Config.Screen. An invoice that it cannot check is issued, and
+// reviewed again whenever it is read.
+func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Addendum) (refusal error) {
+	if ev.Kind != kind.InvoiceIssue || len(addenda) == 0 {
+		return nil
+	}
+	body, err := kind.DecodeInvoiceBody(ev.Body)
+	if err != nil {
+		return err
+	}
+	record := invoicing.UnnumberedRecord(body)
+	inv := invoicing.Unpack(addenda[0].Data, record)
+	if inv == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, screenTimeout)
+	defer cancel()
+	progress, end := s.Scans.Begin(ctx, ev.Tenant, func(uint64, uint64) error { return nil })
+	defer end()
+	_ = s.withSession(ctx, ev.Tenant[:], progress, func(x *session) error {
+		if x.view.Active() < level.Allowances || !x.lacksAllowances(ctx, body, inv) || x.isIssued(ctx, body) {
+			return nil
+		}
+		for _, w := range x.review(ctx, record, inv) {
+			if invoicing.ErrorOf(w).Code == invoicing.WrongIncluded {
+				refusal = fmt.Errorf("%s; upgrade the CLI and make the invoice again, or use `creto invoice run`", w.GetMessage())
+			}
+		}
+		return nil
+	})
+	return refusal
+}
+
+// lacksAllowances reports whether an invoice has included units where today's draft states periods.
+// A month's run issues thousands of invoices, so it reads neither their usage nor a whole table.
+func (s *session) lacksAllowances(ctx context.Context, body *kind.InvoiceBody, inv *invoice.Invoice) bool {
+	subscriptions, err := s.subscriptionIDs(ctx, body.Customer)
+	payer, _, known := customer.LookupCustomer(s.view, body.Customer, versions.Latest)
+	if err != nil || !known || len(subscriptions) == 0 {
+		return false
+	}
+	loc, ok := s.Meter.Location(s.view, cmp.Or(payer.Zone, s.tenant.Zone))
+	book, err := s.book(body.Book)
+	if !ok || err != nil {
+		return false
+	}
+	var periods []invoice.Allowance
+	for _, a := range billing.AllowancesOf(s.view, loc, subscriptions, body.From, body.To) {
+		periods = append(periods, invoicing.AllowanceTerm(a))
+	}
+	return invoicing.LacksAllowances(invoicing.Source{Invoice: inv, Book: book}, periods)
+}
+
+// isIssued keeps a repeated event from being refused after its first attempt was committed.
+func (s *session) isIssued(ctx context.Context, body *kind.InvoiceBody) bool {
+	r, _ := cretov1.NewBillingServiceClient(s.client).GetInvoice(ctx, &cretov1.GetInvoiceRequest{
+		Tenant: s.tenant.ID[:], Which: &cretov1.GetInvoiceRequest_Billed{Billed: &cretov1.BilledMoment{Customer: body.Customer[:], TimeNs: body.From}},
+	})
+	return bytes.Equal(r.GetInvoice().GetSha256(), body.SHA256[:])
+}
+
+// subscriptionIndex has a tenant's subscriptions by customer, until another one is set.
+type subscriptionIndex struct {
+	tenant     nhi.ID
+	lastSet    uint64 // index of that event
+	byCustomer map[nhi.ID][]nhi.ID
+}
+
+// subscriptionIDs returns a customer's subscriptions. The table has no index by customer.
+func (s *session) subscriptionIDs(ctx context.Context, who nhi.ID) ([]nhi.ID, error) {
+	index := &subscriptionIndex{tenant: s.tenant.ID, byCustomer: make(map[nhi.ID][]nhi.ID)}
+	last, err := s.snap.List(s.tenant.Slot, ledger.Query{Kind: kind.SubscriptionSet, NewestFirst: true, Limit: 1})
+	if err != nil {
+		return nil, err
+	}
+	if len(last.Events) > 0 {
+		index.lastSet = last.Events[0].Index
+	}
+	if old := s.subscriptions.Load(); old != nil && old.tenant == index.tenant && old.lastSet == index.lastSet {
+		return old.byCustomer[who], nil
+	}
+	if _, err := s.client.subscriptionsOf(ctx, who); err != nil {
+		return nil, err
+	}
+	for payer, list := range s.client.subscriptions {
+		for _, sub := range list {
+			index.byCustomer[payer] = append(index.byCustomer[payer], nhi.ID(sub.GetId()))
+		}
+	}
+	s.subscriptions.Store(index)
+	return index.byCustomer[who], nil
+}
