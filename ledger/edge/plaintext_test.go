@@ -119,7 +119,7 @@ func TestScreenSeesOnlyAuthorizedEvents(t *testing.T) {
 		t.Errorf("got %+v, %v, want the screen's refusal", r, err)
 	}
 	c.restart(testKEK(t, 1))
-	c.link = nhi.LinkID{1}
+	c.link.ID = nhi.LinkID{1}
 	if r, err := c.submit(t, kindCall, wrong); err != nil || r.Outcome.Accepted() || strings.Contains(r.Reason, "wrong") {
 		t.Errorf("under an unknown delegation: got %+v, %v, want the ledger's refusal", r, err)
 	}
