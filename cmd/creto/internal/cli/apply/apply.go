@@ -124,7 +124,7 @@ func NewDiffCmd(env *cmdenv.Env) *cobra.Command {
 // NewApplyCmd returns the "apply" command.
 func NewApplyCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, reason string
-	var yes, prune bool
+	var yes, prune, strict bool
 	c := &cobra.Command{
 		Use: "apply", Short: "Apply YAML configuration",
 		Long: `Apply YAML configuration. The command lists the changes, asks for confirmation and submits one event
@@ -141,6 +141,9 @@ tenant admin confirms in the console. With --no-wait, the command does not wait 
 			if err != nil {
 				return err
 			}
+			if strict && len(m.Warnings) > 0 {
+				return cmdenv.StrictError(dir)
+			}
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, by *cmdenv.Actor) error {
 				cfg := manifest.Config{Conn: by.Client, Tenant: by.Tenant(), Reason: reason, Getenv: env.Getenv, Prune: prune}
 				plan, err := manifest.NewPlan(ctx, cfg, m)
@@ -155,6 +158,7 @@ tenant admin confirms in the console. With --no-wait, the command does not wait 
 	c.Flags().StringVarP(&dir, "files", "f", ".", "configuration directory")
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
 	c.Flags().BoolVar(&prune, "prune", false, pruneHelp)
+	c.Flags().BoolVar(&strict, "strict", false, cmdenv.StrictHelp)
 	cmdenv.ReasonFlag(c, &reason)
 	return c
 }

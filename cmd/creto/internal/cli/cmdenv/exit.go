@@ -95,6 +95,14 @@ func LocalError(err error, hints ...string) error {
 	return &Failure{Code: ExitLocal, Err: err, Hints: hints}
 }
 
+// StrictHelp describes the flag --strict of a command that applies files.
+const StrictHelp = "change nothing if reading the files gives a warning, such as for an ambiguous budget"
+
+// StrictError is the refusal of --strict. The warnings have been printed.
+func StrictError(path string) error {
+	return LocalError(fmt.Errorf("--strict refuses %s because of the warnings above", path), "fix them, or omit --strict")
+}
+
 func LocalOr(err error) error {
 	if err == nil {
 		return nil
