@@ -18,7 +18,11 @@ func (s *ServerConfig) Endpoint() string {
 	if port == "80" || port == "443" {
 		port = ""
 	}
-	return strings.ToLower(strings.TrimSuffix(u.Hostname(), ".")) + ":" + port + path.Clean(cmp.Or(u.Path, "/"))
+	host := strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
+	if isLoopback(host) {
+		host = "localhost"
+	}
+	return host + ":" + port + path.Clean(cmp.Or(u.Path, "/"))
 }
 
 // aliases returns, by name, the other entries that lead to the same server.

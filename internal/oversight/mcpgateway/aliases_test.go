@@ -5,6 +5,13 @@ import (
 	"testing"
 )
 
+func TestLoopbackHasOneName(t *testing.T) {
+	a, b := ServerConfig{URL: "http://127.0.0.1:8000/mcp"}, ServerConfig{URL: "http://localhost:8000/mcp"}
+	if a.Endpoint() != b.Endpoint() {
+		t.Errorf("got %s and %s, want one endpoint", a.Endpoint(), b.Endpoint())
+	}
+}
+
 func TestAliases(t *testing.T) {
 	for url, same := range map[string]bool{
 		"https://pay.example.com/mcp":        true,
