@@ -246,8 +246,12 @@ func (a *allowances) count(ctx context.Context, p part) error {
 			a.addUse(x, x.Covered)
 			continue
 		}
-		// Included units belonged to the periods that began or continued on the invoice.
-		rest := x.Covered
+		// What the periods that ended on the invoice did not cover belonged to those that continued.
+		ended, err := a.coveredByEnded(ctx, p, current, x.Meter)
+		if err != nil {
+			return err
+		}
+		rest := price.Shortfall(x.Covered, ended)
 		for _, c := range a.withUse(slices.Clone(current)) {
 			if c.Meter == x.Meter && c.Units != invoice.Unlimited && x.Units != invoice.Unlimited && c.To.UnixNano() >= p.to {
 				n := price.Min(rest, price.Shortfall(price.MustParse(c.Units), c.Used))
@@ -257,6 +261,46 @@ func (a *allowances) count(ctx context.Context, p part) error {
 		}
 	}
 	return err
+}
+
+// coveredByEnded returns how much of a meter's usage in a part is covered by the allowances that end
+// within it. Pruned usage counts as not covered by them.
+func (a *allowances) coveredByEnded(ctx context.Context, p part, current []invoice.Allowance, meter string) (sum price.Decimal, err error) {
+	hasEnded := func(x invoice.Allowance) bool { return x.To.UnixNano() < p.to }
+	list := slices.DeleteFunc(a.withUse(slices.Clone(current)), func(x invoice.Allowance) bool { return x.Meter != meter })
+	if !slices.ContainsFunc(list, hasEnded) {
+		return sum, nil
+	}
+	for i := range list {
+		if hasEnded(list[i]) && err == nil {
+			list[i].Used, err = a.coveredBefore(ctx, list[i], p.from)
+		}
+	}
+	if err == nil {
+		list, err = a.cover(ctx, p, list)
+	}
+	if e, ok := errors.AsType[*invoicing.Error](err); ok && e.Code == invoicing.Pruned {
+		return sum, nil
+	}
+	for _, x := range list {
+		if hasEnded(x) {
+			sum = sum.Add(x.Covered)
+		}
+	}
+	return sum, err
+}
+
+// coveredBefore returns what an allowance covers of the usage before a time, whatever was invoiced.
+func (a *allowances) coveredBefore(ctx context.Context, x invoice.Allowance, end int64) (covered price.Decimal, err error) {
+	if x.From.UnixNano() >= end {
+		return covered, nil
+	}
+	x.Used = price.Decimal{}
+	list, err := a.cover(ctx, part{from: x.From.UnixNano(), to: end}, []invoice.Allowance{x})
+	for _, x := range list {
+		covered = covered.Add(x.Covered)
+	}
+	return covered, err
 }
 
 // appliedBy returns the allowances of a part's invoice. Its included units become allowances without

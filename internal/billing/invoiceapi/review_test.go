@@ -189,3 +189,40 @@ func TestScreenSeesANewSubscription(t *testing.T) {
 		t.Errorf("got the refusal %q, want one of the included units", refusal)
 	}
 }
+
+// The period from 20 February has 100 units. February's invoice is by calendar month.
+func TestInvoiceAfterOneByCalendarMonth(t *testing.T) {
+	for name, c := range map[string]struct {
+		january, early, late uint64 // usage on 21 January, 10 February and 25 February
+		want                 string // of 100 units on 10 March, those that are included
+	}{
+		"the earlier period covers it":      {early: 90, want: "100"},
+		"both periods cover a part":         {early: 60, late: 30, want: "70"},
+		"the earlier period was used up":    {january: 100, early: 90, want: "10"},
+		"the earlier period covers a part":  {january: 50, early: 90, want: "60"},
+		"the invoice billed included units": {early: 90, late: 90, want: "90"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			who := w.addCustomer("acme")
+			use := func(month time.Month, day int, units uint64) {
+				if w.goToDay(month, day); units > 0 {
+					w.use(who, "tokens", units)
+				}
+			}
+			w.goToDay(time.January, 20)
+			w.subscribeTo(who, "first", "pro")
+			use(time.January, 21, c.january)
+			use(time.February, 10, c.early)
+			use(time.February, 25, c.late)
+			use(time.March, 10, 100)
+			w.goToDay(time.April, 2)
+			w.issueByCalendar(who, time.January)
+			w.issueByCalendar(who, time.February)
+			march := must(invoicing.Parse([]byte(must(w.service.PreviewInvoice(t.Context(), w.request(who, "2026-03")))(t).GetDocument())))(t)
+			if got := march.Items[0].Included; got != c.want {
+				t.Errorf("got %s included units, want %s", got, c.want)
+			}
+		})
+	}
+}

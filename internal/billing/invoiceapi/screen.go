@@ -48,7 +48,7 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 		}
 		for _, w := range x.review(ctx, record, inv) {
 			if invoicing.ErrorOf(w).Code == invoicing.WrongIncluded {
-				refusal = fmt.Errorf("%s; upgrade the CLI and make the invoice again, or use `creto invoice run`", w.GetMessage())
+				refusal = fmt.Errorf("%s; upgrade the CLI, and make the invoice again with the same options", w.GetMessage())
 			}
 		}
 		return nil

@@ -83,8 +83,12 @@ func (s *Service) ReviewIncluded(ctx context.Context, src Source, openLog func()
 }
 
 func (s *Service) warnIncluded(inv, right *invoice.Invoice, meters []invoice.Allowance) {
+	var hidden string
+	if inv.Total == right.Total && !sameAmounts(inv, right) {
+		hidden = "; a wallet, commitment or discount absorbs the difference"
+	}
 	s.warn(WrongIncluded, "%s has the wrong included units, because it applies them by calendar month as release 0.7 does: "+
-		"it has %s, but the subscription's periods give %s", invoiceName(inv), describeIncluded(inv, meters), describeIncluded(right, meters))
+		"it has %s, but the subscription's periods give %s%s", invoiceName(inv), describeIncluded(inv, meters), describeIncluded(right, meters), hidden)
 }
 
 // periodsOf asks the cluster for the allowances of an invoice's log. Below level 8 there are none.
