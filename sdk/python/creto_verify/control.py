@@ -314,7 +314,8 @@ class _Verifier(Prover):
             report.not_proved += _LIMITS_V2
             if count := table.approved_without_starter:
                 report.summary["approved_without_starter"] = count
-                report.facts.insert(-1, ("starters", f"approved requests of a workload whose starter was not identified, and may be the approver: {count}"))
+                text = f"approved requests of a workload whose starter was not identified, and may be the approver: {count}"
+                report.facts.insert(-1, ("starters", text))
         if report.test:
             report.not_proved.append("real time: this is a test ledger whose clock can be moved")
 
