@@ -361,6 +361,19 @@ func TestSummaryRepeatsBoundedFailureMessages(t *testing.T) {
 	}
 }
 
+func TestSummaryKeepsAFailureBeforeTheLogsOfManyServers(t *testing.T) {
+	output := slices.Repeat([]string{"a_test.go:1: a step"}, 10)
+	output = append(output, "a_test.go:2: the run has ended:", "its last words")
+	for range 8 {
+		output = append(output, "a_test.go:3: end of a log:")
+		output = append(output, slices.Repeat([]string{"time=now level=INFO msg=ready"}, 20)...)
+	}
+	got := (&report{results: []result{{name: "TestA", outcome: failed, output: output}}}).summary()
+	if !strings.Contains(got, "its last words") {
+		t.Errorf("the summary lacks the failure:\n%s", got)
+	}
+}
+
 func TestOnlyACrashOfTheRaceDetectorIsRepeated(t *testing.T) {
 	const crash = "ThreadSanitizer: CHECK failed: tsan_rtl.cpp:346\n"
 	for output, want := range map[string]bool{

@@ -167,7 +167,7 @@ func (r *report) summary() string {
 // Limits of the failure messages in a summary.
 const (
 	excerptTests = 5
-	excerptLines = 12 // per test
+	excerptLines = 60 // of all tests
 	excerptWidth = 240
 )
 
@@ -185,7 +185,7 @@ func (r *report) excerpts() string {
 			break
 		}
 		fmt.Fprintf(&b, "  output of %s %s:\n", res.dir, res.name)
-		for _, line := range excerpt(res.output) {
+		for _, line := range excerpt(res.output, excerptLines/min(len(failures), excerptTests)) {
 			fmt.Fprintf(&b, "    %.*s\n", excerptWidth, line)
 		}
 	}
@@ -196,13 +196,16 @@ func (r *report) excerpts() string {
 var testMessage = regexp.MustCompile(`^\s*\w+\.go:\d+: `)
 
 // excerpt returns the start and the end of a test's output. It also has the first lines of the last
-// messages, because the logs of servers often follow the failure.
-func excerpt(lines []string) []string {
-	const third = excerptLines / 3
+// messages, because the logs of servers often follow the failure. It drops their routine lines first.
+func excerpt(lines []string, limit int) []string {
+	if len(lines) > limit {
+		lines = slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return strings.Contains(line, " level=INFO ") })
+	}
+	third := limit / 3
 	var kept []string
 	messages, omitted := 0, 0
 	for i, line := range slices.Backward(lines) {
-		atEdge := i < third || i >= len(lines)-third || len(lines) <= excerptLines
+		atEdge := i < third || i >= len(lines)-third || len(lines) <= limit
 		if !atEdge && (messages == third || !testMessage.MatchString(line)) {
 			omitted++
 			continue
