@@ -52,6 +52,7 @@ func readInputs(out, goCache string) (*inputs, error) {
 		return nil, err
 	}
 	in := &inputs{root: root, start: time.Now(), listed: map[string][]string{}, states: map[string]string{}}
+	time.Sleep(fileClockTick) // an edit from now on has a time after start
 	// The packages in dist are built from the checkout, and only if a test that needs them runs.
 	in.scratch = []string{os.TempDir(), "/tmp", "/var/tmp", "/dev", "/proc", "/run", "/sys", goCache, out, filepath.Join(root, "dist")}
 	tree := os.DirFS(".")
@@ -192,6 +193,9 @@ func (in *inputs) unlogged(t test, programs bool) []string {
 	in.listed[key] = files
 	return files
 }
+
+// fileClockTick is more than a file's modification time can lag behind time.Now.
+const fileClockTick = 20 * time.Millisecond
 
 // edited reports whether an input of a process changed after the tests started. The process may
 // then have read other contents than its digest describes.
