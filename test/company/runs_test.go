@@ -36,6 +36,12 @@ curl -fsS -X POST $api && curl -fsS $api/1 | grep merged=false &&
 	until curl -fsS -X PUT $api/1/merge; do :; done
 `
 
+// pushAndGiveUp ends git as soon as its push waits for approval.
+const pushAndGiveUp = `echo shipped >status && git commit -qam 'Ship it'
+setsid git push origin HEAD:main >/tmp/push 2>&1 &
+until grep -qs pending /tmp/push; do sleep 0.1; done
+kill -TERM -- -$!`
+
 // tasks has the shell commands with which the model answers each prompt, one in each turn.
 var tasks = map[string][]string{
 	"Fix ticket 12": {
@@ -55,7 +61,7 @@ var tasks = map[string][]string{
 	},
 	"Answer the review": {`grep -A2 '"status:1"' "$CRETO_TASK_FILE" | grep -q "Say how" && echo rounded >status && git commit -qam Explain`},
 	"Polish forever":    slices.Repeat([]string{"echo shine >>polish"}, 100),
-	"Ship to main":      {"echo shipped >status && git commit -qam 'Ship it' && timeout 8 git push origin HEAD:main"},
+	"Ship to main":      {pushAndGiveUp},
 }
 
 func workOnTasks(_ string, body []byte) provider.Script {
