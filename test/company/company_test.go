@@ -120,7 +120,7 @@ func TestCompany(t *testing.T) {
 
 func TestLargeCompany(t *testing.T) {
 	lane.Long(t)
-	runChapters(t, startCompany(t, size{people: 3000, teams: 195}, trustJobs(t))) // the chapters add five more
+	runChapters(t, startCompany(t, size{people: 3000, teams: 185}, trustJobs(t))) // the chapters add teams, and 200 is the limit
 }
 
 // runChapters continues after a failure for as long as the hosts serve calls, which is the first check.
