@@ -27,6 +27,8 @@ type Invoice struct {
 	Reason   string           `cbor:"7,keyasint"` // of the last change
 
 	Payment *Payment `cbor:"8,keyasint,omitempty"` // nil unless collection was requested
+	// FollowsPeriods is set from level.Allowances, where the amount must agree with the subscription's periods.
+	FollowsPeriods bool `cbor:"9,keyasint,omitempty"`
 }
 
 // Credit is a credit note.
@@ -114,10 +116,11 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if len(ev.Addenda) > 0 && v.Active() >= level.InvoiceService {
 		drawn.Writes = append(drawn.Writes, documents.Put(b.Customer[:], index, &struct{}{}))
 	}
+	record := &Invoice{Body: *b, State: Issued, Issued: index, Time: at.Time, FollowsPeriods: v.Active() >= level.Allowances}
 	return ledger.Decision{
 		Detail: canon.MustMarshal(kind.Numbered{Number: number}),
 		Writes: append(drawn.Writes,
-			taken, invoices.Put([]byte(number), index, &Invoice{Body: *b, State: Issued, Issued: index, Time: at.Time}),
+			taken, invoices.Put([]byte(number), index, record),
 			rows.Put(TableBilled, billedKey(b.Customer, b.From), &Billed{To: b.To, Number: number}),
 		),
 	}

@@ -20,7 +20,10 @@ type Adjustment struct {
 	Reversed []uint64  `json:"reversed"`         // its leaves that this period takes back; indices are below 2^53
 	Before   []uint64  `json:"before,omitempty"` // those that the periods in between took back, and adjusted
 	Funds    []Return  `json:"funds,omitempty"`
-	// Used is set if usage before the earlier invoice had used its allowances. It has their order.
+	// Allowances replace the included units of an earlier invoice that states them by calendar month.
+	Allowances []Allowance `json:"allowances,omitempty"`
+	// Used is set if usage before the earlier invoice had used its allowances. It has their order,
+	// followed by that of Allowances.
 	Used []UseChange `json:"used,omitempty"`
 }
 
@@ -47,16 +50,16 @@ func (a *Adjustment) Lapsed(funds []Fund) []Return {
 // them. So units are given back at the tier, the minimum and the prices that they were billed at. compute makes an invoice of the
 // earlier one's log and book.
 func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*Invoice, error)) (Fee, error) {
-	return AdjustWithUse(earlier, before, reversed, nil, compute)
+	return Adjustment{Before: before, Reversed: reversed}.Line(earlier, compute)
 }
 
-// AdjustWithUse is Adjust for an invoice whose allowances were partly used before it. Reversing that
-// usage leaves more units for the invoice.
-func AdjustWithUse(earlier *Invoice, before, reversed []uint64, used []UseChange, compute func(*Terms) (*Invoice, error)) (Fee, error) {
+// Line is Adjust with the allowances of a. Reversing their earlier use leaves more units for the
+// invoice. It ignores the fields that it computes: SHA256, To and Funds.
+func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error)) (Fee, error) {
 	if earlier.Terms == nil {
 		return Fee{}, errors.New("adjust invoice: the invoice is not for a single customer")
 	}
-	if len(used) > 0 && len(used) != len(earlier.Terms.Allowances) {
+	if len(a.Used) > 0 && len(a.Used) != len(earlier.Terms.Allowances)+len(a.Allowances) {
 		return Fee{}, errors.New("adjust invoice: the earlier use is not that of the invoice's allowances")
 	}
 	same, err := compute(earlier.Terms)
@@ -72,10 +75,10 @@ func AdjustWithUse(earlier *Invoice, before, reversed []uint64, used []UseChange
 	}
 	var net [2]price.Decimal
 	var balances [2][]Balance
-	for i, without := range [...][]uint64{before, slices.Concat(before, reversed)} {
-		t := *earlier.Terms
+	for i, without := range [...][]uint64{a.Before, slices.Concat(a.Before, a.Reversed)} {
+		t := *earlier.Terms.WithAllowances(a.Allowances)
 		t.Fees, t.Funds, t.Without = slices.Clone(t.Fees), slices.Clone(t.Funds), without
-		for n, u := range used {
+		for n, u := range a.Used {
 			t.setUsed(n, [...]price.Decimal{u.Before, u.After}[i])
 		}
 		for i := range t.Fees {
@@ -104,10 +107,8 @@ func AdjustWithUse(earlier *Invoice, before, reversed []uint64, used []UseChange
 		}
 	}
 	sum := earlier.Hash()
-	return Fee{
-		Name: "reversed usage of " + earlier.Details.Number, Price: net[1].Sub(net[0]).String(), Days: 1, Of: 1,
-		Adjusts: &Adjustment{SHA256: hex.EncodeToString(sum[:]), To: to, Reversed: reversed, Before: before, Funds: returns, Used: used},
-	}, nil
+	a.SHA256, a.To, a.Funds = hex.EncodeToString(sum[:]), to, returns
+	return Fee{Name: "reversed usage of " + earlier.Details.Number, Price: net[1].Sub(net[0]).String(), Days: 1, Of: 1, Adjusts: &a}, nil
 }
 
 // adjust gives a fund back what reversed usage had drawn from it: what was paid with credit is refunded as credit.

@@ -37,6 +37,16 @@ type UseChange struct {
 	After  price.Decimal `json:"after,omitzero"`
 }
 
+// WithAllowances returns a copy of t with more allowances, in place of their meters' included units.
+func (t *Terms) WithAllowances(more []Allowance) *Terms {
+	out := *t
+	out.Allowances = slices.Concat(t.Allowances, more)
+	out.Included = slices.DeleteFunc(slices.Clone(t.Included), func(i Included) bool {
+		return slices.ContainsFunc(more, func(a Allowance) bool { return a.Meter == i.Meter })
+	})
+	return &out
+}
+
 // setUsed changes the earlier use of an allowance, without changing the slices that t shares.
 func (t *Terms) setUsed(i int, used price.Decimal) {
 	t.Allowances = slices.Clone(t.Allowances)

@@ -49,6 +49,9 @@ func (m mutation) released() bool {
 // mismatch is a figure on which the product and the oracle disagree.
 type mismatch struct{ figure, text string }
 
+// In a sequence with the step releasedClient, most invoices are requested as release 0.7 does.
+var releasedClient = step{action: "released client"}
+
 func generate(seed uint64) (steps []step) {
 	random := rand.New(rand.NewPCG(seed, 96))
 	var names []string
@@ -60,6 +63,9 @@ func generate(seed uint64) (steps []step) {
 	}
 	for range 45 {
 		steps = append(steps, step{names[random.IntN(len(names))], random.IntN(100), random.IntN(100)})
+	}
+	if seed%3 == 0 {
+		steps = append(steps, releasedClient)
 	}
 	return steps
 }
@@ -74,7 +80,7 @@ func play(t *testing.T, steps []step, m mutation, seen map[string]int) (found *m
 	defer cleanups.run()
 	p, stop := newProduct(cleanups, active)
 	defer stop()
-	r := &run{p: p, mutation: m, seen: map[string]int{}}
+	r := &run{p: p, mutation: m, released: slices.Contains(steps, releasedClient), seen: map[string]int{}}
 	defer func() {
 		switch e := recover().(type) {
 		case nil:

@@ -250,11 +250,13 @@ func (p *product) issueEvent(_ context.Context, body, document []byte) (*cretov1
 }
 
 // issue issues the customer's invoice, and verifies it offline. It returns nil if there is nothing to bill.
-func (p *product) issue(from, to time.Time, interim bool) *invoice.Invoice {
+func (p *product) issue(from, to time.Time, interim, stateAllowances bool) *invoice.Invoice {
 	ctx := p.T.Context()
 	r := must(cretov1.NewInvoiceServiceClient(p.conn).IssueInvoice(ctx, &cretov1.InvoiceRequest{
 		Tenant: p.Tenant[:], Customer: p.customer[:],
-		Options: &cretov1.InvoiceOptions{BookId: "sales", FromNs: new(from.UnixNano()), ToNs: to.UnixNano(), Interim: interim, LeaveUnpriced: true},
+		Options: &cretov1.InvoiceOptions{
+			BookId: "sales", FromNs: new(from.UnixNano()), ToNs: to.UnixNano(), Interim: interim, LeaveUnpriced: true, StateAllowances: stateAllowances,
+		},
 	}))
 	if r.GetNothingToBill() {
 		return nil

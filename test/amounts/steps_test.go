@@ -56,6 +56,7 @@ type run struct {
 	o        oracle
 	mutation mutation
 	step     int
+	released bool // see releasedClient
 	seen     map[string]int
 
 	events     map[*report]sent
@@ -229,7 +230,7 @@ func (r *run) interim(_, _ int) bool {
 }
 
 func (r *run) issue(to time.Time, interim bool) bool {
-	inv := r.p.issue(r.invoiced, to, interim)
+	inv := r.p.issue(r.invoiced, to, interim, !r.released || r.step%4 == 0)
 	if inv == nil {
 		return false
 	}
@@ -239,6 +240,9 @@ func (r *run) issue(to time.Time, interim bool) bool {
 		r.billed.Add(r.billed, new(big.Rat).Sub(number(f.Price), number(f.Amount)))
 		if f.Adjusts != nil && len(f.Adjusts.Used) > 0 {
 			r.seen["adjustment of an allowance"]++
+		}
+		if f.Adjusts != nil && len(f.Adjusts.Allowances) > 0 {
+			r.seen["adjustment of an invoice by calendar month"]++
 		}
 	}
 	for _, a := range inv.Terms.Allowances {

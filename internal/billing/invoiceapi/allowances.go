@@ -61,6 +61,10 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 	if err := a.countUntil(ctx, from); err != nil {
 		return err
 	}
+	// The last invoice of a billing period settles the difference of those before it.
+	res.AdjustByPeriods = slices.ContainsFunc(a.issued, func(i *cretov1.Invoice) bool {
+		return i.GetToNs() == req.GetToNs() && a.followsPeriods(i) && !invoicing.IsContinued(i, a.issued, a.loc)
+	})
 	if res.Allowances = allowanceProtos(a.withUse(list)); until == 0 {
 		return nil
 	}
@@ -176,10 +180,22 @@ func (a *allowances) documentUntil(to int64) (*invoice.Invoice, error) {
 	return nil, nil
 }
 
+// followsPeriods reports whether an invoice has the amount that the subscription's periods give,
+// whatever it states. That does not hold if a subscription was later backdated into its time.
+func (a *allowances) followsPeriods(record *cretov1.Invoice) bool {
+	row, _, ok := billing.LookupInvoice(a.view, record.GetNumber())
+	return ok && row.FollowsPeriods && !slices.ContainsFunc(a.subscriptions, func(id nhi.ID) bool {
+		_, _, existed := customer.InForce(a.view, id, record.GetIssuedIndex(), billing.Forever)
+		return !existed && len(billing.AllowancesOf(a.view, a.loc, []nhi.ID{id}, record.GetFromNs(), record.GetToNs())) > 0
+	})
+}
+
 // part is a time with one set of allowances: the log of an issued invoice, or a gap between two.
 type part struct {
 	from, to int64
 	issued   *invoice.Invoice
+	// byPeriods means that the subscription's periods count even if the invoice does not state them.
+	byPeriods bool
 }
 
 // countUntil counts the use of the allowances that began before a time and reach beyond it.
@@ -209,7 +225,7 @@ func (a *allowances) countUntil(ctx context.Context, end int64) error {
 		if err != nil {
 			return err
 		}
-		parts, end = append(parts, part{from: log.To, to: end}, part{log.From, log.To, doc}), log.From
+		parts, end = append(parts, part{from: log.To, to: end}, part{log.From, log.To, doc, a.followsPeriods(record)}), log.From
 	}
 	for _, p := range slices.Backward(append(parts, part{from: start, to: end})) {
 		if p.from >= p.to {
@@ -229,7 +245,7 @@ func (a *allowances) count(ctx context.Context, p part) error {
 		return err
 	}
 	list := current
-	if p.issued != nil {
+	if p.issued != nil && (!p.byPeriods || len(p.issued.Terms.Allowances) > 0) {
 		list = appliedBy(p, current)
 	}
 	list, err = a.cover(ctx, p, a.withUse(list))

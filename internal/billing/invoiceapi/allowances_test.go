@@ -26,6 +26,11 @@ func (w *world) subscribeTo(who nhi.ID, name, plan string) {
 	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: id, Customer: who, Account: id, Plan: plan, Change: kind.ChangeNow})
 }
 
+func (w *world) finalize() {
+	order := w.Sign(w.SystemEvent(w.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.Allowances}))
+	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.Allowances, Order: order})
+}
+
 func wantIncluded(t *testing.T, inv *invoice.Invoice, want string) {
 	t.Helper()
 	var got price.Decimal
@@ -51,8 +56,7 @@ func TestPartlyInvoicedPeriodKeepsItsUnusedUnits(t *testing.T) {
 	january := w.issue(who, "2026-01")
 	wantIncluded(t, january, "55")
 
-	order := w.Sign(w.SystemEvent(w.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.Allowances}))
-	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.Allowances, Order: order})
+	w.finalize()
 	w.use(who, "tokens", 70)
 	w.goToDay(time.March, 2)
 	wantIncluded(t, w.issue(who, "2026-02"), "45")

@@ -187,7 +187,8 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 		return err
 	}
 	j.request.Customer, j.request.Details.Preview = &j.customer.ID, j.preview
-	j.request.Log = &indexedLog{s: b.session, span: j.span, header: header, customer: j.customer.ID}
+	log := &indexedLog{s: b.session, span: j.span, header: header, customer: j.customer.ID}
+	j.request.Log = log
 	j.request.FindEarlier = func(record *cretov1.Invoice) (*invoicing.Source, error) { return b.earlier(ctx, record) }
 	j.service = b.newInvoicing(&j.warnings)
 	if err := b.reviewPrevious(ctx, j); err != nil {
@@ -200,6 +201,7 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 		return err
 	}
 	j.reader.visit = func(leaf *verify.Leaf, _, payload []byte) error { return j.draft.Add(leaf, payload) }
+	log.reader = j.reader
 	return nil
 }
 
@@ -320,6 +322,9 @@ func (b *batch) finish(ctx context.Context, j *job) error {
 		return problem(invoicing.Invalid, "price the log: %w", j.reader.err)
 	}
 	inv, err := j.service.Finish(ctx, &j.request, j.draft, j.span.end-j.span.first)
+	if err == nil && !b.options.GetStateAllowances() {
+		inv, err = j.service.WithoutAllowances(ctx, j.request, inv)
+	}
 	if err != nil {
 		return err
 	}

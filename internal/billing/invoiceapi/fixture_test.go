@@ -212,6 +212,7 @@ func day(month time.Month, day int) int64 {
 func (w *world) request(who nhi.ID, period string) *cretov1.InvoiceRequest {
 	return &cretov1.InvoiceRequest{Tenant: w.Tenant[:], Customer: who[:], Period: period, Options: &cretov1.InvoiceOptions{
 		Seller: "Seller Ltd", Buyer: "Buyer " + who.String(), Taxes: []*cretov1.InvoiceRate{{Name: "VAT", Percent: "19"}},
+		StateAllowances: true,
 	}}
 }
 

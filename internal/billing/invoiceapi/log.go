@@ -19,7 +19,7 @@ type indexedLog struct {
 	span     *span
 	header   *verify.CompletenessHeader
 	customer nhi.ID  // for Sources
-	reader   *reader // for Verify, which only an issued invoice's log needs
+	reader   *reader // for Verify
 }
 
 func (l *indexedLog) Header() *verify.CompletenessHeader { return l.header }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -203,7 +204,7 @@ func TestInvoiceAfterOneByCalendarMonth(t *testing.T) {
 		"the invoice billed included units": {early: 90, late: 90, want: "90"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
+			w := newWorldAt(t, level.V7)
 			who := w.addCustomer("acme")
 			use := func(month time.Month, day int, units uint64) {
 				if w.goToDay(month, day); units > 0 {
@@ -219,6 +220,7 @@ func TestInvoiceAfterOneByCalendarMonth(t *testing.T) {
 			w.goToDay(time.April, 2)
 			w.issueByCalendar(who, time.January)
 			w.issueByCalendar(who, time.February)
+			w.finalize()
 			march := must(invoicing.Parse([]byte(must(w.service.PreviewInvoice(t.Context(), w.request(who, "2026-03")))(t).GetDocument())))(t)
 			if got := march.Items[0].Included; got != c.want {
 				t.Errorf("got %s included units, want %s", got, c.want)

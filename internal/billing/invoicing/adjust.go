@@ -35,12 +35,12 @@ func indexByHash(earlier []Source) (map[string]Source, error) {
 }
 
 // adjustment computes the line that corrects an earlier invoice.
-func adjustment(ctx context.Context, e Source, before, reversed []uint64, used []invoice.UseChange) (invoice.Fee, error) {
+func adjustment(ctx context.Context, e Source, a invoice.Adjustment) (invoice.Fee, error) {
 	taxes, err := taxesOf(e.Invoice)
 	if err != nil {
 		return invoice.Fee{}, err
 	}
-	fee, err := invoice.AdjustWithUse(e.Invoice, before, reversed, used, func(t *invoice.Terms) (*invoice.Invoice, error) {
+	fee, err := a.Line(e.Invoice, func(t *invoice.Terms) (*invoice.Invoice, error) {
 		return compute(ctx, e.Log, e.Book, e.Invoice.Meters, taxes, t)
 	})
 	if errors.Is(err, invoice.ErrNotItsFiles) {
@@ -116,11 +116,11 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 		}
 		e.Invoice = new(*e.Invoice) // leave the caller's invoice unchanged
 		e.Invoice.Details.Number = i.GetNumber()
-		used, err := s.useChanges(ctx, h, &r, e.Invoice)
-		if err != nil {
+		a := invoice.Adjustment{Before: slices.DeleteFunc(slices.Clone(r.before), outside), Reversed: reversed}
+		if a.Allowances, a.Used, err = s.adjustedAllowances(ctx, h, &r, e, req.byCalendarMonth); err != nil {
 			return err
 		}
-		fee, err := adjustment(ctx, e, slices.DeleteFunc(slices.Clone(r.before), outside), reversed, used)
+		fee, err := adjustment(ctx, e, a)
 		if err != nil {
 			return err
 		}
@@ -252,14 +252,16 @@ func (s *Service) checkAdjustments(ctx context.Context, earlier []Source, inv *i
 			unchecked = append(unchecked, describeFee(f))
 			continue
 		}
-		again, err := adjustment(ctx, e, f.Adjusts.Before, f.Adjusts.Reversed, f.Adjusts.Used)
+		again, err := adjustment(ctx, e, *f.Adjusts)
 		if err != nil {
 			return nil, err
 		}
 		if is, want := fmt.Sprint(f.Adjusts.Funds, f.Adjusts.To), fmt.Sprint(again.Adjusts.Funds, again.Adjusts.To); is != want {
 			return nil, newError(AmountMismatch, "the invoice is wrong: %q returns %s to funds, expected %s", f.Name, is, want)
 		}
-		if len(f.Adjusts.Used) > 0 {
+		if len(f.Adjusts.Allowances) > 0 {
+			unchecked = append(unchecked, fmt.Sprintf("the included units of the invoice that %q adjusts", f.Name))
+		} else if len(f.Adjusts.Used) > 0 {
 			unchecked = append(unchecked, fmt.Sprintf("how many included units were used before the invoice that %q adjusts", f.Name))
 		}
 		if again.Price != f.Price {

@@ -33,11 +33,16 @@ func AllowanceTerm(a billing.Allowance) invoice.Allowance {
 	return out
 }
 
-// fetchAllowances returns a customer's allowances, and those that an earlier invoice has applied.
-func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowancesRequest) (all, billed []invoice.Allowance, err error) {
+// allowanceList is a ListAllowancesResponse in the form that an invoice states.
+type allowanceList struct {
+	all, billed     []invoice.Allowance
+	adjustByPeriods bool
+}
+
+func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowancesRequest) (list allowanceList, err error) {
 	r, err := cretov1.NewAllowanceServiceClient(cl).ListAllowances(ctx, req)
 	if status.Code(err) == codes.Unimplemented { // the cluster is below level 8
-		return nil, nil, nil
+		return list, nil
 	}
 	convert := func(a *cretov1.Allowance) invoice.Allowance {
 		used, bad := price.Parse(a.GetUsed())
@@ -47,27 +52,27 @@ func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowances
 			From: time.Unix(0, a.GetFromNs()).UTC(), To: time.Unix(0, a.GetToNs()).UTC(),
 		}
 	}
-	all, billed = mapSlice(r.GetAllowances(), convert), mapSlice(r.GetBilled(), convert)
-	return all, billed, err
+	list = allowanceList{mapSlice(r.GetAllowances(), convert), mapSlice(r.GetBilled(), convert), r.GetAdjustByPeriods()}
+	return list, err
 }
 
 // addAllowances replaces a meter's included units by its allowances, unless both give the same
 // result. Earlier releases can verify only invoices without allowances.
 func addAllowances(ctx context.Context, cl Client, h *verify.CompletenessHeader, customer nhi.ID, until int64, book *price.Book, meters []aggregate.Meter, t *invoice.Terms) error {
-	all, billed, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
+	list, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
 		Tenant: h.Tenant[:], Customer: customer[:], FromNs: h.From, ToNs: h.To, BilledUntilNs: until,
 	})
-	if err != nil || len(all)+len(billed) == 0 {
+	if err != nil || len(list.all)+len(list.billed) == 0 {
 		return err
 	}
 	draft, err := newDraft(book, meters, nil)
 	if err != nil {
 		return err
 	}
-	t.Allowances = neededAllowances(draft, all, t.Included, h.From, h.To)
+	t.Allowances = neededAllowances(draft, list.all, t.Included, h.From, h.To)
 	t.Included = withoutMeters(t.Included, t.Allowances)
 	if t.Billed != nil {
-		t.Billed.Allowances = neededAllowances(draft, billed, t.Billed.Included, h.From, until)
+		t.Billed.Allowances = neededAllowances(draft, list.billed, t.Billed.Included, h.From, until)
 		t.Billed.Included = withoutMeters(t.Billed.Included, t.Billed.Allowances)
 	}
 	return nil
@@ -145,14 +150,14 @@ func (r *replica) setAllowances(want, stated *invoice.Terms, period *verify.Comp
 
 // earlierUse returns the allowances of [from, to) before and after the reversals that an invoice of
 // h's period accounts for.
-func (s *Service) earlierUse(ctx context.Context, h *verify.CompletenessHeader, r *reversals, from, to int64) (before, after []invoice.Allowance, err error) {
+func (s *Service) earlierUse(ctx context.Context, h *verify.CompletenessHeader, r *reversals, from, to int64) (before, after allowanceList, err error) {
 	err = s.call(ctx, func(ctx context.Context, cl Client) error {
 		req := &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: r.customer[:], FromNs: from, ToNs: to, ReversedUntilNs: r.from}
-		if before, _, err = fetchAllowances(ctx, cl, req); err != nil {
+		if before, err = fetchAllowances(ctx, cl, req); err != nil {
 			return err
 		}
 		req.ReversedUntilNs = h.To
-		after, _, err = fetchAllowances(ctx, cl, req)
+		after, err = fetchAllowances(ctx, cl, req)
 		return err
 	})
 	return before, after, err
@@ -170,41 +175,48 @@ func (s *Service) freeingLeaves(ctx context.Context, h *verify.CompletenessHeade
 		return nil, nil
 	}
 	before, after, err := s.earlierUse(ctx, h, r, issued.GetFromNs(), issued.GetToNs())
-	if err != nil || slices.EqualFunc(before, after, func(a, b invoice.Allowance) bool { return a.Used.Equal(b.Used) }) {
+	if err != nil || slices.EqualFunc(before.all, after.all, func(a, b invoice.Allowance) bool { return a.Used.Equal(b.Used) }) {
 		return nil, err
 	}
 	return indices, nil
 }
 
-// useChanges returns how reversals have changed the earlier use of an issued invoice's allowances,
-// or nil if they have not.
-func (s *Service) useChanges(ctx context.Context, h *verify.CompletenessHeader, r *reversals, issued *invoice.Invoice) ([]invoice.UseChange, error) {
-	ref, err := parseLogRef(issued)
-	if err != nil || len(issued.Terms.Allowances) == 0 {
-		return nil, err
+// adjustedAllowances returns how reversals have changed the earlier use of an issued invoice's
+// allowances, or nil if they have not. more has those that apply although it does not state them.
+func (s *Service) adjustedAllowances(ctx context.Context, h *verify.CompletenessHeader, r *reversals, issued Source, byCalendarMonth bool) (
+	more []invoice.Allowance, used []invoice.UseChange, err error,
+) {
+	terms := issued.Invoice.Terms
+	ref, err := parseLogRef(issued.Invoice)
+	if err != nil || len(terms.Allowances) == 0 && byCalendarMonth {
+		return nil, nil, err
 	}
 	before, after, err := s.earlierUse(ctx, h, r, ref.from, ref.to)
-	if err != nil {
-		return nil, err
+	if err == nil && before.adjustByPeriods && !byCalendarMonth {
+		more, err = missingAllowances(issued, before.all)
 	}
-	stated := issued.Terms.Allowances
-	if billed := issued.Terms.Billed; billed != nil { // an earlier invoice of the month can state another use
-		stated = slices.Concat(stated, billed.Allowances)
+	if err != nil {
+		return nil, nil, err
+	}
+	applied := slices.Concat(terms.Allowances, more)
+	stated := applied
+	if terms.Billed != nil { // an earlier invoice of the month can state another use
+		stated = slices.Concat(applied, terms.Billed.Allowances)
 	}
 	differs := func(a invoice.Allowance) bool {
-		return slices.ContainsFunc(slices.Concat(before, after), func(b invoice.Allowance) bool { return a.SamePeriod(b) && !a.Used.Equal(b.Used) })
+		return slices.ContainsFunc(slices.Concat(before.all, after.all), func(b invoice.Allowance) bool { return a.SamePeriod(b) && !a.Used.Equal(b.Used) })
 	}
 	if !slices.ContainsFunc(stated, differs) {
-		return nil, nil
+		return more, nil, nil
 	}
-	return mapSlice(issued.Terms.Allowances, func(a invoice.Allowance) invoice.UseChange {
+	return more, mapSlice(applied, func(a invoice.Allowance) invoice.UseChange {
 		used := func(list []invoice.Allowance) price.Decimal {
 			if i := slices.IndexFunc(list, a.SamePeriod); i >= 0 {
 				return list[i].Used
 			}
 			return a.Used
 		}
-		return invoice.UseChange{Before: used(before), After: used(after)}
+		return invoice.UseChange{Before: used(before.all), After: used(after.all)}
 	}), nil
 }
 
@@ -222,9 +234,10 @@ func (s *Service) warnLaterUse(ctx context.Context, req *DraftRequest, inv *invo
 			return err
 		}
 		next := issued[i]
-		_, applied, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
+		list, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
 			Tenant: h.Tenant[:], Customer: req.Customer[:], FromNs: h.To, ToNs: next.GetToNs(), BilledUntilNs: next.GetToNs(),
 		})
+		applied := list.billed
 		for _, a := range inv.Terms.Allowances {
 			used := a.Used.Add(a.Covered)
 			if j := slices.IndexFunc(applied, a.SamePeriod); j >= 0 && a.Units != invoice.Unlimited && !applied[j].Used.Equal(used) {

@@ -36,6 +36,8 @@ type DraftRequest struct {
 	// FindEarlier, if set, is asked for an invoice that needs an adjustment and is not in Earlier.
 	// It returns nil if it does not have the invoice.
 	FindEarlier func(*cretov1.Invoice) (*Source, error)
+
+	byCalendarMonth bool // apply included units as release 0.7 does
 }
 
 // TaxHook returns additional taxes for a computed invoice.

@@ -15,7 +15,7 @@ import (
 )
 
 // Release 0.7 applies included units by calendar month. Its invoices must still verify, so this file
-// only reports where the subscription's periods give another result.
+// only finds out where the subscription's periods give another result.
 
 // uncheckedIncluded names included units in CheckResult.Unverified.
 const uncheckedIncluded = "the plan's included units"
@@ -82,6 +82,30 @@ func (s *Service) ReviewIncluded(ctx context.Context, src Source, openLog func()
 	return err
 }
 
+// WithoutAllowances returns a draft in the form that release 0.7 reads, if that has the same amounts.
+// Otherwise it warns, and returns inv, which is the draft of req.
+func (s *Service) WithoutAllowances(ctx context.Context, req DraftRequest, inv *invoice.Invoice) (*invoice.Invoice, error) {
+	stated := slices.Clone(inv.Terms.Allowances)
+	for _, f := range inv.Terms.Fees {
+		if f.Adjusts != nil {
+			stated = append(stated, f.Adjusts.Allowances...)
+		}
+	}
+	if billed := inv.Terms.Billed; len(stated) == 0 || billed != nil && len(billed.Allowances) > 0 {
+		return inv, nil
+	}
+	quiet := *s
+	quiet.cfg.Warn, req.byCalendarMonth = func(*Error) {}, true
+	old, err := quiet.Draft(ctx, req)
+	if err != nil || sameAmounts(inv, old) && slices.EqualFunc(inv.Terms.Fees, old.Terms.Fees, sameFee) {
+		return old, err
+	}
+	s.warn(Notice, "release 0.7 cannot read this invoice, because its amount depends on the subscription's periods: it has %s, "+
+		"but calendar months give %s; make and verify it with a newer CLI",
+		describeIncluded(inv, stated), describeIncluded(old, stated))
+	return inv, nil
+}
+
 func (s *Service) warnIncluded(inv, right *invoice.Invoice, meters []invoice.Allowance) {
 	var hidden string
 	if inv.Total == right.Total && !sameAmounts(inv, right) {
@@ -101,8 +125,9 @@ func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list []i
 	if err != nil {
 		return nil, err
 	}
-	err = s.call(ctx, func(ctx context.Context, cl Client) (err error) {
-		list, _, err = fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: who[:], FromNs: h.From, ToNs: h.To})
+	err = s.call(ctx, func(ctx context.Context, cl Client) error {
+		r, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: who[:], FromNs: h.From, ToNs: h.To})
+		list = r.all
 		return err
 	})
 	if err != nil {
@@ -154,15 +179,17 @@ func recomputeWith(ctx context.Context, src Source, more []invoice.Allowance) (*
 	if err != nil {
 		return nil, err
 	}
-	terms := *src.Invoice.Terms
-	terms.Allowances = slices.Concat(terms.Allowances, more)
-	terms.Included = withoutMeters(slices.Clone(terms.Included), more)
-	return compute(ctx, src.Log, src.Book, src.Invoice.Meters, taxes, &terms)
+	return compute(ctx, src.Log, src.Book, src.Invoice.Meters, taxes, src.Invoice.Terms.WithAllowances(more))
 }
 
 // sameAmounts also compares the items, because a wallet can pay for a difference.
 func sameAmounts(a, b *invoice.Invoice) bool {
 	return a.Total == b.Total && slices.EqualFunc(a.Items, b.Items, func(x, y invoice.Item) bool { return x.Amount == y.Amount })
+}
+
+// sameFee also compares what an adjustment returns to wallets and contracts.
+func sameFee(a, b invoice.Fee) bool {
+	return a.Price == b.Price && (a.Adjusts == nil || b.Adjusts == nil || fmt.Sprint(a.Adjusts.Funds) == fmt.Sprint(b.Adjusts.Funds))
 }
 
 func sameUsage(a, b *invoice.Invoice) bool {

@@ -36,6 +36,13 @@ func sameCycle(issued []*cretov1.Invoice, from, to int64, loc *time.Location) (c
 	return cycle
 }
 
+// IsContinued reports whether another invoice follows i in its billing period, or will.
+func IsContinued(i *cretov1.Invoice, issued []*cretov1.Invoice, loc *time.Location) bool {
+	return i.GetInterim() || slices.ContainsFunc(issued, func(next *cretov1.Invoice) bool {
+		return next.GetFromNs() == i.GetToNs() && slices.Contains(sameCycle(issued, next.GetFromNs(), next.GetToNs(), loc), i)
+	})
+}
+
 // billedUntil returns the last of the invoices that have billed the beginning of a log's time: the next one goes on there, because tiers and a
 // minimum are for a billing period and not for an invoice. nil: none has, or all of it is billed, which the ledger refuses.
 func billedUntil(issued []*cretov1.Invoice, from, to int64, loc *time.Location) (*cretov1.Invoice, error) {

@@ -1,6 +1,7 @@
 package invoicing
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -67,6 +68,8 @@ func (req *DraftRequest) SetOptions(o *cretov1.InvoiceOptions) {
 
 // FetchDrafts has the cluster compute invoices. The warnings concern no single customer.
 func FetchDrafts(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.DraftInvoicesRequest, progress Progress) (results []*cretov1.InvoiceResult, warnings []*Error, err error) {
+	req.Options = cmp.Or(req.Options, new(cretov1.InvoiceOptions))
+	req.Options.StateAllowances = true
 	stream, err := cretov1.NewInvoiceServiceClient(conn).DraftInvoices(ctx, req)
 	if err != nil {
 		return nil, nil, err

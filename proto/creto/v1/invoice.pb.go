@@ -140,9 +140,13 @@ type InvoiceOptions struct {
 	// Issue even if some usage has no price. That usage is not billed.
 	LeaveUnpriced bool `protobuf:"varint,15,opt,name=leave_unpriced,json=leaveUnpriced,proto3" json:"leave_unpriced,omitempty"`
 	// Prefix of the invoice number. Default: INV.
-	Series        string `protobuf:"bytes,16,opt,name=series,proto3" json:"series,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Series string `protobuf:"bytes,16,opt,name=series,proto3" json:"series,omitempty"`
+	// Always state the subscription's periods (terms.allowances) if they are not calendar months, so
+	// that included units can be verified offline. Release 0.7 cannot read such an invoice. By default,
+	// an invoice states them only if its amount depends on them.
+	StateAllowances bool `protobuf:"varint,17,opt,name=state_allowances,json=stateAllowances,proto3" json:"state_allowances,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *InvoiceOptions) Reset() {
@@ -285,6 +289,13 @@ func (x *InvoiceOptions) GetSeries() string {
 		return x.Series
 	}
 	return ""
+}
+
+func (x *InvoiceOptions) GetStateAllowances() bool {
+	if x != nil {
+		return x.StateAllowances
+	}
+	return false
 }
 
 // InvoiceRate is a named percentage or amount. Set exactly one of the two.
@@ -1112,10 +1123,13 @@ type ListAllowancesResponse struct {
 	// In the order in which usage draws on them. Only meters that are sums or counts are listed.
 	Allowances []*Allowance `protobuf:"bytes,1,rep,name=allowances,proto3" json:"allowances,omitempty"`
 	// The allowances that the invoice at billed_until_ns has applied.
-	Billed        []*Allowance `protobuf:"bytes,2,rep,name=billed,proto3" json:"billed,omitempty"`
-	Read          *ReadInfo    `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Billed []*Allowance `protobuf:"bytes,2,rep,name=billed,proto3" json:"billed,omitempty"`
+	Read   *ReadInfo    `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// True if an issued invoice ends at to_ns, and its adjustments apply these allowances even if it
+	// states included units by calendar month.
+	AdjustByPeriods bool `protobuf:"varint,4,opt,name=adjust_by_periods,json=adjustByPeriods,proto3" json:"adjust_by_periods,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ListAllowancesResponse) Reset() {
@@ -1167,6 +1181,13 @@ func (x *ListAllowancesResponse) GetRead() *ReadInfo {
 		return x.Read
 	}
 	return nil
+}
+
+func (x *ListAllowancesResponse) GetAdjustByPeriods() bool {
+	if x != nil {
+		return x.AdjustByPeriods
+	}
+	return false
 }
 
 // Allowance is the units of a meter that one period of a subscription includes.
@@ -1268,7 +1289,7 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\aoptions\x18\x04 \x01(\v2\x18.creto.v1.InvoiceOptionsR\aoptions\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12,\n" +
-	"\rcustomer_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\fcustomerText\"\xf5\x04\n" +
+	"\rcustomer_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\fcustomerText\"\xa0\x05\n" +
 	"\x0eInvoiceOptions\x12%\n" +
 	"\afrom_ns\x18\x01 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x00R\x06fromNs\x88\x01\x01\x12\x1c\n" +
 	"\x05to_ns\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x12!\n" +
@@ -1288,7 +1309,8 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"one_period\x18\r \x01(\bR\tonePeriod\x12%\n" +
 	"\x0eleave_reversed\x18\x0e \x01(\bR\rleaveReversed\x12%\n" +
 	"\x0eleave_unpriced\x18\x0f \x01(\bR\rleaveUnpriced\x12\x1f\n" +
-	"\x06series\x18\x10 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x06seriesB\n" +
+	"\x06series\x18\x10 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x06series\x12)\n" +
+	"\x10state_allowances\x18\x11 \x01(\bR\x0fstateAllowancesB\n" +
 	"\n" +
 	"\b_from_ns\"q\n" +
 	"\vInvoiceRate\x12\x1e\n" +
@@ -1352,13 +1374,14 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\afrom_ns\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06fromNs\x12\x1c\n" +
 	"\x05to_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x123\n" +
 	"\x11reversed_until_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x0freversedUntilNs\x12/\n" +
-	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\"\xa2\x01\n" +
+	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\"\xce\x01\n" +
 	"\x16ListAllowancesResponse\x123\n" +
 	"\n" +
 	"allowances\x18\x01 \x03(\v2\x13.creto.v1.AllowanceR\n" +
 	"allowances\x12+\n" +
 	"\x06billed\x18\x02 \x03(\v2\x13.creto.v1.AllowanceR\x06billed\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x9d\x01\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12*\n" +
+	"\x11adjust_by_periods\x18\x04 \x01(\bR\x0fadjustByPeriods\"\x9d\x01\n" +
 	"\tAllowance\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\fR\fsubscription\x12\x14\n" +
 	"\x05meter\x18\x02 \x01(\tR\x05meter\x12\x17\n" +

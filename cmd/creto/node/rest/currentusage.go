@@ -69,7 +69,9 @@ func (h *handler) lagoCurrentUsage(by *reader, r *http.Request, q query) (any, e
 	if err != nil {
 		return nil, err
 	}
-	preview, err := cretov1.NewInvoiceServiceClient(h.Conn).PreviewInvoice(by.ctx, &cretov1.InvoiceRequest{Tenant: by.tenant[:], Customer: customer})
+	preview, err := cretov1.NewInvoiceServiceClient(h.Conn).PreviewInvoice(by.ctx, &cretov1.InvoiceRequest{
+		Tenant: by.tenant[:], Customer: customer, Options: &cretov1.InvoiceOptions{StateAllowances: true},
+	})
 	if code := status.Code(err); code == codes.FailedPrecondition || code == codes.InvalidArgument || code == codes.NotFound {
 		return nil, unprocessable(ingest.FieldErrors{"base": {status.Convert(err).Message()}})
 	} else if err != nil {
