@@ -65,7 +65,7 @@ func TestReleasedCLIInvoicesPeriodsFromMidMonth(t *testing.T) {
 	run(current, use+"Busy", 0)
 	run(current, use+"Calm", 0)
 	run(current, "dev clock advance next-month", 0)
-	run(released, issue, 1, `Calm +issued +INV-000003 +10\.00`, `Busy.*release 0.7 cannot read this invoice.*total of 30\.00 EUR.*total of 10\.00 EUR`)
+	run(released, issue, 1, `Calm +issued +INV-000003 +10\.00`, `Busy.*release 0.7 cannot read this invoice.*total is 30\.00 EUR, but calendar months give 10\.00`)
 	run(released, "ledger trust --out trust.txt", 0)
 	run(released, "invoice verify invoices/INV-000003.json --trust trust.txt", 0)
 
@@ -80,5 +80,5 @@ func TestReleasedCLIInvoicesPeriodsFromMidMonth(t *testing.T) {
 	run(released, "invoice issue busy.json --as dev-owner", 2, "wrong included units")
 
 	run(current, issue, 0, `Busy +issued +INV-000004 +30\.00`)
-	run(released, issue, 0, `Busy +already.issued +INV-000004 +30\.00`)
+	run(released, issue, 0, `Busy +already.issued +INV-000004 +30\.00`, `Busy.*release 0.7 cannot read this invoice`)
 }

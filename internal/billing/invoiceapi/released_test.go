@@ -20,7 +20,7 @@ func (w *world) issueAsReleased(who nhi.ID, period string) (inv *invoice.Invoice
 	r, err := w.service.IssueInvoice(w.T.Context(), req)
 	inv = w.parse(r, err)
 	must(w.check(inv, w.evidence(inv)))(w.T)
-	readable = !strings.Contains(r.GetDocument(), `"allowances"`)
+	readable = !strings.Contains(r.GetDocument(), `"allowances"`) && !strings.Contains(r.GetDocument(), `"used"`)
 	if warnings := fmt.Sprint(r.GetWarnings()); strings.Contains(warnings, "release 0.7 cannot read") == readable {
 		w.T.Errorf("got the warnings %s for %s", warnings, r.GetDocument())
 	}
@@ -91,10 +91,54 @@ func TestAdjustmentOfARightInvoiceByCalendarMonth(t *testing.T) {
 				w.use(who, "tokens", c.march)
 			}
 			w.goToDay(time.April, 2)
+			own, refusal := w.issueByCalendar(who, time.March)
+			if (refusal == "") != (own.Total == c.total) {
+				t.Errorf("got the refusal %q of the release's own %s", refusal, own.Total)
+			}
+			w.do(kind.InvoiceVoid, kind.MoveBody{Number: own.Details.Number, Reason: "included units"})
 			if inv, readable := w.issueAsReleased(who, "2026-03"); inv.Total != c.total || readable != c.readable {
 				t.Errorf("got %s, readable %t; want %s, %t", inv.Total, readable, c.total, c.readable)
 			}
 		})
+	}
+}
+
+func TestReleasedClientIsToldWhyItCannotReadAnInvoice(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.goToDay(time.January, 20)
+	w.subscribeTo(who, "first", "pro")
+	first := w.use(who, "tokens", 100)
+	w.goToDay(time.February, 2)
+	w.use(who, "tokens", 100)
+	w.goToDay(time.March, 2)
+	w.issue(who, "2026-01")
+	w.issue(who, "2026-02")
+	w.reverse(first, "test traffic")
+	w.goToDay(time.April, 2)
+	for _, period := range []string{"2026-02", "2026-03"} { // one is issued, and one adjusts that
+		if _, readable := w.issueAsReleased(who, period); readable {
+			t.Errorf("the invoice of %s states no periods", period)
+		}
+	}
+}
+
+// Each period's units cover a part of the usage, and the rest is below the minimum.
+func TestRightAmountWithOtherIncludedUnitsIsNotCalledWrong(t *testing.T) {
+	w := newWorld(t)
+	w.book = w.activate("id: standard\ncurrency: EUR\neffective: 2026-01-02\ncharges: [{id: all, meter: tokens, minimum: 20, tiers: [{price: 0.05}]}]")
+	who := w.addCustomer("acme")
+	w.goToDay(time.January, 20)
+	w.subscribeTo(who, "first", "pro")
+	for _, n := range []int{2, 25} {
+		w.goToDay(time.February, n)
+		w.use(who, "tokens", 80)
+	}
+	w.goToDay(time.March, 2)
+	inv, readable := w.issueAsReleased(who, "2026-02")
+	warnings, unchecked := w.verifyWith(inv, nil)
+	if !readable || warnings != "" || !strings.Contains(unchecked, "which gives the right amount") {
+		t.Errorf("got readable %t, the warnings %q and the unchecked inputs %q", readable, warnings, unchecked)
 	}
 }
 

@@ -58,7 +58,7 @@ func (w *world) issueByCalendar(who nhi.ID, month time.Month) (inv *invoice.Invo
 	w.online(func(cl invoicing.Client) invoicing.Client {
 		return failingClient[cretov1.ListAllowancesRequest]{cl, codes.Unimplemented}
 	}, func(s *invoicing.Service) {
-		inv = must(s.Draft(w.T.Context(), invoicing.DraftRequest{Log: log, Book: w.book, Customer: &who}))(w.T)
+		inv = must(s.Draft(w.T.Context(), invoicing.DraftRequest{Log: log, Book: w.book, Customer: &who, FindEarlier: w.findEarlier}))(w.T)
 	})
 	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)
 	event := &nhi.Event{Tenant: w.Tenant, Kind: kind.InvoiceIssue, Body: must(body.Encode())(w.T)}
@@ -72,6 +72,12 @@ func (w *world) issueByCalendar(who nhi.ID, month time.Month) (inv *invoice.Invo
 	}
 	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, r.Detail, r.Index, r.TimeNs))(w.T))
 	return inv, refusal
+}
+
+// findEarlier returns an issued invoice with its export.
+func (w *world) findEarlier(record *cretov1.Invoice) (*invoicing.Source, error) {
+	inv := w.parse(w.service.GetInvoiceDocument(w.T.Context(), &cretov1.GetInvoiceDocumentRequest{Tenant: w.Tenant[:], Number: record.GetNumber()}))
+	return &invoicing.Source{Invoice: inv, Log: w.export(record.GetFromNs(), record.GetToNs()), Book: w.book}, nil
 }
 
 // verifyWith returns the warnings of a successful check against evidence, and what it left unchecked.

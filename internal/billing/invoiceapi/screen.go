@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
@@ -43,17 +44,38 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 	progress, end := s.Scans.Begin(ctx, ev.Tenant, func(uint64, uint64) error { return nil })
 	defer end()
 	_ = s.withSession(ctx, ev.Tenant[:], progress, func(x *session) error {
-		if x.view.Active() < level.Allowances || !x.lacksAllowances(ctx, body, inv) || x.isIssued(ctx, body) {
+		if x.view.Active() < level.Allowances {
 			return nil
 		}
-		for _, w := range x.review(ctx, record, inv) {
-			if invoicing.ErrorOf(w).Code == invoicing.WrongIncluded {
+		warnings := x.reviewAdjustments(ctx, body, inv)
+		if x.lacksAllowances(ctx, body, inv) {
+			warnings = append(warnings, x.review(ctx, record, inv)...)
+		}
+		for _, w := range warnings {
+			if invoicing.ErrorOf(w).Code == invoicing.WrongIncluded && !x.isIssued(ctx, body) {
 				refusal = fmt.Errorf("%s; upgrade the CLI, and make the invoice again with the same options", w.GetMessage())
 			}
 		}
 		return nil
 	})
 	return refusal
+}
+
+// reviewAdjustments warns if a draft that release 0.7 may have made has wrong adjustments.
+func (s *session) reviewAdjustments(ctx context.Context, body *kind.InvoiceBody, inv *invoice.Invoice) (warnings []*cretov1.InvoiceProblem) {
+	if invoicing.StatesPeriods(inv) || !slices.ContainsFunc(inv.Terms.Fees, func(f invoice.Fee) bool { return f.Adjusts != nil }) {
+		return nil
+	}
+	subscriptions, _ := s.subscriptionIDs(ctx, body.Customer)
+	header, _, err := invoicing.Inputs(inv)
+	if err != nil || len(subscriptions) == 0 {
+		return nil
+	}
+	_ = s.newInvoicing(&warnings).ReviewAdjustments(ctx, invoicing.DraftRequest{ // see Screen for a failure
+		Log:         &indexedLog{header: header},
+		FindEarlier: func(record *cretov1.Invoice) (*invoicing.Source, error) { return s.earlier(ctx, record) },
+	}, inv)
+	return warnings
 }
 
 // lacksAllowances reports whether an invoice has included units where today's draft states periods.

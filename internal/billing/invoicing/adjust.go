@@ -117,8 +117,10 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 		e.Invoice = new(*e.Invoice) // leave the caller's invoice unchanged
 		e.Invoice.Details.Number = i.GetNumber()
 		a := invoice.Adjustment{Before: slices.DeleteFunc(slices.Clone(r.before), outside), Reversed: reversed}
-		if a.Allowances, a.Used, err = s.adjustedAllowances(ctx, h, &r, e, req.byCalendarMonth); err != nil {
-			return err
+		if !req.byCalendarMonth {
+			if a.Allowances, a.Used, err = s.adjustedAllowances(ctx, h, &r, e); err != nil {
+				return err
+			}
 		}
 		fee, err := adjustment(ctx, e, a)
 		if err != nil {

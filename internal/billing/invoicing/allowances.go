@@ -183,16 +183,16 @@ func (s *Service) freeingLeaves(ctx context.Context, h *verify.CompletenessHeade
 
 // adjustedAllowances returns how reversals have changed the earlier use of an issued invoice's
 // allowances, or nil if they have not. more has those that apply although it does not state them.
-func (s *Service) adjustedAllowances(ctx context.Context, h *verify.CompletenessHeader, r *reversals, issued Source, byCalendarMonth bool) (
+func (s *Service) adjustedAllowances(ctx context.Context, h *verify.CompletenessHeader, r *reversals, issued Source) (
 	more []invoice.Allowance, used []invoice.UseChange, err error,
 ) {
 	terms := issued.Invoice.Terms
 	ref, err := parseLogRef(issued.Invoice)
-	if err != nil || len(terms.Allowances) == 0 && byCalendarMonth {
+	if err != nil {
 		return nil, nil, err
 	}
 	before, after, err := s.earlierUse(ctx, h, r, ref.from, ref.to)
-	if err == nil && before.adjustByPeriods && !byCalendarMonth {
+	if err == nil && before.adjustByPeriods {
 		more, err = missingAllowances(issued, before.all)
 	}
 	if err != nil {

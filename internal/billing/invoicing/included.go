@@ -49,6 +49,8 @@ func (s *Service) checkIncluded(ctx context.Context, src Source, done *checked) 
 	case err != nil:
 		s.warn(Notice, "included units not checked: %w", err)
 		return uncheckedIncluded, ctx.Err()
+	case sameAmounts(inv, most) && sameAmounts(inv, least) && !(sameUsage(inv, most) && sameUsage(inv, least)):
+		return uncheckedIncluded + ": the invoice applies them by calendar month, which gives the right amount", nil
 	case !sameUsage(most, least):
 		s.warn(UncheckedIncluded, "%s applies included units by calendar month, and may be wrong: it has %s; the subscription's periods give "+
 			"between %s and %s, depending on how many units were used before %s",
@@ -82,37 +84,17 @@ func (s *Service) ReviewIncluded(ctx context.Context, src Source, openLog func()
 	return err
 }
 
-// WithoutAllowances returns a draft in the form that release 0.7 reads, if that has the same amounts.
-// Otherwise it warns, and returns inv, which is the draft of req.
-func (s *Service) WithoutAllowances(ctx context.Context, req DraftRequest, inv *invoice.Invoice) (*invoice.Invoice, error) {
-	stated := slices.Clone(inv.Terms.Allowances)
-	for _, f := range inv.Terms.Fees {
-		if f.Adjusts != nil {
-			stated = append(stated, f.Adjusts.Allowances...)
-		}
-	}
-	if billed := inv.Terms.Billed; len(stated) == 0 || billed != nil && len(billed.Allowances) > 0 {
-		return inv, nil
-	}
-	quiet := *s
-	quiet.cfg.Warn, req.byCalendarMonth = func(*Error) {}, true
-	old, err := quiet.Draft(ctx, req)
-	if err != nil || sameAmounts(inv, old) && slices.EqualFunc(inv.Terms.Fees, old.Terms.Fees, sameFee) {
-		return old, err
-	}
-	s.warn(Notice, "release 0.7 cannot read this invoice, because its amount depends on the subscription's periods: it has %s, "+
-		"but calendar months give %s; make and verify it with a newer CLI",
-		describeIncluded(inv, stated), describeIncluded(old, stated))
-	return inv, nil
+func (s *Service) warnIncluded(inv, right *invoice.Invoice, meters []invoice.Allowance) {
+	s.warn(WrongIncluded, "%s has the wrong included units, because it applies them by calendar month as release 0.7 does: "+
+		"it has %s, but the subscription's periods give %s%s", invoiceName(inv), describeIncluded(inv, meters), describeIncluded(right, meters), absorbed(inv, right))
 }
 
-func (s *Service) warnIncluded(inv, right *invoice.Invoice, meters []invoice.Allowance) {
-	var hidden string
-	if inv.Total == right.Total && !sameAmounts(inv, right) {
-		hidden = "; a wallet, commitment or discount absorbs the difference"
+// absorbed explains equal totals of two invoices that have different amounts.
+func absorbed(a, b *invoice.Invoice) string {
+	if a.Total != b.Total {
+		return ""
 	}
-	s.warn(WrongIncluded, "%s has the wrong included units, because it applies them by calendar month as release 0.7 does: "+
-		"it has %s, but the subscription's periods give %s%s", invoiceName(inv), describeIncluded(inv, meters), describeIncluded(right, meters), hidden)
+	return "; a wallet, commitment or discount absorbs the difference"
 }
 
 // periodsOf asks the cluster for the allowances of an invoice's log. Below level 8 there are none.
@@ -185,11 +167,6 @@ func recomputeWith(ctx context.Context, src Source, more []invoice.Allowance) (*
 // sameAmounts also compares the items, because a wallet can pay for a difference.
 func sameAmounts(a, b *invoice.Invoice) bool {
 	return a.Total == b.Total && slices.EqualFunc(a.Items, b.Items, func(x, y invoice.Item) bool { return x.Amount == y.Amount })
-}
-
-// sameFee also compares what an adjustment returns to wallets and contracts.
-func sameFee(a, b invoice.Fee) bool {
-	return a.Price == b.Price && (a.Adjusts == nil || b.Adjusts == nil || fmt.Sprint(a.Adjusts.Funds) == fmt.Sprint(b.Adjusts.Funds))
 }
 
 func sameUsage(a, b *invoice.Invoice) bool {
