@@ -27,6 +27,8 @@ type test struct {
 	name, lane string
 	file       string // its Go file, or the file that the subtest runs
 	subtest    string
+	// raceOptional means that only its lane puts the test under the race detector.
+	raceOptional bool
 }
 
 func (t test) fullName() string { return path.Join(t.name, t.subtest) }
@@ -79,7 +81,8 @@ func subtests(tree fs.FS, t test) []test {
 	for _, pattern := range subtestFiles[t.dir+" "+t.name] {
 		files, _ := fs.Glob(tree, pattern) // fails only for a malformed pattern
 		for _, file := range files {
-			tests = append(tests, test{t.target, t.name, t.lane, file, strings.TrimSuffix(path.Base(file), path.Ext(file))})
+			t.file, t.subtest = file, strings.TrimSuffix(path.Base(file), path.Ext(file))
+			tests = append(tests, t)
 		}
 	}
 	if len(tests) == 0 {
@@ -124,15 +127,16 @@ func testsInFile(tree fs.FS, name string, mode raceMode) ([]test, error) {
 	var tests []test
 	dir := path.Dir(name)
 	module := moduleOf(tree, dir)
-	add := func(function, lane string, race bool) {
-		race = mode.covers(dir, lane, race)
+	add := func(function, lane string, declared bool) {
+		race := mode.covers(dir, lane, declared)
 		if inPlain != inRace { // a build constraint leaves no choice
 			race = inRace
 		}
 		if race && mode == raceOff && lane == "unit" {
 			return // it needs cgo
 		}
-		tests = append(tests, test{target: target{module, dir, race}, name: function, lane: lane, file: name})
+		optional := race && mode == raceListed && !declared && inPlain && lane == "integration"
+		tests = append(tests, test{target: target{module, dir, race}, name: function, lane: lane, file: name, raceOptional: optional})
 	}
 	for _, decl := range file.Decls {
 		fn, ok := decl.(*ast.FuncDecl)

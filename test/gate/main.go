@@ -149,12 +149,13 @@ func run(o options) error {
 	}
 	r := runner{options: o, all: all, out: out, cache: cache, log: os.Stdout, remember: !inCI()}
 	slowLeftOut := o.countSlow(all) - o.countSlow(tests)
+	raceLeftOut := o.shard.takeRaceTurns(tests)
 	r.prepare = prerequisites(tests)
 	rep, err := r.run(tests)
 	if err != nil {
 		return err
 	}
-	rep.slowLeftOut = slowLeftOut
+	rep.slowLeftOut, rep.raceLeftOut = slowLeftOut, raceLeftOut
 	fmt.Print(rep.costs.summary(), rep.summary())
 	if err := os.WriteFile(filepath.Join(out, "costs.txt"), []byte(rep.costs.table()), 0o644); err != nil {
 		return err

@@ -1,6 +1,9 @@
 package main
 
-import "slices"
+import (
+	"crypto/sha256"
+	"slices"
+)
 
 // raceMode says which tests run under the race detector.
 type raceMode string
@@ -61,6 +64,22 @@ func (m raceMode) covers(dir, lane string, declared bool) bool {
 		return m == raceAll || slices.Contains(racePackages, dir)
 	}
 	return declared || lane == "integration"
+}
+
+// raceTurns is the number of consecutive shards in which each integration test meets the race detector once.
+const raceTurns = 4
+
+// takeRaceTurns moves the tests whose turn it is not to the plain build, and returns their number.
+// A slow test has no other turn than its shard.
+func (s *shard) takeRaceTurns(tests []test) (moved int) {
+	for i, t := range tests {
+		turn := int(sha256.Sum256([]byte(t.key()))[0]) % raceTurns
+		if s.count >= raceTurns && t.raceOptional && !t.slow() && turn != s.number%raceTurns {
+			tests[i].race = false
+			moved++
+		}
+	}
+	return moved
 }
 
 // raceTags are the build tags of the race build, the only build with cgo. pebblegozstd keeps the

@@ -111,6 +111,7 @@ type report struct {
 	costs                          costs
 	stopped                        bool // before the tests, by a failed check or compilation
 	slowLeftOut                    int  // slow tests of these lanes that were not selected
+	raceLeftOut                    int  // see takeRaceTurns
 }
 
 // totals counts the results of a lane, or of all lanes if lane is empty.
@@ -158,6 +159,9 @@ func (r *report) summary() string {
 	}
 	if r.slowLeftOut > 0 {
 		fmt.Fprintf(&b, "  %d slow tests of these lanes did not run; `make test-long` runs them\n", r.slowLeftOut)
+	}
+	if r.raceLeftOut > 0 {
+		fmt.Fprintf(&b, "  %d integration tests ran without the race detector; they have it in another shard\n", r.raceLeftOut)
 	}
 	text, _ := r.totals("")
 	fmt.Fprintf(&b, "total: %s\n", text)

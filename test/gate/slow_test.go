@@ -78,6 +78,36 @@ func TestSummaryCountsSlowTestsThatDidNotRun(t *testing.T) {
 	}
 }
 
+func TestEveryIntegrationTestMeetsTheRaceDetector(t *testing.T) {
+	all, err := findTests(os.DirFS("../.."), raceListed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	turns := map[string]int{}
+	for number := 1; number <= raceTurns; number++ {
+		tests := slices.Clone(all)
+		if moved := (&shard{number: number, count: 16}).takeRaceTurns(tests); moved == 0 || new(shard).takeRaceTurns(tests) != 0 {
+			t.Errorf("shard %d moved %d tests, and a run without a shard must move none", number, moved)
+		}
+		for _, test := range tests {
+			if test.race {
+				turns[test.file+test.key()]++
+			}
+		}
+	}
+	for _, test := range all {
+		want := 0
+		if test.raceOptional && !test.slow() {
+			want = 1
+		} else if test.race {
+			want = raceTurns
+		}
+		if got := turns[test.file+test.key()]; got != want {
+			t.Errorf("%s has the race detector in %d shards, want %d", test.key(), got, want)
+		}
+	}
+}
+
 func TestInvalidShardIsRefused(t *testing.T) {
 	for _, text := range []string{"", "3", "0/8", "9/8", "1/0", "-1/8", "1/8/2", "a/8"} {
 		if err := new(shard).Set(text); err == nil {
