@@ -363,13 +363,13 @@ func TestSummaryRepeatsBoundedFailureMessages(t *testing.T) {
 
 func TestSummaryKeepsAFailureBeforeTheLogsOfManyServers(t *testing.T) {
 	output := slices.Repeat([]string{"a_test.go:1: a step"}, 10)
-	output = append(output, "a_test.go:2: the run has ended:", "its last words")
+	output = append(output, "a_test.go:2: the run has ended:", "the error message")
 	for range 8 {
 		output = append(output, "a_test.go:3: end of a log:")
 		output = append(output, slices.Repeat([]string{"time=now level=INFO msg=ready"}, 20)...)
 	}
 	got := (&report{results: []result{{name: "TestA", outcome: failed, output: output}}}).summary()
-	if !strings.Contains(got, "its last words") {
+	if !strings.Contains(got, "the error message") {
 		t.Errorf("the summary lacks the failure:\n%s", got)
 	}
 }
