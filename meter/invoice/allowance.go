@@ -37,9 +37,27 @@ type UseChange struct {
 	After  price.Decimal `json:"after,omitzero"`
 }
 
-// WithAllowances returns a copy of t with more allowances, in place of their meters' included units.
+// IncludedCorrection names the fee that corrects an invoice whose items apply included units by
+// calendar month. It is the difference to the amount that the subscription's periods give.
+const IncludedCorrection = "correction for included units per subscription period"
+
+// Correction returns the fee named IncludedCorrection, if there is one.
+func (t *Terms) Correction() (Fee, bool) {
+	if i := slices.IndexFunc(t.Fees, isCorrection); i >= 0 {
+		return t.Fees[i], true
+	}
+	return Fee{}, false
+}
+
+func isCorrection(f Fee) bool { return f.Subscription == "" && f.Name == IncludedCorrection }
+
+// WithAllowances returns a copy of t with more allowances, in place of their meters' included units
+// and of the fee that corrects those.
 func (t *Terms) WithAllowances(more []Allowance) *Terms {
 	out := *t
+	if len(more) > 0 {
+		out.Fees = slices.DeleteFunc(slices.Clone(t.Fees), isCorrection)
+	}
 	out.Allowances = slices.Concat(t.Allowances, more)
 	out.Included = slices.DeleteFunc(slices.Clone(t.Included), func(i Included) bool {
 		return slices.ContainsFunc(more, func(a Allowance) bool { return a.Meter == i.Meter })

@@ -52,6 +52,7 @@ type product struct {
 	domains  *domains.Domains
 	conn     *grpc.ClientConn
 	http     http.Handler
+	invoices invoiceapi.Server
 	archiver *archive.Archiver
 	budgets  repricing.Budgets
 	kek      *keyring.FileKEK
@@ -107,7 +108,7 @@ func (p *product) serve(ctx context.Context) *grpc.Server {
 	d.Meter.RegisterService(server, p, d.Scans)
 	d.Catalog.RegisterService(server, d.Meter, p, p, d.Scans)
 	d.Customers.RegisterService(server, p)
-	cretov1.RegisterInvoiceServiceServer(server, invoiceapi.New(invoiceapi.Config{
+	p.invoices = invoiceapi.New(invoiceapi.Config{
 		Logs: p, Meter: d.Meter, Scans: d.Scans, Now: func() int64 { return p.Now },
 		Seal:    func(context.Context, int64) error { p.stamp(); p.Seal(); return nil },
 		Publish: func(context.Context, nhi.ID) error { p.Seal(); return nil },
@@ -116,7 +117,8 @@ func (p *product) serve(ctx context.Context) *grpc.Server {
 			return keyring.OpenAddendum(p.kek, id, tenant, sealed)
 		},
 		Issuer: func(context.Context, nhi.ID) (invoiceapi.Issuer, error) { return p.issueEvent, nil },
-	}))
+	})
+	cretov1.RegisterInvoiceServiceServer(server, p.invoices)
 	go server.Serve(listener)
 	p.conn = must(grpc.NewClient("passthrough:///test", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })))
@@ -236,9 +238,12 @@ func (p *product) evict() (evicted uint64) {
 	return evicted
 }
 
-func (p *product) issueEvent(_ context.Context, body, document []byte) (*cretov1.Result, error) {
+func (p *product) issueEvent(ctx context.Context, body, document []byte) (*cretov1.Result, error) {
 	event, addendum := p.Event(p.Authority, kind.InvoiceIssue, body), nhi.Addendum{Data: document}
 	event.Event.Addenda = []nhi.Digest{nhi.AddendumDigest(addendum)}
+	if err := p.invoices.Screen(ctx, event.Event, []nhi.Addendum{addendum}); err != nil {
+		return nil, err
+	}
 	sealed := must(keyring.SealAddendum(p.kek, ledgertest.Random("seal"), p.LedgerID, p.Tenant, addendum))
 	r := p.SubmitCommand(&ledger.Command{
 		Tenant: p.Tenant, Envelopes: [][]byte{p.Sign(event)}, Verdicts: p.Verdicts(p.Tenant, 1), Addenda: []ledger.SealedAddenda{{Sealed: []keyring.SealedAddendum{sealed}}},

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/billing/repricing"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -230,9 +231,17 @@ func (r *run) interim(_, _ int) bool {
 }
 
 func (r *run) issue(to time.Time, interim bool) bool {
-	inv := r.p.issue(r.invoiced, to, interim, !r.released || r.step%4 == 0)
+	asReleased := r.released && r.step%4 != 0
+	inv := r.p.issue(r.invoiced, to, interim, !asReleased)
 	if inv == nil {
 		return false
+	}
+	continuesPeriods := inv.Terms.Billed != nil && len(inv.Terms.Billed.Allowances) > 0
+	if asReleased && invoicing.StatesPeriods(inv) && !continuesPeriods {
+		panic("release 0.7 cannot read its invoice")
+	}
+	if _, ok := inv.Terms.Correction(); ok {
+		r.seen["correction for the release"]++
 	}
 	r.billed.Add(r.billed, number(inv.Total))
 	for _, f := range inv.Terms.Fees {

@@ -58,14 +58,14 @@ func TestReleasedCLIInvoicesPeriodsFromMidMonth(t *testing.T) {
 		use   = "usage add llm_tokens_input=10000 --as dev-owner --account "
 		issue = "invoice run --period last --issue --as dev-owner --out invoices"
 	)
-	run(current, use+"Busy", 0)
+	first := strings.TrimSpace(run(current, use+"Busy -q", 0))
 	run(current, "dev clock advance next-month", 0)
 	run(released, issue, 0, `Busy +issued +INV-000001 +10\.00`, `Calm +issued +INV-000002 +10\.00`)
 
 	run(current, use+"Busy", 0)
 	run(current, use+"Calm", 0)
 	run(current, "dev clock advance next-month", 0)
-	run(released, issue, 1, `Calm +issued +INV-000003 +10\.00`, `Busy.*release 0.7 cannot read this invoice.*total is 30\.00 EUR, but calendar months give 10\.00`)
+	run(released, issue+" --customer Calm", 0, `Calm +issued +INV-000003 +10\.00`)
 	run(released, "ledger trust --out trust.txt", 0)
 	run(released, "invoice verify invoices/INV-000003.json --trust trust.txt", 0)
 
@@ -79,6 +79,14 @@ func TestReleasedCLIInvoicesPeriodsFromMidMonth(t *testing.T) {
 	run(released, "invoice make --customer Busy --log month.log --book prices.yaml --trust trust.txt --out busy.json", 0, `total +10\.00`)
 	run(released, "invoice issue busy.json --as dev-owner", 2, "wrong included units")
 
-	run(current, issue, 0, `Busy +issued +INV-000004 +30\.00`)
-	run(released, issue, 0, `Busy +already.issued +INV-000004 +30\.00`, `Busy.*release 0.7 cannot read this invoice`)
+	run(released, issue, 0, `Busy +issued +INV-000004 +30\.00`)
+	run(released, "invoice verify invoices/INV-000004.json --trust trust.txt", 0)
+	run(current, "invoice verify invoices/INV-000004.json --trust trust.txt", 0, "its correction gives the right amount")
+
+	// Reversing the first month's usage frees the units that the correction has billed.
+	run(current, "usage reverse "+first+" --reason test --as dev-owner", 0)
+	run(current, "dev clock advance next-month", 0)
+	run(released, issue+" --customer Busy", 0, `Busy +issued +INV-000005 +0\.00`, `exceeds this invoice by 10 EUR`)
+	run(released, "invoice verify invoices/INV-000005.json --trust trust.txt --adjust invoices/INV-000004.json,invoices/INV-000004.creto-invoice", 0,
+		`the amount of "reversed usage of INV-000004" is not checked`)
 }

@@ -73,7 +73,10 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 	case err != nil:
 		return err
 	case doc != nil:
-		res.Billed = allowanceProtos(doc.Terms.Allowances)
+		res.Billed, res.BilledStored = allowanceProtos(doc.Terms.Allowances), true
+		if fee, ok := doc.Terms.Correction(); ok {
+			res.BilledCorrection = fee.Amount
+		}
 	default:
 		res.Billed = allowanceProtos(slices.DeleteFunc(list, func(x invoice.Allowance) bool { return x.From.UnixNano() >= until }))
 	}

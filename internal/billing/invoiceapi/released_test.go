@@ -6,19 +6,32 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // issueAsReleased asks as release 0.7 does. It also reports whether that release can read the invoice.
-func (w *world) issueAsReleased(who nhi.ID, period string) (inv *invoice.Invoice, readable bool) {
+func (w *world) issueAsReleased(who nhi.ID, period string, edits ...func(*cretov1.InvoiceOptions)) (inv *invoice.Invoice, readable bool) {
 	w.T.Helper()
 	req := w.request(who, period)
 	req.Options.StateAllowances, req.Options.Taxes = false, nil
+	for _, edit := range edits {
+		edit(req.Options)
+	}
+	if draft, err := w.service.PreviewInvoice(w.T.Context(), req); err == nil {
+		if refusal := w.screen(w.parse(draft, nil)); refusal != nil {
+			w.T.Errorf("the cluster refuses its own draft: %v", refusal)
+		}
+	}
 	r, err := w.service.IssueInvoice(w.T.Context(), req)
 	inv = w.parse(r, err)
+	if warnings := fmt.Sprint(r.GetWarnings()); strings.Contains(warnings, "wrong") {
+		w.T.Errorf("got the warnings %s", warnings)
+	}
 	must(w.check(inv, w.evidence(inv)))(w.T)
 	readable = !strings.Contains(r.GetDocument(), `"allowances"`) && !strings.Contains(r.GetDocument(), `"used"`)
 	if warnings := fmt.Sprint(r.GetWarnings()); strings.Contains(warnings, "release 0.7 cannot read") == readable {
@@ -27,19 +40,35 @@ func (w *world) issueAsReleased(who nhi.ID, period string) (inv *invoice.Invoice
 	return inv, readable
 }
 
+// screen returns the edge's refusal of an invoice, or nil.
+func (w *world) screen(inv *invoice.Invoice) error {
+	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)
+	event := &nhi.Event{Tenant: w.Tenant, Kind: kind.InvoiceIssue, Body: must(body.Encode())(w.T)}
+	return w.service.Screen(w.T.Context(), event, []nhi.Addendum{{Data: invoicing.Pack(inv)}})
+}
+
 // The plan costs 31 EUR and has 100 units from the 20th. Another 100 units cost 5 EUR.
-func TestReleasedClientGetsAllowancesOnlyIfTheAmountNeedsThem(t *testing.T) {
+func TestReleasedClientGetsTheAmountOfThePeriods(t *testing.T) {
 	for name, c := range map[string]struct {
-		january  uint64
-		total    string
-		readable bool
+		january    uint64
+		wallet     *kind.FundBody
+		discount   string
+		total      string
+		correction string
+		unreadable bool
 	}{
-		"units were left": {0, "31.00", true},
-		"units were used": {100, "36.00", false},
+		"units were left":         {total: "31.00"},
+		"units were used":         {january: 100, total: "36.00", correction: "5.00"},
+		"a discount":              {january: 100, discount: "10", total: "32.40", correction: "5.00"},
+		"a wallet for everything": {january: 100, wallet: &kind.FundBody{Amount: 9000, Fees: true}, total: "0.00", correction: "5.00"},
+		"a wallet for usage":      {january: 100, wallet: &kind.FundBody{Amount: 9000}, total: "31.00", unreadable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			who := w.addCustomer("acme")
+			if b := c.wallet; b != nil {
+				w.do(kind.FundOpen, kind.FundBody{ID: ledgertest.ID("wallet"), Customer: who, Name: "credit", Type: kind.Wallet, Amount: b.Amount, Fees: b.Fees})
+			}
 			w.goToDay(time.January, 20)
 			w.subscribeTo(who, "first", "pro")
 			if c.january > 0 {
@@ -51,25 +80,106 @@ func TestReleasedClientGetsAllowancesOnlyIfTheAmountNeedsThem(t *testing.T) {
 			if _, readable := w.issueAsReleased(who, "2026-01"); !readable {
 				t.Error("release 0.7 cannot read January's invoice")
 			}
-			if inv, readable := w.issueAsReleased(who, "2026-02"); inv.Total != c.total || readable != c.readable {
-				t.Errorf("got %s, readable %t; want %s, %t", inv.Total, readable, c.total, c.readable)
+			inv, readable := w.issueAsReleased(who, "2026-02", func(o *cretov1.InvoiceOptions) {
+				if c.discount != "" {
+					o.Discounts = []*cretov1.InvoiceRate{{Name: "loyalty", Percent: c.discount}}
+				}
+			})
+			correction, _ := inv.Terms.Correction()
+			if inv.Total != c.total || correction.Amount != c.correction || readable == c.unreadable {
+				t.Errorf("got %s with the correction %q, readable %t; want %+v", inv.Total, correction.Amount, readable, c)
+			}
+			if warnings, _ := w.verifyWith(inv, asIs); warnings != "" {
+				t.Errorf("got the warnings %q online", warnings)
+			}
+			if warnings, _ := w.verifyWith(inv, nil); warnings != "" && c.correction != "" {
+				t.Errorf("got the warnings %q offline", warnings)
 			}
 		})
 	}
 }
 
+func asIs(cl invoicing.Client) invoicing.Client { return cl }
+
+// newBusyCustomer has used up the period from 20 January, and then 100 more units on 2 February.
+func newBusyCustomer(t *testing.T) (*world, nhi.ID) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.goToDay(time.January, 20)
+	w.subscribeTo(who, "first", "pro")
+	w.use(who, "tokens", 100)
+	w.goToDay(time.February, 2)
+	w.use(who, "tokens", 100)
+	w.goToDay(time.March, 2)
+	w.issueAsReleased(who, "2026-01")
+	return w, who
+}
+
+func TestWrongCorrectionIsRefused(t *testing.T) {
+	w, who := newBusyCustomer(t)
+	req := w.request(who, "2026-02")
+	req.Options.StateAllowances, req.Options.Taxes = false, nil
+	inv := w.parse(w.service.PreviewInvoice(t.Context(), req))
+	last := &inv.Terms.Fees[len(inv.Terms.Fees)-1]
+	last.Price, last.Amount, inv.Net, inv.Total = "9", "9.00", "40.00", "40.00"
+	if refusal := w.screen(inv); refusal == nil || !strings.Contains(refusal.Error(), "give a total of 36.00 EUR") {
+		t.Errorf("got the refusal %v, want one with the right total", refusal)
+	}
+	if warnings, _ := w.verifyWith(inv, nil); !strings.Contains(warnings, "may be wrong") {
+		t.Errorf("got the warnings %q offline", warnings)
+	}
+}
+
+func TestCorrectionOfAnInterimInvoiceIsBilledOnce(t *testing.T) {
+	for name, finish := range map[string]func(*world, nhi.ID) *invoice.Invoice{
+		"by the release": func(w *world, who nhi.ID) *invoice.Invoice {
+			inv, _ := w.issueAsReleased(who, "2026-02")
+			return inv
+		},
+		"with periods": func(w *world, who nhi.ID) *invoice.Invoice { return w.issue(who, "2026-02") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, who := newBusyCustomer(t)
+			interim, readable := w.issueAsReleased(who, "", func(o *cretov1.InvoiceOptions) {
+				o.FromNs, o.ToNs, o.Interim = new(day(time.February, 1)), day(time.February, 10), true
+			})
+			if interim.Net != "5.00" || !readable {
+				t.Errorf("got the interim invoice %s, readable %t; want 5.00", interim.Net, readable)
+			}
+			if final := finish(w, who); final.Net != "31.00" {
+				t.Errorf("got %s for the rest of the month, want 31.00", final.Net)
+			}
+		})
+	}
+}
+
+func TestRerateRecomputesTheCorrection(t *testing.T) {
+	w, who := newBusyCustomer(t)
+	inv, _ := w.issueAsReleased(who, "2026-02")
+	cheaper := must(invoicing.ParseBook([]byte(strings.Replace(testBook, "{price: 0.05}", "{price: 0.02}", 1))))(t)
+	req := invoicing.RerateRequest{Source: invoicing.Source{Invoice: inv, Log: w.export(day(time.February, 1), day(time.March, 1)), Book: cheaper}}
+	w.online(asIs, func(s *invoicing.Service) {
+		if c := must(s.Rerate(t.Context(), req))(t); c.Credit != "3" {
+			t.Errorf("got the credit %q, want 3", c.Credit)
+		}
+	})
+	w.online(nil, func(s *invoicing.Service) {
+		_, err := s.Rerate(t.Context(), req)
+		wantCode(t, err, invoicing.Offline)
+	})
+}
+
 // February's invoice is right by calendar month: it bills the units of the 2nd, and includes those of the 25th.
 func TestAdjustmentOfARightInvoiceByCalendarMonth(t *testing.T) {
 	for name, c := range map[string]struct {
-		reverse  int // which usage
-		march    uint64
-		total    string
-		readable bool
+		reverse int // which usage
+		march   uint64
+		total   string
 	}{
-		"earlier use":            {0, 0, "26.00", false},
-		"billed units":           {1, 0, "26.00", true},
-		"included units":         {2, 0, "31.00", false},
-		"included units, reused": {2, 100, "31.00", false},
+		"earlier use":            {0, 0, "26.00"},
+		"billed units":           {1, 0, "26.00"},
+		"included units":         {2, 0, "31.00"},
+		"included units, reused": {2, 100, "31.00"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -96,8 +206,8 @@ func TestAdjustmentOfARightInvoiceByCalendarMonth(t *testing.T) {
 				t.Errorf("got the refusal %q of the release's own %s", refusal, own.Total)
 			}
 			w.do(kind.InvoiceVoid, kind.MoveBody{Number: own.Details.Number, Reason: "included units"})
-			if inv, readable := w.issueAsReleased(who, "2026-03"); inv.Total != c.total || readable != c.readable {
-				t.Errorf("got %s, readable %t; want %s, %t", inv.Total, readable, c.total, c.readable)
+			if inv, readable := w.issueAsReleased(who, "2026-03"); inv.Total != c.total || !readable {
+				t.Errorf("got %s, readable %t; want %s", inv.Total, readable, c.total)
 			}
 		})
 	}
@@ -116,10 +226,11 @@ func TestReleasedClientIsToldWhyItCannotReadAnInvoice(t *testing.T) {
 	w.issue(who, "2026-02")
 	w.reverse(first, "test traffic")
 	w.goToDay(time.April, 2)
-	for _, period := range []string{"2026-02", "2026-03"} { // one is issued, and one adjusts that
-		if _, readable := w.issueAsReleased(who, period); readable {
-			t.Errorf("the invoice of %s states no periods", period)
-		}
+	if _, readable := w.issueAsReleased(who, "2026-02"); readable {
+		t.Error("the issued invoice states no periods")
+	}
+	if inv, readable := w.issueAsReleased(who, "2026-03"); inv.Total != "26.00" || !readable {
+		t.Errorf("got %s for the invoice that adjusts it, readable %t; want 26.00", inv.Total, readable)
 	}
 }
 

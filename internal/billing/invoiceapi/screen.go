@@ -48,7 +48,7 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 			return nil
 		}
 		warnings := x.reviewAdjustments(ctx, body, inv)
-		if x.lacksAllowances(ctx, body, inv) {
+		if inv.Terms.Billed != nil || x.lacksAllowances(ctx, body, inv) {
 			warnings = append(warnings, x.review(ctx, record, inv)...)
 		}
 		for _, w := range warnings {

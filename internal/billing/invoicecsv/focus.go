@@ -134,6 +134,8 @@ func (d *dataset) addFees() {
 		switch {
 		case f.Adjusts != nil:
 			c.category, c.class = adjustment, "Correction"
+		case f.Subscription == "" && strings.HasPrefix(f.Name, invoice.IncludedCorrection):
+			c.category = adjustment
 		case f.Days != f.Of:
 			c.quantity, c.unit = strconv.Itoa(f.Days), "Days"
 		}

@@ -35,8 +35,10 @@ func AllowanceTerm(a billing.Allowance) invoice.Allowance {
 
 // allowanceList is a ListAllowancesResponse in the form that an invoice states.
 type allowanceList struct {
-	all, billed     []invoice.Allowance
-	adjustByPeriods bool
+	all, billed      []invoice.Allowance
+	billedCorrection string
+	billedStored     bool
+	adjustByPeriods  bool
 }
 
 func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowancesRequest) (list allowanceList, err error) {
@@ -52,7 +54,10 @@ func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowances
 			From: time.Unix(0, a.GetFromNs()).UTC(), To: time.Unix(0, a.GetToNs()).UTC(),
 		}
 	}
-	list = allowanceList{mapSlice(r.GetAllowances(), convert), mapSlice(r.GetBilled(), convert), r.GetAdjustByPeriods()}
+	list = allowanceList{
+		all: mapSlice(r.GetAllowances(), convert), adjustByPeriods: r.GetAdjustByPeriods(),
+		billed: mapSlice(r.GetBilled(), convert), billedCorrection: r.GetBilledCorrection(), billedStored: r.GetBilledStored(),
+	}
 	return list, err
 }
 
@@ -71,11 +76,26 @@ func addAllowances(ctx context.Context, cl Client, h *verify.CompletenessHeader,
 	}
 	t.Allowances = neededAllowances(draft, list.all, t.Included, h.From, h.To)
 	t.Included = withoutMeters(t.Included, t.Allowances)
-	if t.Billed != nil {
-		t.Billed.Allowances = neededAllowances(draft, list.billed, t.Billed.Included, h.From, until)
-		t.Billed.Included = withoutMeters(t.Billed.Included, t.Billed.Allowances)
-	}
+	list.setBilled(t, draft, h.From, until)
 	return nil
+}
+
+// setBilled makes terms subtract what the earlier invoices of the billing period have billed in
+// [from, until). It does not change the values that t shares.
+func (l allowanceList) setBilled(t *invoice.Terms, draft *invoice.Draft, from, until int64) {
+	if t.Billed == nil {
+		return
+	}
+	t.Fees = slices.DeleteFunc(slices.Clone(t.Fees), isBilledCorrection)
+	if amount, err := price.Parse(l.billedCorrection); err == nil {
+		t.Fees = append(t.Fees, invoice.Fee{Name: billedCorrection, Price: amount.Neg().String(), Days: 1, Of: 1})
+	}
+	if len(t.Billed.Allowances) == 0 {
+		billed := *t.Billed
+		billed.Allowances = neededAllowances(draft, l.billed, billed.Included, from, until)
+		billed.Included = withoutMeters(slices.Clone(billed.Included), billed.Allowances)
+		t.Billed = &billed
+	}
 }
 
 // neededAllowances returns the allowances of [from, to) that included units cannot stand for.

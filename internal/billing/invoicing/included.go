@@ -31,7 +31,8 @@ func (s *Service) checkIncluded(ctx context.Context, src Source, done *checked) 
 	if !done.included {
 		unverified = uncheckedIncluded
 	}
-	periods, _ := s.periodsOf(ctx, inv) // a customer may verify without access to the cluster
+	known, _ := s.periodsOf(ctx, inv) // a customer may verify without access to the cluster
+	periods := known.all
 	useKnown := len(periods) > 0
 	if !useKnown && done.included {
 		periods = done.periods
@@ -40,15 +41,26 @@ func (s *Service) checkIncluded(ctx context.Context, src Source, done *checked) 
 	if err != nil || len(missing) == 0 {
 		return unverified, err
 	}
-	most, err := recomputeWith(ctx, src, missing)
+	terms := inv.Terms
+	if useKnown {
+		if terms, err = withBilled(src, known); err != nil {
+			return unverified, err
+		}
+	}
+	most, err := recompute(ctx, src, terms.WithAllowances(missing))
 	least := most
 	if err == nil && !useKnown {
-		least, err = recomputeWith(ctx, src, usedUp(missing, src.Log.Header().From))
+		least, err = recompute(ctx, src, terms.WithAllowances(usedUp(missing, src.Log.Header().From)))
 	}
+	_, corrected := inv.Terms.Correction()
 	switch {
 	case err != nil:
 		s.warn(Notice, "included units not checked: %w", err)
 		return uncheckedIncluded, ctx.Err()
+	case corrected && sameAmounts(inv, most) && sameAmounts(inv, least):
+		return uncheckedIncluded + ": the invoice applies them by calendar month, and its correction gives the right amount", nil
+	case corrected && !useKnown && isBetween(subtotal(inv), subtotal(most), subtotal(least)):
+		return uncheckedIncluded + ": their correction depends on how many were used before the period", nil
 	case sameAmounts(inv, most) && sameAmounts(inv, least) && !(sameUsage(inv, most) && sameUsage(inv, least)):
 		return uncheckedIncluded + ": the invoice applies them by calendar month, which gives the right amount", nil
 	case !sameUsage(most, least):
@@ -70,14 +82,18 @@ func (s *Service) ReviewIncluded(ctx context.Context, src Source, openLog func()
 	if err != nil {
 		return err
 	}
-	missing, err := missingAllowances(src, periods)
-	if err != nil || len(missing) == 0 {
+	missing, err := missingAllowances(src, periods.all)
+	if err != nil || len(missing) == 0 && periods.billedCorrection == "" {
+		return err
+	}
+	terms, err := withBilled(src, periods)
+	if err != nil {
 		return err
 	}
 	if src.Log, err = openLog(); err != nil {
 		return err
 	}
-	right, err := recomputeWith(ctx, src, missing)
+	right, err := recompute(ctx, src, terms.WithAllowances(missing))
 	if err == nil && !sameAmounts(src.Invoice, right) {
 		s.warnIncluded(src.Invoice, right, missing)
 	}
@@ -98,24 +114,53 @@ func absorbed(a, b *invoice.Invoice) string {
 }
 
 // periodsOf asks the cluster for the allowances of an invoice's log. Below level 8 there are none.
-func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list []invoice.Allowance, err error) {
+func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list allowanceList, err error) {
 	h, _, err := Inputs(inv)
 	if err != nil {
-		return nil, err
+		return list, err
 	}
 	who, err := nhi.ParseID(inv.Terms.Customer)
 	if err != nil {
-		return nil, err
+		return list, err
 	}
-	err = s.call(ctx, func(ctx context.Context, cl Client) error {
-		r, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: who[:], FromNs: h.From, ToNs: h.To})
-		list = r.all
+	req := &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: who[:], FromNs: h.From, ToNs: h.To}
+	if inv.Terms.Billed != nil {
+		own, err := parseRef(inv)
+		if err != nil {
+			return list, err
+		}
+		req.BilledUntilNs = own.from
+	}
+	err = s.call(ctx, func(ctx context.Context, cl Client) (err error) {
+		list, err = fetchAllowances(ctx, cl, req)
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return allowanceList{}, err
 	}
 	return list, nil
+}
+
+// withBilled returns an invoice's terms with what the cluster says was billed before in its period.
+func withBilled(src Source, list allowanceList) (*invoice.Terms, error) {
+	terms := *src.Invoice.Terms
+	if terms.Billed == nil || !list.billedStored {
+		return &terms, nil
+	}
+	own, err := parseRef(src.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	log, err := parseLogRef(src.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	draft, err := newDraft(src.Book, src.Invoice.Meters, nil)
+	if err != nil {
+		return nil, err
+	}
+	list.setBilled(&terms, draft, log.from, own.from)
+	return &terms, nil
 }
 
 // LacksAllowances reports whether a draft would state some of the periods, and the invoice does not.
@@ -155,22 +200,47 @@ func usedUp(list []invoice.Allowance, before int64) []invoice.Allowance {
 	})
 }
 
-// recomputeWith computes an invoice with more allowances, in place of their meters' included units.
-func recomputeWith(ctx context.Context, src Source, more []invoice.Allowance) (*invoice.Invoice, error) {
+// recompute computes an invoice with other terms.
+func recompute(ctx context.Context, src Source, terms *invoice.Terms) (*invoice.Invoice, error) {
 	taxes, err := taxesOf(src.Invoice)
 	if err != nil {
 		return nil, err
 	}
-	return compute(ctx, src.Log, src.Book, src.Invoice.Meters, taxes, src.Invoice.Terms.WithAllowances(more))
+	return compute(ctx, src.Log, src.Book, src.Invoice.Meters, taxes, terms)
 }
 
-// sameAmounts also compares the items, because a wallet can pay for a difference.
+// sameAmounts compares more than the totals, because a discount or a wallet can absorb a difference.
 func sameAmounts(a, b *invoice.Invoice) bool {
-	return a.Total == b.Total && slices.EqualFunc(a.Items, b.Items, func(x, y invoice.Item) bool { return x.Amount == y.Amount })
+	sameBalances := invoice.Diff(&invoice.Invoice{Balances: a.Balances}, &invoice.Invoice{Balances: b.Balances}) == ""
+	return a.Total == b.Total && sameBalances && subtotal(a).Equal(subtotal(b))
+}
+
+// subtotal returns what a computed invoice's fees and usage cost before discounts, funds and adjustments.
+func subtotal(inv *invoice.Invoice) price.Decimal {
+	amount := func(text string) price.Decimal {
+		n, _ := price.ParseAmount(text) // a client's draft with an invalid amount does not verify
+		return n
+	}
+	sum := amount(inv.Net)
+	for _, l := range inv.Lines {
+		sum = sum.Sub(amount(l.Amount))
+	}
+	for _, f := range Fees(inv) {
+		if isAdjustment(f) {
+			sum = sum.Sub(amount(f.Amount))
+		}
+	}
+	return sum
+}
+
+func isBetween(n, a, b price.Decimal) bool {
+	return !n.Less(price.Min(a, b)) && !price.Max(a, b).Less(n)
 }
 
 func sameUsage(a, b *invoice.Invoice) bool {
-	return sameAmounts(a, b) && slices.EqualFunc(a.Items, b.Items, func(x, y invoice.Item) bool { return cmp.Or(x.Included, "0") == cmp.Or(y.Included, "0") })
+	return sameAmounts(a, b) && slices.EqualFunc(a.Items, b.Items, func(x, y invoice.Item) bool {
+		return x.Amount == y.Amount && cmp.Or(x.Included, "0") == cmp.Or(y.Included, "0")
+	})
 }
 
 // describeIncluded states an invoice's total, and what it includes of the meters of some allowances.

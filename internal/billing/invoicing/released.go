@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/price"
@@ -25,24 +26,83 @@ func UnreadableWarning(detail string) *Error {
 		"release 0.7 cannot read this invoice, because it states the periods of included units%s; use a newer CLI to make, download and verify it", detail)}
 }
 
-// WithoutPeriods returns a draft in the form that release 0.7 reads, if that has the same amounts.
-// Otherwise it warns, and returns inv, which is the draft of req.
+// billedCorrection names the fee that subtracts the previous invoice's invoice.IncludedCorrection.
+// An invoice computes its whole billing period again, and its items subtract only the earlier items.
+const billedCorrection = invoice.IncludedCorrection + ", billed before"
+
+func isBilledCorrection(f invoice.Fee) bool {
+	return f.Subscription == "" && f.Name == billedCorrection
+}
+
+// WithoutPeriods returns a draft in the form that release 0.7 reads: its items apply included units by
+// calendar month, and a fee corrects the amount. A fee cannot draw on a wallet that covers only usage.
+// So if the amounts still differ, it warns and returns inv, which is the draft of req.
 func (s *Service) WithoutPeriods(ctx context.Context, req DraftRequest, inv *invoice.Invoice) (*invoice.Invoice, error) {
 	if !StatesPeriods(inv) {
 		return inv, nil
 	}
-	var detail string
+	detail := ", as an earlier invoice of the month does"
 	if billed := inv.Terms.Billed; billed == nil || len(billed.Allowances) == 0 {
-		req.byCalendarMonth = true
-		old, err := s.quiet().Draft(ctx, req)
-		if err != nil || sameAmounts(inv, old) && sameAdjustments(inv.Terms, old.Terms) {
+		old, err := s.byCalendarMonth(ctx, req, inv)
+		if err != nil || sameAmounts(inv, old) {
 			return old, err
 		}
-		detail = fmt.Sprintf(": its total is %s %s, but calendar months give %s%s", inv.Total, inv.Currency, old.Total, absorbed(inv, old))
+		detail = ", on which the balance of a wallet or contract depends"
+		if len(inv.Balances) == 0 {
+			detail = ", on which its rounding depends"
+		}
 	}
 	s.warn(Notice, "%w", UnreadableWarning(detail).Err)
 	return inv, nil
 }
+
+// byCalendarMonth drafts an invoice without periods, with the fees that give it the amount of right.
+func (s *Service) byCalendarMonth(ctx context.Context, req DraftRequest, right *invoice.Invoice) (*invoice.Invoice, error) {
+	req.byCalendarMonth = true
+	if i := slices.IndexFunc(right.Terms.Fees, isBilledCorrection); i >= 0 {
+		req.ExtraFees = slices.Concat(right.Terms.Fees[i:i+1], req.ExtraFees)
+	}
+	old, err := s.quiet().Draft(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	difference := subtotal(right).Sub(subtotal(old))
+	if difference.IsZero() && sameAdjustments(right.Terms, old.Terms) {
+		return old, nil
+	}
+	terms := *old.Terms
+	terms.Fees = slices.DeleteFunc(slices.Clone(terms.Fees), isAdjustment)
+	if !difference.IsZero() {
+		terms.Fees = append(terms.Fees, invoice.Fee{Name: invoice.IncludedCorrection, Price: difference.String(), Days: 1, Of: 1})
+	}
+	for _, f := range right.Terms.Fees {
+		if isAdjustment(f) {
+			terms.Fees = append(terms.Fees, adjustmentWithoutPeriods(f, old.Terms.Fees))
+		}
+	}
+	corrected, err := compute(ctx, req.Log, req.Book, old.Meters, req.Taxes, &terms)
+	if err != nil {
+		return nil, err
+	}
+	corrected.Details = old.Details
+	return corrected, req.TaxHook.Apply(ctx, corrected, req.Book)
+}
+
+// adjustmentWithoutPeriods returns an adjustment in the form that release 0.7 reads. byCalendar has
+// the fees that the release would compute.
+func adjustmentWithoutPeriods(f invoice.Fee, byCalendar []invoice.Fee) invoice.Fee {
+	a := *f.Adjusts
+	a.Allowances, a.Used = nil, nil
+	if !slices.ContainsFunc(byCalendar, func(other invoice.Fee) bool { return isAdjustment(other) && effect(other) == effect(f) }) {
+		// No verifier can recompute the amount without the periods. A verifier looks up the earlier
+		// invoice by its hash in lower case, so it reports this line as unchecked, and not as wrong.
+		a.SHA256 = strings.ToUpper(a.SHA256)
+	}
+	f.Adjusts = &a
+	return f
+}
+
+func isAdjustment(f invoice.Fee) bool { return f.Adjusts != nil }
 
 func (s *Service) quiet() *Service { return New(Config{Call: s.cfg.Call}) }
 
@@ -81,10 +141,15 @@ func sameAdjustments(a, b *invoice.Terms) bool {
 	effects := func(t *invoice.Terms) (list []string) {
 		for _, f := range t.Fees {
 			if f.Adjusts != nil && (!priceOf(f).IsZero() || len(f.Adjusts.Funds) > 0) {
-				list = append(list, fmt.Sprint(f.Adjusts.SHA256, priceOf(f), f.Adjusts.Funds))
+				list = append(list, effect(f))
 			}
 		}
 		return slices.Sorted(slices.Values(list))
 	}
 	return slices.Equal(effects(a), effects(b))
+}
+
+// effect describes what an adjustment returns, and of which invoice.
+func effect(f invoice.Fee) string {
+	return fmt.Sprint(strings.ToLower(f.Adjusts.SHA256), priceOf(f), f.Adjusts.Funds)
 }

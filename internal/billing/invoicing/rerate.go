@@ -2,6 +2,7 @@ package invoicing
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/creto-systems/creto/meter/aggregate"
@@ -51,6 +52,9 @@ func (s *Service) Rerate(ctx context.Context, req RerateRequest) (*Correction, e
 			return nil, err
 		}
 	}
+	if terms, err = s.ratedByPeriods(ctx, req.Source, terms); err != nil {
+		return nil, err
+	}
 	rerated, err := compute(ctx, req.Log, req.Book, meters, taxes, terms)
 	if err != nil {
 		return nil, err
@@ -74,6 +78,25 @@ func (s *Service) Rerate(ctx context.Context, req RerateRequest) (*Correction, e
 		c.Charge = net.Difference
 	}
 	return c, nil
+}
+
+// ratedByPeriods adds the subscription's periods to the terms of an invoice that follows them
+// without stating them. Under other prices, calendar months and its correction can give another amount.
+func (s *Service) ratedByPeriods(ctx context.Context, src Source, terms *invoice.Terms) (*invoice.Terms, error) {
+	if terms == nil || terms.Interim {
+		return terms, nil
+	}
+	periods, err := s.periodsOf(ctx, src.Invoice)
+	_, corrected := terms.Correction()
+	if err != nil && corrected {
+		return nil, fmt.Errorf("the invoice has a correction for included units, which depends on the prices: %w", err)
+	}
+	isCorrectedDraft := corrected && src.Invoice.Details.Number == ""
+	if !periods.adjustByPeriods && !isCorrectedDraft {
+		return terms, nil
+	}
+	missing, err := missingAllowances(src, periods.all)
+	return terms.WithAllowances(missing), err
 }
 
 // refreshPayers returns an invoice's terms with the usage that is now assigned to its customer.

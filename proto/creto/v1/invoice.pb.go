@@ -143,7 +143,8 @@ type InvoiceOptions struct {
 	Series string `protobuf:"bytes,16,opt,name=series,proto3" json:"series,omitempty"`
 	// Always state the subscription's periods (terms.allowances) if they are not calendar months, so
 	// that included units can be verified offline. Release 0.7 cannot read such an invoice. By default,
-	// an invoice states them only if its amount depends on them.
+	// an invoice applies included units by calendar month, and a line corrects its amount. It states
+	// the periods only if no such line gives the right balances of wallets and contracts.
 	StateAllowances bool `protobuf:"varint,17,opt,name=state_allowances,json=stateAllowances,proto3" json:"state_allowances,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1128,8 +1129,13 @@ type ListAllowancesResponse struct {
 	// True if an issued invoice ends at to_ns, and its adjustments apply these allowances even if it
 	// states included units by calendar month.
 	AdjustByPeriods bool `protobuf:"varint,4,opt,name=adjust_by_periods,json=adjustByPeriods,proto3" json:"adjust_by_periods,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The amount of the line that corrects the included units of the invoice at billed_until_ns, in
+	// the customer's currency. Empty if that invoice has no such line.
+	BilledCorrection string `protobuf:"bytes,5,opt,name=billed_correction,json=billedCorrection,proto3" json:"billed_correction,omitempty"`
+	// False if the cluster does not store that invoice. Then billed has the periods that had begun.
+	BilledStored  bool `protobuf:"varint,6,opt,name=billed_stored,json=billedStored,proto3" json:"billed_stored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListAllowancesResponse) Reset() {
@@ -1186,6 +1192,20 @@ func (x *ListAllowancesResponse) GetRead() *ReadInfo {
 func (x *ListAllowancesResponse) GetAdjustByPeriods() bool {
 	if x != nil {
 		return x.AdjustByPeriods
+	}
+	return false
+}
+
+func (x *ListAllowancesResponse) GetBilledCorrection() string {
+	if x != nil {
+		return x.BilledCorrection
+	}
+	return ""
+}
+
+func (x *ListAllowancesResponse) GetBilledStored() bool {
+	if x != nil {
+		return x.BilledStored
 	}
 	return false
 }
@@ -1374,14 +1394,16 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\afrom_ns\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06fromNs\x12\x1c\n" +
 	"\x05to_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x123\n" +
 	"\x11reversed_until_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x0freversedUntilNs\x12/\n" +
-	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\"\xce\x01\n" +
+	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\"\xa0\x02\n" +
 	"\x16ListAllowancesResponse\x123\n" +
 	"\n" +
 	"allowances\x18\x01 \x03(\v2\x13.creto.v1.AllowanceR\n" +
 	"allowances\x12+\n" +
 	"\x06billed\x18\x02 \x03(\v2\x13.creto.v1.AllowanceR\x06billed\x12&\n" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12*\n" +
-	"\x11adjust_by_periods\x18\x04 \x01(\bR\x0fadjustByPeriods\"\x9d\x01\n" +
+	"\x11adjust_by_periods\x18\x04 \x01(\bR\x0fadjustByPeriods\x12+\n" +
+	"\x11billed_correction\x18\x05 \x01(\tR\x10billedCorrection\x12#\n" +
+	"\rbilled_stored\x18\x06 \x01(\bR\fbilledStored\"\x9d\x01\n" +
 	"\tAllowance\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\fR\fsubscription\x12\x14\n" +
 	"\x05meter\x18\x02 \x01(\tR\x05meter\x12\x17\n" +
