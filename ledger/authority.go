@@ -49,6 +49,7 @@ type Authority struct {
 	Detail []byte
 
 	stopped *Decision // see stopRefusal
+	atEdge  bool      // Authorize made it, before the event was proposed
 }
 
 // Errors of events that leave no trace: no row and no leaf.
@@ -205,7 +206,7 @@ func (l *Log) Authorize(v View, ev *nhi.Event, key nhi.KeyID, at int64) (Authori
 	if self || err != nil {
 		return Authority{}, err
 	}
-	var a Authority
+	a := Authority{atEdge: true}
 	if err := l.auth.behind(&a, v, &k.Kind, ev, key, at); err != nil {
 		return Authority{}, err
 	}

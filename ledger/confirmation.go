@@ -29,6 +29,8 @@ type Confirmation struct {
 	Done    int          `cbor:"5,keyasint"` // how many of Events were accepted
 	// Requested is set once one of the events has accepted a change request.
 	Requested bool `cbor:"6,keyasint,omitzero"`
+	// Chained is set once a part of a large change request has replaced Events by its own list.
+	Chained bool `cbor:"7,keyasint,omitzero"`
 }
 
 func confirmationKey(human nhi.ID, index uint64) []byte {
@@ -38,6 +40,11 @@ func confirmationKey(human nhi.ID, index uint64) []byte {
 // Write returns the confirmation's row.
 func (c *Confirmation) Write() Write {
 	return Write{Table: TableConfirmation, Key: confirmationKey(c.Human, c.Index), Value: canon.MustMarshal(c)}
+}
+
+// GetConfirmation returns a person's stored confirmation by the index of its confirming event.
+func GetConfirmation(v View, human nhi.ID, index uint64) (*Confirmation, bool) {
+	return getRow[Confirmation](v, TableConfirmation, confirmationKey(human, index))
 }
 
 // FindConfirmation returns a person's stored confirmation of exactly these events.
@@ -70,6 +77,9 @@ var confirmable = []string{
 // unless the tenant's authority allows change requests.
 const kindAcceptRequest = "change.accept"
 
+// kindRequestPart lists the next events of a large change request. Its handler writes the confirmation's row.
+const kindRequestPart = "change.part"
+
 // confirmableOnRequest are the further kinds that a passkey can confirm after kindAcceptRequest.
 // Changing this list requires a new feature level.
 var confirmableOnRequest = []string{
@@ -92,6 +102,9 @@ func ConfirmableOnRequest(kind string) bool {
 
 // covers reports whether the confirmation can authorize events of a kind.
 func (c *Confirmation) covers(active uint32, kind string) bool {
+	if kind == kindRequestPart {
+		return c.Requested && active >= level.LargeChanges
+	}
 	return confirmableAt(active, kind) || c.Requested && slices.Contains(confirmableOnRequest, kind)
 }
 
@@ -117,11 +130,15 @@ func (a *Authority) throughConfirmation(v View, k *Kind, ev *nhi.Event, index ui
 	if !a.System || !a.maySignForTokens(v, k) || a.Signer.Live(at) != nil {
 		return ErrWrongSigner
 	}
-	c, ok := getRow[Confirmation](v, TableConfirmation, confirmationKey(ev.Agent, index))
+	c, ok := GetConfirmation(v, ev.Agent, index)
 	if !ok || !c.covers(v.Active(), ev.Kind) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
 		return ErrNotConfirmed
 	}
-	if i := slices.Index(c.Events, ev.Gateway.Intent); i < 0 || i > c.Done {
+	i := slices.Index(c.Events, ev.Gateway.Intent)
+	if a.atEdge && c.Chained {
+		c.Done = max(c.Done, i) // the events before it can be in the same batch; Apply checks the order
+	}
+	if i < 0 || i > c.Done {
 		return ErrNotConfirmed
 	}
 	person, err := registry.ResolveIdentity(RegistryView(v), c.Human, v.NextIndex())
@@ -139,6 +156,9 @@ func (c *Confirmation) allows(ev *nhi.Event, at int64) bool {
 
 // advance records that a confirmation's next event was accepted.
 func (a *apply) advance(ts *tenantState, c *Confirmation, kind string) {
+	if kind == kindRequestPart {
+		return
+	}
 	c.Done++
 	c.Requested = c.Requested || kind == kindAcceptRequest
 	w := c.Write()

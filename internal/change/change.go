@@ -68,7 +68,7 @@ func (p *Plan) Submit(_ context.Context, e Event) error {
 	return nil
 }
 
-// Limits of a change request. Its confirmation has one more event, which accepts it.
+// Limits of a change request that is not large. Its confirmation has one more event, which accepts it.
 const (
 	MaxRequested    = MaxEvents - 1
 	MaxRequestBytes = nhi.MaxLargeAddendumBytes - 1<<10 // of the encoded events
@@ -79,4 +79,8 @@ type Requested struct {
 	Events []Event `cbor:"1,keyasint"`
 	// Earlier are the requests that the same command has sent. Their events do not make this one stale.
 	Earlier []uint64 `cbor:"2,keyasint,omitempty"`
+	// Chunks announces further events, from level.LargeChanges. Each is the SHA-256 of an encoded
+	// Requested that has only events.
+	Chunks     []nhi.Digest `cbor:"3,keyasint,omitempty"`
+	ChunkBytes uint32       `cbor:"4,keyasint,omitzero"` // of all of them
 }

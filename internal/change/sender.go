@@ -2,12 +2,14 @@ package change
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -20,6 +22,9 @@ import (
 const (
 	firstPoll = 100 * time.Millisecond
 	maxPoll   = 2 * time.Second
+	// pollPerEvent raises maxPoll for a large request, because the node checks each waiting event.
+	pollPerEvent = 100 * time.Microsecond
+	runningPoll  = 500 * time.Millisecond
 )
 
 // ErrNotMade matches the error of a request that has ended without any of its events.
@@ -31,8 +36,12 @@ type Sender struct {
 	Tenant  nhi.ID
 	Seen    uint64        // the size of the log before the caller read it
 	Timeout time.Duration // of each call
+	Large   bool          // the cluster takes large requests
+	// Progress receives how many events of a large request are committed. It may be nil.
+	Progress func(made, total uint64)
 
-	sent []uint64
+	sent   []uint64
+	events int // of the last request
 }
 
 // EventsOf returns the events of a submission without their signatures.
@@ -60,74 +69,143 @@ func EventsOf(req *cretov1.SubmitRequest) (events []Event, _ error) {
 	return events, nil
 }
 
-// Split divides events among as few requests as their limits allow.
-func Split(events []Event) (requests [][]Event) {
-	const envelope = 4 << 10 // bytes of Requested besides its events
+// Split divides events among as few requests as the cluster allows. It fails if they exceed the limits
+// of a large request.
+func (s *Sender) Split(events []Event) ([][]Event, error) {
+	switch {
+	case !s.Large || len(events) == 0:
+		return split(events, MaxRequested), nil
+	case len(events) > request.MaxLargeEvents:
+		return nil, fmt.Errorf("this change has %d steps, and a change request at most %d; %w", len(events), request.MaxLargeEvents, ErrNotMade)
+	}
+	size := 0
+	for _, chunk := range split(events, len(events)) {
+		size += len(canon.MustMarshal(Requested{Events: chunk}))
+	}
+	if size > request.MaxLargeBytes {
+		return nil, fmt.Errorf("this change has %.1f MiB, and a change request at most %d; %w", float64(size)/(1<<20), request.MaxLargeBytes>>20, ErrNotMade)
+	}
+	return [][]Event{events}, nil
+}
+
+// split divides events into lists that have at most limit events, and fit into one call.
+func split(events []Event, limit int) (lists [][]Event) {
+	const envelope = 16 << 10 // bytes of the stored request besides its events
 	size := 0
 	for _, e := range events {
 		n := len(canon.MustMarshal(e))
-		if last := len(requests) - 1; last < 0 || len(requests[last]) == MaxRequested || size+n > MaxRequestBytes {
-			requests, size = append(requests, nil), envelope
+		if last := len(lists) - 1; last < 0 || len(lists[last]) == limit || size+n > MaxRequestBytes {
+			lists, size = append(lists, nil), envelope
 		}
-		requests[len(requests)-1] = append(requests[len(requests)-1], e)
+		lists[len(lists)-1] = append(lists[len(lists)-1], e)
 		size += n
 	}
-	return requests
+	return lists
 }
 
-// Send sends one request.
+// Send sends one of the requests that Split returned. It withdraws a request that it cannot complete.
 func (s *Sender) Send(ctx context.Context, events []Event) (*cretov1.RequestChangeResponse, error) {
+	lists := split(events, len(events))
+	head := Requested{Events: lists[0], Earlier: s.sent}
+	var chunks [][]byte
+	for _, list := range lists[1:] {
+		chunk := canon.MustMarshal(Requested{Events: list})
+		chunks = append(chunks, chunk)
+		head.Chunks = append(head.Chunks, sha256.Sum256(chunk))
+		head.ChunkBytes += uint32(len(chunk))
+	}
+	call, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	req := &cretov1.RequestChangeRequest{Tenant: s.Tenant[:], Events: canon.MustMarshal(head), SeenTreeSize: s.Seen}
+	r, err := cretov1.NewChangeServiceClient(s.Conn).RequestChange(call, req)
+	if err != nil {
+		return nil, err
+	}
+	for number, chunk := range chunks {
+		if err := s.store(ctx, &cretov1.StoreChangeChunkRequest{Tenant: s.Tenant[:], Id: r.GetId(), Number: uint32(number), Events: chunk}); err != nil {
+			s.withdraw(ctx, r.GetId()) // it cannot be confirmed anyway
+			return nil, err
+		}
+	}
+	s.sent = append(s.sent, r.GetId())
+	s.events = len(events)
+	return r, nil
+}
+
+// store outlasts an election.
+func (s *Sender) store(ctx context.Context, req *cretov1.StoreChangeChunkRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	req := &cretov1.RequestChangeRequest{Tenant: s.Tenant[:], Events: canon.MustMarshal(Requested{events, s.sent}), SeenTreeSize: s.Seen}
-	r, err := cretov1.NewChangeServiceClient(s.Conn).RequestChange(ctx, req)
-	if err == nil {
-		s.sent = append(s.sent, r.GetId())
+	for {
+		_, err := cretov1.NewChangeServiceClient(s.Conn).StoreChangeChunk(ctx, req)
+		if err == nil || !creto.Unavailable(err) || ctxtime.Sleep(ctx, runningPoll) != nil {
+			return err
+		}
 	}
-	return r, err
 }
 
-// Await waits until a request has ended, and returns who confirmed it and the results of its first
-// events. It withdraws a request that it stops waiting for, because the caller may hold a secret
-// that would be lost.
-func (s *Sender) Await(ctx context.Context, sent *cretov1.RequestChangeResponse) (confirmedBy string, results []*creto.Result, _ error) {
+// Outcome is the result of a confirmed request.
+type Outcome struct {
+	ConfirmedBy string
+	Results     []*creto.Result // of its first events
+	Stopped     string          // why the ledger stopped it between two events, if it did
+}
+
+// Await waits until the request that was sent last has ended. It withdraws a request that it stops
+// waiting for, because the caller may hold a secret that would be lost.
+func (s *Sender) Await(ctx context.Context, sent *cretov1.RequestChangeResponse) (Outcome, error) {
 	id := sent.GetId()
-	r, err := s.poll(ctx, sent)
+	r, err := s.poll(ctx, sent, 0)
 	switch state := r.GetState(); {
 	case err != nil && s.withdraw(ctx, id):
-		return "", nil, fmt.Errorf("change request %d was withdrawn, and %w: %w", id, ErrNotMade, err)
+		return Outcome{}, fmt.Errorf("change request %d was withdrawn, and %w: %w", id, ErrNotMade, err)
 	case err != nil:
-		return "", nil, fmt.Errorf("the result of change request %d is unknown; see %s: %w", id, sent.GetUrl(), err)
+		return Outcome{}, fmt.Errorf("the result of change request %d is unknown; see %s: %w", id, sent.GetUrl(), err)
 	case state == "stale":
 		s.withdraw(ctx, id) // it cannot be confirmed anyway
-		return "", nil, fmt.Errorf("change request %d cannot be confirmed, because %s; %w", id, r.GetReason(), ErrNotMade)
+		return Outcome{}, fmt.Errorf("change request %d cannot be confirmed, because %s; %w", id, r.GetReason(), ErrNotMade)
 	case state == "rejected":
-		return "", nil, fmt.Errorf("%s rejected change request %d; %w", r.GetDecidedBy(), id, ErrNotMade)
+		return Outcome{}, fmt.Errorf("%s rejected change request %d; %w", r.GetDecidedBy(), id, ErrNotMade)
 	case state != "done":
-		return "", nil, fmt.Errorf("change request %d is %s; %w", id, state, ErrNotMade)
+		return Outcome{}, fmt.Errorf("change request %d is %s; %w", id, state, ErrNotMade)
 	}
-	for _, p := range r.GetResults() {
-		result, err := creto.ResultOf(p, "sequenced")
-		if err != nil {
-			return "", nil, err
+	out := Outcome{ConfirmedBy: r.GetDecidedBy()}
+	for {
+		for _, p := range r.GetResults() {
+			result, err := creto.ResultOf(p, "sequenced")
+			if err != nil {
+				return Outcome{}, err
+			}
+			out.Results = append(out.Results, result)
 		}
-		results = append(results, result)
+		if r.GetNextIndex() == 0 {
+			out.Stopped = r.GetReason()
+			return out, nil
+		}
+		if r, err = s.poll(ctx, sent, r.GetNextIndex()); err != nil {
+			return Outcome{}, fmt.Errorf("change request %d has ended, but its results cannot be read; see %s: %w", id, sent.GetUrl(), err)
+		}
 	}
-	return r.GetDecidedBy(), results, nil
 }
 
 // poll returns a request once it neither waits nor is being committed. It outlasts an outage.
-func (s *Sender) poll(ctx context.Context, sent *cretov1.RequestChangeResponse) (*cretov1.GetChangeResponse, error) {
+func (s *Sender) poll(ctx context.Context, sent *cretov1.RequestChangeResponse, fromIndex uint64) (*cretov1.GetChangeResponse, error) {
 	expires := time.Unix(0, sent.GetExpiresNs())
-	for interval := firstPoll; ; interval = min(2*interval, maxPoll) {
+	longest := max(maxPoll, time.Duration(s.events)*pollPerEvent)
+	for interval := firstPoll; ; interval = min(2*interval, longest) {
 		if err := ctxtime.Sleep(ctx, interval); err != nil {
 			return nil, err
 		}
 		call, cancel := context.WithTimeout(ctx, s.Timeout)
-		r, err := cretov1.NewChangeServiceClient(s.Conn).GetChange(call, &cretov1.GetChangeRequest{Tenant: s.Tenant[:], Id: sent.GetId()})
+		r, err := cretov1.NewChangeServiceClient(s.Conn).GetChange(call, &cretov1.GetChangeRequest{Tenant: s.Tenant[:], Id: sent.GetId(), FromIndex: fromIndex})
 		cancel()
 		switch {
-		case err == nil && r.GetState() != "waiting" && r.GetState() != "confirmed":
+		case err == nil && r.GetState() == "confirmed":
+			longest = runningPoll
+			if s.Progress != nil && r.GetMadeEvents() > 0 {
+				s.Progress(uint64(r.GetMadeEvents()), uint64(s.events))
+			}
+		case err == nil && r.GetState() != "waiting":
 			return r, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()

@@ -45,6 +45,8 @@ type proposal struct {
 	// Large keeps the events out of the browser. The recheck function of confirmChecked must then
 	// build the same events again from Result.
 	Large bool
+	// Chained leaves all events but the first to the leader.
+	Chained bool
 }
 
 // sealedProposal travels through the browser between the two posts, so any node can serve the second.
@@ -101,6 +103,9 @@ func (c *Console) confirmChecked(r *request, build, recheck func(*proposal) erro
 	confirmation, err := c.recordConfirmation(r, sealed.Plan.Digests())
 	if err != nil {
 		return nil, err
+	}
+	if p.Chained {
+		sealed.Plan.Events = sealed.Plan.Events[:1]
 	}
 	// Closing the tab must not leave the plan half done.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), requestTimeout)

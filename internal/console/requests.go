@@ -26,6 +26,7 @@ type requestPages struct{ *Console }
 type changeRequest struct {
 	*changerequest.Request
 	Sender, DecidedBy string
+	MadeSteps         uint32 // of a large request
 	// These are set while it waits.
 	plan     *changereview.Plan
 	Summary  string
@@ -35,7 +36,7 @@ type changeRequest struct {
 // readRequest names the people of a request, and opens it if it waits.
 func readRequest(r *request, state *approvalapi.State, stored *changerequest.Request) (_ *changeRequest, err error) {
 	name := func(id nhi.ID) string { return cmp.Or(state.Personal(id).Name, id.String()) }
-	cr := &changeRequest{Request: stored, Sender: name(stored.Body.Sender), DecidedBy: name(stored.By)}
+	cr := &changeRequest{Request: stored, Sender: name(stored.Body.Sender), DecidedBy: name(stored.By), MadeSteps: stored.Progress(state.View)}
 	if stored.State != changerequest.Waiting {
 		return cr, nil
 	}
@@ -98,6 +99,9 @@ func (c requestPages) list(r *request) error {
 	return c.render(r, "requests", page{Title: "Change requests", Section: "requests", Data: data})
 }
 
+// errStarted means that an earlier post has handed a large request to the leader.
+var errStarted = errors.New("the change request is running")
+
 // accept commits a request's events in the admin's name. They are the stored ones that the page
 // described, and the old values that it showed still hold unless the request is stale.
 func (c requestPages) accept(r *request) error {
@@ -106,7 +110,9 @@ func (c requestPages) accept(r *request) error {
 		return c.withRequest(r, func(state *approvalapi.State, cr *changeRequest) (err error) {
 			switch id = cr.ID; {
 			case cr.State == changerequest.Confirmed && cr.By == r.Human && !checkCode: // a repeated post finishes it
-				cr.plan, err = changereview.Open(state, cr.Request)
+				if cr.plan, err = changereview.Open(state, cr.Request); err == nil && cr.plan.IsLarge() {
+					err = errStarted
+				}
 			case cr.State != changerequest.Waiting:
 				err = failure(http.StatusConflict, "This request is already %s. Reload the page.", cr.State)
 			case cr.Obstacle != "":
@@ -119,11 +125,18 @@ func (c requestPages) accept(r *request) error {
 			}
 			p.Large, p.Events = true, nil
 			err = change.Submit(r.Context(), p, changerequest.KindAccept, nhi.ID{}, &changerequest.AcceptBody{Request: id, Sender: cr.Body.Sender})
-			p.Events = append(p.Events, cr.plan.Events...)
+			if p.Chained = cr.plan.IsLarge(); p.Chained {
+				p.Events = append(p.Events, cr.plan.Chain(state, cr.Request, r.Human).Head())
+			} else {
+				p.Events = append(p.Events, cr.plan.Events...)
+			}
 			return err
 		})
 	}
-	_, err := c.confirmChecked(r, func(p *proposal) error { return load(p, true) }, func(p *proposal) error { return load(p, false) })
+	p, err := c.confirmChecked(r, func(p *proposal) error { return load(p, true) }, func(p *proposal) error { return load(p, false) })
+	if err == nil && p.Chained || errors.Is(err, errStarted) {
+		return c.done(r, r.Path("/requests/")+r.PathValue("id"), "The change is confirmed, and the cluster is recording its steps.")
+	}
 	if step, failed := errors.AsType[*change.StepError](err); err == nil || failed && step.Step > 0 && explain(step.Err) != errUnavailable {
 		// The sender waits for this. If it fails, the request ends when its confirmation expires.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), requestTimeout)

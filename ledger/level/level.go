@@ -180,4 +180,6 @@ const (
 
 	Escapes  = V8 // the ledger counts dangerous calls without a second person, and who is outside the rule
 	APICalls = V8 // tool calls are classified by the API routes and the inline code that they contain
+
+	LargeChanges = V8 // one confirmation covers a chain of parts, which the leader commits
 )

@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -35,4 +36,16 @@ func confirm(v ledger.View, ev *ledger.Event, b *kind.ConfirmBody, at int64) led
 		Writes: append(actor.Writes(v), row),
 		Timers: []ledger.Timer{{Due: at + int64(confirmationKept), Name: timerConfirmation, Ref: row.Key}},
 	}
+}
+
+// expireConfirmation deletes a confirmation, unless a large change request has extended it.
+func expireConfirmation(v ledger.View, key []byte, at int64) ledger.Decision {
+	var c ledger.Confirmation
+	value, _ := v.Get(ledger.TableConfirmation, key)
+	if canon.Unmarshal(value, &c) == nil && c.Chained {
+		if due := c.Expires + int64(confirmationKept); at < due {
+			return ledger.Decision{Timers: []ledger.Timer{{Due: due, Name: timerConfirmation, Ref: key}}}
+		}
+	}
+	return ledger.Decision{Writes: []ledger.Write{{Table: ledger.TableConfirmation, Key: key, Delete: true}}}
 }

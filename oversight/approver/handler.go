@@ -69,12 +69,11 @@ func (handler) Tables() []ledger.Table {
 }
 
 // Expire deletes a session or a confirmation that has ended.
-func (handler) Expire(_ ledger.View, t ledger.Timer, _ ledger.Stamp) ledger.Decision {
-	table := TableSession
+func (handler) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.Decision {
 	if t.Name == timerConfirmation {
-		table = ledger.TableConfirmation
+		return expireConfirmation(v, t.Ref, at.Time)
 	}
-	return ledger.Decision{Writes: []ledger.Write{{Table: table, Key: t.Ref, Delete: true}}}
+	return ledger.Decision{Writes: []ledger.Write{{Table: TableSession, Key: t.Ref, Delete: true}}}
 }
 
 func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {

@@ -196,35 +196,17 @@ func ciProposes(t *testing.T, c *company, deputy *person) {
 		t.Errorf("got %d accounts named indexer, want 1", n)
 	}
 
-	t.Run("more than one confirmation holds", func(t *testing.T) {
-		many := "accounts:\n"
-		for i := range 120 {
-			many += fmt.Sprintf("  store%d: {type: project}\n", i)
-		}
-		checkout(many).start(t, "apply", "--no-wait").wantEnd(t, 1, "needs 2 confirmations")
-		r := checkout(many).send(t, "apply")
-		admin.confirm(t, r)
-		r.next()
-		admin.browser.Post(t, r.page+"/reject", nil)
-		r.wantEnd(t, 2, "99 of 120 steps were made")
-		r = checkout(many).send(t, "apply")
-		admin.confirm(t, r)
-		r.wantEnd(t, 0)
-		checkout(many).wantApplied(t)
-	})
-
-	t.Run("the second part relies on the first", func(t *testing.T) {
+	t.Run("later steps rely on earlier ones", func(t *testing.T) {
 		many := "meters:\n  visits: {unit: visit}\naccounts:\n"
 		quotas := "quotas:\n"
 		for i := range 100 {
-			many += fmt.Sprintf("  store%d: {type: project}\n", i)
-			quotas += fmt.Sprintf("  - {account: store%d, meter: visits, period: day, limit: 5}\n", i)
+			many += fmt.Sprintf("  store%d: {type: project}\n  store%[1]d/till: {type: project}\n", i)
+			quotas += fmt.Sprintf("  - {account: store%d/till, meter: visits, period: day, limit: 5}\n", i)
 		}
 		r := checkout(many+quotas).send(t, "apply")
 		admin.confirm(t, r)
-		r.next()
-		admin.confirm(t, r)
 		r.wantEnd(t, 0)
+		checkout(many + quotas).wantApplied(t)
 	})
 
 	t.Run("a person proposes", func(t *testing.T) {

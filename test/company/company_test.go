@@ -59,6 +59,7 @@ var chapters = []chapter{
 	{name: "a workload is renewed", story: workloadIsRenewed},
 	{name: "two people", story: twoPeople, needs: []string{firstDay}},
 	{name: "an admin's commands", story: adminCommands, needs: []string{budgetRaised}},
+	{name: "large changes", story: largeChanges, needs: []string{"an admin's commands"}},
 	{name: "a team is renamed", story: teamIsRenamed, needs: []string{"routine changes"}},
 	{name: "ways around the rule", story: waysAroundTheRule, needs: []string{"an admin's commands"}},
 	{name: "a service is sold", story: serviceIsSold, needs: []string{"every team"}},

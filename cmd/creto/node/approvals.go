@@ -69,18 +69,28 @@ func (g *gatewayService) submitEvent(ctx context.Context, e *nhi.Event, addenda 
 	if err != nil {
 		return edge.Result{}, err
 	}
+	results, err := g.submitSigned(ctx, e, signed)
+	if err != nil {
+		return edge.Result{}, err
+	}
+	return results[0], nil
+}
+
+// submitSigned commits the node's envelope, whose first event is e.
+func (g *gatewayService) submitSigned(ctx context.Context, e *nhi.Event, signed []edge.Submission) ([]edge.Result, error) {
+	s := g.s
 	if err := (auditLimit{s}).admit(e.Tenant, signed); err != nil {
-		return edge.Result{}, toStatus(ctx, s.log, e.Kind, err)
+		return nil, toStatus(ctx, s.log, e.Kind, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
 	defer cancel()
 	for {
 		results, err := s.edge.Submit(ctx, e.Tenant, signed)
 		if err == nil {
-			return results[0], nil
+			return results, nil
 		}
 		if retry := errors.Is(err, edge.ErrUnavailable) || errors.Is(err, edge.ErrPushback); !retry || ctxtime.Sleep(ctx, edge.RetryAfter) != nil {
-			return edge.Result{}, toStatus(ctx, s.log, e.Kind, err)
+			return nil, toStatus(ctx, s.log, e.Kind, err)
 		}
 	}
 }

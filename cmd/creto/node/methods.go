@@ -181,6 +181,7 @@ var methods = map[string]rule{
 	cretov1.ControlService_ReadControlRecord_FullMethodName:  of(roles.LedgerProof),
 
 	cretov1.ChangeService_RequestChange_FullMethodName:     of(roles.ChangeRequest),
+	cretov1.ChangeService_StoreChangeChunk_FullMethodName:  of(roles.ChangeRequest),
 	cretov1.ChangeService_GetChange_FullMethodName:         of(roles.ChangeRequest),
 	cretov1.ChangeService_WithdrawChange_FullMethodName:    of(roles.ChangeRequest),
 	cretov1.ChangeService_GetChangeSettings_FullMethodName: of(roles.PolicyRead),

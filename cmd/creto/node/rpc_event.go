@@ -146,7 +146,7 @@ func (e *eventService) GetEvent(ctx context.Context, req *cretov1.GetEventReques
 
 // hasReadableAddenda is false for a channel and a change request, whose addenda hold secrets that no role may read.
 func hasReadableAddenda(e *ledger.StoredEvent) bool {
-	return e.Erased == nil && e.Addenda > 0 && e.Leaf.Kind != outbox.KindSet && e.Leaf.Kind != request.KindRequest
+	return e.Erased == nil && e.Addenda > 0 && !slices.Contains([]string{outbox.KindSet, request.KindRequest, request.KindChunk}, e.Leaf.Kind)
 }
 
 // mayListAddenda limits a caller who can read only their own data to the events that GetEvent allows.

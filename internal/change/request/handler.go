@@ -34,17 +34,22 @@ type Announce func(v ledger.View, r *Request) []ledger.Write
 
 // Kinds returns the event kinds of this package.
 func Kinds(announce Announce) (kinds []ledger.Kind) {
-	for _, name := range []string{KindSettings, KindRequest, KindAccept, KindClose} {
+	for _, name := range []string{KindSettings, KindRequest, KindAccept, KindClose, KindChunk, KindPart} {
 		k := ledger.Kind{
 			Name: name, Since: level.ChangeRequests, Handler: handler{announce}, InApply: true, DiscardRefused: true,
-			Nodes: name == KindRequest || name == KindClose,
+			Nodes: name == KindRequest || name == KindClose || name == KindChunk,
 			Check: func(ev *nhi.Event) error {
 				_, err := decode(ev)
 				return err
 			},
 		}
-		if name == KindRequest {
+		switch name {
+		case KindRequest:
 			k.Transient, k.LargeAddendum = true, planOf
+		case KindChunk:
+			k.Since, k.Transient, k.LargeAddendum = level.LargeChanges, true, chunkOf
+		case KindPart:
+			k.Since = level.LargeChanges
 		}
 		kinds = append(kinds, k)
 	}
@@ -61,7 +66,7 @@ type handler struct{ announce Announce }
 
 func (handler) Name() string { return "change" }
 
-func (handler) Tables() []ledger.Table { return []ledger.Table{table} }
+func (handler) Tables() []ledger.Table { return []ledger.Table{table, ledger.TableConfirmation} }
 
 func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	decoded, err := decode(ev.Event)
@@ -73,12 +78,17 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 		return setSettings(v, ev, b)
 	case *AcceptBody:
 		return accept(v, ev, at.Time, b)
+	case *PartBody:
+		return startPart(v, ev, at.Time, b)
 	}
 	if !ev.SignerSystem || ev.Signer.Role != registry.RoleVoter {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only a server can record a change request")
 	}
-	if b, ok := decoded.(*Body); ok {
+	switch b := decoded.(type) {
+	case *Body:
 		return h.open(v, at.Time, b)
+	case *ChunkBody:
+		return addChunk(v, b)
 	}
 	return closeRequest(v, at.Time, decoded.(*CloseBody))
 }
@@ -129,7 +139,7 @@ func (h handler) open(v ledger.View, at int64, b *Body) ledger.Decision {
 	}
 	r := &Request{ID: v.NextIndex(), Body: *b, Created: at, State: Waiting}
 	r.Body.Expires = max(at, min(b.Expires, at+int64(MaxLifetime)))
-	d := r.save(timerEnd, r.Body.Expires)
+	d := r.save(v, timerEnd, r.Body.Expires)
 	if b.Proposed {
 		d.Writes = append(d.Writes, h.announce(v, r)...)
 	}
@@ -156,7 +166,7 @@ func accept(v ledger.View, ev *ledger.Event, at int64, b *AcceptBody) ledger.Dec
 	}
 	r.State, r.By = Confirmed, ev.Agent
 	r.Confirmation, _ = nhi.ConfirmationIndex(ev.Gateway.Token)
-	return r.save(timerEnd, at+int64(kind.ConfirmationLife))
+	return r.save(v, timerEnd, at+int64(kind.ConfirmationLife))
 }
 
 // closeRequest leaves the erasure to the timer, which is the one way in which every request ends.
@@ -170,8 +180,9 @@ func closeRequest(v ledger.View, at int64, b *CloseBody) ledger.Decision {
 	case b.State == Rejected:
 		r.By = b.By
 	}
+	r.Made = r.Progress(v)
 	r.State, r.Closed = b.State, v.NextIndex()
-	return r.save(timerEnd, at)
+	return r.save(v, timerEnd, at)
 }
 
 func (handler) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.Decision {
@@ -183,10 +194,16 @@ func (handler) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.Dec
 	case Waiting:
 		r.State, r.Closed = Expired, v.NextIndex()
 	case Confirmed:
+		r.Made = r.Progress(v)
 		r.State, r.Closed = Done, v.NextIndex()
 	}
-	d := r.save(timerDelete, at.Time+int64(kept))
+	erased := []uint64{r.ID}
+	for _, chunk := range r.Chunks {
+		erased = append(erased, chunk.Index)
+	}
+	r.Chunks = nil
+	d := r.save(v, timerDelete, at.Time+int64(kept))
 	d.Leaves = []ledger.SystemLeaf{{Kind: KindEnded, Agent: r.Body.Sender, Body: canon.MustMarshal(CloseBody{Request: r.ID, State: r.State})}}
-	d.EraseAddenda = []uint64{r.ID}
+	d.EraseAddenda = erased
 	return d
 }

@@ -3,6 +3,8 @@
 // A node records a request, with its events in a sealed addendum. An admin's passkey then confirms an
 // Accept event followed by those events. The ledger accepts a request once, and a refused event ends
 // a confirmation, so two admins cannot both commit it. The addendum is erased when the request ends.
+//
+// A large request has further events in chunks, and its confirmation is a chain of parts; see large.go.
 package request
 
 import (
@@ -20,6 +22,8 @@ const (
 	KindSettings = "change.settings"     // the authority signs it
 	KindRequest  = "change.request"      // a node signs it
 	KindAccept   = "change.accept"       // an admin's passkey confirms it
+	KindChunk    = "change.chunk"        // a node signs it
+	KindPart     = "change.part"         // an admin's passkey confirms it, directly or through earlier parts
 	KindClose    = "change.close"        // a node signs it
 	KindEnded    = "system.change.ended" // its body is a CloseBody
 )
@@ -121,6 +125,10 @@ func decode(ev *nhi.Event) (b body, _ error) {
 		b = new(Body)
 	case KindAccept:
 		b = new(AcceptBody)
+	case KindChunk:
+		b = new(ChunkBody)
+	case KindPart:
+		b = new(PartBody)
 	default:
 		b = new(CloseBody)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -16,6 +17,7 @@ const (
 	settingsPrefix = 's'
 	requestPrefix  = 'r' // then the ID
 	waitingPrefix  = 'w' // then the ID; the value is empty
+	runningPrefix  = 'c' // likewise for a confirmed request, from level.LargeChanges
 )
 
 // Request is a stored request.
@@ -30,6 +32,12 @@ type Request struct {
 	Confirmation uint64 `cbor:"7,keyasint,omitzero"`
 	// Closed is the index of the leaf that gave it a final state.
 	Closed uint64 `cbor:"8,keyasint,omitzero"`
+
+	// The rest is for large requests.
+	Chunks []Chunk `cbor:"9,keyasint,omitempty"` // until they are erased
+	Total  uint32  `cbor:"10,keyasint,omitzero"` // events, once the first part is committed
+	// Made is the number of events before the current part or, in a final state, of all that were made.
+	Made uint32 `cbor:"11,keyasint,omitzero"`
 }
 
 func key(prefix byte, id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{prefix}, id) }
@@ -65,16 +73,22 @@ func Get(v ledger.View, id uint64) *Request {
 }
 
 // AllWaiting returns the requests that wait, the oldest first.
-func AllWaiting(v ledger.View) (waiting []*Request) {
+func AllWaiting(v ledger.View) []*Request { return listed(v, waitingPrefix) }
+
+// AllRunning returns the requests whose events are being committed, the oldest first. It is empty
+// below level.LargeChanges.
+func AllRunning(v ledger.View) []*Request { return listed(v, runningPrefix) }
+
+func listed(v ledger.View, prefix byte) (requests []*Request) {
 	var ids []uint64
-	v.Scan(table, []byte{waitingPrefix}, nil, false, func(key, _ []byte) bool {
+	v.Scan(table, []byte{prefix}, nil, false, func(key, _ []byte) bool {
 		ids = append(ids, binary.BigEndian.Uint64(key[1:]))
 		return true
 	})
 	for _, id := range ids {
-		waiting = append(waiting, Get(v, id))
+		requests = append(requests, Get(v, id))
 	}
-	return waiting
+	return requests
 }
 
 // Recent returns the newest requests that no longer wait.
@@ -89,7 +103,7 @@ func Recent(v ledger.View, limit int) (recent []*Request) {
 }
 
 // save returns the decision that stores the request and moves its timer.
-func (r *Request) save(timer string, due int64) (d ledger.Decision) {
+func (r *Request) save(v ledger.View, timer string, due int64) (d ledger.Decision) {
 	ref := key(requestPrefix, r.ID)
 	if r.Due != 0 {
 		d.Timers = append(d.Timers, ledger.Timer{Due: r.Due, Name: timerEnd, Ref: ref, Cancel: true})
@@ -97,8 +111,15 @@ func (r *Request) save(timer string, due int64) (d ledger.Decision) {
 	r.Due = due
 	d.Timers = append(d.Timers, ledger.Timer{Due: due, Name: timer, Ref: ref})
 	d.Writes = []ledger.Write{
-		{Table: table, Key: ref, Value: canon.MustMarshal(r)},
+		r.write(),
 		{Table: table, Key: key(waitingPrefix, r.ID), Value: []byte{}, Delete: r.State != Waiting},
 	}
+	if v.Active() >= level.LargeChanges {
+		d.Writes = append(d.Writes, ledger.Write{Table: table, Key: key(runningPrefix, r.ID), Value: []byte{}, Delete: r.State != Confirmed})
+	}
 	return d
+}
+
+func (r *Request) write() ledger.Write {
+	return ledger.Write{Table: table, Key: key(requestPrefix, r.ID), Value: canon.MustMarshal(r)}
 }

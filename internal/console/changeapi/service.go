@@ -1,4 +1,5 @@
-// Package changeapi implements ChangeService, through which logins and proposers send change requests.
+// Package changeapi implements ChangeService, through which logins and proposers send change requests,
+// and the leader's task that commits the large ones.
 package changeapi
 
 import (
@@ -61,7 +62,10 @@ func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeR
 	if err := canon.UnmarshalMax(req.GetEvents(), &sent, change.MaxRequestBytes); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "events: %v", err)
 	}
-	plan := &changereview.Plan{Events: sent.Events, Seen: req.GetSeenTreeSize(), Earlier: sent.Earlier}
+	plan := &changereview.Plan{Events: sent.Events, Seen: req.GetSeenTreeSize(), Earlier: sent.Earlier, Chunks: sent.Chunks}
+	if len(sent.Events) > change.MaxRequested || len(sent.Chunks) > 0 {
+		rand.Read(plan.Seed[:]) // never fails
+	}
 	body := &request.Body{Sender: token.Agent, Proposed: true, Expires: s.Now() + int64(request.MaxLifetime)}
 	if authn.RoleTokenRoles(token).Has(roles.TenantAdmin) {
 		// Any program on the admin's machine can use the login, so the terminal must show a code.
@@ -70,7 +74,10 @@ func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeR
 	}
 	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
 		plan.Seen = min(plan.Seen, state.NextIndex())
-		return s.check(state, body, plan)
+		if err := s.check(state, body, plan); err != nil {
+			return err
+		}
+		return checkRoom(state, &sent, len(req.GetEvents()))
 	})
 	if err != nil {
 		return nil, err
@@ -103,11 +110,19 @@ func (s *Service) check(state *approvalapi.State, body *request.Body, plan *chan
 	if why := request.Obstacle(state.View, body); why != "" {
 		return status.Error(codes.FailedPrecondition, why)
 	}
-	if n := len(plan.Events); n == 0 || n > change.MaxRequested {
-		return status.Errorf(codes.InvalidArgument, "a change request has 1 to %d events, not %d", change.MaxRequested, n)
+	limit := change.MaxRequested
+	if state.Active() >= level.LargeChanges {
+		limit = request.MaxLargeEvents
 	}
+	if n := len(plan.Events); n == 0 || n > limit {
+		return status.Errorf(codes.InvalidArgument, "a change request has 1 to %d events, not %d", limit, n)
+	}
+	return s.checkEvents(state, body, plan.Events)
+}
+
+func (s *Service) checkEvents(state *approvalapi.State, body *request.Body, events []change.Event) error {
 	ids := make(map[[16]byte]bool)
-	for i, e := range plan.Events {
+	for i, e := range events {
 		if err := changereview.CheckKind(e.Kind, body.Proposed); err != nil {
 			return status.Error(codes.FailedPrecondition, err.Error())
 		}
@@ -119,7 +134,7 @@ func (s *Service) check(state *approvalapi.State, body *request.Body, plan *chan
 			return status.Errorf(codes.InvalidArgument, "event %d (%s): %v", i+1, e.Kind, err)
 		}
 	}
-	if _, err := changereview.Describe(state, plan.Events, s.Now()); err != nil {
+	if _, err := changereview.Describe(state, events, s.Now()); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
 	return nil
@@ -173,7 +188,7 @@ func (s *Service) readOwn(ctx context.Context, tenant nhi.ID, id uint64, fn func
 func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) (*cretov1.GetChangeResponse, error) {
 	resp := new(cretov1.GetChangeResponse)
 	err := s.readOwn(ctx, nhi.ID(req.GetTenant()), req.GetId(), func(state *approvalapi.State, r *request.Request) error {
-		resp.State, resp.Read = string(r.State), state.Info
+		resp.State, resp.Read, resp.MadeEvents = string(r.State), state.Info, r.Progress(state.View)
 		if !r.By.IsZero() {
 			resp.DecidedBy = cmp.Or(state.Personal(r.By).Name, r.By.String())
 		}
@@ -191,15 +206,24 @@ func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) 
 				resp.State = StateStale
 			}
 		case request.Done:
-			committed, err := changereview.Committed(state, r)
-			for _, e := range committed {
-				resp.Results = append(resp.Results, s.Result(resultOf(e)))
-			}
-			return err
+			return s.addResults(state, r, req.GetFromIndex(), resp)
 		}
 		return nil
 	})
 	return resp, err
+}
+
+func (s *Service) addResults(state *approvalapi.State, r *request.Request, from uint64, resp *cretov1.GetChangeResponse) error {
+	committed, next, err := changereview.CommittedFrom(state, r, from)
+	resp.NextIndex = next
+	for _, e := range committed {
+		if e.Leaf.Kind != request.KindPart {
+			resp.Results = append(resp.Results, s.Result(resultOf(e)))
+		} else if why := refusal.Decode(e.Leaf.Kind, e.Leaf.Outcome.Code, e.Detail); why != nil {
+			resp.Reason = why.Text()
+		}
+	}
+	return err
 }
 
 func resultOf(e *ledger.StoredEvent) (r edge.Result) {
@@ -228,6 +252,7 @@ func (s *Service) GetChangeSettings(ctx context.Context, req *cretov1.GetChangeS
 	err := s.Approvals.Current(ctx, nhi.ID(req.GetTenant()), func(state *approvalapi.State) error {
 		settings := request.Settings(state.View)
 		resp.Enabled, resp.Read = settings.Enabled, state.Info
+		resp.LargeRequests = state.Active() >= level.LargeChanges
 		for _, id := range settings.Proposers {
 			resp.Proposers = append(resp.Proposers, id[:])
 		}

@@ -33,6 +33,7 @@ var descriptions = map[string]description{
 	"admin.read_token.remove": {action: "remove the read token"},
 	"admin.role.set":          {"set the roles", "roles", by("ID"), replaces},
 	"change.accept":           {action: "confirm the request", flags: consoleOnly},
+	"change.part":             {action: "continue the request", flags: consoleOnly},
 	"oversight.stop":          {"change the kill switch", "kill switch", by("Agent"), 0},
 	"policy.publish":          {"publish the policy", "policy", nil, proposable},
 	"team.managers":           {"set the managers", "managers", by("Account"), replaces},

@@ -22,13 +22,51 @@ type Plan struct {
 	Code    string         `cbor:"3,keyasint,omitempty"` // that the admin must enter
 	Token   nhi.Digest     `cbor:"4,keyasint,omitzero"`  // of an admin's login, with which the request ends
 	Earlier []uint64       `cbor:"5,keyasint,omitempty"` // see change.Requested
+
+	// The rest is for large requests.
+	Seed   nhi.Digest   `cbor:"7,keyasint,omitzero"`  // of the chain
+	Chunks []nhi.Digest `cbor:"8,keyasint,omitempty"` // see change.Requested
+}
+
+// IsLarge reports whether the request is confirmed as a chain, which the leader commits.
+func (p *Plan) IsLarge() bool { return p.Seed != nhi.Digest{} }
+
+// Chain returns a large request's events in the name of an admin.
+func (p *Plan) Chain(state *approvalapi.State, r *request.Request, admin nhi.ID) *change.Chain {
+	return change.NewChain(r.ID, change.Bound{Ledger: state.LedgerID(), Tenant: state.Tenant().ID, Human: admin, Seed: p.Seed, Events: p.Events})
 }
 
 // ErrErased means that a request's events are no longer stored.
 var ErrErased = errors.New("the events of this change request are no longer stored")
 
-// Open returns a request's plan.
+// Open returns a request's plan, with the events of the chunks that are stored.
 func Open(state *approvalapi.State, r *request.Request) (*Plan, error) {
+	p, err := OpenHead(state, r)
+	if err != nil {
+		return nil, err
+	}
+	for _, chunk := range r.Chunks {
+		data := state.Addendum(chunk.Index, chunk.Events)
+		if data == nil {
+			return nil, ErrErased
+		}
+		if err := p.AddChunk(data); err != nil {
+			return nil, fmt.Errorf("read change request %d: %w", r.ID, err)
+		}
+	}
+	return p, nil
+}
+
+// AddChunk appends the events of a chunk.
+func (p *Plan) AddChunk(data []byte) error {
+	var chunk change.Requested
+	err := canon.UnmarshalMax(data, &chunk, change.MaxRequestBytes)
+	p.Events = append(p.Events, chunk.Events...)
+	return err
+}
+
+// OpenHead is Open without the chunks.
+func OpenHead(state *approvalapi.State, r *request.Request) (*Plan, error) {
 	data := state.Addendum(r.ID, r.Body.Plan)
 	if data == nil {
 		return nil, ErrErased
@@ -51,24 +89,8 @@ func (p *Plan) Obstacle(state *approvalapi.State, r *request.Request) string {
 			return "the login that sent it has ended"
 		}
 	}
-	return p.staleness(state)
-}
-
-// Committed returns the leaves of a confirmed request's events, in order. The last can be a refusal.
-func Committed(state *approvalapi.State, r *request.Request) (events []*ledger.StoredEvent, _ error) {
-	query := ledger.Query{Agent: r.By, FromIndex: r.Confirmation, ToIndex: r.Closed}
-	for {
-		page, err := state.Log().List(state.Tenant().Slot, query)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range page.Events {
-			if e.Leaf.Token == nhi.ConfirmationToken(r.Confirmation) && e.Leaf.Kind != request.KindAccept {
-				events = append(events, e)
-			}
-		}
-		if query.Cursor = page.Next; page.Next == "" {
-			return events, nil
-		}
+	if len(r.Chunks) < len(p.Chunks) {
+		return "the sender has sent only a part of its events so far"
 	}
+	return p.staleness(state)
 }

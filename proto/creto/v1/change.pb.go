@@ -25,7 +25,7 @@ const (
 type RequestChangeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most 99 events and 1 MiB, as docs/formats.md specifies them.
+	// At most 1 MiB, as docs/formats.md specifies them. Below feature level 8, at most 99 events.
 	Events []byte `protobuf:"bytes,2,opt,name=events,proto3" json:"events,omitempty"`
 	// Size of the log when the caller began to read. A later change to the same thing makes the
 	// request stale.
@@ -155,17 +155,125 @@ func (x *RequestChangeResponse) GetExpiresNs() int64 {
 	return 0
 }
 
-type GetChangeRequest struct {
+type StoreChangeChunkRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id     uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	// Position among the chunks that the request announced, from 0. Repeating one has no effect.
+	Number uint32 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// At most 1 MiB, as docs/formats.md specifies them.
+	Events        []byte `protobuf:"bytes,4,opt,name=events,proto3" json:"events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreChangeChunkRequest) Reset() {
+	*x = StoreChangeChunkRequest{}
+	mi := &file_creto_v1_change_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreChangeChunkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreChangeChunkRequest) ProtoMessage() {}
+
+func (x *StoreChangeChunkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreChangeChunkRequest.ProtoReflect.Descriptor instead.
+func (*StoreChangeChunkRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StoreChangeChunkRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *StoreChangeChunkRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *StoreChangeChunkRequest) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *StoreChangeChunkRequest) GetEvents() []byte {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+type StoreChangeChunkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreChangeChunkResponse) Reset() {
+	*x = StoreChangeChunkResponse{}
+	mi := &file_creto_v1_change_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreChangeChunkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreChangeChunkResponse) ProtoMessage() {}
+
+func (x *StoreChangeChunkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreChangeChunkResponse.ProtoReflect.Descriptor instead.
+func (*StoreChangeChunkResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{3}
+}
+
+type GetChangeRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id     uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	// next_index of the previous response.
+	FromIndex     uint64 `protobuf:"varint,3,opt,name=from_index,json=fromIndex,proto3" json:"from_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetChangeRequest) Reset() {
 	*x = GetChangeRequest{}
-	mi := &file_creto_v1_change_proto_msgTypes[2]
+	mi := &file_creto_v1_change_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -177,7 +285,7 @@ func (x *GetChangeRequest) String() string {
 func (*GetChangeRequest) ProtoMessage() {}
 
 func (x *GetChangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_change_proto_msgTypes[2]
+	mi := &file_creto_v1_change_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -190,7 +298,7 @@ func (x *GetChangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangeRequest.ProtoReflect.Descriptor instead.
 func (*GetChangeRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_change_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetChangeRequest) GetTenant() []byte {
@@ -207,24 +315,35 @@ func (x *GetChangeRequest) GetId() uint64 {
 	return 0
 }
 
+func (x *GetChangeRequest) GetFromIndex() uint64 {
+	if x != nil {
+		return x.FromIndex
+	}
+	return 0
+}
+
 type GetChangeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// waiting, stale, confirmed, done, rejected, withdrawn or expired.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	// Name of the admin who confirmed or rejected it.
 	DecidedBy string `protobuf:"bytes,2,opt,name=decided_by,json=decidedBy,proto3" json:"decided_by,omitempty"`
-	// Why it is stale.
+	// Why it is stale, or why the ledger has stopped it between two events.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// With done: the results of its first events. The others were not committed.
-	Results       []*Result `protobuf:"bytes,4,rep,name=results,proto3" json:"results,omitempty"`
-	Read          *ReadInfo `protobuf:"bytes,5,opt,name=read,proto3" json:"read,omitempty"`
+	Results []*Result `protobuf:"bytes,4,rep,name=results,proto3" json:"results,omitempty"`
+	Read    *ReadInfo `protobuf:"bytes,5,opt,name=read,proto3" json:"read,omitempty"`
+	// If not 0, there are more results. A request of at most 99 events has them in one response.
+	NextIndex uint64 `protobuf:"varint,6,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
+	// How many events are committed, for a request of more than 99 events or 1 MiB.
+	MadeEvents    uint32 `protobuf:"varint,7,opt,name=made_events,json=madeEvents,proto3" json:"made_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetChangeResponse) Reset() {
 	*x = GetChangeResponse{}
-	mi := &file_creto_v1_change_proto_msgTypes[3]
+	mi := &file_creto_v1_change_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +355,7 @@ func (x *GetChangeResponse) String() string {
 func (*GetChangeResponse) ProtoMessage() {}
 
 func (x *GetChangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_change_proto_msgTypes[3]
+	mi := &file_creto_v1_change_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +368,7 @@ func (x *GetChangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangeResponse.ProtoReflect.Descriptor instead.
 func (*GetChangeResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_change_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetChangeResponse) GetState() string {
@@ -287,6 +406,20 @@ func (x *GetChangeResponse) GetRead() *ReadInfo {
 	return nil
 }
 
+func (x *GetChangeResponse) GetNextIndex() uint64 {
+	if x != nil {
+		return x.NextIndex
+	}
+	return 0
+}
+
+func (x *GetChangeResponse) GetMadeEvents() uint32 {
+	if x != nil {
+		return x.MadeEvents
+	}
+	return 0
+}
+
 type WithdrawChangeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -297,7 +430,7 @@ type WithdrawChangeRequest struct {
 
 func (x *WithdrawChangeRequest) Reset() {
 	*x = WithdrawChangeRequest{}
-	mi := &file_creto_v1_change_proto_msgTypes[4]
+	mi := &file_creto_v1_change_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -309,7 +442,7 @@ func (x *WithdrawChangeRequest) String() string {
 func (*WithdrawChangeRequest) ProtoMessage() {}
 
 func (x *WithdrawChangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_change_proto_msgTypes[4]
+	mi := &file_creto_v1_change_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -322,7 +455,7 @@ func (x *WithdrawChangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawChangeRequest.ProtoReflect.Descriptor instead.
 func (*WithdrawChangeRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_change_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *WithdrawChangeRequest) GetTenant() []byte {
@@ -347,7 +480,7 @@ type WithdrawChangeResponse struct {
 
 func (x *WithdrawChangeResponse) Reset() {
 	*x = WithdrawChangeResponse{}
-	mi := &file_creto_v1_change_proto_msgTypes[5]
+	mi := &file_creto_v1_change_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +492,7 @@ func (x *WithdrawChangeResponse) String() string {
 func (*WithdrawChangeResponse) ProtoMessage() {}
 
 func (x *WithdrawChangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_change_proto_msgTypes[5]
+	mi := &file_creto_v1_change_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +505,7 @@ func (x *WithdrawChangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawChangeResponse.ProtoReflect.Descriptor instead.
 func (*WithdrawChangeResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_change_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{7}
 }
 
 type GetChangeSettingsRequest struct {
@@ -384,7 +517,7 @@ type GetChangeSettingsRequest struct {
 
 func (x *GetChangeSettingsRequest) Reset() {
 	*x = GetChangeSettingsRequest{}
-	mi := &file_creto_v1_change_proto_msgTypes[6]
+	mi := &file_creto_v1_change_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +529,7 @@ func (x *GetChangeSettingsRequest) String() string {
 func (*GetChangeSettingsRequest) ProtoMessage() {}
 
 func (x *GetChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_change_proto_msgTypes[6]
+	mi := &file_creto_v1_change_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +542,7 @@ func (x *GetChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_change_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetChangeSettingsRequest) GetTenant() []byte {
@@ -423,15 +556,17 @@ type GetChangeSettingsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Enabled bool                   `protobuf:"varint,1,opt,name=enabled,proto3" json:"enabled,omitempty"`
 	// Identity IDs.
-	Proposers     [][]byte  `protobuf:"bytes,2,rep,name=proposers,proto3" json:"proposers,omitempty"`
-	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	Proposers [][]byte  `protobuf:"bytes,2,rep,name=proposers,proto3" json:"proposers,omitempty"`
+	Read      *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// True if a request can have more than 99 events and 1 MiB.
+	LargeRequests bool `protobuf:"varint,4,opt,name=large_requests,json=largeRequests,proto3" json:"large_requests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetChangeSettingsResponse) Reset() {
 	*x = GetChangeSettingsResponse{}
-	mi := &file_creto_v1_change_proto_msgTypes[7]
+	mi := &file_creto_v1_change_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +578,7 @@ func (x *GetChangeSettingsResponse) String() string {
 func (*GetChangeSettingsResponse) ProtoMessage() {}
 
 func (x *GetChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_change_proto_msgTypes[7]
+	mi := &file_creto_v1_change_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +591,7 @@ func (x *GetChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_change_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetChangeSettingsResponse) GetEnabled() bool {
@@ -480,6 +615,13 @@ func (x *GetChangeSettingsResponse) GetRead() *ReadInfo {
 	return nil
 }
 
+func (x *GetChangeSettingsResponse) GetLargeRequests() bool {
+	if x != nil {
+		return x.LargeRequests
+	}
+	return false
+}
+
 var File_creto_v1_change_proto protoreflect.FileDescriptor
 
 const file_creto_v1_change_proto_rawDesc = "" +
@@ -494,29 +636,43 @@ const file_creto_v1_change_proto_rawDesc = "" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x12\n" +
 	"\x04code\x18\x03 \x01(\tR\x04code\x12\x1d\n" +
 	"\n" +
-	"expires_ns\x18\x04 \x01(\x03R\texpiresNs\"C\n" +
+	"expires_ns\x18\x04 \x01(\x03R\texpiresNs\"z\n" +
+	"\x17StoreChangeChunkRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\rR\x06number\x12\x16\n" +
+	"\x06events\x18\x04 \x01(\fR\x06events\"\x1a\n" +
+	"\x18StoreChangeChunkResponse\"b\n" +
 	"\x10GetChangeRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\x04R\x02id\"\xb4\x01\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x1d\n" +
+	"\n" +
+	"from_index\x18\x03 \x01(\x04R\tfromIndex\"\xf4\x01\n" +
 	"\x11GetChangeResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1d\n" +
 	"\n" +
 	"decided_by\x18\x02 \x01(\tR\tdecidedBy\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12*\n" +
 	"\aresults\x18\x04 \x03(\v2\x10.creto.v1.ResultR\aresults\x12&\n" +
-	"\x04read\x18\x05 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"H\n" +
+	"\x04read\x18\x05 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\x1d\n" +
+	"\n" +
+	"next_index\x18\x06 \x01(\x04R\tnextIndex\x12\x1f\n" +
+	"\vmade_events\x18\a \x01(\rR\n" +
+	"madeEvents\"H\n" +
 	"\x15WithdrawChangeRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"\x18\n" +
 	"\x16WithdrawChangeResponse\";\n" +
 	"\x18GetChangeSettingsRequest\x12\x1f\n" +
-	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"{\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"\xa2\x01\n" +
 	"\x19GetChangeSettingsResponse\x12\x18\n" +
 	"\aenabled\x18\x01 \x01(\bR\aenabled\x12\x1c\n" +
 	"\tproposers\x18\x02 \x03(\fR\tproposers\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read2\xda\x02\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12%\n" +
+	"\x0elarge_requests\x18\x04 \x01(\bR\rlargeRequests2\xb5\x03\n" +
 	"\rChangeService\x12P\n" +
-	"\rRequestChange\x12\x1e.creto.v1.RequestChangeRequest\x1a\x1f.creto.v1.RequestChangeResponse\x12D\n" +
+	"\rRequestChange\x12\x1e.creto.v1.RequestChangeRequest\x1a\x1f.creto.v1.RequestChangeResponse\x12Y\n" +
+	"\x10StoreChangeChunk\x12!.creto.v1.StoreChangeChunkRequest\x1a\".creto.v1.StoreChangeChunkResponse\x12D\n" +
 	"\tGetChange\x12\x1a.creto.v1.GetChangeRequest\x1a\x1b.creto.v1.GetChangeResponse\x12S\n" +
 	"\x0eWithdrawChange\x12\x1f.creto.v1.WithdrawChangeRequest\x1a .creto.v1.WithdrawChangeResponse\x12\\\n" +
 	"\x11GetChangeSettings\x12\".creto.v1.GetChangeSettingsRequest\x1a#.creto.v1.GetChangeSettingsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
@@ -533,36 +689,40 @@ func file_creto_v1_change_proto_rawDescGZIP() []byte {
 	return file_creto_v1_change_proto_rawDescData
 }
 
-var file_creto_v1_change_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_creto_v1_change_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_creto_v1_change_proto_goTypes = []any{
 	(*RequestChangeRequest)(nil),      // 0: creto.v1.RequestChangeRequest
 	(*RequestChangeResponse)(nil),     // 1: creto.v1.RequestChangeResponse
-	(*GetChangeRequest)(nil),          // 2: creto.v1.GetChangeRequest
-	(*GetChangeResponse)(nil),         // 3: creto.v1.GetChangeResponse
-	(*WithdrawChangeRequest)(nil),     // 4: creto.v1.WithdrawChangeRequest
-	(*WithdrawChangeResponse)(nil),    // 5: creto.v1.WithdrawChangeResponse
-	(*GetChangeSettingsRequest)(nil),  // 6: creto.v1.GetChangeSettingsRequest
-	(*GetChangeSettingsResponse)(nil), // 7: creto.v1.GetChangeSettingsResponse
-	(*Result)(nil),                    // 8: creto.v1.Result
-	(*ReadInfo)(nil),                  // 9: creto.v1.ReadInfo
+	(*StoreChangeChunkRequest)(nil),   // 2: creto.v1.StoreChangeChunkRequest
+	(*StoreChangeChunkResponse)(nil),  // 3: creto.v1.StoreChangeChunkResponse
+	(*GetChangeRequest)(nil),          // 4: creto.v1.GetChangeRequest
+	(*GetChangeResponse)(nil),         // 5: creto.v1.GetChangeResponse
+	(*WithdrawChangeRequest)(nil),     // 6: creto.v1.WithdrawChangeRequest
+	(*WithdrawChangeResponse)(nil),    // 7: creto.v1.WithdrawChangeResponse
+	(*GetChangeSettingsRequest)(nil),  // 8: creto.v1.GetChangeSettingsRequest
+	(*GetChangeSettingsResponse)(nil), // 9: creto.v1.GetChangeSettingsResponse
+	(*Result)(nil),                    // 10: creto.v1.Result
+	(*ReadInfo)(nil),                  // 11: creto.v1.ReadInfo
 }
 var file_creto_v1_change_proto_depIdxs = []int32{
-	8, // 0: creto.v1.GetChangeResponse.results:type_name -> creto.v1.Result
-	9, // 1: creto.v1.GetChangeResponse.read:type_name -> creto.v1.ReadInfo
-	9, // 2: creto.v1.GetChangeSettingsResponse.read:type_name -> creto.v1.ReadInfo
-	0, // 3: creto.v1.ChangeService.RequestChange:input_type -> creto.v1.RequestChangeRequest
-	2, // 4: creto.v1.ChangeService.GetChange:input_type -> creto.v1.GetChangeRequest
-	4, // 5: creto.v1.ChangeService.WithdrawChange:input_type -> creto.v1.WithdrawChangeRequest
-	6, // 6: creto.v1.ChangeService.GetChangeSettings:input_type -> creto.v1.GetChangeSettingsRequest
-	1, // 7: creto.v1.ChangeService.RequestChange:output_type -> creto.v1.RequestChangeResponse
-	3, // 8: creto.v1.ChangeService.GetChange:output_type -> creto.v1.GetChangeResponse
-	5, // 9: creto.v1.ChangeService.WithdrawChange:output_type -> creto.v1.WithdrawChangeResponse
-	7, // 10: creto.v1.ChangeService.GetChangeSettings:output_type -> creto.v1.GetChangeSettingsResponse
-	7, // [7:11] is the sub-list for method output_type
-	3, // [3:7] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	10, // 0: creto.v1.GetChangeResponse.results:type_name -> creto.v1.Result
+	11, // 1: creto.v1.GetChangeResponse.read:type_name -> creto.v1.ReadInfo
+	11, // 2: creto.v1.GetChangeSettingsResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 3: creto.v1.ChangeService.RequestChange:input_type -> creto.v1.RequestChangeRequest
+	2,  // 4: creto.v1.ChangeService.StoreChangeChunk:input_type -> creto.v1.StoreChangeChunkRequest
+	4,  // 5: creto.v1.ChangeService.GetChange:input_type -> creto.v1.GetChangeRequest
+	6,  // 6: creto.v1.ChangeService.WithdrawChange:input_type -> creto.v1.WithdrawChangeRequest
+	8,  // 7: creto.v1.ChangeService.GetChangeSettings:input_type -> creto.v1.GetChangeSettingsRequest
+	1,  // 8: creto.v1.ChangeService.RequestChange:output_type -> creto.v1.RequestChangeResponse
+	3,  // 9: creto.v1.ChangeService.StoreChangeChunk:output_type -> creto.v1.StoreChangeChunkResponse
+	5,  // 10: creto.v1.ChangeService.GetChange:output_type -> creto.v1.GetChangeResponse
+	7,  // 11: creto.v1.ChangeService.WithdrawChange:output_type -> creto.v1.WithdrawChangeResponse
+	9,  // 12: creto.v1.ChangeService.GetChangeSettings:output_type -> creto.v1.GetChangeSettingsResponse
+	8,  // [8:13] is the sub-list for method output_type
+	3,  // [3:8] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_change_proto_init() }
@@ -578,7 +738,7 @@ func file_creto_v1_change_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_change_proto_rawDesc), len(file_creto_v1_change_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

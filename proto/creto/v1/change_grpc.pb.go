@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	ChangeService_RequestChange_FullMethodName     = "/creto.v1.ChangeService/RequestChange"
+	ChangeService_StoreChangeChunk_FullMethodName  = "/creto.v1.ChangeService/StoreChangeChunk"
 	ChangeService_GetChange_FullMethodName         = "/creto.v1.ChangeService/GetChange"
 	ChangeService_WithdrawChange_FullMethodName    = "/creto.v1.ChangeService/WithdrawChange"
 	ChangeService_GetChangeSettings_FullMethodName = "/creto.v1.ChangeService/GetChangeSettings"
@@ -34,6 +35,8 @@ const (
 type ChangeServiceClient interface {
 	// RequestChange stores events for confirmation in the console.
 	RequestChange(ctx context.Context, in *RequestChangeRequest, opts ...grpc.CallOption) (*RequestChangeResponse, error)
+	// StoreChangeChunk adds further events to one of the caller's requests. It needs feature level 8.
+	StoreChangeChunk(ctx context.Context, in *StoreChangeChunkRequest, opts ...grpc.CallOption) (*StoreChangeChunkResponse, error)
 	// GetChange returns the state of one of the caller's requests.
 	GetChange(ctx context.Context, in *GetChangeRequest, opts ...grpc.CallOption) (*GetChangeResponse, error)
 	// WithdrawChange ends one of the caller's requests, unless it has been confirmed.
@@ -54,6 +57,16 @@ func (c *changeServiceClient) RequestChange(ctx context.Context, in *RequestChan
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RequestChangeResponse)
 	err := c.cc.Invoke(ctx, ChangeService_RequestChange_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *changeServiceClient) StoreChangeChunk(ctx context.Context, in *StoreChangeChunkRequest, opts ...grpc.CallOption) (*StoreChangeChunkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StoreChangeChunkResponse)
+	err := c.cc.Invoke(ctx, ChangeService_StoreChangeChunk_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +112,8 @@ func (c *changeServiceClient) GetChangeSettings(ctx context.Context, in *GetChan
 type ChangeServiceServer interface {
 	// RequestChange stores events for confirmation in the console.
 	RequestChange(context.Context, *RequestChangeRequest) (*RequestChangeResponse, error)
+	// StoreChangeChunk adds further events to one of the caller's requests. It needs feature level 8.
+	StoreChangeChunk(context.Context, *StoreChangeChunkRequest) (*StoreChangeChunkResponse, error)
 	// GetChange returns the state of one of the caller's requests.
 	GetChange(context.Context, *GetChangeRequest) (*GetChangeResponse, error)
 	// WithdrawChange ends one of the caller's requests, unless it has been confirmed.
@@ -117,6 +132,9 @@ type UnimplementedChangeServiceServer struct{}
 
 func (UnimplementedChangeServiceServer) RequestChange(context.Context, *RequestChangeRequest) (*RequestChangeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RequestChange not implemented")
+}
+func (UnimplementedChangeServiceServer) StoreChangeChunk(context.Context, *StoreChangeChunkRequest) (*StoreChangeChunkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StoreChangeChunk not implemented")
 }
 func (UnimplementedChangeServiceServer) GetChange(context.Context, *GetChangeRequest) (*GetChangeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetChange not implemented")
@@ -162,6 +180,24 @@ func _ChangeService_RequestChange_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ChangeServiceServer).RequestChange(ctx, req.(*RequestChangeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ChangeService_StoreChangeChunk_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StoreChangeChunkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ChangeServiceServer).StoreChangeChunk(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ChangeService_StoreChangeChunk_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ChangeServiceServer).StoreChangeChunk(ctx, req.(*StoreChangeChunkRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -230,6 +266,10 @@ var ChangeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RequestChange",
 			Handler:    _ChangeService_RequestChange_Handler,
+		},
+		{
+			MethodName: "StoreChangeChunk",
+			Handler:    _ChangeService_StoreChangeChunk_Handler,
 		},
 		{
 			MethodName: "GetChange",

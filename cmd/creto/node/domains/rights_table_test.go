@@ -61,6 +61,8 @@ var rightsTable = map[string]rightsRow{
 
 	"access.sender_token": {nobody, `{"human":$OWNER,"token":$DIGEST,"role":3}`},
 	"change.accept":       {nobody, `{"request":1,"sender":$OWNER}`},
+	"change.chunk":        {nobody, `{"request":1,"events":$DIGEST,"bytes":1}`},
+	"change.part":         {nobody, `{"request":1,"total":1,"digests":[$DIGEST]}`},
 	"change.close":        {nobody, `{"request":1,"state":"done"}`},
 	"change.request":      {nobody, `{"sender":$OWNER,"plan":$DIGEST,"expires":$SOON}`},
 	"change.settings":     {nobody, `{"enabled":true}`},

@@ -100,8 +100,9 @@ func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, err
 	ctx, cancel := context.WithTimeout(command, s.Timeout)
 	defer cancel()
 	t, err := cretov1.NewIdentityServiceClient(c).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: s.Tenant[:]})
+	var settings *cretov1.GetChangeSettingsResponse
 	if err == nil {
-		_, err = cretov1.NewChangeServiceClient(c).GetChangeSettings(ctx, &cretov1.GetChangeSettingsRequest{Tenant: s.Tenant[:]})
+		settings, err = cretov1.NewChangeServiceClient(c).GetChangeSettings(ctx, &cretov1.GetChangeSettingsRequest{Tenant: s.Tenant[:]})
 	}
 	if code := status.Code(err); s.shortLived.workload && (code == codes.PermissionDenied || code == codes.NotFound || code == codes.Unimplemented) {
 		return nil, UsageError(errNoKey, "pass --agent NAME or --as KEYFILE, or set CRETO_AUTHORITY", hintProposer)
@@ -116,7 +117,9 @@ func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, err
 	if id.IsZero() {
 		id = s.Tenant // a workload's events get the name of the admin who confirms them
 	}
-	r := &requester{env: env.Env, command: command, Sender: change.Sender{Conn: c, Tenant: s.Tenant, Seen: t.GetRead().GetTreeSize(), Timeout: s.Timeout}}
+	r := &requester{env: env.Env, command: command, Sender: change.Sender{
+		Conn: c, Tenant: s.Tenant, Seen: t.GetRead().GetTreeSize(), Timeout: s.Timeout, Large: settings.GetLargeRequests(),
+	}}
 	w := &Actor{Key: keyfile.Key{Role: registry.Human.String(), Tenant: s.Tenant, ID: id}, Signer: key, Client: c, requester: r}
 	w.Agent, err = creto.NewAgent(creto.AgentConfig{
 		Client: c, Signer: key, ID: id, Tenant: s.Tenant, Link: s.Link, LedgerID: nhi.Digest(t.GetLedgerId()), Submit: r.submit, Observe: w.observe,
@@ -185,7 +188,10 @@ func (r *requester) flush(strict bool) error {
 	if r.limit != nil && r.limit.Stop() {
 		defer r.limit.Reset(r.Timeout)
 	}
-	requests := change.Split(events)
+	requests, err := r.Split(events)
+	if err != nil {
+		return UsageError(err, "divide the input, and run the command for each part")
+	}
 	if err := r.checkNoWait(events, len(requests)); err != nil {
 		return err
 	}
@@ -195,7 +201,7 @@ func (r *requester) flush(strict bool) error {
 			r.env.Infof("This change needs %d confirmations. This is number %d.", len(requests), i+1)
 		}
 		got, err := r.confirm(part)
-		for _, result := range got {
+		for _, result := range got.Results {
 			*results[made] = *result
 			if result.Err() == nil {
 				made++
@@ -203,7 +209,9 @@ func (r *requester) flush(strict bool) error {
 				err = &creto.RefusedError{Kind: events[made].Kind, Result: result}
 			}
 		}
-		if err == nil && len(got) < len(part) {
+		if err == nil && got.Stopped != "" {
+			err = &Failure{Code: ExitRefused, Err: fmt.Errorf("the change request was stopped: %s", got.Stopped)}
+		} else if err == nil && len(got.Results) < len(part) {
 			err = &Failure{Code: ExitUnavailable, Err: fmt.Errorf("the cluster did not record step %d (%s)", made+1, events[made].Kind)}
 		}
 		if err != nil && made > 0 {
@@ -244,12 +252,12 @@ type requestView struct {
 func (v requestView) QuietID() string { return v.ID.String() }
 
 // confirm sends one request, says how to confirm it, and returns its results.
-func (r *requester) confirm(events []change.Event) ([]*creto.Result, error) {
+func (r *requester) confirm(events []change.Event) (none change.Outcome, _ error) {
 	sent, err := r.Send(r.command, events)
 	if code := status.Code(err); code == codes.FailedPrecondition || code == codes.InvalidArgument {
-		return nil, &Failure{Code: ExitRefused, Err: fmt.Errorf("%s; %w", status.Convert(err).Message(), change.ErrNotMade)}
+		return none, &Failure{Code: ExitRefused, Err: fmt.Errorf("%s; %w", status.Convert(err).Message(), change.ErrNotMade)}
 	} else if err != nil {
-		return nil, err
+		return none, err
 	}
 	if sent.GetCode() != "" {
 		r.env.Infof("Confirm with your passkey and the code %s: %s", sent.GetCode(), sent.GetUrl())
@@ -258,19 +266,28 @@ func (r *requester) confirm(events []change.Event) ([]*creto.Result, error) {
 	}
 	if r.env.Settings.NoWait {
 		if err := r.env.PrintObject(requestView{Count(sent.GetId()), sent.GetUrl(), sent.GetCode(), InstantNs(sent.GetExpiresNs())}); err != nil {
-			return nil, err
+			return none, err
 		}
-		return nil, errSent
+		return none, errSent
 	}
-	by, results, err := r.Await(r.command, sent)
+	var bar *Progress
+	r.Progress = func(made, total uint64) {
+		if bar == nil {
+			r.env.Infof("The cluster is recording %d steps. It continues if this command ends.", total)
+			bar = r.env.Progress("recording", "steps")
+		}
+		bar.Set(made, total)
+	}
+	outcome, err := r.Await(r.command, sent)
+	bar.Done()
 	switch {
 	case err == nil:
-		r.env.Infof("Confirmed by %s.", by)
+		r.env.Infof("Confirmed by %s.", outcome.ConfirmedBy)
 		r.env.ForgetNames()
 	case r.command.Err() != nil: // the root prints only that the command was interrupted
 		r.env.Infof("%s", strings.TrimSuffix(err.Error(), ": "+context.Canceled.Error()))
 	case errors.Is(err, change.ErrNotMade):
 		err = &Failure{Code: ExitRefused, Err: err, Hints: []string{"to send the change again, repeat the command"}}
 	}
-	return results, err
+	return outcome, err
 }
