@@ -47,6 +47,7 @@ func largeChanges(t *testing.T, c *company) {
 	leader.kill()
 	r.wantEnd(t, 0, "20000")
 	leader.start(t)
+	leader.awaitListener(t)
 	leader.awaitGateway(t, c)
 	wantText(t, admin.creto(t, "meter", "query", "parcels", "--from", "2025-03-01", "--to", "2025-04-01", "-q"), "40000")
 	admin.creto(t, "logout")

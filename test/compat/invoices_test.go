@@ -58,7 +58,7 @@ func TestReleasedCLIInvoicesPeriodsFromMidMonth(t *testing.T) {
 		use   = "usage add llm_tokens_input=10000 --as dev-owner --account "
 		issue = "invoice run --period last --issue --as dev-owner --out invoices"
 	)
-	first := strings.TrimSpace(run(current, use+"Busy -q", 0))
+	first := regexp.MustCompile(`(?m)^\d+$`).FindString(run(current, use+"Busy -q", 0))
 	run(current, "dev clock advance next-month", 0)
 	run(released, issue, 0, `Busy +issued +INV-000001 +10\.00`, `Calm +issued +INV-000002 +10\.00`)
 
@@ -84,7 +84,7 @@ func TestReleasedCLIInvoicesPeriodsFromMidMonth(t *testing.T) {
 	run(current, "invoice verify invoices/INV-000004.json --trust trust.txt", 0, "its correction gives the right amount")
 
 	// Reversing the first month's usage frees the units that the correction has billed.
-	run(current, "usage reverse "+first+" --reason test --as dev-owner", 0)
+	run(current, "usage reverse "+first+" --reason test", 0)
 	run(current, "dev clock advance next-month", 0)
 	run(released, issue+" --customer Busy", 0, `Busy +issued +INV-000005 +0\.00`, `exceeds this invoice by 10 EUR`)
 	run(released, "invoice verify invoices/INV-000005.json --trust trust.txt --adjust invoices/INV-000004.json,invoices/INV-000004.creto-invoice", 0,
