@@ -27,6 +27,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/internal/pricebook/models"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -84,6 +85,8 @@ type Config struct {
 	Roster names.RosterFunc
 	// DecodeBody names the fields of event bodies. Without it, they are shown in hexadecimal.
 	DecodeBody func(kind string, body []byte) (any, error)
+	// Kind returns the ledger's handler of a kind, with which a change request is previewed.
+	Kind func(name string) (ledger.Kind, bool)
 }
 
 // Console is the HTTP handler for Prefix.

@@ -1,9 +1,9 @@
 package console
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -19,13 +19,25 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
+// requestReview is what the page shows of a waiting request.
+type requestReview struct {
+	*changereview.Review
+	Listed      []requestStep
+	Comparisons []comparison
+}
+
 // requestStep is one event of a waiting request.
 type requestStep struct {
 	changereview.Step
+	Title string
+}
+
+// comparison shows how a policy or a price book differs from the current one.
+type comparison struct {
 	Title  string
 	Diffs  []fileDiff          // of a policy
 	Prices []modelprice.Change // of a price book
-	Notes  []string
+	Note   string
 }
 
 // committedStep is one event of a confirmed request.
@@ -38,14 +50,17 @@ func (c requestPages) show(r *request) error {
 	var data struct {
 		*changeRequest
 		NeedsCode bool
-		Steps     []requestStep
+		Review    requestReview
 		Committed []committedStep
 	}
-	var steps []changereview.Step
 	err := c.withRequest(r, func(state *approvalapi.State, cr *changeRequest) (err error) {
 		if data.changeRequest = cr; cr.plan != nil {
 			data.NeedsCode = cr.plan.Code != ""
-			steps, err = changereview.Describe(state, cr.plan.Events, r.Now)
+			by := changereview.Reviewer{Admin: cr.Body.Sender, Now: r.Now, Kind: c.cfg.Kind}
+			if cr.Body.Proposed {
+				by.Admin = r.Human
+			}
+			data.Review.Review, err = cr.plan.Review(r.Context(), state, by)
 			return err
 		}
 		if cr.State != changerequest.Confirmed && cr.State != changerequest.Done {
@@ -60,23 +75,38 @@ func (c requestPages) show(r *request) error {
 	if err != nil {
 		return err
 	}
-	for _, described := range steps {
-		step := requestStep{Step: described, Title: sentenceCase(described.Action)}
-		switch body := step.Body.(type) {
-		case *kind.PublishBody:
-			err = c.comparePolicy(r, &step, body)
-		case *meterkind.BookBody:
-			err = c.comparePrices(r, &step, body, steps)
-		}
-		if err != nil {
+	if data.Review.Review != nil {
+		if err := c.complete(r, &data.Review); err != nil {
 			return err
 		}
-		data.Steps = append(data.Steps, step)
 	}
 	return c.render(r, "request", page{Title: fmt.Sprintf("Change request %d", data.ID), Section: "requests", Data: data})
 }
 
-func (c requestPages) comparePolicy(r *request, step *requestStep, body *kind.PublishBody) error {
+// complete adds what needs the API: the current policy and prices.
+func (c requestPages) complete(r *request, review *requestReview) (err error) {
+	for _, step := range review.Steps {
+		review.Listed = append(review.Listed, requestStep{step, sentenceCase(step.Action)})
+		switch body := step.Body.(type) {
+		case *kind.PublishBody:
+			err = c.comparePolicy(r, review, body)
+		case *meterkind.BookBody:
+			err = c.comparePrices(r, review, body)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (review *requestReview) warn(text string) {
+	if !slices.Contains(review.Warnings, text) {
+		review.Warnings = append(review.Warnings, text)
+	}
+}
+
+func (c requestPages) comparePolicy(r *request, review *requestReview, body *kind.PublishBody) error {
 	current, err := c.readPolicy(r)
 	if err != nil {
 		return err
@@ -89,28 +119,30 @@ func (c requestPages) comparePolicy(r *request, step *requestStep, body *kind.Pu
 	if err != nil {
 		return err
 	}
-	step.Notes = c.policyCluster(r).Warnings(r.Context(), body)
-	if step.Diffs, err = diffPolicies(current.Bundle, policy.Bundle(body), people); err == nil && len(step.Diffs) == 0 {
-		step.Notes = append(step.Notes, "the policy is the same as the current one")
+	for _, warning := range c.policyCluster(r).Warnings(r.Context(), body) {
+		review.warn(sentenceCase(warning) + ".")
 	}
-	return err
+	compared := comparison{Title: "Changes to the policy"}
+	if compared.Diffs, err = diffPolicies(current.Bundle, policy.Bundle(body), people); err != nil {
+		return err
+	}
+	if len(compared.Diffs) == 0 {
+		compared.Note = "The policy is the same as the current one."
+	}
+	review.Comparisons = append(review.Comparisons, compared)
+	return nil
 }
 
 // comparePrices lists how a book differs from the version that it would replace. Its text is in the
 // request, or is stored.
-func (c requestPages) comparePrices(r *request, step *requestStep, body *meterkind.BookBody, all []changereview.Step) error {
-	var text bytes.Buffer
-	for _, other := range all {
-		if part, ok := other.Body.(*meterkind.BookTextBody); ok && part.SHA256 == body.SHA256 {
-			text.Write(part.Text)
-		}
-	}
-	book, err := price.ParseBook(text.Bytes())
-	if err != nil || sha256.Sum256(text.Bytes()) != body.SHA256 {
+func (c requestPages) comparePrices(r *request, review *requestReview, body *meterkind.BookBody) error {
+	text := review.Books[body.SHA256]
+	book, err := price.ParseBook(text)
+	if err != nil || sha256.Sum256(text) != body.SHA256 {
 		book, err = c.fetchBook(r, body.SHA256)
 	}
 	if code := status.Code(err); err != nil && code != codes.Unavailable && code != codes.DeadlineExceeded {
-		step.Notes = []string{"the prices cannot be shown, because neither this request nor the cluster has the whole book"}
+		review.warn(fmt.Sprintf("The prices of %q cannot be shown, because neither this request nor the cluster has the whole book.", body.ID))
 		return nil
 	} else if err != nil {
 		return err
@@ -119,9 +151,14 @@ func (c requestPages) comparePrices(r *request, step *requestStep, body *meterki
 	if err != nil {
 		return err
 	}
-	if step.Prices = modelprice.Diff(replaced, book); len(step.Prices) > maxPriceChanges {
-		step.Notes = []string{fmt.Sprintf("these are the first %d of %d changed prices", maxPriceChanges, len(step.Prices))}
-		step.Prices = step.Prices[:maxPriceChanges]
+	compared := comparison{Title: "Changes to the price book " + body.ID, Prices: modelprice.Diff(replaced, book)}
+	switch n := len(compared.Prices); {
+	case n == 0:
+		return nil
+	case n > maxPriceChanges:
+		compared.Note = fmt.Sprintf("These are the first %d of %d changed prices.", maxPriceChanges, n)
+		compared.Prices = compared.Prices[:maxPriceChanges]
 	}
+	review.Comparisons = append(review.Comparisons, compared)
 	return nil
 }

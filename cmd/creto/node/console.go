@@ -40,6 +40,7 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface, providers map[nhi.ID]
 	approvals.Reads = statusReads{snapshots{s}}
 	cfg := console.Config{Conn: conn, Approvals: approvalapi.New(approvals), URL: s.consoleOrigin(), Logger: s.log}
 	cfg.DecodeBody, cfg.Roster = body.FromCBOR, s.names.Roster
+	cfg.Kind = s.ledger.Kind
 	cfg.Status = func(ctx context.Context) (*cretov1.StatusResponse, error) {
 		return (&clusterService{s: s}).Status(ctx, new(cretov1.StatusRequest))
 	}

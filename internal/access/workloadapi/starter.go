@@ -15,9 +15,23 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
+// JobClaims is the addendum of a workload.job event.
+type JobClaims struct {
+	cijob.Claims
+	Commit string `json:"commit,omitempty"` // from level 8
+}
+
+// ParseJobClaims returns empty claims for an addendum that was erased.
+func ParseJobClaims(addendum []byte) (c JobClaims) {
+	if json.Unmarshal(addendum, &c) != nil {
+		return JobClaims{}
+	}
+	return c
+}
+
 // job is a CI job, with its workload's settings.
 type job struct {
-	claims cijob.Claims
+	claims JobClaims
 	mapped []nhi.ID // whom the workload's map gives for the job's user
 	// mapErased keeps the job from being matched by name, which the map may have been there to correct.
 	mapErased bool
@@ -41,10 +55,14 @@ func jobOf(state accessapi.State, name string, identity workload.Identity) *job 
 	if state.Active() < level.JobStarters || user == "" && len(settings.Body.Claims) == 0 {
 		return nil
 	}
-	return newJob(state, settings, cijob.Claims{User: user, Repository: first("repository", "project_path"), Run: first("run_id", "pipeline_id")})
+	claims := JobClaims{Claims: cijob.Claims{User: user, Repository: first("repository", "project_path"), Run: first("run_id", "pipeline_id")}}
+	if state.Active() >= level.V8 {
+		claims.Commit = first("sha")
+	}
+	return newJob(state, settings, claims)
 }
 
-func newJob(state accessapi.State, settings *workload.Starters, claims cijob.Claims) *job {
+func newJob(state accessapi.State, settings *workload.Starters, claims JobClaims) *job {
 	j := &job{claims: claims}
 	people := settings.Body.People
 	if len(people) == 0 {
@@ -102,5 +120,5 @@ func lastUnidentified(state accessapi.State, b *workload.Binding) (*job, uint64)
 	if claims == nil { // erased, so nobody could correct it
 		return nil, 0
 	}
-	return newJob(state, workload.GetStarters(state.View, b.Body.Name), cijob.Parse(claims)), index
+	return newJob(state, workload.GetStarters(state.View, b.Body.Name), ParseJobClaims(claims)), index
 }

@@ -74,6 +74,7 @@ func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeR
 	}
 	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
 		plan.Seen = min(plan.Seen, state.NextIndex())
+		plan.Job = changereview.JobOf(state, token)
 		if err := s.check(state, body, plan); err != nil {
 			return err
 		}

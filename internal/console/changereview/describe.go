@@ -1,13 +1,15 @@
 package changereview
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/outbox"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -16,12 +18,11 @@ import (
 
 // Step describes one event.
 type Step struct {
-	Kind    string
-	Action  string // such as "set the limit"
-	Body    any    // decoded; a pointer to a struct
-	Rows    []Row
-	HasOld  bool // the event replaces earlier values
-	Warning string
+	Number int    // in the request, from 1
+	Action string // such as "set the limit"
+	Body   any    // decoded; a pointer to a struct
+	Rows   []Row
+	HasOld bool // the event replaces earlier values
 }
 
 // Row is one field of an event. A value is empty if the field is not set.
@@ -46,39 +47,98 @@ func CheckKind(kind string, proposer bool) error {
 	return nil
 }
 
-// Describe returns a step for each event. It fails if it cannot show all of an event. The kinds must
-// have passed CheckKind.
+// maxListed is how many events a request's page lists with all their values.
+const maxListed = 500
+
+// Describe returns the steps of the events that a page lists. It fails if it could not show all of any
+// event, listed or not. The kinds must have passed CheckKind.
 func Describe(state *approvalapi.State, events []change.Event, now int64) ([]Step, error) {
-	d := &describer{state: state, created: make(map[nhi.ID]string), meters: make(map[string]*meterkind.MeterBody)}
-	var decoded []*event
-	var fromLog []string
-	for i, raw := range events {
-		e, err := decode(raw)
-		if err != nil {
-			return nil, fmt.Errorf("event %d (%s) cannot be described: %w", i+1, raw.Kind, err)
-		}
-		decoded = append(decoded, e)
-		d.noteNew(e)
-		if _, known := inState(state.View, e, now); !known && descriptions[e.Kind].flags&replaces != 0 {
-			fromLog = append(fromLog, e.subject(state.Tenant().ID))
+	decoded, err := decodeAll(events)
+	if err != nil {
+		return nil, err
+	}
+	d := newDescriber(state, now, decoded)
+	for i, e := range decoded {
+		if err := d.check(e); err != nil {
+			return nil, indescribable(i, e.Kind, err)
 		}
 	}
-	earlier := lastChanges(state, fromLog, 0, nil)
-	var steps []Step
-	for i, e := range decoded {
+	return d.steps(decoded)
+}
+
+func indescribable(position int, kind string, cause error) error {
+	return fmt.Errorf("event %d (%s) cannot be described: %w", position+1, kind, cause)
+}
+
+func decodeAll(events []change.Event) ([]*event, error) {
+	decoded := make([]*event, len(events))
+	for i, raw := range events {
+		if _, described := descriptions[raw.Kind]; !described { // a newer node can have accepted it
+			return nil, indescribable(i, raw.Kind, errors.New("unknown kind"))
+		}
+		e, err := decode(raw)
+		if err != nil {
+			return nil, indescribable(i, raw.Kind, err)
+		}
+		decoded[i] = e
+	}
+	return decoded, nil
+}
+
+// listed returns the positions of at most maxListed events. The kinds share that room, so that many
+// events of one kind cannot push out another. A kind's last event is listed, because it can replace
+// the others.
+func listed(events []*event) (positions []int) {
+	left := make(map[string]int)
+	for _, e := range events {
+		left[e.Kind]++
+	}
+	share, room := maxListed, maxListed
+	for i, count := range slices.Sorted(maps.Values(left)) {
+		share = room / (len(left) - i)
+		if count > share {
+			break
+		}
+		room -= count
+	}
+	taken := make(map[string]int)
+	for i, e := range events {
+		left[e.Kind]--
+		if taken[e.Kind] < share-1 || left[e.Kind] == 0 {
+			taken[e.Kind]++
+			positions = append(positions, i)
+		}
+	}
+	return positions
+}
+
+// steps describes the listed events, with the values that they replace.
+func (d *describer) steps(events []*event) (steps []Step, _ error) {
+	positions, tenant := listed(events), d.state.Tenant().ID
+	current := make(map[int]*event)
+	var fromLog []string
+	for _, i := range positions {
+		e := events[i]
+		if body, known := inState(d.state.View, e, d.now); body != nil {
+			current[i] = &event{Event: change.Event{Kind: e.Kind}, body: body}
+		} else if !known && descriptions[e.Kind].flags&replaces != 0 {
+			fromLog = append(fromLog, e.subject(tenant))
+		}
+	}
+	earlier := lastChanges(d.state, fromLog, 0, nil)
+	for _, i := range positions {
+		e := events[i]
 		rows, err := d.fields(e)
 		if err != nil {
-			return nil, fmt.Errorf("event %d (%s) cannot be described: %w", i+1, e.Kind, err)
+			return nil, indescribable(i, e.Kind, err)
 		}
-		step := Step{Kind: e.Kind, Action: actionOf(e), Body: e.body, Warning: warning(e)}
-		old := earlier[e.subject(state.Tenant().ID)].event
-		if body, _ := inState(state.View, e, now); body != nil {
-			old = &event{Event: change.Event{Kind: e.Kind}, body: body}
-		}
+		step := Step{Number: i + 1, Action: actionOf(e), Body: e.body}
+		old := cmp.Or(current[i], earlier[e.subject(tenant)].event)
+		step.HasOld = old != nil && old.Kind == e.Kind
 		var oldRows []field
-		if step.HasOld = old != nil && old.Kind == e.Kind; step.HasOld {
+		if step.HasOld {
 			if oldRows, err = d.fields(old); err != nil {
-				return nil, fmt.Errorf("the earlier value of event %d (%s) cannot be described: %w", i+1, e.Kind, err)
+				return nil, fmt.Errorf("the earlier value of %w", indescribable(i, e.Kind, err))
 			}
 		}
 		step.Rows = sideBySide(oldRows, rows)
@@ -101,6 +161,8 @@ func actionOf(e *event) string {
 		return either(b.Void != 0, "take back the credit", Action(e.Kind))
 	case *meterkind.CallSettleBody:
 		return either(b.Cost == 0 && len(b.Quantities) == 0, "resolve the call as not billed", Action(e.Kind))
+	case *registry.StatusBody:
+		return either(b.Key != nhi.Digest{}, "revoke a key of the identity", Action(e.Kind))
 	case *oversight.JoinBody:
 		return either(b.Different, "state that two identities are different people", "state that two identities are one person")
 	}
@@ -128,22 +190,4 @@ func sideBySide(old, next []field) (rows []Row) {
 		rows = append(rows, Row{Field: f.name, Old: f.value})
 	}
 	return rows
-}
-
-// warning says what the sender gains, beyond the change itself.
-func warning(e *event) string {
-	switch b := e.body.(type) {
-	case *registry.TokenCreateBody:
-		return "The sender gets this API key, and can use it until it expires."
-	case *registry.RegisterBody:
-		if len(b.Public) > 0 {
-			return "The sender chose this identity's signing key, and can sign in its name."
-		}
-	case *outbox.SetBody:
-		return "The sender chose this channel's secrets. Whoever controls a channel sees approval requests, and can decide those that accept it."
-	}
-	if e.Kind == ledger.KindReadTokenAdd {
-		return "The sender gets this token, and can read the tenant with it until it expires."
-	}
-	return ""
 }

@@ -64,10 +64,8 @@ func (d *describer) fields(e *event) ([]field, error) {
 	default:
 		w.walk("", reflect.ValueOf(b), unit{})
 	}
-	for _, a := range e.Addenda {
-		if err := w.addendum(a.Data); err != nil {
-			return nil, err
-		}
+	if err := w.addenda(); err != nil {
+		return nil, err
 	}
 	if account := e.Account; !account.IsZero() && account != d.state.Tenant().ID {
 		if label := d.label(account); !slices.ContainsFunc(w.fields, func(f field) bool { return f.value == label }) {
@@ -75,6 +73,25 @@ func (d *describer) fields(e *event) ([]field, error) {
 		}
 	}
 	return w.fields, nil
+}
+
+// check returns the error that fields would, without reading the names that the body refers to.
+func (d *describer) check(e *event) error {
+	if b, ok := e.body.(*registry.AssignLinkBody); ok {
+		if _, err := registry.DecodeLink(b.Body); err != nil {
+			return err
+		}
+	}
+	return (&walker{describer: d, event: e}).addenda()
+}
+
+func (w *walker) addenda() error {
+	for _, a := range w.event.Addenda {
+		if err := w.addendum(a.Data); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (w *walker) add(name, value string) { w.fields = append(w.fields, field{name, value}) }

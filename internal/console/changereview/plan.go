@@ -22,6 +22,7 @@ type Plan struct {
 	Code    string         `cbor:"3,keyasint,omitempty"` // that the admin must enter
 	Token   nhi.Digest     `cbor:"4,keyasint,omitzero"`  // of an admin's login, with which the request ends
 	Earlier []uint64       `cbor:"5,keyasint,omitempty"` // see change.Requested
+	Job     *Job           `cbor:"6,keyasint,omitempty"` // from level 8
 
 	// The rest is for large requests.
 	Seed   nhi.Digest   `cbor:"7,keyasint,omitzero"`  // of the chain

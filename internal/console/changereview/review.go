@@ -1,0 +1,121 @@
+package changereview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/creto-systems/creto/internal/console/changepreview"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/ledger"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// previewTimeout leaves time to show the page, so that any request can be rejected there.
+const previewTimeout = 8 * time.Second
+
+// Review is what an admin reads before confirming a request.
+type Review struct {
+	Summary    []Line           // it covers every event
+	Weakenings []control.Change // all of them, in the control record's words
+	Recorded   Line             // the record's other entries; zero if there are none
+	Stops      []Line
+	Warnings   []string
+	Job        *JobFacts // nil unless a CI job sent the request
+
+	Steps    []Step
+	Unlisted int                   // events that Steps lacks
+	Books    map[nhi.Digest][]byte // the texts of price books in the request
+}
+
+// Reviewer is who reads a request, and when.
+type Reviewer struct {
+	Admin nhi.ID
+	Now   int64                                 // Unix nanoseconds
+	Kind  func(name string) (ledger.Kind, bool) // as ledger.Log.Kind
+}
+
+// Review describes a waiting request. Its work is linear in the events.
+func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer) (*Review, error) {
+	events, err := decodeAll(p.Events)
+	if err != nil {
+		return nil, err
+	}
+	d := newDescriber(state, by.Now, events)
+	r := &Review{Summary: d.summary(events), Warnings: d.gains(events), Job: d.jobFacts(p.Job, by.Admin), Books: bookTexts(events)}
+	if r.Steps, err = d.steps(events); err != nil {
+		return nil, err
+	}
+	r.Unlisted = len(events) - len(r.Steps)
+
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	cfg := changepreview.Config{View: state.View, Kind: by.Kind, Name: d.ownName, Admin: by.Admin, Now: by.Now}
+	effects, err := changepreview.Run(ctx, cfg, p.Events)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errors.New("the check took too long")
+	}
+	if err != nil {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("This request may weaken the control or stop agents in ways that are not shown: %v.", err))
+	}
+	r.addChanges(effects.Changes)
+	r.addStops("workload", len(effects.Workloads), func(i int) string { return quoted(effects.Workloads[i]) })
+	r.addStops("agent", len(effects.Agents), func(i int) string { return d.name(effects.Agents[i]) })
+	r.addRefusals(effects.Refusals, events)
+	return r, nil
+}
+
+func bookTexts(events []*event) map[nhi.Digest][]byte {
+	texts := make(map[nhi.Digest][]byte)
+	for _, e := range events {
+		if part, ok := e.body.(*meterkind.BookTextBody); ok {
+			texts[part.SHA256] = append(texts[part.SHA256], part.Text...)
+		}
+	}
+	return texts
+}
+
+func (r *Review) addChanges(changes []control.Change) {
+	var others []string
+	for _, c := range changes {
+		if len(c.Weakens) > 0 {
+			r.Weakenings = append(r.Weakenings, c)
+		} else {
+			others = append(others, c.Text)
+		}
+	}
+	if len(others) > 0 {
+		text := either(len(r.Weakenings) > 0, "Other entries", "Entries") + " for the control record"
+		r.Recorded = folded(text, len(others), func(i int) string { return "You " + others[i] + "." })
+	}
+}
+
+// addStops names n things that stop.
+func (r *Review) addStops(noun string, n int, name func(i int) string) {
+	if n == 0 {
+		return
+	}
+	line := folded("This stops "+counted(n, noun)+".", n, name)
+	slices.Sort(line.Folded)
+	if n <= maxNamed {
+		line = Line{Text: "This stops the " + noun + either(n == 1, " ", "s ") + someOf(line.Folded, n) + "."}
+	}
+	r.Stops = append(r.Stops, line)
+}
+
+// addRefusals explains the first refusal, at which the request would end.
+func (r *Review) addRefusals(refusals []changepreview.Refusal, events []*event) {
+	if len(refusals) == 0 {
+		return
+	}
+	first := refusals[0]
+	text := fmt.Sprintf("The ledger would now refuse step %d (%s): %s. ", first.Position+1, actionOf(events[first.Position]), first.Reason)
+	if len(refusals) > 1 {
+		text += "It would also refuse " + counted(len(refusals)-1, "later step") + ". "
+	}
+	r.Warnings = append(r.Warnings, text+"What a refused step would weaken or stop is not shown.")
+}
