@@ -80,7 +80,7 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	run := g.run
 
 	// Agents and usage.
-	wantText(t, change("agent create bot --quota tokens=1000/day", "|Name|bot|", "|Limit|1000|", "The sender gets this API key"), "creto-api-")
+	wantText(t, change("agent create bot --quota tokens=1000/day", "|Create the agent bot", ", with 1,000 tokens a day|", "|Name|bot|", "|Limit|1000|", "The sender gets an API key of bot"), "creto-api-")
 	run("agent create bot --quota tokens=1000/day", "creto-api-")
 	index := run("usage add tokens=900 --dim model=small --agent bot -q")
 	admin.start(t, "usage", "add", "tokens=200", "--agent", "bot").wantEnd(t, 4)
@@ -90,7 +90,7 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	run("quota get bot", "1000")
 	c.people["ada"].login(t)
 	admin.start(t, "agent", "create", "crawler", "--as", "nobody@example.com").wantEnd(t, 1, "is not an id or a known name")
-	change("agent create crawler --as ada@example.com --account research", "|Issuer|ada@example.com (")
+	change("agent create crawler --as ada@example.com --account research", "|Create the agent crawler for ada@example.com in research|", "|Issuer|ada@example.com (")
 	change("agent renew crawler")
 	change("agent renew --expiring-within 400d --owner ada@example.com --without-owner")
 	run("agent renew --expiring-within 30d --dry-run")
@@ -102,10 +102,10 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	run("usage add tokens=50 --agent reviewer")
 	run("agent list", "reviewer")
 	run("agent show crawler", "ada@example.com")
-	change("agent revoke crawler", "Revoke the identity", "crawler (")
+	change("agent revoke crawler", "Revoke the identity", "crawler (", "This stops the agent crawler.")
 	change("identity create --type service --name shop-app --out shop.key --plain", "can sign in its name")
 	run("identity show shop-app")
-	change("token create --agent shop-app --out usage-token", "The sender gets this API key")
+	change("token create --agent shop-app --out usage-token", "The sender gets an API key of shop-app")
 	change("token revoke usage-token", "an API key of shop-app (")
 	run("env", "CRETO_API_URL")
 
@@ -122,7 +122,7 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	run("meter query boxes --from 2025-03-01 --to 2025-04-01 -q", "9")
 	change("budget set bot 5USD/day --threshold 80", "|Limit|5.00 USD|")
 	change("budget set bot 9USD/day", "|Limit|5.00 USD|9.00 USD|", "|Thresholds|80|not set|")
-	change("budget raise bot +2USD --for 4h --reason launch", "|By|2.00 USD|")
+	change("budget raise bot +2USD --for 4h --reason launch", "|Raise the limit of bot from 9 USD to 11 USD a day, until ", "|By|2.00 USD|")
 	run("budget get --agent bot", "11")
 	change("budget remove bot", "Remove the limit", "|Limit|9.00 USD|not set|")
 	change("meter define images --unit image --scale 2 --group-by model", "|Group by|model, provider|model|")

@@ -19,11 +19,14 @@ func adminCommands(t *testing.T, c *company) {
 	o.edit(t, "{name: research,", "{name: research, workloads: [{name: config, owner: mia@example.com, claims: {repository_id: 9, event_name: push}}],")
 	o.edit(t, "admins:", "proposers: [config]\nadmins:")
 	o.creto(t, "setup", "creto.yaml", "--yes")
-	job := c.newJob(t, "config-job", jwt.MapClaims{"repository_id": "9", "event_name": "push"})
+	job := c.newJob(t, "config-job", jwt.MapClaims{
+		"repository_id": "9", "event_name": "push", "repository": "acme/config", "sha": "4f2a9c1", "actor": admin.name,
+	})
 	job.write(t, "quotas.yaml", "accounts:\n  research: {type: team}\nquotas:\n  - {account: research, meter: refunds, period: day, limit: 800}\n")
 	r := job.send(t, "apply")
 	admin.awaitMail(t, `(?s)from config needs your confirmation.*`+r.page)
-	wantText(t, admin.confirm(t, r), "the proposer|config|", "|Limit|500|800|")
+	wantText(t, admin.confirm(t, r), "the proposer|config|", "|Raise the limit of research from 500 refunds to 800 refunds a day|", "|Limit|500|800|",
+		"|Repository|acme/config|Commit|4f2a9c1|Started by|"+address(admin.name), "You started this CI job.")
 	r.wantEnd(t, 0)
 	job.wantApplied(t)
 

@@ -145,17 +145,17 @@ func (s *escapeStory) weakenPolicy(t *testing.T) {
 // redirectSignInRule has CI propose another account for the team's sign-in rule, which the admin confirms.
 func (s *escapeStory) redirectSignInRule(t *testing.T) {
 	job := s.newJob(t, "sign-in-job", jwt.MapClaims{"repository_id": "9", "event_name": "push"})
-	apply := func(files string) {
+	apply := func(files string, shown ...string) {
 		t.Helper()
 		job.write(t, "exported/ledger.yaml", files)
 		r := job.send(t, "apply", "-f", "exported")
-		s.admin.confirm(t, r)
+		wantText(t, s.admin.confirm(t, r), shown...)
 		r.wantEnd(t, 0)
 	}
 	job.creto(t, "export", "-f", "exported", "--names")
 	original := readFile(t, job.path("exported/ledger.yaml"))
 	rule := find(t, original, `group: treasury\s+account: `)
-	apply(strings.Replace(original, rule+"treasury", rule+"general", 1))
+	apply(strings.Replace(original, rule+"treasury", rule+"general", 1), "This can weaken", "changed the sign-in rule of the group treasury from treasury to general")
 	s.escapeAsInes(t, "sign-in-rule", "general")
 	apply(original)
 	s.wantInesCovered(t)
@@ -177,7 +177,7 @@ func (s *escapeStory) returnToTreasury(t *testing.T, agent, token string) {
 
 func (s *escapeStory) moveOwnAgent(t *testing.T) {
 	key := s.createAgent(t, "lead-bot", s.admin, "treasury")
-	s.admin.change(t, "account move lead-bot --to general")
+	s.admin.change(t, "account move lead-bot --to general", "This can weaken", "took the agent lead-bot out of the rule (the team general only records)")
 	s.escape(t, s.pushTo("own-agent", key), "lead-bot", "general", "took the agent lead-bot out of the rule (the team general only records)")
 	s.returnToTreasury(t, "lead-bot", key)
 }

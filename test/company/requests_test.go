@@ -110,6 +110,9 @@ func (p *person) confirm(t testing.TB, r *sender) string {
 		t.Log(page)
 	}
 	p.browser.Confirm(t, r.page+"/confirm", url.Values{"code": {r.code}})
+	if strings.Contains(page, "would now refuse") || strings.Contains(page, "in ways that are not shown") {
+		t.Errorf("the preview of a valid request failed:\n%s", page)
+	}
 	return page
 }
 

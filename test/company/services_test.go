@@ -349,7 +349,7 @@ for name, customer, amount in ("a", "hooli", 1), ("b", "acme", 40000), ("c", "ac
 	find(t, printed, `^pending\nallowed\npending\n$`)
 	wantText(t, s.finance.read(t, s.console("/approvals/"+strings.Fields(s.admin.creto(t, "approval", "list", "-q"))[0])), "800.01 USD")
 
-	s.admin.change(t, "identity suspend refunds")
+	s.admin.change(t, "identity suspend refunds", "This stops the workload refunds.")
 	expect.Until(t, "the sub-agent stops with its parent", func() bool { return checker.gpt(t, "Hello.").status != http.StatusOK })
 	s.admin.change(t, "identity resume refunds")
 }

@@ -22,7 +22,8 @@ import (
 	"github.com/creto-systems/creto/test/ports"
 )
 
-// TestSelfService runs on a cluster from `creto setup`. After that, only the engineer uses the CLI.
+// TestSelfService runs on a cluster from `creto setup`. After that, the engineer uses the CLI, and
+// the admin only sends a change request with it.
 func TestSelfService(t *testing.T) {
 	lane.System(t)
 	lane.Program(t, "curl")
@@ -33,7 +34,7 @@ func TestSelfService(t *testing.T) {
 	idp, err := mockoidc.Run()
 	check(t, err)
 	t.Cleanup(func() { idp.Shutdown() })
-	for _, name := range []string{"admin", "manager", "engineer", "engineer"} { // in the order of their sign-ins
+	for _, name := range []string{"admin", "manager", "engineer", "engineer", "admin"} { // in the order of their sign-ins
 		idp.QueueUser(&mockoidc.MockUser{Subject: name, PreferredUsername: name, Email: name + "@example.com", EmailVerified: true, Groups: []string{"research"}})
 	}
 

@@ -51,10 +51,9 @@ func changesAccess(name string) bool {
 	return slices.ContainsFunc(accessKinds, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
-// onlyPrepares reports whether an event creates something that has no effect until another uses it.
-func onlyPrepares(name string) bool {
-	return name == meterkind.Account || name == registry.KindRegister || name == registry.KindGuard
-}
+// preparingKinds weaken and stop nothing, but a later event can depend on them. For example, a sign-in
+// rule needs an account with a budget.
+var preparingKinds = []string{meterkind.Account, meterkind.MeterDefine, meterkind.Set, registry.KindGuard, registry.KindRegister}
 
 // preview is the state of one run.
 type preview struct {
@@ -67,8 +66,8 @@ type preview struct {
 	revokes bool
 }
 
-// Run previews events. It reads nothing for those about usage, limits and billing. If it fails, or
-// ctx ends, it also returns the effects that it has found until then.
+// Run previews events. It runs no handler after the last event that changes access, and none for usage
+// or billing. If it fails, or ctx ends, it also returns the effects that it has found until then.
 func Run(ctx context.Context, cfg Config, events []change.Event) (Effects, error) {
 	p := &preview{Config: cfg, after: newOverlay(cfg.View), record: &record{name: cfg.Name}}
 	err := p.run(ctx, events)
@@ -82,7 +81,7 @@ func (p *preview) run(ctx context.Context, events []change.Event) (err error) {
 	}
 	last := -1 // the last event that needs its handler
 	for i, e := range events {
-		if changesAccess(e.Kind) && !onlyPrepares(e.Kind) {
+		if changesAccess(e.Kind) && !slices.Contains(preparingKinds, e.Kind) {
 			last = i
 		}
 	}
@@ -90,7 +89,7 @@ func (p *preview) run(ctx context.Context, events []change.Event) (err error) {
 		p.record.readStates(p.after, p.Now)
 	}
 	for i, e := range events {
-		decide := i <= last && changesAccess(e.Kind)
+		decide := i <= last && (changesAccess(e.Kind) || slices.Contains(preparingKinds, e.Kind))
 		if !decide && !control.IsConfiguration(e.Kind) {
 			continue
 		}

@@ -1,10 +1,15 @@
 // An admin creates a team, an engineer runs out of budget and asks, and the manager approves from a mail.
+// The admin then reviews a large change request.
 
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { browse, checkPage, creto } from "./harness.mjs";
 
-const { ORIGIN, INVITATION, MAIL_API } = process.env;
+const { ORIGIN, INVITATION, MAIL_API, XDG_STATE_HOME } = process.env;
 
 async function until(what, find) {
   for (const end = Date.now() + 60_000; Date.now() < end; await sleep(100)) {
@@ -31,6 +36,38 @@ async function signOn(page, address) {
   await page.getByRole("link", { name: "Sign in with single sign-on" }).click();
   await page.getByRole("button", { name: "Sign out" }).waitFor();
   return page;
+}
+
+/** Applies 200 resources, and checks that the request's button is within two screens. */
+async function reviewLargeRequest(admin) {
+  creto("login", ORIGIN, "--role", "tenant-admin");
+  const stores = Array.from({ length: 100 }, (_, i) => `store${i}`);
+  const dir = mkdtempSync(join(XDG_STATE_HOME, "config"));
+  const accounts = Object.fromEntries(stores.map((name) => [name, { type: "project" }]));
+  writeFileSync(join(dir, "stores.yaml"), JSON.stringify({ accounts, quotas: stores.map((account) => ({ account, budget: "40USD/month" })) }));
+  const apply = spawn("creto", ["apply", "-f", dir], { stdio: ["ignore", "ignore", "pipe"] });
+  const ended = once(apply, "exit");
+  try {
+    let printed = "";
+    apply.stderr.on("data", (text) => (printed += text));
+    const link = await until("the request", () => {
+      assert.equal(apply.exitCode, null, printed);
+      return printed.match(/(http\S+\/requests\/\d+)\s/);
+    });
+    await admin.goto(link[1]);
+    await see(admin, /^Create \d+ accounts$/);
+    for (const viewport of [{ width: 360, height: 740 }, { width: 1360, height: 900 }]) {
+      await admin.setViewportSize(viewport);
+      const { y, height } = await admin.getByRole("button", { name: "Confirm change" }).boundingBox();
+      assert.ok(y + height <= 2 * viewport.height, `at ${viewport.width} px, the button ends at ${y + height} px`);
+    }
+    await checkPage(admin, "change-request");
+    await click(admin, "Reject");
+    await see(admin, "The request was rejected");
+    await ended;
+  } finally {
+    apply.kill();
+  }
 }
 
 await browse(async (newPage) => {
@@ -81,4 +118,6 @@ await browse(async (newPage) => {
   await engineer.getByLabel("Extra USD").fill("5");
   await click(engineer, "Send request");
   await see(engineer, "This is your request");
+
+  await reviewLargeRequest(admin);
 });
