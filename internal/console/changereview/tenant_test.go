@@ -3,23 +3,27 @@ package changereview
 import (
 	"context"
 	"crypto/sha256"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
+	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/control/counter"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	approvals "github.com/creto-systems/creto/oversight"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -35,7 +39,11 @@ type tenant struct {
 
 func newTenant(t *testing.T, level uint32) *tenant {
 	w := &tenant{sealed: make(map[nhi.Digest]nhi.Addendum)}
-	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level, Kinds: domains.New().Kinds(), Config: func(c *ledger.Config) { c.Tree = domains.Tree }})
+	m := meter.New()
+	tree := func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
+	o := approvals.New(approvals.Config{Tree: tree, Ancestors: meter.Ancestors})
+	kinds := slices.Concat(m.Kinds(), o.Kinds(), signin.Kinds(m), workload.Kinds(), counter.Kinds())
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level, Kinds: kinds, Config: func(c *ledger.Config) { c.Tree = tree }})
 	w.admin = w.Register("root", registry.Human)
 	w.commitAs(w.Authority,
 		w.event(ledger.KindTenantDelegate, ledger.TenantDelegateBody{Delegated: true}),
