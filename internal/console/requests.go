@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/subtle"
 	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -46,9 +45,7 @@ func readRequest(r *request, state *approvalapi.State, stored *changerequest.Req
 	} else if err != nil {
 		return nil, err
 	}
-	if cr.Summary = sentenceCase(changereview.Action(cr.plan.Events[0].Kind)); len(cr.plan.Events) > 1 {
-		cr.Summary += fmt.Sprintf(", and %s", plural(len(cr.plan.Events)-1, "more step"))
-	}
+	cr.Summary = changereview.Headline(state, cr.plan.Events, r.Now)
 	cr.Obstacle = cr.plan.Obstacle(state, stored)
 	if !stored.Body.Proposed && stored.Body.Sender != r.Human {
 		cr.Obstacle = "only the admin who sent it can confirm it"

@@ -183,7 +183,7 @@ func ciProposes(t *testing.T, c *company, deputy *person) {
 	first, second := checkout(files).send(t, "apply", "--no-wait"), checkout(files).send(t, "apply")
 	first.wantEnd(t, 0)
 	deputy.awaitMail(t, first.page)
-	wantText(t, admin.read(t, c.console("/requests")), "|config|Create the account, and 6 more steps|")
+	wantText(t, admin.read(t, c.console("/requests")), "|config|Create 2 accounts; define the meter photos; and 4 more steps|")
 	late := admin.browser.Sign(t, first.page+"/confirm", url.Values{})
 	wantText(t, deputy.confirm(t, first), "shop/indexer (", "|Limit|40.00 USD|", "Shop Inc", "http://127.0.0.1:1/creto")
 	admin.wantRefused(t, first.page+"/confirm", late, "already done")

@@ -56,7 +56,7 @@ func jobOf(state accessapi.State, name string, identity workload.Identity) *job 
 		return nil
 	}
 	claims := JobClaims{Claims: cijob.Claims{User: user, Repository: first("repository", "project_path"), Run: first("run_id", "pipeline_id")}}
-	if state.Active() >= level.V8 {
+	if state.Active() >= level.LargeChanges {
 		claims.Commit = first("sha")
 	}
 	return newJob(state, settings, claims)

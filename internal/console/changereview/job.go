@@ -20,7 +20,7 @@ type Job struct {
 // could not read a plan that has one.
 func JobOf(state *approvalapi.State, token *registry.Token) *Job {
 	p := registry.TokenProvenance(ledger.RegistryView(state.View), token.ID)
-	if state.Active() < level.V8 || p.Job == 0 {
+	if state.Active() < level.LargeChanges || p.Job == 0 {
 		return nil
 	}
 	return &Job{Index: p.Job, Starters: p.Starters}
