@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/internal/inference/claudemodel"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -40,6 +41,9 @@ func (g *Gateway) serveModels(x *exchange, name string) *failure {
 	case err != nil:
 		return &failure{Error: g.unavailable(err)}
 	case name == "":
+		if defaults := claudemodel.Select(slices.Collect(maps.Keys(targets)), allowed); len(defaults) > 0 {
+			x.w.Header().Set(claudemodel.Header, defaults.String())
+		}
 		wire.WriteModels(x.w, x.api.Anthropic(), allowed)
 	case len(allowed) == 0:
 		return &failure{Error: modelNotFound("Your team may not use model %.128q. See /v1/models.", name)}

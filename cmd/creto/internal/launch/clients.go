@@ -4,9 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/inference/claudemodel"
 )
 
 // configureClaude makes Claude Code ignore the provider, address and credentials in its settings
@@ -17,6 +20,8 @@ func configureClaude(c *Command, g Gateway) error {
 	c.Env["ANTHROPIC_AUTH_TOKEN"] = g.Token
 	delete(c.Env, "ANTHROPIC_API_KEY")
 	switch g.Platform {
+	case "":
+		c.selectClaudeModels(g.ClaudeModels)
 	case bedrock:
 		c.Env["CLAUDE_CODE_USE_BEDROCK"] = "1"
 	case vertex:
@@ -25,6 +30,22 @@ func configureClaude(c *Command, g Gateway) error {
 		return errors.New("--platform gemini does not apply to Claude Code; use bedrock or vertex")
 	}
 	return nil
+}
+
+// selectClaudeModels sets what Claude Code's aliases stand for, one of which is its default. A model
+// that the user names in full, and their own value of a variable, still apply.
+func (c *Command) selectClaudeModels(defaults claudemodel.Defaults) {
+	for _, family := range slices.Sorted(maps.Keys(defaults)) {
+		variable := "ANTHROPIC_DEFAULT_" + strings.ToUpper(family) + "_MODEL"
+		if c.Env[variable] != "" {
+			continue
+		}
+		model := defaults[family]
+		c.Env[variable] = model
+		if claudemodel.Family(model) != family {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("your team may not use %s models, so Claude Code uses %s in their place", family, model))
+		}
+	}
 }
 
 // configureCodex selects a custom provider, because Codex ignores OPENAI_BASE_URL. It turns web

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/inference/claudemodel"
 	"github.com/creto-systems/creto/internal/oversight/hook"
 )
 
@@ -25,6 +26,8 @@ type Gateway struct {
 	Platform string
 	// Repository, if set, labels the program's model calls.
 	Repository string
+	// ClaudeModels replaces those of Claude Code's default models that the agent's team may not use.
+	ClaudeModels claudemodel.Defaults
 }
 
 // BaseURL returns a gateway's URL in the form that ends in /v1, or "" for no URL.
@@ -42,7 +45,8 @@ func (g Gateway) Variables() map[string]string { return agents.ClientVariables(g
 type Command struct {
 	Args []string
 	Env  map[string]string
-	// Warnings name what InstallHook could not supervise or confirm, and what happens to a resumed session.
+	// Warnings name what InstallHook could not supervise or confirm, what happens to a resumed session,
+	// and which models are replaced.
 	Warnings []string
 	// Gaps are the types of the gaps in supervision that InstallHook has found; see package gap.
 	Gaps []string

@@ -38,6 +38,23 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
+func TestClaudeUsesAllowedModels(t *testing.T) {
+	g := gateway
+	g.ClaudeModels = map[string]string{"opus": "claude-sonnet-5", "sonnet": "claude-sonnet-5", "haiku": "claude-haiku-4-5"}
+	c, err := Prepare(g, "", []string{"claude"}, []string{"ANTHROPIC_DEFAULT_SONNET_MODEL=mine"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := []string{c.Env["ANTHROPIC_DEFAULT_OPUS_MODEL"], c.Env["ANTHROPIC_DEFAULT_SONNET_MODEL"], c.Env["ANTHROPIC_DEFAULT_HAIKU_MODEL"]}
+	if diff := cmp.Diff([]string{"claude-sonnet-5", "mine", "claude-haiku-4-5"}, got); diff != "" {
+		t.Errorf("models (-want +got):\n%s", diff)
+	}
+	want := []string{"your team may not use opus models, so Claude Code uses claude-sonnet-5 in their place"}
+	if diff := cmp.Diff(want, c.Warnings); diff != "" {
+		t.Errorf("warnings (-want +got):\n%s", diff)
+	}
+}
+
 func TestLoopbackBypassesProxy(t *testing.T) {
 	c, err := Prepare(Gateway{URL: "http://127.0.0.1:7405/v1"}, "", []string{"app"}, []string{"no_proxy=corp.example"})
 	if err != nil {

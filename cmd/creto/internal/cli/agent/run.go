@@ -17,17 +17,19 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
+	"github.com/creto-systems/creto/internal/inference/claudemodel"
 	"github.com/creto-systems/creto/internal/oversight/hook"
 )
 
 type runOptions struct {
 	client, platform, url string
-	wait                  *time.Duration // nil without --approval-wait
-	hook                  string         // http or command; empty for the default
-	repository            string         // set by askGateway
-	ownLogin              bool           // the program's model calls do not go through the gateway
-	loginChosen           bool           // by a flag; otherwise lookUpSupervision sets ownLogin
-	hadOwnLogin           bool           // the team's default when the login was last refreshed
+	wait                  *time.Duration       // nil without --approval-wait
+	hook                  string               // http or command; empty for the default
+	repository            string               // set by askGateway
+	claudeModels          claudemodel.Defaults // set by askGateway
+	ownLogin              bool                 // the program's model calls do not go through the gateway
+	loginChosen           bool                 // by a flag; otherwise lookUpSupervision sets ownLogin
+	hadOwnLogin           bool                 // the team's default when the login was last refreshed
 }
 
 const ownLoginHint = "to use the program's own subscription or key, pass --own-login"
@@ -122,6 +124,7 @@ func (o *runOptions) prepare(gateway launch.Gateway, args, environ []string) (*l
 		return launch.PrepareOwnLogin(o.client, args, environ)
 	}
 	gateway.Platform, gateway.Repository = o.platform, o.repository
+	gateway.ClaudeModels = o.claudeModels
 	return launch.Prepare(gateway, o.client, args, environ)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/launch"
 	"github.com/creto-systems/creto/cmd/creto/internal/session"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/inference/claudemodel"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/internal/oversight/hook"
@@ -177,7 +178,7 @@ func (o *runOptions) suggestOwnLogin(suggested bool) {
 }
 
 // askGateway requests the model list. A gateway that predates supervision counts as supervisionOff,
-// but has not stated it. If the gateway asks for a repository label, it sets o.repository.
+// but has not stated it. It also sets o.claudeModels, and o.repository if the gateway asks for that label.
 func (o *runOptions) askGateway(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (_ supervision, stated bool) {
 	ctx, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
@@ -202,6 +203,7 @@ func (o *runOptions) askGateway(ctx context.Context, env *cmdenv.Env, gateway la
 	if resp.Header.Get("Creto-Label-Repositories") == "true" {
 		o.repository = origin.RepositoryLabel(launch.Remote(ctx, "."))
 	}
+	o.claudeModels = claudemodel.Parse(resp.Header.Get(claudemodel.Header))
 	supervised, stated := launch.ReadSupervision(resp)
 	if supervised {
 		return supervisionOn, true

@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/inference/claudemodel"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -192,4 +194,26 @@ func TestOtherPrograms(t *testing.T) {
 	r.wantPrinted("write other_programs: false or true")
 	describe(", other_programs: false")
 	r.apply("refuse other programs in eng")
+}
+
+func TestGatewayNamesClaudeModelsOfTheList(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	var prices map[string]json.RawMessage
+	orPanic(0, json.Unmarshal(r.cfg.Prices, &prices))
+	for _, name := range []string{"claude-opus-5", "claude-sonnet-4-5", "claude-sonnet-5"} {
+		prices[name] = prices[provider.Small]
+	}
+	r.cfg.Prices = orPanic(json.Marshal(prices))
+	r.describe("ada", "{name: contractors, group: c, budget: 5USD/day, models: ['claude-sonnet-*']}, {name: sales, group: s, budget: 5USD/day}")
+	r.apply("create the tenant")
+	for group, want := range map[string]string{"c": "opus=claude-sonnet-5", "s": ""} {
+		req := orPanic(http.NewRequestWithContext(t.Context(), http.MethodGet, r.url+"/inference/v1/models", nil))
+		req.Header.Set("Authorization", "Bearer "+r.person("member-of-"+group, group).login(200).Token)
+		resp := orPanic(http.DefaultClient.Do(req))
+		resp.Body.Close()
+		if got := resp.Header.Get(claudemodel.Header); resp.StatusCode != http.StatusOK || got != want {
+			t.Errorf("group %s: got status %d and the models %q, want %q", group, resp.StatusCode, got, want)
+		}
+	}
 }
