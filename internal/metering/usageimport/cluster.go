@@ -2,15 +2,19 @@ package usageimport
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/metering/ingest"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/catalog"
@@ -46,18 +50,19 @@ func (c *Cluster) mapping(ctx context.Context) (cfg ingest.Config, now int64, er
 	}
 	rpc := cretov1.NewCatalogServiceClient(c.Conn)
 	var defined []catalog.Definition
-	var names []string
+	var meters []string
 	req := &cretov1.ListMetersRequest{Tenant: c.Tenant[:], PageSize: pageSize}
 	for m, err := range paging.Items(ctx, withTimeout(c, rpc.ListMeters), req, (*cretov1.ListMetersResponse).GetMeters) {
 		if err != nil {
 			return cfg, 0, err
 		}
 		if !m.GetStandard() && !m.GetRetired() {
-			defined, names = append(defined, catalog.Definition{MeterBody: catalog.MeterFrom(m)}), append(names, m.GetName())
+			defined = append(defined, catalog.Definition{MeterBody: catalog.MeterFrom(m)})
+			meters = append(meters, m.GetName())
 		}
 	}
 	external := make(map[string]bool)
-	for some := range slices.Chunk(names, catalog.MaxNames) {
+	for some := range slices.Chunk(meters, catalog.MaxNames) {
 		r, err := withTimeout(c, rpc.ListDefinitions)(ctx, &cretov1.ListDefinitionsRequest{Tenant: c.Tenant[:], Names: some, FromTimeNs: math.MaxInt64, ToTimeNs: math.MaxInt64})
 		if err != nil {
 			return cfg, 0, err
@@ -91,8 +96,8 @@ func (c *Cluster) priced(ctx context.Context) (map[string][]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read price book %s: %w", b.GetId(), err)
 		}
-		for meter, names := range ingest.PricedDimensions(book) {
-			priced[meter] = slices.Compact(slices.Sorted(slices.Values(append(priced[meter], names...))))
+		for meter, dimensions := range ingest.PricedDimensions(book) {
+			priced[meter] = slices.Compact(slices.Sorted(slices.Values(append(priced[meter], dimensions...))))
 		}
 	}
 	return priced, nil
@@ -111,12 +116,38 @@ func (c *Cluster) account(ctx context.Context, s subject) (nhi.ID, error) {
 		req.Of = &cretov1.ResolvePayerRequest_ExternalSubscriptionId{ExternalSubscriptionId: s.id}
 	}
 	r, err := withTimeout(c, cretov1.NewCustomerServiceClient(c.Conn).ResolvePayer)(ctx, req)
-	if creto.NotFound(err) {
-		err = nil
+	switch {
+	case !creto.NotFound(err):
+		return names.ToID(r.GetAccount()), err
+	case s.sort == kind.ExternalSubscription:
+		return nhi.ID{}, nil
 	}
-	var id nhi.ID
-	copy(id[:], r.GetAccount())
-	return id, err
+	return c.namedAccount(ctx, s.id)
+}
+
+// namedAccount returns the team with a name or the account with a path from the root, or the zero ID.
+// Other names do not match: an import cannot be undone, and a customer's ID could equal an agent's name.
+func (c *Cluster) namedAccount(ctx context.Context, text string) (nhi.ID, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	d, err := names.Lookup(ctx, c.Conn, c.Tenant, names.Account, text)
+	if status.Code(err) == codes.PermissionDenied {
+		return nhi.ID{}, nil
+	}
+	if err != nil {
+		return nhi.ID{}, err
+	}
+	var found nhi.ID
+	for _, e := range d.Matches(text) {
+		if e.Type != "team" && (e.Path != text || e.ID == c.Tenant) {
+			continue
+		}
+		if !found.IsZero() {
+			return nhi.ID{}, errors.New("several accounts have this name; write the path from the root, such as /sales/support, or the ID")
+		}
+		found = e.ID
+	}
+	return found, nil
 }
 
 // eachImport calls fn with every accepted import that has not been pruned.

@@ -24,7 +24,7 @@ import (
 const MaxEvents = 1_000_000
 
 // ErrUnknownSubject is wrapped by the error for an event that names no account or customer.
-var ErrUnknownSubject = errors.New("is not an account ID, and no customer has it")
+var ErrUnknownSubject = errors.New("is not an account ID, an account path or a team's name, and no customer has it")
 
 // Options configure Prepare.
 type Options struct {

@@ -46,7 +46,8 @@ they do count toward the level of a recurring meter. An import cannot be undone.
 
 FILE holds Lago events or CloudEvents as JSON (an array, {"events": […]} or one event per line),
 or CSV with the columns id, time, type, and subject or external_subscription_id. Other CSV columns
-are properties. "-" reads stdin. Define meters and customers first.
+are properties. "-" reads stdin. Define meters and customers first. A subject is an account's ID,
+a customer's external ID, a team's name, or an account's path such as /sales/bot, in that order.
 
 The whole file is checked before anything is recorded. Events that were imported before are
 skipped, so you can run the command again after an interruption. Events that no meter counts are
@@ -131,7 +132,7 @@ func explainImport(err error) error {
 	_, inFile := errors.AsType[*textfile.Error](err)
 	switch {
 	case errors.Is(err, usageimport.ErrUnknownSubject):
-		return cmdenv.LocalError(err, "create the customer or subscription with --external-id, or pass --skip-unknown")
+		return cmdenv.LocalError(err, "check the name with `creto account list`, create the customer or subscription with --external-id, or pass --skip-unknown")
 	case errors.Is(err, usageimport.ErrMissingProperty):
 		return cmdenv.LocalError(err, "add or rename the column or property, or pass --allow-missing; an import cannot be corrected later")
 	case inFile, errors.Is(err, table.ErrAmbiguousNumber), errors.Is(err, table.ErrAmbiguousDate):
