@@ -2,18 +2,13 @@ package console
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/internal/console/budgetindex"
-	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -122,34 +117,6 @@ func (c budgetPages) findBudgets(r *request, list *budgetList) (rows []budgetind
 	}
 	list.AnyBudget = slices.ContainsFunc(rows, func(row budgetindex.Row) bool { return len(row.Budgets) > 0 })
 	return rows, nil
-}
-
-// findAccount returns the ID of an account's name, path or ID.
-func (c budgetPages) findAccount(r *request, text string) (nhi.ID, error) {
-	id, err := nhi.ParseID(text)
-	if err != nil {
-		var d *names.Directory
-		if d, err = names.Lookup(r.Context(), c.cfg.Conn, r.Tenant, names.Account, text); status.Code(err) == codes.PermissionDenied {
-			return id, failure(http.StatusBadRequest, "Your roles do not permit reading names. Enter the account's ID.")
-		} else if err != nil {
-			return id, err
-		}
-		id, err = d.Resolve(text)
-	}
-	if _, ambiguous := errors.AsType[*names.AmbiguousError](err); ambiguous {
-		return id, failure(http.StatusBadRequest, "More than one account is named %q. Enter its path, such as /team/agent, or its ID.", text)
-	}
-	if err != nil || id.IsZero() {
-		return id, unknownAccount(r, text)
-	}
-	return id, nil
-}
-
-func unknownAccount(r *request, text string) error {
-	if r.OwnOnly(roles.MeterRead) {
-		return failure(http.StatusBadRequest, "%q is not the account of one of your agents or teams.", text)
-	}
-	return failure(http.StatusBadRequest, "No account that is open has the name or ID %q.", text)
 }
 
 // paginate returns the rows of the requested page, and sets the links to its neighbors.

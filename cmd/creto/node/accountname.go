@@ -35,8 +35,6 @@ func (n accountNames) resolve(ctx context.Context, c *call, tenant nhi.ID, metho
 		}
 	}
 	access := nameAccess(ctx)
-	// Finance reads a customer's quota by its account's name, although it cannot list customers.
-	access.Customers = access.Customers || access.Personal
 	if c.held.ownOnly {
 		access = nameapi.Access{Agents: true, Personal: true, Customers: true} // ownAccounts limits the matches
 	}

@@ -59,7 +59,7 @@ func nameAccess(ctx context.Context) nameapi.Access {
 		Agents:    c.engine.Allows(held, roles.IdentityRead, c.on),
 		People:    held&roles.SetOf(roles.Registrar, roles.Approver, roles.Security) != 0, // they suspend or stop them by name
 		Personal:  chargesBack,                                                            // finance charges their spending back
-		Customers: c.engine.Allows(held, roles.InvoiceRead, c.on),
+		Customers: chargesBack || c.engine.Allows(held, roles.InvoiceRead, c.on),          // it lists their invoices
 
 		PeopleByID: chargesBack, // statements name them
 	}

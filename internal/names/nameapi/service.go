@@ -204,7 +204,7 @@ func (s *Service) authorize(ctx context.Context, kind names.Kind, byID bool) (a 
 	case !a.Agents:
 		return a, false, errNoNames
 	case kind == names.Customer && !a.Customers:
-		return a, false, status.Error(codes.PermissionDenied, "reading customers' names requires event.addenda or invoice.read")
+		return a, false, status.Error(codes.PermissionDenied, "reading customers' names requires event.addenda, invoice.read or the finance role")
 	}
 	return a, kind != names.Customer && !a.People || kind == names.Account && !a.Customers, nil
 }

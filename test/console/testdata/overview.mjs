@@ -23,12 +23,12 @@ await browse(async (newPage) => {
 
   // A commit reaches the page without a reload, and keeps focus and typed text.
   await page.goto(url("budgets"));
-  await page.getByLabel("Team or agent").fill("rese");
+  await page.getByLabel("Team, agent or customer").fill("rese");
   const edit = page.getByRole("link", { name: "Edit budget of scout" });
   await edit.focus();
   creto("usage", "add", "cost_usd=4000000000", "--agent", "scout");
   await page.getByRole("row", { name: /scout running low/ }).waitFor();
-  assert.equal(await page.getByLabel("Team or agent").inputValue(), "rese");
+  assert.equal(await page.getByLabel("Team, agent or customer").inputValue(), "rese");
   assert.ok(await edit.evaluate((link) => link === document.activeElement));
   await checkPage(page, "budgets-tree");
 

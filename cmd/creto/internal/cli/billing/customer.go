@@ -40,8 +40,18 @@ type customerView struct {
 
 func (v customerView) QuietID() string { return v.ID }
 
+func (customerView) NameKind() names.Kind { return names.Customer }
+
 func (v *customerView) setPersonal(p names.Personal) {
 	v.Name, v.Email, v.Address, v.TaxID, v.ExternalIDs = p.Name, p.Email, p.Address, p.TaxID, p.ExternalIDs
+}
+
+// fillCustomerNames names the customers for a role that reads their names but not their other details.
+func fillCustomerNames(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, rows []customerView) error {
+	if slices.ContainsFunc(rows, func(v customerView) bool { return v.Name != "" }) {
+		return nil
+	}
+	return cmdenv.WithNames(ctx, env, cl, tenant, rows, func(v *customerView) (cmdenv.Count, *string) { return v.Since, &v.Name })
 }
 
 // heldRow is an account with what was used before anybody knew whose it was.
@@ -269,7 +279,11 @@ func newCustomerListCmd(env *cmdenv.Env) *cobra.Command {
 						return nil, "", err
 					}
 					rows := cmdenv.Map(r.GetCustomers(), customerOf)
-					return rows, r.GetNextCursor(), cmdenv.WithPersonal(ctx, env, cl, tenant, rows, func(v *customerView) (cmdenv.Count, func(names.Personal)) { return v.Since, v.setPersonal })
+					err = cmdenv.WithPersonal(ctx, env, cl, tenant, rows, func(v *customerView) (cmdenv.Count, func(names.Personal)) { return v.Since, v.setPersonal })
+					if err != nil {
+						return nil, "", err
+					}
+					return rows, r.GetNextCursor(), fillCustomerNames(ctx, env, cl, tenant, rows)
 				})
 			})
 		},
@@ -298,6 +312,11 @@ func newCustomerShowCmd(env *cmdenv.Env) *cobra.Command {
 					return err
 				}
 				v.setPersonal(p)
+				rows := []customerView{v}
+				if err := fillCustomerNames(ctx, env, cl, tenant, rows); err != nil {
+					return err
+				}
+				v = rows[0]
 				v.Held = cmdenv.Map(r.GetHeld(), func(h *cretov1.HeldAccount) heldRow {
 					return heldRow{cmdenv.IDOf(h.GetAccount()), cmdenv.Count(h.GetFirstIndex()), cmdenv.Count(h.GetLastIndex()), cmdenv.Count(h.GetEvents()), cmdenv.Count(h.GetAssignedIndex())}
 				})

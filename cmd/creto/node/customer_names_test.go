@@ -1,0 +1,70 @@
+package node
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+func TestCustomerNames(t *testing.T) {
+	lane.Integration(t)
+	s := startMemberTenant(t)
+	account, customer := newID(t), newID(t)
+	create := &meterkind.AccountBody{ID: account, Parent: s.ada.agent.account, Type: subaccount.AccountType}
+	must(s.authority.Do(t.Context(), meterkind.Account, must(create.Encode()), (&names.Personal{Name: "customer:c-81"}).Addendum()...))
+	s.byAuthority(meterkind.Set, &meterkind.QuotaBody{Account: account, Meter: "refunds", Period: meterkind.Day, Mode: meterkind.Block, Limit: 3})
+	details := &names.Personal{Name: "Initech GmbH", Email: "pay@initech.example", Address: "1 Main Street", ExternalIDs: []string{"cus_9"}}
+	set := &meterkind.CustomerBody{ID: customer, Account: account, Currency: "EUR", Externals: invoicing.ExternalDigests(s.Tenant, details.ExternalIDs)}
+	must(s.authority.Do(t.Context(), meterkind.CustomerSet, must(set.Encode()), details.Addendum()...))
+	finance := s.newPerson("fay", roles.Finance)
+
+	t.Run("finance reads only the name", func(t *testing.T) {
+		conn := s.dial(0, finance.session, false)
+		d := must(names.Describe(t.Context(), conn, s.Tenant, names.Customer, []nhi.ID{customer}, 1))
+		if got := d.Label(customer); got != details.Name {
+			t.Errorf("got the name %q, want %q", got, details.Name)
+		}
+		e, _ := d.Get(customer)
+		if got, err := names.Fetch(t.Context(), conn, s.Tenant[:], e.Index, nil); err == nil {
+			t.Errorf("got the details %+v, want a refusal", got)
+		}
+	})
+
+	t.Run("the search of Budgets", func(t *testing.T) {
+		registrar := s.newPerson("registrar", roles.Registrar)
+		for _, tt := range []struct {
+			who    *person
+			search string
+			want   int
+		}{
+			{finance, "customer:c-81", http.StatusOK},
+			{finance, "c-81", http.StatusOK},
+			{finance, details.Name, http.StatusOK},
+			{finance, "cus_9", http.StatusOK},
+			{finance, customer.String(), http.StatusOK},
+			{finance, account.String(), http.StatusOK},
+			{finance, "c-82", http.StatusBadRequest},
+			{finance, strings.Repeat("c", 5000), http.StatusBadRequest},
+			{finance, nhi.ID{}.String(), http.StatusBadRequest},
+			{s.ada, details.Name, http.StatusBadRequest},
+			{s.bob, "c-81", http.StatusBadRequest},
+			{s.bob, customer.String(), http.StatusBadRequest},
+			{registrar, details.Name, http.StatusBadRequest},
+			{registrar, "cus_9", http.StatusBadRequest},
+		} {
+			page := s.console(t, tt.who)(tt.want, "budgets?account="+url.QueryEscape(tt.search), nil)
+			if found := strings.Contains(page, "refunds"); found != (tt.want == http.StatusOK) {
+				t.Errorf("%s searched for %.40q, and the page has the customer's quota: %t", tt.who.name, tt.search, found)
+			}
+		}
+	})
+}
