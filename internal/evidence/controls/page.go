@@ -52,10 +52,3 @@ func (s *Summary) template() *template.Template {
 }
 
 func (s *Summary) writePage(w io.Writer) error { return s.template().Execute(w, s) }
-
-// Body returns the report as a part of another page.
-func (s *Summary) Body() (template.HTML, error) {
-	var b strings.Builder
-	err := s.template().ExecuteTemplate(&b, "body", s)
-	return template.HTML(b.String()), err
-}
