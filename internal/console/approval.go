@@ -60,6 +60,16 @@ func (p *approvalPage) Name(id string) string { return cmp.Or(p.Detail.GetNames(
 // AgentName returns the requester's name.
 func (p *approvalPage) AgentName() string { return p.Name(p.Agent.String()) }
 
+// Person returns the ID of the person whom the agent acts for. It is empty if a person made the request,
+// or if the name was erased.
+func (p *approvalPage) Person() string {
+	chain := p.Detail.GetDelegation()
+	if p.Budget != nil || len(chain) == 0 || chain[0] == p.Agent.String() || p.Name(chain[0]) == chain[0] {
+		return ""
+	}
+	return chain[0]
+}
+
 // Pending reports whether the request is waiting for votes.
 func (p *approvalPage) Pending() bool { return p.State == kind.StatePending }
 

@@ -19,8 +19,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-const maxPriceChanges = 500
-
 // listBooks returns every version of every price book.
 func listBooks(c *Console, r *request) ([]*cretov1.PriceBook, error) {
 	req := &cretov1.ListBooksRequest{Tenant: r.Tenant[:], PageSize: 1000}
@@ -64,7 +62,7 @@ type priceProposal struct {
 // proposedBook is a proposed version, and its difference from the one that it would replace.
 type proposedBook struct {
 	*cretov1.PriceBook
-	Changes []modelprice.Change
+	Changes []priceChange
 	Total   int // of changes
 }
 
@@ -96,7 +94,7 @@ func (c *Console) pricesPage(r *request) error {
 			}
 			alone := r.Roles.Has(roles.TenantAdmin) && replaced.Approval == price.OnePerson && proposed.Approval == price.OnePerson
 			changes := modelprice.Diff(replaced, proposed)
-			p.Versions = append(p.Versions, proposedBook{b, changes[:min(len(changes), maxPriceChanges)], len(changes)})
+			p.Versions = append(p.Versions, proposedBook{b, describePriceChanges(changes), len(changes)})
 			p.Own = p.Own || !alone && bytes.Equal(b.GetProposedBy(), r.Human[:])
 		}
 		proposals = append(proposals, p)
@@ -105,7 +103,7 @@ func (c *Console) pricesPage(r *request) error {
 	if err != nil {
 		return err
 	}
-	return c.render(r, "prices", page{Title: "Prices", Section: "models", Data: pendingPrices{Books: proposals, Marks: marks}})
+	return c.render(r, "prices", page{Title: "Prices", Section: "prices", Data: pendingPrices{Books: proposals, Marks: marks}})
 }
 
 // approvePrices approves exactly the versions that the page showed: the one in the path, and the later

@@ -18,10 +18,14 @@ await browse(async (newPage) => {
   const page = await enroll(await newPage(), "dev-approver");
   await page.setViewportSize({ width: 360, height: 740 });
   await page.goto(url(`approvals/${refund}`));
-  assert.equal(await page.innerText("h1"), "billing-agent wants to refund 600.00 EUR on invoice:1042 (order: 20261226).");
+  assert.equal(await page.innerText("h1"), "dev-owner's agent billing-agent wants to refund 600.00 EUR on invoice:1042 (order: 20261226).");
   assert.match(await page.innerText("#action"), /amount_cents 60000 is 600\.00 EUR, according to the rule large-refunds/);
   const bottom = await page.getByRole("button", { name: "Approve", exact: true }).evaluate((e) => e.getBoundingClientRect().bottom + window.scrollY);
   assert.ok(bottom <= 740, `Approve ends at ${bottom} px`);
+  assert.match(await page.innerText("#brief"), /Why you are asked[^]*Charged twice/);
+  const brief = await page.locator("#brief").evaluate((e) => e.getBoundingClientRect().bottom + window.scrollY);
+  assert.ok(brief < bottom, `the reasons end at ${brief} px, below Approve`);
+  await checkPage(page, "request-refund");
   assert.match(await page.getAttribute("#before", "href"), new RegExp(`/timeline\\?agent=\\w+&before=${refund}$`));
 
   await page.goto(url(`approvals/${padded}`));

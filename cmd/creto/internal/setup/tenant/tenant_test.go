@@ -236,6 +236,7 @@ func TestTenantLifecycle(t *testing.T) {
 		}
 		eve.signIn()
 		eve.visit(403, "~/prices", nil)
+		ada.see(200, "~/prices", nil, `(?s)each change to these prices needs a second person.*Who approves prices.*One admin alone.*A second person`)
 		page, _ := ada.visit(200, "~/prices", nil)
 		ada.confirm("~"+regexp.MustCompile(`/prices/\w+/approve`).FindString(page), url.Values{})
 		if r.apply(); !strings.Contains(r.printed, id+" has not accepted the invitation") {
