@@ -81,7 +81,7 @@ func (c *Console) showControls(r *request) (err error) {
 	if err != nil {
 		return err
 	}
-	return c.render(r, "controls", page{Title: "Controls", Section: "controls", Data: p})
+	return c.render(r, "controls", page{Title: "Kill switches and grants", Section: "controls", Data: p})
 }
 
 // formAgent resolves the form field "agent".

@@ -146,7 +146,7 @@ func (c *Console) decideOne(r *request) error {
 		if _, err := c.commit(r, grant, addenda...); err != nil {
 			return failure(http.StatusConflict, "You confirmed this call, but it is not always allowed. %s", explain(err).Message)
 		}
-		notice = "You confirmed this call, and always allow it. You can revoke that under Controls."
+		notice = "You confirmed this call, and always allow it. You can revoke that under Agents, in Kill switches and grants."
 	}
 	return c.done(r, RequestPath(r.Tenant, id), notice)
 }

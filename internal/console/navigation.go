@@ -1,51 +1,78 @@
 package console
 
-import (
-	"fmt"
+import "slices"
 
-	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/authz/roles"
-)
+// section is a page that the navigation leads to, together with the pages below it.
+type section struct {
+	name  string // also its path and its icon
+	label string
+	need  permission // of its route
+}
 
-// sections are the console's areas, in the order of the navigation. A name is also a path and an icon.
-var sections = []struct {
-	group, name, label string
-	need               permission // of its first page
+// menu is the main navigation. An entry opens the first of its sections that the person can open, and
+// the others are tabs there. Add a new section to an entry: TestConsoleMenu limits the entries to 14.
+var menu = []struct {
+	group    string
+	label    string // for a person who can open several of the sections
+	sections []section
 }{
-	{"", "overview", "Overview", signedIn},
-	{"", "approvals", "Approvals", readRequests},
-	{"Fleet", "agents", "Agents", readAgents},
-	{"Fleet", "activity", "Activity", readRequests},
-	{"Fleet", "sessions", "Sessions", readSpend},
-	{"Fleet", "timeline", "Timeline", readEvents},
-	{"Fleet", "denials", "Denials", readDenials},
-	{"Fleet", "runs", "Runs", listRuns},
-	{"Fleet", "sandboxes", "Sandboxes", readSandboxes},
-	{"Fleet", "controls", "Controls", useControls},
-	{"Cost", "spend", "Spend", readSpend},
-	{"Cost", "budgets", "Budgets", readBudgets},
-	{"Cost", "models", "Models", readModels},
-	{"Cost", "calls", "Unresolved calls", readSpend},
-	{"Cost", "invoices", "Invoices", readInvoices},
-	{"Tenant", "requests", "Change requests", confirmChanges},
-	{"Tenant", "teams", "Teams", readTeams},
-	{"Tenant", "people", "People", readPeople},
-	{"Tenant", "policy", "Policy", readPolicy},
-	{"Tenant", "events", "Events", readEvents},
-	{"Tenant", "record", "Control record", readRecord},
-	{"Tenant", "verify", "Verify", signedIn},
-	{"Tenant", "cluster", "Cluster", signedIn},
-	{"Tenant", "account", "Account", signedIn},
+	{"", "", []section{{"overview", "Overview", signedIn}}},
+	{"", "", []section{{"approvals", "Approvals", readRequests}}},
+	{"", "", []section{{"requests", "Change requests", confirmChanges}}},
+	{"Fleet", "Agents", []section{
+		{"agents", "Agents", readAgents},
+		{"controls", "Kill switches and grants", useControls},
+	}},
+	{"Fleet", "Activity", []section{
+		{"activity", "Tool calls", readRequests},
+		{"sessions", "Sessions", readSpend},
+		{"timeline", "Timeline", readEvents},
+		{"denials", "Denials", readDenials},
+		{"events", "Events", readEvents},
+	}},
+	{"Fleet", "Sandboxed runs", []section{
+		{"runs", "Sandboxed runs", listRuns},
+		{"sandboxes", "Sandboxes", readSandboxes},
+	}},
+	{"Cost", "Spend", []section{
+		{"spend", "Spend", readSpend},
+		{"calls", "Unresolved calls", readSpend},
+		{"invoices", "Invoices", readInvoices},
+	}},
+	{"Cost", "", []section{{"budgets", "Budgets", readBudgets}}},
+	{"Cost", "Models and prices", []section{
+		{"models", "Models", readModels},
+		{"prices", "Prices", changePrices},
+	}},
+	{"Organization", "Teams and people", []section{
+		{"teams", "Teams", readTeams},
+		{"people", "People", readPeople},
+	}},
+	{"Organization", "", []section{{"policy", "Policy", readPolicy}}},
+	{"Organization", "Audit", []section{
+		{"record", "Control record", readRecord},
+		{"verify", "Verify", signedIn},
+	}},
+	{"Organization", "", []section{{"cluster", "Cluster", signedIn}}},
+	{"Organization", "", []section{{"account", "Account", signedIn}}},
 }
 
 // Opens reports whether the person can open a section. It only selects links.
 func (s *session) Opens(name string) bool {
-	for _, section := range sections {
-		if section.name == name {
-			return section.need.allows(s)
+	for _, entry := range menu {
+		for _, section := range entry.sections {
+			if section.name == name {
+				return section.need.allows(s)
+			}
 		}
 	}
 	return false
+}
+
+// navigation is the links that the layout offers to one person on one page.
+type navigation struct {
+	Groups []navigationGroup
+	Tabs   navigationGroup // empty unless the page is one of several that its entry leads to
 }
 
 type navigationGroup struct {
@@ -58,49 +85,40 @@ type navigationItem struct {
 	Current              bool
 }
 
-// navigation returns the sections that the person can open.
-func (s *session) navigation(current string) (groups []navigationGroup) {
-	for _, section := range sections {
-		if !section.need.allows(s) {
+// navigation returns the menu and the tabs for a page, given its section and its path. A page below
+// a section has a breadcrumb instead of tabs.
+func (s *session) navigation(current, path string) navigation {
+	var n navigation
+	for _, entry := range menu {
+		tabs := s.openSections(entry.sections, path)
+		if len(tabs) == 0 {
 			continue
 		}
-		if len(groups) == 0 || groups[len(groups)-1].Label != section.group {
-			groups = append(groups, navigationGroup{Label: section.group})
+		item := tabs[0]
+		item.Current = slices.ContainsFunc(entry.sections, func(in section) bool { return in.name == current })
+		if len(tabs) > 1 {
+			item.Section = entry.sections[0].name
+			item.Label = entry.label
+			if slices.ContainsFunc(tabs, func(tab navigationItem) bool { return tab.Current }) {
+				n.Tabs = navigationGroup{Label: entry.label, Items: tabs}
+			}
 		}
-		group := &groups[len(groups)-1]
-		group.Items = append(group.Items, navigationItem{section.name, section.label, s.Path("/" + section.name), section.name == current})
+		if len(n.Groups) == 0 || n.Groups[len(n.Groups)-1].Label != entry.group {
+			n.Groups = append(n.Groups, navigationGroup{Label: entry.group})
+		}
+		group := &n.Groups[len(n.Groups)-1]
+		group.Items = append(group.Items, item)
 	}
-	return groups
+	return n
 }
 
-// linkTarget parses the ID that a template passed as an nhi.ID or as text.
-func linkTarget(id any) (nhi.ID, bool) {
-	target, err := nhi.ParseID(fmt.Sprint(id))
-	return target, err == nil && !target.IsZero()
-}
-
-// OpensAgent reports whether the person can open an agent's page.
-func (s *session) OpensAgent(id any) bool {
-	agent, ok := linkTarget(id)
-	if !ok || !s.OwnOnly(roles.IdentityRead) {
-		return ok && s.Opens("agents")
+// openSections returns a link to each section that the person can open. The one to path is current.
+func (s *session) openSections(sections []section, path string) (links []navigationItem) {
+	for _, section := range sections {
+		if section.need.allows(s) {
+			target := s.Path("/" + section.name)
+			links = append(links, navigationItem{Section: section.name, Label: section.label, Path: target, Current: target == path})
+		}
 	}
-	own := s.own()
-	return own != nil && own.Agents[agent]
-}
-
-// OpensPerson reports whether the person can open somebody's page.
-func (s *session) OpensPerson(id any) bool {
-	_, ok := linkTarget(id)
-	return ok && s.Opens("people")
-}
-
-// OpensAccount reports whether the person can open an account's spend.
-func (s *session) OpensAccount(id any) bool {
-	account, ok := linkTarget(id)
-	if !ok || !s.OwnOnly(roles.MeterSplit) {
-		return ok && s.Opens("spend")
-	}
-	own := s.own()
-	return own != nil && own.Accounts[account]
+	return links
 }

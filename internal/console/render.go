@@ -95,7 +95,7 @@ func (a *assets) serve(w http.ResponseWriter, r *http.Request) {
 // page is what a template receives.
 type page struct {
 	Title   string
-	Section string // the navigation item to highlight, such as "approvals"
+	Section string // the section whose menu entry to highlight, such as "approvals"
 	Status  int    // 0 means 200
 	Bare    bool   // no navigation; implied without a session
 	Data    any
@@ -106,7 +106,7 @@ type page struct {
 	// render sets the remaining fields.
 
 	Session    *session
-	Navigation []navigationGroup
+	Navigation navigation
 	Notice     string
 	URL        string // path and query of this page
 	Stopped    string // whom a kill switch stops
@@ -122,7 +122,8 @@ func (c *Console) render(r *request, name string, p page) error {
 	}
 	p.Session, p.Notice, p.URL = r.session, c.takeNotice(r), r.URL.RequestURI()
 	if p.Bare = p.Bare || r.session == nil; !p.Bare {
-		p.Navigation, p.Stopped = r.navigation(p.Section), r.stopped
+		p.Navigation = r.navigation(p.Section, r.URL.Path)
+		p.Stopped = r.stopped
 	}
 	if !p.Bare && slices.Contains(costSections, p.Section) {
 		if p.Unmeasured, err = c.unmeasured(r); err != nil {

@@ -57,7 +57,7 @@ func (c *Console) privateRoutes() {
 	c.private("POST /agents/{id}/key", manageAgents, c.withAgent(c.replaceAgentKey))
 	c.private("POST /agents/{id}/revoke", manageAgents, c.withAgent(c.revokeAgent))
 
-	toolCalls := c.searchPage("toolcalls", page{Title: "Activity", Section: "activity"})
+	toolCalls := c.searchPage("toolcalls", page{Title: "Tool calls", Section: "activity"})
 	c.private("GET /activity", readRequests, toolCalls)
 	c.private("POST /activity", readRequests, toolCalls)
 	c.private("GET /sessions", readSpend, c.searchPage("sessions", page{Title: "Sessions", Section: "sessions"}))

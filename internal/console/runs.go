@@ -31,7 +31,7 @@ func (c runPages) getRun(r *request, id uint64) (*cretov1.Run, error) {
 }
 
 func (c runPages) runsPage(r *request) error {
-	return renderReport(c.Console, r, "runs", page{Title: "Runs", Section: "runs"}, func(*report.Reader) (*cretov1.ListRunsResponse, error) {
+	return renderReport(c.Console, r, "runs", page{Title: "Sandboxed runs", Section: "runs"}, func(*report.Reader) (*cretov1.ListRunsResponse, error) {
 		return c.runs(r).ListRuns(r.Context(), &cretov1.ListRunsRequest{Tenant: r.Tenant[:], Cursor: r.Form.Get("cursor")})
 	})
 }

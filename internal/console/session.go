@@ -46,9 +46,10 @@ func (s *session) Path(page string) string { return TenantPath(s.Tenant, page) }
 // NowMillis returns the cluster's time for console.js, which shows relative times by it.
 func (s *session) NowMillis() int64 { return s.Now / 1e6 }
 
-// Can reports whether the person's roles permit an action in the tenant.
+// Can reports whether the person's roles permit an action in the tenant. As in the API, the roles of
+// programs give a session no rights.
 func (s *session) Can(action roles.Action) bool {
-	return s.engine.Allows(s.Roles, action, roles.Tenant)
+	return s.engine.Allows(s.Roles&^roles.SetOf(roles.Agent, roles.Inference), action, roles.Tenant)
 }
 
 // IsAdmin reports whether the person has the tenant-admin or the security role.

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { browse, checkPage, creto, enroll, signIn, url } from "./harness.mjs";
+import { browse, checkPage, creto, enroll, openMenu, signIn, url } from "./harness.mjs";
 
 const gateway = process.env.CRETO_INFERENCE_URL;
 
@@ -138,7 +138,7 @@ await browse(async (newPage) => {
   await checkPage(page, "team-new");
   await click(page, "Create team");
   await page.getByText("of 2,000.00 USD per month").waitFor();
-  await page.getByRole("link", { name: "Teams" }).first().click();
+  await openMenu(page, "Teams and people");
   await page.getByRole("link", { name: "New team" }).waitFor();
   await checkPage(page, "teams");
   await page.getByRole("link", { name: "support" }).click();

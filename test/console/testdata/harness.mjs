@@ -104,6 +104,14 @@ export async function enroll(page, name, path) {
   return page;
 }
 
+/** Follows an entry of the menu, and then one of its tabs if given. */
+export async function openMenu(page, entry, tab) {
+  for (const [label, name] of [["Main", entry], ...(tab ? [[`${entry} pages`, tab]] : [])]) {
+    const link = page.getByRole("navigation", { name: label, exact: true }).getByRole("link", { name, exact: true });
+    await Promise.all([page.waitForEvent("load"), link.click()]);
+  }
+}
+
 /**
  * Checks the page with axe in the dark theme at 360 px, and in the light theme on a desktop. With
  * CRETO_SCREENSHOTS, it checks and saves both themes at both widths.

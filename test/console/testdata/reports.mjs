@@ -1,7 +1,7 @@
 // Checks the report pages of the cluster that seedReports fills.
 
 import assert from "node:assert/strict";
-import { browse, checkPage, signIn, url } from "./harness.mjs";
+import { browse, checkPage, openMenu, signIn, url } from "./harness.mjs";
 
 await browse(async (newPage) => {
   const page = await signIn(await newPage(), "dev-owner");
@@ -44,7 +44,7 @@ await browse(async (newPage) => {
   // On a phone, the navigation is a menu.
   await page.setViewportSize({ width: 360, height: 740 });
   await page.getByRole("button", { name: "Menu" }).click();
-  await page.getByRole("link", { name: "Invoices" }).click();
+  await openMenu(page, "Spend", "Invoices");
   await page.getByRole("link", { name: "INV-000001" }).click();
   await page.getByText(/\d\d:\d\d UTC$/).waitFor();
 });

@@ -1,11 +1,11 @@
 // Checks the sandbox pages. SANDBOX is the ID of a sandbox that was denied egress, and RUN
 // that of a run that has ended.
 
-import { browse, checkPage, signIn } from "./harness.mjs";
+import { browse, checkPage, openMenu, signIn } from "./harness.mjs";
 
 await browse(async (newPage) => {
   const page = await signIn(await newPage(), "dev-owner");
-  await page.getByRole("link", { name: "Sandboxes" }).press("Enter");
+  await openMenu(page, "Sandboxed runs", "Sandboxes");
   await page.getByRole("heading", { name: "Templates" }).waitFor();
   await checkPage(page, "sandboxes");
   await page.getByRole("link", { name: `#${process.env.SANDBOX} python` }).press("Enter");

@@ -74,7 +74,7 @@ await browse(async (newPage) => {
   const admin = await newPage();
   await admin.goto(INVITATION);
   await click(admin, "Create passkey");
-  await open(admin, "Teams");
+  await open(admin, "Teams and people");
   await open(admin, "New team");
   await admin.getByLabel("Name").first().fill("Research");
   await admin.getByLabel("Group", { exact: true }).fill("research");

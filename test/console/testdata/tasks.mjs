@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
-import { browse, creto, enroll, url } from "./harness.mjs";
+import { browse, creto, enroll, openMenu, url } from "./harness.mjs";
 
 const { GATEWAY_URL, PAYROLL_KEY } = process.env;
 
@@ -18,9 +18,6 @@ const notice = (page, text) => page.getByRole("status").getByText(text).waitFor(
 async function follow(page, name, within = page.getByRole("main")) {
   await Promise.all([page.waitForEvent("load"), within.getByRole("link", { name, ...exact }).first().click()]);
 }
-
-/** Opens a section of the navigation. */
-const open = (page, name) => follow(page, name, page.getByRole("navigation", { name: "Main" }));
 
 /** Calls a model. With the default size, a call of fake-large costs 0.15 USD. */
 async function callModel(key, model, tokens = 10_000, script = "") {
@@ -41,7 +38,7 @@ async function eventually(what, holds) {
 }
 
 async function inviteColleague(maria, erin) {
-  await open(maria, "People");
+  await openMenu(maria, "Teams and people", "People");
   await follow(maria, "Invite a person");
   await maria.getByLabel("Name").fill("erin");
   await press(maria, "Create invitation");
@@ -52,7 +49,7 @@ async function inviteColleague(maria, erin) {
 }
 
 async function createAgent(maria) {
-  await open(maria, "Agents");
+  await openMenu(maria, "Agents");
   await follow(maria, "New agent");
   for (const [name, value] of Object.entries({ Name: "notes-bot", Owner: "erin", Team: "research", Budget: "0.20" })) {
     await field(maria, name).fill(value);
@@ -81,7 +78,12 @@ async function checkEngineerPages(erin, call) {
   for (const path of ["spend", "budgets", "agents", "spend?format=csv&table=agent", "budgets?format=csv", "agents?format=csv"]) {
     assert.match(await (await erin.request.get(url(path))).text(), /notes-bot/, path);
   }
-  const sections = await erin.getByRole("navigation", { name: "Main" }).getByRole("link").evaluateAll((links) => links.map((a) => a.href));
+  const links = (selector) => erin.locator(selector).evaluateAll((all) => all.map((a) => a.href));
+  const sections = [];
+  for (const entry of await links("#menu nav a")) {
+    await erin.goto(entry);
+    sections.push(...new Set([entry, ...(await links("#sections a"))]));
+  }
   assert.ok(sections.includes(url("overview")) && !sections.includes(url("policy")) && !sections.includes(url("people")), sections.join());
   for (const section of sections) {
     assert.equal((await erin.goto(section)).status(), 200, section);
@@ -145,7 +147,7 @@ async function checkEngineerRequests(erin, maria, call) {
 }
 
 async function findTopSpender(maria) {
-  await open(maria, "Spend");
+  await openMenu(maria, "Spend");
   const rows = await maria.locator("#by-agent tbody tr").allInnerTexts();
   assert.match(rows[0], /payroll-bot\s+2\b.*0\.30/s);
   assert.match(rows[1], /notes-bot\s+1\b.*0\.15/s);
@@ -154,7 +156,7 @@ async function findTopSpender(maria) {
 }
 
 async function exportCSV(maria) {
-  await open(maria, "Spend");
+  await openMenu(maria, "Spend");
   const [download] = await Promise.all([maria.waitForEvent("download"), maria.getByRole("link", { name: "CSV of agent" }).click()]);
   const [header, ...rows] = (await readFile(await download.path(), "utf8")).trim().split("\n");
   assert.equal(rows.length, 2, header);
@@ -163,7 +165,7 @@ async function exportCSV(maria) {
 }
 
 async function openPayroll(maria) {
-  await open(maria, "Agents");
+  await openMenu(maria, "Agents");
   await follow(maria, "payroll-bot");
 }
 
@@ -179,7 +181,7 @@ async function readTimeline(maria) {
 }
 
 async function reviewCall(maria, call) {
-  await open(maria, "Unresolved calls");
+  await openMenu(maria, "Spend", "Unresolved calls");
   await field(maria, `Select call ${call.id}`).check();
   await field(maria, "Not billed").check();
   await press(maria, "Review resolution");
@@ -204,7 +206,7 @@ async function raiseBudget(maria) {
 }
 
 async function reviewPolicy(maria) {
-  await open(maria, "Policy");
+  await openMenu(maria, "Policy");
   await follow(maria, "Edit policy");
   await field(maria, "Hard rules").fill(`@id("default-permit")
 permit (principal, action, resource);

@@ -53,6 +53,8 @@ await browse(async (newPage) => {
     timeline: "timeline",
     "timeline-agent": "timeline?agent=eval-runner",
     "timeline-session": "timeline?session=fix-refunds",
+    activity: "activity",
+    runs: "runs",
     sandboxes: "sandboxes",
     controls: "controls",
     spend: "spend?period=7d",
@@ -64,6 +66,7 @@ await browse(async (newPage) => {
     teams: "teams",
     team: ["teams", 'a[href*="/teams/"]:not([href$="/new"])'],
     models: "models",
+    prices: "prices",
     invoices: "invoices",
     people: "people",
     person: ["people", 'tbody a[href*="/people/"]'],
@@ -74,6 +77,7 @@ await browse(async (newPage) => {
     "policy-edit": "policy/edit",
     events: "events",
     event: ["events", 'a[href*="/events/"]'],
+    record: "record",
     cluster: "cluster",
   });
   await picture(admin, "console", "overview", { width: 1480, height: 960 });
