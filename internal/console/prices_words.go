@@ -23,7 +23,7 @@ func describePriceChanges(changes []modelprice.Change) (rows []priceChange) {
 			continue
 		}
 		rows = append(rows, priceChange{
-			Model: cmp.Or(c.Model, "Whole price book"), Item: c.Item, Before: cmp.Or(c.Before, "Not set"), After: cmp.Or(c.After, "Removed"),
+			Model: cmp.Or(c.Model, "All"), Item: c.Item, Before: cmp.Or(c.Before, "Not set"), After: cmp.Or(c.After, "Removed"),
 		})
 	}
 	return rows
@@ -31,7 +31,7 @@ func describePriceChanges(changes []modelprice.Change) (rows []priceChange) {
 
 func describeApprovalChange(c modelprice.Change) priceChange {
 	const alone, second = "One admin alone", "A second person"
-	row := priceChange{Model: "Whole price book", Item: "Who approves prices"}
+	row := priceChange{Model: "All", Item: "Who approves prices"}
 	if c.After == price.OnePerson {
 		row.Before = second
 		row.After = alone
