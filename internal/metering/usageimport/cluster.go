@@ -104,7 +104,8 @@ func (c *Cluster) priced(ctx context.Context) (map[string][]string, error) {
 }
 
 // account returns the account that a subject stands for now, or the zero ID if there is none.
-func (c *Cluster) account(ctx context.Context, s subject) (nhi.ID, error) {
+// byName also matches the names of accounts.
+func (c *Cluster) account(ctx context.Context, s subject, byName bool) (nhi.ID, error) {
 	if id, err := nhi.ParseID(s.id); err == nil {
 		_, err := withTimeout(c, cretov1.NewMeterServiceClient(c.Conn).GetQuota)(ctx, &cretov1.GetQuotaRequest{Tenant: c.Tenant[:], Account: id[:], Meter: catalog.Unmetered})
 		if !creto.NotFound(err) { // otherwise it is an external ID that looks like an account's
@@ -119,7 +120,7 @@ func (c *Cluster) account(ctx context.Context, s subject) (nhi.ID, error) {
 	switch {
 	case !creto.NotFound(err):
 		return names.ToID(r.GetAccount()), err
-	case s.sort == kind.ExternalSubscription:
+	case s.sort == kind.ExternalSubscription || !byName:
 		return nhi.ID{}, nil
 	}
 	return c.namedAccount(ctx, s.id)

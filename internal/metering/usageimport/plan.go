@@ -218,7 +218,8 @@ func (b *builder) resolve(ctx context.Context, c *Cluster) error {
 	accounts := make(map[subject]nhi.ID)
 	for _, r := range b.records {
 		if _, known := accounts[r.subject]; !known {
-			id, err := c.account(ctx, r.subject)
+			// A file with subjects to skip can have a former customer whose ID is a team's name.
+			id, err := c.account(ctx, r.subject, !b.options.SkipUnknown)
 			if err != nil {
 				return fmt.Errorf("%s: line %d: look up %s: %w", b.name, r.line, textfile.Quote(r.subject.id), err)
 			}

@@ -48,6 +48,7 @@ FILE holds Lago events or CloudEvents as JSON (an array, {"events": […]} or on
 or CSV with the columns id, time, type, and subject or external_subscription_id. Other CSV columns
 are properties. "-" reads stdin. Define meters and customers first. A subject is an account's ID,
 a customer's external ID, a team's name, or an account's path such as /sales/bot, in that order.
+--skip-unknown accepts only the first two.
 
 The whole file is checked before anything is recorded. Events that were imported before are
 skipped, so you can run the command again after an interruption. Events that no meter counts are
