@@ -75,6 +75,11 @@ var productImports = [][2]string{
 	// A budget alert has the forecast, and goes to the people whose agents spend there.
 	{"internal/oversight/notify", "internal/access/owned"},
 	{"internal/oversight/notify", "internal/metering/budgets"},
+	// Mail about blocked people and waiting prices follows the same rules as the console.
+	{"internal/oversight/notify", "internal/metering/blocked"},
+	{"internal/oversight/notify", "internal/billing/proposals"},
+	// A call that its gateway retried is not refused yet.
+	{"internal/metering/blocked", "internal/inference/retryid"},
 	// Changes to the control go to the auditors, who can have that role from a group.
 	{"internal/oversight/notify", "internal/access/kind"},
 	{"internal/oversight/notify", "internal/access/signin"},

@@ -148,7 +148,7 @@ func (a announcer) gather(v ledger.View, leaf *verify.Leaf, payload []byte, d *l
 func (a announcer) extendBatch(v ledger.View, leaf *verify.Leaf, ofStatus bool, d *ledger.Decision) {
 	ofChannel := leaf.Kind == outbox.KindSet || leaf.Kind == outbox.KindRemove
 	row := loadControlRow(v, leaf.Time)
-	hasMail := len(row.Former) > 0 || slices.ContainsFunc(outbox.Channels(v), func(c outbox.Channel) bool { return c.Type == channel.Email })
+	hasMail := len(row.Former) > 0 || hasMailChannel(v)
 	if !hasMail || ofChannel && row.Batch.Retired == nil {
 		return
 	}
@@ -201,7 +201,7 @@ func (r *controlRow) flush(v ledger.View, at int64, to uint64) []ledger.Write {
 		writes = append(writes, outbox.QueueFormer(v, at, m, f.Channel))
 	}
 	m.Until = at + int64(controlLifetime)
-	writes = append(writes, outbox.Queue(v, at, m, outbox.Routing{Accepts: func(t string) bool { return t == channel.Email }})...)
+	writes = append(writes, queueMail(v, at, m)...)
 	// The oldest configurations stay, so that a series of new ones cannot push out the one that people read.
 	slices.SortFunc(r.Former, func(a, b formerChannel) int { return cmp.Compare(a.Channel.Index, b.Channel.Index) })
 	next := controlRow{Former: r.Former[:min(len(r.Former), maxFormer)], SignInMails: r.SignInMails, WindowEnd: r.WindowEnd}

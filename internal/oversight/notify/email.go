@@ -135,7 +135,7 @@ func (s *Service) compose(e *endpoint, n *notice, to recipient) (*mail.Msg, erro
 		reader = n.people[i]
 	}
 	if n.threshold != nil && s.cfg.Origin != "" {
-		fmt.Fprintf(&body, "\nSee the %s:\n%s/console/t/%s%s\n", n.budget.Noun(), s.cfg.Origin, e.tenant, cmp.Or(reader.page, "/budgets?account="+n.threshold.Account.String()))
+		fmt.Fprintf(&body, "\nSee the %s:\n%s\n", n.budget.Noun(), s.pageURL(e.tenant, cmp.Or(reader.page, "/budgets?account="+n.threshold.Account.String())))
 	}
 	if reader.mayAsk {
 		body.WriteString("\nTo ask for more, choose Request more in the console, or run: creto budget request +AMOUNT\n")

@@ -90,7 +90,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 	var e *endpoint
 	var n *notice
 	var unusable error
-	if (d.Message.Topic == topicControl || d.Message.Topic == topicChange) && d.Channel.Type != channel.Email { // its channel has changed type
+	if onlyByMail(d.Message.Topic) && d.Channel.Type != channel.Email { // its channel has changed type
 		return outbox.Report{Skipped: true}, nil
 	}
 	// The take has just been applied on this node, so its state is current.
@@ -105,6 +105,10 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 			unusable = n.describeControl(state, e)
 		} else if d.Message.Topic == topicChange {
 			n.describeChange(state, e, s.cfg.Approvals.ChangeURL(d.Tenant, d.Message.Subject))
+		} else if d.Message.Topic == topicPrices {
+			unusable = n.describePrices(state, e, s.pageURL(d.Tenant, "/prices"))
+		} else if d.Message.Topic == topicBlocked {
+			unusable = n.describeBlocked(state, e, s.pageURL(d.Tenant, "/overview"))
 		} else if n.threshold != nil {
 			n.people = n.thresholdRecipients(state, fixed)
 		} else if n.expiring != nil && !fixed {
@@ -128,6 +132,16 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 		report, err = s.sendEmail(ctx, e, n)
 	}
 	return report, redact(err, e, n)
+}
+
+// onlyByMail reports whether a topic is for e-mail channels alone.
+func onlyByMail(topic string) bool {
+	return slices.Contains([]string{topicControl, topicChange, topicPrices, topicBlocked}, topic)
+}
+
+// pageURL returns the address of a tenant's page in the console, or only its path if the origin is unknown.
+func (s *Service) pageURL(tenant nhi.ID, page string) string {
+	return s.cfg.Origin + "/console/t/" + tenant.String() + page
 }
 
 // redact removes secrets and e-mail addresses, which providers can echo, from an error.

@@ -33,9 +33,11 @@ func TestMail(t *testing.T) {
 		r.describe("ada, cleo@example.org", testTeams("5000USD/month", "off"))
 		r.cfg.File = orPanic(spec.Load(writeTestFile(r.dir, "creto.yaml", string(orPanic(os.ReadFile(r.cfg.File.Path)))+mail)))
 	}
-	// The admins' mail about changes to the control comes at any time.
+	// The admins' mail about changes to the control and about waiting prices comes at any time.
 	mails := func() []smtp.Mail {
-		return slices.DeleteFunc(relay.Mails(), func(m smtp.Mail) bool { return strings.HasPrefix(m.Subject, "[Creto] Control ") })
+		return slices.DeleteFunc(relay.Mails(), func(m smtp.Mail) bool {
+			return strings.HasPrefix(m.Subject, "[Creto] Control ") || strings.HasPrefix(m.Subject, "[Creto] Approve new prices ")
+		})
 	}
 	// want takes as many mails as it has patterns, in any order.
 	want := func(patterns ...string) {
