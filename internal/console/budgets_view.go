@@ -44,16 +44,34 @@ func (r budgetRow) HasOwnBudget() bool {
 	return r.Link.IsZero() && slices.ContainsFunc(r.Budgets, func(b budgetindex.Budget) bool { return !b.FromAbove })
 }
 
-// Tightest returns the most used budget, or nil. Those at risk come first.
+// MoneyFirst returns the money budgets, and then the other quotas.
+func (r budgetRow) MoneyFirst() []budgetView {
+	isQuota := func(b budgetView) bool { return b.Currency == "" }
+	isMoney := func(b budgetView) bool { return b.Currency != "" }
+	return append(slices.DeleteFunc(r.Views(), isQuota), slices.DeleteFunc(r.Views(), isMoney)...)
+}
+
+// Tightest returns the most used budget, or nil. One that blocks comes first, and then those at risk.
 func (r budgetRow) Tightest() *budgetView {
 	if len(r.Budgets) == 0 {
 		return nil
 	}
-	views := r.Views()
-	if atRisk := slices.DeleteFunc(r.Views(), func(b budgetView) bool { return !b.AtRisk() }); len(atRisk) > 0 {
-		views = atRisk
+	return new(tightest(r.Views()))
+}
+
+func tightest(views []budgetView) budgetView {
+	urgency := func(b budgetView) int {
+		switch {
+		case b.Blocking:
+			return 2
+		case b.AtRisk():
+			return 1
+		}
+		return 0
 	}
-	return new(slices.MaxFunc(views, func(a, b budgetView) int { return cmp.Compare(a.Used(), b.Used()) }))
+	return slices.MaxFunc(views, func(a, b budgetView) int {
+		return cmp.Or(cmp.Compare(urgency(a), urgency(b)), cmp.Compare(a.Used(), b.Used()))
+	})
 }
 
 // nameBudgets adds the names that the person can read.
@@ -137,10 +155,10 @@ func (b budgetView) Current() string { return budgets.CurrentPeriod(b.Span()) }
 // ResetsAt is the end of the period in ns, or 0.
 func (b budgetView) ResetsAt() int64 { return b.Proto().GetResetsAtNs() }
 
-// State is ok, low or exhausted.
+// State is ok, low or exhausted. A budget that blocks is exhausted, even if a little remains.
 func (b budgetView) State() string {
 	switch {
-	case b.Remaining == 0:
+	case b.Remaining == 0 || b.Blocking:
 		return "exhausted"
 	case b.AtRisk():
 		return "low"

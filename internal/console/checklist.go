@@ -110,7 +110,7 @@ func (c *Console) gatewayURL(r *request, v ledger.View) string {
 // Empty reports whether the overview's cards have nothing to show.
 func (p overviewPage) Empty() bool {
 	return isEmpty(p.Budgets, func(s budgetSummary) bool { return s.OutermostCount+s.AtRiskCount == 0 }) &&
-		isEmpty(p.Approvals, func(s pendingSummary) bool { return s.Count == 0 }) &&
+		isEmpty(p.Inbox.Approvals, func(s pendingSummary) bool { return s.Count == 0 }) &&
 		isEmpty(p.Denials, func(s denialSummary) bool { return s.Count == 0 }) &&
 		isEmpty(p.Calls, func(s unresolvedSummary) bool { return s.Count == 0 }) &&
 		isEmpty(p.Expiring, func(s expiringSummary) bool { return s.Count == 0 }) &&

@@ -10,17 +10,12 @@ import (
 	"github.com/creto-systems/creto/internal/console/budgetindex"
 	"github.com/creto-systems/creto/internal/console/report"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/internal/oversight/display"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/oversight"
-	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 const (
 	cardRows = 6
-	// maxPendingCounted bounds the requests that the overview reads.
-	maxPendingCounted = 100
 	// cardTimeout leaves the other cards time if one hangs.
 	cardTimeout = 5 * time.Second
 )
@@ -32,8 +27,8 @@ type card[T any] struct {
 }
 
 type overviewPage struct {
+	Inbox     inbox
 	Budgets   *card[budgetSummary]
-	Approvals *card[pendingSummary]
 	Denials   *card[denialSummary]
 	Calls     *card[unresolvedSummary]
 	Expiring  *card[expiringSummary]
@@ -64,8 +59,8 @@ func loadCard[T any](c *Console, r *request, need permission, read func(*request
 
 func (c budgetPages) showOverview(r *request) error {
 	p := overviewPage{
+		Inbox:     c.readInbox(r),
 		Budgets:   loadCard(c.Console, r, readBudgets, c.summarizeBudgets),
-		Approvals: loadCard(c.Console, r, readRequests, c.summarizePending),
 		Denials:   loadCard(c.Console, r, readDenials, c.summarizeDenials),
 		Calls:     loadCard(c.Console, r, readSpend, c.summarizeUnresolved),
 		Expiring:  loadCard(c.Console, r, readAgents, c.summarizeExpiring),
@@ -85,7 +80,8 @@ func (c budgetPages) showOverview(r *request) error {
 type budgetSummary struct {
 	Total                       budgetView
 	Summed                      int // budgets in Total
-	Outermost, AtRisk           []budgetRow
+	Outermost                   []spendRow
+	AtRisk                      []budgetRow
 	OutermostCount, AtRiskCount int
 	Refused                     int
 	RefusalsPartial             bool
@@ -106,51 +102,32 @@ func (c budgetPages) summarizeBudgets(r *request) (out budgetSummary, err error)
 	if err != nil {
 		return out, err
 	}
-	out.Outermost, out.AtRisk = named[:len(outermost)], named[len(outermost):]
-	return out, nil
-}
-
-type pendingSummary struct {
-	Count, Mine int // at most maxPendingCounted, except the whole tenant's Count
-	Rows        []pendingRow
-}
-
-// Capped reports whether a count can be higher.
-func (pendingSummary) Capped(count int) bool { return count >= maxPendingCounted }
-
-type pendingRow struct {
-	*oversight.Approval
-	AgentName string
-	Summary   display.Summary
-	Mine      bool
-}
-
-// summarizePending lists the requests that wait for the person first.
-func (c *Console) summarizePending(r *request) (out pendingSummary, err error) {
-	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		filter := queueFilter{viewer: r.Human, involving: r.requestsOf(), state: kind.StatePending}
-		all, _ := filter.list(state, maxPendingCounted)
-		filter.waitingFor = r.Human
-		mine, _ := filter.list(state, maxPendingCounted)
-		out.Count, out.Mine = max(len(all), len(mine)), len(mine)
-		if out.Capped(out.Count) && filter.involving.IsZero() { // keys are much cheaper than requests
-			out.Count = 0
-			state.Scan(oversight.TableByState, []byte{byte(kind.StatePending)}, nil, false, func(_, _ []byte) bool { out.Count++; return true })
-		}
-		agents := make(map[nhi.ID]string)
-		state.TakeTurns(r.Context(), r.Human)
-		for _, a := range append(mine, all...) {
-			if len(out.Rows) == cardRows || slices.ContainsFunc(out.Rows, func(row pendingRow) bool { return row.ID == a.ID }) {
-				continue
-			}
-			if agents[a.Agent] == "" {
-				agents[a.Agent] = identityName(state, a.Agent)
-			}
-			out.Rows = append(out.Rows, pendingRow{a, agents[a.Agent], state.Summary(a), kind.HasID(a.Eligible, r.Human)})
+	out.AtRisk = named[len(outermost):]
+	err = c.indexSource(r.Context(), r.Tenant, cretov1.Consistency_CONSISTENCY_STALE)(func(s budgetindex.State) error {
+		for _, row := range named[:len(outermost)] {
+			out.Outermost = append(out.Outermost, c.newSpendRow(s, row))
 		}
 		return nil
 	})
 	return out, err
+}
+
+// spendRow is an account that has a budget or a quota.
+type spendRow struct {
+	budgetRow
+	Main   budgetView // its tightest money budget, or else its tightest quota
+	Trend  spendTrend
+	Others []budgetView
+}
+
+func (c budgetPages) newSpendRow(s budgetindex.State, row budgetRow) spendRow {
+	candidates := slices.DeleteFunc(row.Views(), func(b budgetView) bool { return b.Currency == "" })
+	if len(candidates) == 0 {
+		candidates = row.Views()
+	}
+	main := tightest(candidates)
+	others := slices.DeleteFunc(row.MoneyFirst(), func(b budgetView) bool { return b == main })
+	return spendRow{budgetRow: row, Main: main, Trend: readTrend(c.meter, s.View, main, s.Now), Others: others}
 }
 
 // countDenials counts the denials since a time. It reads only those after the person's last count.

@@ -25,6 +25,7 @@ type queueFilter struct {
 	involving  nhi.ID
 	waitingFor nhi.ID
 	state      kind.State
+	usable     bool // only those whose approval could take effect
 	agent      nhi.ID
 	operation  string
 	search     string
@@ -67,7 +68,7 @@ func (f *queueFilter) matches(state *approvalapi.State, a *oversight.Approval) b
 	inView := f.owners != a.Owner.IsZero() || a.Owner == f.viewer && a.State == kind.StatePending
 	return inView && (f.waitingFor.IsZero() || kind.HasID(a.Eligible, f.waitingFor)) && (f.state == 0 || a.State == f.state) &&
 		(f.agent.IsZero() || a.Agent == f.agent) && (f.operation == "" || a.Action.Operation == f.operation) &&
-		(f.search == "" || calls.Match(f.search, requestSearchText(state, a)))
+		(f.search == "" || calls.Match(f.search, requestSearchText(state, a))) && (!f.usable || isUsable(state, a))
 }
 
 func requestSearchText(state *approvalapi.State, a *oversight.Approval) string {

@@ -11,8 +11,8 @@ import (
 	"github.com/creto-systems/creto/test/fakes/provider"
 )
 
-// budgetRequest: Eve spends her 5 USD and asks for more. Her manager gets a mail and approves, and
-// Eve's session carries on.
+// budgetRequest: Eve spends her 5 USD, and she and her manager are told. She asks for more. Her manager
+// gets a mail and approves, and Eve's session carries on.
 func budgetRequest(t *testing.T, c *company) {
 	eve, mia := c.people["eve"], c.people["mia"]
 	mia.signIn(t)
@@ -32,6 +32,10 @@ func budgetRequest(t *testing.T, c *company) {
 		}
 	}
 	largeCall().want(t, http.StatusBadRequest, "budget_exceeded", "creto budget request")
+
+	eve.awaitMail(t, "You are blocked by the budget of eve-agent")
+	mia.awaitMail(t, "eve@example.com is blocked by the budget of eve-agent")
+	wantText(t, mia.read(t, c.console("/overview")), "eve@example.com|is blocked by the budget of|eve-agent")
 
 	wantText(t, eve.creto(t, "budget", "request", "+20USD", "--reason", "Finishing the migration"), "mia")
 	largeCall().want(t, http.StatusBadRequest, "budget_exceeded")

@@ -120,6 +120,8 @@ func (h *handbook) monthEnd(t *testing.T) {
 	find(t, h.run(t, "creto inference reconcile", "req_direct"), `matched +[1-9]`)
 
 	hash := find(t, h.run(t, "creto price add-model"), `price approve (\w{64})`)
+	h.people["deputy"].awaitMail(t, `(?s)Approve new prices.*platform-lead proposes.*/prices`)
+	wantText(t, h.people["deputy"].read(t, h.c.console("/overview")), "Approve new prices")
 	h.people["deputy"].shell = h.people["deputy"].with("HASH=" + hash)
 	h.run(t, "creto price approve", "|birch|", "Confirmed by "+address("deputy"), "active")
 }
@@ -153,6 +155,7 @@ func (h *handbook) change(t *testing.T) {
 	h.people["ci"] = &person{shell: checkout("first-job")}
 	page := find(t, h.run(t, "creto apply", "differences found"), `https://\S+/requests/\d+`)
 	deputy.awaitMail(t, page)
+	wantText(t, deputy.read(t, h.c.console("/overview")), "Review change request")
 	wantText(t, deputy.read(t, h.c.console("/requests")), "|config|")
 	wantText(t, deputy.confirm(t, &sender{page: page}), "|Limit|40.00 USD|")
 	checkout("second-job").wantApplied(t, "-f", "config")

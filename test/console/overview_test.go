@@ -87,7 +87,8 @@ func TestOverview(t *testing.T) {
 	if len(rows) != 1 || rows[0].Spent != "1000.00" || rows[0].Over != "999.00" || rows[0].Remaining != "49.00" {
 		t.Errorf("budget get: got %+v, want 1000.00 spent, 999.00 over and 49.00 remaining", rows)
 	}
-	page := admin.get("overview", 200, "Spent this month", "9.60 USD", "of 150.00 in 2 budgets", "2 refused today", "No request is waiting", " of 3 voters")
+	page := admin.get("overview", 200, "Spent this month", "9.60 USD", "of 150.00 in 2 budgets", "2 refused today", " of 3 voters",
+		"You are blocked by the budget of scout", "scout in research\n  blocked", "1.00 USD a day without the overage")
 	if got, want := find(`id="risk-([^"]*)`, page), []string{ids["scout"], ids["pitch"], ids["miner"]}; !slices.Equal(got, want) {
 		t.Errorf("near their limit: got %v, want %v", got, want)
 	}
@@ -96,7 +97,7 @@ func TestOverview(t *testing.T) {
 	for _, query := range []string{"", "&account=research", "&account=miner"} {
 		wantTable(member, query, "/research 0 100 8.6 0 91.4", research[2])
 	}
-	page = member.get("overview", 200, "miner", "4.50 USD", "running low")
+	page = member.get("overview", 200, "Nothing is waiting for you", "miner", "4.50 USD", "running low")
 	for _, other := range []string{"scout", "pitch", "sales"} {
 		if strings.Contains(page, other) || strings.Contains(page, ids[other]) {
 			t.Errorf("a member's overview shows %s", other)
@@ -160,6 +161,13 @@ func TestOverview(t *testing.T) {
 	}
 	admin.get("budgets?account=research", 200, "At this rate it lasts")
 	admin.get("overview", 200, "900 of 1,000 tokens per month", "Refused today1 ", "40.50 USD", "of 150.00 in 2 budgets")
+	// A team shows its money first, even if another quota is tighter.
+	d.creto(t, "quota", "set", "research", "tokens", "10", "--period", "month")
+	d.creto(t, "usage", "add", "tokens=9", "--agent", "scout")
+	row := find(`id="spend-`+ids["research"]+`"(.*?)</li>`, admin.get("overview", 200, "0.14 USD a day"))[0]
+	if money, quota := strings.Index(row, ">USD<"), strings.Index(row, ">tokens<"); money < 0 || quota < money {
+		t.Errorf("want the budget and then the quota in:\n%s", row)
+	}
 	admin.get("budgets?account=counter", 200, "1,000 tokens", "1 refused today")
 	var agent struct{ ID string }
 	check(t, json.Unmarshal([]byte(d.creto(t, "agent", "show", "counter", "-o", "json")), &agent))
@@ -167,6 +175,10 @@ func TestOverview(t *testing.T) {
 	if got := admin.get("budgets?format=csv&account=counter", 200); !strings.Contains(got, ",1,,month,block,,,,,,") || !strings.Contains(got, ",tokens,1000,900,0,100") {
 		t.Errorf("got %s, want the quota only in its own columns", got)
 	}
+
+	d.creto(t, "dev", "clock", "advance", "next-month")
+	d.creto(t, "usage", "add", "cost_usd=5000000000", "--agent", "closer")
+	newViewer(t, d, "dev-owner").get("overview", 200, "5.00 USD a day, up from 1.", "0.00 USD a day, down from 0.0", "Nothing is waiting for you")
 }
 
 // seedForecast moves to day 7 of a month, on which sales has spent 79% and research 1%. The agent

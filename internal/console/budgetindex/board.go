@@ -36,6 +36,8 @@ type Budget struct {
 	budgets.Unit
 	RunsOut int64 // ns; 0 unless it will run out before it resets
 	Lasts   bool  // until it resets; false if that is unknown
+	// Blocking means that it has refused a call today, and would again. Only a Row's budgets have it.
+	Blocking bool
 }
 
 // Counted is the part of the spending that reduces what remains. The rest is Over.
@@ -65,6 +67,8 @@ type holder struct {
 	chain   []nhi.ID // of a delegation: the identities from its root down
 	agent   nhi.ID   // zero unless exactly one agent spends here
 	created uint64
+	// customer means that the account is that of a workload's customer.
+	customer bool
 
 	parent   *holder // the nearest one of the same kind
 	children []*holder
@@ -88,10 +92,12 @@ type Board struct {
 	links    map[nhi.LinkID]*holder
 	nearest  map[nhi.LinkID]*holder // by valid link, the last one of its chain that has a budget
 	owners   map[nhi.LinkID]nhi.ID  // by valid link, the root of its chain
+	people   map[nhi.LinkID]nhi.ID  // the same, if the root is a person
 	active   map[nhi.ID]int64       // by owner, the time of the last update that found an event
 	members  map[nhi.ID]*owned.Set
 	shared   map[*holder]bool // accounts at which several agents spend
 	refusals refusals
+	blocks   map[*holder][]block // by the holder of the limit, and by the account that is stopped
 }
 
 // update brings the board up to a state. It ignores a state that is older than the board.
@@ -114,6 +120,7 @@ func (b *Board) update(ctx context.Context, s State) error {
 	if err != nil {
 		return err
 	}
+	b.findBlocks(s)
 	b.size, b.updatedAt = s.NextIndex(), s.Now
 	return nil
 }
@@ -199,7 +206,7 @@ func (b *Board) rebuild(s State) error {
 		meter: b.meter, refusals: b.refusals, builtAt: s.Now, staleAt: min(s.Now+int64(maxBoardAge), b.refusals.day.End),
 		accounts: make(map[nhi.ID]*holder), links: make(map[nhi.LinkID]*holder), nearest: make(map[nhi.LinkID]*holder),
 		owners: make(map[nhi.LinkID]nhi.ID), active: make(map[nhi.ID]int64), members: make(map[nhi.ID]*owned.Set),
-		shared: make(map[*holder]bool), usedAt: s.Now,
+		people: make(map[nhi.LinkID]nhi.ID), shared: make(map[*holder]bool), usedAt: s.Now,
 	}
 	if err := fresh.readAccounts(s); err != nil {
 		return err
@@ -220,7 +227,7 @@ func (b *Board) readAccounts(s State) error {
 	accounts, _ := meter.ListAccounts(s.View, nhi.ID{}, math.MaxInt)
 	slices.SortFunc(accounts, func(a, b meter.Account) int { return cmp.Compare(a.Depth, b.Depth) })
 	for _, a := range accounts {
-		h := &holder{account: a.ID, created: a.Created, parent: b.accounts[a.Parent]}
+		h := &holder{account: a.ID, created: a.Created, customer: a.Type == subaccount.AccountType, parent: b.accounts[a.Parent]}
 		switch {
 		case a.Depth == 0:
 			b.root = h
@@ -261,6 +268,9 @@ func (b *Board) addLinks(s State, ids []nhi.LinkID) error {
 	for _, chain := range chains {
 		id, link := chain.ID(), chain.Links[len(chain.Links)-1]
 		b.staleAt, b.owners[id], b.nearest[id] = min(b.staleAt, chain.Exp), chain.Root, b.nearest[link.Parent]
+		if chain.RootType == registry.Human {
+			b.people[id] = chain.Root
+		}
 		var agent nhi.ID
 		if oversight.ConfersOwnership(s.View, link) {
 			agent = link.Subject

@@ -42,5 +42,6 @@ func (b *Board) followPerson(s State, index uint64, touch func(*holder)) error {
 	b.active[body.Human] = s.Now
 	maps.DeleteFunc(b.members, func(id nhi.ID, set *owned.Set) bool { return id == body.Human || set.IsManager() })
 	maps.DeleteFunc(b.links, func(_ nhi.LinkID, h *holder) bool { return h.chain[0] == body.Human })
+	maps.DeleteFunc(b.people, func(_ nhi.LinkID, person nhi.ID) bool { return person == body.Human })
 	return b.addLinks(s, owned.Load(s.View, body.Human, s.Now).LiveLinks)
 }

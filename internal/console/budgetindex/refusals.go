@@ -3,11 +3,11 @@ package budgetindex
 import (
 	"cmp"
 	"context"
-	"errors"
+	"maps"
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/inference/retryid"
+	"github.com/creto-systems/creto/internal/metering/blocked"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -30,20 +30,47 @@ type refusals struct {
 	partial bool      // some were not read
 	recent  []refusal // counted reservations that can still be retried
 
-	byAccount map[nhi.ID]int     // that the event would have been charged to
-	byLink    map[nhi.LinkID]int // whose budget refused
+	byAccount map[nhi.ID]int      // that the event would have been charged to
+	byLink    map[nhi.LinkID]int  // whose budget refused
+	last      map[spender]refusal // of those that cannot be retried
+}
+
+// spender is a delegation at the account that it charges.
+type spender struct {
+	link    nhi.LinkID
+	account nhi.ID
 }
 
 type refusal struct {
 	leaf    *verify.Leaf
 	account nhi.ID
-	link    nhi.LinkID
+	detail  *kind.Refusal
+}
+
+// keepIfLast makes the refusal the last one of its spender, unless a later one is known.
+func (x refusal) keepIfLast(last map[spender]refusal) {
+	key := spender{x.leaf.Link, x.account}
+	if known, ok := last[key]; !ok || known.leaf.Index < x.leaf.Index {
+		last[key] = x
+	}
+}
+
+// lastOfEach returns each spender's last refusal.
+func (r *refusals) lastOfEach() map[spender]refusal {
+	last := maps.Clone(r.last)
+	for _, x := range r.recent {
+		x.keepIfLast(last)
+	}
+	return last
 }
 
 // update counts new refusals, and takes back those that were retried since.
 func (r *refusals) update(ctx context.Context, s State, zone *time.Location) error {
 	if s.Now >= r.day.End {
-		*r = refusals{day: meter.InstanceAt(kind.Day, 0, zone, s.Now), byAccount: make(map[nhi.ID]int), byLink: make(map[nhi.LinkID]int)}
+		*r = refusals{
+			day:       meter.InstanceAt(kind.Day, 0, zone, s.Now),
+			byAccount: make(map[nhi.ID]int), byLink: make(map[nhi.LinkID]int), last: make(map[spender]refusal),
+		}
 	}
 	found, partial, err := r.readNew(ctx, s)
 	if err != nil {
@@ -63,8 +90,10 @@ func (r *refusals) update(ctx context.Context, s State, zone *time.Location) err
 	r.add(final, 1)
 	r.recent = nil
 	for _, x := range final {
-		if isReservation(x.leaf) && s.Now-x.leaf.Time < int64(retryWindow) {
+		if blocked.IsReservation(x.leaf) && s.Now-x.leaf.Time < int64(retryWindow) {
 			r.recent = append(r.recent, x)
+		} else {
+			x.keepIfLast(r.last)
 		}
 	}
 	r.next = s.NextIndex()
@@ -75,7 +104,7 @@ func (r *refusals) update(ctx context.Context, s State, zone *time.Location) err
 func (r *refusals) add(list []refusal, n int) {
 	for _, x := range list {
 		r.byAccount[x.account] += n
-		r.byLink[x.link] += n
+		r.byLink[x.detail.Link] += n
 	}
 }
 
@@ -96,7 +125,7 @@ func (r *refusals) readNew(ctx context.Context, s State) (found []refusal, parti
 		}
 		for _, e := range page.Events {
 			if detail, err := kind.DecodeRefusal(e.Detail); err == nil && detail.Meter != "" && !isSpare(e) {
-				found = append(found, refusal{e.Leaf, cmp.Or(e.Leaf.Account, detail.Account), detail.Link})
+				found = append(found, refusal{e.Leaf, cmp.Or(e.Leaf.Account, detail.Account), detail})
 			}
 		}
 		q.Cursor, read = page.Next, read+ledger.MaxPage
@@ -104,12 +133,8 @@ func (r *refusals) readNew(ctx context.Context, s State) (found []refusal, parti
 	return found, q.Cursor != "", nil
 }
 
-func isReservation(leaf *verify.Leaf) bool {
-	return leaf.Kind == kind.CallReserve && leaf.Assurance == verify.AssuranceGateway
-}
-
 func isSpare(e *ledger.StoredEvent) bool {
-	if !isReservation(e.Leaf) {
+	if !blocked.IsReservation(e.Leaf) {
 		return false
 	}
 	signed, err := nhi.DecodeEvent(e.Payload)
@@ -118,23 +143,14 @@ func isSpare(e *ledger.StoredEvent) bool {
 
 // wasRetried reports whether a later reservation of the same call was granted, or counts as its refusal.
 func wasRetried(s State, leaf *verify.Leaf) (bool, error) {
-	if !isReservation(leaf) {
-		return false, nil
-	}
-	for id := retryid.Next(leaf.ID); ; id = retryid.Next(id) {
-		retry, err := s.Log.Request(s.Tenant().Slot, leaf.Agent, id)
-		if errors.Is(err, ledger.ErrNotFound) {
-			return false, nil
-		} else if err != nil {
+	for {
+		retry, err := blocked.NextAttempt(s.Log, leaf)
+		if retry == nil {
 			return false, err
 		}
-		// The agent can give this ID to an event of its own.
-		e, err := s.Log.Event(s.Tenant().Slot, retry.Index)
-		if err != nil || !isReservation(e.Leaf) {
-			return false, err
-		}
-		if retry.Outcome.Accepted() || retry.Outcome == verify.OutcomeQuotaExhausted {
+		if retry.Outcome.Code.Accepted() || retry.Outcome.Code == verify.OutcomeQuotaExhausted {
 			return true, nil
 		}
+		leaf = retry
 	}
 }

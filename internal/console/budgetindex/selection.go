@@ -19,6 +19,8 @@ type Row struct {
 	Refused int  // today, including subaccounts
 	Shared  bool // above a member's accounts; Refused counts only theirs
 	Managed bool // another person's account in a team that the member manages
+	// BlockedAbove means that the limit of an account above it blocks calls at this account.
+	BlockedAbove bool
 }
 
 // Selection is the part of a board that one person can see.
@@ -121,6 +123,7 @@ func (s Selection) row(h *holder, refused int) Row {
 	if s.own == nil || s.own.Agents[h.agent] {
 		row.Agent = h.agent
 	}
+	s.markBlocks(h, &row)
 	return row
 }
 

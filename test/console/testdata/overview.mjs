@@ -12,6 +12,7 @@ await browse(async (newPage) => {
   creto("role", "set", "ada", "tenant-admin");
   await enroll(page, "ada", "overview");
   await page.getByText("2 refused today").first().waitFor();
+  await page.locator("#inbox").getByText("dev-owner is blocked by the budget of scout").waitFor();
   await checkPage(page, "overview");
 
   creto("usage", "add", "cost_usd=500000000", "--agent", "miner");
