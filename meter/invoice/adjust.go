@@ -22,6 +22,8 @@ type Adjustment struct {
 	Funds    []Return  `json:"funds,omitempty"`
 	// Allowances replace the included units of an earlier invoice that states them by calendar month.
 	Allowances []Allowance `json:"allowances,omitempty"`
+	// Billed does the same for the part of that invoice's period that was billed before it.
+	Billed []Allowance `json:"billed,omitempty"`
 	// Used is set if usage before the earlier invoice had used its allowances. It has their order,
 	// followed by that of Allowances.
 	Used []UseChange `json:"used,omitempty"`
@@ -78,6 +80,12 @@ func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error
 	for i, without := range [...][]uint64{a.Before, slices.Concat(a.Before, a.Reversed)} {
 		t := *earlier.Terms.WithAllowances(a.Allowances)
 		t.Fees, t.Funds, t.Without = slices.Clone(t.Fees), slices.Clone(t.Funds), without
+		if t.Billed != nil && len(a.Billed) > 0 {
+			billed := *t.Billed
+			part := (&Terms{Included: billed.Included}).WithAllowances(a.Billed)
+			billed.Included, billed.Allowances = part.Included, part.Allowances
+			t.Billed = &billed
+		}
 		for n, u := range a.Used {
 			t.setUsed(n, [...]price.Decimal{u.Before, u.After}[i])
 		}

@@ -39,7 +39,7 @@ type UseChange struct {
 
 // IncludedCorrection names the fee that corrects an invoice whose items apply included units by
 // calendar month. It is the difference to the amount that the subscription's periods give.
-const IncludedCorrection = "correction for included units per subscription period"
+const IncludedCorrection = "correction: included units renew with the subscription, not the calendar month"
 
 // Correction returns the fee named IncludedCorrection, if there is one.
 func (t *Terms) Correction() (Fee, bool) {

@@ -47,6 +47,12 @@ func Changes(was, is *Invoice) ([]Change, error) {
 	for _, i := range is.Items {
 		line("charge " + i.Charge).is = i.Amount
 	}
+	if fee, ok := correctionOf(was); ok {
+		line(IncludedCorrection).was = fee.Amount
+	}
+	if fee, ok := correctionOf(is); ok {
+		line(IncludedCorrection).is = fee.Amount
+	}
 	for _, b := range was.Balances {
 		line(LineBalance + b.Fund).was = b.Closing.String()
 	}
@@ -74,4 +80,11 @@ func customerOf(inv *Invoice) string {
 		return ""
 	}
 	return inv.Terms.Customer
+}
+
+func correctionOf(inv *Invoice) (Fee, bool) {
+	if inv.Terms == nil {
+		return Fee{}, false
+	}
+	return inv.Terms.Correction()
 }

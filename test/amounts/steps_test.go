@@ -236,8 +236,7 @@ func (r *run) issue(to time.Time, interim bool) bool {
 	if inv == nil {
 		return false
 	}
-	continuesPeriods := inv.Terms.Billed != nil && len(inv.Terms.Billed.Allowances) > 0
-	if asReleased && invoicing.StatesPeriods(inv) && !continuesPeriods {
+	if asReleased && invoicing.StatesPeriods(inv) {
 		panic("release 0.7 cannot read its invoice")
 	}
 	if _, ok := inv.Terms.Correction(); ok {

@@ -153,14 +153,26 @@ func TestCorrectionOfAnInterimInvoiceIsBilledOnce(t *testing.T) {
 	}
 }
 
+func TestReleasedClientFinishesAMonthThatStatesPeriods(t *testing.T) {
+	w, who := newBusyCustomer(t)
+	req := w.request(who, "")
+	req.Options.FromNs, req.Options.ToNs, req.Options.Interim = new(day(time.February, 1)), day(time.February, 10), true
+	if interim := w.parse(w.service.IssueInvoice(t.Context(), req)); interim.Net != "5.00" {
+		t.Errorf("got the interim invoice %s, want 5.00", interim.Net)
+	}
+	if final, readable := w.issueAsReleased(who, "2026-02"); final.Net != "31.00" || !readable {
+		t.Errorf("got %s for the rest of the month, readable %t; want 31.00", final.Net, readable)
+	}
+}
+
 func TestRerateRecomputesTheCorrection(t *testing.T) {
 	w, who := newBusyCustomer(t)
 	inv, _ := w.issueAsReleased(who, "2026-02")
 	cheaper := must(invoicing.ParseBook([]byte(strings.Replace(testBook, "{price: 0.05}", "{price: 0.02}", 1))))(t)
 	req := invoicing.RerateRequest{Source: invoicing.Source{Invoice: inv, Log: w.export(day(time.February, 1), day(time.March, 1)), Book: cheaper}}
 	w.online(asIs, func(s *invoicing.Service) {
-		if c := must(s.Rerate(t.Context(), req))(t); c.Credit != "3" {
-			t.Errorf("got the credit %q, want 3", c.Credit)
+		if c := must(s.Rerate(t.Context(), req))(t); c.Credit != "3" || c.Changes[1].Line != invoice.IncludedCorrection {
+			t.Errorf("got the credit %q with the changes %v, want 3 and the correction", c.Credit, c.Changes)
 		}
 	})
 	w.online(nil, func(s *invoicing.Service) {

@@ -118,7 +118,7 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 		e.Invoice.Details.Number = i.GetNumber()
 		a := invoice.Adjustment{Before: slices.DeleteFunc(slices.Clone(r.before), outside), Reversed: reversed}
 		if !req.byCalendarMonth {
-			if a.Allowances, a.Used, err = s.adjustedAllowances(ctx, h, &r, e); err != nil {
+			if err := s.addAdjustedAllowances(ctx, h, &r, e, &a); err != nil {
 				return err
 			}
 		}
@@ -250,7 +250,11 @@ func (s *Service) checkAdjustments(ctx context.Context, earlier []Source, inv *i
 		}
 		e, given := files[f.Adjusts.SHA256]
 		if !given {
-			s.warn(UncheckedAdjustment, "the amount of %q is not checked", f.Name)
+			if f.Adjusts.SHA256 == strings.ToLower(f.Adjusts.SHA256) {
+				s.warn(UncheckedAdjustment, "the amount of %q is not checked", f.Name)
+			} else { // see adjustmentWithoutPeriods
+				s.warn(Notice, "the amount of %q is not checked: it depends on the subscription's periods, which the invoice does not state", f.Name)
+			}
 			unchecked = append(unchecked, describeFee(f))
 			continue
 		}

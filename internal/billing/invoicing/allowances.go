@@ -201,35 +201,36 @@ func (s *Service) freeingLeaves(ctx context.Context, h *verify.CompletenessHeade
 	return indices, nil
 }
 
-// adjustedAllowances returns how reversals have changed the earlier use of an issued invoice's
-// allowances, or nil if they have not. more has those that apply although it does not state them.
-func (s *Service) adjustedAllowances(ctx context.Context, h *verify.CompletenessHeader, r *reversals, issued Source) (
-	more []invoice.Allowance, used []invoice.UseChange, err error,
-) {
+// addAdjustedAllowances gives an adjustment the allowances that apply to an issued invoice although
+// it does not state them, and how reversals have changed their earlier use, if they have.
+func (s *Service) addAdjustedAllowances(ctx context.Context, h *verify.CompletenessHeader, r *reversals, issued Source, to *invoice.Adjustment) error {
 	terms := issued.Invoice.Terms
 	ref, err := parseLogRef(issued.Invoice)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	before, after, err := s.earlierUse(ctx, h, r, ref.from, ref.to)
 	if err == nil && before.adjustByPeriods {
-		more, err = missingAllowances(issued, before.all)
+		to.Allowances, err = missingAllowances(issued, before.all)
+	}
+	if err == nil && len(to.Allowances) > 0 {
+		to.Billed, err = s.missingBilled(ctx, issued)
 	}
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	applied := slices.Concat(terms.Allowances, more)
+	applied := slices.Concat(terms.Allowances, to.Allowances)
 	stated := applied
 	if terms.Billed != nil { // an earlier invoice of the month can state another use
-		stated = slices.Concat(applied, terms.Billed.Allowances)
+		stated = slices.Concat(applied, terms.Billed.Allowances, to.Billed)
 	}
 	differs := func(a invoice.Allowance) bool {
 		return slices.ContainsFunc(slices.Concat(before.all, after.all), func(b invoice.Allowance) bool { return a.SamePeriod(b) && !a.Used.Equal(b.Used) })
 	}
 	if !slices.ContainsFunc(stated, differs) {
-		return more, nil, nil
+		return nil
 	}
-	return more, mapSlice(applied, func(a invoice.Allowance) invoice.UseChange {
+	to.Used = mapSlice(applied, func(a invoice.Allowance) invoice.UseChange {
 		used := func(list []invoice.Allowance) price.Decimal {
 			if i := slices.IndexFunc(list, a.SamePeriod); i >= 0 {
 				return list[i].Used
@@ -237,7 +238,25 @@ func (s *Service) adjustedAllowances(ctx context.Context, h *verify.Completeness
 			return a.Used
 		}
 		return invoice.UseChange{Before: used(before.all), After: used(after.all)}
-	}), nil
+	})
+	return nil
+}
+
+// missingBilled returns the allowances that the invoice before src in its period has applied, if src
+// does not state them.
+func (s *Service) missingBilled(ctx context.Context, src Source) ([]invoice.Allowance, error) {
+	if billed := src.Invoice.Terms.Billed; billed == nil || len(billed.Allowances) > 0 {
+		return nil, nil
+	}
+	periods, err := s.periodsOf(ctx, src.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	terms, err := withBilled(src, periods)
+	if err != nil {
+		return nil, err
+	}
+	return terms.Billed.Allowances, nil
 }
 
 // warnLaterUse warns if the next period's invoice is already issued, and has counted other included

@@ -59,7 +59,7 @@ func (s *Service) checkIncluded(ctx context.Context, src Source, done *checked) 
 		return uncheckedIncluded, ctx.Err()
 	case corrected && sameAmounts(inv, most) && sameAmounts(inv, least):
 		return uncheckedIncluded + ": the invoice applies them by calendar month, and its correction gives the right amount", nil
-	case corrected && !useKnown && isBetween(subtotal(inv), subtotal(most), subtotal(least)):
+	case corrected && !useKnown && (terms.Billed != nil || isBetween(subtotal(inv), subtotal(most), subtotal(least))):
 		return uncheckedIncluded + ": their correction depends on how many were used before the period", nil
 	case sameAmounts(inv, most) && sameAmounts(inv, least) && !(sameUsage(inv, most) && sameUsage(inv, least)):
 		return uncheckedIncluded + ": the invoice applies them by calendar month, which gives the right amount", nil
@@ -144,7 +144,8 @@ func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list all
 // withBilled returns an invoice's terms with what the cluster says was billed before in its period.
 func withBilled(src Source, list allowanceList) (*invoice.Terms, error) {
 	terms := *src.Invoice.Terms
-	if terms.Billed == nil || !list.billedStored {
+	// Without the earlier invoice, only a correction shows that the draft took it to follow the periods.
+	if _, corrected := terms.Correction(); terms.Billed == nil || !list.billedStored && !corrected {
 		return &terms, nil
 	}
 	own, err := parseRef(src.Invoice)
@@ -211,8 +212,12 @@ func recompute(ctx context.Context, src Source, terms *invoice.Terms) (*invoice.
 
 // sameAmounts compares more than the totals, because a discount or a wallet can absorb a difference.
 func sameAmounts(a, b *invoice.Invoice) bool {
-	sameBalances := invoice.Diff(&invoice.Invoice{Balances: a.Balances}, &invoice.Invoice{Balances: b.Balances}) == ""
-	return a.Total == b.Total && sameBalances && subtotal(a).Equal(subtotal(b))
+	return a.Total == b.Total && slices.EqualFunc(a.Balances, b.Balances, sameBalance) && subtotal(a).Equal(subtotal(b))
+}
+
+// sameBalance ignores credit that an invoice draws and also returns.
+func sameBalance(a, b invoice.Balance) bool {
+	return a.Closing.Equal(b.Closing) && a.Added.Equal(b.Added) && a.Expired.Equal(b.Expired) && a.Spent.Equal(b.Spent) && a.Over.Equal(b.Over)
 }
 
 // subtotal returns what a computed invoice's fees and usage cost before discounts, funds and adjustments.

@@ -42,7 +42,7 @@ func (s *Service) WithoutPeriods(ctx context.Context, req DraftRequest, inv *inv
 		return inv, nil
 	}
 	detail := ", as an earlier invoice of the month does"
-	if billed := inv.Terms.Billed; billed == nil || len(billed.Allowances) == 0 {
+	if !onlyBilledHasPeriods(inv.Terms) {
 		old, err := s.byCalendarMonth(ctx, req, inv)
 		if err != nil || sameAmounts(inv, old) {
 			return old, err
@@ -54,6 +54,12 @@ func (s *Service) WithoutPeriods(ctx context.Context, req DraftRequest, inv *inv
 	}
 	s.warn(Notice, "%w", UnreadableWarning(detail).Err)
 	return inv, nil
+}
+
+// onlyBilledHasPeriods reports whether a meter has periods in the part that was billed before, but
+// not in the whole month. Only the month's periods replace a correction in a review or an adjustment.
+func onlyBilledHasPeriods(t *invoice.Terms) bool {
+	return t.Billed != nil && slices.ContainsFunc(t.Billed.Allowances, func(a invoice.Allowance) bool { return !hasMeter(t.Allowances, a.Meter) })
 }
 
 // byCalendarMonth drafts an invoice without periods, with the fees that give it the amount of right.
@@ -92,7 +98,7 @@ func (s *Service) byCalendarMonth(ctx context.Context, req DraftRequest, right *
 // the fees that the release would compute.
 func adjustmentWithoutPeriods(f invoice.Fee, byCalendar []invoice.Fee) invoice.Fee {
 	a := *f.Adjusts
-	a.Allowances, a.Used = nil, nil
+	a.Allowances, a.Billed, a.Used = nil, nil, nil
 	if !slices.ContainsFunc(byCalendar, func(other invoice.Fee) bool { return isAdjustment(other) && effect(other) == effect(f) }) {
 		// No verifier can recompute the amount without the periods. A verifier looks up the earlier
 		// invoice by its hash in lower case, so it reports this line as unchecked, and not as wrong.

@@ -96,7 +96,15 @@ func (s *Service) ratedByPeriods(ctx context.Context, src Source, terms *invoice
 		return terms, nil
 	}
 	missing, err := missingAllowances(src, periods.all)
-	return terms.WithAllowances(missing), err
+	if err != nil {
+		return nil, err
+	}
+	src.Invoice = new(*src.Invoice) // leave the caller's invoice unchanged
+	src.Invoice.Terms = terms
+	if terms, err = withBilled(src, periods); err != nil {
+		return nil, err
+	}
+	return terms.WithAllowances(missing), nil
 }
 
 // refreshPayers returns an invoice's terms with the usage that is now assigned to its customer.
