@@ -112,7 +112,7 @@ func confirmableAt(active uint32, kind string) bool {
 	return slices.Contains(confirmable, kind) || kind == "book.activate" && active >= level.PriceApproval ||
 		active >= level.SelfService && slices.Contains([]string{"access.rules", "book.propose", "book.store", "team.managers"}, kind) ||
 		active >= level.Teams && kind == "team.set" || active >= level.ChangeRequests && kind == kindAcceptRequest ||
-		active >= level.SalesBooks && kind == "book.mark"
+		active >= level.SalesBooks && kind == "book.mark" || active >= level.AdminRenames && kind == "quota.account.rename"
 }
 
 // confirmedBy returns the index of the confirming event that an event names.

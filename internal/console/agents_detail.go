@@ -46,6 +46,7 @@ type agentView struct {
 	StoppedBy      string        // who set the kill switch, if the person may know
 	// ExchangesTokens means that it has no API key. It is set only for somebody who can manage it.
 	ExchangesTokens bool
+	Ownership       *ownership // nil unless it is a workload that the person can hand over
 
 	CanManage, CanEditBudget, CanStop, CanResume bool
 }
@@ -131,6 +132,15 @@ func (c *Console) agentPage(r *request, v *agentView) error {
 	if v.CanManage {
 		var err error
 		if v.ExchangesTokens, err = c.agentManager(r).ExchangesTokens(r.Context(), v.Info); err != nil {
+			return err
+		}
+	}
+	if v.CanManage && r.Roles.Has(roles.TenantAdmin) {
+		err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+			v.Ownership = readOwnership(state, v, r.Now)
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 	}

@@ -66,6 +66,7 @@ var (
 	changePrices = permission{task: "proposing or approving prices", allows: (*session).CanPrice}
 	changeTeams  = holding("creating or changing a team", roles.TenantAdmin)
 	changePeople = holding("changing a person's roles, details or passkeys", roles.TenantAdmin)
+	changeOwners = holding("handing over a workload", roles.TenantAdmin)
 	manageAgents = holding("creating, renewing or revoking agents", roles.TenantAdmin, roles.Registrar)
 	managePeople = holding("inviting or suspending people", roles.TenantAdmin, roles.Registrar)
 	resolveCalls = holding("resolving calls", roles.TenantAdmin)

@@ -164,6 +164,10 @@ type teamPage struct {
 	Team    *team // nil for a new team
 	Omitted int   // members
 	Form    teamForm
+
+	// These are set only for a tenant admin.
+	KeptElsewhere int    // people of its group who are in an earlier team
+	FirstGroup    string // of the first sign-in rule
 }
 
 func (c budgetPages) newTeamPage(r *request) error {
@@ -190,6 +194,11 @@ func (c budgetPages) teamPage(r *request) error {
 	}
 	if err := c.nameMembers(r, t); err != nil {
 		return err
+	}
+	if r.CanEditBudgets() && len(t.Rules.Rules) > 0 {
+		if err := c.addKeptElsewhere(r, &data); err != nil {
+			return err
+		}
 	}
 	return c.render(r, "team", page{Title: t.Name, Section: "teams", Data: data})
 }

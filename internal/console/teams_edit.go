@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	teamplan "github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/ledger/level"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -34,6 +35,7 @@ var (
 
 // teamForm holds a team's settings as its form shows them.
 type teamForm struct {
+	Name                                   string
 	Group, Budget, MemberBudget, Managers  string
 	Supervision, ApproverGroups, Approvers string   // only for a tenant admin; the groups are lines
 	OwnLogin, OtherPrograms                bool     // only for a tenant admin
@@ -99,6 +101,7 @@ func (c *Console) readTeamForm(r *request, t *team) (f teamForm, s teamSupervisi
 			f.MemberBudget = text(own[0].Limit, currency, own[0].Period.Span(own[0].Last))
 		}
 	}
+	f.Name = t.Name
 	f.Managers = listNames(t.Managers)
 	return f, s, nil
 }
@@ -141,7 +144,7 @@ func (c budgetPages) saveTeam(r *request) error {
 		if now := digestOf(rules); p.Result["rules"] != "" && now != p.Result["rules"] && now != p.Result["new rules"] {
 			return errRulesChanged
 		}
-		if r.PathValue("account") != "" {
+		if r.PathValue("account") != "" && p.Result["renamed"] == "" {
 			return nil
 		}
 		account, _ := nhi.ParseID(p.Result["account"]) // planTeam wrote it
@@ -208,6 +211,11 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		p.Result["notice"] += " It uses its own logins without supervision, so Creto sees none of its model or tool calls."
 	}
 	p.Result["account"] = t.Account.String()
+	if r.PathValue("account") != "" && r.PostForm.Has("name") && field("name") != old.Name {
+		if err := c.planRename(r, p, t, supervision.active); err != nil {
+			return err
+		}
+	}
 	budget, err := c.planTeamBudget(r, t, old, next)
 	if err != nil {
 		return err
@@ -237,6 +245,17 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		return nil
 	}
 	return budgets.Set(r.Context(), p, *budget.Remove)
+}
+
+func (c *Console) planRename(r *request, p *proposal, t *team, active uint32) error {
+	if active < level.AdminRenames {
+		return needsLevel(level.AdminRenames)
+	}
+	if err := c.checkTeamName(r, t.Account); err != nil {
+		return err
+	}
+	p.Result["renamed"] = "true"
+	return teamplan.Rename(r.Context(), p, t.Account, strings.TrimSpace(r.PostForm.Get("name")))
 }
 
 func (c budgetPages) planTeamBudget(r *request, t *team, old, next teamForm) (plan teamplan.BudgetPlan, err error) {

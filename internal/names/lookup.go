@@ -77,6 +77,6 @@ func getNames(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID,
 func entryOf(m *cretov1.NamedObject) Entry {
 	return Entry{
 		ID: ToID(m.GetId()), Name: m.GetName(), Type: m.GetType(), Status: m.GetStatus(),
-		Parent: ToID(m.GetParent()), Path: m.GetPath(), Index: m.GetIndex(),
+		Parent: ToID(m.GetParent()), Path: m.GetPath(), Index: m.GetIndex(), OriginalName: m.GetOriginalName(),
 	}
 }

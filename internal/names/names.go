@@ -34,7 +34,11 @@ type Entry struct {
 	Parent nhi.ID // accounts only
 	Path   string // accounts only: "/" for the root, "/team/bot" below it
 	Status string // identities only
-	Index  uint64 // the event whose addendum holds the name
+	Index  uint64 // the event whose addendum holds the name, or else OriginalName
+
+	// OriginalName is set if a tenant admin has renamed a team. It is the name from the team's creation,
+	// or from the authority's last rename.
+	OriginalName string
 }
 
 // Revoked reports whether the entry is a revoked identity.

@@ -1,4 +1,5 @@
-// Package setuprun defines the event by which runs of `creto setup` learn of each other.
+// Package setuprun defines the events by which runs of `creto setup` learn of each other, and name their
+// operator.
 package setuprun
 
 import (
@@ -15,7 +16,8 @@ import (
 // Kind starts or ends a run. The authority or a tenant admin signs it.
 const Kind = "setup.run"
 
-// tableRun has one row, with an empty key: the index of the last accepted event.
+// tableRun has the index of the last accepted Kind event under an empty key. Under an instance, it has
+// the operator's ID ‖ the end of their claim.
 const tableRun ledger.Table = 0x97
 
 // Body is the body of a Kind event.
@@ -49,7 +51,7 @@ func Kinds() []ledger.Kind {
 		_, err := Decode(ev)
 		return err
 	}
-	return []ledger.Kind{{Name: Kind, Since: level.SetupRuns, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true}}
+	return []ledger.Kind{{Name: Kind, Since: level.SetupRuns, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true}, operatorKind()}
 }
 
 type handler struct{}
@@ -58,11 +60,15 @@ func (handler) Name() string { return "setuprun" }
 
 func (handler) Tables() []ledger.Table { return []ledger.Table{tableRun} }
 
-func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
-	return ledger.Decision{}
+// Expire deletes an operator's claim.
+func (handler) Expire(_ ledger.View, t ledger.Timer, _ ledger.Stamp) ledger.Decision {
+	return ledger.Decision{Writes: []ledger.Write{{Table: tableRun, Key: t.Ref, Delete: true}}}
 }
 
-func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
+func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	if ev.Kind == OperatorKind {
+		return decideOperator(v, ev, at.Time)
+	}
 	if !ledger.ByTenantAdmin(v, ev) {
 		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
 	}

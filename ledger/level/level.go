@@ -181,5 +181,8 @@ const (
 	Escapes  = V8 // the ledger counts dangerous calls without a second person, and who is outside the rule
 	APICalls = V8 // tool calls are classified by the API routes and the inline code that they contain
 
-	LargeChanges = V8 // one confirmation covers a chain of parts, which the leader commits
+	LargeChanges   = V8 // one confirmation covers a chain of parts, which the leader commits
+	AdminRenames   = V8 // a tenant admin can rename a team
+	HandOvers      = V8 // a tenant admin can give any workload another owner
+	SetupOperators = V8 // the control record names the admin who ran setup
 )

@@ -58,7 +58,7 @@ func (b *CloseAccountBody) Check() error {
 }
 
 // RenameAccountBody is the body of `quota.account.rename`, whose addendum has the account's new name.
-// The tenant's authority signs it.
+// The tenant's authority signs it. From level 8, a tenant admin can rename a team.
 type RenameAccountBody struct {
 	Account nhi.ID `cbor:"1,keyasint"`
 }

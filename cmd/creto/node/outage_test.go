@@ -309,6 +309,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "ControlService.ReadControlRecord", as: token, req: &cretov1.ReadControlRecordRequest{Tenant: tenant, ToTimeNs: 1}},
 		{row: "ChangeService.RequestChange", as: token, req: &cretov1.RequestChangeRequest{Tenant: tenant}},
 		{row: "ChangeService.StoreChangeChunk", as: token, req: &cretov1.StoreChangeChunkRequest{Tenant: tenant}},
+		{row: "ChangeService.ClaimSetupRun", as: token, req: &cretov1.ClaimSetupRunRequest{Tenant: tenant, Instance: make([]byte, 8)}},
 		{row: "ChangeService.GetChange", as: token, req: &cretov1.GetChangeRequest{Tenant: tenant}},
 		{row: "ChangeService.WithdrawChange", as: token, req: &cretov1.WithdrawChangeRequest{Tenant: tenant}},
 		{row: "ChangeService.GetChangeSettings", as: token, req: &cretov1.GetChangeSettingsRequest{Tenant: tenant}},

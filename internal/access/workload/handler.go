@@ -116,15 +116,23 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	return unbind(v, decoded.(*UnbindBody).Name, rank, at)
 }
 
-func bind(v ledger.View, b *Binding, at ledger.Stamp) ledger.Decision {
-	chain, refused := validChain(v, b.Body.Link, at.Time)
+// checkDelegation returns why a new binding cannot have its delegation, or nil.
+func (b *Binding) checkDelegation(v ledger.View, now int64) *Refusal {
+	chain, refused := validChain(v, b.Body.Link, now)
 	switch {
 	case refused != nil:
-		return refused.decision()
+		return refused
 	case chain.Holder != b.Body.Agent:
-		return refusedHolder.decision()
+		return refusedHolder
 	case b.exceedsSigner(v, chain):
-		return refusedPrivileged.decision()
+		return refusedPrivileged
+	}
+	return nil
+}
+
+func bind(v ledger.View, b *Binding, at ledger.Stamp) ledger.Decision {
+	if refused := b.checkDelegation(v, at.Time); refused != nil {
+		return refused.decision()
 	}
 	if old, exists := Get(v, b.Body.Name); exists {
 		// Repeating a binding succeeds, also after a renewal, so that scripts can run again.
@@ -157,6 +165,9 @@ func rebind(v ledger.View, b *Binding, at ledger.Stamp) ledger.Decision {
 	old, ok := Get(v, b.Body.Name)
 	if !ok || old.Body.Agent != b.Body.Agent {
 		return bind(v, b, at)
+	}
+	if isHandOver(v, old, b) {
+		return handOver(v, old, b, at)
 	}
 	if b.Rank < old.Rank {
 		return refusedRank.decision()

@@ -19,6 +19,7 @@ var table = map[string]Row{
 	"change.part":                 {Confirmable: 8},
 	"change.request":              {},
 	"change.settings":             {Recorded: 7, Lost: true},
+	"setup.operator":              {},
 	"setup.run":                   {},
 
 	// Sign-in
@@ -111,7 +112,7 @@ var table = map[string]Row{
 	"quota.account":        {Confirmable: 7},
 	"quota.account.close":  {Confirmable: 7, Lost: true},
 	"quota.account.move":   {Recorded: 7, Mailed: 8, Confirmable: 7, Lost: true},
-	"quota.account.rename": {Recorded: 8},
+	"quota.account.rename": {Recorded: 8, Confirmable: 8},
 	"quota.close":          {},
 	"quota.correct":        {Confirmable: 7},
 	"quota.grant":          {Confirmable: 7},

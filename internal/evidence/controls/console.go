@@ -18,7 +18,8 @@ var (
 )
 
 func parseConsolePage(report string) *template.Template {
-	return template.Must(parsePage(report, "").Funcs(template.FuncMap{"splitChanges": splitChanges}).Parse(consoleText))
+	plainAuthor := strings.NewReplacer("(with the authority's key)", "(with the organization key)").Replace
+	return template.Must(parsePage(report, "").Funcs(template.FuncMap{"splitChanges": splitChanges, "plainAuthor": plainAuthor}).Parse(consoleText))
 }
 
 // Body returns the report as a part of the console's page, whose events it links to.

@@ -141,13 +141,23 @@ type described struct {
 
 func (d *deriver) writeChange(c described) {
 	row := Change{
-		Event: c.link.Index, Time: timeText(c.link.Time), Author: control.Author(c.link.Kind, d.name(c.actor)), AuthorID: c.actor.String(),
-		Kind: c.link.Kind, Text: visible(c.Text), Weakens: strings.Join(c.Weakens, ", "), SubjectID: idText(c.subject), Difference: c.difference,
+		Event: c.link.Index, Time: timeText(c.link.Time), AuthorID: c.actor.String(),
+		Author: d.withOperator(c.link.Index, control.Author(c.link.Kind, d.name(c.actor))),
+		Kind:   c.link.Kind, Text: visible(c.Text), Weakens: strings.Join(c.Weakens, ", "), SubjectID: idText(c.subject), Difference: c.difference,
 	}
 	d.summary.Changes.add(row)
 	if row.Weakens != "" {
 		d.summary.Weakening.add(row)
 	}
+}
+
+// withOperator adds to an event's author the admin who ran its setup. The chain States, which names
+// them, must have been read.
+func (d *deriver) withOperator(event uint64, author string) string {
+	if d.newer == nil || d.newer.operators[event].IsZero() {
+		return author
+	}
+	return control.WithOperator(d.name(d.newer.operators[event]), author)
 }
 
 // idText is empty for the zero ID.
@@ -224,6 +234,7 @@ func (d *deriver) finish() error {
 	slices.SortStableFunc(d.periods, func(a, b *period) int { return strings.Compare(a.Team, b.Team) })
 	for _, p := range d.periods {
 		p.From, p.To, p.Duration = timeText(p.from), timeText(p.to), durationText(p.to-p.from)
+		p.SetBy = d.withOperator(p.Event, p.SetBy)
 		if s.Periods.add(p.Period); p.Team != "" && p.Supervision != "enforce" {
 			s.Unenforced.add(p.Period)
 		}

@@ -26,6 +26,10 @@ type Unobserved struct {
 
 // addState applies a link of the chain States.
 func (n *newer) addState(l *control.Link, s *control.State) {
+	if s.Type == control.OperatorState {
+		n.operators[l.Index] = s.Subject
+		return
+	}
 	if n.event != nil && !n.event.link.SameEvent(l) {
 		n.settle()
 	}

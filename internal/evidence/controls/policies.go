@@ -21,14 +21,15 @@ type published struct {
 	previous *rules.Policy // nil for the default policy
 	from     int64
 	event    uint64
-	heading  string
+	author   string
+	time     int64 // of the event
 }
 
 // addPolicy notes the history's current policy, and returns its difference for the page.
 func (n *newer) addPolicy(l *control.Link, author string) string {
 	p := published{
 		Policy: n.history.Rules(), previous: n.policies[len(n.policies)-1].Policy, from: max(l.Time, n.from), event: l.Index,
-		heading: fmt.Sprintf("The policy of event %d, which %s published at %s", l.Index, author, timeText(l.Time)),
+		author: author, time: l.Time,
 	}
 	if l.Time <= n.from { // the last one was never in force in the period
 		n.policies = n.policies[:0]
@@ -59,7 +60,8 @@ func (n *newer) writePolicies() {
 		if p.previous == nil {
 			fmt.Fprint(n.policyFile, "==== The default policy\n\n")
 		} else {
-			fmt.Fprintf(n.policyFile, "==== %s\n\n== Its difference from the one before\n\n%s\n== Its text\n\n", p.heading, n.difference(p))
+			heading := fmt.Sprintf("The policy of event %d, which %s published at %s", p.event, n.withOperator(p.event, p.author), timeText(p.time))
+			fmt.Fprintf(n.policyFile, "==== %s\n\n== Its difference from the one before\n\n%s\n== Its text\n\n", heading, n.difference(p))
 		}
 		fmt.Fprintf(n.policyFile, "%s\n", visibleLines(p.Text(n.name)))
 	}

@@ -29,6 +29,7 @@ type newer struct {
 	*deriver
 	longArguments io.Writer
 	changes       map[uint64]described // of the period, by event
+	operators     map[uint64]nhi.ID    // who ran the setup that signed an event
 
 	coverage *control.Coverage
 	event    *described       // whose states are not settled yet
@@ -45,7 +46,8 @@ func (d *deriver) startVersion2() {
 	d.history = control.NewHistoryV2(d.name)
 	d.newer = &newer{
 		deriver: d, longArguments: d.files.open(LongArgumentsFile), changes: make(map[uint64]described),
-		coverage: control.NewCoverage(d.name), outside: make(map[nhi.ID]*stay), joined: make(map[nhi.ID]int64),
+		operators: make(map[uint64]nhi.ID),
+		coverage:  control.NewCoverage(d.name), outside: make(map[nhi.ID]*stay), joined: make(map[nhi.ID]int64),
 		policyFile: d.files.open(PoliciesFile), policies: []published{{Policy: rules.Default(), from: d.from}},
 	}
 	s := d.summary

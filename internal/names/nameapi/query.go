@@ -23,6 +23,8 @@ type state struct {
 	cfg  *Config
 }
 
+const teamType = "team"
+
 // entry returns an object without its name and path.
 func (s *state) entry(o object) (names.Entry, bool) {
 	switch o.kind {
@@ -77,9 +79,28 @@ func (q *query) add(id nhi.ID) {
 	if q.err = cmp.Or(q.err, err); r.name != "" && q.visible(e, r) {
 		e.Name = r.name
 	}
+	if q.kind == names.Account && e.Type == teamType {
+		q.addOriginalName(&e)
+	}
 	q.entries[id] = e
 	if !e.Parent.IsZero() {
 		q.add(e.Parent)
+	}
+}
+
+// addOriginalName also gives the entry that name's index. Release 0.7's setup takes a team with any
+// other index for one that it has renamed itself, and would create the team again.
+func (q *query) addOriginalName(e *names.Entry) {
+	account, _ := meter.LookupAccount(q.View, e.ID)
+	index := meter.OriginalNameIndex(q.View, account)
+	if index == e.Index {
+		return
+	}
+	original, err := q.readName(source{object{names.Account, e.ID}, index})
+	q.err = cmp.Or(q.err, err)
+	e.Index = index
+	if e.Name != "" {
+		e.OriginalName = original.name
 	}
 }
 

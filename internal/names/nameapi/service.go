@@ -258,7 +258,7 @@ func (s *Service) GetNames(ctx context.Context, req *cretov1.GetNamesRequest) (*
 }
 
 func message(e names.Entry, label string) *cretov1.NamedObject {
-	m := &cretov1.NamedObject{Id: e.ID[:], Name: e.Name, Type: e.Type, Status: e.Status, Path: e.Path, Label: label, Index: e.Index}
+	m := &cretov1.NamedObject{Id: e.ID[:], Name: e.Name, Type: e.Type, Status: e.Status, Path: e.Path, Label: label, Index: e.Index, OriginalName: e.OriginalName}
 	if !e.Parent.IsZero() {
 		m.Parent = e.Parent[:]
 	}

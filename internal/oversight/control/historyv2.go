@@ -55,6 +55,9 @@ func Author(kindName, signer string) string {
 	return signer
 }
 
+// WithOperator returns the author of a change that setup signed for an admin, given both names.
+func WithOperator(operator, signer string) string { return operator + " (with " + signer + ")" }
+
 // With returns one change for an event that is in both the chains Configuration and States.
 func (c Change) With(state Change) Change {
 	if state.Text == "" {

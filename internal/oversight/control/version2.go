@@ -120,6 +120,7 @@ const (
 	SignInState     = "sign-in"
 	GroupRolesState = "group-roles"
 	SwitchesState   = "switches"
+	OperatorState   = "operator" // its subject ran the setup that signed the link's event
 )
 
 // Kinds of links of the chain States.

@@ -156,13 +156,13 @@ func (m *controlMail) changes() (weakening, other []announcement, _ error) {
 		if c.Text = m.news(last[key], s, c.Text); c.Text == "" || isRoutine {
 			c = control.Change{}
 		}
-		addChange(s.Link, control.Author(s.Kind, m.name(s.Actor)), c.With(states[s.Index].Change))
+		addChange(s.Link, m.author(s.Kind, s.Actor, states[s.Index].operator), c.With(states[s.Index].Change))
 		delete(states, s.Index)
 		last[key] = s
 	}
 	for _, index := range slices.Sorted(maps.Keys(states)) {
 		s := states[index]
-		addChange(s.link, control.Author(s.link.Kind, m.name(s.actor)), s.Change)
+		addChange(s.link, m.author(s.link.Kind, s.actor, s.operator), s.Change)
 	}
 	for _, index := range m.Statuses {
 		if leaf, ok := m.Leaf(index); ok {
@@ -182,8 +182,16 @@ func (m *controlMail) changes() (weakening, other []announcement, _ error) {
 // stateChange is what one event did to the chain control.States.
 type stateChange struct {
 	control.Change
-	link  *control.Link
-	actor nhi.ID
+	link     *control.Link
+	actor    nhi.ID
+	operator nhi.ID // who ran the setup that signed it; can be zero
+}
+
+func (m *controlMail) author(kindName string, actor, operator nhi.ID) string {
+	if !operator.IsZero() {
+		return control.WithOperator(m.name(operator), m.name(actor))
+	}
+	return control.Author(kindName, m.name(actor))
 }
 
 // stateChanges returns the batch's changes to whom the rule covers, by event.
@@ -205,6 +213,10 @@ func (m *controlMail) stateChanges() map[uint64]stateChange {
 			settle()
 		}
 		open = stateChange{link: l, actor: s.Actor}
+		if s.Type == control.OperatorState { // an event's last link
+			open.operator = s.Subject
+			return
+		}
 		coverage.Add(l, s)
 	})
 	settle()

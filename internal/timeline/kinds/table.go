@@ -200,6 +200,8 @@ var table = map[string]Kind{
 		OCSF: "record/stated the counts of the control record"},
 	control.StatementKindV2: {Body: struct{}{},
 		OCSF: "record/stated the counts of the control record"},
+	setuprun.OperatorKind: {Body: setuprun.OperatorBody{},
+		OCSF: "record/recorded that {human} runs setup"},
 	setuprun.Kind: {Body: setuprun.Body{},
 		OCSF: "record/recorded a run of setup[, running {running}]"},
 

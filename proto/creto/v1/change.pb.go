@@ -622,6 +622,95 @@ func (x *GetChangeSettingsResponse) GetLargeRequests() bool {
 	return false
 }
 
+type ClaimSetupRunRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The instance in the sequence numbers of the process's events. The claim lasts two hours.
+	Instance      []byte `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClaimSetupRunRequest) Reset() {
+	*x = ClaimSetupRunRequest{}
+	mi := &file_creto_v1_change_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClaimSetupRunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClaimSetupRunRequest) ProtoMessage() {}
+
+func (x *ClaimSetupRunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClaimSetupRunRequest.ProtoReflect.Descriptor instead.
+func (*ClaimSetupRunRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ClaimSetupRunRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ClaimSetupRunRequest) GetInstance() []byte {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+type ClaimSetupRunResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClaimSetupRunResponse) Reset() {
+	*x = ClaimSetupRunResponse{}
+	mi := &file_creto_v1_change_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClaimSetupRunResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClaimSetupRunResponse) ProtoMessage() {}
+
+func (x *ClaimSetupRunResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClaimSetupRunResponse.ProtoReflect.Descriptor instead.
+func (*ClaimSetupRunResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{11}
+}
+
 var File_creto_v1_change_proto protoreflect.FileDescriptor
 
 const file_creto_v1_change_proto_rawDesc = "" +
@@ -669,13 +758,18 @@ const file_creto_v1_change_proto_rawDesc = "" +
 	"\aenabled\x18\x01 \x01(\bR\aenabled\x12\x1c\n" +
 	"\tproposers\x18\x02 \x03(\fR\tproposers\x12&\n" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12%\n" +
-	"\x0elarge_requests\x18\x04 \x01(\bR\rlargeRequests2\xb5\x03\n" +
+	"\x0elarge_requests\x18\x04 \x01(\bR\rlargeRequests\"\\\n" +
+	"\x14ClaimSetupRunRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
+	"\binstance\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\bR\binstance\"\x17\n" +
+	"\x15ClaimSetupRunResponse2\x87\x04\n" +
 	"\rChangeService\x12P\n" +
 	"\rRequestChange\x12\x1e.creto.v1.RequestChangeRequest\x1a\x1f.creto.v1.RequestChangeResponse\x12Y\n" +
 	"\x10StoreChangeChunk\x12!.creto.v1.StoreChangeChunkRequest\x1a\".creto.v1.StoreChangeChunkResponse\x12D\n" +
 	"\tGetChange\x12\x1a.creto.v1.GetChangeRequest\x1a\x1b.creto.v1.GetChangeResponse\x12S\n" +
 	"\x0eWithdrawChange\x12\x1f.creto.v1.WithdrawChangeRequest\x1a .creto.v1.WithdrawChangeResponse\x12\\\n" +
-	"\x11GetChangeSettings\x12\".creto.v1.GetChangeSettingsRequest\x1a#.creto.v1.GetChangeSettingsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x11GetChangeSettings\x12\".creto.v1.GetChangeSettingsRequest\x1a#.creto.v1.GetChangeSettingsResponse\x12P\n" +
+	"\rClaimSetupRun\x12\x1e.creto.v1.ClaimSetupRunRequest\x1a\x1f.creto.v1.ClaimSetupRunResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_change_proto_rawDescOnce sync.Once
@@ -689,7 +783,7 @@ func file_creto_v1_change_proto_rawDescGZIP() []byte {
 	return file_creto_v1_change_proto_rawDescData
 }
 
-var file_creto_v1_change_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_creto_v1_change_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_creto_v1_change_proto_goTypes = []any{
 	(*RequestChangeRequest)(nil),      // 0: creto.v1.RequestChangeRequest
 	(*RequestChangeResponse)(nil),     // 1: creto.v1.RequestChangeResponse
@@ -701,25 +795,29 @@ var file_creto_v1_change_proto_goTypes = []any{
 	(*WithdrawChangeResponse)(nil),    // 7: creto.v1.WithdrawChangeResponse
 	(*GetChangeSettingsRequest)(nil),  // 8: creto.v1.GetChangeSettingsRequest
 	(*GetChangeSettingsResponse)(nil), // 9: creto.v1.GetChangeSettingsResponse
-	(*Result)(nil),                    // 10: creto.v1.Result
-	(*ReadInfo)(nil),                  // 11: creto.v1.ReadInfo
+	(*ClaimSetupRunRequest)(nil),      // 10: creto.v1.ClaimSetupRunRequest
+	(*ClaimSetupRunResponse)(nil),     // 11: creto.v1.ClaimSetupRunResponse
+	(*Result)(nil),                    // 12: creto.v1.Result
+	(*ReadInfo)(nil),                  // 13: creto.v1.ReadInfo
 }
 var file_creto_v1_change_proto_depIdxs = []int32{
-	10, // 0: creto.v1.GetChangeResponse.results:type_name -> creto.v1.Result
-	11, // 1: creto.v1.GetChangeResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 2: creto.v1.GetChangeSettingsResponse.read:type_name -> creto.v1.ReadInfo
+	12, // 0: creto.v1.GetChangeResponse.results:type_name -> creto.v1.Result
+	13, // 1: creto.v1.GetChangeResponse.read:type_name -> creto.v1.ReadInfo
+	13, // 2: creto.v1.GetChangeSettingsResponse.read:type_name -> creto.v1.ReadInfo
 	0,  // 3: creto.v1.ChangeService.RequestChange:input_type -> creto.v1.RequestChangeRequest
 	2,  // 4: creto.v1.ChangeService.StoreChangeChunk:input_type -> creto.v1.StoreChangeChunkRequest
 	4,  // 5: creto.v1.ChangeService.GetChange:input_type -> creto.v1.GetChangeRequest
 	6,  // 6: creto.v1.ChangeService.WithdrawChange:input_type -> creto.v1.WithdrawChangeRequest
 	8,  // 7: creto.v1.ChangeService.GetChangeSettings:input_type -> creto.v1.GetChangeSettingsRequest
-	1,  // 8: creto.v1.ChangeService.RequestChange:output_type -> creto.v1.RequestChangeResponse
-	3,  // 9: creto.v1.ChangeService.StoreChangeChunk:output_type -> creto.v1.StoreChangeChunkResponse
-	5,  // 10: creto.v1.ChangeService.GetChange:output_type -> creto.v1.GetChangeResponse
-	7,  // 11: creto.v1.ChangeService.WithdrawChange:output_type -> creto.v1.WithdrawChangeResponse
-	9,  // 12: creto.v1.ChangeService.GetChangeSettings:output_type -> creto.v1.GetChangeSettingsResponse
-	8,  // [8:13] is the sub-list for method output_type
-	3,  // [3:8] is the sub-list for method input_type
+	10, // 8: creto.v1.ChangeService.ClaimSetupRun:input_type -> creto.v1.ClaimSetupRunRequest
+	1,  // 9: creto.v1.ChangeService.RequestChange:output_type -> creto.v1.RequestChangeResponse
+	3,  // 10: creto.v1.ChangeService.StoreChangeChunk:output_type -> creto.v1.StoreChangeChunkResponse
+	5,  // 11: creto.v1.ChangeService.GetChange:output_type -> creto.v1.GetChangeResponse
+	7,  // 12: creto.v1.ChangeService.WithdrawChange:output_type -> creto.v1.WithdrawChangeResponse
+	9,  // 13: creto.v1.ChangeService.GetChangeSettings:output_type -> creto.v1.GetChangeSettingsResponse
+	11, // 14: creto.v1.ChangeService.ClaimSetupRun:output_type -> creto.v1.ClaimSetupRunResponse
+	9,  // [9:15] is the sub-list for method output_type
+	3,  // [3:9] is the sub-list for method input_type
 	3,  // [3:3] is the sub-list for extension type_name
 	3,  // [3:3] is the sub-list for extension extendee
 	0,  // [0:3] is the sub-list for field type_name
@@ -738,7 +836,7 @@ func file_creto_v1_change_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_change_proto_rawDesc), len(file_creto_v1_change_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	ChangeService_GetChange_FullMethodName         = "/creto.v1.ChangeService/GetChange"
 	ChangeService_WithdrawChange_FullMethodName    = "/creto.v1.ChangeService/WithdrawChange"
 	ChangeService_GetChangeSettings_FullMethodName = "/creto.v1.ChangeService/GetChangeSettings"
+	ChangeService_ClaimSetupRun_FullMethodName     = "/creto.v1.ChangeService/ClaimSetupRun"
 )
 
 // ChangeServiceClient is the client API for ChangeService service.
@@ -43,6 +44,9 @@ type ChangeServiceClient interface {
 	WithdrawChange(ctx context.Context, in *WithdrawChangeRequest, opts ...grpc.CallOption) (*WithdrawChangeResponse, error)
 	// GetChangeSettings returns whether the tenant allows requests, and its proposers.
 	GetChangeSettings(ctx context.Context, in *GetChangeSettingsRequest, opts ...grpc.CallOption) (*GetChangeSettingsResponse, error)
+	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
+	// of one process. It needs a tenant admin's login and feature level 8.
+	ClaimSetupRun(ctx context.Context, in *ClaimSetupRunRequest, opts ...grpc.CallOption) (*ClaimSetupRunResponse, error)
 }
 
 type changeServiceClient struct {
@@ -103,6 +107,16 @@ func (c *changeServiceClient) GetChangeSettings(ctx context.Context, in *GetChan
 	return out, nil
 }
 
+func (c *changeServiceClient) ClaimSetupRun(ctx context.Context, in *ClaimSetupRunRequest, opts ...grpc.CallOption) (*ClaimSetupRunResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ClaimSetupRunResponse)
+	err := c.cc.Invoke(ctx, ChangeService_ClaimSetupRun_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ChangeServiceServer is the server API for ChangeService service.
 // All implementations must embed UnimplementedChangeServiceServer
 // for forward compatibility.
@@ -120,6 +134,9 @@ type ChangeServiceServer interface {
 	WithdrawChange(context.Context, *WithdrawChangeRequest) (*WithdrawChangeResponse, error)
 	// GetChangeSettings returns whether the tenant allows requests, and its proposers.
 	GetChangeSettings(context.Context, *GetChangeSettingsRequest) (*GetChangeSettingsResponse, error)
+	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
+	// of one process. It needs a tenant admin's login and feature level 8.
+	ClaimSetupRun(context.Context, *ClaimSetupRunRequest) (*ClaimSetupRunResponse, error)
 	mustEmbedUnimplementedChangeServiceServer()
 }
 
@@ -144,6 +161,9 @@ func (UnimplementedChangeServiceServer) WithdrawChange(context.Context, *Withdra
 }
 func (UnimplementedChangeServiceServer) GetChangeSettings(context.Context, *GetChangeSettingsRequest) (*GetChangeSettingsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetChangeSettings not implemented")
+}
+func (UnimplementedChangeServiceServer) ClaimSetupRun(context.Context, *ClaimSetupRunRequest) (*ClaimSetupRunResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ClaimSetupRun not implemented")
 }
 func (UnimplementedChangeServiceServer) mustEmbedUnimplementedChangeServiceServer() {}
 func (UnimplementedChangeServiceServer) testEmbeddedByValue()                       {}
@@ -256,6 +276,24 @@ func _ChangeService_GetChangeSettings_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ChangeService_ClaimSetupRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClaimSetupRunRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ChangeServiceServer).ClaimSetupRun(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ChangeService_ClaimSetupRun_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ChangeServiceServer).ClaimSetupRun(ctx, req.(*ClaimSetupRunRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ChangeService_ServiceDesc is the grpc.ServiceDesc for ChangeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -282,6 +320,10 @@ var ChangeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetChangeSettings",
 			Handler:    _ChangeService_GetChangeSettings_Handler,
+		},
+		{
+			MethodName: "ClaimSetupRun",
+			Handler:    _ChangeService_ClaimSetupRun_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -293,8 +293,11 @@ type NamedObject struct {
 	Path   string `protobuf:"bytes,6,opt,name=path,proto3" json:"path,omitempty"`
 	// The first of name, path and ID that refers to only this object.
 	Label string `protobuf:"bytes,7,opt,name=label,proto3" json:"label,omitempty"`
-	// Log index of the event whose addendum holds the name.
-	Index         uint64 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`
+	// Log index of the event whose addendum holds the name, or else original_name.
+	Index uint64 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`
+	// Set if a tenant admin has renamed a team: the name that it was created with, or that the
+	// tenant's authority last gave it.
+	OriginalName  string `protobuf:"bytes,9,opt,name=original_name,json=originalName,proto3" json:"original_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -385,6 +388,13 @@ func (x *NamedObject) GetIndex() uint64 {
 	return 0
 }
 
+func (x *NamedObject) GetOriginalName() string {
+	if x != nil {
+		return x.OriginalName
+	}
+	return ""
+}
+
 var File_creto_v1_name_proto protoreflect.FileDescriptor
 
 const file_creto_v1_name_proto_rawDesc = "" +
@@ -407,7 +417,7 @@ const file_creto_v1_name_proto_rawDesc = "" +
 	"\x10GetNamesResponse\x12/\n" +
 	"\aobjects\x18\x01 \x03(\v2\x15.creto.v1.NamedObjectR\aobjects\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xb5\x01\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xda\x01\n" +
 	"\vNamedObject\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -416,7 +426,8 @@ const file_creto_v1_name_proto_rawDesc = "" +
 	"\x06parent\x18\x05 \x01(\fR\x06parent\x12\x12\n" +
 	"\x04path\x18\x06 \x01(\tR\x04path\x12\x14\n" +
 	"\x05label\x18\a \x01(\tR\x05label\x12\x14\n" +
-	"\x05index\x18\b \x01(\x04R\x05index2\x99\x01\n" +
+	"\x05index\x18\b \x01(\x04R\x05index\x12#\n" +
+	"\roriginal_name\x18\t \x01(\tR\foriginalName2\x99\x01\n" +
 	"\vNameService\x12G\n" +
 	"\n" +
 	"LookupName\x12\x1b.creto.v1.LookupNameRequest\x1a\x1c.creto.v1.LookupNameResponse\x12A\n" +

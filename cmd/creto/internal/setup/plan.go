@@ -60,6 +60,7 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		Incomplete: report(finding{kind: pending}),
 		Ask:        s.Offer,
 		TrustNames: s.TrustNames,
+		Login:      s.Login,
 	})
 }
 

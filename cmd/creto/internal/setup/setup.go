@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
+	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -32,8 +33,9 @@ type Config struct {
 	Finalize, Rotate bool
 	// Overwrite and Unlock are as in [tenant.Turn].
 	Overwrite, Unlock bool
-	// TrustNames is as in [tenant.Config].
+	// TrustNames and Login are as in [tenant.Config].
 	TrustNames bool
+	Login      func(ctx context.Context, tenant nhi.ID) (string, error)
 	// NewPassphrase asks for the passphrase that a rotation sets.
 	NewPassphrase func(what string) (string, error)
 	// Offer asks about an optional step. It returns false if nobody can answer.

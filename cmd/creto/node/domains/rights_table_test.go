@@ -78,6 +78,7 @@ var rightsTable = map[string]rightsRow{
 	"supervision.gap":      {nobody, `{"agent":$SPARE,"type":"hook_missing"}`},
 	"control.statement":    {nobody, `{}`},
 	"control.statement.v2": {nobody, `{}`},
+	"setup.operator":       {nobody, `{"human":$TEAM,"instance":"0102030405060708"}`},
 	"setup.run":            {optedIn, `{"seen":1000000000,"record":$DIGEST}`},
 	"workload.starters":    {optedIn, `{"name":"bound","required":true}`},
 	"workload.unbind":      {deputies, `{"name":"bound"}`},
@@ -145,7 +146,7 @@ var rightsTable = map[string]rightsRow{
 	"quota.account.close":    {optedIn, `{"account":$TEAM,"reopen":true}`},
 	"quota.account.customer": {nobody, `{"id":$NEW,"parent":$TEAM,"type":"customer"}`}, // a node signs it only for a token
 	"quota.account.move":     {optedIn, `{"account":$TEAM,"parent":$ORG}`},
-	"quota.account.rename":   {nobody, `{"account":$TEAM}`},
+	"quota.account.rename":   {optedIn, `{"account":$TEAM}`},
 	"quota.grant":            {optedIn, `{"account":$TEAM,"meter":"tokens","period":5,"amount":1,"reason":"x"}`},
 	"quota.raise":            {optedIn, `{"account":$TEAM,"meter":"tokens","period":5,"by":1,"until":$SOON,"reason":"x"}`},
 	"quota.set":              {optedIn, `{"account":$TEAM,"meter":"tokens","period":5,"limit":2000,"mode":1}`},

@@ -130,6 +130,25 @@ func (s *Settings) useLogin(store *session.Store, r *session.Record) error {
 	return nil
 }
 
+// AdminToken returns the token of the user's login as an admin of a tenant, or "" if they have none.
+func (s *Settings) AdminToken(ctx context.Context, getenv func(string) string, tenant nhi.ID) (string, error) {
+	store, err := s.LoginStore(getenv)
+	if err != nil {
+		return "", nil // without a home directory there is no login
+	}
+	store = store.ForRole()
+	r, err := store.Load()
+	if errors.Is(err, session.ErrNoLogin) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	if r.Grant.Details.Tenant != tenant.String() || !slices.Contains(r.Grant.Roles, roles.TenantAdmin.String()) {
+		return "", nil
+	}
+	return store.Source(r).Token(ctx)
+}
+
 const asAgent = "creto.as_agent"
 
 // AsAgent marks a command that acts as the person's agent, so that it never gets a role token.

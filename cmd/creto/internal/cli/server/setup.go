@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // NewSetupCmd returns the "creto setup" command.
@@ -43,6 +44,8 @@ before it applies them.
 With --ssh, setup changes the hosts with your ssh and their sudo. It takes one node at a time, reloads
 it or drains and restarts it, and restores its settings if it fails. Without the flag, it prints the
 commands, and you run setup again after them.
+
+After "creto login URL --role tenant-admin", the control record names you for setup's changes.
 
 To replace a node, write another address in hosts. With "backups: s3://BUCKET/PREFIX", the cluster
 stores its backups there, and --test-restore checks the newest one without changing anything.
@@ -126,6 +129,9 @@ func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes b
 	cfg.Passphrase = func(what string, twice bool) (string, error) { return env.Passphrase(ctx, what, twice) }
 	cfg.Confirm = func() error { return confirmSetup(ctx, env, yes, "Apply the changes above?") }
 	cfg.Offer = func(question string) bool { return !yes && confirmSetup(ctx, env, false, question) == nil }
+	cfg.Login = func(ctx context.Context, tenant nhi.ID) (string, error) {
+		return env.Settings.AdminToken(ctx, env.Getenv, tenant)
+	}
 	cfg.Read = func(ctx context.Context, source string, limit int64) ([]byte, error) {
 		return cmdenv.ReadSource(ctx, env, source, limit)
 	}

@@ -50,10 +50,6 @@ func (t *run) lastRulesBody(text string) (*access.RulesBody, error) {
 	return s.Body(t.teams.of)
 }
 
-func sameOrder(a, b *access.RulesBody) bool {
-	return slices.EqualFunc(a.Rules, b.Rules, func(a, b access.Rule) bool { return a.Group == b.Group })
-}
-
 func hasAlerts(b *access.RulesBody) bool {
 	return slices.ContainsFunc(b.Budgets, func(b access.Budget) bool { return b.Alert })
 }
@@ -119,8 +115,17 @@ func (t *run) planRules(ctx context.Context) (*planItem, error) {
 			return nil, err
 		}
 	}
+	order := mergeOrder(accountsOf(base), accountsOf(stored), accountsOf(file))
+	switch {
+	case t.restored || !order.changedOutside:
+	case !order.changedInFile:
+		order.accounts = order.withoutFile
+		t.keep("order of the teams")
+	default:
+		overlap += ", order changed"
+	}
 	merged := &access.RulesBody{InferenceURL: file.InferenceURL}
-	for _, id := range ruleOrder(stored, file) {
+	for _, id := range order.accounts {
 		have, want, was, source := teamRule(stored, id), teamRule(file, id), teamRule(base, id), stored
 		i := slices.IndexFunc(t.File.Teams, func(team spec.Team) bool { return t.teams.of(team.Name) == id })
 		switch {
@@ -153,10 +158,13 @@ func (t *run) planRules(ctx context.Context) (*planItem, error) {
 		own := signinrule.OfAccount(source, id)
 		merged.Rules, merged.Budgets = append(merged.Rules, own.Rules...), append(merged.Budgets, own.Budgets...)
 	}
+	if sameSequence(accountsOf(stored), accountsOf(merged)) {
+		keepInterleaving(merged.Rules, stored)
+	}
 	if stored.InferenceURL != merged.InferenceURL {
 		step("change sign-in inference_url: %s", merged.InferenceURL)
 	}
-	if len(item.steps) == 0 && (t.restored || !sameOrder(base, file)) && !sameOrder(stored, merged) {
+	if !sameSequence(accountsOf(stored), accountsOf(merged)) {
 		step("change sign-in order of rules: as in the file")
 	}
 	if item.cluster = digest + overlap; len(item.steps) == 0 {
@@ -198,22 +206,6 @@ func (t *run) removeUsage(ctx context.Context, stored, last *access.RulesBody) (
 		})
 	})
 	return stored, changed, nil
-}
-
-// ruleOrder returns the accounts of all rules. The file's follow its order, and the others keep their places.
-func ruleOrder(stored, file *access.RulesBody) (accounts []nhi.ID) {
-	for _, r := range slices.Concat(stored.Rules, file.Rules) {
-		if !slices.Contains(accounts, r.Account) {
-			accounts = append(accounts, r.Account)
-		}
-	}
-	rest := file.Rules
-	for i, id := range accounts {
-		if slices.ContainsFunc(file.Rules, func(r access.Rule) bool { return r.Account == id }) {
-			accounts[i], rest = rest[0].Account, rest[1:]
-		}
-	}
-	return accounts
 }
 
 // readRules returns the stored rules, and a digest that is empty if there are none.

@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -24,19 +25,22 @@ type teamAccounts struct {
 	tenant nhi.ID
 	byID   map[nhi.ID]*teamAccount
 	found  map[string]nhi.ID
+	// renamedFrom has the earlier name of each team that the file renames.
+	renamedFrom map[string]string
 }
 
 // teamAccount is a team in the ledger.
 type teamAccount struct {
 	parent  nhi.ID
-	name    string // without its parent's
+	name    string // without its parent's; the console's renames do not change it
+	shown   string // the name from the console, if that is another
 	open    bool
-	renamed bool   // now, or by this run's plan
+	renamed bool   // by setup: earlier, or by this run's plan
 	was     string // the name that this run's plan replaces
 }
 
 func (t *run) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
-	a := &teamAccounts{tenant: t.id, byID: map[nhi.ID]*teamAccount{}, found: map[string]nhi.ID{}}
+	a := &teamAccounts{tenant: t.id, byID: map[nhi.ID]*teamAccount{}, found: map[string]nhi.ID{}, renamedFrom: map[string]string{}}
 	var ids []nhi.ID
 	created := map[nhi.ID]uint64{}
 	req := &cretov1.ListAccountsRequest{Tenant: t.id[:], PageSize: 1000}
@@ -56,7 +60,10 @@ func (t *run) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
 	}
 	for _, id := range ids {
 		entry, _ := directory.Get(id)
-		a.byID[id].name = entry.Name
+		a.byID[id].name = cmp.Or(entry.OriginalName, entry.Name)
+		if entry.Name != a.byID[id].name {
+			a.byID[id].shown = entry.Name
+		}
 		a.byID[id].renamed = entry.Index > created[id]
 	}
 	return a, nil
@@ -108,7 +115,7 @@ func (a *teamAccounts) topNames() team.Names {
 	taken := team.Names{}
 	for _, account := range a.byID {
 		if account.open && account.parent == a.tenant && account.was == "" {
-			_ = taken.Add(account.name) // existing teams can look alike
+			_ = taken.Add(cmp.Or(account.shown, account.name)) // existing teams can look alike
 		}
 	}
 	return taken
@@ -121,18 +128,43 @@ func (t *run) findTeams(ctx context.Context) (err error) {
 	}
 	for i, file := range t.File.Teams {
 		if file.RenamedFrom == "" {
+			file.RenamedFrom = t.renamedInConsole(file.Name)
+		}
+		if file.RenamedFrom == "" {
 			continue
 		}
+		t.teams.renamedFrom[file.Name] = file.RenamedFrom
 		if err := t.noteRename(file); err != nil {
 			return t.File.ErrorAt(fmt.Sprintf("teams[%d].renamed_from", i), "%v", err)
 		}
 	}
 	for _, file := range t.File.Teams {
-		if err := t.renameInState(t.formerName(file.Name), file.Name); err != nil {
+		if err := t.renameInState(t.teams.formerName(file.Name), file.Name); err != nil {
 			return fmt.Errorf("read %s: %w; restore the file, or delete it", StatePath(t.File.Path), err)
+		}
+		if account := t.teams.byID[t.teams.of(file.Name)]; account != nil && account.shown != "" && account.was == "" {
+			t.Kept(fmt.Sprintf("name of the team %s: changed to %s outside %s, and left as it is; you can write that name in the file",
+				file.Name, account.shown, t.File.Path))
 		}
 	}
 	return nil
+}
+
+// renamedInConsole returns the name that the file had for a team to which the console has given this
+// one, or "". A team that the file still lists, or that setup did not create, does not count.
+func (t *run) renamedInConsole(name string) string {
+	a := t.teams
+	if a.exists(a.of(name)) {
+		return ""
+	}
+	for id, account := range a.byID {
+		old := path.Join(path.Dir(name), account.name)
+		listed := slices.ContainsFunc(t.File.Teams, func(file spec.Team) bool { return file.Name == old || file.RenamedFrom == old })
+		if account.shown == path.Base(name) && account.parent == a.parentOf(name) && a.of(old) == id && !listed {
+			return old
+		}
+	}
+	return ""
 }
 
 func (t *run) noteRename(file spec.Team) error {
@@ -141,7 +173,7 @@ func (t *run) noteRename(file spec.Team) error {
 	old, current := a.byID[a.of(oldName)], a.byID[a.of(file.Name)]
 	reused := slices.ContainsFunc(t.File.Teams, func(other spec.Team) bool { return other.Name == oldName })
 	switch {
-	case !slices.Contains([]string{oldName, t.formerName(file.Name)}, file.RenamedFrom):
+	case !slices.Contains([]string{oldName, a.formerName(file.Name)}, file.RenamedFrom):
 		return fmt.Errorf("a rename cannot move a team into or out of another; write %s", oldName)
 	case current != nil && old != nil && !(reused && current.renamed):
 		return fmt.Errorf("the teams %s and %s both exist, and cannot be merged; choose another name; to swap two names, rename one team in each of three runs", oldName, file.Name)
@@ -151,6 +183,8 @@ func (t *run) noteRename(file spec.Team) error {
 		return fmt.Errorf("no team from this file is named %q; correct the name, or remove this key to create a new team", oldName)
 	case t.info.GetActiveLevel() < level.AccountRenames:
 		return fmt.Errorf("renaming a team needs feature level %d; upgrade every node and run setup with --finalize", level.AccountRenames)
+	case old.shown != "" && old.shown != path.Base(file.Name) && !t.Turn.Overwrite && !t.restored:
+		return fmt.Errorf("both this file and the console renamed the team %s, which is now %s; write that name, or pass --overwrite to apply the file's", oldName, old.shown)
 	}
 	old.was = oldName
 	old.name = path.Base(file.Name)
@@ -160,13 +194,10 @@ func (t *run) noteRename(file spec.Team) error {
 }
 
 // formerName returns a team's name without the renames that the file states.
-func (t *run) formerName(name string) string {
-	base := path.Base(name)
-	if i := slices.IndexFunc(t.File.Teams, func(file spec.Team) bool { return file.Name == name }); i >= 0 && t.File.Teams[i].RenamedFrom != "" {
-		base = path.Base(t.File.Teams[i].RenamedFrom)
-	}
+func (a *teamAccounts) formerName(name string) string {
+	base := path.Base(cmp.Or(a.renamedFrom[name], name))
 	if dir := path.Dir(name); dir != "." && dir != name {
-		return t.formerName(dir) + "/" + base
+		return a.formerName(dir) + "/" + base
 	}
 	return base
 }

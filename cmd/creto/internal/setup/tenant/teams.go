@@ -96,9 +96,13 @@ func (t *run) planAccounts(ctx context.Context) (items []*planItem, _ error) {
 				return team.CreateAccount(ctx, authority, id, t.teams.parentOf(file.Name), path.Base(file.Name))
 			}), "create account %s: %s", file.Name, team.AccountType)
 		case account.was != "":
+			text := "rename the team %s to %s; it keeps its ID and spend, and the rules that name it"
+			if account.shown == account.name {
+				text = "record that the file calls the team %s by its name from the console, %s"
+			}
 			item.add(checked(func(ctx context.Context) error {
 				return team.Rename(ctx, authority, id, path.Base(file.Name))
-			}), "rename the team %s to %s; it keeps its ID and spend, and the rules that name it", account.was, file.Name)
+			}), text, account.was, file.Name)
 			renames = append(renames, item)
 			item = &planItem{name: item.name, always: true}
 		}

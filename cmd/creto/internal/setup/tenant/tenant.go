@@ -29,7 +29,7 @@ const (
 	stepLimit        = 2 * time.Minute
 )
 
-// Config holds the inputs of NewPlan. All fields are required.
+// Config holds the inputs of NewPlan. All fields but Login are required.
 type Config struct {
 	File     *spec.File
 	Recovery *recovery.Data
@@ -49,6 +49,8 @@ type Config struct {
 	Ask func(question string) bool
 	// TrustNames accepts, with a warning, a person who signs in under a name that the file was waiting for.
 	TrustNames bool
+	// Login returns the token of the operator's login as an admin of the tenant, or "" if they have none. It can be nil.
+	Login func(ctx context.Context, tenant nhi.ID) (string, error)
 }
 
 // run is a connection to the tenant, and what setup has read with it.
@@ -58,6 +60,7 @@ type run struct {
 	conn      *creto.Client // with a read token, because cluster admins cannot read a tenant's people
 	token     nhi.Digest
 	authority *creto.Agent
+	instance  [8]byte // in the sequence numbers of the authority's events
 	info      *cretov1.GetTenantResponse
 	state     *State
 	restored  bool    // this is the first run after a restore
@@ -183,6 +186,9 @@ func (p *Plan) Apply(ctx context.Context) error {
 			return err
 		}
 	}
+	if len(p.Changes) > 0 && !p.isNew {
+		t.nameOperator(ctx)
+	}
 	if err := t.apply(ctx, p.items); err != nil {
 		return err
 	}
@@ -294,7 +300,10 @@ func (t *run) connect(ctx context.Context, admin *creto.Client) (err error) {
 	if t.info, err = t.getTenant(ctx, admin); err != nil {
 		return err
 	}
-	if t.authority, err = creto.NewAgent(creto.AgentConfig{Client: admin, Tenant: t.id, ID: file.ID, Signer: key, LedgerID: nhi.Digest(t.info.GetLedgerId())}); err != nil {
+	t.authority, err = creto.NewAgent(creto.AgentConfig{
+		Client: admin, Tenant: t.id, ID: file.ID, Signer: key, LedgerID: nhi.Digest(t.info.GetLedgerId()), Observe: t.noteInstance,
+	})
+	if err != nil {
 		return err
 	}
 	registered, err := t.identity(ctx, admin, file.ID)
@@ -311,9 +320,12 @@ func (t *run) connect(ctx context.Context, admin *creto.Client) (err error) {
 	}); err != nil {
 		return err
 	}
-	options := creto.Options{Addrs: t.Cluster.Addrs, CA: t.Cluster.CA, CAPEM: t.Cluster.CAPEM, Now: t.Cluster.Now, Token: token}
-	t.conn, err = creto.Dial(ctx, options)
+	t.conn, err = t.dial(ctx, token)
 	return err
+}
+
+func (t *run) dial(ctx context.Context, token string) (*creto.Client, error) {
+	return creto.Dial(ctx, creto.Options{Addrs: t.Cluster.Addrs, CA: t.Cluster.CA, CAPEM: t.Cluster.CAPEM, Now: t.Cluster.Now, Token: token})
 }
 
 // disconnect revokes the token. If that fails, the token expires by itself.

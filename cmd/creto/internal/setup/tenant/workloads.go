@@ -126,28 +126,29 @@ func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w sp
 	last := t.state.Applied[item.name]
 	teamMCP := active >= level.WorkloadEdits && (last.File == "" || strings.HasSuffix(last.File, withTeamMCP))
 	p := &workloadPlan{item: item, binding: binding, rights: t.File.Delegation(&team, &w, teamMCP)}
-	owners, _, err := t.findPeople(ctx, key+".owner", []string{w.Owner})
+	// A run that was interrupted while it created the agent has not recorded its ID.
+	own := binding != nil && item.cluster == names.ToID(binding.GetAgent()).String() && (item.cluster == last.Cluster || last.Started)
+	owner, err := t.mergeOwner(ctx, key, w, p, own)
 	if err != nil {
 		return nil, err
 	}
-	if len(owners) == 0 { // a mistyped name must not end the running jobs
+	if owner.inFile.IsZero() { // a mistyped name must not end the running jobs
 		item.file, item.steps = last.File, nil
 		return p, nil
 	}
-	p.rights.Owner.ID = owners[0]
+	p.rights.Owner.ID = owner.id
 	p.rights.TTL = workloadTTL
 	selector := w.Selector(t.File.URL)
-	item.file = fmt.Sprintf("%q %s %q %t %q", team.Name, owners[0], p.rights.Scopes[0].Actions, *p.rights.Supervised, selector)
+	item.file = fmt.Sprintf("%q %s %q %t %q", team.Name, owner.inFile, p.rights.Scopes[0].Actions, *p.rights.Supervised, selector)
 	if w.Customers != nil {
 		item.file += fmt.Sprintf(" %d", w.Customers.Create)
 	}
 	if teamMCP {
 		item.file += withTeamMCP
 	}
-	// A run that was interrupted while it created the agent has not recorded its ID.
-	own := binding != nil && item.cluster == names.ToID(binding.GetAgent()).String() && (item.cluster == last.Cluster || last.Started)
+	unchanged := item.file == last.File || owner.handedOver && withoutOwner(item.file) == withoutOwner(last.File)
 	switch {
-	case binding != nil && item.file == last.File && item.cluster == last.Cluster && !last.Started:
+	case binding != nil && unchanged && item.cluster == last.Cluster && !last.Started:
 		if binding.GetProblem() != "" {
 			t.waiting = append(t.waiting, t.File.ErrorAt(key, "%s", binding.GetProblem()))
 		}
@@ -155,12 +156,12 @@ func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w sp
 	case own && active >= level.WorkloadEdits:
 		item.steps = nil
 		item.add(func(ctx context.Context) error { return t.editWorkload(ctx, p, selector) },
-			"change the %s: team %s, owned by %s, %s; its running jobs keep their earlier rights for up to an hour", item.name, team.Name, w.Owner, describeRights(p.rights))
+			"change the %s: team %s, owned by %s, %s; its running jobs keep their earlier rights for up to an hour", item.name, team.Name, owner.name, describeRights(p.rights))
 	default:
 		p.creates = true
 		agent := agents.Spec{Name: w.Name, ParentAccount: t.teams.of(team.Name), Delegation: p.rights}
 		item.add(func(ctx context.Context) error { return t.createWorkload(ctx, agent, selector) },
-			"create the %s in team %s, owned by %s, %s", item.name, team.Name, w.Owner, describeRights(p.rights))
+			"create the %s in team %s, owned by %s, %s", item.name, team.Name, owner.name, describeRights(p.rights))
 	}
 	return p, nil
 }

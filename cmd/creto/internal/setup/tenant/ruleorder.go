@@ -1,0 +1,81 @@
+package tenant
+
+import (
+	"slices"
+
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// ruleOrder is the order of the accounts that have sign-in rules, in the cluster or in the file.
+type ruleOrder struct {
+	accounts    []nhi.ID // the file's teams follow its order, and the others keep their places
+	withoutFile []nhi.ID // the stored order, with the file's new teams
+
+	changedInFile  bool // since the last run
+	changedOutside bool // since the last run, and to another order than the file has
+}
+
+// mergeOrder takes the file's order at the last run, the stored one and the file's.
+func mergeOrder(base, stored, file []nhi.ID) ruleOrder {
+	reordered := slices.Clone(stored)
+	rest := common(file, stored)
+	for i, id := range stored {
+		if slices.Contains(file, id) {
+			reordered[i], rest = rest[0], rest[1:]
+		}
+	}
+	return ruleOrder{
+		accounts:       withNew(reordered, file),
+		withoutFile:    withNew(stored, file),
+		changedInFile:  !sameSequence(base, file),
+		changedOutside: !sameSequence(common(base, file), stored) && !sameSequence(stored, file),
+	}
+}
+
+// withNew adds each new team of the file before the one that follows it there, or else at the end.
+func withNew(order, file []nhi.ID) []nhi.ID {
+	order = slices.Clone(order)
+	at := len(order)
+	for _, id := range slices.Backward(file) {
+		if i := slices.Index(order, id); i >= 0 {
+			at = i
+		} else {
+			order = slices.Insert(order, at, id)
+		}
+	}
+	return order
+}
+
+// keepInterleaving restores the stored order of rules that were sorted by account. It differs if an
+// account has several rules, with another's between them. A new rule stays behind its predecessor.
+func keepInterleaving(rules []access.Rule, stored *access.RulesBody) {
+	position := func(r access.Rule) int {
+		return slices.IndexFunc(stored.Rules, func(s access.Rule) bool { return s.Group == r.Group && s.Account == r.Account })
+	}
+	keys, last := make(map[string]int), -1
+	for _, r := range rules {
+		if i := position(r); i >= 0 {
+			last = i
+		}
+		keys[r.Group] = last
+	}
+	slices.SortStableFunc(rules, func(a, b access.Rule) int { return keys[a.Group] - keys[b.Group] })
+}
+
+func accountsOf(rules *access.RulesBody) (accounts []nhi.ID) {
+	for _, r := range rules.Rules {
+		if !slices.Contains(accounts, r.Account) {
+			accounts = append(accounts, r.Account)
+		}
+	}
+	return accounts
+}
+
+// common returns the accounts of a list that the other has too.
+func common(list, other []nhi.ID) []nhi.ID {
+	return slices.DeleteFunc(slices.Clone(list), func(id nhi.ID) bool { return !slices.Contains(other, id) })
+}
+
+// sameSequence reports whether the accounts that both lists have are in the same order.
+func sameSequence(a, b []nhi.ID) bool { return slices.Equal(common(a, b), common(b, a)) }
