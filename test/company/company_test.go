@@ -61,6 +61,7 @@ var chapters = []chapter{
 	{name: "an admin's commands", story: adminCommands, needs: []string{budgetRaised}},
 	{name: "large changes", story: largeChanges, needs: []string{"an admin's commands"}},
 	{name: "a team is renamed", story: teamIsRenamed, needs: []string{"routine changes"}},
+	{name: "a reorganization", story: reorganization},
 	{name: "ways around the rule", story: waysAroundTheRule, needs: []string{"an admin's commands"}},
 	{name: "a service is sold", story: serviceIsSold, needs: []string{"every team"}},
 	{name: "weakening is announced", story: weakeningIsAnnounced},

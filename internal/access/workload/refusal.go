@@ -37,4 +37,12 @@ var (
 		fmt.Sprintf("the binding has %d unexpired tokens; reuse each token until it expires", MaxLiveTokens)}
 )
 
+// Explain returns the text with advice that the log's lacks.
+func (r *Refusal) Explain() string {
+	if r == refusedSuspended || r == refusedRevoked {
+		return r.Text + "; if its owner has left, a tenant admin can hand it over on its page in the console"
+	}
+	return r.Text
+}
+
 func (r *Refusal) decision() ledger.Decision { return meter.Refuse(r.Outcome, r.Text) }

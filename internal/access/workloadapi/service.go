@@ -66,7 +66,7 @@ func (s *Service) Exchange(ctx context.Context, tenant nhi.ID, jwt string) (*acc
 			return refuse("%v", err)
 		}
 		if refused := b.CanIssue(state.View, s.now(state)); refused != nil {
-			return refuse("binding %q: %s", b.Body.Name, refused.Text)
+			return refuse("binding %q: %s", b.Body.Name, refused.Explain())
 		}
 		g.Agent, g.Account, g.AgentName = b.Body.Agent, b.Body.Account, state.Name(b.Body.Agent)
 		g.InferenceURL = signin.Rules(state.View).InferenceURL
@@ -170,7 +170,7 @@ func (s *Service) describe(state accessapi.State, b *workload.Binding) *cretov1.
 	}
 	chain, refused := b.Delegation(state.View, s.now(state))
 	if refused != nil {
-		out.Problem = refused.Text
+		out.Problem = refused.Explain()
 		return out
 	}
 	link := chain.ID()

@@ -43,9 +43,9 @@ func (n *newer) addState(l *control.Link, s *control.State) {
 			n.coverage.Add(l, s)
 		}
 	case l.Time < n.to:
-		n.event.Text = "renamed the team " + n.renameText(s.Subject)
+		n.event.Text = n.renameText(s.Subject, "renamed the team %s to %s", "kept the name of the team %s")
 	default:
-		n.summary.Page.LaterRenames = append(n.summary.Page.LaterRenames, visible(n.renameText(s.Subject)))
+		n.summary.Page.LaterRenames = append(n.summary.Page.LaterRenames, visible(n.renameText(s.Subject, "%s to %s", "%s to the same name")))
 	}
 }
 
@@ -57,10 +57,15 @@ func (n *newer) startOf(l *control.Link) int64 {
 	return l.Time
 }
 
-func (n *newer) renameText(team nhi.ID) string {
+// renameText formats a team's old and new name. Setup records a name from the console by setting it again.
+func (n *newer) renameText(team nhi.ID, changed, same string) string {
 	names := cmp.Or(n.renamed, new(control.Renamed))
 	n.renamed = nil
-	return cmp.Or(names.Old, team.String()) + " to " + cmp.Or(names.New, n.name(team))
+	before, after := cmp.Or(names.Old, team.String()), cmp.Or(names.New, n.name(team))
+	if names.Old != "" && before == after {
+		return fmt.Sprintf(same, after)
+	}
+	return fmt.Sprintf(changed, before, after)
 }
 
 // settle adds what the states of one event have changed.

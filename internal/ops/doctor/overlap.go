@@ -100,7 +100,7 @@ func (r *Report) CheckOverlaps(o Overlaps) {
 		return cmp.Or(strings.Compare(a.Group, b.Group), strings.Compare(a.StricterGroup, b.StricterGroup))
 	}
 	for _, overlap := range slices.SortedFunc(maps.Keys(o.People), byGroups) {
-		c.addedIn(level.V7).warn("list the stricter team first in the set-up file, or remove them from one of the groups",
+		c.addedIn(level.V7).warn("list the stricter team first in the set-up file or on the console's Teams page, or remove them from one of the groups",
 			"%s: in the team of group %.64q, whose supervision is %s, although their group %.64q has %s",
 			firstNames(o.People[overlap]), overlap.Group, overlap.Supervision, overlap.StricterGroup, overlap.StricterSupervision)
 	}

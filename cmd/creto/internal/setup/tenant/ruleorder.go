@@ -48,17 +48,20 @@ func withNew(order, file []nhi.ID) []nhi.ID {
 }
 
 // keepInterleaving restores the stored order of rules that were sorted by account. It differs if an
-// account has several rules, with another's between them. A new rule stays behind its predecessor.
+// account has several rules, with another's between them. A new rule stays behind those before it.
 func keepInterleaving(rules []access.Rule, stored *access.RulesBody) {
 	position := func(r access.Rule) int {
 		return slices.IndexFunc(stored.Rules, func(s access.Rule) bool { return s.Group == r.Group && s.Account == r.Account })
 	}
-	keys, last := make(map[string]int), -1
+	keys := make(map[string]int)
+	latest := -1
 	for _, r := range rules {
-		if i := position(r); i >= 0 {
-			last = i
+		i := position(r)
+		latest = max(latest, i)
+		if i < 0 {
+			i = latest
 		}
-		keys[r.Group] = last
+		keys[r.Group] = i
 	}
 	slices.SortStableFunc(rules, func(a, b access.Rule) int { return keys[a.Group] - keys[b.Group] })
 }

@@ -210,8 +210,12 @@ func TestGatewayNamesClaudeModelsOfTheList(t *testing.T) {
 	for group, want := range map[string]string{"c": "opus=claude-sonnet-5", "s": ""} {
 		req := orPanic(http.NewRequestWithContext(t.Context(), http.MethodGet, r.url+"/inference/v1/models", nil))
 		req.Header.Set("Authorization", "Bearer "+r.person("member-of-"+group, group).login(200).Token)
-		resp := orPanic(http.DefaultClient.Do(req))
-		resp.Body.Close()
+		var resp *http.Response
+		r.await("the gateway", func() bool {
+			resp = orPanic(http.DefaultClient.Do(req))
+			resp.Body.Close()
+			return resp.StatusCode != http.StatusServiceUnavailable
+		})
 		if got := resp.Header.Get(claudemodel.Header); resp.StatusCode != http.StatusOK || got != want {
 			t.Errorf("group %s: got status %d and the models %q, want %q", group, resp.StatusCode, got, want)
 		}
