@@ -21,7 +21,7 @@ const OperatorKind = "setup.operator"
 
 const (
 	operatorLife  = 2 * time.Hour
-	timerOperator = "setup.operator" // Ref is the row's key
+	timerOperator = "setuprun.operator" // Ref is the row's key
 )
 
 // OperatorBody is the body of an OperatorKind event.

@@ -253,11 +253,12 @@ func TestConfirmableKindsAreAdministrative(t *testing.T) {
 		if !ledger.Confirmable(k.Name) || k.Name == request.KindAccept {
 			continue
 		}
-		if n++; !registry.Administrative(k.Name) && k.Name != approval.SetManagers && k.Name != approval.SetTeam || k.System || k.Class != ledger.Ask {
+		acceptsNoDelegation := k.Name == approval.SetManagers || k.Name == approval.SetTeam || k.Name == "quota.account.rename"
+		if n++; !registry.Administrative(k.Name) && !acceptsNoDelegation || k.System || k.Class != ledger.Ask {
 			t.Errorf("%s is not an administrative request of a tenant", k.Name)
 		}
 	}
-	if n != 35 {
-		t.Errorf("got %d confirmable kinds, want 35; is a name misspelled?", n)
+	if n != 36 {
+		t.Errorf("got %d confirmable kinds, want 36; is a name misspelled?", n)
 	}
 }
