@@ -4,14 +4,10 @@ package company
 
 import (
 	"net/url"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
-
-	"github.com/creto-systems/creto/test/cluster"
-	"github.com/creto-systems/creto/test/internal/expect"
 )
 
 // reorganization: with only a passkey, the admin renames a team, puts it first and gives a leaver's
@@ -48,13 +44,6 @@ func reorganization(t *testing.T, c *company) {
 	agent := find(t, admin.browser.Get(t, c.console("/agents?q=dunning")).Body, `/agents/\w{26}`)
 	admin.browser.Confirm(t, c.console(agent+"/owner"), url.Values{"owner": {address("otto")}})
 	c.modelsAt(c.hosts[0], c.jobToken(t, claims)).gpt(t, "Hello.").wantAnswer(t)
-
-	bin, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
-	expect.NoError(t, err)
-	released := &shell{bin: bin, owner: o.owner, home: o.home, env: o.env}
-	if r := released.try(t, "setup", "creto.yaml"); strings.Contains(r.stderr, "billing") || !strings.Contains(r.stdout+r.stderr, "creto.yaml") {
-		t.Errorf("the released setup must find the renamed team:\n%s", r)
-	}
 
 	admin.loginAs(t, "tenant-admin")
 	o.edit(t, "group: payouts, budget: 90USD/month, supervision: enforce", "group: payouts, budget: 90USD/month, supervision: enforce, managers: [otto@example.com]")

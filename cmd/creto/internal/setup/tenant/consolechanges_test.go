@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -54,7 +56,16 @@ func TestSetupKeepsANameFromTheConsole(t *testing.T) {
 		f.Set("passkey", "prepare")
 		ada.see(400, eng, f, want)
 	}
+	entry := func() names.Entry {
+		id := spec.TeamAccount(r.cfg.Recovery.Tenant, "eng")
+		e, _ := orPanic(names.Describe(t.Context(), r.reader().conn, r.cfg.Recovery.Tenant, names.Account, []nhi.ID{id}, 1)).Get(id)
+		return e
+	}
+	created := entry().Index
 	ada.confirm(eng, form("platform"))
+	if got := entry(); got.Index != created || got.Name != "platform" {
+		t.Errorf("got %+v, want the new name with the index %d, by which release 0.7's setup knows the team", got, created)
+	}
 	ada.see(200, eng, nil, `<h1 class="name"><bdi>platform<`)
 	r.apply()
 	r.wantKept("name of the team eng: changed to platform")
