@@ -40,6 +40,8 @@ var (
 	errArchive     = failure(http.StatusServiceUnavailable,
 		"This needs older events from the archive, which cannot be read now. The cluster is working. Ask an operator to run creto doctor.")
 	errInternal = failure(http.StatusInternalServerError, "The console could not complete the request. The node's log has the details.")
+	// errPanicked is errInternal for a fault that is already logged.
+	errPanicked = failure(errInternal.Status, "%s", errInternal.Message)
 
 	errSignedOut = errors.New("not signed in")
 	// errResponded ends a handler whose response is already written.
