@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -35,6 +36,7 @@ type Effects struct {
 	Changes   []control.Change // the entries that the control record would get
 	Workloads []string         // the names of those that would stop
 	Agents    []nhi.ID         // the other agents and services that would stop
+	Blocked   []Blocked        // by a limit; none of the above
 	Refusals  []Refusal        // the effects of those events are not included
 }
 
@@ -51,7 +53,7 @@ func changesAccess(name string) bool {
 	return slices.ContainsFunc(accessKinds, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
-// preparingKinds weaken and stop nothing, but a later event can depend on them. For example, a sign-in
+// preparingKinds change nobody's access, but a later event can depend on them. For example, a sign-in
 // rule needs an account with a budget.
 var preparingKinds = []string{meterkind.Account, meterkind.MeterDefine, meterkind.Set, registry.KindGuard, registry.KindRegister}
 
@@ -64,12 +66,17 @@ type preview struct {
 	record *record
 	// revokes is set once an event may have stopped an agent.
 	revokes bool
+
+	meter *meter.Meter
+	// exhausted caches exhaustedLimit. It is nil unless an event may have exhausted a limit.
+	exhausted map[nhi.ID]*meter.Counter
 }
 
-// Run previews events. It runs no handler after the last event that changes access, and none for usage
-// or billing. If it fails, or ctx ends, it also returns the effects that it has found until then.
+// Run previews events. It runs no handler after the last event that changes access or may exhaust a
+// limit, and none for usage or billing. If it fails, or ctx ends, it also returns the effects that it
+// has found until then.
 func Run(ctx context.Context, cfg Config, events []change.Event) (Effects, error) {
-	p := &preview{Config: cfg, after: newOverlay(cfg.View), record: &record{name: cfg.Name}}
+	p := &preview{Config: cfg, after: newOverlay(cfg.View), record: &record{name: cfg.Name}, meter: meter.New()}
 	err := p.run(ctx, events)
 	return p.Effects, err
 }
@@ -79,10 +86,16 @@ func (p *preview) run(ctx context.Context, events []change.Event) (err error) {
 	if err != nil {
 		return fmt.Errorf("find the admin: %w", err)
 	}
-	last := -1 // the last event that needs its handler
+	last, err := p.lastTightLimit(ctx, events) // the last event that needs its handler
+	if err != nil {
+		return err
+	}
+	if last >= 0 || slices.ContainsFunc(events, movesSpend) {
+		p.exhausted = make(map[nhi.ID]*meter.Counter)
+	}
 	for i, e := range events {
 		if changesAccess(e.Kind) && !slices.Contains(preparingKinds, e.Kind) {
-			last = i
+			last = max(last, i)
 		}
 	}
 	if last >= 0 {

@@ -18,20 +18,24 @@ const (
 	maxAgentLinks     = 256 // an agent's newest, as for a workload's binding
 )
 
-// findStops lists the workloads and agents that can act before the events, but not after them.
+// findStops lists the workloads and agents that can act before the events, but not after them, and
+// those that a limit would block.
 func (p *preview) findStops(ctx context.Context) error {
 	listed := make(map[nhi.ID]bool)
 	for _, b := range workload.List(p.View, "", math.MaxInt) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if !p.workloadRuns(p.after, b.Body.Name) && p.workloadRuns(p.View, b.Body.Name) {
-			p.Workloads = append(p.Workloads, b.Body.Name)
+		found, err := p.checkWorkload(b.Body.Name, b.Body.Agent)
+		if err != nil {
+			return err
+		}
+		if found {
 			listed[b.Body.Agent] = true
 		}
 	}
 	var cursor nhi.ID
-	for more := p.revokes; more; {
+	for more := p.revokes || p.exhausted != nil; more; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -41,13 +45,42 @@ func (p *preview) findStops(ctx context.Context) error {
 			if who.Type == registry.Human || who.Status != registry.Active || listed[who.ID] {
 				continue
 			}
-			if !p.agentActs(p.after, who.ID) && p.agentActs(p.View, who.ID) {
-				p.Agents = append(p.Agents, who.ID)
+			if err := p.checkAgent(who.ID); err != nil {
+				return err
 			}
 		}
 		more = len(page) == identitiesPerPage
 	}
 	return nil
+}
+
+// checkWorkload lists a workload if it stops or is blocked.
+func (p *preview) checkWorkload(name string, agent nhi.ID) (found bool, _ error) {
+	runs := p.workloadRuns(p.after, name)
+	if runs && p.exhausted == nil || !p.workloadRuns(p.View, name) {
+		return false, nil
+	}
+	if !runs {
+		p.Workloads = append(p.Workloads, name)
+		return true, nil
+	}
+	b, _ := workload.Get(p.after, name)
+	return p.noteBlocked(Blocked{Workload: name, Agent: agent}, b.Body.Account)
+}
+
+// checkAgent lists an agent if it stops or is blocked.
+func (p *preview) checkAgent(agent nhi.ID) error {
+	accounts := p.agentAccounts(p.after, agent)
+	acts := len(accounts) > 0
+	if acts && p.exhausted == nil || len(p.agentAccounts(p.View, agent)) == 0 {
+		return nil
+	}
+	if !acts {
+		p.Agents = append(p.Agents, agent)
+		return nil
+	}
+	_, err := p.noteBlocked(Blocked{Agent: agent}, accounts...)
+	return err
 }
 
 // workloadRuns follows the binding's own delegation, whatever others its agent has.
@@ -60,12 +93,22 @@ func (p *preview) workloadRuns(v ledger.View, name string) bool {
 	return refused == nil && usable(v, chain) && !isClosed(v, b.Body.Account)
 }
 
-func (p *preview) agentActs(v ledger.View, agent nhi.ID) bool {
+// agentAccounts returns the accounts of an agent's usable delegations, with the root for one that names
+// none. It is empty if the agent cannot act.
+func (p *preview) agentAccounts(v ledger.View, agent nhi.ID) (accounts []nhi.ID) {
 	identities := ledger.RegistryView(v)
-	return slices.ContainsFunc(registry.NewestLinksTo(identities, agent, maxAgentLinks), func(id nhi.LinkID) bool {
+	for _, id := range registry.NewestLinksTo(identities, agent, maxAgentLinks) {
 		chain, err := registry.ResolveChain(identities, id, v.NextIndex())
-		return err == nil && chain.Live(p.Now) == nil && usable(v, chain)
-	})
+		if err != nil || chain.Live(p.Now) != nil || !usable(v, chain) {
+			continue
+		}
+		named := namedAccounts(chain)
+		if len(named) == 0 {
+			named = []nhi.ID{v.Tenant().ID}
+		}
+		accounts = append(accounts, named...)
+	}
+	return accounts
 }
 
 // usable is false if a kill switch stops a chain, or if all the accounts that it names are closed.
@@ -73,13 +116,17 @@ func usable(v ledger.View, chain *registry.Chain) bool {
 	if _, stopped := oversight.Stopped(v, chain.Members()); stopped {
 		return false
 	}
-	var accounts []nhi.ID
+	accounts := namedAccounts(chain)
+	return len(accounts) == 0 || slices.ContainsFunc(accounts, func(id nhi.ID) bool { return !isClosed(v, id) })
+}
+
+func namedAccounts(chain *registry.Chain) (accounts []nhi.ID) {
 	for _, scope := range chain.Links[len(chain.Links)-1].Scopes {
 		if account, ok := oversight.ResourceAccount(scope.Resource); ok {
 			accounts = append(accounts, account)
 		}
 	}
-	return len(accounts) == 0 || slices.ContainsFunc(accounts, func(id nhi.ID) bool { return !isClosed(v, id) })
+	return accounts
 }
 
 // isClosed reports whether an account, or one above it, is closed.

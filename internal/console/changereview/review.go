@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	oversightkind "github.com/creto-systems/creto/oversight/kind"
 )
 
 // previewTimeout leaves time to show the page, so that any request can be rejected there.
@@ -65,6 +66,10 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 	r.addChanges(effects.Changes)
 	r.addStops("workload", len(effects.Workloads), func(i int) string { return quoted(effects.Workloads[i]) })
 	r.addStops("agent", len(effects.Agents), func(i int) string { return d.name(effects.Agents[i]) })
+	r.addBlocked(d, effects.Blocked)
+	if slices.ContainsFunc(events, func(e *event) bool { return e.Kind == oversightkind.Publish }) {
+		r.Stops = append(r.Stops, Line{Text: policyNotChecked})
+	}
 	r.addRefusals(effects.Refusals, events)
 	return r, nil
 }
@@ -77,34 +82,6 @@ func bookTexts(events []*event) map[nhi.Digest][]byte {
 		}
 	}
 	return texts
-}
-
-func (r *Review) addChanges(changes []control.Change) {
-	var others []string
-	for _, c := range changes {
-		if len(c.Weakens) > 0 {
-			r.Weakenings = append(r.Weakenings, c)
-		} else {
-			others = append(others, c.Text)
-		}
-	}
-	if len(others) > 0 {
-		text := either(len(r.Weakenings) > 0, "Other entries", "Entries") + " for the control record"
-		r.Recorded = folded(text, len(others), func(i int) string { return "You " + others[i] + "." })
-	}
-}
-
-// addStops names n things that stop.
-func (r *Review) addStops(noun string, n int, name func(i int) string) {
-	if n == 0 {
-		return
-	}
-	line := folded("This stops "+counted(n, noun)+".", n, name)
-	slices.Sort(line.Folded)
-	if n <= maxNamed {
-		line = Line{Text: "This stops the " + noun + either(n == 1, " ", "s ") + someOf(line.Folded, n) + "."}
-	}
-	r.Stops = append(r.Stops, line)
 }
 
 // addRefusals explains the first refusal, at which the request would end.
