@@ -1,12 +1,14 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/console/budgetindex"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/nhi"
@@ -19,10 +21,7 @@ import (
 // Each step asks the API, so it finds only what the person may read.
 func (c budgetPages) findAccount(r *request, text string) (nhi.ID, error) {
 	if id, err := nhi.ParseID(text); err == nil && !id.IsZero() {
-		if account, err := c.accountOfCustomer(r, id); err != nil || !account.IsZero() {
-			return account, err
-		}
-		return id, nil
+		return c.accountWithID(r, id)
 	}
 	for _, name := range []string{text, subaccount.Prefix + text} {
 		if account, err := c.accountNamed(r, name); err != nil || !account.IsZero() {
@@ -37,6 +36,20 @@ func (c budgetPages) findAccount(r *request, text string) (nhi.ID, error) {
 		return account, err
 	}
 	return nhi.ID{}, unknownAccount(r, text)
+}
+
+// accountWithID is findAccount for a text in the form of an ID, which a workload can also give a customer.
+func (c budgetPages) accountWithID(r *request, id nhi.ID) (nhi.ID, error) {
+	var visible bool
+	err := c.read(r, func(s budgetindex.Selection) { _, visible = s.Account(id) })
+	if err != nil || visible {
+		return id, err
+	}
+	if account, err := c.accountOfCustomer(r, id); err != nil || !account.IsZero() {
+		return account, err
+	}
+	account, err := c.accountNamed(r, subaccount.Prefix+id.String())
+	return cmp.Or(account, id), err
 }
 
 // accountNamed returns the zero ID if no account has the name or path.

@@ -12,6 +12,7 @@ import (
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
+	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -66,5 +67,30 @@ func TestCustomerNames(t *testing.T) {
 				t.Errorf("%s searched for %.40q, and the page has the customer's quota: %t", tt.who.name, tt.search, found)
 			}
 		}
+	})
+
+	t.Run("a bare ID finds what customer:ID finds", func(t *testing.T) {
+		ids := []string{"c-7", "4711", "eu/c-7", "8f14e45f-ceea-467f-a0e6-1d2c3b4a5968", newID(t).String()}
+		for _, id := range ids {
+			create := &meterkind.AccountBody{ID: subaccount.ID(s.ada.agent.account, id), Parent: s.ada.agent.account, Type: subaccount.AccountType}
+			must(s.authority.Do(t.Context(), meterkind.Account, must(create.Encode()), (&names.Personal{Name: subaccount.Prefix + id}).Addendum()...))
+		}
+		wantStatus := func(who *person, want int) {
+			t.Helper()
+			for _, id := range ids {
+				for _, search := range []string{subaccount.Prefix + id, id} {
+					page := s.console(t, who)(want, "budgets?account="+url.QueryEscape(search), nil)
+					account := subaccount.ID(s.ada.agent.account, id)
+					if found := strings.Contains(page, account.String()); found != (want == http.StatusOK) {
+						t.Errorf("%s searched for %q, and the page has the customer's account: %t", who.name, search, found)
+					}
+				}
+			}
+		}
+		wantStatus(finance, http.StatusOK)
+		wantStatus(s.ada, http.StatusBadRequest) // a member sees the accounts below an agent's only as a manager
+		s.byAuthority(oversightkind.SetManagers, &oversightkind.ManagersBody{Account: s.team, Managers: []nhi.ID{s.ada.id}})
+		wantStatus(s.ada, http.StatusOK)
+		wantStatus(s.bob, http.StatusBadRequest)
 	})
 }
