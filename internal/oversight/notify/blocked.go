@@ -63,7 +63,7 @@ func (n *notice) describeBlocked(state *approvalapi.State, e *endpoint, url stri
 	n.title = "Blocked by a " + b.Noun()
 	n.summary = fmt.Sprintf("%s. It has %s of %s left%s, and refused a call that needed %s.",
 		n.subject, b.Number(limit.Remaining), b.Format(limit.Limit), b.current(), b.Format(r.Want))
-	n.details = append(b.outlook(), advice, "Further refusals by this "+b.Noun()+" are not mailed in this period. The console's Overview has today's:")
+	n.details = append(b.outlook(), advice, "Further refusals by this "+b.Noun()+" are not mailed in this period, unless it is raised. The console's Overview has today's:")
 	n.link = url
 	return nil
 }

@@ -19,7 +19,8 @@ import (
 // A refusal alone does not mean that a person is blocked, because a gateway retries and is often
 // granted the call. Apply could notice that only by reading a row for every granted call. So it
 // queues one refusal at a time, and the sender checks it. If the sender skips the message, the latest
-// refusal since then takes its place. Otherwise the row silences the limit until its period ends.
+// refusal since then takes its place. Otherwise the row silences the limit until its period ends,
+// or until it refuses again after a raise.
 
 const (
 	// topicBlocked is the topic of a limit that blocks a person. Only e-mail gets it. Its data is a
@@ -45,6 +46,8 @@ type blockedRow struct {
 	Call  *blockedCall `cbor:"2,keyasint,omitempty"` // nil once it is mailed
 	Due   int64        `cbor:"3,keyasint,omitzero"`  // when to queue Call; 0 once it is queued
 	Next  *blockedCall `cbor:"4,keyasint,omitempty"`
+	// Limit is the amount that refused Call. Once that is mailed, it is the lowest that has refused since.
+	Limit uint64 `cbor:"5,keyasint,omitzero"`
 }
 
 // blockedKey names a limit and the readers of a mail. Managers get one mail for all whom it blocks.
@@ -84,7 +87,8 @@ func stopsPerson(v ledger.View, ev *ledger.Event, r *meterkind.Refusal) bool {
 	return !blocked.ByCustomerLimit(v, r)
 }
 
-// noteRefusal starts the mails about a refusal, unless they are under way or sent.
+// noteRefusal starts the mails about a refusal, unless they are under way, or were sent about a limit
+// that was as high.
 func (h waitingHandler) noteRefusal(v ledger.View, e ledger.Effect, d *ledger.Decision) {
 	r, err := meterkind.DecodeRefusal(e.Detail)
 	if err != nil || !stopsPerson(v, e.Event, r) || !hasMailChannel(v) {
@@ -97,12 +101,15 @@ func (h waitingHandler) noteRefusal(v ledger.View, e ledger.Effect, d *ledger.De
 		call := &blockedCall{Index: e.Leaf.Index, Person: e.Event.Chain.Root, Detail: e.Detail, ToManagers: toManagers}
 		key := blockedKey(call, r)
 		switch row := loadWaiting[blockedRow](v, key); {
-		case row == nil || row.Until <= e.Time:
-			row = &blockedRow{Until: periodEnd(r, e.Time), Call: call, Due: e.Time + int64(blockedDelay)}
+		case row == nil || row.Until <= e.Time || row.Call == nil && r.Limit > row.Limit:
+			row = &blockedRow{Until: periodEnd(r, e.Time), Call: call, Due: e.Time + int64(blockedDelay), Limit: r.Limit}
 			d.Writes = append(d.Writes, putWaiting(key, row))
 			d.Timers = append(d.Timers, h.timer(row.Due, key, false), h.timer(row.Until, key, false))
 		case row.Call != nil:
 			row.Next = call
+			d.Writes = append(d.Writes, putWaiting(key, row))
+		case r.Limit < row.Limit: // as when a raise has ended; the next raise counts from here
+			row.Limit = r.Limit
 			d.Writes = append(d.Writes, putWaiting(key, row))
 		}
 	}
@@ -136,14 +143,16 @@ func (h waitingHandler) noteBlockedResults(v ledger.View, e ledger.Effect, d *le
 		key := blockedKey(call, r)
 		switch row := loadWaiting[blockedRow](v, key); {
 		case row == nil || row.Call == nil:
+		case r.Limit < row.Limit: // a late channel's mail from before a raise
 		case !result.Skipped: // the outbox retries a failure
-			d.Writes = append(d.Writes, putWaiting(key, blockedRow{Until: row.Until}))
+			d.Writes = append(d.Writes, putWaiting(key, blockedRow{Until: row.Until, Limit: r.Limit}))
 		case row.Call.Index != call.Index: // another channel has skipped it already
 		case row.Next == nil:
 			d.Writes = append(d.Writes, deleteWaiting(key))
 			d.Timers = append(d.Timers, h.timer(row.Until, key, true))
 		default:
-			row = &blockedRow{Until: row.Until, Call: row.Next, Due: e.Time + int64(blockedDelay)}
+			next, _ := meterkind.DecodeRefusal(row.Next.Detail) // noteRefusal has decoded it
+			row = &blockedRow{Until: row.Until, Call: row.Next, Due: e.Time + int64(blockedDelay), Limit: next.Limit}
 			d.Writes = append(d.Writes, putWaiting(key, row))
 			d.Timers = append(d.Timers, h.timer(row.Due, key, false))
 		}
