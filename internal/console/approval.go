@@ -31,6 +31,7 @@ type approvalPage struct {
 	Status      statusBadge
 	Summary     display.Summary
 	Question    bool
+	Orphaned    bool // see isOrphaned
 	Arguments   display.Arguments
 	Suggestion  []display.Parameter
 	Reasons     []approvalapi.Reason
@@ -162,6 +163,9 @@ func (c *Console) showApproval(r *request) error {
 		if p.Detail.GetVoided() {
 			p.Options = options{}
 		}
+		if p.Orphaned = isOrphaned(state, p.Approval); p.Orphaned {
+			p.Options.BreakGlass = false
+		}
 		if !r.scripted() {
 			p.Summary, p.Reasons = state.Summary(p.Approval), state.Reasons(p.Approval)
 			p.Totals = state.Totals(p.Approval)
@@ -171,7 +175,7 @@ func (c *Console) showApproval(r *request) error {
 			if runapi.Opens(state, runViewer(r), p.Detail.GetSandboxRun()) {
 				p.RunID = p.Detail.GetSandboxRun()
 			}
-			if p.Options.Vote {
+			if p.Options.Vote && !p.Orphaned {
 				p.Always = state.AlwaysOffer(p.Approval)
 			}
 			if p.Budget != nil {
@@ -188,6 +192,9 @@ func (c *Console) showApproval(r *request) error {
 	p.Status, p.Question, p.Ballot = badgeOf(p.Approval), isQuestion(p.Approval), formatBallot(p.Approval.Ballot())
 	if p.Detail.GetVoided() {
 		p.Status = voidedBadge
+	}
+	if p.Orphaned {
+		p.Status = orphanedBadge
 	}
 	if !r.scripted() { // a live update keeps the parameters, which can be large
 		p.setParameters()
@@ -215,7 +222,7 @@ func (p *approvalPage) RunFacts() []display.Fact {
 // setPollURL records which ballot and forms the browser shows. Live updates never replace the forms:
 // a new revision shows a notice, so that nobody signs it unread, and other forms need a reload.
 func (p *approvalPage) setPollURL(r *request) (reload bool) {
-	forms := sha256.Sum256(fmt.Append(nil, p.State, p.Options, p.SupersededBy, p.Erased(), p.Detail.GetVoided()))
+	forms := sha256.Sum256(fmt.Append(nil, p.State, p.Options, p.SupersededBy, p.Erased(), p.Detail.GetVoided(), p.Orphaned))
 	shown := url.Values{"ballot": {p.Ballot}, "forms": {fmt.Sprintf("%.8x", forms)}}
 	if r.scripted() && r.Form.Has("forms") {
 		p.Revised = p.Pending() && r.Form.Get("ballot") != p.Ballot

@@ -87,6 +87,9 @@ func (c *Console) reviewMany(r *request, selected *kind.DecideBody) error {
 			if why == "" && state.Voided(a) {
 				why = "A policy change voided it."
 			}
+			if why == "" && isOrphaned(state, a) {
+				why = "Its requester can no longer act."
+			}
 			if why != "" {
 				p.Skipped = append(p.Skipped, bulkItem{Request: a.ID, Message: why})
 				continue

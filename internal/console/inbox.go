@@ -2,19 +2,25 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/billing/proposals"
 	changerequest "github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/console/budgetindex"
+	"github.com/creto-systems/creto/internal/console/changereview"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// namedPeople is how many of the people whom one limit blocks are named.
-const namedPeople = 3
+const (
+	// namedPeople is how many of the people whom one limit blocks are named.
+	namedPeople = 3
+	// maxChangesChecked bounds the change requests whose events the overview reads.
+	maxChangesChecked = 2 * cardRows
+)
 
 // inbox is what waits for the reader. A part is nil if their roles can do nothing about it.
 type inbox struct {
@@ -59,19 +65,36 @@ func (c budgetPages) readInbox(r *request) inbox {
 
 type waitingChange struct {
 	*changerequest.Request
-	Sender string
+	Sender  string
+	Checked bool // it is known not to be stale
 }
 
-// listWaitingChanges returns the change requests that the admin can confirm, the oldest first. It does
-// not open their events, of which a request can have very many.
+// listWaitingChanges returns the change requests that the admin can confirm, the oldest first. The
+// overview reloads often, so it looks for stale ones only among the first, and reads no chunks.
 func (c budgetPages) listWaitingChanges(r *request) (list inboxList[waitingChange], err error) {
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		var opened int
 		for _, stored := range changerequest.AllWaiting(state.View) {
 			b := &stored.Body
 			forReader := b.Proposed || b.Sender == r.Human
-			if forReader && r.Now < b.Expires && changerequest.Obstacle(state.View, b) == "" {
-				list.add(func() waitingChange { return waitingChange{stored, identityName(state, b.Sender)} })
+			if !forReader || r.Now >= b.Expires || changerequest.Obstacle(state.View, b) != "" {
+				continue
 			}
+			var checked bool
+			if opened < maxChangesChecked {
+				opened++
+				plan, err := changereview.OpenHead(state, stored)
+				if errors.Is(err, changereview.ErrErased) {
+					continue
+				} else if err != nil {
+					return err
+				}
+				if plan.Obstacle(state, stored) != "" {
+					continue
+				}
+				checked = len(plan.Chunks) == 0
+			}
+			list.add(func() waitingChange { return waitingChange{stored, identityName(state, b.Sender), checked} })
 		}
 		return nil
 	})

@@ -69,19 +69,25 @@ func (c budgetPages) summarizePending(r *request) (out pendingSummary, err error
 	return out, err
 }
 
-// isUsable reports whether an approval of a pending request could take effect now. The ledger keeps a
-// request pending until its deadline, even if its requester has lost the right to act.
+// isUsable reports whether an approval of a pending request could take effect now.
 func isUsable(state *approvalapi.State, a *oversight.Approval) bool {
-	rv := ledger.RegistryView(state.View)
-	requester, err := registry.ResolveIdentity(rv, a.Agent, state.NextIndex())
-	if err != nil || requester.Status != registry.Active || a.ArgumentsErased {
+	return !a.ArgumentsErased && !isOrphaned(state, a) && !state.Voided(a)
+}
+
+// isOrphaned reports whether a request is pending, but its requester has lost the right to act. The
+// ledger keeps it pending until its deadline, and a resumed requester can use it again.
+func isOrphaned(state *approvalapi.State, a *oversight.Approval) bool {
+	if a.State != kind.StatePending {
 		return false
 	}
-	if !a.Link.IsZero() {
-		chain, err := registry.ResolveChain(rv, a.Link, state.NextIndex())
-		if err != nil || chain.Live(state.Info.GetTimeNs()) != nil {
-			return false
-		}
+	rv := ledger.RegistryView(state.View)
+	requester, err := registry.ResolveIdentity(rv, a.Agent, state.NextIndex())
+	if err != nil || requester.Status != registry.Active {
+		return true
 	}
-	return !state.Voided(a)
+	if a.Link.IsZero() {
+		return false
+	}
+	chain, err := registry.ResolveChain(rv, a.Link, state.NextIndex())
+	return err != nil || chain.Live(state.Info.GetTimeNs()) != nil
 }

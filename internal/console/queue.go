@@ -146,6 +146,10 @@ func (p *queuePage) addRow(r *request, state *approvalapi.State, a *oversight.Ap
 	if state.Voided(a) {
 		row.Status = voidedBadge
 	}
+	orphaned := isOrphaned(state, a)
+	if orphaned {
+		row.Status = orphanedBadge
+	}
 	if row.Sentence = row.Summary.Sentence(); omitted > 0 {
 		row.Sentence += " " + row.Omitted
 	}
@@ -157,10 +161,10 @@ func (p *queuePage) addRow(r *request, state *approvalapi.State, a *oversight.Ap
 		required := chain.Steps[chain.Step].Approve
 		row.Approvals, row.Required = row.Approvals+min(chain.Approvals, required), row.Required+required
 	}
-	if kind.HasID(a.Eligible, r.Human) && requiredAssurance(a, r.Human) == kind.AssurancePasskey && !r.HasPasskey() {
+	if !orphaned && kind.HasID(a.Eligible, r.Human) && requiredAssurance(a, r.Human) == kind.AssurancePasskey && !r.HasPasskey() {
 		p.NeedsPasskey = true
 	}
-	if r.bulkObstacle(a, row.Omitted) == "" {
+	if !orphaned && r.bulkObstacle(a, row.Omitted) == "" {
 		row.Ballot = formatBallot(a.Ballot())
 	}
 	p.Rows = append(p.Rows, row)
@@ -216,7 +220,10 @@ var outcomeBadges = map[string]statusBadge{
 	"lapsed":    {"Lapsed", ""},
 }
 
-var voidedBadge = statusBadge{"Voided", "warning"}
+var (
+	voidedBadge   = statusBadge{"Voided", "warning"}
+	orphanedBadge = statusBadge{"Requester inactive", ""}
+)
 
 func badgeOf(a *oversight.Approval) statusBadge {
 	if a.Budget != nil && a.State == kind.StateExecuted {

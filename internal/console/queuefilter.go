@@ -66,7 +66,8 @@ func (r *request) searchText() (string, error) {
 
 func (f *queueFilter) matches(state *approvalapi.State, a *oversight.Approval) bool {
 	inView := f.owners != a.Owner.IsZero() || a.Owner == f.viewer && a.State == kind.StatePending
-	return inView && (f.waitingFor.IsZero() || kind.HasID(a.Eligible, f.waitingFor)) && (f.state == 0 || a.State == f.state) &&
+	waits := f.waitingFor.IsZero() || kind.HasID(a.Eligible, f.waitingFor) && !isOrphaned(state, a)
+	return inView && waits && (f.state == 0 || a.State == f.state) &&
 		(f.agent.IsZero() || a.Agent == f.agent) && (f.operation == "" || a.Action.Operation == f.operation) &&
 		(f.search == "" || calls.Match(f.search, requestSearchText(state, a))) && (!f.usable || isUsable(state, a))
 }

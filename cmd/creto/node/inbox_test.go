@@ -4,13 +4,16 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"html"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/change/request"
+	"github.com/creto-systems/creto/internal/console/changereview"
 	"github.com/creto-systems/creto/internal/inference/retryid"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/channel"
@@ -22,6 +25,8 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/nhi/webauthn"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/test/fakes/smtp"
 	"github.com/creto-systems/creto/test/lane"
@@ -111,11 +116,14 @@ func (s *inboxTenant) awaitTimers(t *testing.T) {
 	})
 }
 
-// requestChange records a change request without events, which expires after a time.
-func (s *inboxTenant) requestChange(t *testing.T, sender *person, proposed bool, lifetime time.Duration) uint64 {
+// requestChange records a change request, which expires after a time.
+func (s *inboxTenant) requestChange(t *testing.T, sender *person, proposed bool, lifetime time.Duration, events ...change.Event) uint64 {
 	t.Helper()
-	body := &request.Body{Sender: sender.id, Plan: nhi.Digest{1}, Proposed: proposed, Expires: s.Clock.Now().Add(lifetime).UnixNano()}
-	r := must(s.Servers()[0].submitAsNode(t.Context(), s.Tenant, request.KindRequest, canon.MustMarshal(body), nil))
+	plan := &changereview.Plan{Events: events}
+	s.channels.read(func(state *approvalapi.State) { plan.Seen = state.NextIndex() })
+	addendum, digest := approvalapi.NewAddendum(canon.MustMarshal(plan))
+	body := &request.Body{Sender: sender.id, Plan: digest, Proposed: proposed, Expires: s.Clock.Now().Add(lifetime).UnixNano()}
+	r := must(s.Servers()[0].submitAsNode(t.Context(), s.Tenant, request.KindRequest, canon.MustMarshal(body), []nhi.Addendum{addendum}))
 	if !r.Outcome.Accepted() {
 		t.Fatalf("a change request: got %v, want accepted", r.Outcome)
 	}
@@ -218,6 +226,25 @@ func (s *inboxTenant) testBlocked(t *testing.T) {
 			t.Errorf("the channel has the error %q", status.LastError)
 		}
 	})
+
+	t.Log("A raised limit that blocks again is mailed again, once.")
+	again := []string{"ada_l: You are blocked by the budget of ada_l-account", "chief: ada_l is blocked by the budget of ada_l-account"}
+	refuseAt := func(usd uint64) {
+		limit(s.ada.agent.account, usd)
+		s.reserve(t, s.ada, first, 2, refused)
+	}
+	refuseAt(6)
+	if bodies, want := s.wantMails(t, again...), "1.00 of 6.00 USD left"; strings.Count(bodies, want) != 2 {
+		t.Errorf("want %q in both mails:\n%s", want, bodies)
+	}
+	s.reserve(t, s.ada, first, 2, refused)
+	s.wantMails(t)
+
+	t.Log("The end of a raise is not mailed, but the next raise counts.")
+	refuseAt(5)
+	s.wantMails(t)
+	refuseAt(6)
+	s.wantMails(t, again...)
 	limit(s.ada.agent.account, 100)
 	s.wantListed(t, "blocked")
 
@@ -236,18 +263,63 @@ func (s *inboxTenant) testChanges(t *testing.T) {
 	s.wantListed(t, fmt.Sprint("Confirm your change request ", own), s.admin)
 	s.signIn("finance", s.finance.id, roles.Member)
 
+	quota := &meterkind.QuotaBody{Account: s.team, Meter: "pages", Period: meterkind.Day, Mode: meterkind.Block, Limit: 9}
+	stale := s.requestChange(t, s.bob, true, time.Hour, change.Event{Kind: meterkind.Set, Body: must(quota.Encode())})
+	s.wantListed(t, fmt.Sprint("Review change request ", stale, " "), s.admin)
+	s.byAuthority(meterkind.Set, quota)
+	s.wantListed(t, fmt.Sprint("Review change request ", stale, " "))
+
 	proposed := s.requestChange(t, s.bob, true, time.Hour)
 	s.wantListed(t, fmt.Sprint("Review change request ", proposed, " from bob_k"), s.admin)
 	for range 5 {
 		s.requestChange(t, s.bob, true, time.Hour)
 	}
 	s.wantListed(t, "Showing 6 of 7 change requests", s.admin)
+	s.wantListed(t, "its page says whether")
+}
+
+// wantApprovable checks how the approver's pages show bob's request. That of ada always waits.
+func (s *inboxTenant) wantApprovable(t *testing.T, want bool) {
+	t.Helper()
+	get := s.console(t, s.finance)
+	var id uint64
+	s.channels.read(func(state *approvalapi.State) {
+		found, _ := oversight.ListApprovals(state.View, oversight.ListQuery{Agent: s.bob.agent.id, Limit: 1})
+		id = found[0].ID
+	})
+	waiting := get(200, "approvals", nil)
+	all := get(200, "approvals?view=all", nil)
+	page := get(200, fmt.Sprint("approvals/", id), nil)
+	row := fmt.Sprintf(`id="request-%d"`, id)
+	for what, got := range map[string]bool{
+		"is waiting":           strings.Contains(waiting, row),
+		"is counted":           strings.Contains(waiting, ">2 requests<"),
+		"can be selected":      strings.Contains(all, fmt.Sprintf(`id="select-%d"`, id)),
+		"has no badge":         !strings.Contains(all, "Requester inactive"),
+		"has no notice":        !strings.Contains(page, `id="orphaned"`),
+		"has a way to approve": strings.Contains(page, `value="approve"`),
+	} {
+		if got != want {
+			t.Errorf("bob's request %s: got %v, want %v", what, got, want)
+		}
+	}
+	if !strings.Contains(all, row) || !strings.Contains(page, `value="deny"`) || !strings.Contains(waiting, "ada_l-agent") {
+		t.Error("want bob's request among all requests and open to a denial, and ada's waiting")
+	}
 }
 
 // testLeaver revokes a person who has an approval request and change requests, and is blocked.
 func (s *inboxTenant) testLeaver(t *testing.T) {
 	s.wantListed(t, "bob_k-agent wants to", s.finance)
+	b, enroll := s.browserOf(t, s.finance), "t/"+s.Tenant.String()+"/account/passkeys" // the chain needs a passkey
+	b.want(303, enroll, b.credential(enroll, newAuthenticator(webauthn.ES256), url.Values{}))
+	s.wantApprovable(t, true)
+	s.byAuthority(registry.KindSuspend, &registry.StatusBody{ID: s.bob.id, Reason: "away"})
+	s.wantApprovable(t, false)
+	s.byAuthority(registry.KindResume, &registry.StatusBody{ID: s.bob.id, Reason: "back"})
+	s.wantApprovable(t, true)
 	s.byAuthority(registry.KindRevoke, &registry.StatusBody{ID: s.bob.id, Reason: "left"})
+	s.wantApprovable(t, false)
 	for _, p := range []*person{s.finance, s.admin, s.chief} {
 		if inbox := s.inbox(t, p); strings.Contains(inbox, "bob_k") || !strings.Contains(inbox, "ada_l") {
 			t.Errorf("%s: got the inbox %q, want ada's items and none of bob's", p.name, inbox)
