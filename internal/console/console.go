@@ -156,7 +156,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		limit = maxDecision // read only after authentication
 	}
 	req.Body = http.MaxBytesReader(w, req.Body, limit)
-	c.serveRoute(w, req)
+	panicGuard{next: c.mux, logger: c.cfg.Logger, fail: c.fail}.ServeHTTP(w, req)
 }
 
 // Handle serves a pattern of http.ServeMux with the console's headers, cross-origin check and body

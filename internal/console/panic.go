@@ -1,6 +1,7 @@
 package console
 
 import (
+	"log/slog"
 	"maps"
 	"net/http"
 	"runtime/debug"
@@ -25,9 +26,15 @@ func (w *trackedWriter) Write(p []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (w *trackedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// serveRoute runs a request's handler, and logs its panic. The HTTP server would log that only at debug
+// panicGuard logs the panic of a handler, and answers 500. The HTTP server would log it only at debug
 // level, among the errors of clients, and would close the connection without an answer.
-func (c *Console) serveRoute(w http.ResponseWriter, req *http.Request) {
+type panicGuard struct {
+	next   http.Handler
+	logger *slog.Logger
+	fail   func(*request, error)
+}
+
+func (g panicGuard) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	tracked := &trackedWriter{ResponseWriter: w}
 	common := w.Header().Clone()
 	defer func() {
@@ -39,13 +46,13 @@ func (c *Console) serveRoute(w http.ResponseWriter, req *http.Request) {
 			panic(value)
 		}
 		// The route stands in for the URL, which can have a secret.
-		c.cfg.Logger.Error("console handler panicked", "route", req.Pattern, "panic", value, "stack", string(debug.Stack()))
+		g.logger.Error("console handler panicked", "route", req.Pattern, "panic", value, "stack", string(debug.Stack()))
 		if tracked.started { // a partial answer must not pass for a whole one
 			panic(http.ErrAbortHandler)
 		}
 		clear(w.Header())
 		maps.Copy(w.Header(), common)
-		c.fail(&request{Request: req, w: w}, errPanicked)
+		g.fail(&request{Request: req, w: w}, errPanicked)
 	}()
-	c.mux.ServeHTTP(tracked, req)
+	g.next.ServeHTTP(tracked, req)
 }
