@@ -18,6 +18,9 @@ import (
 // maxOwnerLinks is how many of an agent's newest delegations can make somebody its owner.
 const maxOwnerLinks = 256
 
+// ownerPages hands over workloads.
+type ownerPages struct{ *Console }
+
 // ownership is who owns a workload, for a tenant admin who can change that.
 type ownership struct {
 	Earlier []string // the other people who still have a valid delegation to it
@@ -53,7 +56,7 @@ func readOwnership(state *approvalapi.State, v *agentView, now int64) *ownership
 }
 
 // checkOwnership returns the ownership of a workload that the person can hand over.
-func (c *Console) checkOwnership(r *request, v *agentView) (o *ownership, err error) {
+func (c ownerPages) checkOwnership(r *request, v *agentView) (o *ownership, err error) {
 	if !v.CanManage {
 		return nil, errAgentsNotDelegated
 	}
@@ -74,7 +77,7 @@ func (c *Console) checkOwnership(r *request, v *agentView) (o *ownership, err er
 	return o, err
 }
 
-func (c *Console) handOverAgent(r *request, v *agentView) error {
+func (c ownerPages) handOverAgent(r *request, v *agentView) error {
 	p, err := c.confirm(r, func(p *proposal) error {
 		o, err := c.checkOwnership(r, v)
 		if err != nil {
@@ -99,7 +102,7 @@ func (c *Console) handOverAgent(r *request, v *agentView) error {
 }
 
 // removeEarlierOwners revokes the delegations that a hand-over has left.
-func (c *Console) removeEarlierOwners(r *request, v *agentView) error {
+func (c ownerPages) removeEarlierOwners(r *request, v *agentView) error {
 	_, err := c.confirm(r, func(p *proposal) error {
 		o, err := c.checkOwnership(r, v)
 		if err != nil {

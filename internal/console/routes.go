@@ -55,8 +55,8 @@ func (c *Console) privateRoutes() {
 	c.private("POST /agents", manageAgents, c.createAgent)
 	c.private("POST /agents/{id}/renew", manageAgents, c.withAgent(c.renewAgent))
 	c.private("POST /agents/{id}/key", manageAgents, c.withAgent(c.replaceAgentKey))
-	c.private("POST /agents/{id}/owner", changeOwners, c.withAgent(c.handOverAgent))
-	c.private("POST /agents/{id}/owner/earlier", changeOwners, c.withAgent(c.removeEarlierOwners))
+	c.private("POST /agents/{id}/owner", changeOwners, c.withAgent(ownerPages{c}.handOverAgent))
+	c.private("POST /agents/{id}/owner/earlier", changeOwners, c.withAgent(ownerPages{c}.removeEarlierOwners))
 	c.private("POST /agents/{id}/revoke", manageAgents, c.withAgent(c.revokeAgent))
 
 	toolCalls := c.searchPage("toolcalls", page{Title: "Tool calls", Section: "activity"})
@@ -105,8 +105,8 @@ func (c *Console) privateRoutes() {
 	c.private("GET /teams", readTeams, budgets.teamsPage)
 	c.private("GET /teams/{account}", readTeams, budgets.teamPage)
 	c.private("GET /teams/new", changeTeams, budgets.newTeamPage)
-	c.private("GET /teams/order", changeTeams, c.teamOrderPage)
-	c.private("POST /teams/order", changeTeams, c.saveTeamOrder)
+	c.private("GET /teams/order", changeTeams, orderPages{c}.teamOrderPage)
+	c.private("POST /teams/order", changeTeams, orderPages{c}.saveTeamOrder)
 	c.private("POST /teams", changeTeams, budgets.saveTeam)
 	c.private("POST /teams/{account}", changeTeams, budgets.saveTeam)
 

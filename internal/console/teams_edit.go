@@ -247,7 +247,7 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 	return budgets.Set(r.Context(), p, *budget.Remove)
 }
 
-func (c *Console) planRename(r *request, p *proposal, t *team, active uint32) error {
+func (c budgetPages) planRename(r *request, p *proposal, t *team, active uint32) error {
 	if active < level.AdminRenames {
 		return needsLevel(level.AdminRenames)
 	}

@@ -27,6 +27,9 @@ const maxNamedMovers = 50
 
 var errOrderChanged = failure(http.StatusConflict, "The sign-in rules or people's groups changed after you opened the page. Reload it to see who would move now.")
 
+// orderPages serves the order of teams.
+type orderPages struct{ *Console }
+
 // teamOrder is the order of the sign-in rules, and what moving one of them would do.
 type teamOrder struct {
 	Rules         []orderedRule
@@ -78,7 +81,7 @@ func describeRule(state *approvalapi.State, rules *access.RulesBody, group strin
 }
 
 // readTeamOrder reads the rules, and the effect of the move in the form, if it has one.
-func (c *Console) readTeamOrder(r *request) (*teamOrder, error) {
+func (c orderPages) readTeamOrder(r *request) (*teamOrder, error) {
 	o := &teamOrder{Group: r.Form.Get("group"), Before: r.Form.Get("before"), MaxGroups: kind.MaxGroups}
 	return o, c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
 		rules := signin.Rules(state.View)
@@ -115,7 +118,7 @@ func describeMoves(state *approvalapi.State, rules *access.RulesBody, moves map[
 	return list
 }
 
-func (c *Console) teamOrderPage(r *request) error {
+func (c orderPages) teamOrderPage(r *request) error {
 	order, err := c.readTeamOrder(r)
 	if err != nil {
 		return err
@@ -124,7 +127,7 @@ func (c *Console) teamOrderPage(r *request) error {
 }
 
 // saveTeamOrder commits the move whose effect the page has shown.
-func (c *Console) saveTeamOrder(r *request) error {
+func (c orderPages) saveTeamOrder(r *request) error {
 	p, err := c.confirm(r, func(p *proposal) error {
 		order, err := c.readTeamOrder(r)
 		if err != nil {
@@ -160,7 +163,7 @@ func (o *teamOrder) Movers() (n int) {
 	return n
 }
 
-func (c *Console) addKeptElsewhere(r *request, p *teamPage) error {
+func (c budgetPages) addKeptElsewhere(r *request, p *teamPage) error {
 	return c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		rules := signin.Rules(state.View)
 		if p.KeptElsewhere = teamplan.KeptElsewhere(rules, p.Team.Account, signin.GroupsByPerson(state.View)); p.KeptElsewhere > 0 {

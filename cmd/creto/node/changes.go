@@ -11,15 +11,15 @@ import (
 
 // commitChanges has the leader commit the events of large change requests.
 func (s *Server) commitChanges(ctx context.Context) error {
-	leader := changeapi.Leader{Approvals: s.newApprovalService(), Log: s.ledger, Leading: s.raft.Leading, Submit: s.submitBatch, Logger: s.log}
+	leader := changeapi.Leader{Approvals: s.newApprovalService(), Log: s.ledger, Leading: s.raft.Leading, Submit: (&gatewayService{s: s}).submitBatch, Logger: s.log}
 	return leader.Run(ctx)
 }
 
 // submitBatch is submitEvent for the first events of a tenant that fit into one envelope.
-func (s *Server) submitBatch(ctx context.Context, events []*nhi.Event, addenda [][]nhi.Addendum) ([]edge.Result, error) {
+func (g *gatewayService) submitBatch(ctx context.Context, events []*nhi.Event, addenda [][]nhi.Addendum) ([]edge.Result, error) {
 	payloads := make([][]byte, len(events))
 	for i, e := range events {
-		e.ClientTime = s.now()
+		e.ClientTime = g.s.now()
 		rand.Read(e.Nonce[:]) // never fails
 		payload, err := e.Encode()
 		if err != nil {
@@ -27,7 +27,7 @@ func (s *Server) submitBatch(ctx context.Context, events []*nhi.Event, addenda [
 		}
 		payloads[i] = payload
 	}
-	n, g := batchLength(payloads, addenda), &gatewayService{s: s}
+	n := batchLength(payloads, addenda)
 	signed, err := g.sign(events[0].Tenant, payloads[:n], addenda[:n])
 	if err != nil {
 		return nil, err
