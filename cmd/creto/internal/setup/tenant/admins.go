@@ -22,7 +22,13 @@ import (
 // file no longer lists them.
 const adminItem = "admin "
 
-func (t *run) planAdmins(ctx context.Context) (items []*planItem, _ error) {
+// adminPlanner plans the tenant's admins and their invitations.
+type adminPlanner struct {
+	*session
+	*merger
+}
+
+func (t *adminPlanner) planAdmins(ctx context.Context) (items []*planItem, _ error) {
 	editor, listed := approvers.SignedBy(t.conn, t.authority), map[string]bool{}
 	for i, name := range t.File.Admins {
 		more, err := t.planAdmin(ctx, editor, fmt.Sprintf("admins[%d]", i), name)
@@ -56,7 +62,7 @@ func (t *run) planAdmins(ctx context.Context) (items []*planItem, _ error) {
 	return items, nil
 }
 
-func (t *run) rolesOf(ctx context.Context, id nhi.ID) (_ roles.Set, status string, _ error) {
+func (t *adminPlanner) rolesOf(ctx context.Context, id nhi.ID) (_ roles.Set, status string, _ error) {
 	who, err := t.identity(ctx, t.conn, id)
 	if err != nil {
 		return 0, "", err
@@ -66,7 +72,7 @@ func (t *run) rolesOf(ctx context.Context, id nhi.ID) (_ roles.Set, status strin
 }
 
 // findAdmin returns the person whom an entry of admins means, or zero for a new one.
-func (t *run) findAdmin(ctx context.Context, key, name string) (nhi.ID, error) {
+func (t *adminPlanner) findAdmin(ctx context.Context, key, name string) (nhi.ID, error) {
 	if id, err := nhi.ParseID(name); err == nil {
 		return id, nil
 	}
@@ -90,7 +96,7 @@ func (t *run) findAdmin(ctx context.Context, key, name string) (nhi.ID, error) {
 }
 
 // planAdmin returns the admin's item, and then that of their invitation if they need one.
-func (t *run) planAdmin(ctx context.Context, editor approvers.Editor, key, name string) ([]*planItem, error) {
+func (t *adminPlanner) planAdmin(ctx context.Context, editor approvers.Editor, key, name string) ([]*planItem, error) {
 	item := &planItem{name: adminItem + name, key: key}
 	invited := func(inv approvers.Invitation, err error) error {
 		if err == nil {
@@ -162,7 +168,7 @@ type unlistedAdmin struct {
 }
 
 // findUnlistedAdmins returns the tenant admins whose IDs are not in listed.
-func (t *run) findUnlistedAdmins(ctx context.Context, listed map[string]bool) (unlisted []unlistedAdmin, _ error) {
+func (t *adminPlanner) findUnlistedAdmins(ctx context.Context, listed map[string]bool) (unlisted []unlistedAdmin, _ error) {
 	req := &cretov1.ListIdentitiesRequest{Tenant: t.id[:], Type: registry.Human.String(), PageSize: 1000}
 	for who, err := range paging.Items(ctx, cretov1.NewIdentityServiceClient(t.conn).ListIdentities, req, (*cretov1.ListIdentitiesResponse).GetIdentities) {
 		if err != nil {
@@ -186,7 +192,7 @@ func (t *run) findUnlistedAdmins(ctx context.Context, listed map[string]bool) (u
 }
 
 // reportUnlistedAdmins follows the changes, when the state has the ID of every admin in the file.
-func (t *run) reportUnlistedAdmins(ctx context.Context) error {
+func (t *adminPlanner) reportUnlistedAdmins(ctx context.Context) error {
 	listed := map[string]bool{}
 	for _, name := range t.File.Admins {
 		listed[t.state.Applied[adminItem+name].File] = true

@@ -135,7 +135,7 @@ func TestTeamsAndModelsInConsole(t *testing.T) {
 		teams := strings.Replace(testTeams("5000USD/month", "enforce"), "group: sales", "group: sellers", 1)
 		r.describe("ada, bob", teams)
 		r.apply("set the supervision of eng: enforce", "set the supervision of sales: record, approved by group sellers", "publish the policy", "change sign-in rule sellers")
-		rules, _, err := r.reader().readRules(t.Context())
+		rules, _, err := (&rulePlanner{session: r.reader()}).readRules(t.Context())
 		if orPanic(0, err); len(rules.Rules) != 3 || !signinrule.Supervised(rules.Find("science")) || rules.InferenceURL == "" ||
 			rules.BudgetsOf("engineering")[0].Limit != 70e9 || !rules.BudgetsOf("science")[0].Alert {
 			t.Errorf("got %+v, want the console's changes too", rules)

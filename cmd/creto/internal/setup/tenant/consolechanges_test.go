@@ -122,7 +122,7 @@ func TestSetupKeepsAnOrderFromTheConsole(t *testing.T) {
 
 	wantOrder := func(want string) {
 		t.Helper()
-		rules, _, err := r.reader().readRules(t.Context())
+		rules, _, err := (&rulePlanner{session: r.reader()}).readRules(t.Context())
 		var got []string
 		for _, rule := range orPanic(rules, err).Rules {
 			got = append(got, rule.Group)

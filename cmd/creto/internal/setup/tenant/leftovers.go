@@ -23,7 +23,7 @@ import (
 // leftovers is the access that a rotation does not end: all admins, since each descends from the old
 // keys, and the tokens that those keys signed.
 type leftovers struct {
-	*run
+	*session
 	system   *creto.Client // with a cluster admin's certificate
 	lines    []string
 	services []string // their names, without the nodes' gateway
@@ -37,7 +37,7 @@ func Leftovers(ctx context.Context, cfg Config) (lines, services []string, _ err
 		return nil, nil, err
 	}
 	defer system.Close()
-	l := &leftovers{run: &run{Config: cfg, id: cfg.Recovery.Tenant}, system: system}
+	l := &leftovers{session: newSession(&cfg), system: system}
 	if err := l.connect(ctx, system); err != nil {
 		return nil, nil, err
 	}

@@ -14,7 +14,13 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-func (t *run) planMail(ctx context.Context) ([]*planItem, error) {
+// mailPlanner plans the mail channel.
+type mailPlanner struct {
+	*session
+	*merger
+}
+
+func (t *mailPlanner) planMail(ctx context.Context) ([]*planItem, error) {
 	channels, err := channel.List(ctx, t.conn, t.id)
 	if err != nil {
 		return nil, fmt.Errorf("list channels: %w", err)
@@ -62,7 +68,7 @@ func (t *run) planMail(ctx context.Context) ([]*planItem, error) {
 }
 
 // reportAdminsWithoutMail names the admins whom setup invited and no mail can reach.
-func (t *run) reportAdminsWithoutMail(ctx context.Context) error {
+func (t *mailPlanner) reportAdminsWithoutMail(ctx context.Context) error {
 	for _, name := range t.File.Admins {
 		id := t.state.Applied[adminItem+name].File
 		human, err := nhi.ParseID(id)

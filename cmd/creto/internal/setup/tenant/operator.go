@@ -15,7 +15,7 @@ import (
 const claimLimit = 20 * time.Second
 
 // noteInstance implements creto.AgentConfig.Observe.
-func (t *run) noteInstance(payload []byte, _ *creto.Result) {
+func (t *session) noteInstance(payload []byte, _ *creto.Result) {
 	if event, err := nhi.DecodeEvent(payload); err == nil {
 		t.instance = event.Seq.Instance
 	}
@@ -23,7 +23,7 @@ func (t *run) noteInstance(payload []byte, _ *creto.Result) {
 
 // nameOperator makes the control record name the operator for the plan's changes, if they have an
 // admin's login. Setup does not need that login, so a failure is only a warning.
-func (t *run) nameOperator(ctx context.Context) {
+func (t *session) nameOperator(ctx context.Context) {
 	if t.Login == nil || t.info.GetActiveLevel() < level.SetupOperators {
 		return
 	}
@@ -34,7 +34,7 @@ func (t *run) nameOperator(ctx context.Context) {
 	}
 }
 
-func (t *run) claimRun(ctx context.Context) error {
+func (t *session) claimRun(ctx context.Context) error {
 	token, err := t.Login(ctx, t.id)
 	if err != nil || token == "" {
 		return err

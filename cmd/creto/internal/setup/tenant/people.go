@@ -23,9 +23,19 @@ const (
 	awaited    = "awaited"
 )
 
+// peoplePlanner finds the people whom the file names, and records the names that it waits for.
+type peoplePlanner struct {
+	*session
+	*merger
+	people map[string]string // the value of each personItem that the plan changes
+}
+
+// peopleLookup is peoplePlanner.findPeople, for the other planners.
+type peopleLookup func(ctx context.Context, key string, list []string) (ids []nhi.ID, found []string, _ error)
+
 // findPeople returns the people whom the file names. It notes those who do not exist yet, because a
 // company writes the file before anybody has signed in.
-func (t *run) findPeople(ctx context.Context, key string, list []string) (ids []nhi.ID, found []string, _ error) {
+func (t *peoplePlanner) findPeople(ctx context.Context, key string, list []string) (ids []nhi.ID, found []string, _ error) {
 	for _, name := range list {
 		matches, err := t.matchIdentities(ctx, name)
 		if err != nil {
@@ -52,7 +62,7 @@ func (t *run) findPeople(ctx context.Context, key string, list []string) (ids []
 
 // acceptPerson reports whether a person is the one whom a name in the file means. People choose their
 // own names at the identity provider, so anybody could have taken a name that the file was waiting for.
-func (t *run) acceptPerson(ctx context.Context, key, name string, match names.Entry) (bool, error) {
+func (t *peoplePlanner) acceptPerson(ctx context.Context, key, name string, match names.Entry) (bool, error) {
 	id := match.ID
 	last := cmp.Or(t.people[name], t.state.Applied[personItem+name].File)
 	if last == "" || last == id.String() || name == id.String() {
@@ -79,7 +89,7 @@ func (t *run) acceptPerson(ctx context.Context, key, name string, match names.En
 }
 
 // namedByAdmin reports whether a person's name is from an invitation or from SCIM, and not from a sign-in.
-func (t *run) namedByAdmin(ctx context.Context, match names.Entry) (bool, error) {
+func (t *peoplePlanner) namedByAdmin(ctx context.Context, match names.Entry) (bool, error) {
 	person, err := approvers.Get(ctx, t.conn, t.id, match.ID)
 	if err != nil || person.GetScim() {
 		return err == nil, err
@@ -93,7 +103,7 @@ func (t *run) namedByAdmin(ctx context.Context, match names.Entry) (bool, error)
 }
 
 // planPeople records the names that the file is waiting for, and whom they turned out to mean.
-func (t *run) planPeople(context.Context) (items []*planItem, _ error) {
+func (t *peoplePlanner) planPeople(context.Context) (items []*planItem, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(t.people)) {
 		items = append(items, &planItem{name: personItem + name, file: t.people[name]})
 	}
@@ -102,29 +112,11 @@ func (t *run) planPeople(context.Context) (items []*planItem, _ error) {
 
 // adviceForName suggests the user name in an e-mail address. Setup does not choose that person itself,
 // because an address at another domain could be somebody else's.
-func (t *run) adviceForName(ctx context.Context, name string) string {
+func (t *peoplePlanner) adviceForName(ctx context.Context, name string) string {
 	if user, _, isAddress := strings.Cut(name, "@"); isAddress {
 		if matches, err := t.matchIdentities(ctx, user); err == nil && len(matches) == 1 && matches[0].Type == registry.Human.String() {
 			return fmt.Sprintf("if you mean %q, write that name, as the console's People page shows it", matches[0].Name)
 		}
 	}
 	return "write the name that the console's People page shows, or run setup again after they have signed in"
-}
-
-func (t *run) matchIdentities(ctx context.Context, name string) ([]names.Entry, error) {
-	if id, notID := nhi.ParseID(name); notID == nil {
-		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
-		if err != nil {
-			return nil, err
-		}
-		if e, ok := directory.Get(id); ok {
-			return []names.Entry{e}, nil
-		}
-		return nil, nil
-	}
-	directory, err := names.Lookup(ctx, t.conn, t.id, names.Identity, name)
-	if err != nil {
-		return nil, err
-	}
-	return directory.Matches(name), nil
 }

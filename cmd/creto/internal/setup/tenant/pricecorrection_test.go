@@ -19,7 +19,7 @@ func TestConsoleApprovesACorrectionInOneStep(t *testing.T) {
 	r.apply("create the tenant")
 	ada.accept()
 	bob.accept()
-	setup := r.reader()
+	setup := &pricePlanner{session: r.reader()}
 	inForce := func() *price.Book {
 		approved, _, err := setup.bookVersions(t.Context())
 		return orPanic(setup.fetchBook(t.Context(), orPanic(approved, err)))

@@ -19,7 +19,7 @@ const (
 
 // disputedModels returns the models whose prices an admin has set, and the file would change. applied
 // is the book of last, the version that setup proposed last. current is the book of approved.
-func (t *run) disputedModels(changes []modelprice.Change, applied, current *price.Book, last, approved *cretov1.PriceBook) []string {
+func (t *pricePlanner) disputedModels(changes []modelprice.Change, applied, current *price.Book, last, approved *cretov1.PriceBook) []string {
 	changed := modelprice.Models(changes, modelprice.Changed)
 	switch {
 	case t.restored:

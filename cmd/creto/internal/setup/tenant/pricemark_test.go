@@ -28,7 +28,7 @@ func TestConsoleApprovesASalesMark(t *testing.T) {
 		status, _ := r.post("/inference/v1/chat/completions", token, "{}")
 		return status != 503
 	})
-	setup := r.reader()
+	setup := &pricePlanner{session: r.reader()}
 	orPanic(0, setup.publishPrices(t.Context(), new(planItem), orPanic(invoicing.ParseBook([]byte(sellingPrices))), false))
 	ada.approvePrices()
 	send := func(id string, sales bool) {

@@ -19,8 +19,14 @@ import (
 
 const priceItem = "price book"
 
+// pricePlanner plans the price book.
+type pricePlanner struct {
+	*session
+	*merger
+}
+
 // bookVersions returns the newest approved version, and a proposal that is newer. Either can be nil.
-func (t *run) bookVersions(ctx context.Context) (approved, pending *cretov1.PriceBook, _ error) {
+func (t *pricePlanner) bookVersions(ctx context.Context) (approved, pending *cretov1.PriceBook, _ error) {
 	versions, err := invoicing.ListBookVersions(ctx, t.conn, t.id, spec.PriceBookID)
 	if err != nil {
 		return nil, nil, err
@@ -30,14 +36,14 @@ func (t *run) bookVersions(ctx context.Context) (approved, pending *cretov1.Pric
 }
 
 // fetchBook returns nil if the cluster lacks the version's text.
-func (t *run) fetchBook(ctx context.Context, version *cretov1.PriceBook) (*price.Book, error) {
+func (t *pricePlanner) fetchBook(ctx context.Context, version *cretov1.PriceBook) (*price.Book, error) {
 	if !version.GetStored() {
 		return nil, nil
 	}
 	return pricebook.FetchBook(ctx, t.conn, t.id, nhi.Digest(version.GetSha256()))
 }
 
-func (t *run) planPrices(ctx context.Context) ([]*planItem, error) {
+func (t *pricePlanner) planPrices(ctx context.Context) ([]*planItem, error) {
 	if t.File.Prices == "" {
 		return nil, nil
 	}
@@ -117,7 +123,7 @@ func (t *run) planPrices(ctx context.Context) ([]*planItem, error) {
 }
 
 // publishPrices proposes a version, and approves it on request.
-func (t *run) publishPrices(ctx context.Context, item *planItem, book *price.Book, approve bool) error {
+func (t *pricePlanner) publishPrices(ctx context.Context, item *planItem, book *price.Book, approve bool) error {
 	body, err := invoicing.BookBody(book)
 	if err != nil {
 		return err
@@ -132,7 +138,7 @@ func (t *run) publishPrices(ctx context.Context, item *planItem, book *price.Boo
 	return err
 }
 
-func (t *run) reportWaitingPrices(ctx context.Context) error {
+func (t *pricePlanner) reportWaitingPrices(ctx context.Context) error {
 	approved, pending, err := t.bookVersions(ctx)
 	if pending == nil {
 		return err

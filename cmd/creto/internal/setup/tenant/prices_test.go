@@ -25,7 +25,7 @@ func (r *tenantRig) listModel(name, input, cacheRead string) {
 // wantInputPrice checks the approved price of a million input tokens.
 func (r *tenantRig) wantInputPrice(model, want string) {
 	r.Helper()
-	read := r.reader()
+	read := &pricePlanner{session: r.reader()}
 	approved, _, err := read.bookVersions(r.Context())
 	book := orPanic(read.fetchBook(r.Context(), orPanic(approved, err)))
 	if got := orPanic(money.UnitPrice(book, kind.TokensInput, map[string]string{kind.DimModel: model})).Mul(price.Int(1e6)).String(); got != want {

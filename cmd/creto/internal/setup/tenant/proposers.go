@@ -13,9 +13,17 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
+// requestPlanner plans the settings of change requests.
+type requestPlanner struct {
+	*session
+	*merger
+	findPeople   peopleLookup
+	newWorkloads map[string]bool // workloadPlanner fills it
+}
+
 // planRequests allows change requests, and lists the proposers. It must follow planWorkloads, whose
 // steps can replace a proposer's agent.
-func (t *run) planRequests(ctx context.Context) ([]*planItem, error) {
+func (t *requestPlanner) planRequests(ctx context.Context) ([]*planItem, error) {
 	if t.info.GetActiveLevel() < level.ChangeRequests {
 		return nil, t.File.Require(len(t.File.Proposers) == 0, "proposers",
 			"this needs feature level %d; upgrade every node and run setup with --finalize", level.ChangeRequests)
@@ -64,7 +72,7 @@ func (t *run) planRequests(ctx context.Context) ([]*planItem, error) {
 
 // workloadAgents returns the agents that setup has created for some workloads. An agent of the same
 // name that somebody else has created must not become a proposer.
-func (t *run) workloadAgents(ctx context.Context, workloads []string) (ids []nhi.ID, _ error) {
+func (t *requestPlanner) workloadAgents(ctx context.Context, workloads []string) (ids []nhi.ID, _ error) {
 	for _, name := range workloads {
 		matches, err := t.matchIdentities(ctx, name)
 		if err != nil {

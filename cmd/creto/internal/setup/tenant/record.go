@@ -43,7 +43,7 @@ type input struct {
 }
 
 // readRecord returns nil if no run is recorded. Inputs is nil if the addendum was erased.
-func (t *run) readRecord(ctx context.Context) (*record, error) {
+func (t *session) readRecord(ctx context.Context) (*record, error) {
 	for e, err := range modelcall.AcceptedEvents(ctx, t.conn, t.id, &cretov1.EventFilter{Kind: setuprun.Kind}, true) {
 		if err != nil {
 			return nil, err

@@ -40,13 +40,13 @@ func lastRestore(ctx context.Context, admin *creto.Client) (id string, _ error) 
 
 // followsRestore reports whether this is the first run after a restore. Release 0.5 recorded no
 // restores, so one of its time may be long past, with changes from the console that must stay.
-func (t *run) followsRestore(last string) bool {
-	return last != neverRestored && last != t.state.Restore && (t.state.Restore != "" || t.Recovery.Restored)
+func (t *merger) followsRestore(last string) bool {
+	return last != neverRestored && last != t.state.Restore && (t.state.Restore != "" || t.cfg.Recovery.Restored)
 }
 
 // planUnlistedAdmins removes the role from every person whom the file does not list, because any of
 // them may have lost it after the backup.
-func (t *run) planUnlistedAdmins(ctx context.Context, editor approvers.Editor, listed map[string]bool) (items []*planItem, _ error) {
+func (t *adminPlanner) planUnlistedAdmins(ctx context.Context, editor approvers.Editor, listed map[string]bool) (items []*planItem, _ error) {
 	unlisted, err := t.findUnlistedAdmins(ctx, listed)
 	for _, admin := range unlisted {
 		item := &planItem{name: "roles of " + admin.label, always: true}
@@ -59,7 +59,7 @@ func (t *run) planUnlistedAdmins(ctx context.Context, editor approvers.Editor, l
 }
 
 // teamsOfSetup returns the accounts of the rules that setup created, as opposed to the console.
-func (t *run) teamsOfSetup(ctx context.Context, rules *access.RulesBody) (map[nhi.ID]bool, error) {
+func (t *rulePlanner) teamsOfSetup(ctx context.Context, rules *access.RulesBody) (map[nhi.ID]bool, error) {
 	var accounts []nhi.ID
 	for _, r := range rules.Rules {
 		accounts = append(accounts, r.Account)

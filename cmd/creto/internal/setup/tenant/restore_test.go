@@ -18,7 +18,7 @@ func TestFollowsRestore(t *testing.T) {
 		{"restored again", "b", "a", true, true},
 		{"already applied", "a", "a", true, false},
 	} {
-		read := &run{Config: Config{Recovery: &recovery.Data{Restored: c.marked}}, state: &State{Restore: c.recorded}}
+		read := &merger{cfg: &Config{Recovery: &recovery.Data{Restored: c.marked}}, state: &State{Restore: c.recorded}}
 		if got := read.followsRestore(c.last); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
 		}

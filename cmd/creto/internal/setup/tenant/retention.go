@@ -9,8 +9,11 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
+// retentionPlanner plans the retention periods.
+type retentionPlanner struct{ *session }
+
 // readRetention returns the periods in force, and the shortest that the cluster allows.
-func (t *run) readRetention(ctx context.Context) (kept, floors spec.Periods, _ error) {
+func (t *retentionPlanner) readRetention(ctx context.Context) (kept, floors spec.Periods, _ error) {
 	r, err := cretov1.NewRetentionServiceClient(t.conn).GetRetention(ctx, &cretov1.GetRetentionRequest{Tenant: t.id[:]})
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the retention periods: %w", err)
@@ -26,7 +29,7 @@ func (t *run) readRetention(ctx context.Context) (kept, floors spec.Periods, _ e
 
 // planRetention has an item for each class that the file names. It leaves the others alone, so that
 // deleting a line never erases anything.
-func (t *run) planRetention(ctx context.Context) (items []*planItem, _ error) {
+func (t *retentionPlanner) planRetention(ctx context.Context) (items []*planItem, _ error) {
 	if len(t.File.Retention) == 0 {
 		return nil, nil
 	}
@@ -51,7 +54,7 @@ func (t *run) planRetention(ctx context.Context) (items []*planItem, _ error) {
 	return items, nil
 }
 
-func (t *run) planPeriod(class ledger.RetentionClass, have, want uint64) *planItem {
+func (t *retentionPlanner) planPeriod(class ledger.RetentionClass, have, want uint64) *planItem {
 	// A period that nobody has chosen is no change by the CLI, and so conflicts with nothing.
 	chosen := func(days uint64) string {
 		if days == spec.DefaultPeriods[class] {
@@ -82,7 +85,7 @@ func (t *run) planPeriod(class ledger.RetentionClass, have, want uint64) *planIt
 	return item
 }
 
-func (t *run) reportRetention(ctx context.Context) error {
+func (t *retentionPlanner) reportRetention(ctx context.Context) error {
 	kept, _, err := t.readRetention(ctx)
 	if err != nil {
 		return err

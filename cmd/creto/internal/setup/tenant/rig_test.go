@@ -162,7 +162,7 @@ func (r *tenantRig) advance(d time.Duration) {
 	now, conn := r.clock.Advance(d), orPanic(creto.Dial(r.Context(), r.cfg.Cluster))
 	defer conn.Close()
 	r.await("the ledger's time", func() bool {
-		info, _ := (&run{id: r.cfg.Recovery.Tenant}).getTenant(r.Context(), conn)
+		info, _ := newSession(&r.cfg).getTenant(r.Context(), conn)
 		return info.GetRead().GetTimeNs() >= now.UnixNano()
 	})
 }

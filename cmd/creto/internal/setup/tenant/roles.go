@@ -22,8 +22,14 @@ func groupRolesText(b *access.GroupRolesBody) string {
 	return strings.Join(parts, "; ")
 }
 
+// rolePlanner plans the roles of groups.
+type rolePlanner struct {
+	*session
+	*merger
+}
+
 // planRoles leaves the cluster's mapping alone until the file has had one.
-func (t *run) planRoles(ctx context.Context) ([]*planItem, error) {
+func (t *rolePlanner) planRoles(ctx context.Context) ([]*planItem, error) {
 	want := t.File.GroupRoles()
 	item := &planItem{name: "roles of groups", key: "roles", file: groupRolesText(want), read: t.readGroupRoles}
 	if last := t.state.Applied[item.name]; item.file == "" && last.File == "" && !last.Started && !t.restored {
@@ -49,7 +55,7 @@ func (t *run) planRoles(ctx context.Context) ([]*planItem, error) {
 	return []*planItem{item}, nil
 }
 
-func (t *run) readGroupRoles(ctx context.Context) (string, error) {
+func (t *rolePlanner) readGroupRoles(ctx context.Context) (string, error) {
 	r, err := cretov1.NewSignInServiceClient(t.conn).GetSignInRules(ctx, &cretov1.GetSignInRulesRequest{Tenant: t.id[:]})
 	if err != nil || len(r.GetGroupRoles()) == 0 {
 		return "", err

@@ -42,7 +42,14 @@ func lastRules(text string) (*spec.SignInRules, error) {
 	return s, nil
 }
 
-func (t *run) lastRulesBody(text string) (*access.RulesBody, error) {
+// rulePlanner plans the sign-in rules.
+type rulePlanner struct {
+	*session
+	*merger
+	teams *teamAccounts
+}
+
+func (t *rulePlanner) lastRulesBody(text string) (*access.RulesBody, error) {
 	s, err := lastRules(text)
 	if err != nil {
 		return nil, err
@@ -67,7 +74,7 @@ func teamRule(b *access.RulesBody, account nhi.ID) (text string) {
 
 // planRules changes the rules of only the teams that changed in the file since the last run. It keeps
 // the others, including those of teams from the console.
-func (t *run) planRules(ctx context.Context) (*planItem, error) {
+func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 	rules := t.File.SignInRules(t.info.GetActiveLevel())
 	text, err := json.Marshal(rules)
 	if err != nil {
@@ -192,7 +199,7 @@ func (t *run) planRules(ctx context.Context) (*planItem, error) {
 
 // removeUsage returns the stored rules without the usage action that the console added, or that setup
 // added according to its last rules. A scope that an admin wrote stays.
-func (t *run) removeUsage(ctx context.Context, stored, last *access.RulesBody) (_ *access.RulesBody, changed int, _ error) {
+func (t *rulePlanner) removeUsage(ctx context.Context, stored, last *access.RulesBody) (_ *access.RulesBody, changed int, _ error) {
 	if !slices.ContainsFunc(stored.Rules, func(r access.Rule) bool { return signinrule.HasOldMCPScope(&r) }) {
 		return stored, 0, nil
 	}
@@ -209,7 +216,7 @@ func (t *run) removeUsage(ctx context.Context, stored, last *access.RulesBody) (
 }
 
 // readRules returns the stored rules, and a digest that is empty if there are none.
-func (t *run) readRules(ctx context.Context) (*access.RulesBody, string, error) {
+func (t *rulePlanner) readRules(ctx context.Context) (*access.RulesBody, string, error) {
 	rules, err := signinrule.Read(ctx, t.conn, t.id)
 	if err != nil || len(rules.Rules) == 0 && rules.InferenceURL == "" {
 		return rules, "", err

@@ -32,7 +32,7 @@ func (s *starters) equal(other *starters) bool {
 
 // planStarters must come before the workload's item, so that no job runs without the setting. binding
 // is nil for a new workload, which requires a starter by default. An existing one stays as it is.
-func (t *run) planStarters(ctx context.Context, key string, w spec.Workload, binding *cretov1.WorkloadBinding) (*planItem, error) {
+func (t *workloadPlanner) planStarters(ctx context.Context, key string, w spec.Workload, binding *cretov1.WorkloadBinding) (*planItem, error) {
 	item := &planItem{name: "starters of the " + workloadItem + w.Name, always: true}
 	if t.info.GetActiveLevel() < level.JobStarters {
 		return item, t.File.Require(w.Starter+w.StarterClaim == "" && len(w.Starters) == 0, key,
@@ -71,7 +71,7 @@ func (t *run) planStarters(ctx context.Context, key string, w spec.Workload, bin
 }
 
 // readStarters reads a workload.starters event. The index 0 means none.
-func (t *run) readStarters(ctx context.Context, index uint64) (*starters, error) {
+func (t *workloadPlanner) readStarters(ctx context.Context, index uint64) (*starters, error) {
 	s := new(starters)
 	if index == 0 {
 		return s, nil
@@ -92,7 +92,7 @@ func (t *run) readStarters(ctx context.Context, index uint64) (*starters, error)
 	return s, canon.Unmarshal(event.Body, &s.StartersBody)
 }
 
-func (t *run) setStarters(ctx context.Context, s *starters) error {
+func (t *workloadPlanner) setStarters(ctx context.Context, s *starters) error {
 	var addenda []nhi.Addendum
 	if len(s.users) > 0 {
 		text, _ := json.Marshal(s.users) // strings always have an encoding

@@ -131,14 +131,6 @@ func (s *State) adopt(later *State, revision int64) (err error) {
 	return err
 }
 
-func (t *run) saveState(name string, a lastApplied) error {
-	if last, ok := t.state.Applied[name]; ok && last == a {
-		return nil
-	}
-	t.state.Applied[name] = a
-	return t.state.Write()
-}
-
 // Write replaces the file.
 func (s *State) Write() error {
 	text, err := json.MarshalIndent(s, "", "  ")
@@ -148,8 +140,25 @@ func (s *State) Write() error {
 	return durable.Replace(s.path, append(text, '\n'), 0o644)
 }
 
+// merger does the three-way merge of the items, applies them, and records them in the state.
+type merger struct {
+	cfg      *Config
+	state    *State
+	restored bool    // this is the first run after a restore
+	renamed  bool    // the state has items under a team's new name, and is not written yet
+	waiting  []error // what the file asks for but cannot have yet
+}
+
+func (t *merger) saveState(name string, a lastApplied) error {
+	if last, ok := t.state.Applied[name]; ok && last == a {
+		return nil
+	}
+	t.state.Applied[name] = a
+	return t.state.Write()
+}
+
 // removedItems returns the names of the items with a prefix that the file had, and no longer lists.
-func (t *run) removedItems(prefix string, listed []string) (names []string) {
+func (t *merger) removedItems(prefix string, listed []string) (names []string) {
 	for _, item := range slices.Sorted(maps.Keys(t.state.Applied)) {
 		name, ok := strings.CutPrefix(item, prefix)
 		if ok && !slices.Contains(listed, name) && (t.state.Applied[item] != lastApplied{} || t.restored) {
@@ -161,7 +170,7 @@ func (t *run) removedItems(prefix string, listed []string) (names []string) {
 
 // reconcile drops the items that only the cluster has changed, and fails for those that both the
 // file and the cluster have. It returns the others, and their changes.
-func (t *run) reconcile(items []*planItem) (kept []*planItem, changes []string, _ error) {
+func (t *merger) reconcile(items []*planItem) (kept []*planItem, changes []string, _ error) {
 	var conflicts []error
 	for _, item := range items {
 		if len(item.steps) > 0 && !item.always {
@@ -180,24 +189,24 @@ func (t *run) reconcile(items []*planItem) (kept []*planItem, changes []string, 
 }
 
 // fileWins decides about an item that differs between the file and the cluster.
-func (t *run) fileWins(item *planItem) (bool, error) {
+func (t *merger) fileWins(item *planItem) (bool, error) {
 	switch last, known := t.state.Applied[item.name]; {
 	case last.Started || t.restored || item.tightens:
 	case known && item.file == last.File:
-		t.keep(item.name)
+		t.cfg.keep(item.name)
 		return false, nil
 	case item.cluster == last.Cluster && !item.conflicts:
-	case t.Turn.Overwrite:
-		t.Warn(fmt.Sprintf("--overwrite replaces the %s from the console or CLI, which is %q", item.name, item.cluster))
+	case t.cfg.Turn.Overwrite:
+		t.cfg.Warn(fmt.Sprintf("--overwrite replaces the %s from the console or CLI, which is %q", item.name, item.cluster))
 	default:
-		return false, t.File.ErrorAt(item.key,
+		return false, t.cfg.File.ErrorAt(item.key,
 			"both this file and the console or CLI changed the %s, which is now %q; undo one of the changes, or pass --overwrite to apply the file's value",
 			item.name, item.cluster)
 	}
 	return true, nil
 }
 
-func (t *run) apply(ctx context.Context, items []*planItem) error {
+func (t *merger) apply(ctx context.Context, items []*planItem) error {
 	for _, item := range items {
 		if err := t.applyItem(ctx, item); err != nil {
 			return fmt.Errorf("%s: %w", item.name, err)
@@ -206,7 +215,7 @@ func (t *run) apply(ctx context.Context, items []*planItem) error {
 	return nil
 }
 
-func (t *run) applyItem(ctx context.Context, item *planItem) error {
+func (t *merger) applyItem(ctx context.Context, item *planItem) error {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
 	if len(item.steps) > 0 && !item.always {
@@ -236,4 +245,10 @@ func (t *run) applyItem(ctx context.Context, item *planItem) error {
 		}
 	}
 	return t.saveState(item.name, lastApplied{File: item.file, Cluster: item.cluster})
+}
+
+func (t *merger) reportWaiting() {
+	for _, missing := range t.waiting {
+		t.cfg.Incomplete(missing.Error())
+	}
 }

@@ -39,7 +39,7 @@ type teamAccount struct {
 	was     string // the name that this run's plan replaces
 }
 
-func (t *run) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
+func (t *session) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
 	a := &teamAccounts{tenant: t.id, byID: map[nhi.ID]*teamAccount{}, found: map[string]nhi.ID{}, renamedFrom: map[string]string{}}
 	var ids []nhi.ID
 	created := map[nhi.ID]uint64{}
@@ -121,8 +121,15 @@ func (a *teamAccounts) topNames() team.Names {
 	return taken
 }
 
+// teamFinder matches the file's teams with their accounts, across renames.
+type teamFinder struct {
+	*session
+	*merger
+	teams *teamAccounts
+}
+
 // findTeams reads the teams, and gives each that the file renames its new name for the rest of the plan.
-func (t *run) findTeams(ctx context.Context) (err error) {
+func (t *teamFinder) findTeams(ctx context.Context) (err error) {
 	if t.teams, err = t.readTeamAccounts(ctx); err != nil {
 		return err
 	}
@@ -152,7 +159,7 @@ func (t *run) findTeams(ctx context.Context) (err error) {
 
 // renamedInConsole returns the name that the file had for a team to which the console has given this
 // one, or "". A team that the file still lists, or that setup did not create, does not count.
-func (t *run) renamedInConsole(name string) string {
+func (t *teamFinder) renamedInConsole(name string) string {
 	a := t.teams
 	if a.exists(a.of(name)) {
 		return ""
@@ -167,7 +174,7 @@ func (t *run) renamedInConsole(name string) string {
 	return ""
 }
 
-func (t *run) noteRename(file spec.Team) error {
+func (t *teamFinder) noteRename(file spec.Team) error {
 	a := t.teams
 	oldName := path.Join(path.Dir(file.Name), path.Base(file.RenamedFrom))
 	old, current := a.byID[a.of(oldName)], a.byID[a.of(file.Name)]
@@ -207,7 +214,7 @@ var teamItems = []string{"budget of ", "managers of ", "supervision of ", team.M
 
 // renameInState moves what the state file says about a team to its new name, so that the console's
 // changes stay and its workloads keep their agents. It does nothing if that was done before.
-func (t *run) renameInState(from, to string) error {
+func (t *merger) renameInState(from, to string) error {
 	applied := t.state.Applied
 	_, hasOld := applied[teamItems[0]+from]
 	if _, hasNew := applied[teamItems[0]+to]; hasNew || !hasOld {

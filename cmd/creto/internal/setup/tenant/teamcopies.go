@@ -19,7 +19,7 @@ import (
 
 // planCopiedPolicy plans the policy of a cluster below level.Teams, which has a copy of the rules for
 // each team that enforces.
-func (t *run) planCopiedPolicy(ctx context.Context) ([]*planItem, error) {
+func (t *teamPlanner) planCopiedPolicy(ctx context.Context) ([]*planItem, error) {
 	var enforced string
 	var teams []team.Copied
 	for _, file := range t.File.Teams {
@@ -67,7 +67,7 @@ func (t *run) planCopiedPolicy(ctx context.Context) ([]*planItem, error) {
 	return []*planItem{item}, item.refresh(ctx)
 }
 
-func (t *run) readPolicy(ctx context.Context) (string, error) {
+func (t *teamPlanner) readPolicy(ctx context.Context) (string, error) {
 	published, epoch, err := t.policyCluster().Published(ctx)
 	if epoch == 0 {
 		return "", err

@@ -14,7 +14,7 @@ import (
 )
 
 // checkEmptyKeys refuses a key without a value where it would create or weaken a team.
-func (t *run) checkEmptyKeys(teams *team.Tenant) error {
+func (t *teamPlanner) checkEmptyKeys(teams *team.Tenant) error {
 	var errs []error
 	for i, file := range t.File.Teams {
 		account := t.teams.of(file.Name)
@@ -28,7 +28,7 @@ func (t *run) checkEmptyKeys(teams *team.Tenant) error {
 
 // checkRenamed looks at each group that the file moves to another team, whose people would escape the
 // rules of the old one. If the old team has left the file, the operator may have meant a rename.
-func (t *run) checkRenamed(ctx context.Context, stored, file *access.RulesBody) error {
+func (t *rulePlanner) checkRenamed(ctx context.Context, stored, file *access.RulesBody) error {
 	if t.info.GetActiveLevel() < level.Teams { // setup writes the whole policy there
 		return nil
 	}
@@ -68,7 +68,7 @@ func (t *run) checkRenamed(ctx context.Context, stored, file *access.RulesBody) 
 }
 
 // reportUnsupervised names the file's teams that the cluster does not supervise.
-func (t *run) reportUnsupervised(ctx context.Context) error {
+func (t *teamPlanner) reportUnsupervised(ctx context.Context) error {
 	teams, err := team.Read(ctx, t.policyCluster())
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 
 // planLists adds the teams' models and MCP servers to the next plan of the policy. One publication
 // changes them all, so the items have no steps. They follow it, and only record what was applied.
-func (t *run) planLists(teams *team.Tenant) (items []*planItem, _ error) {
+func (t *teamPlanner) planLists(teams *team.Tenant) (items []*planItem, _ error) {
 	var errs []error
 	for i, file := range t.File.Teams {
 		account := t.teams.of(file.Name)
@@ -48,7 +48,7 @@ func (t *run) planLists(teams *team.Tenant) (items []*planItem, _ error) {
 
 // warnAboutModels points out what a new list does not limit, and likely typing errors. Such a name
 // allows nothing, so it is no error.
-func (t *run) warnAboutModels(key string, file *spec.Team) {
+func (t *teamPlanner) warnAboutModels(key string, file *spec.Team) {
 	if file.OwnLogin && file.Models != nil {
 		t.Warn(t.File.ErrorAt(key, "this limits only calls through the gateway, and not those with the team's own logins").Error())
 	}
@@ -62,7 +62,7 @@ func (t *run) warnAboutModels(key string, file *spec.Team) {
 }
 
 // announceServers says which teams gain an MCP server that is new in the file, without naming it.
-func (t *run) announceServers(teams *team.Tenant) (items []*planItem) {
+func (t *teamPlanner) announceServers(teams *team.Tenant) (items []*planItem) {
 	var unlimited []string
 	for _, file := range t.File.Teams {
 		if teams.List(team.MCPServers, t.teams.of(file.Name)) == nil {
@@ -80,7 +80,7 @@ func (t *run) announceServers(teams *team.Tenant) (items []*planItem) {
 }
 
 // checkListsLevel refuses the keys that only the rules of level.Teams can enforce.
-func (t *run) checkListsLevel() error {
+func (t *teamPlanner) checkListsLevel() error {
 	const upgrade = "this needs feature level %d; upgrade every node and run setup with --finalize"
 	errs := []error{t.File.Require(len(t.File.SecondPersonServers()) == 0, "mcp_servers", "approval: "+upgrade, level.Teams)}
 	for i, file := range t.File.Teams {

@@ -7,22 +7,13 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/change"
-	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
-func (t *run) policyCluster() policy.Cluster { return policy.Cluster{Conn: t.conn, Tenant: t.id} }
-
-// submitStep returns the step of an item that submits an event.
-func (t *run) submitStep(e change.Event) func(context.Context) error {
-	return func(ctx context.Context) error { return change.SignedBy(t.authority).Submit(ctx, e) }
-}
-
 // planRecords plans the managers, supervision and approvers of each team, and then the policy.
-func (t *run) planRecords(ctx context.Context) (items []*planItem, _ error) {
+func (t *teamPlanner) planRecords(ctx context.Context) (items []*planItem, _ error) {
 	teams, err := team.Read(ctx, t.policyCluster())
 	if err != nil {
 		return nil, err
@@ -68,7 +59,7 @@ func (t *run) planRecords(ctx context.Context) (items []*planItem, _ error) {
 }
 
 // teamItem returns an item about the record or the managers of a team. describe says what the cluster has.
-func (t *run) teamItem(teams *team.Tenant, name, key string, describe func() string) *planItem {
+func (t *teamPlanner) teamItem(teams *team.Tenant, name, key string, describe func() string) *planItem {
 	return &planItem{name: name, key: key, cluster: describe(), read: func(ctx context.Context) (string, error) {
 		err := teams.Refresh(ctx)
 		return describe(), err
@@ -86,7 +77,7 @@ func describeLogin(r team.Record) string {
 	return ""
 }
 
-func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
+func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d]", i)
 	if t.info.GetActiveLevel() < level.Teams {
 		const upgrade = "%s need feature level %d; upgrade every node and run setup with --finalize"
@@ -129,7 +120,7 @@ func (t *run) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planI
 
 // planOtherPrograms has its own item, which release 0.6 does not change. It leaves the setting to the console
 // unless the file has the key or has had it. The file can always turn it off.
-func (t *run) planOtherPrograms(_ context.Context, teams *team.Tenant, i int) (*planItem, error) {
+func (t *teamPlanner) planOtherPrograms(_ context.Context, teams *team.Tenant, i int) (*planItem, error) {
 	const on = "allowed"
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d].other_programs", i)
 	account := t.teams.of(file.Name)
@@ -173,7 +164,7 @@ func (t *run) planOtherPrograms(_ context.Context, teams *team.Tenant, i int) (*
 }
 
 // planManagers leaves the managers to the console, unless the file names some or has named some.
-func (t *run) planManagers(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
+func (t *teamPlanner) planManagers(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d].managers", i)
 	account := t.teams.of(file.Name)
 	describe := func(ids []nhi.ID) string { return strings.Trim(fmt.Sprint(ids), "[]") }

@@ -15,9 +15,18 @@ import (
 	"github.com/creto-systems/creto/meter/money"
 )
 
+// teamPlanner plans each team's account, budget, managers and supervision, and the policy.
+type teamPlanner struct {
+	*session
+	*merger
+	teams      *teamAccounts
+	findPeople peopleLookup
+	planRules  func(context.Context) (*planItem, error)
+}
+
 // planTeams puts the sign-in rules last, so that no new member runs without the policy. A team's only
 // budget is removed after the team has own_login, because nothing would limit its calls in between.
-func (t *run) planTeams(ctx context.Context) ([]*planItem, error) {
+func (t *teamPlanner) planTeams(ctx context.Context) ([]*planItem, error) {
 	accounts, err := t.planAccounts(ctx)
 	if err != nil {
 		return nil, err
@@ -56,7 +65,7 @@ func (t *run) planTeams(ctx context.Context) ([]*planItem, error) {
 
 // planAccounts returns an item for each team, and then one for each rename. It refuses a new name
 // that is taken or misleading.
-func (t *run) planAccounts(ctx context.Context) (items []*planItem, _ error) {
+func (t *teamPlanner) planAccounts(ctx context.Context) (items []*planItem, _ error) {
 	if err := t.checkNewNames(ctx, t.teams); err != nil {
 		return nil, err
 	}
@@ -115,7 +124,7 @@ func (t *run) planAccounts(ctx context.Context) (items []*planItem, _ error) {
 }
 
 // checkNewNames checks the names of the teams that the plan creates or renames.
-func (t *run) checkNewNames(ctx context.Context, now *teamAccounts) error {
+func (t *teamPlanner) checkNewNames(ctx context.Context, now *teamAccounts) error {
 	taken := now.topNames()
 	for i, file := range t.File.Teams {
 		id := t.teams.of(file.Name)
@@ -138,7 +147,7 @@ func (t *run) checkNewNames(ctx context.Context, now *teamAccounts) error {
 	return nil
 }
 
-func (t *run) planBudget(ctx context.Context, i int) (*planItem, error) {
+func (t *teamPlanner) planBudget(ctx context.Context, i int) (*planItem, error) {
 	file := t.File.Teams[i]
 	account := t.teams.of(file.Name)
 	stored, err := team.ReadBudgets(ctx, t.policyCluster(), account)

@@ -21,8 +21,14 @@ func describeTemplate(b *kind.TemplateBody, budget *kind.TemplateBudgetBody) str
 	return fmt.Sprintf("version %x, warm %d%s", id[:6], b.Warm, sandboxspec.BudgetText(budget))
 }
 
+// templatePlanner plans the sandbox templates.
+type templatePlanner struct {
+	*session
+	*merger
+}
+
 // readTemplate returns the item of a template, and the cluster's pool for it, which can be nil.
-func (t *run) readTemplate(ctx context.Context, name string) (item *planItem, pool *cretov1.SandboxPool, err error) {
+func (t *templatePlanner) readTemplate(ctx context.Context, name string) (item *planItem, pool *cretov1.SandboxPool, err error) {
 	item = &planItem{name: templateItem + name, key: "sandboxes.templates." + name}
 	item.read = func(ctx context.Context) (string, error) {
 		r, err := cretov1.NewSandboxSessionServiceClient(t.conn).ListSandboxTemplates(ctx, &cretov1.ListSandboxTemplatesRequest{Tenant: t.id[:]})
@@ -45,7 +51,7 @@ func (t *run) readTemplate(ctx context.Context, name string) (item *planItem, po
 
 // planRemovedTemplates comes before the policy and planTemplates after it, so that no template
 // exists without the rule that limits it to its teams.
-func (t *run) planRemovedTemplates(ctx context.Context) (items []*planItem, _ error) {
+func (t *templatePlanner) planRemovedTemplates(ctx context.Context) (items []*planItem, _ error) {
 	for _, name := range t.removedItems(templateItem, slices.Sorted(maps.Keys(t.File.Sandboxes.Templates))) {
 		item, pool, err := t.readTemplate(ctx, name)
 		if err != nil {
@@ -61,7 +67,7 @@ func (t *run) planRemovedTemplates(ctx context.Context) (items []*planItem, _ er
 	return items, nil
 }
 
-func (t *run) planTemplates(ctx context.Context) (items []*planItem, _ error) {
+func (t *templatePlanner) planTemplates(ctx context.Context) (items []*planItem, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(t.File.Sandboxes.Templates)) {
 		if t.info.GetActiveLevel() < level.Runs {
 			return nil, t.File.ErrorAt("sandboxes", "sandboxes need feature level %d; upgrade every node and run setup with --finalize", level.Runs)

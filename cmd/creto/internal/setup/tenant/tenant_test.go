@@ -58,8 +58,8 @@ func (r *tenantRig) forcePush(token, want string) {
 }
 
 // reader returns a connection that can read the tenant.
-func (r *tenantRig) reader() *run {
-	read := &run{Config: r.cfg, id: r.cfg.Recovery.Tenant}
+func (r *tenantRig) reader() *session {
+	read := newSession(&r.cfg)
 	admin := orPanic(creto.Dial(r.Context(), r.cfg.Cluster))
 	orPanic(0, read.connect(r.Context(), admin))
 	r.Cleanup(func() { admin.Close(); read.conn.Close() })
@@ -242,7 +242,7 @@ func TestTenantLifecycle(t *testing.T) {
 		if r.apply(); !strings.Contains(r.printed, id+" has not accepted the invitation") {
 			t.Errorf("got %q, want a reminder, and no new invitation", r.printed)
 		}
-		read := r.reader()
+		read := &pricePlanner{session: r.reader()}
 		approved, pending, err := read.bookVersions(t.Context())
 		book := orPanic(read.fetchBook(t.Context(), orPanic(approved, err)))
 		if m, _ := book.ModelTable.Lookup("", provider.Small); m == nil || pending != nil || book.Approval != "" {

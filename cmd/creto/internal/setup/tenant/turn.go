@@ -57,7 +57,7 @@ func describeWorkstation(path string) string {
 }
 
 // check compares the files with the ledger's record, and takes over the state of later runs.
-func (u *Turn) check(ctx context.Context, t *run, restore string) error {
+func (u *Turn) check(ctx context.Context, t *session, state *State, restore string) error {
 	if u.digests != nil || t.info.GetActiveLevel() < level.SetupRuns {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (u *Turn) check(ctx context.Context, t *run, restore string) error {
 		return fmt.Errorf("read the last run of setup: %w", err)
 	}
 	if last != nil {
-		if err := u.follow(t, last, digests); err != nil {
+		if err := u.follow(t, state, last, digests); err != nil {
 			return err
 		}
 		u.last = *last
@@ -84,10 +84,10 @@ func (u *Turn) check(ctx context.Context, t *run, restore string) error {
 	return nil
 }
 
-func (u *Turn) follow(t *run, last *record, digests map[string]string) error {
+func (u *Turn) follow(t *session, state *State, last *record, digests map[string]string) error {
 	at := time.Unix(0, last.time).UTC()
 	who := fmt.Sprintf("%q at %s", last.Workstation, at.Format("2006-01-02 15:04 UTC"))
-	revision := t.state.Revision
+	revision := state.Revision
 	switch {
 	case last.Inputs == nil:
 		if revision < last.time && !u.Overwrite {
@@ -119,7 +119,7 @@ func (u *Turn) follow(t *run, last *record, digests map[string]string) error {
 	if len(missed) == 0 { // otherwise a run that is not confirmed would lift the check for the next one
 		revision = last.time
 	}
-	return t.state.adopt(last.State, revision)
+	return state.adopt(last.State, revision)
 }
 
 func shortList(names []string) string {

@@ -21,7 +21,7 @@ import (
 
 // planWorkloadAccount returns the items of a workload's account and its limits. They must come before
 // the agent's, so that no job runs without them.
-func (t *run) planWorkloadAccount(ctx context.Context, key string, team spec.Team, w spec.Workload, p *workloadPlan) ([]*planItem, error) {
+func (t *workloadPlanner) planWorkloadAccount(ctx context.Context, key string, team spec.Team, w spec.Workload, p *workloadPlan) ([]*planItem, error) {
 	account, placement, err := t.planPlacement(ctx, team, w, p)
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (t *run) planWorkloadAccount(ctx context.Context, key string, team spec.Tea
 }
 
 // planLimit adds the step that sets a workload's quota, which differs from the file.
-func (t *run) planLimit(item *planItem, q kind.QuotaBody, m limits.Meter, counters limits.Counters) {
+func (t *workloadPlanner) planLimit(item *planItem, q kind.QuotaBody, m limits.Meter, counters limits.Counters) {
 	last, old := t.state.Applied[item.name], counters.Find(&q)
 	keepsRaises := false
 	// The customers get their limit back even if the file has not changed, or if both have.
@@ -133,17 +133,8 @@ func (t *run) planLimit(item *planItem, q kind.QuotaBody, m limits.Meter, counte
 	}, "set the %s: %s", item.name, describeLimit(q, m.Format))
 }
 
-// warnAt reports the warnings that are not empty.
-func (t *run) warnAt(key string, warnings ...string) {
-	for _, warning := range warnings {
-		if warning != "" {
-			t.Warn(t.File.ErrorAt(key, "%s", warning).Error())
-		}
-	}
-}
-
 // planPlacement returns a workload's account, and the item that puts it below the team's.
-func (t *run) planPlacement(ctx context.Context, team spec.Team, w spec.Workload, p *workloadPlan) (nhi.ID, *planItem, error) {
+func (t *workloadPlanner) planPlacement(ctx context.Context, team spec.Team, w spec.Workload, p *workloadPlan) (nhi.ID, *planItem, error) {
 	item := &planItem{name: "account of the " + p.item.name, always: true}
 	parent := t.teams.of(team.Name)
 	authority := change.SignedBy(t.authority)
@@ -185,7 +176,7 @@ func (t *run) planPlacement(ctx context.Context, team spec.Team, w spec.Workload
 }
 
 // readCounters returns none for an account that the plan creates.
-func (t *run) readCounters(ctx context.Context, account nhi.ID) (limits.Counters, error) {
+func (t *workloadPlanner) readCounters(ctx context.Context, account nhi.ID) (limits.Counters, error) {
 	counters, err := limits.Read(ctx, t.conn, t.id, account, "")
 	if creto.NotFound(err) {
 		return nil, nil
@@ -194,7 +185,7 @@ func (t *run) readCounters(ctx context.Context, account nhi.ID) (limits.Counters
 }
 
 // limitItem returns the item of one quota, without steps. Other quotas of the account are not the file's.
-func (t *run) limitItem(name, key string, q kind.QuotaBody, counters limits.Counters) *planItem {
+func (t *workloadPlanner) limitItem(name, key string, q kind.QuotaBody, counters limits.Counters) *planItem {
 	describe := func(counters limits.Counters) string {
 		c := counters.Find(&q)
 		if c == nil || c.GetFromAbove() || c.GetPeriod() != q.Period.Span(q.Last) {

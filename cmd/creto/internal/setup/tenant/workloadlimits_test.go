@@ -107,7 +107,7 @@ func TestDoubtfulTemplateBudget(t *testing.T) {
 			t.Errorf("got the warnings %q, want %q", got, warning)
 		}
 		orPanic(0, r.run(t.Context()))
-		_, pool, err := r.reader().readTemplate(t.Context(), "coder")
+		_, pool, err := (&templatePlanner{session: r.reader()}).readTemplate(t.Context(), "coder")
 		if got := sandboxspec.FromAPI(orPanic(pool, err).GetTemplate()).MaxBudget; got != limit {
 			t.Errorf("got the max_budget %q, want %q", got, limit)
 		}

@@ -36,7 +36,7 @@ func withoutOwner(entry string) string {
 }
 
 // mergeOwner keeps an owner whom only the console has changed. own means that the binding is of setup's agent.
-func (t *run) mergeOwner(ctx context.Context, key string, w spec.Workload, p *workloadPlan, own bool) (workloadOwner, error) {
+func (t *workloadPlanner) mergeOwner(ctx context.Context, key string, w spec.Workload, p *workloadPlan, own bool) (workloadOwner, error) {
 	last := t.state.Applied[p.item.name]
 	lastOwner := ownerInState(last.File)
 	var bound workloadOwner
@@ -77,7 +77,7 @@ func (t *run) mergeOwner(ctx context.Context, key string, w spec.Workload, p *wo
 }
 
 // boundOwner returns the person for whom a binding issues tokens.
-func (t *run) boundOwner(ctx context.Context, b *cretov1.WorkloadBinding) (workloadOwner, error) {
+func (t *workloadPlanner) boundOwner(ctx context.Context, b *cretov1.WorkloadBinding) (workloadOwner, error) {
 	id, err := t.agents().OwnerOf(ctx, b.GetLinkId())
 	if err != nil {
 		return workloadOwner{}, err

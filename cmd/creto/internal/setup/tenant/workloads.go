@@ -29,9 +29,17 @@ const (
 	renewalMargin = 30 * 24 * time.Hour
 )
 
-func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
+// workloadPlanner plans each workload's agent, owner, starters, account and limits.
+type workloadPlanner struct {
+	*session
+	*merger
+	teams        *teamAccounts
+	findPeople   peopleLookup
+	newWorkloads map[string]bool // whose agents the plan creates or replaces
+}
+
+func (t *workloadPlanner) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
 	var listed []string
-	t.newWorkloads = make(map[string]bool)
 	for i, team := range t.File.Teams {
 		for j, w := range team.Workloads {
 			key := fmt.Sprintf("teams[%d].workloads[%d]", i, j)
@@ -77,7 +85,7 @@ func (t *run) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
 
 // planWorkloadRemoval returns an item that removes what the cluster has of a workload, and its
 // binding, which can be nil. The item's value in the cluster is the ID of the agent.
-func (t *run) planWorkloadRemoval(ctx context.Context, key, name string) (*planItem, *cretov1.WorkloadBinding, error) {
+func (t *workloadPlanner) planWorkloadRemoval(ctx context.Context, key, name string) (*planItem, *cretov1.WorkloadBinding, error) {
 	item := &planItem{name: workloadItem + name, key: key, read: func(ctx context.Context) (string, error) {
 		matches, err := t.matchIdentities(ctx, name)
 		if len(matches) == 0 || matches[0].Revoked() || matches[0].Type != registry.Agent.String() {
@@ -113,7 +121,7 @@ type workloadPlan struct {
 
 // planWorkload edits a workload that has changed. Below level.WorkloadEdits it replaces the agent,
 // whose successor keeps its account.
-func (t *run) planWorkload(ctx context.Context, key string, team spec.Team, w spec.Workload) (*workloadPlan, error) {
+func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spec.Team, w spec.Workload) (*workloadPlan, error) {
 	item, binding, err := t.planWorkloadRemoval(ctx, key, w.Name)
 	if err != nil {
 		return nil, err
@@ -177,13 +185,13 @@ func describeRights(d agents.Delegation) string {
 	return text
 }
 
-func (t *run) agents() *agents.Manager {
+func (t *workloadPlanner) agents() *agents.Manager {
 	return &agents.Manager{Client: t.conn, Tenant: t.id, Authority: agents.Signer{ID: t.Recovery.Authority.ID}}
 }
 
 // planRenewal extends the delegation of an unchanged workload before it ends. The agent, its binding
 // and its running jobs stay. A delegation with other actions than the file gives is only reported.
-func (t *run) planRenewal(ctx context.Context, workload *planItem, rights agents.Delegation) (*planItem, error) {
+func (t *workloadPlanner) planRenewal(ctx context.Context, workload *planItem, rights agents.Delegation) (*planItem, error) {
 	item := &planItem{name: "renewal of the " + workload.name, always: true}
 	id, missing := nhi.ParseID(workload.cluster)
 	if missing != nil || workload.cluster != t.state.Applied[workload.name].Cluster { // it is not setup's agent
@@ -217,7 +225,7 @@ func actionsOf(scopes []registry.Scope) (actions []string) {
 	return slices.Compact(actions)
 }
 
-func (t *run) createWorkload(ctx context.Context, agent agents.Spec, selector workload.Selector) error {
+func (t *workloadPlanner) createWorkload(ctx context.Context, agent agents.Spec, selector workload.Selector) error {
 	authority := change.SignedBy(t.authority)
 	issued, err := t.agents().CreateKeyless(ctx, authority, agent)
 	if err != nil {
@@ -232,7 +240,7 @@ func (t *run) createWorkload(ctx context.Context, agent agents.Spec, selector wo
 
 // editWorkload binds the workload to a new delegation, so that no later token can fall back to an
 // earlier one with more rights.
-func (t *run) editWorkload(ctx context.Context, p *workloadPlan, selector workload.Selector) error {
+func (t *workloadPlanner) editWorkload(ctx context.Context, p *workloadPlan, selector workload.Selector) error {
 	authority := change.SignedBy(t.authority)
 	issued, err := t.agents().Reassign(ctx, authority, names.ToID(p.binding.GetAgent()), p.rights)
 	if err != nil {

@@ -42,13 +42,13 @@ sandboxes: {templates: {coder: {warm: 2, destinations: [pypi.org], image: "regis
 	}
 
 	edit("5USD/day,", "5USD/day, supervision: record,", "set the supervision", "change sign-in rule eng", "change the workload ci")
-	read := r.reader()
+	read := &workloadPlanner{session: r.reader()}
 	info := orPanic(read.agents().Get(t.Context(), orPanic(read.matchIdentities(t.Context(), "ci"))[0].ID))
 	orPanic(read.agents().Extend(t.Context(), change.SignedBy(read.authority), info, time.Hour))
 	unsupervised := r.cfg.File.Teams[0]
 	unsupervised.Supervision = spec.SupervisionOff
 	rights := r.cfg.File.Delegation(&unsupervised, &unsupervised.Workloads[0], true)
-	read.state = orPanic(LoadState(r.cfg.File, read.id))
+	read.merger = &merger{cfg: read.Config, state: orPanic(LoadState(r.cfg.File, read.id))}
 	workload := &planItem{name: "workload ci", cluster: info.ID.String()}
 	if item := orPanic(read.planRenewal(t.Context(), workload, rights)); len(item.steps) > 0 || !strings.Contains(r.printed, "kept: scope or supervision") {
 		t.Errorf("got %d steps and %q, want a delegation that differs from the file to be reported, and not renewed", len(item.steps), r.printed)

@@ -1,0 +1,59 @@
+package tenant
+
+import (
+	"context"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// settingsPlanner plans what every tenant has: its settings and its gateway.
+type settingsPlanner struct{ *session }
+
+// planSettings finishes a new tenant. Delegated administration comes last, and marks it as finished.
+func (t *settingsPlanner) planSettings(context.Context) ([]*planItem, error) {
+	item := &planItem{name: "tenant settings"}
+	if !t.info.GetDelegatedAdmin() {
+		item.add(func(ctx context.Context) error {
+			err := t.submit(ctx, ledger.KindReadTokenRemove, &ledger.ReadTokenBody{Token: t.foundingToken()})
+			if outcome, _ := creto.Outcome(err); err != nil && outcome != verify.OutcomeNotFound {
+				return err
+			}
+			for _, e := range []struct {
+				kind string
+				body interface{ Encode() ([]byte, error) }
+			}{
+				{ledger.KindRetentionSet, t.File.Periods().Body()},
+				{ledger.KindTenantMemberDefault, &ledger.TenantMemberDefaultBody{Enabled: true}},
+				{ledger.KindTenantStrict, &ledger.TenantStrictBody{Strict: true}},
+				{ledger.KindTenantDelegate, &ledger.TenantDelegateBody{Delegated: true}},
+			} {
+				if err := t.submit(ctx, e.kind, e.body); err != nil {
+					return err
+				}
+			}
+			return nil
+		}, "make the tenant strict, let its admins manage it, and set this retention: %s", t.File.Periods())
+	}
+	return []*planItem{item}, nil
+}
+
+func (t *settingsPlanner) planGateway(ctx context.Context) ([]*planItem, error) {
+	file, item := t.Recovery.Gateway, &planItem{name: "gateway"}
+	who, err := t.identity(ctx, t.conn, file.ID)
+	if !slices.Contains(who.GetRoles(), roles.Inference.String()) {
+		item.add(func(ctx context.Context) error {
+			if who == nil {
+				if err := t.register(ctx, file, registry.Service, "gateway"); err != nil {
+					return err
+				}
+			}
+			return t.submit(ctx, ledger.KindRoleSet, &ledger.RoleSetBody{ID: file.ID, Roles: []roles.Role{roles.Inference}})
+		}, "register the gateway")
+	}
+	return []*planItem{item}, err
+}
