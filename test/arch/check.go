@@ -24,7 +24,7 @@ func (v Violation) String() string { return v.Path + ": " + v.What }
 // Check returns every violation in the tree, sorted by path. An error means that the tree could
 // not be read or a file not parsed: then nothing is known about it.
 func Check(tree fs.FS) ([]Violation, error) {
-	c := &checker{tree: tree, sizes: map[string]typeSize{}, packages: map[string]*pkg{}, imports: map[string][]string{}, importable: map[string]bool{}}
+	c := &checker{tree: tree, sizes: map[string]packageSizes{}, packages: map[string]*pkg{}, imports: map[string][]string{}, importable: map[string]bool{}}
 	if err := fs.WalkDir(tree, ".", c.visit); err != nil {
 		return nil, fmt.Errorf("walk tree: %w", err)
 	}
@@ -50,9 +50,9 @@ type checker struct {
 	found    []Violation
 
 	// These describe the non-test files, including generated ones.
-	imports    map[string][]string // the module's packages that each package imports
-	importable map[string]bool     // the packages that declare something and are not commands
-	sizes      map[string]typeSize // by package
+	imports    map[string][]string     // the module's packages that each package imports
+	importable map[string]bool         // the packages that declare something and are not commands
+	sizes      map[string]packageSizes // by package
 }
 
 // pkg is what is known of a folder with Go files, generated ones aside.
@@ -128,9 +128,9 @@ func (c *checker) visitFile(name string, src []byte) error {
 		if f.Name.Name != "main" && slices.ContainsFunc(f.Decls, isDefinition) {
 			c.importable[dir] = true
 		}
-		if limit, ok := sizeLimits[dir]; ok {
+		if _, ok := sizeLimits[dir]; ok {
 			size := c.sizes[dir]
-			size.count(f, limit.typeName)
+			size.count(f)
 			c.sizes[dir] = size
 		}
 	}

@@ -119,6 +119,9 @@ func TestServerDependency(t *testing.T) {
 func TestTypeSizes(t *testing.T) {
 	const uncounted = "type other struct{ a int }\nfunc (other) m() {}\nfunc _() *T { return nil }\nfunc _(x *other.T) {}\n"
 	for pkg, limit := range sizeLimits {
+		if limit.typeName == everyType {
+			limit.typeName = "newPlanner"
+		}
 		files := func(size typeSize) map[string]string {
 			code := "type T struct {\n" + strings.Repeat("_ int\n", size.fields) + "}\n" + uncounted +
 				strings.Repeat("func (*T) _(x *T) {}\n", size.methods) + strings.Repeat("func (other) _(a, b T) {}\n", size.functions)
