@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
@@ -35,8 +36,8 @@ type cluster struct {
 	recovery *recovery.File
 	hosts    *hosts.Set // nil in a run that does not need the hosts
 
-	planned []string // the confirmed changes that have not begun
-	changes int      // that this run has begun
+	planned consent.Confirmed
+	changes int // that this run has begun
 	// beforeChange, if set, follows each confirmation.
 	beforeChange func() error
 	// restartsConfirmed is set by a rotation, whose plan does not list each restart.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/ledger"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -28,7 +29,8 @@ func (s *Setup) finalize(ctx context.Context) (bool, error) {
 	s.Log("Every host supports feature level %d, and the cluster is at level %d. Finalizing turns on the new features.", target, active)
 	s.Log("It cannot be undone: the previous version can then no longer run a node, or restore a later backup.")
 	if s.Finalize {
-		if err := s.confirm(fmt.Sprintf("finalize feature level %d", target)); err != nil {
+		id := consent.ID{Verb: consent.Finalize, Object: fmt.Sprint(target)}
+		if err := s.confirm(id.Describe("finalize feature level %d", target)); err != nil {
 			return false, err
 		}
 	} else if s.Package == "" || !s.Offer("Finalize the upgrade now?") {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
@@ -55,7 +56,8 @@ func planMembers(c *cluster, leader hosts.Probe) (*membership, error) {
 	for i, member := range byHost {
 		if member == nil {
 			m.added = append(m.added, i)
-			m.steps.add(func(ctx context.Context) error { return m.add(ctx, i) }, "add %s at %s", filepath.Base(c.hosts.NodeDir(i)), c.File.Hosts[i])
+			m.steps.add(consent.ID{Verb: consent.AddNode, Object: c.File.Hosts[i]},
+				func(ctx context.Context) error { return m.add(ctx, i) }, "add %s at %s", filepath.Base(c.hosts.NodeDir(i)), c.File.Hosts[i])
 		}
 		if !member.GetVoter() {
 			learners = append(learners, i)
@@ -103,7 +105,8 @@ func (m *membership) planVotes(learners []int, byHost []*cretov1.Member) (list s
 	}
 	removeSurplus()
 	for _, i := range learners {
-		list.add(func(ctx context.Context) error { return m.promote(ctx, byHost[i]) }, "promote %s to a voter", filepath.Base(m.hosts.NodeDir(i)))
+		list.add(consent.ID{Verb: consent.PromoteNode, Object: m.File.Hosts[i]},
+			func(ctx context.Context) error { return m.promote(ctx, byHost[i]) }, "promote %s to a voter", filepath.Base(m.hosts.NodeDir(i)))
 		voters++
 		removeSurplus()
 	}
@@ -111,12 +114,12 @@ func (m *membership) planVotes(learners []int, byHost []*cretov1.Member) (list s
 }
 
 // lines returns the lines of the plan. They include the later steps if the driver starts the new nodes.
-func (m *membership) lines() []string {
+func (m *membership) lines() []consent.Change {
 	start := m.hosts.Driver.PlanStart(m.unstarted)
 	if start.Apply == nil {
-		return m.steps.texts()
+		return m.steps.changes()
 	}
-	return slices.Concat(m.steps.texts(), start.Changes, m.later.texts())
+	return slices.Concat(m.steps.changes(), start.Changes, m.later.changes())
 }
 
 // apply takes the steps. If the driver then starts the new nodes, it returns the plan that has given
@@ -166,7 +169,7 @@ func (m *membership) startJoined(ctx context.Context) (bool, error) {
 
 func (m *membership) planRemoval(list *steps, member *cretov1.Member) {
 	// A node refuses to leave fewer than three voters without force.
-	list.add(func(ctx context.Context) error {
+	list.add(consent.ID{Verb: consent.RemoveNode, Object: member.GetNodeId()}, func(ctx context.Context) error {
 		if err := m.drain(ctx, member); err != nil {
 			return err
 		}
@@ -221,7 +224,7 @@ func (m *membership) planWiped(byHost []*cretov1.Member) error {
 	}
 	old := byHost[i]
 	byHost[i] = nil
-	m.steps.add(func(ctx context.Context) error {
+	m.steps.add(consent.ID{Verb: consent.RemoveNode, Object: old.GetNodeId()}, func(ctx context.Context) error {
 		// The directory goes first, or a run after an interruption would take it for the new node's.
 		if dir := m.hosts.NodeDir(i); hosts.Exists(dir) {
 			if err := os.Rename(dir, dir+".removed-"+old.GetNodeId()); err != nil {

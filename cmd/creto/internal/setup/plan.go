@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 )
@@ -11,7 +12,7 @@ import (
 // plan is all that a run is going to change in a running cluster, in the order of the work.
 type plan struct {
 	tenant    *tenant.Plan
-	rotation  []string
+	rotation  []consent.Change
 	members   *membership
 	sandboxes *sandboxHosts // nil if they could not be read
 	hosts     hosts.Plan    // only to be listed: apply observes the hosts again, because earlier steps can take minutes
@@ -89,11 +90,11 @@ func (s *Setup) planHosts(ctx context.Context, p *plan) (hosts.Plan, error) {
 func (s *Setup) confirmPlan(p *plan) error {
 	changes := slices.Concat(p.tenant.Changes, p.rotation, p.members.lines())
 	if p.sandboxes != nil {
-		changes = slices.Concat(changes, p.sandboxes.steps.texts(), p.hosts.Changes)
+		changes = slices.Concat(changes, p.sandboxes.steps.changes(), p.hosts.Changes)
 	}
 	for _, change := range p.hosts.ToDo {
 		s.Log("To do, with the commands at the end: %s.", change)
 	}
-	s.planned = slices.Clone(changes)
+	s.planned.Add(changes)
 	return s.ask(changes)
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
@@ -60,7 +61,8 @@ func (s restorer) write(ctx context.Context, source string) error {
 	}
 	if b.doubt != "" {
 		s.Log("%s", b.doubt)
-		if err := s.confirm("restore " + b.name); err != nil {
+		id := consent.ID{Verb: consent.Restore, Object: b.name}
+		if err := s.confirm(id.Describe("restore %s", b.name)); err != nil {
 			return err
 		}
 	}

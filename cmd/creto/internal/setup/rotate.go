@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 )
@@ -23,16 +24,25 @@ import (
 //  6. The old CA is retired. That closes the connections that use it, and none is left.
 type rotation struct{ *cluster }
 
+func rotationPart(name string) consent.ID { return consent.ID{Verb: consent.Rotate, Object: name} }
+
 // plan returns the lines for a new rotation.
-func (s rotation) plan() ([]string, error) {
+func (s rotation) plan() ([]consent.Change, error) {
 	if i := slices.IndexFunc(s.hosts.Probes, hosts.Probe.RunsRelease5); i >= 0 {
 		return nil, fmt.Errorf("%s runs an older version; upgrade the hosts before you rotate", s.File.Hosts[i])
 	}
-	plan := []string{"set a new passphrase", "replace the keys of the authority, both cluster admins and the gateway", "replace the CA"}
-	if s.File.OwnsKEK() {
-		return append(plan, "replace the key-encryption key", "restart each node twice, one at a time"), nil
+	plan := []consent.Change{
+		rotationPart("passphrase").Describe("set a new passphrase"),
+		rotationPart("signing keys").Describe("replace the keys of the authority, both cluster admins and the gateway"),
+		rotationPart("CA").Describe("replace the CA"),
 	}
-	return append(plan, "restart each node, one at a time"), nil
+	restarts := consent.ID{Verb: consent.Rotate, Object: "nodes", Effect: consent.Restart}
+	if s.File.OwnsKEK() {
+		return append(plan,
+			rotationPart("key-encryption key").Describe("replace the key-encryption key"),
+			restarts.Describe("restart each node twice, one at a time")), nil
+	}
+	return append(plan, restarts.Describe("restart each node, one at a time")), nil
 }
 
 func (s rotation) askPassphrase() (string, error) {

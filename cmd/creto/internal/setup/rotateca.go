@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/ops/certs"
 	"github.com/creto-systems/creto/nhi"
@@ -56,7 +57,7 @@ func (s rotation) activateCA(ctx context.Context) error {
 			return fmt.Errorf("%w; give the proxy the new bundle, and run setup again", errRotationWaits)
 		}
 	}
-	if err := s.confirm("move the nodes to the new CA, and retire the old one"); err != nil {
+	if err := s.confirm(rotationPart("move to the new CA").Describe("move the nodes to the new CA, and retire the old one")); err != nil {
 		return err
 	}
 	return s.changeCA(ctx, certs.Activate)
@@ -73,7 +74,8 @@ func (s rotation) revokeStrayNodes(ctx context.Context) error {
 			case m.GetSandbox():
 				s.Print("The sandbox node %s keeps its access, and gets the new bundle by itself.", id)
 			case l.member(id) == nil:
-				stray.add(func(ctx context.Context) error { return s.revokeNode(ctx, id) }, "revoke the node %s, which is no member", id)
+				stray.add(consent.ID{Verb: consent.RevokeNode, Object: id.String()},
+					func(ctx context.Context) error { return s.revokeNode(ctx, id) }, "revoke the node %s, which is no member", id)
 			}
 		}
 		return err

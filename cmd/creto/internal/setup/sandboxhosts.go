@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 	"github.com/creto-systems/creto/cmd/creto/node"
@@ -61,11 +62,13 @@ func planSandboxHosts(ctx context.Context, c *cluster, restore string) (*sandbox
 		if !registered || listed && (n.ID == current || running && !h.running[current] && n.Host != h.replace) {
 			continue
 		}
-		h.steps.add(func(ctx context.Context) error { return c.revokeNode(ctx, n.ID) }, "revoke the sandbox node %s of %s", n.ID, n.Host)
+		h.steps.add(consent.ID{Verb: consent.RevokeNode, Object: n.ID.String()},
+			func(ctx context.Context) error { return c.revokeNode(ctx, n.ID) }, "revoke the sandbox node %s of %s", n.ID, n.Host)
 	}
 	for _, host := range c.File.Sandboxes.Hosts {
 		if h.current(host).IsZero() {
-			h.steps.add(func(ctx context.Context) error { return h.write(ctx, host) }, "write a new directory for the sandbox host %s", host)
+			h.steps.add(consent.ID{Verb: consent.WriteSandboxDir, Object: host},
+				func(ctx context.Context) error { return h.write(ctx, host) }, "write a new directory for the sandbox host %s", host)
 		}
 	}
 	return h, nil

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 )
 
@@ -142,16 +143,27 @@ func (s *Set) compare(i int, p Probe) (c change, _ error) {
 // reloads reports whether the node is known to need no restart.
 func (c change) reloads() bool { return c.parts != nil && !c.restart }
 
+// effect returns how much the update disrupts the node.
+func (c change) effect() consent.Effect {
+	switch {
+	case c.restart:
+		return consent.Restart
+	case c.reloads():
+		return consent.Reload
+	}
+	return consent.MayRestart
+}
+
 // describe returns the line of a plan.
 func (c change) describe(host string) string {
 	text := "update the settings on " + host
 	if c.parts != nil {
 		text += " (" + strings.Join(c.parts, ", ") + ")"
 	}
-	switch {
-	case c.restart:
+	switch c.effect() {
+	case consent.Restart:
 		return text + ", which restarts its node"
-	case c.reloads():
+	case consent.Reload:
 		return text + ", which needs no restart"
 	}
 	return text + ", with a drain and restart if a reload is not enough"

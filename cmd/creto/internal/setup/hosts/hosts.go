@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
@@ -74,7 +75,7 @@ type Driver interface {
 
 // Plan is work that a driver does once the user has confirmed Changes. Without any, Apply is nil.
 type Plan struct {
-	Changes []string
+	Changes []consent.Change
 	Apply   func(context.Context) error
 	ToDo    []string // changes that the driver leaves to the user
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/tartree"
@@ -78,7 +79,8 @@ func (d *sshDriver) checkClocks(ctx context.Context, hosts []int) error {
 
 func (d *sshDriver) PlanStart(hosts []int) (plan Plan) {
 	for _, i := range hosts {
-		plan.Changes = append(plan.Changes, fmt.Sprintf("copy %s to %s, and start it", d.dirs.names[i], d.File.Hosts[i]))
+		id := consent.ID{Verb: consent.CopyNode, Object: d.File.Hosts[i]}
+		plan.Changes = append(plan.Changes, id.Describe("copy %s to %s, and start it", d.dirs.names[i], d.File.Hosts[i]))
 		plan.Apply = func(ctx context.Context) error { return d.startNodes(ctx, hosts) }
 	}
 	return plan

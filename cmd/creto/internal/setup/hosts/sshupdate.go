@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/nodeupdate"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 )
 
@@ -33,10 +34,10 @@ func (d *sshDriver) PlanUpdates(ctx context.Context, needs []Need) (plan Plan, _
 		if err != nil {
 			return Plan{}, err
 		}
-		if step != "" {
+		if step != nil {
 			restarts = restarts || d.pkg != nil || n.Action != Update || !n.change.reloads()
 			hosts = append(hosts, n.Host)
-			plan.Changes = append(plan.Changes, step)
+			plan.Changes = append(plan.Changes, *step)
 			plan.Apply = func(ctx context.Context) error { return d.updateHosts(ctx, hosts) }
 		}
 	}
@@ -47,29 +48,38 @@ func (d *sshDriver) PlanUpdates(ctx context.Context, needs []Need) (plan Plan, _
 	return plan, nil
 }
 
-// planUpdate returns the line of the plan for a host, or "" if there is nothing to do there.
-func (d *sshDriver) planUpdate(ctx context.Context, n Need) (string, error) {
+// planUpdate returns the change of a host, or nil if there is nothing to do there.
+func (d *sshDriver) planUpdate(ctx context.Context, n Need) (*consent.Change, error) {
 	if n.Action == Start {
 		if _, err := d.ssh(ctx, n.Host, "true", nil); errors.Is(err, ErrDown) {
-			return "", nil // the other hosts can still reload, and the report names this one
+			return nil, nil // the other hosts can still reload, and the report names this one
 		}
 	}
 	if err := d.checkPackageOn(ctx, n.Host); err != nil {
-		return "", err
+		return nil, err
 	}
-	switch host, p := d.File.Hosts[n.Host], d.Probes[n.Host]; {
+	return d.changeFor(n), nil
+}
+
+// changeFor returns nil if a host needs nothing.
+func (d *sshDriver) changeFor(n Need) *consent.Change {
+	host, p := d.File.Hosts[n.Host], d.Probes[n.Host]
+	onHost := func(verb consent.Verb, effect consent.Effect, text string) *consent.Change {
+		return &consent.Change{ID: consent.ID{Verb: verb, Object: host, Effect: effect}, Text: text}
+	}
+	switch {
 	case d.pkg != nil && !d.pkg.runsOn(n.Host, p):
-		return fmt.Sprintf("install %s on %s, and restart its node", d.pkg.name, host), nil
+		return onHost(consent.InstallPackage, consent.Restart, fmt.Sprintf("install %s on %s, and restart its node", d.pkg.name, host))
 	case n.Action == Start:
-		return "start the node on " + host, nil
+		return onHost(consent.StartNode, consent.NoEffect, "start the node on "+host)
 	case n.Action == Update:
-		return n.change.describe(host), nil
+		return onHost(consent.UpdateSettings, n.change.effect(), n.change.describe(host))
 	case n.Action == Restart:
-		return "restart the drained node on " + host, nil
+		return onHost(consent.RestartNode, consent.Restart, "restart the drained node on "+host)
 	case n.Action == Repair:
-		return fmt.Sprintf("replace the files on %s, because %s", host, p.gatewayProblem()), nil
+		return onHost(consent.ReplaceFiles, consent.MayRestart, fmt.Sprintf("replace the files on %s, because %s", host, p.gatewayProblem()))
 	}
-	return "", nil
+	return nil
 }
 
 // updateHosts gives one host after the other its package and settings, and stops at the first that fails.

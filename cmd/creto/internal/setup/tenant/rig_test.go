@@ -126,7 +126,9 @@ func (r *tenantRig) run(ctx context.Context) error {
 		return err
 	}
 	defer plan.Close(ctx)
-	r.planned = plan.Changes
+	for _, change := range plan.Changes {
+		r.planned = append(r.planned, change.Text)
+	}
 	return plan.Apply(ctx)
 }
 

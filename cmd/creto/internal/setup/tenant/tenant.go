@@ -4,9 +4,11 @@ package tenant
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -61,7 +63,7 @@ func (c *Config) warnAt(key string, warnings ...string) {
 
 // Plan has the changes that the tenant needs. Close it after use.
 type Plan struct {
-	Changes []string
+	Changes []consent.Change
 	// Restore identifies the ledger's last restore.
 	Restore string
 
@@ -106,7 +108,8 @@ func (p *Plan) read(ctx context.Context) error {
 		if p.merger.restored = p.merger.followsRestore(p.Restore); p.merger.restored {
 			t.printf("The cluster was restored or recovered, and can have lost changes, so the values in %s win.", t.File.Path)
 		}
-		p.Changes, err = p.planItems(ctx)
+		texts, err := p.planItems(ctx)
+		p.Changes = identify(texts...)
 		return err
 	}
 	if len(p.merger.state.Applied) > 0 {
@@ -116,8 +119,19 @@ func (p *Plan) read(ctx context.Context) error {
 	if t.File.Prices == "" {
 		parts = "teams and admins"
 	}
-	p.Changes = []string{fmt.Sprintf("create the tenant, with its %s, and this retention: %s", parts, t.File.Periods())}
+	p.Changes = identify(fmt.Sprintf("create the tenant, with its %s, and this retention: %s", parts, t.File.Periods()))
 	return nil
+}
+
+// identify gives the steps of one plan their IDs. Apply takes exactly those steps, with the values that
+// the plan has read, so consent to them says nothing about another plan's steps.
+func identify(texts ...string) (changes []consent.Change) {
+	plan := rand.Text()
+	for i, text := range texts {
+		id := consent.ID{Verb: consent.ChangeTenant, Object: fmt.Sprintf("plan %s, step %d", plan, i)}
+		changes = append(changes, consent.Change{ID: id, Text: text})
+	}
+	return changes
 }
 
 // connect connects to the tenant, and learns of the runs on other workstations.
