@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/access/provision"
 	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
@@ -180,6 +182,7 @@ type personView struct {
 
 	Agents                 []personAgent // at most maxPersonAgents
 	AgentCount, LiveAgents int
+	Workloads              []personAgent // the live agents whose jobs run for the person; at most maxPersonAgents
 }
 
 type personAgent struct {
@@ -227,7 +230,7 @@ func (c *Console) personPage(r *request) error {
 
 func (c *Console) addPersonAgents(r *request, view *personView) error {
 	var ids []nhi.ID
-	live := make(map[nhi.ID]bool)
+	live, runsJobs := make(map[nhi.ID]bool), make(map[nhi.ID]bool)
 	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		set := owned.Load(state.View, view.ID, r.Now)
 		for _, link := range set.LiveLinks {
@@ -238,6 +241,14 @@ func (c *Console) addPersonAgents(r *request, view *personView) error {
 		}
 		for id := range set.Agents {
 			ids = append(ids, id)
+		}
+		for _, b := range workload.List(state.View, "", math.MaxInt) {
+			if !live[b.Body.Agent] {
+				continue
+			}
+			if chain, refused := b.Delegation(state.View, r.Now); refused == nil && chain.Root == view.ID {
+				runsJobs[b.Body.Agent] = true
+			}
 		}
 		return nil
 	})
@@ -255,6 +266,8 @@ func (c *Console) addPersonAgents(r *request, view *personView) error {
 	}
 	slices.SortFunc(view.Agents, func(a, b personAgent) int { return cmp.Compare(a.Name, b.Name) })
 	view.AgentCount, view.LiveAgents = len(view.Agents), len(live)
+	view.Workloads = slices.DeleteFunc(slices.Clone(view.Agents), func(a personAgent) bool { return !runsJobs[a.ID] })
+	view.Workloads = view.Workloads[:min(len(view.Workloads), maxPersonAgents)]
 	view.Agents = view.Agents[:min(len(view.Agents), maxPersonAgents)]
 	return nil
 }

@@ -51,6 +51,7 @@ type teamMove struct {
 	From, To orderedRule
 	Count    int
 	Names    []string // the first ones
+	Differs  []string // what else the two teams allow differently; see addDifferences
 }
 
 // Weakens reports whether the people would be supervised less strictly.
@@ -118,9 +119,32 @@ func describeMoves(state *approvalapi.State, rules *access.RulesBody, moves map[
 	return list
 }
 
+func (c orderPages) addDifferences(r *request, o *teamOrder) error {
+	if len(o.Moves) == 0 {
+		return nil
+	}
+	teams, err := teamplan.Read(r.Context(), c.policyCluster(r))
+	if err != nil {
+		return err
+	}
+	return c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		path := func(account nhi.ID) []nhi.ID {
+			ids, _ := meter.Path(state.View, account, nil) // the ledger has checked a rule's account
+			return ids
+		}
+		for i, m := range o.Moves {
+			o.Moves[i].Differs = teams.Differences(m.From.Group, m.To.Group, path)
+		}
+		return nil
+	})
+}
+
 func (c orderPages) teamOrderPage(r *request) error {
 	order, err := c.readTeamOrder(r)
 	if err != nil {
+		return err
+	}
+	if err := c.addDifferences(r, order); err != nil {
 		return err
 	}
 	return c.render(r, "team_order", page{Title: "Order of teams", Section: "teams", Data: order})

@@ -1,10 +1,14 @@
 package team
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -42,6 +46,54 @@ func Moves(old, next *access.RulesBody, groups map[nhi.ID][]string) map[Move][]n
 		}
 	}
 	return moves
+}
+
+// Differences describes what changes for a person who goes from one group's rule to another's, besides
+// their supervision and budgets. path returns an account and those above it.
+func (t *Tenant) Differences(fromGroup, toGroup string, path func(nhi.ID) []nhi.ID) (list []string) {
+	from, to := t.rules.Find(fromGroup), t.rules.Find(toGroup)
+	if from == nil || to == nil {
+		return []string{"The sign-in rules have just changed. Reload the page."}
+	}
+	note := func(what, before, after string) {
+		if before != after {
+			list = append(list, fmt.Sprintf("Their %s change from %s to %s.", what, before, after))
+		}
+	}
+	fromPath, toPath := path(from.Account), path(to.Account)
+	for _, limit := range Limits {
+		note(limit.Noun, t.listsAlong(limit, fromPath), t.listsAlong(limit, toPath))
+	}
+	note("agents' actions", strings.Join(signinrule.UnsupervisedScope(from), ", "), strings.Join(signinrule.UnsupervisedScope(to), ", "))
+	note("roles", fmt.Sprint(from.Roles), fmt.Sprint(to.Roles))
+	was, will := t.InEffect(from.Account), t.InEffect(to.Account)
+	if will.OtherPrograms && !was.OtherPrograms {
+		list = append(list, "They can then run other programs without supervision.")
+	}
+	if will.OwnLogin && !was.OwnLogin {
+		list = append(list, "They then use their own logins, and no longer the gateway.")
+	}
+	var left []string
+	for _, account := range fromPath {
+		if !slices.Contains(toPath, account) {
+			left = append(left, RulesLeftBehind(t.policy, account, to.Account)...)
+		}
+	}
+	if len(left) > 0 {
+		list = append(list, "These rules name their team, and no longer apply to them: "+strings.Join(left, ", ")+".")
+	}
+	return list
+}
+
+// listsAlong describes the lists of a team and of those above it, which all apply.
+func (t *Tenant) listsAlong(limit *Limit, path []nhi.ID) string {
+	var lists []string
+	for _, account := range path {
+		if list := t.List(limit, account); list != nil {
+			lists = append(lists, list.String())
+		}
+	}
+	return cmp.Or(strings.Join(lists, ", within "), "all")
 }
 
 // KeptElsewhere counts the people who have a group of a team, but whom an earlier rule puts in another.

@@ -46,11 +46,11 @@ func (d *describer) limitChange(old, b *meterkind.QuotaBody) string {
 	was, is := d.limitText(old), d.limitText(b)
 	switch {
 	case was == is:
-		return ", which stays at " + is
+		return ", which stays at " + is + optionChanges(old, b)
 	case limitAction(old, b) != "change the limit": // only the amount differs
 		was = d.quantity(old.Limit, old.Meter)
 	}
-	return " from " + was + " to " + is
+	return " from " + was + " to " + is + optionChanges(old, b)
 }
 
 // raise ends the sentence about a temporary raise. The old limit includes the raises in force.

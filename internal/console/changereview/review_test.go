@@ -84,6 +84,26 @@ func TestLimitsShowOldAndNew(t *testing.T) {
 	}
 }
 
+func TestTheSummaryHidesNoOptionOrAmount(t *testing.T) {
+	w := newTenant(t, level.Supported)
+	w.commit(w.event(meterkind.Set, meterkind.QuotaBody{
+		Account: idOf("treasury"), Meter: "calls", Period: meterkind.Day, Limit: 5, Mode: meterkind.Block, Thresholds: []uint16{80},
+	}))
+	wantTexts(t, "summary", texts(w.review(w.limit("treasury", 9)).Summary), "Raise the limit of treasury from 5 calls to 9 calls a day; remove its alerts")
+
+	var events []change.Event
+	for i := range uint64(20) {
+		row := meterkind.ImportBody{Key: nhi.Digest{1, byte(i)}, Time: w.Now - int64(i)*int64(time.Hour), Quantities: map[string]uint64{"calls": 100}}
+		events = append(events, w.limit("treasury", 10+i), w.event(meterkind.ImportUsage, row))
+	}
+	var details []string
+	for _, line := range w.review(events...).Summary {
+		details = append(details, line.Detail)
+	}
+	wantTexts(t, "details", details, "Up to 29 calls a day. Alerts or other options change for 20 of them.",
+		"The records add up to 2,000 calls, from 2025-12-31 05:00 UTC to 2026-01-01 00:00 UTC. An import cannot be reversed.")
+}
+
 func TestNamesCannotPassForTheSentence(t *testing.T) {
 	w := newTenant(t, level.Supported)
 	wantTexts(t, "summary", texts(w.review(w.account("a\", and nothing else")).Summary), `Create the account "a\", and nothing else"`)

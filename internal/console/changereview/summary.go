@@ -21,6 +21,7 @@ const (
 // Line is one sentence, or a count with the first sentences that it stands for.
 type Line struct {
 	Text    string
+	Detail  string // what a count would hide, such as the amounts
 	Folded  []string
 	Omitted int // sentences that Folded lacks
 	steps   int // events that it stands for
@@ -89,6 +90,7 @@ func (d *describer) summary(events []*event) (lines []Line) {
 		sentence := func(i int) string { return capitalized(d.sentence(g[i])) }
 		if !spelled[g[0].action] {
 			line := folded(capitalized(g.count()), len(g), sentence)
+			line.Detail = d.detail(g)
 			line.steps = g.steps()
 			lines = append(lines, line)
 			continue

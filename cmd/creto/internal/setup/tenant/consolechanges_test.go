@@ -95,6 +95,8 @@ func TestSetupKeepsANameFromTheConsole(t *testing.T) {
 }
 
 func TestSetupKeepsAnOrderFromTheConsole(t *testing.T) {
+	const engTeam = "{name: eng, group: eng, budget: 50USD/month, supervision: enforce, models: [fake-small]}"
+	const twoTeams = engTeam + ", " + salesTeam
 	r, ada := newConsoleRig(t, twoTeams)
 	both := r.person("kim", "eng")
 	both.user.Groups = []string{"eng", "sales"}
@@ -106,7 +108,7 @@ func TestSetupKeepsAnOrderFromTheConsole(t *testing.T) {
 		return formOf(query + "&version=" + ada.see(200, "~/teams/order?"+query, nil, `name="version" value="(\w+)"`))
 	}
 	ada.see(200, "~/teams/order?group=sales&before=eng", nil,
-		`(?s)1 person would move.*From <bdi>eng</bdi> to <bdi>sales<.*>kim<.*lowers their supervision from enforce to off.*from none to 3\.00 USD/month`)
+		`(?s)1 person would move.*From <bdi>eng</bdi> to <bdi>sales<.*>kim<.*lowers their supervision from enforce to off.*from none to 3\.00 USD/month.*models change from fake-small to all`)
 	ada.see(200, "~/teams/order?group=eng&before=sales", nil, "already have that order")
 	ada.visit(400, "~/teams/order?group=nobody", nil)
 	both.signIn()
@@ -139,7 +141,7 @@ func TestSetupKeepsAnOrderFromTheConsole(t *testing.T) {
 	wantOrder("sales eng legal")
 
 	r.describe("ada", engTeam+legal+", "+salesTeam)
-	r.wantRefusal("order changed")
+	r.wantRefusal("changed the order of the teams, whose groups are now sales, eng, legal")
 	r.describe("ada", salesTeam+", "+engTeam+legal)
 	r.apply()
 	r.wantKept()
@@ -169,6 +171,7 @@ func TestSetupKeepsAnOwnerFromTheConsole(t *testing.T) {
 		}
 	}
 
+	ada.see(200, "~/people/"+id("bob"), nil, `(?s)These workloads will stop.*?#hand-over"><bdi>ci</bdi></a>\.`)
 	ada.confirm("~/people/"+id("bob")+"/suspend", formOf("reason=left"))
 	ada.see(200, agent, nil, "hand it over")
 	for owner, want := range map[string]string{"nobody": "No person", "bob": "active person", "gateway": "active person", "": "No person"} {
@@ -197,4 +200,20 @@ func TestSetupKeepsAnOwnerFromTheConsole(t *testing.T) {
 	ada.see(400, agent+"/owner/earlier", formOf("passkey=prepare"), "nothing to change")
 	r.apply()
 	wantOwner("di")
+
+	// After a restore the file wins, unless its owner cannot act.
+	ada.confirm(agent+"/owner", formOf("owner=cy"))
+	restoresOwner := func() bool {
+		plan := orPanic(NewPlan(t.Context(), r.cfg))
+		defer plan.Close(t.Context())
+		plan.merger.restored = true
+		return strings.Contains(strings.Join(orPanic(plan.planItems(t.Context())), "\n"), "owned by di")
+	}
+	if !restoresOwner() {
+		t.Error("got the console's owner after a restore, want the file's")
+	}
+	ada.confirm("~/people/"+id("di")+"/suspend", formOf("reason=left"))
+	if restoresOwner() {
+		t.Error("got a suspended owner after a restore, want the console's")
+	}
 }

@@ -71,7 +71,7 @@ func (t *rulePlanner) teamsOfSetup(ctx context.Context, rules *access.RulesBody)
 	own := map[nhi.ID]bool{}
 	for _, id := range accounts {
 		entry, _ := directory.Get(id)
-		own[id] = t.teams.of(entry.Name) == id
+		own[id] = t.teams.of(cmp.Or(entry.OriginalName, entry.Name)) == id
 	}
 	return own, nil
 }

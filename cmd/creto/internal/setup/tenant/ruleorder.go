@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"slices"
+	"strings"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -33,16 +34,22 @@ func mergeOrder(base, stored, file []nhi.ID) ruleOrder {
 	}
 }
 
-// withNew adds each new team of the file before the one that follows it there, or else at the end.
+// withNew adds each new team of the file before the first that follows it there, or else at the end.
+// It passes no team that precedes it in the file.
 func withNew(order, file []nhi.ID) []nhi.ID {
 	order = slices.Clone(order)
-	at := len(order)
-	for _, id := range slices.Backward(file) {
-		if i := slices.Index(order, id); i >= 0 {
-			at = i
-		} else {
-			order = slices.Insert(order, at, id)
+	for i, id := range file {
+		if slices.Contains(order, id) {
+			continue
 		}
+		at := len(order)
+		if next := slices.IndexFunc(order, func(other nhi.ID) bool { return slices.Contains(file[i:], other) }); next >= 0 {
+			at = next
+		}
+		for _, earlier := range file[:i] {
+			at = max(at, slices.Index(order, earlier)+1)
+		}
+		order = slices.Insert(order, at, id)
 	}
 	return order
 }
@@ -73,6 +80,14 @@ func accountsOf(rules *access.RulesBody) (accounts []nhi.ID) {
 		}
 	}
 	return accounts
+}
+
+func groupsOf(rules *access.RulesBody) string {
+	var groups []string
+	for _, r := range rules.Rules {
+		groups = append(groups, r.Group)
+	}
+	return strings.Join(groups, ", ")
 }
 
 // common returns the accounts of a list that the other has too.

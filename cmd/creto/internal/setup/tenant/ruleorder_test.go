@@ -34,7 +34,7 @@ func TestMergeOrder(t *testing.T) {
 		"both differ":                      {"abc", "cab", "bac", "bac", "cab", true, true},
 		"a new team passes no other":       {"ab", "aXb", "nab", "naXb", "naXb", false, false},
 		"a new last team":                  {"ab", "abX", "abn", "abXn", "abXn", false, false},
-		"a new team after a console order": {"ab", "ba", "anb", "anb", "nba", false, true},
+		"a new team after a console order": {"ab", "ba", "anb", "anb", "ban", false, true},
 		"the moved team is removed":        {"abc", "cab", "ab", "cab", "cab", false, false},
 	} {
 		got := mergeOrder(ids(c.base), ids(c.stored), ids(c.file))

@@ -128,8 +128,11 @@ func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 	case !order.changedInFile:
 		order.accounts = order.withoutFile
 		t.keep("order of the teams")
+	case t.Turn.Overwrite:
+		t.Warn("--overwrite replaces the order of the teams from the console or CLI, whose groups are " + groupsOf(stored))
 	default:
-		overlap += ", order changed"
+		return nil, t.File.ErrorAt("teams", "both this file and the console or CLI changed the order of the teams, whose groups are now %s; "+
+			"write that order, or pass --overwrite to apply the file's", groupsOf(stored))
 	}
 	merged := &access.RulesBody{InferenceURL: file.InferenceURL}
 	for _, id := range order.accounts {

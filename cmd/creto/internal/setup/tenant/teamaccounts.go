@@ -192,6 +192,8 @@ func (t *teamFinder) noteRename(file spec.Team) error {
 		return fmt.Errorf("renaming a team needs feature level %d; upgrade every node and run setup with --finalize", level.AccountRenames)
 	case old.shown != "" && old.shown != path.Base(file.Name) && !t.Turn.Overwrite && !t.restored:
 		return fmt.Errorf("both this file and the console renamed the team %s, which is now %s; write that name, or pass --overwrite to apply the file's", oldName, old.shown)
+	case old.shown != "" && old.shown != path.Base(file.Name):
+		t.Warn(fmt.Sprintf("the file's name for the team %s replaces the console's, which is %s", oldName, old.shown))
 	}
 	old.was = oldName
 	old.name = path.Base(file.Name)

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -19,6 +20,7 @@ type workloadOwner struct {
 	inFile nhi.ID // whom the file names; zero if nobody has that name
 
 	handedOver bool // the console has made this person the owner, so the run need not
+	outdated   bool // a restore has brought back another owner
 }
 
 // ownerInState returns the owner in a workload's entry of creto.state, which follows its quoted team.
@@ -46,14 +48,16 @@ func (t *workloadPlanner) mergeOwner(ctx context.Context, key string, w spec.Wor
 			return bound, fmt.Errorf("read the owner of the %s: %w", p.item.name, err)
 		}
 	}
-	bound.handedOver = !bound.id.IsZero() && bound.id != lastOwner && !t.restored
+	bound.handedOver = !bound.id.IsZero() && bound.id != lastOwner
 	if bound.handedOver {
 		// The file's owner has often left, and may have been erased.
 		matches, err := t.matchIdentities(ctx, w.Owner)
 		if err != nil {
 			return bound, err
 		}
-		if len(matches) == 0 || slices.ContainsFunc(matches, func(e names.Entry) bool { return e.ID == lastOwner }) {
+		i := slices.IndexFunc(matches, func(e names.Entry) bool { return e.ID == lastOwner })
+		fileWins := t.restored && i >= 0 && matches[i].Status == registry.Active.String()
+		if len(matches) == 0 || i >= 0 && !fileWins {
 			t.Kept(fmt.Sprintf("owner of the %s: changed to %s outside %s, and left as it is; you can write that owner in the file",
 				p.item.name, bound.name, t.File.Path))
 			bound.inFile = lastOwner
@@ -65,7 +69,8 @@ func (t *workloadPlanner) mergeOwner(ctx context.Context, key string, w spec.Wor
 		return workloadOwner{}, err
 	}
 	owner := workloadOwner{id: people[0], name: w.Owner, inFile: people[0], handedOver: bound.handedOver && bound.id == people[0]}
-	if bound.handedOver && !owner.handedOver && !last.Started {
+	owner.outdated = t.restored && !bound.id.IsZero() && bound.id != owner.id
+	if bound.handedOver && !owner.handedOver && !last.Started && !t.restored {
 		if !t.Turn.Overwrite {
 			return owner, t.File.ErrorAt(key+".owner",
 				"both this file and the console changed the owner of the %s, who is now %s; write that owner, or pass --overwrite to apply the file's",

@@ -156,7 +156,7 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 	}
 	unchanged := item.file == last.File || owner.handedOver && withoutOwner(item.file) == withoutOwner(last.File)
 	switch {
-	case binding != nil && unchanged && item.cluster == last.Cluster && !last.Started:
+	case binding != nil && unchanged && !owner.outdated && item.cluster == last.Cluster && !last.Started:
 		if binding.GetProblem() != "" {
 			t.waiting = append(t.waiting, t.File.ErrorAt(key, "%s", binding.GetProblem()))
 		}
