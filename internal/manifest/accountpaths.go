@@ -22,6 +22,7 @@ import (
 type place struct {
 	parent nhi.ID
 	name   string
+	former bool // an admin has since renamed the account
 }
 
 // placesOf returns the accounts at each place. hidden is true if the caller may not read all names.
@@ -40,8 +41,11 @@ func placesOf(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID,
 	}
 	places := make(map[place][]nhi.ID)
 	for _, e := range entries {
-		at := place{e.Parent, e.Name}
+		at := place{parent: e.Parent, name: e.Name}
 		places[at] = append(places[at], e.ID)
+		if e.OriginalName != "" && e.OriginalName != e.Name {
+			places[place{e.Parent, e.OriginalName, true}] = []nhi.ID{e.ID}
+		}
 	}
 	return places, hidden, nil
 }
@@ -65,19 +69,23 @@ func (p *Plan) findAccounts(ctx context.Context, cfg Config, spec *Manifest, cur
 		if up := path.Dir(name); up != "." {
 			parent = spec.IDs[up]
 		}
-		found := places[place{parent, path.Base(name)}]
+		found := places[place{parent: parent, name: path.Base(name)}]
 		if id, err := nhi.ParseID(path.Base(name)); err == nil && current[id] != nil { // as Export writes it
 			found = []nhi.ID{id}
 		}
 		found = slices.DeleteFunc(slices.Clone(found), func(id nhi.ID) bool { return taken[id] })
 		found = prefer(found, func(id nhi.ID) bool { return (current[id].GetClosedIndex() != 0) == spec.Accounts[name].Closed })
+		renamed := places[place{parent, path.Base(name), true}]
 		switch {
 		case len(found) > 1:
 			return fmt.Errorf("account %s: the ledger has %d accounts with this path (%s); add the line \"%s: ID\" to %s",
 				name, len(found), strings.Join(mapSlice(found, nhi.ID.String), ", "), name, IDsFile)
 		case len(found) == 1:
 			spec.IDs[name], taken[found[0]] = found[0], true
-		case hidden && len(places[place{parent, ""}]) > 0:
+		case len(renamed) > 0 && !taken[renamed[0]] && current[renamed[0]].GetClosedIndex() == 0:
+			return fmt.Errorf("account %s: an admin has renamed this team; write the name that the console's Teams page shows, or add the line \"%s: %s\" to %s",
+				name, name, renamed[0], IDsFile)
+		case hidden && len(places[place{parent: parent}]) > 0:
 			p.Warnings = append(p.Warnings, fmt.Sprintf("account %s may exist already, but your role cannot read its name; if so, add its ID to %s", name, IDsFile))
 		}
 	}
@@ -101,7 +109,7 @@ func (spec *Manifest) pathNames(ctx context.Context, conn grpc.ClientConnInterfa
 	named := make(map[nhi.ID]string)
 	for at, ids := range places {
 		_, notID := nhi.ParseID(at.name)
-		if len(ids) == 1 && notID != nil && at.name != "" && !strings.HasPrefix(at.name, ".") && !strings.Contains(at.name, "/") {
+		if len(ids) == 1 && !at.former && notID != nil && at.name != "" && !strings.HasPrefix(at.name, ".") && !strings.Contains(at.name, "/") {
 			named[ids[0]] = at.name
 		}
 	}

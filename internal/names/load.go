@@ -62,6 +62,7 @@ func Fill(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kin
 	case err == nil:
 		for i, id := range ids {
 			entries[i].Name = d.byID[id].Name
+			entries[i].OriginalName = d.byID[id].OriginalName
 		}
 		return d.Partial, nil
 	case status.Code(err) != codes.Unimplemented:

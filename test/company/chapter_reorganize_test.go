@@ -28,6 +28,11 @@ func reorganization(t *testing.T, c *company) {
 	c.editTeam(t, "billing", "name", "revenue")
 	wantText(t, otto.creto(t, "budget", "get"), "revenue")
 
+	admin.write(t, "old.yaml", "accounts: {billing: {type: team}}\nquotas: [{account: billing, budget: 5USD/month}]\n")
+	admin.loginAs(t, "tenant-admin")
+	wantText(t, admin.try(t, "diff", "-f", "old.yaml").stderr, "an admin has renamed this team")
+	wantText(t, admin.try(t, "account", "create", "billing", "--type", "team").stderr, "the team billing was renamed to revenue")
+
 	move := url.Values{"group": {"payouts"}, "before": {"billing"}}
 	preview := c.console("/teams/order?" + move.Encode())
 	wantText(t, admin.read(t, preview), "1 person would move", "otto@example.com")
@@ -45,10 +50,9 @@ func reorganization(t *testing.T, c *company) {
 	admin.browser.Confirm(t, c.console(agent+"/owner"), url.Values{"owner": {address("otto")}})
 	c.modelsAt(c.hosts[0], c.jobToken(t, claims)).gpt(t, "Hello.").wantAnswer(t)
 
-	admin.loginAs(t, "tenant-admin")
 	o.edit(t, "group: payouts, budget: 90USD/month, supervision: enforce", "group: payouts, budget: 90USD/month, supervision: enforce, managers: [otto@example.com]")
 	wantText(t, o.with("HOME="+admin.home).creto(t, "setup", "creto.yaml", "--yes"),
-		"name of the team billing: changed to revenue", "order of the teams: changed outside", "owner of the workload dunning: changed to otto@example.com")
+		"The control record names you", "name of the team billing: changed to revenue", "order of the teams: changed outside", "owner of the workload dunning: changed to otto@example.com")
 	admin.creto(t, "logout")
 
 	// The file catches up, without the login.

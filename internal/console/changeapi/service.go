@@ -138,6 +138,9 @@ func (s *Service) checkEvents(state *approvalapi.State, body *request.Body, even
 	if _, err := changereview.Describe(state, events, s.Now()); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
+	if err := changereview.CheckNames(state, events); err != nil {
+		return status.Error(codes.FailedPrecondition, err.Error())
+	}
 	return nil
 }
 

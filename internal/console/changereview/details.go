@@ -21,10 +21,11 @@ func (d *describer) detail(g group) string {
 	return ""
 }
 
-// limitsDetail gives the largest limit of each meter and period, and counts those that lose or change options.
+// limitsDetail gives the largest limit of each meter and period, and counts those that change options
+// or refuse nothing.
 func (d *describer) limitsDetail(g group) string {
 	largest := make(map[string]*meterkind.QuotaBody)
-	otherOptions := 0
+	var otherOptions, unenforced uint64
 	for _, it := range g {
 		b := it.body.(*meterkind.QuotaBody)
 		if b.Mode == meterkind.Remove {
@@ -37,6 +38,9 @@ func (d *describer) limitsDetail(g group) string {
 		if it.oldLimit != nil && optionChanges(it.oldLimit, b) != "" {
 			otherOptions++
 		}
+		if !refuses(b) {
+			unenforced++
+		}
 	}
 	if len(largest) == 0 {
 		return ""
@@ -47,7 +51,10 @@ func (d *describer) limitsDetail(g group) string {
 	}
 	text := "Up to " + someOf(limits, len(largest)) + "."
 	if otherOptions > 0 {
-		text += " Alerts or other options change for " + number(uint64(otherOptions)) + " of them."
+		text += " Alerts or other options change for " + number(otherOptions) + " of them."
+	}
+	if unenforced > 0 {
+		text += " Usage can exceed " + number(unenforced) + " of them."
 	}
 	return text
 }

@@ -17,12 +17,21 @@ func limitAction(old, b *meterkind.QuotaBody) string {
 	switch {
 	case b.Mode == meterkind.Remove:
 		return "remove the limit"
+	case refuses(old) && !refuses(b):
+		return stopEnforcing
 	case sameKind && b.Limit > old.Limit:
 		return "raise the limit"
 	case sameKind && b.Limit < old.Limit:
 		return "lower the limit"
 	}
 	return "change the limit"
+}
+
+const stopEnforcing = "stop enforcing the limit"
+
+// refuses reports whether a limit refuses what exceeds it.
+func refuses(b *meterkind.QuotaBody) bool {
+	return b.Mode == meterkind.Block || b.Mode == meterkind.Throttle
 }
 
 func sameEach(a, b *meterkind.QuotaBody) bool {
@@ -47,6 +56,8 @@ func (d *describer) limitChange(old, b *meterkind.QuotaBody) string {
 	switch {
 	case was == is:
 		return ", which stays at " + is + optionChanges(old, b)
+	case limitAction(old, b) == stopEnforcing:
+		return ", which changes from " + was + " to " + is + optionChanges(old, b)
 	case limitAction(old, b) != "change the limit": // only the amount differs
 		was = d.quantity(old.Limit, old.Meter)
 	}

@@ -51,6 +51,7 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 	if r.Steps, err = d.steps(events); err != nil {
 		return nil, err
 	}
+	r.Warnings = append(r.Warnings, reusedNameWarnings(state, events)...)
 	r.Unlisted = len(events) - len(r.Steps)
 
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)

@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
+	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
@@ -73,7 +74,7 @@ func TestLimitsShowOldAndNew(t *testing.T) {
 		"Raise the limit of treasury from 5 calls to 9 calls a day":  w.limit("treasury", 9),
 		"Lower the limit of treasury from 5 calls to 0 calls a day":  w.limit("treasury", 0),
 		"Change the limit of treasury, which stays at 5 calls a day": w.limit("treasury", 5),
-		"Change the limit of treasury from 5 calls a day to 4 calls a day (mode: notify)": w.event(meterkind.Set,
+		"Stop enforcing the limit of treasury, which changes from 5 calls a day to 4 calls a day (mode: notify)": w.event(meterkind.Set,
 			meterkind.QuotaBody{Account: treasury, Meter: "calls", Period: meterkind.Day, Limit: 4, Mode: meterkind.Notify}),
 		"Remove the limit of treasury, which is 5 calls a day": w.event(meterkind.Set,
 			meterkind.QuotaBody{Account: treasury, Meter: "calls", Period: meterkind.Day, Mode: meterkind.Remove}),
@@ -102,6 +103,28 @@ func TestTheSummaryHidesNoOptionOrAmount(t *testing.T) {
 	}
 	wantTexts(t, "details", details, "Up to 29 calls a day. Alerts or other options change for 20 of them.",
 		"The records add up to 2,000 calls, from 2025-12-31 05:00 UTC to 2026-01-01 00:00 UTC. An import cannot be reversed.")
+}
+
+func TestAnAccountWithATeamsOldName(t *testing.T) {
+	w := newTenant(t, level.Supported)
+	rename := func(team, name string) change.Event {
+		return w.event(meterkind.RenameAccount, meterkind.RenameAccountBody{Account: idOf(team)}, names.NewAddendum(name))
+	}
+	w.commit(rename("treasury", "funds"), rename("treasury", "money"))
+	w.commitAs(w.Authority, rename("general", "others"), rename("treasury", "money"))
+	for name, refused := range map[string]bool{"treasury": true, "funds": true, "general": false} {
+		again := w.event(meterkind.Account, meterkind.AccountBody{ID: idOf("again"), Type: "team"}, names.NewAddendum(name))
+		w.withState(func(state *approvalapi.State) error {
+			if err := CheckNames(state, []change.Event{again}); (err != nil) != refused {
+				t.Errorf("%s: got %v, want a refusal: %t", name, err, refused)
+			}
+			return nil
+		})
+		if got := w.review(again).Warnings; len(got) != 1 || !strings.HasPrefix(got[0], "The team "+name+" was renamed to ") {
+			t.Errorf("%s: got the warnings %q, want one about the rename", name, got)
+		}
+	}
+	wantTexts(t, "warnings", w.review(w.account("fresh")).Warnings)
 }
 
 func TestNamesCannotPassForTheSentence(t *testing.T) {

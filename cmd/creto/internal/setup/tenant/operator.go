@@ -45,5 +45,8 @@ func (t *session) claimRun(ctx context.Context) error {
 	}
 	defer conn.Close()
 	_, err = cretov1.NewChangeServiceClient(conn).ClaimSetupRun(ctx, &cretov1.ClaimSetupRunRequest{Tenant: t.id[:], Instance: t.instance[:]})
+	if err == nil {
+		t.printf("The control record names you for these changes, by your admin's login.")
+	}
 	return err
 }
