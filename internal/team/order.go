@@ -79,7 +79,10 @@ func (t *Tenant) Differences(fromGroup, toGroup string, path func(nhi.ID) []nhi.
 			left = append(left, RulesLeftBehind(t.policy, account, to.Account)...)
 		}
 	}
-	if len(left) > 0 {
+	isList := func(id string) bool {
+		return slices.ContainsFunc(Limits, func(limit *Limit) bool { return strings.HasPrefix(id, limit.prefix) })
+	}
+	if left = slices.DeleteFunc(left, isList); len(left) > 0 {
 		list = append(list, "These rules name their team, and no longer apply to them: "+strings.Join(left, ", ")+".")
 	}
 	return list
