@@ -156,6 +156,7 @@ func (p *preview) apply(position int, e change.Event, decide bool) error {
 func (p *preview) confirmed(e change.Event) (*ledger.Event, error) {
 	ev := &nhi.Event{
 		V: 1, LedgerID: p.View.LedgerID(), Tenant: p.View.Tenant().ID, ID: [16]byte{1}, Kind: e.Kind, Agent: p.Admin, Account: e.Account, Body: e.Body,
+		ClientTime: p.Now, // after a restore, the ledger refuses an event from before it
 	}
 	for _, a := range e.Addenda {
 		ev.Addenda = append(ev.Addenda, nhi.AddendumDigest(a))

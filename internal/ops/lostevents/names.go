@@ -43,7 +43,7 @@ func (n *Names) Account(id nhi.ID) (name string, ok bool) {
 	if !ok {
 		return "", false
 	}
-	return n.at(account.Created), true
+	return n.at(meter.NameIndex(n.view, account)), true
 }
 
 // at returns the name in an event's addenda, or "" if it cannot be decrypted.

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -51,7 +52,8 @@ func ReasonOf(team callerteam.Team) string {
 type Coverage struct {
 	name   func(nhi.ID) string
 	last   map[stateKey]*State
-	places map[nhi.ID]Move // each agent's last
+	places map[nhi.ID]Move     // each agent's last
+	owners map[nhi.ID][]nhi.ID // all who have delegated to an agent; its owner comes first
 
 	// Of the links since Settle.
 	change   Change
@@ -67,7 +69,7 @@ type stateKey struct {
 
 // NewCoverage returns the coverage of a new tenant. name returns the name of an identity or an account.
 func NewCoverage(name func(nhi.ID) string) *Coverage {
-	return &Coverage{name: name, last: make(map[stateKey]*State), places: make(map[nhi.ID]Move)}
+	return &Coverage{name: name, last: make(map[stateKey]*State), places: make(map[nhi.ID]Move), owners: make(map[nhi.ID][]nhi.ID)}
 }
 
 // Add applies a link. Call Settle after the last link of each event.
@@ -86,7 +88,7 @@ func (c *Coverage) Add(l *Link, s *State) {
 		c.describeOwnLogin(old, s)
 	case AgentState:
 		c.agents = append(c.agents, s.Subject)
-		c.describeOwners(old, s)
+		c.describeOwners(s)
 	case StartersState:
 		c.describeStarters(old, s)
 	case RetentionState:
@@ -232,23 +234,27 @@ func (c *Coverage) describeOwnLogin(old, team *State) {
 }
 
 // describeOwners marks a new owner, because the old one can then approve the agent's calls.
-func (c *Coverage) describeOwners(old, agent *State) {
-	owners := func(s *State) (people []nhi.ID) {
-		for _, d := range s.Delegations {
-			people = append(people, d.Person)
+// An earlier owner's delegation can outlast a hand-over, or become valid again.
+func (c *Coverage) describeOwners(agent *State) {
+	var people []nhi.ID
+	for _, d := range agent.Delegations {
+		people = append(people, d.Person)
+	}
+	people = slices.Compact(people)
+	if len(people) == 0 {
+		return
+	}
+	owner, earlier := cmp.Or(agent.Owner, people[0]), c.owners[agent.Subject]
+	added := without(people, append(slices.Clone(earlier), owner))
+	if len(earlier) > 0 {
+		if owner != earlier[0] {
+			added = append(added, owner)
 		}
-		return slices.Compact(people)
+		if len(added) > 0 {
+			c.change.add(ChangedCaller, "gave the agent %s of %s to %s", c.name(agent.Subject), c.name(earlier[0]), c.names(added))
+		}
 	}
-	var before []nhi.ID
-	if old != nil {
-		before = owners(old)
-	}
-	if last := c.places[agent.Subject]; len(before) == 0 && last.from.Active { // its delegation was revoked first
-		before = []nhi.ID{last.from.Person}
-	}
-	if added := without(owners(agent), before); len(before) > 0 && len(added) > 0 {
-		c.change.add(ChangedCaller, "gave the agent %s of %s to %s", c.name(agent.Subject), c.names(before), c.names(added))
-	}
+	c.owners[agent.Subject] = append([]nhi.ID{owner}, without(slices.Concat(earlier, added), []nhi.ID{owner})...)
 }
 
 func (c *Coverage) names(ids []nhi.ID) string {

@@ -30,6 +30,9 @@ func TestCoverageDescribesEachEvent(t *testing.T) {
 		return State{Type: TeamState, Subject: account, Supervision: supervision}
 	}
 	agent := func(list ...Delegation) State { return State{Type: AgentState, Subject: bot, Delegations: list} }
+	ownedBy := func(owner nhi.ID, list ...Delegation) State {
+		return State{Type: AgentState, Subject: bot, Owner: owner, Delegations: list}
+	}
 	from := func(person nhi.ID) Delegation {
 		return Delegation{Person: person, Supervised: true, Accounts: []nhi.ID{home}}
 	}
@@ -54,6 +57,10 @@ func TestCoverageDescribesEachEvent(t *testing.T) {
 		{[]State{under(home, eng)}, "moved the account home from lab to eng; brought the agent bot under the rule", ""},
 		{[]State{agent()}, "", ""},
 		{[]State{agent(from(bob))}, "gave the agent bot of ada to bob", ChangedCaller},
+		{[]State{ownedBy(ada, from(ada), from(bob))}, "gave the agent bot of bob to ada", ChangedCaller},
+		{[]State{ownedBy(ada, from(bob))}, "", ""},            // ada is suspended
+		{[]State{ownedBy(ada, from(ada), from(bob))}, "", ""}, // and resumed
+		{[]State{ownedBy(bob, from(ada), from(bob))}, "gave the agent bot of ada to bob", ChangedCaller},
 		{[]State{agent(from(bob), Delegation{Person: bob})}, "took the agent bot out of the rule (no supervision)", LeftRule},
 		{[]State{signIn(), switches("on")}, "", ""},
 		{[]State{signIn(devs, all)}, "sent the group devs to eng; sent the group all to lab", ""},

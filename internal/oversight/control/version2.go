@@ -137,6 +137,9 @@ type State struct {
 	Name    string `cbor:"3,keyasint,omitempty"` // of a workload
 	Actor   nhi.ID `cbor:"4,keyasint,omitzero"`  // who signed the link's event
 
+	// Owner issued an agent's newest root delegation. It is zero if all Delegations are theirs.
+	Owner nhi.ID `cbor:"5,keyasint,omitzero"`
+
 	Parent nhi.ID `cbor:"6,keyasint,omitzero"` // of an account
 
 	Supervision string `cbor:"7,keyasint,omitempty"` // of a team
@@ -173,7 +176,7 @@ type Delegation struct {
 
 // IDs returns the identities and accounts that a state mentions. Some can be zero or repeated.
 func (s *State) IDs() []nhi.ID {
-	ids := append([]nhi.ID{s.Actor, s.Subject}, s.People...)
+	ids := append([]nhi.ID{s.Actor, s.Subject, s.Owner}, s.People...)
 	for _, d := range s.Delegations {
 		ids = append(ids, d.Person)
 	}

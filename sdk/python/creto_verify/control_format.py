@@ -50,7 +50,7 @@ _LAYOUTS = {
         19? lost_from:int 20? lost_to:int""",
     "counted_vote": "1 human:id 2 choice:text 3 assurance:text 4? standing:bool",
     "cause": "1 role:text 2? human:id 3 index:uint 4? barred:bool",
-    "state": """1 type:text 2? subject:id 3? name:text 4? actor:id 6? parent:id 7? supervision:text
+    "state": """1 type:text 2? subject:id 3? name:text 4? actor:id 5? owner:id 6? parent:id 7? supervision:text
         8? own_login:bool 9? delegations:[delegation] 10? named_at:uint 11? required:bool
         12? claims:[text] 13? users:digest 14? people:[id] 15? days:{uint}
         16? rules:[sign_in_rule] 17? values:{text}""",

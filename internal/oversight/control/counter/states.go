@@ -140,7 +140,23 @@ func (u *update) linkAgent(agent nhi.ID) {
 			u.linkAccount(account)
 		}
 	}
-	u.linkState(control.State{Type: control.AgentState, Subject: agent, Delegations: delegations})
+	state := control.State{Type: control.AgentState, Subject: agent, Delegations: delegations}
+	owner := u.newestOwner(agent)
+	if slices.ContainsFunc(delegations, func(d control.Delegation) bool { return d.Person != owner }) {
+		state.Owner = owner
+	}
+	u.linkState(state)
+}
+
+// newestOwner returns the issuer of an agent's newest root delegation, valid or not.
+func (u *update) newestOwner(agent nhi.ID) nhi.ID {
+	rv := ledger.RegistryView(u.view)
+	for _, id := range registry.NewestLinksTo(rv, agent, maxAgentLinks) {
+		if record, err := registry.ResolveLink(rv, id, u.view.NextIndex()); err == nil && record.Link.Parent.IsZero() {
+			return record.Link.Issuer
+		}
+	}
+	return nhi.ID{}
 }
 
 // delegationsOf returns what people have delegated to an agent and is valid now or later. A sub-agent

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -174,6 +176,10 @@ func TestSetupKeepsAnOwnerFromTheConsole(t *testing.T) {
 	ada.see(200, "~/people/"+id("bob"), nil, `(?s)These workloads will stop.*?#hand-over"><bdi>ci</bdi></a>\.`)
 	ada.confirm("~/people/"+id("bob")+"/suspend", formOf("reason=left"))
 	ada.see(200, agent, nil, "hand it over")
+	describe("bob", "3")
+	r.apply()
+	r.wantPrinted("its owner bob is suspended or revoked")
+	describe("bob", "1")
 	for owner, want := range map[string]string{"nobody": "No person", "bob": "active person", "gateway": "active person", "": "No person"} {
 		ada.see(400, agent+"/owner", url.Values{"owner": {owner}, "passkey": {"prepare"}}, want)
 	}
@@ -215,5 +221,24 @@ func TestSetupKeepsAnOwnerFromTheConsole(t *testing.T) {
 	ada.confirm("~/people/"+id("di")+"/suspend", formOf("reason=left"))
 	if restoresOwner() {
 		t.Error("got a suspended owner after a restore, want the console's")
+	}
+}
+
+func TestSetupRenamesATeamAgainAfterARestore(t *testing.T) {
+	r, _ := newConsoleRig(t, twoTeams)
+	describe := func(name string) { r.describe("ada", strings.Replace(twoTeams, "name: eng,", name, 1)) }
+	describe("name: core, renamed_from: eng,")
+	r.apply("rename the team eng to core")
+	describe("name: core,")
+	r.apply()
+
+	// The backup has the old name.
+	eng := spec.TeamAccount(r.cfg.Recovery.Tenant, "eng")
+	orPanic(0, team.Rename(t.Context(), change.SignedBy(r.reader().authority), eng, "eng"))
+	plan := orPanic(NewPlan(t.Context(), r.cfg))
+	defer plan.Close(t.Context())
+	plan.merger.restored = true
+	if got := orPanic(plan.planItems(t.Context())); len(got) != 1 || !strings.HasPrefix(got[0], "rename the team eng to core") {
+		t.Errorf("got the plan %q, want only the rename", got)
 	}
 }

@@ -135,7 +135,7 @@ func (t *teamFinder) findTeams(ctx context.Context) (err error) {
 	}
 	for i, file := range t.File.Teams {
 		if file.RenamedFrom == "" {
-			file.RenamedFrom = t.renamedInConsole(file.Name)
+			file.RenamedFrom = cmp.Or(t.renamedInConsole(file.Name), t.nameAtBackup(file.Name))
 		}
 		if file.RenamedFrom == "" {
 			continue
@@ -155,6 +155,22 @@ func (t *teamFinder) findTeams(ctx context.Context) (err error) {
 		}
 	}
 	return nil
+}
+
+// teamAccountItem starts the name of the item with the ID of a team whose name does not give it.
+const teamAccountItem = "account of the team "
+
+// nameAtBackup returns the name of a team whose rename a restore has undone, or "".
+func (t *teamFinder) nameAtBackup(name string) string {
+	a := t.teams
+	id, err := nhi.ParseID(t.state.Applied[teamAccountItem+name].File)
+	if err != nil || !t.restored || !a.exists(id) || a.exists(a.of(name)) {
+		return ""
+	}
+	if old := path.Join(path.Dir(name), a.byID[id].name); a.of(old) == id {
+		return old
+	}
+	return ""
 }
 
 // renamedInConsole returns the name that the file had for a team to which the console has given this

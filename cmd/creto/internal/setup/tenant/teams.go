@@ -63,7 +63,7 @@ func (t *teamPlanner) planTeams(ctx context.Context) ([]*planItem, error) {
 	return append(slices.Concat(items, records, removals), rules), nil
 }
 
-// planAccounts returns an item for each team, and then one for each rename. It refuses a new name
+// planAccounts returns an item for each team, and then those of the renames. It refuses a new name
 // that is taken or misleading.
 func (t *teamPlanner) planAccounts(ctx context.Context) (items []*planItem, _ error) {
 	if err := t.checkNewNames(ctx, t.teams); err != nil {
@@ -116,6 +116,9 @@ func (t *teamPlanner) planAccounts(ctx context.Context) (items []*planItem, _ er
 			item = &planItem{name: item.name, always: true}
 		}
 		items = append(items, item)
+		if account := t.teams.byID[id]; account != nil && account.renamed {
+			renames = append(renames, &planItem{name: teamAccountItem + file.Name, file: id.String()})
+		}
 		if err := listed.Add(file.Name); err != nil {
 			t.Warn(t.File.ErrorAt(fmt.Sprintf("teams[%d].name", i), "%v", err).Error())
 		}

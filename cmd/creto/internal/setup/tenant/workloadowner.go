@@ -20,6 +20,7 @@ type workloadOwner struct {
 	inFile nhi.ID // whom the file names; zero if nobody has that name
 
 	handedOver bool // the console has made this person the owner, so the run need not
+	inactive   bool // so they cannot be given a delegation
 	outdated   bool // a restore has brought back another owner
 }
 
@@ -68,7 +69,13 @@ func (t *workloadPlanner) mergeOwner(ctx context.Context, key string, w spec.Wor
 	if err != nil || len(people) == 0 {
 		return workloadOwner{}, err
 	}
-	owner := workloadOwner{id: people[0], name: w.Owner, inFile: people[0], handedOver: bound.handedOver && bound.id == people[0]}
+	owner, err := t.readOwner(ctx, people[0])
+	if err != nil {
+		return owner, fmt.Errorf("read the person %s: %w", w.Owner, err)
+	}
+	owner.name = w.Owner
+	owner.inFile = owner.id
+	owner.handedOver = bound.handedOver && bound.id == owner.id
 	owner.outdated = t.restored && !bound.id.IsZero() && bound.id != owner.id
 	if bound.handedOver && !owner.handedOver && !last.Started && !t.restored {
 		if !t.Turn.Overwrite {
@@ -87,9 +94,14 @@ func (t *workloadPlanner) boundOwner(ctx context.Context, b *cretov1.WorkloadBin
 	if err != nil {
 		return workloadOwner{}, err
 	}
+	return t.readOwner(ctx, id)
+}
+
+func (t *workloadPlanner) readOwner(ctx context.Context, id nhi.ID) (workloadOwner, error) {
 	directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
 	if err != nil {
 		return workloadOwner{}, err
 	}
-	return workloadOwner{id: id, name: directory.Label(id)}, nil
+	entry, _ := directory.Get(id)
+	return workloadOwner{id: id, name: directory.Label(id), inactive: entry.Status != registry.Active.String()}, nil
 }

@@ -62,7 +62,7 @@ func (t *workloadPlanner) planWorkloads(ctx context.Context) (items []*planItem,
 			}
 			items = append(items, item)
 			t.newWorkloads[w.Name] = p.creates
-			if len(item.steps) > 0 {
+			if len(item.steps) > 0 || p.waits {
 				continue
 			}
 			renewal, err := t.planRenewal(ctx, item, p.rights)
@@ -117,6 +117,7 @@ type workloadPlan struct {
 	binding *cretov1.WorkloadBinding // that the cluster has; can be nil
 	rights  agents.Delegation
 	creates bool // the item registers a new agent
+	waits   bool // for an active owner
 }
 
 // planWorkload edits a workload that has changed. Below level.WorkloadEdits it replaces the agent,
@@ -161,6 +162,11 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 			t.waiting = append(t.waiting, t.File.ErrorAt(key, "%s", binding.GetProblem()))
 		}
 		item.steps = nil
+	case owner.inactive:
+		t.waiting = append(t.waiting, t.File.ErrorAt(key, "its owner %s is suspended or revoked, so its team, scope and claims are not applied; "+
+			"write another owner, or hand the workload over on its page in the console", owner.name))
+		item.file, item.steps = last.File, nil
+		p.waits = true
 	case own && active >= level.WorkloadEdits:
 		item.steps = nil
 		item.add(func(ctx context.Context) error { return t.editWorkload(ctx, p, selector) },
