@@ -20,7 +20,7 @@ import (
 const OperatorKind = "setup.operator"
 
 const (
-	operatorLife  = 2 * time.Hour
+	runLife       = 2 * time.Hour
 	timerOperator = "setuprun.operator" // Ref is the row's key
 )
 
@@ -67,7 +67,7 @@ func decideOperator(v ledger.View, ev *ledger.Event, at int64) ledger.Decision {
 	} else if taken {
 		return ledger.Decision{}
 	}
-	until := at + int64(operatorLife)
+	until := at + int64(runLife)
 	return ledger.Decision{
 		Writes: []ledger.Write{{Table: tableRun, Key: key, Value: binary.BigEndian.AppendUint64(b.Human[:], uint64(until))}},
 		Timers: []ledger.Timer{{Due: until, Name: timerOperator, Ref: key}},

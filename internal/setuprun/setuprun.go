@@ -16,8 +16,8 @@ import (
 // Kind starts or ends a run. The authority or a tenant admin signs it.
 const Kind = "setup.run"
 
-// tableRun has the index of the last accepted Kind event under an empty key. Under an instance, it has
-// the operator's ID ‖ the end of their claim.
+// tableRun has the index of the last accepted Kind event under an empty key, followed by a time limit
+// while that run lasts. Under an instance, it has the operator's ID ‖ the end of their claim.
 const tableRun ledger.Table = 0x97
 
 // Body is the body of a Kind event.
@@ -79,5 +79,15 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	if last, ok := v.Get(tableRun, nil); ok && binary.BigEndian.Uint64(last) >= b.Seen {
 		return ledger.Decision{Outcome: verify.OutcomeConflict}
 	}
-	return ledger.Decision{Writes: []ledger.Write{{Table: tableRun, Value: binary.BigEndian.AppendUint64(nil, v.NextIndex())}}}
+	row := binary.BigEndian.AppendUint64(nil, v.NextIndex())
+	if b.Running && v.Active() >= level.SetupOperators {
+		row = binary.BigEndian.AppendUint64(row, uint64(at.Time+int64(runLife)))
+	}
+	return ledger.Decision{Writes: []ledger.Write{{Table: tableRun, Value: row}}}
+}
+
+// Running reports whether a run has begun at level 8, and has neither ended nor lasted two hours.
+func Running(v ledger.View, at int64) bool {
+	row, _ := v.Get(tableRun, nil)
+	return len(row) > 8 && at < int64(binary.BigEndian.Uint64(row[8:]))
 }

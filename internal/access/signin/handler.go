@@ -81,7 +81,7 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	}
 	switch b := body.(type) {
 	case *kind.RulesBody:
-		return setRules(v, ev, b)
+		return setRules(v, ev, at.Time, b)
 	case *kind.GroupRolesBody:
 		return setGroupRoles(v, ev, b)
 	}
@@ -111,7 +111,7 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 
 func refuse(code verify.OutcomeCode, hint string) ledger.Decision { return meter.Refuse(code, hint) }
 
-func setRules(v ledger.View, ev *ledger.Event, b *kind.RulesBody) ledger.Decision {
+func setRules(v ledger.View, ev *ledger.Event, at int64, b *kind.RulesBody) ledger.Decision {
 	if !ledger.ByTenantAdmin(v, ev) {
 		return refuse(verify.OutcomeUnauthorized, "only the authority can set sign-in rules, or a tenant admin after `creto tenant set --delegated-admin`")
 	}
@@ -124,7 +124,11 @@ func setRules(v ledger.View, ev *ledger.Event, b *kind.RulesBody) ledger.Decisio
 			return refuse(verify.OutcomeInvalid, fmt.Sprintf("the account of rule %d needs a budget of its own that blocks", i+1))
 		}
 	}
-	return ledger.Decision{Writes: []ledger.Write{setRow(rulesKey, b)}}
+	d := decideOrder(v, ev, at, b)
+	if d.Outcome.Accepted() {
+		d.Writes = append(d.Writes, setRow(rulesKey, b))
+	}
+	return d
 }
 
 // admitsMembers reports whether an account's model calls are limited: by its budget, or because it is

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/oversight/control/counter"
 	"github.com/creto-systems/creto/internal/setuprun"
@@ -12,6 +15,8 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
+	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -53,4 +58,36 @@ func TestTheRecordNamesAnOperatorOnlyForTheirRun(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got the operator for the events %d, want %d", got, want)
 	}
+}
+
+func TestAnOlderSetupCannotUndoAnOrder(t *testing.T) {
+	w := newRightsTenant(t, level.SetupOperators, true)
+	w.admin(ledger.KindTenantDelegate, ledger.TenantDelegateBody{Delegated: true})
+	w.admin(meter.Set, meter.QuotaBody{Account: w.team, Meter: meter.MoneyMeter("USD"), Period: meter.Month, Limit: 1e9, Mode: meter.Block})
+	root := w.identity("root", registry.Human, roles.TenantAdmin)
+	order := func(signer *ledgertest.Identity, groups string, addenda ...nhi.Digest) ledger.EventResult {
+		rules := new(access.RulesBody)
+		for _, group := range groups {
+			rules.Rules = append(rules.Rules, signinrule.New(string(group), w.team, nil, false))
+		}
+		e := w.Event(signer, access.Rules, rules)
+		e.Event.Addenda = addenda
+		return w.send(e)
+	}
+	setRunning := func(running bool) {
+		w.admin(setuprun.Kind, &setuprun.Body{Seen: 1 << 30, Record: someDigest, Running: running})
+	}
+
+	setRunning(true)
+	w.Accepted(order(w.Authority, "ab"))
+	w.Accepted(order(w.Authority, "ba"))
+	w.Accepted(order(root, "ab"))
+	w.Want(verify.OutcomeConflict, order(w.Authority, "bca"))
+	w.Accepted(order(w.Authority, "cab"))
+	w.Accepted(order(w.Authority, "cba", nhi.AddendumDigest(signin.MergedOrder())))
+	w.Accepted(order(w.Authority, "abc"))
+
+	w.Accepted(order(root, "cba"))
+	setRunning(false)
+	w.Accepted(order(w.Authority, "abc")) // as `creto apply`, whose plan shows the order
 }

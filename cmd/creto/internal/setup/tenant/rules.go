@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/ledger/level"
@@ -185,10 +186,14 @@ func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 	if err != nil {
 		return nil, t.File.ErrorAt("teams", "with the teams from the console: %v", err)
 	}
+	var addenda []nhi.Addendum
+	if t.info.GetActiveLevel() >= level.SetupOperators {
+		addenda = append(addenda, signin.MergedOrder())
+	}
 	submit := &item.steps[len(item.steps)-1] // one event replaces all rules
 	submit.do = func(ctx context.Context) error {
 		overlap = ""
-		return change.SignedBy(t.authority).Submit(ctx, change.Event{Kind: access.Rules, Body: body})
+		return change.SignedBy(t.authority).Submit(ctx, change.Event{Kind: access.Rules, Body: body, Addenda: addenda})
 	}
 	if last.File != "" {
 		submit.text += "; people who are signed in get their team's supervision and member budget within an hour, or at their next `creto login`"
