@@ -137,7 +137,7 @@ func (s *Sender) store(ctx context.Context, req *cretov1.StoreChangeChunkRequest
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	for {
-		_, err := cretov1.NewChangeServiceClient(s.Conn).StoreChangeChunk(ctx, req)
+		_, err := cretov1.NewLargeChangeServiceClient(s.Conn).StoreChangeChunk(ctx, req)
 		if err == nil || !creto.Unavailable(err) || ctxtime.Sleep(ctx, runningPoll) != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (g panicGuard) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		if value == http.ErrAbortHandler {
 			panic(value)
 		}
-		// The route stands in for the URL, which can have a secret.
+		// Log the route, because the URL can have a secret.
 		g.logger.Error("console handler panicked", "route", req.Pattern, "panic", value, "stack", string(debug.Stack()))
 		if tracked.started { // a partial answer must not pass for a whole one
 			panic(http.ErrAbortHandler)

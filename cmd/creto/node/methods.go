@@ -180,12 +180,12 @@ var methods = map[string]rule{
 	cretov1.ControlService_StateControlRecord_FullMethodName: of(roles.LedgerProof),
 	cretov1.ControlService_ReadControlRecord_FullMethodName:  of(roles.LedgerProof),
 
-	cretov1.ChangeService_RequestChange_FullMethodName:     of(roles.ChangeRequest),
-	cretov1.ChangeService_StoreChangeChunk_FullMethodName:  of(roles.ChangeRequest),
-	cretov1.ChangeService_GetChange_FullMethodName:         of(roles.ChangeRequest),
-	cretov1.ChangeService_WithdrawChange_FullMethodName:    of(roles.ChangeRequest),
-	cretov1.ChangeService_ClaimSetupRun_FullMethodName:     of(roles.ChangeRequest),
-	cretov1.ChangeService_GetChangeSettings_FullMethodName: of(roles.PolicyRead),
+	cretov1.ChangeService_RequestChange_FullMethodName:         of(roles.ChangeRequest),
+	cretov1.LargeChangeService_StoreChangeChunk_FullMethodName: of(roles.ChangeRequest),
+	cretov1.ChangeService_GetChange_FullMethodName:             of(roles.ChangeRequest),
+	cretov1.ChangeService_WithdrawChange_FullMethodName:        of(roles.ChangeRequest),
+	cretov1.SetupService_ClaimSetupRun_FullMethodName:          of(roles.ChangeRequest),
+	cretov1.ChangeService_GetChangeSettings_FullMethodName:     of(roles.PolicyRead),
 
 	cretov1.ActivityService_SearchToolCalls_FullMethodName: of(roles.ApprovalRead), // see activityReader
 

@@ -180,9 +180,12 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterControlServiceServer(g, &controlapi.Service{
 		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, Submit: s.submitAsNode, Now: s.now,
 	})
-	cretov1.RegisterChangeServiceServer(g, &changeapi.Service{
+	changes := &changeapi.Service{
 		Approvals: s.newApprovalService(), Token: (&gatewayService{s: s}).token, Submit: s.submitAsNode, Kind: s.ledger.Kind, Result: whole, Now: s.now,
-	})
+	}
+	cretov1.RegisterChangeServiceServer(g, changes)
+	cretov1.RegisterLargeChangeServiceServer(g, changes)
+	cretov1.RegisterSetupServiceServer(g, changes)
 	cretov1.RegisterActivityServiceServer(g, &activity.Service{
 		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, ReaderOf: activityReader,
 	})

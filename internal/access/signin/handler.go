@@ -124,11 +124,8 @@ func setRules(v ledger.View, ev *ledger.Event, at int64, b *kind.RulesBody) ledg
 			return refuse(verify.OutcomeInvalid, fmt.Sprintf("the account of rule %d needs a budget of its own that blocks", i+1))
 		}
 	}
-	d := decideOrder(v, ev, at, b)
-	if d.Outcome.Accepted() {
-		d.Writes = append(d.Writes, setRow(rulesKey, b))
-	}
-	return d
+	writes := mergeOrder(v, ev, at, b)
+	return ledger.Decision{Writes: append(writes, setRow(rulesKey, b))}
 }
 
 // admitsMembers reports whether an account's model calls are limited: by its budget, or because it is

@@ -33,7 +33,7 @@ func checkRoom(state *approvalapi.State, sent *change.Requested, headBytes int) 
 	return nil
 }
 
-// StoreChangeChunk implements cretov1.ChangeServiceServer.
+// StoreChangeChunk implements cretov1.LargeChangeServiceServer.
 func (s *Service) StoreChangeChunk(ctx context.Context, req *cretov1.StoreChangeChunkRequest) (*cretov1.StoreChangeChunkResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
 	var stored bool

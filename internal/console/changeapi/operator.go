@@ -15,7 +15,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// ClaimSetupRun implements cretov1.ChangeServiceServer.
+// ClaimSetupRun implements cretov1.SetupServiceServer.
 func (s *Service) ClaimSetupRun(ctx context.Context, req *cretov1.ClaimSetupRunRequest) (*cretov1.ClaimSetupRunResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
 	token, err := s.Token(ctx, tenant)

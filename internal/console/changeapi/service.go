@@ -38,9 +38,11 @@ const (
 	codeLength   = 4
 )
 
-// Service implements cretov1.ChangeServiceServer.
+// Service implements cretov1.ChangeServiceServer, LargeChangeServiceServer and SetupServiceServer.
 type Service struct {
 	cretov1.UnsafeChangeServiceServer
+	cretov1.UnsafeLargeChangeServiceServer
+	cretov1.UnsafeSetupServiceServer
 	Approvals *approvalapi.Service
 	// Token returns the caller's token.
 	Token func(ctx context.Context, tenant nhi.ID) (*registry.Token, error)

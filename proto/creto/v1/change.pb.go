@@ -762,13 +762,15 @@ const file_creto_v1_change_proto_rawDesc = "" +
 	"\x14ClaimSetupRunRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
 	"\binstance\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\bR\binstance\"\x17\n" +
-	"\x15ClaimSetupRunResponse2\x87\x04\n" +
+	"\x15ClaimSetupRunResponse2\xda\x02\n" +
 	"\rChangeService\x12P\n" +
-	"\rRequestChange\x12\x1e.creto.v1.RequestChangeRequest\x1a\x1f.creto.v1.RequestChangeResponse\x12Y\n" +
-	"\x10StoreChangeChunk\x12!.creto.v1.StoreChangeChunkRequest\x1a\".creto.v1.StoreChangeChunkResponse\x12D\n" +
+	"\rRequestChange\x12\x1e.creto.v1.RequestChangeRequest\x1a\x1f.creto.v1.RequestChangeResponse\x12D\n" +
 	"\tGetChange\x12\x1a.creto.v1.GetChangeRequest\x1a\x1b.creto.v1.GetChangeResponse\x12S\n" +
 	"\x0eWithdrawChange\x12\x1f.creto.v1.WithdrawChangeRequest\x1a .creto.v1.WithdrawChangeResponse\x12\\\n" +
-	"\x11GetChangeSettings\x12\".creto.v1.GetChangeSettingsRequest\x1a#.creto.v1.GetChangeSettingsResponse\x12P\n" +
+	"\x11GetChangeSettings\x12\".creto.v1.GetChangeSettingsRequest\x1a#.creto.v1.GetChangeSettingsResponse2o\n" +
+	"\x12LargeChangeService\x12Y\n" +
+	"\x10StoreChangeChunk\x12!.creto.v1.StoreChangeChunkRequest\x1a\".creto.v1.StoreChangeChunkResponse2`\n" +
+	"\fSetupService\x12P\n" +
 	"\rClaimSetupRun\x12\x1e.creto.v1.ClaimSetupRunRequest\x1a\x1f.creto.v1.ClaimSetupRunResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
@@ -805,17 +807,17 @@ var file_creto_v1_change_proto_depIdxs = []int32{
 	13, // 1: creto.v1.GetChangeResponse.read:type_name -> creto.v1.ReadInfo
 	13, // 2: creto.v1.GetChangeSettingsResponse.read:type_name -> creto.v1.ReadInfo
 	0,  // 3: creto.v1.ChangeService.RequestChange:input_type -> creto.v1.RequestChangeRequest
-	2,  // 4: creto.v1.ChangeService.StoreChangeChunk:input_type -> creto.v1.StoreChangeChunkRequest
-	4,  // 5: creto.v1.ChangeService.GetChange:input_type -> creto.v1.GetChangeRequest
-	6,  // 6: creto.v1.ChangeService.WithdrawChange:input_type -> creto.v1.WithdrawChangeRequest
-	8,  // 7: creto.v1.ChangeService.GetChangeSettings:input_type -> creto.v1.GetChangeSettingsRequest
-	10, // 8: creto.v1.ChangeService.ClaimSetupRun:input_type -> creto.v1.ClaimSetupRunRequest
+	4,  // 4: creto.v1.ChangeService.GetChange:input_type -> creto.v1.GetChangeRequest
+	6,  // 5: creto.v1.ChangeService.WithdrawChange:input_type -> creto.v1.WithdrawChangeRequest
+	8,  // 6: creto.v1.ChangeService.GetChangeSettings:input_type -> creto.v1.GetChangeSettingsRequest
+	2,  // 7: creto.v1.LargeChangeService.StoreChangeChunk:input_type -> creto.v1.StoreChangeChunkRequest
+	10, // 8: creto.v1.SetupService.ClaimSetupRun:input_type -> creto.v1.ClaimSetupRunRequest
 	1,  // 9: creto.v1.ChangeService.RequestChange:output_type -> creto.v1.RequestChangeResponse
-	3,  // 10: creto.v1.ChangeService.StoreChangeChunk:output_type -> creto.v1.StoreChangeChunkResponse
-	5,  // 11: creto.v1.ChangeService.GetChange:output_type -> creto.v1.GetChangeResponse
-	7,  // 12: creto.v1.ChangeService.WithdrawChange:output_type -> creto.v1.WithdrawChangeResponse
-	9,  // 13: creto.v1.ChangeService.GetChangeSettings:output_type -> creto.v1.GetChangeSettingsResponse
-	11, // 14: creto.v1.ChangeService.ClaimSetupRun:output_type -> creto.v1.ClaimSetupRunResponse
+	5,  // 10: creto.v1.ChangeService.GetChange:output_type -> creto.v1.GetChangeResponse
+	7,  // 11: creto.v1.ChangeService.WithdrawChange:output_type -> creto.v1.WithdrawChangeResponse
+	9,  // 12: creto.v1.ChangeService.GetChangeSettings:output_type -> creto.v1.GetChangeSettingsResponse
+	3,  // 13: creto.v1.LargeChangeService.StoreChangeChunk:output_type -> creto.v1.StoreChangeChunkResponse
+	11, // 14: creto.v1.SetupService.ClaimSetupRun:output_type -> creto.v1.ClaimSetupRunResponse
 	9,  // [9:15] is the sub-list for method output_type
 	3,  // [3:9] is the sub-list for method input_type
 	3,  // [3:3] is the sub-list for extension type_name
@@ -838,7 +840,7 @@ func file_creto_v1_change_proto_init() {
 			NumEnums:      0,
 			NumMessages:   12,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   3,
 		},
 		GoTypes:           file_creto_v1_change_proto_goTypes,
 		DependencyIndexes: file_creto_v1_change_proto_depIdxs,

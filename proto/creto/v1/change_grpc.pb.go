@@ -20,11 +20,9 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	ChangeService_RequestChange_FullMethodName     = "/creto.v1.ChangeService/RequestChange"
-	ChangeService_StoreChangeChunk_FullMethodName  = "/creto.v1.ChangeService/StoreChangeChunk"
 	ChangeService_GetChange_FullMethodName         = "/creto.v1.ChangeService/GetChange"
 	ChangeService_WithdrawChange_FullMethodName    = "/creto.v1.ChangeService/WithdrawChange"
 	ChangeService_GetChangeSettings_FullMethodName = "/creto.v1.ChangeService/GetChangeSettings"
-	ChangeService_ClaimSetupRun_FullMethodName     = "/creto.v1.ChangeService/ClaimSetupRun"
 )
 
 // ChangeServiceClient is the client API for ChangeService service.
@@ -36,17 +34,12 @@ const (
 type ChangeServiceClient interface {
 	// RequestChange stores events for confirmation in the console.
 	RequestChange(ctx context.Context, in *RequestChangeRequest, opts ...grpc.CallOption) (*RequestChangeResponse, error)
-	// StoreChangeChunk adds further events to one of the caller's requests. It needs feature level 8.
-	StoreChangeChunk(ctx context.Context, in *StoreChangeChunkRequest, opts ...grpc.CallOption) (*StoreChangeChunkResponse, error)
 	// GetChange returns the state of one of the caller's requests.
 	GetChange(ctx context.Context, in *GetChangeRequest, opts ...grpc.CallOption) (*GetChangeResponse, error)
 	// WithdrawChange ends one of the caller's requests, unless it has been confirmed.
 	WithdrawChange(ctx context.Context, in *WithdrawChangeRequest, opts ...grpc.CallOption) (*WithdrawChangeResponse, error)
 	// GetChangeSettings returns whether the tenant allows requests, and its proposers.
 	GetChangeSettings(ctx context.Context, in *GetChangeSettingsRequest, opts ...grpc.CallOption) (*GetChangeSettingsResponse, error)
-	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
-	// of one process. It needs a tenant admin's login and feature level 8.
-	ClaimSetupRun(ctx context.Context, in *ClaimSetupRunRequest, opts ...grpc.CallOption) (*ClaimSetupRunResponse, error)
 }
 
 type changeServiceClient struct {
@@ -61,16 +54,6 @@ func (c *changeServiceClient) RequestChange(ctx context.Context, in *RequestChan
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RequestChangeResponse)
 	err := c.cc.Invoke(ctx, ChangeService_RequestChange_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *changeServiceClient) StoreChangeChunk(ctx context.Context, in *StoreChangeChunkRequest, opts ...grpc.CallOption) (*StoreChangeChunkResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(StoreChangeChunkResponse)
-	err := c.cc.Invoke(ctx, ChangeService_StoreChangeChunk_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -107,16 +90,6 @@ func (c *changeServiceClient) GetChangeSettings(ctx context.Context, in *GetChan
 	return out, nil
 }
 
-func (c *changeServiceClient) ClaimSetupRun(ctx context.Context, in *ClaimSetupRunRequest, opts ...grpc.CallOption) (*ClaimSetupRunResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ClaimSetupRunResponse)
-	err := c.cc.Invoke(ctx, ChangeService_ClaimSetupRun_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // ChangeServiceServer is the server API for ChangeService service.
 // All implementations must embed UnimplementedChangeServiceServer
 // for forward compatibility.
@@ -126,17 +99,12 @@ func (c *changeServiceClient) ClaimSetupRun(ctx context.Context, in *ClaimSetupR
 type ChangeServiceServer interface {
 	// RequestChange stores events for confirmation in the console.
 	RequestChange(context.Context, *RequestChangeRequest) (*RequestChangeResponse, error)
-	// StoreChangeChunk adds further events to one of the caller's requests. It needs feature level 8.
-	StoreChangeChunk(context.Context, *StoreChangeChunkRequest) (*StoreChangeChunkResponse, error)
 	// GetChange returns the state of one of the caller's requests.
 	GetChange(context.Context, *GetChangeRequest) (*GetChangeResponse, error)
 	// WithdrawChange ends one of the caller's requests, unless it has been confirmed.
 	WithdrawChange(context.Context, *WithdrawChangeRequest) (*WithdrawChangeResponse, error)
 	// GetChangeSettings returns whether the tenant allows requests, and its proposers.
 	GetChangeSettings(context.Context, *GetChangeSettingsRequest) (*GetChangeSettingsResponse, error)
-	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
-	// of one process. It needs a tenant admin's login and feature level 8.
-	ClaimSetupRun(context.Context, *ClaimSetupRunRequest) (*ClaimSetupRunResponse, error)
 	mustEmbedUnimplementedChangeServiceServer()
 }
 
@@ -150,9 +118,6 @@ type UnimplementedChangeServiceServer struct{}
 func (UnimplementedChangeServiceServer) RequestChange(context.Context, *RequestChangeRequest) (*RequestChangeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RequestChange not implemented")
 }
-func (UnimplementedChangeServiceServer) StoreChangeChunk(context.Context, *StoreChangeChunkRequest) (*StoreChangeChunkResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method StoreChangeChunk not implemented")
-}
 func (UnimplementedChangeServiceServer) GetChange(context.Context, *GetChangeRequest) (*GetChangeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetChange not implemented")
 }
@@ -161,9 +126,6 @@ func (UnimplementedChangeServiceServer) WithdrawChange(context.Context, *Withdra
 }
 func (UnimplementedChangeServiceServer) GetChangeSettings(context.Context, *GetChangeSettingsRequest) (*GetChangeSettingsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetChangeSettings not implemented")
-}
-func (UnimplementedChangeServiceServer) ClaimSetupRun(context.Context, *ClaimSetupRunRequest) (*ClaimSetupRunResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ClaimSetupRun not implemented")
 }
 func (UnimplementedChangeServiceServer) mustEmbedUnimplementedChangeServiceServer() {}
 func (UnimplementedChangeServiceServer) testEmbeddedByValue()                       {}
@@ -200,24 +162,6 @@ func _ChangeService_RequestChange_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ChangeServiceServer).RequestChange(ctx, req.(*RequestChangeRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _ChangeService_StoreChangeChunk_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(StoreChangeChunkRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ChangeServiceServer).StoreChangeChunk(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ChangeService_StoreChangeChunk_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ChangeServiceServer).StoreChangeChunk(ctx, req.(*StoreChangeChunkRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -276,24 +220,6 @@ func _ChangeService_GetChangeSettings_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ChangeService_ClaimSetupRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ClaimSetupRunRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ChangeServiceServer).ClaimSetupRun(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ChangeService_ClaimSetupRun_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ChangeServiceServer).ClaimSetupRun(ctx, req.(*ClaimSetupRunRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // ChangeService_ServiceDesc is the grpc.ServiceDesc for ChangeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -304,10 +230,6 @@ var ChangeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RequestChange",
 			Handler:    _ChangeService_RequestChange_Handler,
-		},
-		{
-			MethodName: "StoreChangeChunk",
-			Handler:    _ChangeService_StoreChangeChunk_Handler,
 		},
 		{
 			MethodName: "GetChange",
@@ -321,9 +243,223 @@ var ChangeService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "GetChangeSettings",
 			Handler:    _ChangeService_GetChangeSettings_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "creto/v1/change.proto",
+}
+
+const (
+	LargeChangeService_StoreChangeChunk_FullMethodName = "/creto.v1.LargeChangeService/StoreChangeChunk"
+)
+
+// LargeChangeServiceClient is the client API for LargeChangeService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// LargeChangeService takes the events that do not fit into ChangeService.RequestChange. It needs feature level 8.
+type LargeChangeServiceClient interface {
+	// StoreChangeChunk adds further events to one of the caller's requests.
+	StoreChangeChunk(ctx context.Context, in *StoreChangeChunkRequest, opts ...grpc.CallOption) (*StoreChangeChunkResponse, error)
+}
+
+type largeChangeServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewLargeChangeServiceClient(cc grpc.ClientConnInterface) LargeChangeServiceClient {
+	return &largeChangeServiceClient{cc}
+}
+
+func (c *largeChangeServiceClient) StoreChangeChunk(ctx context.Context, in *StoreChangeChunkRequest, opts ...grpc.CallOption) (*StoreChangeChunkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StoreChangeChunkResponse)
+	err := c.cc.Invoke(ctx, LargeChangeService_StoreChangeChunk_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// LargeChangeServiceServer is the server API for LargeChangeService service.
+// All implementations must embed UnimplementedLargeChangeServiceServer
+// for forward compatibility.
+//
+// LargeChangeService takes the events that do not fit into ChangeService.RequestChange. It needs feature level 8.
+type LargeChangeServiceServer interface {
+	// StoreChangeChunk adds further events to one of the caller's requests.
+	StoreChangeChunk(context.Context, *StoreChangeChunkRequest) (*StoreChangeChunkResponse, error)
+	mustEmbedUnimplementedLargeChangeServiceServer()
+}
+
+// UnimplementedLargeChangeServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedLargeChangeServiceServer struct{}
+
+func (UnimplementedLargeChangeServiceServer) StoreChangeChunk(context.Context, *StoreChangeChunkRequest) (*StoreChangeChunkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StoreChangeChunk not implemented")
+}
+func (UnimplementedLargeChangeServiceServer) mustEmbedUnimplementedLargeChangeServiceServer() {}
+func (UnimplementedLargeChangeServiceServer) testEmbeddedByValue()                            {}
+
+// UnsafeLargeChangeServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to LargeChangeServiceServer will
+// result in compilation errors.
+type UnsafeLargeChangeServiceServer interface {
+	mustEmbedUnimplementedLargeChangeServiceServer()
+}
+
+func RegisterLargeChangeServiceServer(s grpc.ServiceRegistrar, srv LargeChangeServiceServer) {
+	// If the following call panics, it indicates UnimplementedLargeChangeServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&LargeChangeService_ServiceDesc, srv)
+}
+
+func _LargeChangeService_StoreChangeChunk_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StoreChangeChunkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LargeChangeServiceServer).StoreChangeChunk(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LargeChangeService_StoreChangeChunk_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LargeChangeServiceServer).StoreChangeChunk(ctx, req.(*StoreChangeChunkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// LargeChangeService_ServiceDesc is the grpc.ServiceDesc for LargeChangeService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var LargeChangeService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "creto.v1.LargeChangeService",
+	HandlerType: (*LargeChangeServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "StoreChangeChunk",
+			Handler:    _LargeChangeService_StoreChangeChunk_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "creto/v1/change.proto",
+}
+
+const (
+	SetupService_ClaimSetupRun_FullMethodName = "/creto.v1.SetupService/ClaimSetupRun"
+)
+
+// SetupServiceClient is the client API for SetupService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// SetupService records who runs setup. It needs feature level 8.
+type SetupServiceClient interface {
+	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
+	// of one process. It needs a tenant admin's login.
+	ClaimSetupRun(ctx context.Context, in *ClaimSetupRunRequest, opts ...grpc.CallOption) (*ClaimSetupRunResponse, error)
+}
+
+type setupServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSetupServiceClient(cc grpc.ClientConnInterface) SetupServiceClient {
+	return &setupServiceClient{cc}
+}
+
+func (c *setupServiceClient) ClaimSetupRun(ctx context.Context, in *ClaimSetupRunRequest, opts ...grpc.CallOption) (*ClaimSetupRunResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ClaimSetupRunResponse)
+	err := c.cc.Invoke(ctx, SetupService_ClaimSetupRun_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SetupServiceServer is the server API for SetupService service.
+// All implementations must embed UnimplementedSetupServiceServer
+// for forward compatibility.
+//
+// SetupService records who runs setup. It needs feature level 8.
+type SetupServiceServer interface {
+	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
+	// of one process. It needs a tenant admin's login.
+	ClaimSetupRun(context.Context, *ClaimSetupRunRequest) (*ClaimSetupRunResponse, error)
+	mustEmbedUnimplementedSetupServiceServer()
+}
+
+// UnimplementedSetupServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSetupServiceServer struct{}
+
+func (UnimplementedSetupServiceServer) ClaimSetupRun(context.Context, *ClaimSetupRunRequest) (*ClaimSetupRunResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ClaimSetupRun not implemented")
+}
+func (UnimplementedSetupServiceServer) mustEmbedUnimplementedSetupServiceServer() {}
+func (UnimplementedSetupServiceServer) testEmbeddedByValue()                      {}
+
+// UnsafeSetupServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SetupServiceServer will
+// result in compilation errors.
+type UnsafeSetupServiceServer interface {
+	mustEmbedUnimplementedSetupServiceServer()
+}
+
+func RegisterSetupServiceServer(s grpc.ServiceRegistrar, srv SetupServiceServer) {
+	// If the following call panics, it indicates UnimplementedSetupServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&SetupService_ServiceDesc, srv)
+}
+
+func _SetupService_ClaimSetupRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClaimSetupRunRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SetupServiceServer).ClaimSetupRun(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SetupService_ClaimSetupRun_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SetupServiceServer).ClaimSetupRun(ctx, req.(*ClaimSetupRunRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// SetupService_ServiceDesc is the grpc.ServiceDesc for SetupService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var SetupService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "creto.v1.SetupService",
+	HandlerType: (*SetupServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
 		{
 			MethodName: "ClaimSetupRun",
-			Handler:    _ChangeService_ClaimSetupRun_Handler,
+			Handler:    _SetupService_ClaimSetupRun_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

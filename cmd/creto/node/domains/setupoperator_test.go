@@ -65,29 +65,41 @@ func TestAnOlderSetupCannotUndoAnOrder(t *testing.T) {
 	w.admin(ledger.KindTenantDelegate, ledger.TenantDelegateBody{Delegated: true})
 	w.admin(meter.Set, meter.QuotaBody{Account: w.team, Meter: meter.MoneyMeter("USD"), Period: meter.Month, Limit: 1e9, Mode: meter.Block})
 	root := w.identity("root", registry.Human, roles.TenantAdmin)
-	order := func(signer *ledgertest.Identity, groups string, addenda ...nhi.Digest) ledger.EventResult {
+	order := func(signer *ledgertest.Identity, groups, want string, addenda ...nhi.Digest) {
+		t.Helper()
 		rules := new(access.RulesBody)
 		for _, group := range groups {
 			rules.Rules = append(rules.Rules, signinrule.New(string(group), w.team, nil, false))
 		}
 		e := w.Event(signer, access.Rules, rules)
 		e.Event.Addenda = addenda
-		return w.send(e)
+		w.Accepted(w.send(e))
+		var got string
+		w.WithView(w.Tenant, func(v ledger.View) {
+			for _, rule := range signin.Rules(v).Rules {
+				got += rule.Group
+			}
+		})
+		if got != want {
+			t.Errorf("after %s: got the order %s, want %s", groups, got, want)
+		}
 	}
 	setRunning := func(running bool) {
 		w.admin(setuprun.Kind, &setuprun.Body{Seen: 1 << 30, Record: someDigest, Running: running})
 	}
 
 	setRunning(true)
-	w.Accepted(order(w.Authority, "ab"))
-	w.Accepted(order(w.Authority, "ba"))
-	w.Accepted(order(root, "ab"))
-	w.Want(verify.OutcomeConflict, order(w.Authority, "bca"))
-	w.Accepted(order(w.Authority, "cab"))
-	w.Accepted(order(w.Authority, "cba", nhi.AddendumDigest(signin.MergedOrder())))
-	w.Accepted(order(w.Authority, "abc"))
+	order(w.Authority, "ab", "ab")
+	order(w.Authority, "bac", "bac")
+	order(root, "abc", "abc")
+	order(w.Authority, "bacd", "abcd")
+	order(w.Authority, "bacd", "bacd") // the plan lists this change of the order alone
+	order(w.Authority, "abd", "abd")
 
-	w.Accepted(order(root, "cba"))
+	order(root, "dba", "dba")
+	order(w.Authority, "ab", "ab", nhi.AddendumDigest(signin.MergedOrder()))
+
+	order(root, "ba", "ba")
 	setRunning(false)
-	w.Accepted(order(w.Authority, "abc")) // as `creto apply`, whose plan shows the order
+	order(w.Authority, "abc", "abc") // as `creto apply`, whose plan shows the order
 }

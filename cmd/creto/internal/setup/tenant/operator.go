@@ -44,7 +44,7 @@ func (t *session) claimRun(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close()
-	_, err = cretov1.NewChangeServiceClient(conn).ClaimSetupRun(ctx, &cretov1.ClaimSetupRunRequest{Tenant: t.id[:], Instance: t.instance[:]})
+	_, err = cretov1.NewSetupServiceClient(conn).ClaimSetupRun(ctx, &cretov1.ClaimSetupRunRequest{Tenant: t.id[:], Instance: t.instance[:]})
 	if err == nil {
 		t.printf("The control record names you for these changes, by your admin's login.")
 	}

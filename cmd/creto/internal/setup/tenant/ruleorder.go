@@ -54,25 +54,6 @@ func withNew(order, file []nhi.ID) []nhi.ID {
 	return order
 }
 
-// keepInterleaving restores the stored order of rules that were sorted by account. It differs if an
-// account has several rules, with another's between them. A new rule stays behind those before it.
-func keepInterleaving(rules []access.Rule, stored *access.RulesBody) {
-	position := func(r access.Rule) int {
-		return slices.IndexFunc(stored.Rules, func(s access.Rule) bool { return s.Group == r.Group && s.Account == r.Account })
-	}
-	keys := make(map[string]int)
-	latest := -1
-	for _, r := range rules {
-		i := position(r)
-		latest = max(latest, i)
-		if i < 0 {
-			i = latest
-		}
-		keys[r.Group] = i
-	}
-	slices.SortStableFunc(rules, func(a, b access.Rule) int { return keys[a.Group] - keys[b.Group] })
-}
-
 func accountsOf(rules *access.RulesBody) (accounts []nhi.ID) {
 	for _, r := range rules.Rules {
 		if !slices.Contains(accounts, r.Account) {

@@ -1,10 +1,8 @@
 package tenant
 
 import (
-	"strings"
 	"testing"
 
-	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -44,23 +42,5 @@ func TestMergeOrder(t *testing.T) {
 		if got.changedInFile != c.inFile || got.changedOutside != c.outside {
 			t.Errorf("%s: got changes %t and %t, want %t and %t", name, got.changedInFile, got.changedOutside, c.inFile, c.outside)
 		}
-	}
-}
-
-func TestKeepInterleaving(t *testing.T) {
-	rules := func(groups string) (list []access.Rule) {
-		for group := range strings.FieldsSeq(groups) {
-			list = append(list, access.Rule{Group: group, Account: nhi.ID{group[0]}})
-		}
-		return list
-	}
-	merged := rules("new a1 a2 b1 last")
-	keepInterleaving(merged, &access.RulesBody{Rules: rules("a1 b1 a2")})
-	var got []string
-	for _, r := range merged {
-		got = append(got, r.Group)
-	}
-	if want := "new a1 b1 a2 last"; strings.Join(got, " ") != want {
-		t.Errorf("got %q, want %s", got, want)
 	}
 }

@@ -170,7 +170,7 @@ func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 		merged.Rules, merged.Budgets = append(merged.Rules, own.Rules...), append(merged.Budgets, own.Budgets...)
 	}
 	if sameSequence(accountsOf(stored), accountsOf(merged)) {
-		keepInterleaving(merged.Rules, stored)
+		signin.SortLike(merged.Rules, stored) // an account can have several rules, with another's between them
 	}
 	if stored.InferenceURL != merged.InferenceURL {
 		step("change sign-in inference_url: %s", merged.InferenceURL)
