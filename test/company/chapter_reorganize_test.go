@@ -4,10 +4,13 @@ package company
 
 import (
 	"net/url"
+	"os"
 	"testing"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/creto-systems/creto/test/internal/expect"
 )
 
 // reorganization: with only a passkey, the admin renames a team, puts it first and gives a leaver's
@@ -28,9 +31,10 @@ func reorganization(t *testing.T, c *company) {
 	c.editTeam(t, "billing", "name", "revenue")
 	wantText(t, otto.creto(t, "budget", "get"), "revenue")
 
-	admin.write(t, "old.yaml", "accounts: {billing: {type: team}}\nquotas: [{account: billing, budget: 5USD/month}]\n")
+	expect.NoError(t, os.Mkdir(admin.path("old"), 0o700))
+	admin.write(t, "old/teams.yaml", "accounts: {billing: {type: team}}\nquotas: [{account: billing, budget: 5USD/month}]\n")
 	admin.loginAs(t, "tenant-admin")
-	wantText(t, admin.try(t, "diff", "-f", "old.yaml").stderr, "an admin has renamed this team")
+	wantText(t, admin.try(t, "diff", "-f", "old").stderr, "an admin has renamed this team")
 	wantText(t, admin.try(t, "account", "create", "billing", "--type", "team").stderr, "the team billing was renamed to revenue")
 
 	move := url.Values{"group": {"payouts"}, "before": {"billing"}}

@@ -16,7 +16,6 @@ import (
 
 // newConsoleRig returns a tenant with the teams eng and sales, and its admin.
 func newConsoleRig(t *testing.T, teams string) (*tenantRig, *person) {
-	lane.Integration(t)
 	r := newTenantRig(t)
 	ada := r.person("ada", "eng")
 	r.describe("ada", teams)
@@ -44,6 +43,7 @@ func (r *tenantRig) wantKept(want ...string) {
 }
 
 func TestSetupKeepsANameFromTheConsole(t *testing.T) {
+	lane.Integration(t)
 	r, ada := newConsoleRig(t, twoTeams)
 	eng := "~/teams/" + spec.TeamAccount(r.cfg.Recovery.Tenant, "eng").String()
 	form := func(name string) url.Values {
@@ -97,6 +97,7 @@ func TestSetupKeepsANameFromTheConsole(t *testing.T) {
 }
 
 func TestSetupKeepsAnOrderFromTheConsole(t *testing.T) {
+	lane.Integration(t)
 	const engTeam = "{name: eng, group: eng, budget: 50USD/month, supervision: enforce, models: [fake-small]}"
 	const twoTeams = engTeam + ", " + salesTeam
 	r, ada := newConsoleRig(t, twoTeams)
@@ -153,6 +154,7 @@ func TestSetupKeepsAnOrderFromTheConsole(t *testing.T) {
 }
 
 func TestSetupKeepsAnOwnerFromTheConsole(t *testing.T) {
+	lane.Integration(t)
 	r, ada := newConsoleRig(t, twoTeams)
 	for _, name := range []string{"bob", "cy", "di"} {
 		r.person(name, "eng").login(200)
@@ -225,6 +227,7 @@ func TestSetupKeepsAnOwnerFromTheConsole(t *testing.T) {
 }
 
 func TestSetupRenamesATeamAgainAfterARestore(t *testing.T) {
+	lane.Integration(t)
 	r, _ := newConsoleRig(t, twoTeams)
 	describe := func(name string) { r.describe("ada", strings.Replace(twoTeams, "name: eng,", name, 1)) }
 	describe("name: core, renamed_from: eng,")
