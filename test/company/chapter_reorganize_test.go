@@ -35,7 +35,7 @@ func reorganization(t *testing.T, c *company) {
 	admin.write(t, "old/teams.yaml", "accounts: {billing: {type: team}}\nquotas: [{account: billing, budget: 5USD/month}]\n")
 	admin.loginAs(t, "tenant-admin")
 	wantText(t, admin.try(t, "diff", "-f", "old").stderr, "an admin has renamed this team")
-	wantText(t, admin.try(t, "account", "create", "billing", "--type", "team").stderr, "the team billing was renamed to revenue")
+	wantText(t, admin.try(t, "account", "create", "--name", "billing", "--type", "team").stderr, "the team billing was renamed to revenue")
 
 	move := url.Values{"group": {"payouts"}, "before": {"billing"}}
 	preview := c.console("/teams/order?" + move.Encode())
