@@ -123,6 +123,8 @@ func (l *Log) adminKinds() []Kind {
 	delegate.Since = level.Access
 	member := kind(KindTenantMemberDefault, false, bodyCheck[TenantMemberDefaultBody])
 	member.Since = level.MemberDefault
+	twoAdmins := kind(KindTenantTwoAdmins, false, bodyCheck[TenantTwoAdminsBody])
+	twoAdmins.Since = level.TwoAdmins
 	act := kind(KindAct, true, bodyCheck[ActBody])
 	act.Since = level.AdminActs
 	limits := kind(KindTenantLimits, true, bodyCheck[TenantLimitsBody])
@@ -132,7 +134,7 @@ func (l *Log) adminKinds() []Kind {
 	createTenant, addNode := kind(KindTenantCreate, true, checkTenantCreate), kind(KindNodeAdd, true, bodyCheck[NodeAddBody])
 	createTenant.Hold, addNode.Hold = checkSuites, checkSuites
 	return []Kind{
-		everywhere, act, limits, order, addToken, strict, delegate, member, createTenant, addNode,
+		everywhere, act, limits, order, addToken, strict, delegate, member, twoAdmins, createTenant, addNode,
 		kind(KindNodeRemove, true, bodyCheck[NodeRemoveBody]),
 		kind(KindMember, true, bodyCheck[MemberBody]),
 		kind(KindJoinTokenAdd, true, bodyCheck[JoinTokenBody]),
@@ -160,7 +162,7 @@ func (h *adminHandler) Decide(v View, ev *Event, at Stamp) Decision {
 		allowed = admin || voter
 	case KindJoinTokenRedeem, KindAct, KindDiverged:
 		allowed = voter
-	case KindReadTokenAdd, KindReadTokenRemove:
+	case KindReadTokenAdd, KindReadTokenRemove, KindTenantTwoAdmins:
 		allowed = ByTenantAdmin(v, ev)
 	case KindTenantDelegate:
 		allowed = authority
@@ -181,6 +183,8 @@ func (h *adminHandler) Decide(v View, ev *Event, at Stamp) Decision {
 		return withBody(ev, setDelegated)
 	case KindTenantMemberDefault:
 		return withBody(ev, setMemberDefault)
+	case KindTenantTwoAdmins:
+		return withBody(ev, func(b *TenantTwoAdminsBody) Decision { return setTwoAdmins(v, ev, b) })
 	case KindTenantLimits:
 		return withBody(ev, func(b *TenantLimitsBody) Decision { return setTenantLimits(v, b, at) })
 	case KindNodeAdd:

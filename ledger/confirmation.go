@@ -31,6 +31,8 @@ type Confirmation struct {
 	Requested bool `cbor:"6,keyasint,omitzero"`
 	// Chained is set once a part of a large change request has replaced Events by its own list.
 	Chained bool `cbor:"7,keyasint,omitzero"`
+	// Second is the other admin who has confirmed the same events.
+	Second nhi.ID `cbor:"8,keyasint,omitzero"`
 }
 
 func confirmationKey(human nhi.ID, index uint64) []byte {
@@ -80,6 +82,9 @@ const kindAcceptRequest = "change.accept"
 // kindRequestPart lists the next events of a large change request. Its handler writes the confirmation's row.
 const kindRequestPart = "change.part"
 
+// kindSecondRequest is the second admin's confirmation of a change request.
+const kindSecondRequest = "change.second"
+
 // confirmableOnRequest are the further kinds that a passkey can confirm after kindAcceptRequest.
 // Changing this list requires a new feature level.
 var confirmableOnRequest = []string{
@@ -92,6 +97,18 @@ var confirmableOnRequest = []string{
 	"stripe.cancel", "stripe.customer", "stripe.payer", "stripe.resolve", "stripe.set",
 }
 
+// confirmableUnderTwoAdmins are the further kinds that a request can have under the rule of two admins.
+// Changing this list requires a new feature level.
+var confirmableUnderTwoAdmins = []string{
+	KindEraseSubject, KindHoldRelease, KindHoldSet, KindRetentionSet, registry.KindErase, "approver.away", "change.settings",
+}
+
+// ConfirmableUnderTwoAdmins reports whether a change request can have events of a kind only while
+// [TwoAdmins] holds. [ConfirmableOnRequest] is false for those.
+func ConfirmableUnderTwoAdmins(kind string) bool {
+	return slices.Contains(confirmableUnderTwoAdmins, kind)
+}
+
 // Confirmable reports whether any [Confirmation] can authorize events of a kind at the highest level.
 func Confirmable(kind string) bool { return confirmableAt(level.Supported, kind) }
 
@@ -102,8 +119,11 @@ func ConfirmableOnRequest(kind string) bool {
 
 // covers reports whether the confirmation can authorize events of a kind.
 func (c *Confirmation) covers(active uint32, kind string) bool {
-	if kind == kindRequestPart {
+	switch kind {
+	case kindRequestPart:
 		return c.Requested && active >= level.LargeChanges
+	case KindTenantTwoAdmins:
+		return c.Requested && active >= level.TwoAdmins
 	}
 	return confirmableAt(active, kind) || c.Requested && slices.Contains(confirmableOnRequest, kind)
 }
@@ -112,7 +132,13 @@ func confirmableAt(active uint32, kind string) bool {
 	return slices.Contains(confirmable, kind) || kind == "book.activate" && active >= level.PriceApproval ||
 		active >= level.SelfService && slices.Contains([]string{"access.rules", "book.propose", "book.store", "team.managers"}, kind) ||
 		active >= level.Teams && kind == "team.set" || active >= level.ChangeRequests && kind == kindAcceptRequest ||
-		active >= level.SalesBooks && kind == "book.mark" || active >= level.AdminRenames && kind == "quota.account.rename"
+		active >= level.SalesBooks && kind == "book.mark" || active >= level.AdminRenames && kind == "quota.account.rename" ||
+		active >= level.TwoAdmins && kind == kindSecondRequest
+}
+
+// coversNow is covers with the kinds that depend on the tenant's rule.
+func (c *Confirmation) coversNow(v View, kind string) bool {
+	return c.covers(v.Active(), kind) || c.Requested && ConfirmableUnderTwoAdmins(kind) && TwoAdmins(v)
 }
 
 // confirmedBy returns the index of the confirming event that an event names.
@@ -131,7 +157,7 @@ func (a *Authority) throughConfirmation(v View, k *Kind, ev *nhi.Event, index ui
 		return ErrWrongSigner
 	}
 	c, ok := GetConfirmation(v, ev.Agent, index)
-	if !ok || !c.covers(v.Active(), ev.Kind) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
+	if !ok || !c.coversNow(v, ev.Kind) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
 		return ErrNotConfirmed
 	}
 	i := slices.Index(c.Events, ev.Gateway.Intent)

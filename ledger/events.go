@@ -266,6 +266,9 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 	if in.auth.Signer != nil {
 		in.ev.Signer = in.auth.Signer.Identity
 	}
+	if in.ev.Confirmed {
+		in.ev.Second = in.auth.Confirmation.Second
+	}
 	a.auth.check(&in.auth, v, &in.kind.Kind, ev, at.Time, in.least, ts.accounts)
 	in.ev.Chain = in.auth.Chain
 	if in.verdict != nil {

@@ -148,6 +148,7 @@ type Event struct {
 	Verdict       Verdict            // what the edge decided; zero for kinds without Cedar
 	Relay         nhi.ID             // the service that signed for a token, or zero
 	Confirmed     bool               // Signer confirmed it with a passkey, and Key is a node's; see Confirmation
+	Second        nhi.ID             // the admin who confirmed it after Signer, or zero; see ByTwoAdmins
 	// Token is the token for whose holder a node or a relay signed, or nil. Do not modify it.
 	Token *registry.Token
 }

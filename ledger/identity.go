@@ -49,7 +49,8 @@ func (h *identityHandler) Decide(v View, ev *Event, at Stamp) Decision {
 // erase is Decide of the erasure of one leaf's addenda: a legal hold stands above it, and the answer says by when nothing is left.
 func (h *identityHandler) erase(v View, ev *Event, at Stamp) Decision {
 	env := h.log.env(v, at.Time)
-	d := fromRegistry(h.deciders[ev.Kind].Decide(&env, registry.By{Identity: ev.Signer, Key: ev.Key, Link: ev.Link, Confirmed: ev.Confirmed}, ev.Body))
+	by := registry.By{Identity: ev.Signer, Key: ev.Key, Link: ev.Link, Confirmed: ev.Confirmed, TwoAdmins: adminsManageData(v, ev)}
+	d := fromRegistry(h.deciders[ev.Kind].Decide(&env, by, ev.Body))
 	if d.Outcome != verify.OutcomeAccepted {
 		return d
 	}

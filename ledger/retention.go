@@ -327,7 +327,7 @@ func (l *Log) retentionKinds() []Kind {
 	}
 }
 
-// Decide decides one act: by the tenant's authority in its log, by an admin in the system log.
+// Decide decides one act: by the tenant's authority or its two admins in its log, by an admin in the system log.
 func (h *retentionHandler) Decide(v View, ev *Event, at Stamp) Decision {
 	t := v.Tenant()
 	system := t.Slot == SystemSlot
@@ -336,7 +336,7 @@ func (h *retentionHandler) Decide(v View, ev *Event, at Stamp) Decision {
 		return refusal(verify.OutcomeUnauthorized)
 	case system && ev.Signer.Type != registry.Admin:
 		return refusal(verify.OutcomeUnauthorized)
-	case !system && (ev.Signer.Type != registry.Authority || ev.Signer.ID != t.AuthorityID):
+	case !system && (ev.Signer.Type != registry.Authority || ev.Signer.ID != t.AuthorityID) && !adminsManageData(v, ev):
 		return refusal(verify.OutcomeUnauthorized)
 	}
 	switch ev.Kind {

@@ -29,6 +29,34 @@ func (r *requestRow) barredPeople() []nhi.ID {
 	return people
 }
 
+// isNewOwner reports whether an agent in the request's chain was handed over to a person after the request.
+func (r *requestRow) isNewOwner(v ledger.View, person nhi.ID) bool {
+	if v.Active() < level.OneVote {
+		return false
+	}
+	identities := ledger.RegistryView(v)
+	for _, member := range r.Members {
+		for _, id := range registry.NewestLinksTo(identities, member, maxOwnerLinks) {
+			record, err := registry.ResolveLink(identities, id, v.NextIndex())
+			if err != nil || record.Time < r.Created {
+				break
+			}
+			if record.Link.Parent.IsZero() && samePerson(v, person, record.Link.Issuer) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// indirectBar says why a person is barred who is neither in the delegation chain nor a cause.
+func indirectBar(newOwner bool) string {
+	if newOwner {
+		return "has become the agent's owner since the request"
+	}
+	return "may share a credential with the requester, because of an invitation's link"
+}
+
 // recordCauses sets who caused a new request besides its delegation chain. Routine calls are frequent,
 // so an action that asks no second person gets causes only if it follows an edit.
 func (r *requestRow) recordCauses(v ledger.View, ev *ledger.Event, asksOthers bool) *ledger.Decision {

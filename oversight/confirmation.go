@@ -48,7 +48,7 @@ func definesOwner(encoded []byte) bool {
 // excludes reports whether a human cannot decide a request because the requester acts for them, or
 // because they caused it.
 func (r *requestRow) excludes(v ledger.View, human nhi.ID) bool {
-	return human != r.Owner && samePerson(v, human, r.barredPeople()...)
+	return human != r.Owner && (samePerson(v, human, r.barredPeople()...) || r.isNewOwner(v, human))
 }
 
 // promptable reports whether a client can confirm a request with its own prompt. Only hooks send tool.*

@@ -7,6 +7,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -118,6 +119,8 @@ func (r *request) checkBallot(v ledger.View, human nhi.ID, b *kind.Ballot) *ledg
 	switch did := barringCause(v, r.Causes, human); {
 	case did != "" && r.excludes(v, human):
 		return new(refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "this person " + did + ", so another person must decide"}))
+	case r.excludes(v, human) && !registry.SamePerson(ledger.RegistryView(v), human, r.Members...):
+		return new(refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "this person " + indirectBar(r.isNewOwner(v, human)) + ", so another person must decide"}))
 	case r.excludes(v, human):
 		return new(refuse(verify.OutcomeSelfApproval, kind.Refusal{Reason: kind.ReasonSelfApproval, Hint: "whoever stands in the requester's delegation chain cannot decide"}))
 	case b.ActionDigest != r.Digest || b.RequestDigest != r.Request:

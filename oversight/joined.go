@@ -7,15 +7,16 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
 // allChains is the vote.lost of a vote that a join has deprived of every seat.
 const allChains = math.MaxUint32
 
-// samePerson reports whether a human is one of ids, under this or a joined identity.
+// samePerson reports whether a human is one of ids, or can act as one of them.
 func samePerson(v ledger.View, human nhi.ID, ids ...nhi.ID) bool {
-	return registry.SamePerson(ledger.RegistryView(v), human, ids...)
+	return approver.SameHuman(v, human, ids...)
 }
 
 // seatOwner returns the absent person, if a request asks a human only as that person's substitute.
@@ -34,18 +35,24 @@ func (r *requestRow) seatOwner(human nhi.ID) nhi.ID {
 	return owner
 }
 
-// rivals returns the other votes from a human's seat: those of joined identities and their substitutes.
+// rivals returns the other votes from a human's seat: those of joined identities and their substitutes,
+// and those that the human could have cast with another person's credential.
 func (r *request) rivals(v ledger.View, human nhi.ID) (votes []*vote) {
 	joined := registry.Joined(ledger.RegistryView(v), human)
 	if owner := r.seatOwner(human); owner != human {
 		joined = append(joined, registry.Joined(ledger.RegistryView(v), owner)...)
 	}
-	if len(joined) == 0 {
+	holders := ledger.TwoAdmins(v)
+	if len(joined) == 0 && !holders {
 		return nil
 	}
 	for i := range r.votes {
 		one := &r.votes[i]
-		if one.human != human && !one.void && (slices.Contains(joined, one.human) || slices.Contains(joined, r.seatOwner(one.human))) {
+		if one.human == human || one.void {
+			continue
+		}
+		sameSeat := slices.Contains(joined, one.human) || slices.Contains(joined, r.seatOwner(one.human))
+		if sameSeat || holders && samePerson(v, human, one.human) {
 			votes = append(votes, one)
 		}
 	}

@@ -32,6 +32,14 @@ func Stops(v ledger.View, limit int) (stops []Stop) {
 	return stops
 }
 
+// StopOf returns an agent's own kill switch, or nil. For the zero ID, it returns the tenant's.
+func StopOf(v ledger.View, agent nhi.ID) *Stop {
+	if value, ok := v.Get(TableStop, agent[:]); ok {
+		return decodeRow[Stop](TableStop, agent[:], value)
+	}
+	return nil
+}
+
 // Stopped returns the kill switch of the tenant, or of any identity of a delegation chain.
 func Stopped(v ledger.View, members []nhi.ID) (*Stop, bool) {
 	if v.Active() < level.Oversight {
@@ -100,10 +108,7 @@ func registered(v ledger.View, id nhi.ID) bool {
 // the tenant requires an admin, and so does clearing another person's switch. A member has an
 // approver's rights over their own agents.
 func decideStop(v ledger.View, by *approver.Actor, b *kind.StopBody, at int64) ledger.Decision {
-	var set *Stop
-	if value, ok := v.Get(TableStop, b.Agent[:]); ok {
-		set = decodeRow[Stop](TableStop, b.Agent[:], value)
-	}
+	set := StopOf(v, b.Agent)
 	approver, member := by.Has(v, roles.Approver), v.Active() >= level.Access && by.Has(v, roles.Member)
 	mayStop := !b.Agent.IsZero() && (approver || member && OwnsAgent(v, by.ID, b.Agent, at))
 	allowed := mayStop && (!b.Resume || set == nil || set.By == by.ID) || by.IsAdmin(v)

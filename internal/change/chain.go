@@ -46,6 +46,9 @@ func NewChain(id uint64, b Bound) *Chain {
 // Head returns the first part. Its digest depends on all events.
 func (c *Chain) Head() Event { return c.steps.Events[0] }
 
+// HeadDigest returns what a passkey confirms of the first part.
+func (c *Chain) HeadDigest() nhi.Digest { return c.steps.event(0, 0).Gateway.Intent }
+
 // Position returns the place of the step that has a confirmation digest.
 func (c *Chain) Position(digest nhi.Digest) (int, bool) {
 	i, ok := c.positions[digest]

@@ -171,6 +171,9 @@ func (c *Console) issueAgentKey(r *request, build func(*proposal) (*agents.Issue
 		}
 		p.Result["agent"] = issued.Agent.String()
 		p.Result["token"] = issued.Token
+		if issued.Token != "" {
+			p.Secret = &secret{Name: "API key", Value: issued.Token}
+		}
 		p.Result["expires"] = strconv.FormatInt(issued.Link.Expires, 10)
 		p.Result["calls"] = strconv.FormatBool(agents.AllowsModelCalls(issued.Link.Scopes))
 		// Nothing may fail after the commit, because the key would be lost.
@@ -246,7 +249,7 @@ func (c *Console) stopAgent(resume bool) func(*request, *agentView) error {
 		if err != nil {
 			return err
 		}
-		if _, err := c.commit(r, &kind.StopBody{Agent: v.ID, Resume: resume, Reason: reason}, addenda...); err != nil {
+		if err := (requestPages{c}).commitSwitch(r, &kind.StopBody{Agent: v.ID, Resume: resume, Reason: reason}, addenda); err != nil {
 			return err
 		}
 		path := r.Path("/agents/" + v.ID.String())

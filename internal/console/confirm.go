@@ -47,6 +47,10 @@ type proposal struct {
 	Large bool
 	// Chained leaves all events but the first to the leader.
 	Chained bool
+	// OfRequest means that the events confirm a change request.
+	OfRequest bool
+	// Secret is shown before the change is made, if that needs two admins. It can be nil.
+	Secret *secret
 }
 
 // sealedProposal travels through the browser between the two posts, so any node can serve the second.
@@ -66,7 +70,8 @@ func (c *Console) proposalKey(r *request) (*seal.Key, string, error) {
 //
 // On the form's first post it calls build, sends the prompt and returns errResponded. On the second
 // it commits the sealed plan without calling build. Repeating the second post finishes an
-// interrupted plan, and commits nothing twice.
+// interrupted plan, and commits nothing twice. A plan that needs two admins becomes a change request
+// on the first post, which then also returns errResponded.
 func (c *Console) confirm(r *request, build func(*proposal) error) (*proposal, error) {
 	return c.confirmChecked(r, build, func(*proposal) error { return nil })
 }
@@ -143,8 +148,13 @@ func (c *Console) propose(r *request, build func(*proposal) error) error {
 	case r.PostForm.Get(passkeyField) != passkeyPrepare:
 		return errNotConfirmed
 	}
+	if !p.OfRequest {
+		if err := (requestPages{c}).sendIfProtected(r, p); err != nil {
+			return err
+		}
+	}
 	for _, e := range p.Events {
-		if !ledger.ConfirmableOnRequest(e.Kind) {
+		if !ledger.ConfirmableOnRequest(e.Kind) && !ledger.ConfirmableUnderTwoAdmins(e.Kind) {
 			return fmt.Errorf("a passkey cannot confirm %s", e.Kind)
 		}
 		if active < level.SelfService && slices.Contains(selfServiceKinds, e.Kind) {

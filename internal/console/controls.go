@@ -105,7 +105,7 @@ func (c *Console) setKillSwitch(r *request) error {
 			return err
 		}
 	}
-	if _, err := c.commit(r, body, addenda...); err != nil {
+	if err := (requestPages{c}).commitSwitch(r, body, addenda); err != nil {
 		return err
 	}
 	if body.Resume {

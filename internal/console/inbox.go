@@ -77,6 +77,9 @@ func (c budgetPages) listWaitingChanges(r *request) (list inboxList[waitingChang
 		for _, stored := range changerequest.AllWaiting(state.View) {
 			b := &stored.Body
 			forReader := b.Proposed || b.Sender == r.Human
+			if stored.First != nil {
+				forReader = stored.SecondObstacle(state.View, r.Human) == ""
+			}
 			if !forReader || r.Now >= b.Expires || changerequest.Obstacle(state.View, b) != "" {
 				continue
 			}

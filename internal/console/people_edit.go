@@ -115,6 +115,7 @@ func (c *Console) sendInvitation(r *request, name string, invite func(approvers.
 	done, err := c.confirm(r, func(p *proposal) error {
 		invitation, err := invite(c.peopleEditor(r, p))
 		p.Result["id"], p.Result["name"], p.Result["link"] = invitation.Human.String(), name, invitation.Link
+		p.Secret = &secret{Name: "Invitation link", Value: invitation.Link, Note: "Anyone with this link can become " + name + ", so send it privately."}
 		return err
 	})
 	if err != nil {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -24,7 +25,11 @@ type requestReview struct {
 	*changereview.Review
 	Listed      []requestStep
 	Comparisons []comparison
+	firstAdmin  string // in whose name the events are recorded, if that is not the reader
 }
+
+// Author returns the subject of the control record's phrases.
+func (review requestReview) Author() string { return cmp.Or(review.firstAdmin, "You") }
 
 // requestStep is one event of a waiting request.
 type requestStep struct {
@@ -49,16 +54,20 @@ type committedStep struct {
 func (c requestPages) show(r *request) error {
 	var data struct {
 		*changeRequest
-		NeedsCode bool
-		Review    requestReview
-		Committed []committedStep
+		NeedsCode   bool
+		NeedsSecond bool
+		Secret      *secret
+		Review      requestReview
+		Committed   []committedStep
 	}
 	err := c.withRequest(r, func(state *approvalapi.State, cr *changeRequest) (err error) {
 		if data.changeRequest = cr; cr.plan != nil {
-			data.NeedsCode = cr.plan.Code != ""
-			by := changereview.Reviewer{Admin: cr.Body.Sender, Now: r.Now, Kind: c.cfg.Kind}
-			if cr.Body.Proposed {
-				by.Admin = r.Human
+			by := c.reviewer(r, cr.author(r.Human))
+			data.NeedsCode = cr.plan.Code != "" && cr.First == nil
+			data.NeedsSecond = cr.First == nil && changereview.NeedsSecond(r.Context(), state, cr.plan.Events, by)
+			data.Secret = c.secretOf(r, cr.ID)
+			if by.Admin != r.Human {
+				data.Review.firstAdmin = cmp.Or(cr.FirstAdmin, cr.Sender)
 			}
 			data.Review.Review, err = cr.plan.Review(r.Context(), state, by)
 			return err

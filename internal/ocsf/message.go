@@ -66,6 +66,8 @@ func phraseOf(kind string, body, detail object) string {
 		return "turn/turned delegated administration on"
 	case kind == ledger.KindTenantMemberDefault && body["enabled"] == true:
 		return "turn/turned the member default on"
+	case kind == ledger.KindTenantTwoAdmins && body["enabled"] == true:
+		return "turn/turned the rule of two admins on"
 	}
 	return phrase
 }

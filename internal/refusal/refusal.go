@@ -128,6 +128,12 @@ func (r *Refusal) setPolicy(kind string, d *ledger.PolicyRefusal) {
 		}
 	case oversight.KillSwitchHint(d.Policies) != "":
 		r.setKillSwitch()
+	case names == oversight.TwoAdminsPolicy:
+		r.Message = "this change needs two admins"
+		if kind == oversight.Stop {
+			r.Message = "somebody else has set this kill switch, and changing it needs two admins"
+		}
+		r.Hint = "make it in the console, or with `creto login URL --role tenant-admin` and no key; another admin then confirms it"
 	case names == "":
 		r.Message = "no policy permits this action"
 	default:

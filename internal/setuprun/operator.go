@@ -76,7 +76,7 @@ func decideOperator(v ledger.View, ev *ledger.Event, at int64) ledger.Decision {
 
 // OperatorOf returns the admin who has claimed the process that signed an event with the authority's key.
 func OperatorOf(v ledger.View, ev *ledger.Event, at int64) (nhi.ID, bool) {
-	if ev.Signer == nil || ev.SignerSystem || ev.Signer.Type != registry.Authority {
+	if !byAuthority(ev) {
 		return nhi.ID{}, false
 	}
 	row, ok := v.Get(tableRun, ev.Seq.Instance[:])

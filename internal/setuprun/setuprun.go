@@ -18,6 +18,7 @@ const Kind = "setup.run"
 
 // tableRun has the index of the last accepted Kind event under an empty key, followed by a time limit
 // while that run lasts. Under an instance, it has the operator's ID ‖ the end of their claim.
+// Under "e" ‖ an instance, it has an Emergency.
 const tableRun ledger.Table = 0x97
 
 // Body is the body of a Kind event.
@@ -51,7 +52,7 @@ func Kinds() []ledger.Kind {
 		_, err := Decode(ev)
 		return err
 	}
-	return []ledger.Kind{{Name: Kind, Since: level.SetupRuns, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true}, operatorKind()}
+	return []ledger.Kind{{Name: Kind, Since: level.SetupRuns, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true}, operatorKind(), emergencyKind()}
 }
 
 type handler struct{}
@@ -60,14 +61,17 @@ func (handler) Name() string { return "setuprun" }
 
 func (handler) Tables() []ledger.Table { return []ledger.Table{tableRun} }
 
-// Expire deletes an operator's claim.
+// Expire deletes an operator's claim or an emergency.
 func (handler) Expire(_ ledger.View, t ledger.Timer, _ ledger.Stamp) ledger.Decision {
 	return ledger.Decision{Writes: []ledger.Write{{Table: tableRun, Key: t.Ref, Delete: true}}}
 }
 
 func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	if ev.Kind == OperatorKind {
+	switch ev.Kind {
+	case OperatorKind:
 		return decideOperator(v, ev, at.Time)
+	case EmergencyKind:
+		return decideEmergency(v, ev, at.Time)
 	}
 	if !ledger.ByTenantAdmin(v, ev) {
 		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}

@@ -185,4 +185,7 @@ const (
 	AdminRenames   = V8 // a tenant admin can rename a team
 	HandOvers      = V8 // a tenant admin can give any workload another owner
 	SetupOperators = V8 // the control record names the admin who ran setup
+
+	TwoAdmins = V8 // a tenant can require two admins for a protected change
+	OneVote   = V8 // the ledger knows who saw an invitation's link, and a workload's new owner cannot approve earlier requests
 )

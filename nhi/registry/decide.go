@@ -451,7 +451,7 @@ func decideErase(env *Env, by By, raw []byte) Result {
 	if err := decode(raw, b); err != nil {
 		return refused(err)
 	}
-	if !env.byAuthority(by) {
+	if !env.byAuthority(by) && !by.TwoAdmins {
 		return refused(refuse(CodeUnauthorized))
 	}
 	if b.Index >= env.Index {

@@ -225,4 +225,6 @@ type By struct {
 	Link     nhi.LinkID // zero: acts for itself
 	// Confirmed means that Identity confirmed the event with a passkey, and Key is a node's.
 	Confirmed bool
+	// TwoAdmins means that two admins confirmed the event, in a tenant where that is enough to erase.
+	TwoAdmins bool
 }

@@ -95,12 +95,12 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	case *kind.InviteBody:
 		switch {
 		case ledger.ByTenantAdmin(v, ev):
-			return invite(v, b, at.Time)
+			return invite(v, ev, b, at.Time)
 		case !ledger.ByRegistrar(v, ev):
 		case !isNewcomer(v, b.Human, ev.Signer.ID):
 			return Refuse(verify.OutcomeUnauthorized, kind.ReasonNotSigner, "a registrar invites only new people; ask a tenant admin")
 		default:
-			return invite(v, b, at.Time)
+			return invite(v, ev, b, at.Time)
 		}
 	case *kind.EnrollBody:
 		if ev.SignerSystem {
@@ -119,7 +119,7 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	case *kind.ConfirmBody:
 		return confirm(v, ev, b, at.Time)
 	case *kind.RevokePasskeyBody:
-		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver, _ *Actor) *ledger.Decision { return revokePasskey(entry, b) })
+		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver, _ *Actor) *ledger.Decision { return revokePasskey(v, entry, b) })
 	case *kind.AwayBody:
 		return changeEntry(v, ev, at.Time, b, b.Human, func(entry *Approver, by *Actor) *ledger.Decision { return away(v, entry, by, b, at.Time) })
 	}
@@ -161,7 +161,7 @@ func set(v ledger.View, b *kind.ApproverBody) ledger.Decision {
 	return ledger.Decision{Writes: append(a.Writes(v, b.Human), NotePersonalData(v, b.Human))}
 }
 
-func invite(v ledger.View, b *kind.InviteBody, at int64) ledger.Decision {
+func invite(v ledger.View, ev *ledger.Event, b *kind.InviteBody, at int64) ledger.Decision {
 	if !Active(v, b.Human) {
 		return unknownHuman()
 	}
@@ -169,6 +169,10 @@ func invite(v ledger.View, b *kind.InviteBody, at int64) ledger.Decision {
 		return Refuse(verify.OutcomeConflict, kind.ReasonTaken, "another person's invitation has the same secret")
 	}
 	a := Get(v, b.Human)
+	a.SawLink = slices.DeleteFunc(sawLink(v, ev), func(id nhi.ID) bool { return id == b.Human })
+	if len(kind.Union(a.Holders, a.SawLink)) > maxHolders {
+		return Refuse(verify.OutcomeLimit, kind.ReasonTooMany, "too many people have seen this person's invitations; send it by mail")
+	}
 	a.Invitation, a.InvitationEnd, a.InvitationIndex = b.Secret, at+b.Duration, v.NextIndex()
 	return ledger.Decision{Writes: a.Writes(v, b.Human)}
 }
@@ -197,7 +201,10 @@ func enroll(v ledger.View, ev *ledger.Event, b *kind.EnrollBody, at int64) ledge
 		a, detail.Passkey = actor.Entry, actor.Passkey
 	case len(b.Invitation) > 0 && a.Invitation == sha256.Sum256(b.Invitation) && at < a.InvitationEnd:
 		detail.Invitation = a.InvitationIndex
-		a.Invitation, a.InvitationEnd, a.InvitationIndex = nhi.Digest{}, 0, 0
+		if ledger.TwoAdmins(v) && !ThroughOwnAccount(v, b) {
+			a.Holders = kind.Union(a.Holders, a.SawLink)
+		}
+		a.Invitation, a.InvitationEnd, a.InvitationIndex, a.SawLink = nhi.Digest{}, 0, 0, nil
 		switch owner, linked := Find(v, BySubject, subject); {
 		case !linked || owner == b.Human:
 		case Movable(v, owner):
@@ -287,12 +294,13 @@ func changeEntry(v ledger.View, ev *ledger.Event, at int64, act kind.Act, human 
 	return accept()
 }
 
-func revokePasskey(entry *Approver, b *kind.RevokePasskeyBody) *ledger.Decision {
+func revokePasskey(v ledger.View, entry *Approver, b *kind.RevokePasskeyBody) *ledger.Decision {
 	i := slices.IndexFunc(entry.Passkeys, func(p Passkey) bool { return p.Index == b.Passkey })
 	if i < 0 {
 		return new(Refuse(verify.OutcomeNotFound, kind.ReasonNotFound, "this person has no such passkey"))
 	}
 	entry.Passkeys = slices.Delete(entry.Passkeys, i, i+1)
+	entry.HadPasskey = v.Active() >= level.OneVote
 	return nil
 }
 

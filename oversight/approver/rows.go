@@ -60,6 +60,11 @@ type Approver struct {
 
 	HeldFor   []nhi.ID `cbor:"18,keyasint,omitempty"` // whom the first sign-in matches; it is held while there are any
 	Different []nhi.ID `cbor:"19,keyasint,omitempty"` // whom an admin declared to be other people
+
+	// These are from level.OneVote; see holders.go.
+	SawLink    []nhi.ID `cbor:"20,keyasint,omitempty"` // of the invitation; ascending
+	Holders    []nhi.ID `cbor:"21,keyasint,omitempty"` // who else can have the person's credentials; ascending
+	HadPasskey bool     `cbor:"22,keyasint,omitzero"`  // one was revoked
 }
 
 // Passkey is an enrolled credential.

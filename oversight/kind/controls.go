@@ -202,6 +202,9 @@ func (*StopBody) check() error { return nil }
 // KillSwitchPolicy is the policy name in the refusal of an event that a kill switch stopped.
 const KillSwitchPolicy = "kill-switch"
 
+// TwoAdminsPolicy is the policy name in the refusal of a protected change that only one admin made.
+const TwoAdminsPolicy = "rule-of-two-admins"
+
 // KillSwitchHint returns the remedy for a refusal by these policies if its cause is a kill switch,
 // and "" otherwise.
 func KillSwitchHint(policies []string) string {

@@ -256,6 +256,7 @@ func TestEveryAdminKindIsHeldAgainstItsSigner(t *testing.T) {
 		ledger.KindFinalize: "ledger: TestFinalize", "admin.min_suite": "nhi/registry", "admin.tz": "meter",
 		"admin.update.accept": "ledger/update: TestOneAdminCannotVoteTwice", "admin.update.enroll": "ledger/update: TestEnroll",
 		ledger.KindTenantMemberDefault: "ledger: TestMemberDefault",
+		ledger.KindTenantTwoAdmins:     "domains: TestTwoAdminsTurnTheRuleOnAndOff",
 	}
 	for _, k := range c.Servers()[0].ledger.Kinds() {
 		if !strings.HasPrefix(k.Name, "admin.") {

@@ -22,11 +22,23 @@ type Row struct {
 	Recorded    Since // the control record lists it as a change
 	State       bool  // it replaces a setting, so a record also has it from before its period
 	Mailed      Since // admins and auditors get mail about it
-	Confirmable Since // a change request can contain it
+	Confirmable Since // a change request can contain it, perhaps only under the rule of two admins
 	// Lost means that a restore's checklist lists it. Set it if the kind can take access away or
 	// restrict something, unless that effect has a leaf of its own.
 	Lost bool
+	// Exempt says whether one admin is enough under the rule of two admins. Apply reads this column, so
+	// changing it requires a new feature level.
+	Exempt Exemption
 }
+
+// Exemption says when the rule of two admins leaves a kind's events alone. The zero value is never.
+type Exemption uint8
+
+// The exemptions.
+const (
+	ByBody Exemption = iota + 1 // package twoadmins decides
+	Always                      // it only stops things, reads, sets limits or bills, or no admin decides it
+)
 
 // Of returns the row of a kind, and whether the kind is administrative.
 func Of(kind string) (Row, bool) {

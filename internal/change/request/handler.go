@@ -18,7 +18,7 @@ import (
 
 // Limits of requests. Changing one requires a new feature level.
 const (
-	// MaxLifetime is how long a proposer's request can wait.
+	// MaxLifetime is how long a proposer's request can wait, and how long any can wait for a second admin.
 	MaxLifetime = 7 * 24 * time.Hour
 	// MaxWaiting is how many requests of one sender can wait.
 	MaxWaiting = 20
@@ -29,12 +29,12 @@ const (
 	timerDelete = "change.delete" // Ref is the row's key
 )
 
-// Announce returns the writes that tell the admins of a proposer's new request.
-type Announce func(v ledger.View, r *Request) []ledger.Write
+// Announce returns the writes that tell the admins that a request waits for one of them.
+type Announce func(v ledger.View, r *Request, at int64) []ledger.Write
 
 // Kinds returns the event kinds of this package.
 func Kinds(announce Announce) (kinds []ledger.Kind) {
-	for _, name := range []string{KindSettings, KindRequest, KindAccept, KindClose, KindChunk, KindPart} {
+	for _, name := range []string{KindSettings, KindRequest, KindAccept, KindClose, KindChunk, KindPart, KindSecond} {
 		k := ledger.Kind{
 			Name: name, Since: level.ChangeRequests, Handler: handler{announce}, InApply: true, DiscardRefused: true,
 			Nodes: name == KindRequest || name == KindClose || name == KindChunk,
@@ -50,6 +50,8 @@ func Kinds(announce Announce) (kinds []ledger.Kind) {
 			k.Since, k.Transient, k.LargeAddendum = level.LargeChanges, true, chunkOf
 		case KindPart:
 			k.Since = level.LargeChanges
+		case KindSecond:
+			k.Since = level.TwoAdmins
 		}
 		kinds = append(kinds, k)
 	}
@@ -77,7 +79,9 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	case *SettingsBody:
 		return setSettings(v, ev, b)
 	case *AcceptBody:
-		return accept(v, ev, at.Time, b)
+		return h.accept(v, ev, at.Time, b)
+	case *SecondBody:
+		return second(v, ev, at.Time, b)
 	case *PartBody:
 		return startPart(v, ev, at.Time, b)
 	}
@@ -93,9 +97,10 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	return closeRequest(v, at.Time, decoded.(*CloseBody))
 }
 
-// setSettings is for the authority alone, because a passkey signs whatever a node asks for.
+// setSettings is not for one admin, because a passkey signs whatever a node asks for.
 func setSettings(v ledger.View, ev *ledger.Event, b *SettingsBody) ledger.Decision {
-	if ev.Signer == nil || ev.SignerSystem || ev.Signer.Type != registry.Authority {
+	byAuthority := ev.Signer != nil && !ev.SignerSystem && ev.Signer.Type == registry.Authority
+	if !byAuthority && !ledger.ByTwoAdmins(v, ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only the tenant's authority can allow change requests or name proposers")
 	}
 	for _, id := range b.Proposers {
@@ -118,10 +123,15 @@ func Obstacle(v ledger.View, b *Body) string {
 		return "the sender is suspended or revoked"
 	case b.Proposed && !IsProposer(v, b.Sender):
 		return "the sender is not a proposer"
-	case !b.Proposed && !ledger.RolesOf(v, sender).Has(roles.TenantAdmin):
+	case !b.Proposed && !isActiveAdmin(v, b.Sender):
 		return "the sender is not a tenant admin"
 	}
 	return ""
+}
+
+func isActiveAdmin(v ledger.View, id nhi.ID) bool {
+	who, err := registry.ResolveIdentity(ledger.RegistryView(v), id, v.NextIndex())
+	return err == nil && who.Status == registry.Active && ledger.RolesOf(v, who).Has(roles.TenantAdmin)
 }
 
 func (h handler) open(v ledger.View, at int64, b *Body) ledger.Decision {
@@ -141,28 +151,48 @@ func (h handler) open(v ledger.View, at int64, b *Body) ledger.Decision {
 	r.Body.Expires = max(at, min(b.Expires, at+int64(MaxLifetime)))
 	d := r.save(v, timerEnd, r.Body.Expires)
 	if b.Proposed {
-		d.Writes = append(d.Writes, h.announce(v, r)...)
+		d.Writes = append(d.Writes, h.announce(v, r, at)...)
 	}
 	return d
 }
 
-func accept(v ledger.View, ev *ledger.Event, at int64, b *AcceptBody) ledger.Decision {
+// confirmable returns a request that the event's signer could confirm now, or the refusal.
+func confirmable(v ledger.View, ev *ledger.Event, at int64, id uint64) (*Request, *ledger.Decision) {
 	if !ev.Confirmed || !ledger.ByTenantAdmin(v, ev) {
-		return meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin's passkey can confirm a change request")
+		return nil, new(meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin's passkey can confirm a change request"))
 	}
-	r := Get(v, b.Request)
+	r := Get(v, id)
 	switch {
-	case r == nil || r.Body.Sender != b.Sender:
-		return meter.Refuse(verify.OutcomeNotFound, "the change request does not exist")
+	case r == nil:
+		return nil, new(notFound())
 	case r.State != Waiting:
-		return meter.Refuse(verify.OutcomeConflict, "the change request is already "+string(r.State))
+		return r, new(meter.Refuse(verify.OutcomeConflict, "the change request is already "+string(r.State)))
 	case at >= r.Body.Expires:
-		return meter.Refuse(verify.OutcomeConflict, "the change request has expired")
-	case !r.Body.Proposed && ev.Agent != b.Sender:
-		return meter.Refuse(verify.OutcomeConflict, "only the admin who sent this change request can confirm it")
+		return r, new(meter.Refuse(verify.OutcomeConflict, "the change request has expired"))
+	case ev.Kind == KindAccept && !r.Body.Proposed && ev.Agent != r.Body.Sender:
+		return r, new(meter.Refuse(verify.OutcomeConflict, "only the admin who sent this change request can confirm it"))
 	}
 	if why := Obstacle(v, &r.Body); why != "" {
-		return meter.Refuse(verify.OutcomeConflict, why)
+		return r, new(meter.Refuse(verify.OutcomeConflict, why))
+	}
+	return r, nil
+}
+
+func notFound() ledger.Decision {
+	return meter.Refuse(verify.OutcomeNotFound, "the change request does not exist")
+}
+
+func (h handler) accept(v ledger.View, ev *ledger.Event, at int64, b *AcceptBody) ledger.Decision {
+	r, refused := confirmable(v, ev, at, b.Request)
+	switch {
+	case r != nil && r.Body.Sender != b.Sender:
+		return notFound()
+	case refused != nil:
+		return *refused
+	case r.First != nil:
+		return meter.Refuse(verify.OutcomeConflict, "the change request already waits for a second admin")
+	case v.Active() >= level.TwoAdmins && len(ev.Addenda) > 0:
+		return h.awaitSecond(v, ev, at, r)
 	}
 	r.State, r.By = Confirmed, ev.Agent
 	r.Confirmation, _ = nhi.ConfirmationIndex(ev.Gateway.Token)
@@ -174,7 +204,7 @@ func closeRequest(v ledger.View, at int64, b *CloseBody) ledger.Decision {
 	r := Get(v, b.Request)
 	switch {
 	case r == nil:
-		return meter.Refuse(verify.OutcomeNotFound, "the change request does not exist")
+		return notFound()
 	case b.State == Done && r.State != Confirmed, b.State != Done && r.State != Waiting:
 		return meter.Refuse(verify.OutcomeConflict, "the change request is already "+string(r.State))
 	case b.State == Rejected:
@@ -205,5 +235,9 @@ func (handler) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.Dec
 	d := r.save(v, timerDelete, at.Time+int64(kept))
 	d.Leaves = []ledger.SystemLeaf{{Kind: KindEnded, Agent: r.Body.Sender, Body: canon.MustMarshal(CloseBody{Request: r.ID, State: r.State})}}
 	d.EraseAddenda = erased
+	if !r.Second.IsZero() { // its own timer can have fired before the second admin renewed it
+		row := (&ledger.Confirmation{Human: r.By, Index: r.Confirmation}).Write()
+		d.Writes = append(d.Writes, ledger.Write{Table: row.Table, Key: row.Key, Delete: true})
+	}
 	return d
 }

@@ -5,6 +5,7 @@
 // a confirmation, so two admins cannot both commit it. The addendum is erased when the request ends.
 //
 // A large request has further events in chunks, and its confirmation is a chain of parts; see large.go.
+// So is that of a request that needs two admins; see second.go.
 package request
 
 import (
@@ -19,9 +20,10 @@ import (
 
 // The event kinds.
 const (
-	KindSettings = "change.settings"     // the authority signs it
+	KindSettings = "change.settings"     // the authority signs it, or two admins confirm it
 	KindRequest  = "change.request"      // a node signs it
 	KindAccept   = "change.accept"       // an admin's passkey confirms it
+	KindSecond   = "change.second"       // another admin's passkey confirms it
 	KindChunk    = "change.chunk"        // a node signs it
 	KindPart     = "change.part"         // an admin's passkey confirms it, directly or through earlier parts
 	KindClose    = "change.close"        // a node signs it
@@ -125,6 +127,8 @@ func decode(ev *nhi.Event) (b body, _ error) {
 		b = new(Body)
 	case KindAccept:
 		b = new(AcceptBody)
+	case KindSecond:
+		b = new(SecondBody)
 	case KindChunk:
 		b = new(ChunkBody)
 	case KindPart:

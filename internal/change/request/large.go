@@ -95,7 +95,7 @@ func addChunk(v ledger.View, b *ChunkBody) ledger.Decision {
 	r := Get(v, b.Request)
 	switch {
 	case r == nil:
-		return meter.Refuse(verify.OutcomeNotFound, "the change request does not exist")
+		return notFound()
 	case r.State != Waiting:
 		return meter.Refuse(verify.OutcomeConflict, "the change request is already "+string(r.State))
 	case int(b.Number) != len(r.Chunks):
@@ -121,7 +121,8 @@ func startPart(v ledger.View, ev *ledger.Event, at int64, b *PartBody) ledger.De
 		return meter.Refuse(verify.OutcomeConflict, "the change request has ended, or has another confirmation")
 	}
 	c, _ := ledger.GetConfirmation(v, ev.Agent, index)
-	if c.Done != len(c.Events)-1 || b.First != r.Progress(v) || c.Chained && b.Total != r.Total {
+	isFirst := r.Total == 0
+	if c.Done != len(c.Events)-1 || b.First != r.Progress(v) || !isFirst && b.Total != r.Total {
 		return meter.Refuse(verify.OutcomeConflict, "the part does not follow the events before it")
 	}
 	if why := Obstacle(v, &r.Body); why != "" {
@@ -129,7 +130,7 @@ func startPart(v ledger.View, ev *ledger.Event, at int64, b *PartBody) ledger.De
 	}
 	r.Made, r.Total = b.First, b.Total
 	d := ledger.Decision{Writes: []ledger.Write{r.write()}}
-	if !c.Chained {
+	if isFirst {
 		c.Chained, c.Expires = true, at+int64(RunLife)
 		d = r.save(v, timerEnd, c.Expires)
 	}

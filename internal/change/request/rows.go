@@ -38,6 +38,10 @@ type Request struct {
 	Total  uint32  `cbor:"10,keyasint,omitzero"` // events, once the first part is committed
 	// Made is the number of events before the current part or, in a final state, of all that were made.
 	Made uint32 `cbor:"11,keyasint,omitzero"`
+
+	// These are for requests that need two admins.
+	First  *First `cbor:"12,keyasint,omitempty"`
+	Second nhi.ID `cbor:"13,keyasint,omitzero"`
 }
 
 func key(prefix byte, id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{prefix}, id) }

@@ -23,8 +23,8 @@ const (
 	readTimeout = time.Minute
 )
 
-// Leader commits the events of large confirmed requests while its node leads. The ledger has the
-// cursor, so the next leader continues where this one stops.
+// Leader commits the events of large requests, and of those that two admins confirmed, while its
+// node leads. The ledger has the cursor, so the next leader continues where this one stops.
 type Leader struct {
 	Approvals *approvalapi.Service
 	Log       *ledger.Log
@@ -112,7 +112,7 @@ func (l *Leader) finish(ctx context.Context, key requestKey) error {
 	var chain *change.Chain
 	err := l.read(ctx, key, func(state *approvalapi.State, r *request.Request) error {
 		plan, err := changereview.Open(state, r)
-		if err == nil && plan.IsLarge() { // the console commits the others
+		if err == nil && (plan.IsLarge() || r.First != nil) { // the console commits the others
 			chain = plan.Chain(state, r, r.By)
 		}
 		return err

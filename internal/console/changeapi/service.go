@@ -64,18 +64,15 @@ func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeR
 	if err := canon.UnmarshalMax(req.GetEvents(), &sent, change.MaxRequestBytes); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "events: %v", err)
 	}
-	plan := &changereview.Plan{Events: sent.Events, Seen: req.GetSeenTreeSize(), Earlier: sent.Earlier, Chunks: sent.Chunks}
-	if len(sent.Events) > change.MaxRequested || len(sent.Chunks) > 0 {
-		rand.Read(plan.Seed[:]) // never fails
-	}
+	var plan *changereview.Plan
 	body := &request.Body{Sender: token.Agent, Proposed: true, Expires: s.Now() + int64(request.MaxLifetime)}
-	if authn.RoleTokenRoles(token).Has(roles.TenantAdmin) {
-		// Any program on the admin's machine can use the login, so the terminal must show a code.
-		plan.Code, plan.Token = newCode(), token.ID
-		body.Proposed, body.Expires = false, token.Until
-	}
 	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
-		plan.Seen = min(plan.Seen, state.NextIndex())
+		plan = changereview.NewPlan(state, sent, req.GetSeenTreeSize())
+		if authn.RoleTokenRoles(token).Has(roles.TenantAdmin) {
+			// Any program on the admin's machine can use the login, so the terminal must show a code.
+			plan.Code, plan.Token = newCode(), token.ID
+			body.Proposed, body.Expires = false, token.Until
+		}
 		plan.Job = changereview.JobOf(state, token)
 		if err := s.check(state, body, plan); err != nil {
 			return err
@@ -126,7 +123,7 @@ func (s *Service) check(state *approvalapi.State, body *request.Body, plan *chan
 func (s *Service) checkEvents(state *approvalapi.State, body *request.Body, events []change.Event) error {
 	ids := make(map[[16]byte]bool)
 	for i, e := range events {
-		if err := changereview.CheckKind(e.Kind, body.Proposed); err != nil {
+		if err := changereview.CheckEvent(state.View, e, body.Proposed); err != nil {
 			return status.Error(codes.FailedPrecondition, err.Error())
 		}
 		if ids[e.ID] && e.ID != [16]byte{} {
@@ -195,11 +192,16 @@ func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) 
 	resp := new(cretov1.GetChangeResponse)
 	err := s.readOwn(ctx, nhi.ID(req.GetTenant()), req.GetId(), func(state *approvalapi.State, r *request.Request) error {
 		resp.State, resp.Read, resp.MadeEvents = string(r.State), state.Info, r.Progress(state.View)
+		name := func(id nhi.ID) string { return cmp.Or(state.Personal(id).Name, id.String()) }
 		if !r.By.IsZero() {
-			resp.DecidedBy = cmp.Or(state.Personal(r.By).Name, r.By.String())
+			resp.DecidedBy = name(cmp.Or(r.Second, r.By))
+		}
+		if r.First != nil {
+			resp.FirstAdmin = name(r.First.Admin)
 		}
 		switch r.State {
 		case request.Waiting:
+			resp.ExpiresNs = r.Body.Expires
 			switch plan, err := changereview.Open(state, r); {
 			case errors.Is(err, changereview.ErrErased):
 				resp.Reason = err.Error()
@@ -258,6 +260,7 @@ func (s *Service) GetChangeSettings(ctx context.Context, req *cretov1.GetChangeS
 	err := s.Approvals.Current(ctx, nhi.ID(req.GetTenant()), func(state *approvalapi.State) error {
 		settings := request.Settings(state.View)
 		resp.Enabled, resp.Read = settings.Enabled, state.Info
+		resp.TwoAdmins = ledger.TwoAdmins(state.View)
 		resp.LargeRequests = state.Active() >= level.LargeChanges
 		for _, id := range settings.Proposers {
 			resp.Proposers = append(resp.Proposers, id[:])

@@ -50,7 +50,7 @@ type Refusal struct {
 var accessKinds = []string{"access.", "admin.role.", "delegation.", "identity.", "team.", "workload.", meterkind.Account, kind.Stop}
 
 func changesAccess(name string) bool {
-	return slices.ContainsFunc(accessKinds, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	return name != registry.KindErase && slices.ContainsFunc(accessKinds, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // preparingKinds change nobody's access, but a later event can depend on them. For example, a sign-in

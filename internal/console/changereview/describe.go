@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -153,6 +154,10 @@ func actionOf(e *event) string {
 	case *oversight.StopBody:
 		whom := either(b.Agent.IsZero(), "all agents", "the agent")
 		return either(b.Resume, "clear the kill switch of "+whom, "stop "+whom+" with the kill switch")
+	case *ledger.TenantTwoAdminsBody:
+		return either(b.Enabled, "require two admins for every protected change", "stop requiring two admins, so that one is enough for any change")
+	case *request.SettingsBody:
+		return either(b.Enabled, Action(e.Kind), "forbid change requests, and set the proposers")
 	case *meterkind.CloseAccountBody:
 		return either(b.Reopen, "reopen the account", "close the account")
 	case *meterkind.QuotaBody:

@@ -34,10 +34,22 @@ var descriptions = map[string]description{
 	"admin.role.set":          {"set the roles", "roles", by("ID"), replaces},
 	"change.accept":           {action: "confirm the request", flags: consoleOnly},
 	"change.part":             {action: "continue the request", flags: consoleOnly},
+	"change.second":           {action: "confirm the request as the second admin", flags: consoleOnly},
 	"oversight.stop":          {"change the kill switch", "kill switch", by("Agent"), 0},
 	"policy.publish":          {"publish the policy", "policy", nil, proposable},
 	"team.managers":           {"set the managers", "managers", by("Account"), replaces},
 	"team.set":                {"set the team's supervision and approvers", "team", by("Account"), replaces},
+
+	"admin.tenant.two_admins": {"change the rule of two admins", "two admins", nil, 0},
+
+	// See ledger.ConfirmableUnderTwoAdmins.
+	"admin.erase.subject": {action: "erase the personal data"},
+	"admin.hold.release":  {action: "lift the legal hold"},
+	"admin.hold.set":      {action: "place the legal hold"},
+	"admin.retention.set": {"set the retention periods", "retention", nil, replaces},
+	"approver.away":       {"set the absence", "absence", by("Human"), replaces},
+	"change.settings":     {"set the proposers", "change requests", nil, replaces},
+	"identity.erase":      {action: "erase the details"},
 
 	// The sender of an invitation would learn its secret, and could enroll their own passkey.
 	"approver.invite":         {action: "create the invitation", flags: consoleOnly},

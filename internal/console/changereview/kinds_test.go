@@ -13,7 +13,7 @@ func TestEveryConfirmableKindIsDescribed(t *testing.T) {
 	for _, name := range kinds.Names() {
 		row, _ := adminkinds.Of(name)
 		_, described := descriptions[name]
-		if described != ledger.ConfirmableOnRequest(name) || described != (row.Confirmable != 0) {
+		if described != (ledger.ConfirmableOnRequest(name) || ledger.ConfirmableUnderTwoAdmins(name)) || described != (row.Confirmable != 0) {
 			t.Errorf("%s: described is %t, which ConfirmableOnRequest or adminkinds contradicts", name, described)
 		}
 	}

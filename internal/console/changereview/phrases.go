@@ -3,6 +3,12 @@ package changereview
 // objects complete the action of a kind to a sentence. They name fields of the body, in the syntax of
 // kinds.Render. The text after a colon stands for a field that is not set.
 var objects = map[string]string{
+	"admin.erase.subject":     " of {Subject}, permanently",
+	"admin.hold.release":      " {ID}",
+	"admin.hold.set":          "[: {Reason}]",
+	"approver.away":           " of {Human}[, with the substitute {Substitute}]",
+	"change.settings":         " to {Proposers:none}",
+	"identity.erase":          " of event {Index}, permanently",
 	"admin.read_token.add":    "[ with the roles {Roles}]",
 	"admin.role.set":          " of {ID} to {Roles:none}",
 	"approver.invite":         " for {Human}",
@@ -76,6 +82,7 @@ var plurals = map[string]string{
 	"create the agent":                       "create %s agents",
 	"create the delegation":                  "create %s delegations",
 	"define the meter":                       "define %s meters",
+	"erase the details":                      "erase the details of %s events, permanently",
 	"import the usage":                       "import %s usage records",
 	"issue the invoice":                      "issue %s invoices",
 	"lower the limit":                        "lower %s limits",

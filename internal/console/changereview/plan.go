@@ -3,6 +3,7 @@
 package changereview
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -20,19 +22,29 @@ type Plan struct {
 	Events  []change.Event `cbor:"1,keyasint"`
 	Seen    uint64         `cbor:"2,keyasint"`           // the size of the log that the sender read
 	Code    string         `cbor:"3,keyasint,omitempty"` // that the admin must enter
-	Token   nhi.Digest     `cbor:"4,keyasint,omitzero"`  // of an admin's login, with which the request ends
+	Token   nhi.Digest     `cbor:"4,keyasint,omitzero"`  // of an admin's login, with which the request ends until a passkey confirms it
 	Earlier []uint64       `cbor:"5,keyasint,omitempty"` // see change.Requested
 	Job     *Job           `cbor:"6,keyasint,omitempty"` // from level 8
 
-	// The rest is for large requests.
-	Seed   nhi.Digest   `cbor:"7,keyasint,omitzero"`  // of the chain
-	Chunks []nhi.Digest `cbor:"8,keyasint,omitempty"` // see change.Requested
+	// The rest is from level 8.
+	Seed      nhi.Digest   `cbor:"7,keyasint,omitzero"`  // of the chain
+	Chunks    []nhi.Digest `cbor:"8,keyasint,omitempty"` // see change.Requested
+	TwoAdmins bool         `cbor:"9,keyasint,omitzero"`  // that rule was on, and can have allowed its events
 }
 
-// IsLarge reports whether the request is confirmed as a chain, which the leader commits.
-func (p *Plan) IsLarge() bool { return p.Seed != nhi.Digest{} }
+// NewPlan returns the plan of events whose sender has read the log up to a size.
+func NewPlan(state *approvalapi.State, sent change.Requested, seen uint64) *Plan {
+	p := &Plan{Events: sent.Events, Seen: min(seen, state.NextIndex()), Earlier: sent.Earlier, Chunks: sent.Chunks, TwoAdmins: ledger.TwoAdmins(state.View)}
+	if state.Active() >= level.LargeChanges {
+		rand.Read(p.Seed[:]) // never fails
+	}
+	return p
+}
 
-// Chain returns a large request's events in the name of an admin.
+// IsLarge reports whether even one admin confirms the request as a chain, which the leader commits.
+func (p *Plan) IsLarge() bool { return len(p.Events) > change.MaxRequested || len(p.Chunks) > 0 }
+
+// Chain returns the request's events as a chain, in the name of an admin.
 func (p *Plan) Chain(state *approvalapi.State, r *request.Request, admin nhi.ID) *change.Chain {
 	return change.NewChain(r.ID, change.Bound{Ledger: state.LedgerID(), Tenant: state.Tenant().ID, Human: admin, Seed: p.Seed, Events: p.Events})
 }
@@ -84,7 +96,10 @@ func (p *Plan) Obstacle(state *approvalapi.State, r *request.Request) string {
 	if why := request.Obstacle(state.View, &r.Body); why != "" {
 		return why
 	}
-	if p.Token != (nhi.Digest{}) {
+	if p.TwoAdmins && !ledger.TwoAdmins(state.View) {
+		return "the rule of two admins has been turned off since it was sent"
+	}
+	if p.Token != (nhi.Digest{}) && r.First == nil {
 		login, err := registry.ResolveToken(ledger.RegistryView(state.View), p.Token, state.NextIndex())
 		if err != nil || login.EndedBy != 0 {
 			return "the login that sent it has ended"

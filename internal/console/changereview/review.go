@@ -1,6 +1,7 @@
 package changereview
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,9 +36,10 @@ type Review struct {
 
 // Reviewer is who reads a request, and when.
 type Reviewer struct {
-	Admin nhi.ID
-	Now   int64                                 // Unix nanoseconds
-	Kind  func(name string) (ledger.Kind, bool) // as ledger.Log.Kind
+	Admin  nhi.ID                                // in whose name the events would be recorded
+	Reader nhi.ID                                // zero means Admin
+	Now    int64                                 // Unix nanoseconds
+	Kind   func(name string) (ledger.Kind, bool) // as ledger.Log.Kind
 }
 
 // Review describes a waiting request. Its work is linear in the events.
@@ -47,7 +49,7 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 		return nil, err
 	}
 	d := newDescriber(state, by.Now, events)
-	r := &Review{Summary: d.summary(events), Warnings: d.gains(events), Job: d.jobFacts(p.Job, by.Admin), Books: bookTexts(events)}
+	r := &Review{Summary: d.summary(events), Warnings: d.gains(events), Job: d.jobFacts(p.Job, cmp.Or(by.Reader, by.Admin)), Books: bookTexts(events)}
 	if r.Steps, err = d.steps(events); err != nil {
 		return nil, err
 	}

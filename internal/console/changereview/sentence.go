@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/timeline/kinds"
+	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -41,6 +42,12 @@ func (d *describer) sentence(it *item) string {
 		if !b.Agent.IsZero() {
 			return strings.Replace(it.action, "the agent", "the agent "+d.name(b.Agent), 1)
 		}
+	case *ledger.RetentionBody:
+		var periods []string
+		for _, c := range b.Classes {
+			periods = append(periods, fmt.Sprintf("%s for %s days", c.Class, number(c.Days)))
+		}
+		return it.action + ": keep " + strings.Join(append(periods, "everything else without limit"), ", ")
 	case *registry.AssignLinkBody:
 		if link, err := registry.DecodeLink(b.Body); err == nil {
 			return fmt.Sprintf("%s from %s to %s, until %s", it.action, d.name(link.Issuer), d.name(link.Subject), minuteText(link.Expires*int64(time.Millisecond)))

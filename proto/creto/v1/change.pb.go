@@ -336,7 +336,12 @@ type GetChangeResponse struct {
 	// If not 0, there are more results. A request of at most 99 events has them in one response.
 	NextIndex uint64 `protobuf:"varint,6,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
 	// How many events are committed, for a request of more than 99 events or 1 MiB.
-	MadeEvents    uint32 `protobuf:"varint,7,opt,name=made_events,json=madeEvents,proto3" json:"made_events,omitempty"`
+	MadeEvents uint32 `protobuf:"varint,7,opt,name=made_events,json=madeEvents,proto3" json:"made_events,omitempty"`
+	// For a request that needs two admins: the name of the one who has confirmed it first. Its state is
+	// waiting until the second has. decided_by is then the second.
+	FirstAdmin string `protobuf:"bytes,8,opt,name=first_admin,json=firstAdmin,proto3" json:"first_admin,omitempty"`
+	// When a waiting request ends. The first of two admins extends this.
+	ExpiresNs     int64 `protobuf:"varint,9,opt,name=expires_ns,json=expiresNs,proto3" json:"expires_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -416,6 +421,20 @@ func (x *GetChangeResponse) GetNextIndex() uint64 {
 func (x *GetChangeResponse) GetMadeEvents() uint32 {
 	if x != nil {
 		return x.MadeEvents
+	}
+	return 0
+}
+
+func (x *GetChangeResponse) GetFirstAdmin() string {
+	if x != nil {
+		return x.FirstAdmin
+	}
+	return ""
+}
+
+func (x *GetChangeResponse) GetExpiresNs() int64 {
+	if x != nil {
+		return x.ExpiresNs
 	}
 	return 0
 }
@@ -560,6 +579,8 @@ type GetChangeSettingsResponse struct {
 	Read      *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	// True if a request can have more than 99 events and 1 MiB.
 	LargeRequests bool `protobuf:"varint,4,opt,name=large_requests,json=largeRequests,proto3" json:"large_requests,omitempty"`
+	// True if a protected change needs two admins.
+	TwoAdmins     bool `protobuf:"varint,5,opt,name=two_admins,json=twoAdmins,proto3" json:"two_admins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -618,6 +639,13 @@ func (x *GetChangeSettingsResponse) GetRead() *ReadInfo {
 func (x *GetChangeSettingsResponse) GetLargeRequests() bool {
 	if x != nil {
 		return x.LargeRequests
+	}
+	return false
+}
+
+func (x *GetChangeSettingsResponse) GetTwoAdmins() bool {
+	if x != nil {
+		return x.TwoAdmins
 	}
 	return false
 }
@@ -736,7 +764,7 @@ const file_creto_v1_change_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
-	"from_index\x18\x03 \x01(\x04R\tfromIndex\"\xf4\x01\n" +
+	"from_index\x18\x03 \x01(\x04R\tfromIndex\"\xb4\x02\n" +
 	"\x11GetChangeResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1d\n" +
 	"\n" +
@@ -747,18 +775,24 @@ const file_creto_v1_change_proto_rawDesc = "" +
 	"\n" +
 	"next_index\x18\x06 \x01(\x04R\tnextIndex\x12\x1f\n" +
 	"\vmade_events\x18\a \x01(\rR\n" +
-	"madeEvents\"H\n" +
+	"madeEvents\x12\x1f\n" +
+	"\vfirst_admin\x18\b \x01(\tR\n" +
+	"firstAdmin\x12\x1d\n" +
+	"\n" +
+	"expires_ns\x18\t \x01(\x03R\texpiresNs\"H\n" +
 	"\x15WithdrawChangeRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"\x18\n" +
 	"\x16WithdrawChangeResponse\";\n" +
 	"\x18GetChangeSettingsRequest\x12\x1f\n" +
-	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"\xa2\x01\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"\xc1\x01\n" +
 	"\x19GetChangeSettingsResponse\x12\x18\n" +
 	"\aenabled\x18\x01 \x01(\bR\aenabled\x12\x1c\n" +
 	"\tproposers\x18\x02 \x03(\fR\tproposers\x12&\n" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12%\n" +
-	"\x0elarge_requests\x18\x04 \x01(\bR\rlargeRequests\"\\\n" +
+	"\x0elarge_requests\x18\x04 \x01(\bR\rlargeRequests\x12\x1d\n" +
+	"\n" +
+	"two_admins\x18\x05 \x01(\bR\ttwoAdmins\"\\\n" +
 	"\x14ClaimSetupRunRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
 	"\binstance\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\bR\binstance\"\x17\n" +

@@ -25,7 +25,7 @@ func TestEveryAdministrativeKindHasARow(t *testing.T) {
 				t.Errorf("%s exists from level %d to %d, but its row names level %d", k.Name, k.Since, level.Supported, since)
 			}
 		}
-		if got := ledger.ConfirmableOnRequest(k.Name); got != row.Confirmable.At(level.Supported) {
+		if got := ledger.ConfirmableOnRequest(k.Name) || ledger.ConfirmableUnderTwoAdmins(k.Name); got != row.Confirmable.At(level.Supported) {
 			t.Errorf("%s: ConfirmableOnRequest is %t, but its row has Confirmable: %d", k.Name, got, row.Confirmable)
 		}
 	}

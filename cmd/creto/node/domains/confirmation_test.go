@@ -250,7 +250,7 @@ func TestLevel3HasNoConfirmations(t *testing.T) {
 func TestConfirmableKindsAreAdministrative(t *testing.T) {
 	n := 0
 	for _, k := range newOffice(t, level.Confirmations).Log.Kinds() {
-		if !ledger.Confirmable(k.Name) || k.Name == request.KindAccept {
+		if !ledger.Confirmable(k.Name) || k.Name == request.KindAccept || k.Name == request.KindSecond {
 			continue
 		}
 		acceptsNoDelegation := k.Name == approval.SetManagers || k.Name == approval.SetTeam || k.Name == "quota.account.rename"

@@ -44,6 +44,7 @@ var rightsTable = map[string]rightsRow{
 	"admin.tenant.strict":     {admins, `{"strict":true}`},
 
 	"admin.tenant.member_default": {admins, `{"enabled":true}`},
+	"admin.tenant.two_admins":     {nobody, `{"enabled":true}`},
 
 	"access.agent":       {nobody, `{"human":$OWNER,"agent":$NEW,"account":$NEW}`},
 	"access.end_login":   {nobody, `{"human":$OWNER,"login":$DIGEST}`},
@@ -65,6 +66,7 @@ var rightsTable = map[string]rightsRow{
 	"change.part":         {nobody, `{"request":1,"total":1,"digests":[$DIGEST]}`},
 	"change.close":        {nobody, `{"request":1,"state":"done"}`},
 	"change.request":      {nobody, `{"sender":$OWNER,"plan":$DIGEST,"expires":$SOON}`},
+	"change.second":       {nobody, `{"request":1,"head":$DIGEST}`},
 	"change.settings":     {nobody, `{"enabled":true}`},
 
 	"access.accept_agent":  {nobody, `{"human":$OWNER,"agent":$SPARE}`},
@@ -79,6 +81,7 @@ var rightsTable = map[string]rightsRow{
 	"control.statement":    {nobody, `{}`},
 	"control.statement.v2": {nobody, `{}`},
 	"setup.operator":       {nobody, `{"human":$TEAM,"instance":"0102030405060708"}`},
+	"setup.emergency":      {nobody, `{"reason":$DIGEST}`},
 	"setup.run":            {optedIn, `{"seen":1000000000,"record":$DIGEST}`},
 	"workload.starters":    {optedIn, `{"name":"bound","required":true}`},
 	"workload.unbind":      {deputies, `{"name":"bound"}`},

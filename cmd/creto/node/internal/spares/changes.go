@@ -27,7 +27,7 @@ const maxEvents = 20_000
 var harmless = []string{
 	"inference.", "usage", "usage.", "quota.reserve", "quota.settle", "quota.close", "approval.", "message.", "outbox.",
 	"budget.request", "token.create", "workload.exchange", access.SubAgent, access.Job, gap.Kind, setuprun.Kind, control.StatementKind,
-	control.StatementKindV2, setuprun.OperatorKind,
+	control.StatementKindV2, setuprun.OperatorKind, setuprun.EmergencyKind,
 	access.Profile, access.SCIMGroup, access.RoleToken, access.AcceptAgent, access.Connect, access.RotateTokens, access.Disconnect,
 	"approver.session", "approver.signout", "approver.away", "approver.invite", "approver.enroll", "approver.passkey.revoke",
 	access.SenderToken, "change.", "system.change.",

@@ -1,0 +1,40 @@
+package changereview
+
+import (
+	"context"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/console/changepreview"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/approver"
+	oversight "github.com/creto-systems/creto/oversight/kind"
+)
+
+// NeedsSecond reports whether events need a second admin. So they do if that cannot be found out.
+func NeedsSecond(ctx context.Context, state *approvalapi.State, events []change.Event, by Reviewer) bool {
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	protected, err := changepreview.Protected(ctx, changepreview.Config{View: state.View, Kind: by.Kind, Admin: by.Admin, Now: by.Now}, events)
+	return protected || err != nil
+}
+
+// CheckEvent is CheckKind with what an admin's login can send only under the rule of two admins. That
+// includes an invitation, because the ledger then counts its sender as a holder of the credential.
+func CheckEvent(v ledger.View, e change.Event, proposer bool) error {
+	switch {
+	case proposer || !ledger.TwoAdmins(v):
+		return CheckKind(e.Kind, proposer)
+	case e.Kind == oversight.Invite && slices.ContainsFunc(e.Addenda, isMailedMark):
+		return &KindError{e.Kind, "only the console can mail an invitation"}
+	case e.Kind == oversight.Invite || ledger.ConfirmableUnderTwoAdmins(e.Kind):
+		return nil
+	}
+	return CheckKind(e.Kind, proposer)
+}
+
+func isMailedMark(a nhi.Addendum) bool {
+	return nhi.AddendumDigest(a) == nhi.AddendumDigest(approver.MailedInvitation())
+}
