@@ -43,6 +43,8 @@ type Access struct {
 	Customers bool // customers and their own accounts
 	// PeopleByID is People for GetNames only: the caller cannot search for a name.
 	PeopleByID bool
+	// LikeSetup means that the caller has the kind of token with which setup reads.
+	LikeSetup bool
 }
 
 // Config connects the service to a node.
@@ -245,8 +247,12 @@ func (s *Service) GetNames(ctx context.Context, req *cretov1.GetNamesRequest) (*
 	err = s.query(ctx, nhi.ID(req.GetTenant()), kind, access, func(q *query) {
 		resp.Read = q.info
 		d := q.describe(ids)
+		forSetup := access.LikeSetup && q.areTeams(ids)
 		for _, id := range ids {
 			if e, ok := d.Get(id); ok {
+				if forSetup {
+					e.Name = q.nameInSetup(e)
+				}
 				resp.Objects = append(resp.Objects, message(e, d.Label(id)))
 			}
 		}

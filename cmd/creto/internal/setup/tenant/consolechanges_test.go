@@ -89,6 +89,9 @@ func TestSetupKeepsANameFromTheConsole(t *testing.T) {
 	r.wantKept()
 
 	ada.confirm(eng, form("core")) // after setup's own rename
+	if got := entry(); got.Index == created || got.Name != "platform" || got.Path != "/core" {
+		t.Errorf("got %+v, want the name from setup, by which release 0.7's setup now finds the team", got)
+	}
 	r.apply()
 	r.wantKept("name of the team platform: changed to core")
 	ada.confirm(eng, form("platform"))

@@ -61,8 +61,9 @@ func (t *session) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
 	for _, id := range ids {
 		entry, _ := directory.Get(id)
 		a.byID[id].name = cmp.Or(entry.OriginalName, entry.Name)
-		if entry.Name != a.byID[id].name {
-			a.byID[id].shown = entry.Name
+		// For release 0.7's sake, entry.Name can be the original name too.
+		if shown := path.Base(entry.Path); entry.OriginalName != "" && shown != entry.OriginalName {
+			a.byID[id].shown = shown
 		}
 		a.byID[id].renamed = entry.Index > created[id]
 	}
