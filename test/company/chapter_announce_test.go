@@ -37,11 +37,17 @@ func (c *company) teamID(t *testing.T, name string) string {
 func (c *company) editTeam(t *testing.T, name, field, value string) {
 	t.Helper()
 	team := c.console("/teams/" + c.teamID(t, name))
+	c.admin.browser.Confirm(t, team, c.formOfTeam(t, team, field, value))
+}
+
+// formOfTeam returns the form on a team's page, with one field changed.
+func (c *company) formOfTeam(t *testing.T, team, field, value string) url.Values {
+	t.Helper()
 	page := c.admin.browser.Get(t, team)
 	form := url.Values{}
 	for _, kept := range []string{"version", "group", "budget", "member_budget", "managers"} {
 		form.Set(kept, page.Field(t, kept))
 	}
 	form.Set(field, value)
-	c.admin.browser.Confirm(t, team, form)
+	return form
 }
