@@ -10,13 +10,14 @@ import (
 // formatV4 is formatV3 with the kinds of level 8 in its lists and details.
 const formatV4 = "creto-audit/v4"
 
-// A newerKind is a kind that the formats before v4 show only in the list of all entries.
+// A newerKind is a kind that the formats before v4 leave out of a list that it belongs in.
 type newerKind struct {
 	name, list string
 	fields     []field
 }
 
 var newerKinds = []newerKind{
+	{"admin.tenant.two_admins", "access-changes", []field{{"enabled", 1, plain}}},
 	{"book.mark", "config-changes", []field{{"price book", 2, plain}, {"selling prices", 3, plain}}},
 	{"inference.reprice", "corrections", []field{{"covers the entries before", 2, plain}}},
 }

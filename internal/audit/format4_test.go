@@ -2,6 +2,7 @@ package audit
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,6 +26,16 @@ func TestKindsOfLevel8AreListed(t *testing.T) {
 	equal(t, "changes", column(dir, "entries/config-changes.csv", "kind"), "policy.publish", "book.mark")
 	equal(t, "details", column(dir, "entries/config-changes.csv", "details")[1:], "price book: shop | selling prices: true")
 	equal(t, "corrections", column(dir, "entries/corrections.csv", "kind"), "inference.reprice")
+}
+
+func TestTheRuleOfTwoAdminsIsAnAccessChange(t *testing.T) {
+	f := newFixture(t)
+	f.ledger.Level = 8
+	f.add("admin.tenant.two_admins", body{1: false})
+	dir, _ := f.build(packOfAll())
+	if details := column(dir, "entries/access-changes.csv", "details"); !slices.Contains(details, "enabled: false") {
+		t.Errorf("got %q, want the rule's end", details)
+	}
 }
 
 func TestEarlierFormatSaysWhatItOmits(t *testing.T) {

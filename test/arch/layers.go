@@ -65,6 +65,7 @@ var productImports = [][2]string{
 	{"internal/oversight/policy", "internal/sandboxd/egress/gitwire"},
 	// The control record counts changes to sign-in rules, groups and workloads.
 	{"internal/oversight/control/counter", "internal/access/kind"},
+	{"internal/oversight/control/counter", "internal/access/provision"},
 	{"internal/oversight/control/counter", "internal/access/signin"},
 	{"internal/oversight/control/counter", "internal/access/workload"},
 	// A replay follows the agents, delegations and accounts that sign-in creates.

@@ -12,8 +12,10 @@ import (
 	"github.com/creto-systems/creto/internal/evidence/controls"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -104,11 +106,16 @@ func TestRecordedControlsV2(t *testing.T) {
 	recorded.shell("git push origin release")
 	e.askAboutPushes(kind.OwnerChain)
 	enforced.promptOwner(enforced.shell("git push --force origin prompted"))
+	admins := e.withAdmins()
+	admins.together("the board asked", twoAdminsStep(true))
+	admins.inEmergency("lee lost a passkey", ledger.KindRoleSet, &ledger.RoleSetBody{ID: e.cy.id, Roles: []roles.Role{roles.TenantAdmin}})
+	e.byAuthority(ledger.KindTenantTwoAdmins, &ledger.TenantTwoAdminsBody{})
 	to := e.Clock.Now().UnixNano()
 
 	enforced.shell("terraform destroy -target after")
 	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: labs, Supervision: callerteam.Enforce, Groups: []string{"finance"}})
 	e.renameTeam(labs, "research")
+	e.signed(e.authority(), &kind.JoinBody{Human: e.ada.id, Other: e.bob.id})
 
 	r := e.controlRecord(controls.Request{From: from, To: to})
 	r.want(controls.EscapesFile, "cause team person agent arguments arguments_state",
@@ -122,6 +129,7 @@ func TestRecordedControlsV2(t *testing.T) {
 		fmt.Sprintf("billing|%s|included|executed", payments),
 		fmt.Sprintf("billing|%s|in long-arguments.txt|pending", payments),
 		fmt.Sprintf("billing|%s|included|denied", payments))
+	r.want(controls.ExceptionsFile, "type person reason", "joined-identities|bob|", "key|kim|lee lost a passkey", "key||no reason given")
 	r.want(controls.OutsideFile, "agent reason", "bot|unsupervised", "cy-coder|team-records", "dee-coder|no-team", "cy-coder|team-off")
 	if got := strings.Count(string(r.read(controls.LongArgumentsFile)), `git push --force origin 'long\né'`); got != 2 {
 		t.Errorf("got the end of %d long commands, want 2", got)

@@ -17,7 +17,8 @@ type Since uint32
 func (s Since) At(level uint32) bool { return s != 0 && uint32(s) <= level }
 
 // Row describes a kind. A column that applies to only some of the kind's events is set. From level 8,
-// an event of any kind is also recorded and mailed if it takes an agent out of the rule.
+// an event of any kind is also recorded and mailed if it takes an agent out of the rule. A protected
+// event is recorded, and is mailed if the authority's key took the place of two admins.
 type Row struct {
 	Recorded    Since // the control record lists it as a change
 	State       bool  // it replaces a setting, so a record also has it from before its period

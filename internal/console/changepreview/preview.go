@@ -98,12 +98,12 @@ func (p *preview) run(ctx context.Context, events []change.Event) (err error) {
 			last = max(last, i)
 		}
 	}
-	if last >= 0 {
+	if last >= 0 || slices.ContainsFunc(events, func(e change.Event) bool { return counter.IsSetting(e.Kind) }) {
 		p.record.readStates(p.after, p.Now)
 	}
 	for i, e := range events {
 		decide := i <= last && (changesAccess(e.Kind) || slices.Contains(preparingKinds, e.Kind))
-		if !decide && !control.IsConfiguration(e.Kind) {
+		if !decide && !control.IsConfiguration(e.Kind) && !counter.IsSetting(e.Kind) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {

@@ -18,7 +18,7 @@ type record struct {
 	replaying bool // the texts are not used, so names need not be decrypted
 
 	history  *control.History  // read at first use
-	coverage *control.Coverage // nil unless a handler runs
+	coverage *control.Coverage // nil unless an event can change a state
 }
 
 func (r *record) nameOf(id nhi.ID) string {

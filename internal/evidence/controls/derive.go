@@ -84,7 +84,7 @@ func (d *deriver) add(chain control.Chain, e *control.Entry, facts control.AnyFa
 	f, _ := facts.(*control.Facts)
 	switch {
 	case chain == control.States:
-		d.newer.addState(&e.Link, facts.(*control.State))
+		d.newer.addState(e, facts.(*control.State))
 		return nil
 	case chain == control.Escapes:
 		return d.newer.addEscape(e, facts.(*control.Escape))
@@ -99,6 +99,12 @@ func (d *deriver) add(chain control.Chain, e *control.Entry, facts control.AnyFa
 
 func (d *deriver) addChange(e *control.Entry, f *control.Facts) error {
 	l := &e.Link
+	if l.Kind == kind.Join && d.newer != nil {
+		d.newer.joins.add(l, f)
+	}
+	if l.Time >= d.to { // a later join
+		return nil
+	}
 	change, err := d.history.Add(l, f, e.Payload)
 	if err != nil || change.Text == "" {
 		return err
@@ -144,6 +150,9 @@ func (d *deriver) writeChange(c described) {
 		Event: c.link.Index, Time: timeText(c.link.Time), AuthorID: c.actor.String(),
 		Author: d.withOperator(c.link.Index, control.Author(c.link.Kind, d.name(c.actor))),
 		Kind:   c.link.Kind, Text: visible(c.Text), Weakens: strings.Join(c.Weakens, ", "), SubjectID: idText(c.subject), Difference: c.difference,
+	}
+	if d.newer != nil {
+		d.newer.authorize(&row)
 	}
 	d.summary.Changes.add(row)
 	if row.Weakens != "" {

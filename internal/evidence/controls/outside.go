@@ -25,10 +25,22 @@ type Unobserved struct {
 }
 
 // addState applies a link of the chain States.
-func (n *newer) addState(l *control.Link, s *control.State) {
-	if s.Type == control.OperatorState {
+func (n *newer) addState(e *control.Entry, s *control.State) {
+	l := &e.Link
+	switch s.Type {
+	case control.OperatorState:
 		n.operators[l.Index] = s.Subject
 		return
+	case control.ConfirmedState, control.KeyState:
+		n.addAuthorization(e, s)
+		return
+	case control.TwoAdminsState:
+		n.addSwitch(l, s)
+	case control.TakeoverState:
+		if c, ok := n.changes[l.Index]; ok { // a join can name the person second
+			c.subject = s.Subject
+			n.changes[l.Index] = c
+		}
 	}
 	if n.event != nil && !n.event.link.SameEvent(l) {
 		n.settle()

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -23,12 +24,14 @@ type requests struct {
 type request struct {
 	Approval
 	ended bool
+
+	barred, approvers []nhi.ID
 }
 
 func (q *requests) add(e *control.Entry, f *control.Facts) error {
 	r := q.open[e.Link.Request]
 	if e.Link.Opens() {
-		r = &request{Approval: q.describe(&e.Link, f)}
+		r = &request{Approval: q.describe(&e.Link, f), barred: barredPeople(f)}
 		if err := q.completeCall(&r.Call, e, f.Rules, e.Link.HasPayload()); err != nil {
 			return err
 		}
@@ -77,9 +80,23 @@ func (q *requests) write(r *request) {
 	s.Approvals.add(r.Approval)
 	s.Decisions[r.Decision]++
 	s.countArguments(&r.Call)
+	if q.newer != nil && r.Decision != denied {
+		q.newer.checkApprovers(r)
+	}
 	if s.Page != nil && r.UnknownStarter && (r.Decision == approved || r.Decision == breakGlass) {
 		s.ApprovedWithoutStarter++
 	}
+}
+
+// barredPeople returns those in a request's first facts who cannot decide it.
+func barredPeople(f *control.Facts) []nhi.ID {
+	people := []nhi.ID{f.Subject, f.Actor}
+	for _, c := range f.Causes {
+		if c.Barred {
+			people = append(people, c.Human)
+		}
+	}
+	return people
 }
 
 func (q *requests) describe(l *control.Link, f *control.Facts) Approval {
@@ -129,6 +146,7 @@ func (q *requests) addDecision(r *request, l *control.Link, f *control.Facts) {
 		return
 	}
 	var names, ids, methods []string
+	r.approvers = nil
 	for _, vote := range f.Votes {
 		if !slices.Contains(choices, vote.Choice) {
 			continue
@@ -138,6 +156,7 @@ func (q *requests) addDecision(r *request, l *control.Link, f *control.Facts) {
 			method = "standing grant"
 		}
 		names, ids, methods = append(names, q.name(vote.Human)), append(ids, vote.Human.String()), append(methods, method)
+		r.approvers = append(r.approvers, vote.Human)
 		if vote.Choice == "break_glass" {
 			r.Decision = breakGlass
 		}

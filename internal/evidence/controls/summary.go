@@ -45,6 +45,12 @@ type Summary struct {
 	// ApprovedWithoutStarter counts the approved requests of workloads whose starter was not identified.
 	ApprovedWithoutStarter int `json:"approved_without_starter,omitempty"`
 
+	AdminPeriods    *Table[AdminPeriod] `json:"two_admins_periods,omitempty"`
+	OneAdmin        *Table[AdminPeriod] `json:"one_admin_periods,omitempty"` // those in which the rule was off
+	Exceptions      *Table[Exception]   `json:"exceptions,omitempty"`        // the next two together
+	KeyUses         *Table[Exception]   `json:"key_uses,omitempty"`
+	JoinedApprovals *Table[Exception]   `json:"joined_approvals,omitempty"`
+
 	Files map[string]string `json:"files"` // SHA-256 of each derived file
 }
 
@@ -112,6 +118,9 @@ func (s *Summary) Lines() (lines []string) {
 		if text := s.RenameText(); text != "" {
 			add("", "%s", text)
 		}
+		add("admins", "%s", s.AdminText())
+		add("", "exceptions: %s", s.ExceptionText())
+		addRows(s.Exceptions.Count, ExceptionsFile, func(i int) string { return s.Exceptions.Shown[i].line() })
 		add("escapes", "%s", s.EscapeText())
 		addRows(s.Escapes.Count, EscapesFile, func(i int) string { return s.Escapes.Shown[i].line() })
 		add("", "%s", s.UnobservedText())
@@ -132,7 +141,7 @@ func (s *Summary) Lines() (lines []string) {
 	add("changes", "%d, of which %d can weaken the control", s.Changes.Count, s.Weakening.Count)
 	addRows(s.Weakening.Count, ChangesFile, func(i int) string {
 		c := s.Weakening.Shown[i]
-		return fmt.Sprintf("%s %s %s", c.Time, c.Author, excerpt(c.Text))
+		return fmt.Sprintf("%s %s %s", c.Time, c.Author, shorten(c.Text, ChangesFile))
 	})
 	add("gaps", "%d", s.Gaps.Count)
 	addRows(s.Gaps.Count, GapsFile, func(i int) string {
@@ -200,11 +209,12 @@ func (c Call) brief(file string) string {
 	return what
 }
 
-func excerpt(change string) string {
-	if utf8.RuneCountInString(change) <= maxLineText {
-		return change
+// shorten cuts a text that a file has whole.
+func shorten(text, file string) string {
+	if utf8.RuneCountInString(text) <= maxLineText {
+		return text
 	}
-	return fmt.Sprintf("%.*s... (the rest is in %s)", maxLineText, change, ChangesFile)
+	return fmt.Sprintf("%.*s... (the rest is in %s)", maxLineText, text, file)
 }
 
 func (s *Summary) countArguments(c *Call) {

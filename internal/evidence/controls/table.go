@@ -27,6 +27,8 @@ const (
 	EscapesFile       = "escapes.csv"
 	OutsideFile       = "outside.csv"
 	RulesFile         = "rules.csv"
+	TwoAdminsFile     = "two-admins.csv"
+	ExceptionsFile    = "exceptions.csv"
 	PoliciesFile      = "policies.txt"
 	LongArgumentsFile = "long-arguments.txt"
 )
@@ -142,7 +144,36 @@ type Change struct {
 	AuthorID  string `csv:"author_id"`
 	SubjectID string `csv:"subject_id" since:"2"`
 
+	// Of an event that the rule of two admins protects. A use of the authority's key has only a Reason.
+	SecondAdmin   string `csv:"second_admin" since:"2"`
+	Request       string `csv:"request" since:"2"`
+	Reason        string `csv:"reason" since:"2"`
+	SecondAdminID string `csv:"second_admin_id" since:"2"`
+
 	Difference string // of a policy
+}
+
+// AdminPeriod is a time in which the rule of two admins was on, or off.
+type AdminPeriod struct {
+	From      string `csv:"from"`
+	To        string `csv:"to"`
+	Duration  string `csv:"duration"`
+	TwoAdmins string `csv:"two_admins"`
+	SetBy     string `csv:"set_by"`
+	Event     string `csv:"event"` // empty if the rule had never been on
+}
+
+// Exception is something that needed two people, and that a key or one person did.
+type Exception struct {
+	Event    uint64 `csv:"event"`
+	Time     string `csv:"time"`
+	Type     string `csv:"type"`
+	Person   string `csv:"person"` // the key's operator, if known, or the approver
+	Text     string `csv:"description"`
+	Reason   string `csv:"reason"`
+	Request  string `csv:"request"`
+	PersonID string `csv:"person_id"`
+	OtherID  string `csv:"other_id"` // the approver's other identity
 }
 
 // Gap is a sign that something escaped the control, or a time about which nothing is known.

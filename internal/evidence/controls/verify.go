@@ -155,7 +155,7 @@ func (v *verifier) checkStatement() (string, error) {
 	case h.From < 0 || h.From >= h.To || h.To > leaf.Time:
 		return "", fmt.Errorf("the period must end after its start, and by the statement at %s", timeText(leaf.Time))
 	}
-	v.selection = control.Selection{From: v.header.From, To: v.header.To}
+	v.selection = control.Selection{Version: v.version, From: v.header.From, To: v.header.To}
 	v.derived = newDeriver(v.header, &v.statement, proof, leaf, v.create)
 	return fmt.Sprintf("leaf %d, in which the ledger stated its counts at %s", leaf.Index, timeText(leaf.Time)), nil
 }
@@ -209,7 +209,11 @@ func (v *verifier) checkEntry(chain control.Chain, e *control.Entry) error {
 	}
 	content, hasContent := control.ContentOf(&e.Link, facts)
 	pruned := len(e.Payload) == 0 && content.Request && content.Time < v.statement.PrunedBefore
-	switch {
+	switch state, _ := facts.(*control.State); {
+	case state != nil && state.Authorizes() && len(e.Payload) == 0 && len(e.Addenda) == 1:
+		if nhi.AddendumDigest(e.Addenda[0]) != state.Reason {
+			return errors.New("its reason was changed")
+		}
 	case !hasContent || pruned:
 		if len(e.Payload)+len(e.Addenda) > 0 {
 			return errors.New("it has content that the ledger did not count")

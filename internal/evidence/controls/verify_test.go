@@ -233,7 +233,7 @@ func (r recording) testChangedFiles(t *testing.T) {
 	}
 	names := []string{ReportFile, ApprovalsFile, PeriodsFile, ChangesFile, GapsFile, "added.csv"}
 	if r.version == control.V2 {
-		names = append(names, EscapesFile, LongArgumentsFile, OutsideFile, RulesFile, PoliciesFile)
+		names = append(names, EscapesFile, LongArgumentsFile, OutsideFile, RulesFile, PoliciesFile, TwoAdminsFile, ExceptionsFile)
 	}
 	for _, name := range names {
 		text, _ := os.ReadFile(filepath.Join(r.dir, name)) // the added file has none

@@ -30,6 +30,8 @@ type newer struct {
 	longArguments io.Writer
 	changes       map[uint64]described // of the period, by event
 	operators     map[uint64]nhi.ID    // who ran the setup that signed an event
+	twoAdmins     twoAdmins
+	joins         joins
 
 	coverage *control.Coverage
 	event    *described       // whose states are not settled yet
@@ -46,8 +48,9 @@ func (d *deriver) startVersion2() {
 	d.history = control.NewHistoryV2(d.name)
 	d.newer = &newer{
 		deriver: d, longArguments: d.files.open(LongArgumentsFile), changes: make(map[uint64]described),
-		operators: make(map[uint64]nhi.ID),
-		coverage:  control.NewCoverage(d.name), outside: make(map[nhi.ID]*stay), joined: make(map[nhi.ID]int64),
+		operators: make(map[uint64]nhi.ID), twoAdmins: newTwoAdmins(),
+		joins:    joins{parent: make(map[nhi.ID]join), below: make(map[nhi.ID]int)},
+		coverage: control.NewCoverage(d.name), outside: make(map[nhi.ID]*stay), joined: make(map[nhi.ID]int64),
 		policyFile: d.files.open(PoliciesFile), policies: []published{{Policy: rules.Default(), from: d.from}},
 	}
 	s := d.summary
@@ -55,6 +58,8 @@ func (d *deriver) startVersion2() {
 	s.Escapes, s.EscapeCauses = newTable[Escape](d.files, EscapesFile), make(map[string]int)
 	s.Outside = newTable[Outside](d.files, OutsideFile)
 	s.Needs = newTable[Need](d.files, RulesFile)
+	s.AdminPeriods, s.OneAdmin = newTable[AdminPeriod](d.files, TwoAdminsFile), new(Table[AdminPeriod])
+	s.Exceptions, s.KeyUses, s.JoinedApprovals = newTable[Exception](d.files, ExceptionsFile), new(Table[Exception]), new(Table[Exception])
 	s.Unobserved = &Unobserved{Agents: []string{}, Teams: []string{}}
 
 	escapesFrom := min(d.statement.EscapesFrom, d.to)
@@ -104,9 +109,11 @@ func (n *newer) addEscape(e *control.Entry, f *control.Escape) error {
 
 func (n *newer) finish() {
 	n.settle()
+	n.addProtectedChanges()
 	for _, index := range slices.Sorted(maps.Keys(n.changes)) {
 		n.writeChange(n.changes[index])
 	}
+	n.writeAdminPeriods()
 	n.writeOutside()
 	n.writePolicies()
 	n.writeNeeds()

@@ -104,6 +104,9 @@ func (f *Facts) IDs() []nhi.ID {
 	return ids
 }
 
+// OnePerson is the State in the Facts of an identity.join, unless it declares two people different.
+const OnePerson = "one person"
+
 // Vote is a vote that counts for a request.
 type Vote struct {
 	Human     nhi.ID `cbor:"1,keyasint"`
@@ -141,6 +144,7 @@ type Statement struct {
 
 // Selection decides which links have their facts in the record of the period [From, To).
 type Selection struct {
+	Version     Version
 	From, To    int64
 	First, Last uint64 // of the requests that opened in the period so far
 }

@@ -74,6 +74,9 @@ func NewCoverage(name func(nhi.ID) string) *Coverage {
 
 // Add applies a link. Call Settle after the last link of each event.
 func (c *Coverage) Add(l *Link, s *State) {
+	if s.Authorizes() {
+		return
+	}
 	key := stateKey{s.Type, s.Subject, s.Name}
 	old := c.last[key]
 	c.last[key] = s
@@ -99,6 +102,10 @@ func (c *Coverage) Add(l *Link, s *State) {
 		c.describeValues(old, s, "changed the reading roles of the group %s from %s to %s")
 	case SwitchesState:
 		c.describeValues(old, s, "turned %s from %s to %s")
+	case TwoAdminsState:
+		c.describeTwoAdmins(old, s)
+	case TakeoverState:
+		c.describeTakeover(l, s)
 	}
 }
 

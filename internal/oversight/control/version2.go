@@ -66,6 +66,10 @@ func (c Chain) Whole() bool { return c != Requests && c != Escapes }
 // TakeFrom is Take for a link of any chain.
 func (s *Selection) TakeFrom(chain Chain, l *Link) bool {
 	switch chain {
+	case Configuration: // a join of any time can show that one person had two parts in a request
+		if s.Version >= V2 && l.Kind == kind.Join {
+			return true
+		}
 	case States: // a later rename explains the names in the record
 		return l.Time < s.To || l.Kind == KindRename || l.Kind == KindEarlier
 	case Escapes:
@@ -120,7 +124,14 @@ const (
 	SignInState     = "sign-in"
 	GroupRolesState = "group-roles"
 	SwitchesState   = "switches"
-	OperatorState   = "operator" // its subject ran the setup that signed the link's event
+	TwoAdminsState  = "two-admins"
+
+	// These are about the link's event, and replace no earlier state.
+
+	TakeoverState  = "takeover"  // it gave an existing person a credential that somebody else can hold
+	ConfirmedState = "confirmed" // it is protected, and two admins confirmed it
+	KeyState       = "key"       // it is protected, and the authority's key signed it
+	OperatorState  = "operator"  // its subject ran the setup that signed it
 )
 
 // Kinds of links of the chain States.
@@ -134,7 +145,7 @@ const (
 type State struct {
 	Type    string `cbor:"1,keyasint"`
 	Subject nhi.ID `cbor:"2,keyasint,omitzero"`
-	Name    string `cbor:"3,keyasint,omitempty"` // of a workload
+	Name    string `cbor:"3,keyasint,omitempty"` // of a workload, or of what a protected event is about
 	Actor   nhi.ID `cbor:"4,keyasint,omitzero"`  // who signed the link's event
 
 	// Owner issued an agent's newest root delegation. It is zero if all Delegations are theirs.
@@ -158,6 +169,18 @@ type State struct {
 
 	Rules  []SignInRule      `cbor:"16,keyasint,omitempty"` // the first that matches applies
 	Values map[string]string `cbor:"17,keyasint,omitempty"` // roles by group, or on or off by switch
+
+	On bool `cbor:"18,keyasint,omitzero"` // the rule of two admins
+
+	Second   nhi.ID     `cbor:"19,keyasint,omitzero"` // the admin who confirmed after the Actor
+	Request  uint64     `cbor:"20,keyasint,omitzero"` // the change request
+	Reason   nhi.Digest `cbor:"21,keyasint,omitzero"` // of an addendum, which the link's entry can have
+	ReasonAt uint64     `cbor:"22,keyasint,omitzero"` // the event with that addendum
+	Unlisted uint64     `cbor:"23,keyasint,omitzero"` // the most events of the kind and request that follow without a link
+
+	// Invitation is the event that allowed a takeover, whose People are then its signer and their operator.
+	// The People of a takeover by a join are the sign-in whose account has moved.
+	Invitation uint64 `cbor:"24,keyasint,omitzero"`
 }
 
 // SignInRule puts the agents of a group's members below an account.
@@ -176,7 +199,7 @@ type Delegation struct {
 
 // IDs returns the identities and accounts that a state mentions. Some can be zero or repeated.
 func (s *State) IDs() []nhi.ID {
-	ids := append([]nhi.ID{s.Actor, s.Subject, s.Owner}, s.People...)
+	ids := append([]nhi.ID{s.Actor, s.Subject, s.Owner, s.Second}, s.People...)
 	for _, d := range s.Delegations {
 		ids = append(ids, d.Person)
 	}

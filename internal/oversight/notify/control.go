@@ -61,6 +61,10 @@ func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
 	if n.Message.Former != nil && slices.ContainsFunc(outbox.Channels(state.View), hasSameCopy) {
 		return nil
 	}
+	if !m.Person.IsZero() {
+		m.describeTakeover(n, e)
+		return nil
+	}
 	counter.Changes(state.View, slices.Concat(announcedKinds, substituteKinds), func(l *control.Link, f *control.Facts) {
 		if l.Index < m.From {
 			m.before[settingKey{l.Kind, f.Subject}] = setting{l, f}
@@ -76,13 +80,17 @@ func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
 	}
 	n.people, n.title = people, "Control changed"
 	n.summary = "The approval control of tenant " + n.Tenant.String() + " was changed."
+	if slices.ContainsFunc(all, func(a announcement) bool { return isKeyUse(a.authorization) }) {
+		n.title = "Control exception"
+		n.summary += " The authority's key was used in place of two admins."
+	}
 	heading := "Changes:\n"
 	if len(weakening) > 0 {
 		heading = "Other changes:\n"
-		n.title, n.details = "Control weakened", []string{"Changes that can weaken it:\n" + listChanges(weakening)}
+		n.title, n.details = "Control weakened", []string{"Changes that can weaken it:\n" + m.listChanges(weakening)}
 	}
 	if len(other) > 0 {
-		n.details = append(n.details, heading+listChanges(other))
+		n.details = append(n.details, heading+m.listChanges(other))
 	}
 	if n.subject = n.title + ": " + firstClauses(all[0].text); len(all) > 1 {
 		n.subject += fmt.Sprintf(" (and %d more)", len(all)-1)
@@ -109,31 +117,59 @@ type announcement struct {
 	index uint64
 	time  time.Time
 	text  string
+
+	authorization *control.State // see stateChange
 }
 
-func listChanges(changes []announcement) string {
+// maxReasonText is how many characters of a reason a mail has.
+const maxReasonText = 500
+
+// authorizedBy says what let a protected event pass the rule of two admins.
+func (m *controlMail) authorizedBy(s *control.State) string {
+	reason := control.NoReason
+	if text := m.Addendum(s.ReasonAt, s.Reason); text != nil {
+		reason = `"` + display.Excerpt(string(text), maxReasonText) + `"`
+	} else if s.ReasonAt != 0 {
+		reason = "erased"
+	}
+	if isKeyUse(s) {
+		return "Exception: the key took the place of two admins. Reason: " + reason
+	}
+	return fmt.Sprintf("Second admin: %s. Change request %d. Reason: %s", m.name(s.Second), s.Request, reason)
+}
+
+func (m *controlMail) listChanges(changes []announcement) string {
 	slices.SortFunc(changes, func(a, b announcement) int { return cmp.Compare(a.index, b.index) })
 	var lines []string
 	for _, c := range changes {
 		lines = append(lines, fmt.Sprintf("- %s UTC, event %d: %s.", c.time.Format(time.DateTime), c.index, display.Line(c.text)))
+		if c.authorization != nil {
+			lines = append(lines, "  "+display.Line(m.authorizedBy(c.authorization)))
+		}
 	}
 	return strings.Join(lines, "\n")
 }
 
 // changes describes the batch, in the words of the control record where that has them.
 func (m *controlMail) changes() (weakening, other []announcement, _ error) {
-	add := func(list *[]announcement, index uint64, at int64, author nhi.ID, text string) {
-		*list = append(*list, announcement{index, time.Unix(0, at).UTC(), m.name(author) + " " + text})
-	}
-	addChange := func(l *control.Link, author string, c control.Change) {
-		a := announcement{l.Index, time.Unix(0, l.Time).UTC(), author + " " + c.Text}
+	states := m.stateChanges()
+	add := func(l *control.Link, actor nhi.ID, c control.Change) {
+		s := states[l.Index]
+		delete(states, l.Index)
+		c = c.With(s.Change)
+		if c.Text == "" && s.byKey() {
+			c.Text = control.ProtectedText(l.Kind, s.authorization, m.name)
+		}
+		a := announcement{l.Index, time.Unix(0, l.Time).UTC(), m.author(l.Kind, actor, s.operator) + " " + c.Text, s.authorization}
 		if len(c.Weakens) > 0 {
 			weakening = append(weakening, a)
 		} else if c.Text != "" {
 			other = append(other, a)
 		}
 	}
-	states := m.stateChanges()
+	addLeaf := func(leaf ledger.Recorded, text string) {
+		add(&control.Link{Index: leaf.Index, Time: leaf.Time, Kind: leaf.Kind}, leaf.Agent, control.Change{Text: text})
+	}
 	history, last := control.NewHistoryV2(m.name), maps.Clone(m.before)
 	before := slices.SortedFunc(maps.Values(m.before), func(a, b setting) int { return cmp.Compare(a.Index, b.Index) })
 	for _, s := range slices.Concat(before, m.since) {
@@ -156,25 +192,23 @@ func (m *controlMail) changes() (weakening, other []announcement, _ error) {
 		if c.Text = m.news(last[key], s, c.Text); c.Text == "" || isRoutine {
 			c = control.Change{}
 		}
-		addChange(s.Link, m.author(s.Kind, s.Actor, states[s.Index].operator), c.With(states[s.Index].Change))
-		delete(states, s.Index)
+		add(s.Link, s.Actor, c)
 		last[key] = s
-	}
-	for _, index := range slices.Sorted(maps.Keys(states)) {
-		s := states[index]
-		addChange(s.link, m.author(s.link.Kind, s.actor, s.operator), s.Change)
 	}
 	for _, index := range m.Statuses {
 		if leaf, ok := m.Leaf(index); ok {
-			add(&other, index, leaf.Time, leaf.Agent, statusVerbs[leaf.Kind]+" the admin or auditor "+m.name(eventBody[registry.StatusBody](leaf.Event).ID))
+			addLeaf(leaf, statusVerbs[leaf.Kind]+" the admin or auditor "+m.name(eventBody[registry.StatusBody](leaf.Event).ID))
 		}
 	}
 	if leaf, ok := m.Leaf(m.To - 1); ok && m.Retired != nil {
 		if leaf.Kind == outbox.KindRemove {
-			add(&other, leaf.Index, leaf.Time, leaf.Agent, "removed the channel "+m.Retired.Name)
+			addLeaf(leaf, "removed the channel "+m.Retired.Name)
 		} else if b := eventBody[outbox.SetBody](leaf.Event); !m.sameChannel(*m.Retired, outbox.Channel{Type: b.Type, Config: b.Config, Index: leaf.Index}) {
-			add(&other, leaf.Index, leaf.Time, leaf.Agent, "replaced the channel "+m.Retired.Name)
+			addLeaf(leaf, "replaced the channel "+m.Retired.Name)
 		}
+	}
+	for _, index := range slices.Sorted(maps.Keys(states)) {
+		add(states[index].link, states[index].actor, control.Change{})
 	}
 	return weakening, other, nil
 }
@@ -185,9 +219,20 @@ type stateChange struct {
 	link     *control.Link
 	actor    nhi.ID
 	operator nhi.ID // who ran the setup that signed it; can be zero
+
+	authorization *control.State // nil unless the rule of two admins protects it
+}
+
+func (s stateChange) byKey() bool { return isKeyUse(s.authorization) }
+
+func isKeyUse(authorization *control.State) bool {
+	return authorization != nil && authorization.Type == control.KeyState
 }
 
 func (m *controlMail) author(kindName string, actor, operator nhi.ID) string {
+	if kindName == kind.Enroll { // a node signs it, and cannot know who had the link
+		return "somebody"
+	}
 	if !operator.IsZero() {
 		return control.WithOperator(m.name(operator), m.name(actor))
 	}
@@ -211,13 +256,17 @@ func (m *controlMail) stateChanges() map[uint64]stateChange {
 	counter.States(m.View, m.To, func(l *control.Link, s *control.State) {
 		if open.link != nil && !open.link.SameEvent(l) {
 			settle()
+			open = stateChange{}
 		}
-		open = stateChange{link: l, actor: s.Actor}
-		if s.Type == control.OperatorState { // an event's last link
+		open.link, open.actor = l, s.Actor
+		switch {
+		case s.Type == control.OperatorState:
 			open.operator = s.Subject
-			return
+		case s.Authorizes():
+			open.authorization = s
+		default:
+			coverage.Add(l, s)
 		}
-		coverage.Add(l, s)
 	})
 	settle()
 	return changes

@@ -55,6 +55,8 @@ type changeBatch struct {
 	To       uint64          `cbor:"2,keyasint,omitzero"`
 	Statuses []uint64        `cbor:"3,keyasint,omitempty"` // the events that suspended, resumed or revoked an admin or auditor
 	Retired  *outbox.Channel `cbor:"4,keyasint,omitempty"` // what the last event replaced or removed
+	// Person, from level.Escapes, makes it the mail for the person whom the event From has taken over.
+	Person nhi.ID `cbor:"5,keyasint,omitzero"`
 }
 
 type controlRow struct {
@@ -67,6 +69,8 @@ type controlRow struct {
 	OnlySignIns bool  `cbor:"5,keyasint,omitzero"` // the batch has no other change
 	SignInMails int   `cbor:"6,keyasint,omitzero"` // such batches in the window
 	WindowEnd   int64 `cbor:"7,keyasint,omitzero"`
+
+	Last uint64 `cbor:"8,keyasint,omitzero"` // from level.Escapes: the newest leaf in any batch
 }
 
 type formerChannel struct {
@@ -113,12 +117,19 @@ func AnnounceChanges(record []ledger.Kind) []ledger.Kind {
 		return d
 	}
 	newer.Handler = a
-	newer.Watcher = counter.Watcher{Announce: func(v ledger.View, e ledger.Effect, d *ledger.Decision) {
-		if !slices.Contains(announcedKinds, e.Leaf.Kind) { // which the observer has added
-			a.extendBatch(v, e.Leaf, false, d)
-		}
-	}}
+	newer.Watcher = counter.Watcher{Announce: a.announceStates}
 	return []ledger.Kind{k, newer}
+}
+
+// announceStates implements counter.Watcher.Announce.
+func (a announcer) announceStates(v ledger.View, e ledger.Effect, takenOver nhi.ID, d *ledger.Decision) {
+	row := loadControlRow(v, e.Time)
+	if !takenOver.IsZero() {
+		d.Writes = append(d.Writes, row.queue(v, e.Time, changeBatch{From: e.Leaf.Index, To: e.Leaf.Index + 1, Person: takenOver})...)
+	}
+	if row.Last != e.Leaf.Index { // or the observer has added it
+		a.extendBatch(v, row, e.Leaf, false, d)
+	}
 }
 
 // announcer adds the batch's timer to the control record's handler, which has none of its own.
@@ -139,18 +150,22 @@ func (a announcer) gather(v ledger.View, leaf *verify.Leaf, payload []byte, d *l
 	ofChannel := leaf.Kind == outbox.KindSet || leaf.Kind == outbox.KindRemove
 	ofStatus := statusVerbs[leaf.Kind] != "" && changesOverseer(v, leaf, payload)
 	ofSubstitute := leaf.Kind == kind.Away && v.Active() >= level.Escapes && !eventBody[kind.AwayBody](payload).Substitute.IsZero()
-	if ofChannel || ofStatus || ofSubstitute || slices.Contains(announcedKinds, leaf.Kind) {
-		a.extendBatch(v, leaf, ofStatus, d)
+	if !ofChannel && !ofStatus && !ofSubstitute && !slices.Contains(announcedKinds, leaf.Kind) {
+		return
+	}
+	if row := loadControlRow(v, leaf.Time); !ofChannel || row.Batch.Retired != nil {
+		a.extendBatch(v, row, leaf, ofStatus, d)
 	}
 }
 
 // extendBatch adds a leaf to the open batch, and queues the batch if that ends it.
-func (a announcer) extendBatch(v ledger.View, leaf *verify.Leaf, ofStatus bool, d *ledger.Decision) {
+func (a announcer) extendBatch(v ledger.View, row *controlRow, leaf *verify.Leaf, ofStatus bool, d *ledger.Decision) {
 	ofChannel := leaf.Kind == outbox.KindSet || leaf.Kind == outbox.KindRemove
-	row := loadControlRow(v, leaf.Time)
-	hasMail := len(row.Former) > 0 || hasMailChannel(v)
-	if !hasMail || ofChannel && row.Batch.Retired == nil {
+	if len(row.Former) == 0 && !hasMailChannel(v) {
 		return
+	}
+	if v.Active() >= level.Escapes {
+		row.Last = leaf.Index
 	}
 	due := leaf.Time + int64(batchWindow)
 	row.OnlySignIns = control.IsSignIn(leaf.Kind) && (row.Count == 0 || row.OnlySignIns)
@@ -166,7 +181,7 @@ func (a announcer) extendBatch(v ledger.View, leaf *verify.Leaf, ofStatus bool, 
 	if ofStatus {
 		row.Batch.Statuses = append(row.Batch.Statuses, leaf.Index)
 	}
-	full := ofChannel || row.Count == maxBatchChanges
+	full := ofChannel && row.Batch.Retired != nil || row.Count == maxBatchChanges
 	if d.Timers = append(d.Timers, a.timer(row.Due, full)); full {
 		d.Writes = append(d.Writes, row.flush(v, leaf.Time, leaf.Index+1)...)
 	} else {
@@ -192,19 +207,23 @@ func eventBody[T any](payload []byte) *T {
 	return body
 }
 
-// flush queues the batch, which ends before the index to, on the current and the former channels.
-func (r *controlRow) flush(v ledger.View, at int64, to uint64) []ledger.Write {
-	r.Batch.To = to
-	m := outbox.Message{Topic: topicControl, Data: canon.MustMarshal(r.Batch)}
-	var writes []ledger.Write
+// queue queues a batch on the current and the former channels.
+func (r *controlRow) queue(v ledger.View, at int64, batch changeBatch) (writes []ledger.Write) {
+	m := outbox.Message{Topic: topicControl, Data: canon.MustMarshal(batch)}
 	for _, f := range r.Former {
 		writes = append(writes, outbox.QueueFormer(v, at, m, f.Channel))
 	}
 	m.Until = at + int64(controlLifetime)
-	writes = append(writes, queueMail(v, at, m)...)
+	return append(writes, queueMail(v, at, m)...)
+}
+
+// flush queues the open batch, which ends before the index to.
+func (r *controlRow) flush(v ledger.View, at int64, to uint64) []ledger.Write {
+	r.Batch.To = to
+	writes := r.queue(v, at, r.Batch)
 	// The oldest configurations stay, so that a series of new ones cannot push out the one that people read.
 	slices.SortFunc(r.Former, func(a, b formerChannel) int { return cmp.Compare(a.Channel.Index, b.Channel.Index) })
-	next := controlRow{Former: r.Former[:min(len(r.Former), maxFormer)], SignInMails: r.SignInMails, WindowEnd: r.WindowEnd}
+	next := controlRow{Former: r.Former[:min(len(r.Former), maxFormer)], SignInMails: r.SignInMails, WindowEnd: r.WindowEnd, Last: r.Last}
 	if r.OnlySignIns {
 		if at >= next.WindowEnd {
 			next.SignInMails, next.WindowEnd = 0, at+int64(signInWindow)

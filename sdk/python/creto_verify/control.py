@@ -43,7 +43,8 @@ UNCHECKED_FILES = V1.unchecked_files
 _MAX_FRAME = 4 << 20
 _FACTS = {"states": "state", "escapes": "escape"}  # the layout by chain, if it is not "facts"
 _FILE_MANAGER_FILES = (".DS_Store", "Thumbs.db", "desktop.ini")
-_REQUEST, _RESTORED = "approval.request", "system.tenant.restored"
+_REQUEST, _RESTORED, _JOIN = "approval.request", "system.tenant.restored", "identity.join"
+_STATES_WITH_REASON = ("confirmed", "key")
 _STATE_KINDS = ("policy.publish", "team.set", "approver.set", "admin.role.set", "access.rules", "access.person", "access.scim_member")
 _TIMELESS_STATES = ("quota.account.rename", "earlier")  # they are selected also after the period
 _LIMITS = (
@@ -68,6 +69,10 @@ def _format_start(ns: int) -> str:
     return format_time(ns) if ns else "the start of the log"
 
 
+def _addendum_digest(addendum: Record) -> bytes:
+    return hashlib.sha256(b"creto/addendum/v1\0" + addendum.salt + addendum.data).digest()
+
+
 class _Verifier(Prover):
     """One verification of a record file."""
 
@@ -81,7 +86,8 @@ class _Verifier(Prover):
         self.has_rename = False  # whether an R frame waits for its entry
         self.header = self.statement = Record()
         self.first = self.last = 0  # of the requests that opened in the period so far
-        self.changes = self.gaps = 0
+        self.changes = self.gaps = self.key_uses = 0
+        self.two_admins = [False]  # whether that rule was on at the period's start, and after each switch
         self.warnings: list[str] = []
 
     def _read(self, size: int) -> bytes:
@@ -181,6 +187,8 @@ class _Verifier(Prover):
             return bool(link.time < end or link.kind in _TIMELESS_STATES)
         if chain == "escapes":
             return bool(begin <= link.time < end)
+        if chain == "configuration" and link.kind == _JOIN and self.version is V2:
+            return True
         if link.request:
             if link.request == link.index and begin <= link.time < end:
                 self.first, self.last = self.first or link.request, link.request
@@ -196,12 +204,11 @@ class _Verifier(Prover):
         facts = decode(entry.facts, _FACTS.get(chain, "facts"))
         cells = self._check_event(chain, entry, facts)
         if chain == "states":
-            if facts.type == "rename":
-                self.has_rename = False
+            self._add_state(link, facts)
         elif chain == "escapes":
             self.escapes.add(link, facts, cells)
         elif chain != "requests":
-            self.changes += link.time >= self.header.begin
+            self.changes += self.header.begin <= link.time < self.header.end
         elif link.request:
             if link.request == link.index:
                 self.table.open(link, facts, cells)
@@ -211,17 +218,29 @@ class _Verifier(Prover):
         elif facts.lost_from < self.header.end:
             self._add_unknown(facts.lost_from, facts.lost_to, "restore")
 
+    def _add_state(self, link: Record, facts: Record) -> None:
+        if facts.type == "rename":
+            self.has_rename = False
+        elif facts.type == "key":
+            self.key_uses += self.header.begin <= link.time < self.header.end
+        elif facts.type == "two-admins" and bool(facts.on) != self.two_admins[-1]:
+            earlier = self.two_admins if link.time > self.header.begin else []
+            self.two_admins = [*earlier, bool(facts.on)]
+
     def _check_event(self, chain: str, entry: Record, facts: Record) -> Row:
         """Check a selected entry's event and addenda, and return the cells that they yield."""
         link = entry.link
         kind, time = (_REQUEST, facts.requested) if chain == "escapes" else (link.kind, link.time)
         pruned = kind == _REQUEST and not entry.event and time < self.statement.pruned_before
+        if chain == "states" and facts.type in _STATES_WITH_REASON and not entry.event and len(entry.addenda) == 1:
+            require(_addendum_digest(entry.addenda[0]) == facts.reason, "its reason was changed")
+            return {}
         if pruned or chain == "states" or kind not in (_REQUEST, "policy.publish"):
             require(not (entry.event or entry.addenda), "it has content that the ledger did not count")
             return {"arguments_state": PRUNED} if pruned else {}
         require(events.payload_digest(entry.event) == facts.payload, "its content is missing or changed")
         event = events.parse_event(entry.event)
-        addenda = {hashlib.sha256(b"creto/addendum/v1\0" + a.salt + a.data).digest(): a.data for a in entry.addenda}
+        addenda = {_addendum_digest(a): a.data for a in entry.addenda}
         require(addenda.keys() <= set(event.addenda), "its arguments or its origin were changed")
         if kind != _REQUEST:
             return {}
@@ -255,6 +274,17 @@ class _Verifier(Prover):
         if causes:
             text += ": " + ", ".join(f"{count} {cause}" for cause, count in sorted(causes.items()))
         return [("escapes", text), ("unobserved", "not checked: `creto verify` names the teams and agents whose calls did not have to reach it")]
+
+    def _admin_facts(self) -> list[tuple[str, str]]:
+        """Say whether one admin was enough, and count the uses of the authority's key."""
+        if all(self.two_admins):
+            rule = "a protected change needed two admins for the whole period"
+        elif any(self.two_admins):
+            rule = "one admin was enough for a part of the period; two-admins.csv has the times"
+        else:
+            rule = "one admin was enough for the whole period: the rule of two admins was off"
+        uses = f"{self.key_uses} {'use' if self.key_uses == 1 else 'uses'} of the authority's key in place of two admins"
+        return [("admins", rule), ("exceptions", f"{uses}; `creto verify` also finds approvals between identities that were joined later")]
 
     def summarize(self, stated: Entry) -> None:
         report, table, warnings = self.report, self.table, self.warnings
@@ -312,6 +342,12 @@ class _Verifier(Prover):
             report.summary |= {"version": V2.number, "escapes": {"rows": causes.total()}, "escape_causes": dict(causes)}
             report.statement.append(f"it also has every dangerous call that reached the ledger and was allowed without a second person{exception}")
             report.not_proved += _LIMITS_V2
+            report.summary |= {
+                "two_admins_periods": {"rows": len(self.two_admins)},
+                "one_admin_periods": {"rows": self.two_admins.count(False)},
+                "key_uses": {"rows": self.key_uses},
+            }
+            report.facts[2:2] = self._admin_facts()
             if count := table.approved_without_starter:
                 report.summary["approved_without_starter"] = count
                 text = f"approved requests of a workload whose starter was not identified, and may be the approver: {count}"

@@ -31,7 +31,7 @@ V2 = Version(
     magic=b"creto-control/v2\n",
     statement_kind="control.statement.v2",
     chains=(*V1.chains, "states", "escapes"),
-    unchecked_files=(*V1.unchecked_files, "outside.csv", "rules.csv", "policies.txt"),
+    unchecked_files=(*V1.unchecked_files, "outside.csv", "rules.csv", "policies.txt", "two-admins.csv", "exceptions.csv"),
 )
 BY_MAGIC = {version.magic: version for version in (V1, V2)}
 
@@ -53,7 +53,8 @@ _LAYOUTS = {
     "state": """1 type:text 2? subject:id 3? name:text 4? actor:id 5? owner:id 6? parent:id 7? supervision:text
         8? own_login:bool 9? delegations:[delegation] 10? named_at:uint 11? required:bool
         12? claims:[text] 13? users:digest 14? people:[id] 15? days:{uint}
-        16? rules:[sign_in_rule] 17? values:{text}""",
+        16? rules:[sign_in_rule] 17? values:{text} 18? on:bool 19? second:id 20? request:uint
+        21? reason:digest 22? reason_at:uint 23? unlisted:uint 24? invitation:uint""",
     "sign_in_rule": "1 group:text 2 account:id 3? supervised:bool",
     "delegation": "1 person:id 2? supervised:bool 3? accounts:[id]",
     "escape": """1 leaf:digest 2 payload:digest 3 requested:int 4 agent:id 5 person:id 6? team:id

@@ -291,14 +291,25 @@ class Version2(EveryVersion, unittest.TestCase):
     def test_valid(self):
         code, text = self.run_main(self.dir, "--report", self.temp / "report.html")
         self.assertEqual(code, 0, text)
-        self.assertIn("except for 7 files", text.splitlines()[0])
-        self.assertIn("not checked report.html, periods.csv, changes.csv, gaps.csv, outside.csv, rules.csv, policies.txt, names", text)
+        self.assertIn("except for 9 files", text.splitlines()[0])
+        self.assertIn("changes.csv, gaps.csv, outside.csv, rules.csv, policies.txt, two-admins.csv, exceptions.csv, names", text)
+        self.assertRegex(text, r"admins +one admin was enough for a part of the period.*\n +exceptions +2 uses of the authority's key")
         self.assertRegex(text, r"escapes +6 dangerous calls .*\n +unobserved +not checked")
         self.assertIn("not checked approvals.csv, escapes.csv, long-arguments.txt,", self.run_main(self.dir / RECORD)[1])
         summary = json.loads(self.run_main(self.dir, "-o", "json")[1])[0]["controls"]
         self.assertEqual((summary["version"], summary["escapes"], summary["complete"]), (2, {"rows": 6}, True))
         causes = {"team-records": 2, "team-off": 1, "no-team": 1, "policy-allows": 1, "owner-prompted": 1}
         self.assertEqual(summary["escape_causes"], causes)
+
+    def test_reason_withheld_or_changed(self):
+        entries = [value for tag, value in self.frames[self.starts[3] : self.starts[4]] if tag == b"E" and 4 in value]
+        self.assertEqual(len(entries), 2)
+        for entry in entries:
+            reason = entry.pop(4)
+            self.assertTrue(self.verify().ok)
+            entry[4] = [{**reason[0], 2: b"another reason"}]
+            self.assert_fails(self.verify(), "tampering")
+            entry[4] = reason
 
     def test_as_version_1(self):
         self.magic = control.MAGIC

@@ -38,17 +38,19 @@ type page struct {
 	position  uint64
 	selection control.Selection
 
-	frames []byte
-	named  map[nhi.ID]bool
+	frames  []byte
+	named   map[nhi.ID]bool
+	reasons map[nhi.Digest]bool // that the page has
 }
 
 func newPage(state *approvalapi.State, req *cretov1.ReadControlRecordRequest) (*page, error) {
-	p := &page{state: state, req: req, named: make(map[nhi.ID]bool)}
+	p := &page{state: state, req: req, named: make(map[nhi.ID]bool), reasons: make(map[nhi.Digest]bool)}
 	p.selection = control.Selection{From: req.GetFromTimeNs(), To: req.GetToTimeNs()}
 	leaf, ok := state.Leaf(req.GetStatementIndex())
 	if !ok || leaf.Kind != control.StatementKind && leaf.Kind != control.StatementKindV2 || !leaf.Outcome.Code.Accepted() || canon.Unmarshal(leaf.Detail, &p.statement) != nil {
 		return nil, status.Errorf(codes.NotFound, "event %d is not a %s", req.GetStatementIndex(), control.StatementKind)
 	}
+	p.selection.Version = p.statement.Version()
 	if req.GetCursor() == "" {
 		p.begin(control.Earlier)
 		return p, nil
@@ -112,6 +114,9 @@ func (p *page) add(row *counter.Row) error {
 				return err
 			}
 		}
+		if s, ok := facts.(*control.State); ok {
+			p.addReason(entry, s)
+		}
 		if err := p.addPolicyNames(entry); err != nil {
 			return err
 		}
@@ -151,6 +156,18 @@ func (p *page) addEvent(entry *control.Entry, content control.Content) error {
 		entry.Addenda = append(entry.Addenda, a)
 	}
 	return nil
+}
+
+// addReason adds the reason for a protected event of the period, once in a page. It can name people.
+func (p *page) addReason(entry *control.Entry, s *control.State) {
+	inPeriod := p.selection.From <= entry.Link.Time && entry.Link.Time < p.selection.To
+	if !inPeriod || p.reasons[s.Reason] || p.req.GetWithoutArguments() || p.req.GetWithoutNames() {
+		return
+	}
+	p.reasons[s.Reason] = true
+	if a, ok := p.state.SaltedAddendum(s.ReasonAt, s.Reason); ok {
+		entry.Addenda = append(entry.Addenda, a)
+	}
 }
 
 // addNewerNames adds the names that only version 2 shows: of an action's account, and of a rename.

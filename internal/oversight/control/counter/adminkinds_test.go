@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -15,7 +16,7 @@ import (
 
 func TestKindsOfLevel8MatchAdminKinds(t *testing.T) {
 	recorded := adminkinds.Where(func(r adminkinds.Row) bool { return r.Recorded == level.Escapes })
-	if diff := cmp.Diff(recorded, []string{control.KindRename}); diff != "" {
+	if diff := cmp.Diff(recorded, []string{ledger.KindTenantTwoAdmins, control.KindRename}); diff != "" {
 		t.Errorf("recorded kinds (-table +code):\n%s", diff)
 	}
 	mailed := adminkinds.Where(func(r adminkinds.Row) bool { return r.Mailed == level.Escapes })
@@ -24,6 +25,7 @@ func TestKindsOfLevel8MatchAdminKinds(t *testing.T) {
 		return row.Mailed.At(level.ControlRecord)
 	})
 	got = append(got, kind.Away, meterkind.MoveAccount) // package notify adds the first, and follow finds the second
+	got = append(got, kind.Enroll, kind.Join)           // if they are takeovers
 	slices.Sort(got)
 	if diff := cmp.Diff(mailed, got); diff != "" {
 		t.Errorf("mailed kinds (-table +code):\n%s", diff)

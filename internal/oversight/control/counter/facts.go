@@ -223,7 +223,7 @@ func approverFacts(v ledger.View, f *control.Facts, body kind.Body) *control.Fac
 			f.People = []nhi.ID{b.Substitute}
 		}
 	case *kind.JoinBody:
-		f.Subject, f.People, f.State = b.Human, []nhi.ID{b.Other}, either(b.Different, "different people", "one person")
+		f.Subject, f.People, f.State = b.Human, []nhi.ID{b.Other}, either(b.Different, "different people", control.OnePerson)
 	case *kind.StandingBody:
 		if b.Always { // an owner's, which replaces no second person
 			return nil

@@ -21,6 +21,7 @@ func EarlierStates(v ledger.View, at int64) []ledger.Write {
 }
 
 // Count returns the writes by which Apply counts an event. The view must show the event's own writes.
+// It leaves out what only Watcher.Before can tell: who authorized the event, and a redeemed invitation.
 func Count(v ledger.View, e ledger.Effect) []ledger.Write {
 	return slices.Concat(observe(v, e.Leaf, e.Hash, e.Event.Payload).Writes, Watcher{}.After(v, e).Writes)
 }

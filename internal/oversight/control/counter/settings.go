@@ -18,8 +18,11 @@ import (
 // settingKinds have values that the chain Configuration lacks. Each change of those is mailed.
 var settingKinds = []string{
 	access.Rules, access.GroupRoles, ledger.KindTenantStrict, ledger.KindTenantDelegate, ledger.KindTenantMemberDefault,
-	workload.KindStarters, ledger.KindRetentionSet,
+	workload.KindStarters, ledger.KindRetentionSet, ledger.KindTenantTwoAdmins,
 }
+
+// IsSetting reports whether the body of an event of a kind can change the chain control.States.
+func IsSetting(kind string) bool { return slices.Contains(settingKinds, kind) }
 
 // linkSetting links the values of an event of the settingKinds.
 func (u *update) linkSetting(ev *ledger.Event) {
@@ -33,6 +36,8 @@ func (u *update) linkSetting(ev *ledger.Event) {
 			days[c.Class.String()] = c.Days
 		}
 		u.linkState(control.State{Type: control.RetentionState, Days: days})
+	case ledger.KindTenantTwoAdmins:
+		u.linkState(control.State{Type: control.TwoAdminsState, On: unmarshal[ledger.TenantTwoAdminsBody](ev.Body).Enabled})
 	default:
 		u.linkAccess()
 	}

@@ -54,7 +54,7 @@ func (u *update) follow(e ledger.Effect) {
 			u.followRevocation(w.Key)
 		}
 	}
-	if slices.Contains(settingKinds, e.Event.Kind) {
+	if IsSetting(e.Event.Kind) {
 		u.linkSetting(e.Event)
 	}
 }
@@ -70,7 +70,7 @@ func isWatched(t ledger.Table) bool {
 
 // canChangeState is false for nearly all events, and reads nothing.
 func canChangeState(e ledger.Effect) bool {
-	if k := e.Event.Kind; k == access.Token || k == control.KindRename || slices.Contains(settingKinds, k) {
+	if k := e.Event.Kind; k == access.Token || k == control.KindRename || IsSetting(k) {
 		return true
 	}
 	return slices.ContainsFunc(e.Writes, func(w ledger.Write) bool { return isWatched(w.Table) })

@@ -17,6 +17,8 @@ const (
 	prefixState                  // ‖ type ‖ 0 ‖ subject ‖ name → the last control.State, without its author
 	prefixOwner                  // ‖ person ‖ agent → nothing
 	prefixLogin                  // ‖ agent → the delegation of its last token from a sign-in
+	prefixPending                // → a control.State, only between Watcher.Before and Watcher.After
+	prefixCount                  // ‖ change request ‖ kind → see countInRequest
 )
 
 // progressV2 is where the chains of version 2 stand.
@@ -39,10 +41,11 @@ func loadProgressV2(v ledger.View) *progressV2 {
 
 // update collects what one event adds to the chains of version 2.
 type update struct {
-	view     ledger.View
-	link     control.Link // of the event
-	actor    nhi.ID
-	announce bool // a state can mean that somebody left the rule
+	view      ledger.View
+	link      control.Link // of the event
+	actor     nhi.ID
+	announce  bool   // a state can need a mail
+	takenOver nhi.ID // the subject of a control.TakeoverState
 
 	progress *progressV2 // loaded at first use
 	advanced bool        // progress must be written
