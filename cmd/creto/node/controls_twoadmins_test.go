@@ -201,7 +201,7 @@ func TestRecordProvesTwoAdmins(t *testing.T) {
 	a.contains(string(r.read(controls.ChangesFile)), `"admin.erase.subject","`+a.kim.id.String()+`","`+a.dee.id.String(), "lifted the legal hold "+hold.ID.String())
 	a.contains(strings.Join(r.Lines()[:3], "\n"), "one admin was enough from ", "3 uses of the authority's key")
 	a.contains(string(r.read(controls.ReportFile)), "Second admin: lee", "Reason: =1&#43;1 &lt;b&gt;")
-	a.contains(string(must(r.Body())), "in place of two admins: 3")
+	a.contains(string(must(r.Body())), "organization key in place of two admins: 3")
 
 	r = a.controlRecord(controls.Request{From: began, To: ended, WithoutNames: true})
 	a.contains(r.AdminText(), "needed two admins for the whole period")

@@ -19,7 +19,9 @@ var (
 
 func parseConsolePage(report string) *template.Template {
 	plainAuthor := strings.NewReplacer("(with the authority's key)", "(with the organization key)").Replace
-	return template.Must(parsePage(report, "").Funcs(template.FuncMap{"splitChanges": splitChanges, "plainAuthor": plainAuthor}).Parse(consoleText))
+	plainKey := strings.NewReplacer("the authority's key", "the organization key").Replace
+	funcs := template.FuncMap{"splitChanges": splitChanges, "plainAuthor": plainAuthor, "plainKey": plainKey}
+	return template.Must(parsePage(report, "").Funcs(funcs).Parse(consoleText))
 }
 
 // Body returns the report as a part of the console's page, whose events it links to.

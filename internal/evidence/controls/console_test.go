@@ -2,6 +2,7 @@ package controls
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,8 +17,9 @@ func TestBodyHasPlainWords(t *testing.T) {
 		}
 		s.Complete = true
 		s.Approvals.Shown[0].Outcome = "claimed"
+		s.Changes.Shown = slices.DeleteFunc(s.Changes.Shown, func(c Change) bool { return c.Kind == "change.accept" })
 		s.Changes.Shown = append(s.Changes.Shown, Change{Kind: "change.accept", Author: "<ada>", Text: "confirmed change request 7"})
-		s.Changes.Count += 4 // three are only in the CSV file
+		s.Changes.Count = len(s.Changes.Shown) + 3 // those are only in the CSV file
 
 		body := string(must(s.Body()))
 		open, folded, _ := strings.Cut(body, `<details id="confirmations">`)
@@ -26,7 +28,7 @@ func TestBodyHasPlainWords(t *testing.T) {
 				t.Errorf("%s: the page lacks %q", r.dir, want)
 			}
 		}
-		for _, unwanted := range []string{"quorum of", "authority&#39;s key", "policy of event", ">claimed<", "confirmed change request"} {
+		for _, unwanted := range []string{"quorum of", "authority&#39;s key", "authority's key", "policy of event", ">claimed<", "confirmed change request"} {
 			if strings.Contains(open, unwanted) {
 				t.Errorf("%s: the page has %q", r.dir, unwanted)
 			}

@@ -142,10 +142,10 @@ func (m *controlMail) listChanges(changes []announcement) string {
 	slices.SortFunc(changes, func(a, b announcement) int { return cmp.Compare(a.index, b.index) })
 	var lines []string
 	for _, c := range changes {
-		lines = append(lines, fmt.Sprintf("- %s UTC, event %d: %s.", c.time.Format(time.DateTime), c.index, display.Line(c.text)))
 		if c.authorization != nil {
-			lines = append(lines, "  "+display.Line(m.authorizedBy(c.authorization)))
+			c.text += ". " + m.authorizedBy(c.authorization)
 		}
+		lines = append(lines, fmt.Sprintf("- %s UTC, event %d: %s.", c.time.Format(time.DateTime), c.index, display.Line(c.text)))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -341,7 +341,7 @@ class Version2(EveryVersion, unittest.TestCase):
     def test_before_level_8(self):
         begin, end = self.header[1], self.header[2]
         for fields, pattern in (
-            ({5: begin + 1, 6: begin + 1}, r"(?s)INCOMPLETE: it cannot show which dangerous calls[^;]*\n  escapes +6 .* since "),
+            ({5: begin + 1, 6: begin + 1}, r"(?s)INCOMPLETE: it cannot show which dangerous calls[^;]*\n  admins .*\n  escapes +6 .* since "),
             ({5: end, 6: end}, r"(?s)INCOMPLETE.*escapes +not counted"),
             ({6: begin + 1}, "INCOMPLETE: it cannot show who was outside the rule from"),
         ):
