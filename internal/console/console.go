@@ -79,7 +79,8 @@ type Config struct {
 	// OAuthServers lists the MCP servers that a tenant's people connect to. It may be nil.
 	OAuthServers func(tenant nhi.ID) []connection.Server
 	Connections  *connection.Service // required with OAuthServers
-	// Access lists a person's MCP clients and assigned agents. It is required with MCPTenant.
+	// Access holds second accounts, and lists MCP clients and assigned agents. It is required with
+	// Providers or MCPTenant.
 	Access *accessapi.Service
 	// Roster lists identities and accounts. It checks no permission.
 	Roster names.RosterFunc

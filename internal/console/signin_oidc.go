@@ -92,16 +92,14 @@ func (c *Console) finishOIDC(r *request) error {
 	}
 	subject := kind.SubjectDigest(tenant, p.Issuer, who.Subject)
 	if state.Invitation != "" {
-		if _, err := c.redeem(r, invitation{tenant, state.Invitation}, state.Passkey, subject); err != nil {
+		account := accessapi.Account{Subject: subject, Email: who.Email, UserName: who.UserName}
+		if err := redeemWithAccount(c, r, state, account); err != nil {
 			return err
 		}
 	}
 	if c.cfg.BeforeSignIn != nil {
-		err := c.cfg.BeforeSignIn(r.Context(), tenant, who)
-		if refusal, ok := errors.AsType[*accessapi.Refusal](err); ok {
-			return failure(http.StatusForbidden, "%s", sentence(refusal.Message))
-		} else if err != nil {
-			return err
+		if err := c.cfg.BeforeSignIn(r.Context(), tenant, who); err != nil {
+			return signInFailure(err)
 		}
 	}
 	if err := c.applyRules(r, tenant, p, who); err != nil {
@@ -125,6 +123,32 @@ func (c *Console) finishOIDC(r *request) error {
 		c.warnNoGroups(r, tenant, session.Human, who.GroupsErr)
 	}
 	return c.startSession(r, tenant, session, state.Next)
+}
+
+// redeemWithAccount uses up an invitation, and holds the person if that gave a colleague a second account.
+func redeemWithAccount(c *Console, r *request, state *ceremony, account accessapi.Account) error {
+	var earlier nhi.ID
+	err := c.readAnonymously(r, state.Tenant, errInvitation, func(s *approvalapi.State) error {
+		earlier, _ = approver.Find(s.View, approver.BySubject, account.Subject)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	human, err := c.redeem(r, invitation{state.Tenant, state.Invitation}, state.Passkey, account.Subject)
+	if err != nil || human == earlier {
+		return err
+	}
+	account.JustLinked = true
+	return signInFailure(c.cfg.Access.HoldSecondAccount(r.Context(), state.Tenant, account, func() {}))
+}
+
+// signInFailure shows a refusal to the person, and returns any other error unchanged.
+func signInFailure(err error) error {
+	if refusal, ok := errors.AsType[*accessapi.Refusal](err); ok {
+		return failure(http.StatusForbidden, "%s", sentence(refusal.Message))
+	}
+	return err
 }
 
 // applyRules creates a person without an invitation if their groups have a sign-in rule or a role, or

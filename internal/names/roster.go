@@ -34,6 +34,8 @@ type Profile struct {
 	Person   *cretov1.Approver // of a human; its invitation and absence may have ended
 	Roles    roles.Set         // of a human, including those that groups grant
 
+	Addresses []string // of a human, including the provider's claims
+
 	Owner     nhi.ID           // at the root of an agent's newest delegation
 	Scopes    []registry.Scope // of that delegation
 	CanExpire bool             // a service, or an agent with access that sign-in does not renew

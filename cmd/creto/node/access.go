@@ -43,8 +43,9 @@ func accessReader(s *Server) func(context.Context, nhi.ID, func(accessapi.State)
 		return reader.Current(ctx, tenant, func(state *approvalapi.State) error {
 			return fn(accessapi.State{
 				View: state.View, Info: state.Info, Addendum: state.Addendum,
-				Name:   func(id nhi.ID) string { return state.Personal(id).Name },
-				Limits: func(account nhi.ID) []string { return teamLimits(state.View, account) },
+				Name:      func(id nhi.ID) string { return state.Personal(id).Name },
+				Limits:    func(account nhi.ID) []string { return teamLimits(state.View, account) },
+				Addresses: func(id nhi.ID) []string { return approvalapi.Addresses(state, id) },
 				Email: func(id nhi.ID) string {
 					person, _ := state.Approver(id)
 					return person.GetEmail()

@@ -79,8 +79,7 @@ func describeProfile(cfg *approvalapi.Config, snap *ledger.Snapshot, v ledger.Vi
 	p.Identity = identityMessage(v, who)
 	if who.Type == registry.Human {
 		p.Roles = signin.RolesOf(v, who)
-		p.Person, err = approvalapi.StoredApprover(cfg, snap, v, p.ID)
-		return err
+		return approvalapi.DescribePerson(cfg, snap, v, p)
 	}
 	p.CanExpire = !p.SignIn
 	for i, id := range registry.NewestLinksTo(rv, p.ID, math.MaxInt) {

@@ -19,14 +19,14 @@ func (s *Service) NamePerson(ctx context.Context, tenant nhi.ID, label string, h
 	return s.freeName(ctx, tenant, personName(label), human)
 }
 
-// SimilarPeople is matchPeople in a tenant's current state.
+// SimilarPeople is MatchPeople in a tenant's current state.
 func (s *Service) SimilarPeople(ctx context.Context, tenant nhi.ID, labels ...string) (people []nhi.ID, err error) {
 	candidates, err := s.cfg.Namesakes(ctx, tenant, labels...)
-	if err != nil {
+	if err != nil || len(candidates) == 0 {
 		return nil, err
 	}
 	err = s.cfg.Read(ctx, tenant, func(state State) error {
-		people = matchPeople(state, candidates, labels...)
+		people = MatchPeople(state, candidates, labels...)
 		return nil
 	})
 	return people, err

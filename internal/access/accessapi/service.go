@@ -30,6 +30,9 @@ type State struct {
 	Name func(nhi.ID) string
 	// Email returns a human's contact address, or "".
 	Email func(nhi.ID) string
+	// Addresses returns all of a human's addresses, including the provider's claims. If it is nil,
+	// only the contact address is known.
+	Addresses func(nhi.ID) []string
 	// Limits says what the lists of a team, and of the teams above it, let it use.
 	Limits func(team nhi.ID) []string
 	// Addendum returns the data of an event's addendum, or nil if it was erased.
@@ -44,7 +47,7 @@ type Config struct {
 	Submit func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
 	// NameTaken reports whether an identity has the name, or one that looks like it.
 	NameTaken func(ctx context.Context, tenant nhi.ID, name string) (bool, error)
-	// Namesakes returns at least the unlinked people whose name or contact address matches a label.
+	// Namesakes returns at least the people whom MatchPeople finds for some labels.
 	Namesakes func(ctx context.Context, tenant nhi.ID, labels ...string) ([]nhi.ID, error)
 	// ConsoleURL is where a person without an agent signs in.
 	ConsoleURL string

@@ -146,7 +146,7 @@ func noRule(p Person) error {
 // an event where it can, so that people without access cannot grow the log.
 func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*kind.PersonBody, error) {
 	b := &kind.PersonBody{Subject: oversightkind.SubjectDigest(tenant, p.Issuer, p.Subject)}
-	var exists, current, canHold bool
+	var exists, current, canHold, canRace bool
 	err := s.cfg.Read(ctx, tenant, func(state State) (err error) {
 		v := state.View
 		if v.Active() < level.Access {
@@ -163,6 +163,7 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 			return noRule(p)
 		case !exists:
 			canHold = v.Active() >= level.JoinedPeople
+			canRace = v.Active() >= level.OneVote
 		case approver.Movable(v, b.Human):
 			return heldRefusal(b.Human, approver.Get(v, b.Human).HeldFor)
 		case !approver.Active(v, b.Human):
@@ -199,8 +200,17 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 		}
 		addenda = append(addenda, nameAddendum(names.Personal{Name: name})...)
 	}
-	if _, err = s.submit(ctx, tenant, b, addenda...); err == nil && len(b.Matches) > 0 {
+	if canRace { // the person can be committed after the client has left, and must still be checked
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), holdTimeout)
+		defer cancel()
+	}
+	switch _, err = s.submit(ctx, tenant, b, addenda...); {
+	case err != nil:
+	case len(b.Matches) > 0:
 		return nil, heldRefusal(b.Human, b.Matches)
+	case canRace:
+		err = s.holdAfterRace(ctx, tenant, b.Subject, names.OnlyAddresses(p.Email, p.UserName))
 	}
 	return b, err
 }

@@ -45,6 +45,7 @@ type PersonBody struct {
 	Rule    string     `cbor:"3,keyasint,omitempty"` // the group of the matching rule; empty if none matches
 	Groups  []string   `cbor:"4,keyasint,omitempty"` // for approval chains; ascending
 	// Matches are the people whom a new person resembles. They hold the sign-in, from level.JoinedPeople on.
+	// From level.OneVote they also hold a person who exists.
 	Matches []nhi.ID `cbor:"5,keyasint,omitempty"`
 	// Approves is a team that has one of Groups as its approvers, if no rule matches. It needs level.Teams.
 	Approves nhi.ID `cbor:"6,keyasint,omitzero"`

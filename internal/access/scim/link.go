@@ -89,6 +89,8 @@ func (t *tenant) mayLink(ctx context.Context, s State, human nhi.ID, who *openid
 		return err == nil, err
 	}
 	similar, err := t.Access.SimilarPeople(ctx, t.id, who.UserName, who.Email, who.Name)
+	// A match with a linked person holds the user after the link, so that SCIM still manages them.
+	similar = slices.DeleteFunc(similar, func(id nhi.ID) bool { return isLinked(s, id) })
 	// The provider itself tells apart the users that it created.
 	other := slices.ContainsFunc(similar, func(id nhi.ID) bool {
 		u := provision.GetUser(s, id)

@@ -90,7 +90,7 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	}
 	switch b := body.(type) {
 	case *kind.PersonBody:
-		return setPerson(v, at, b)
+		return setPerson(v, ev, at, b)
 	case *kind.AgentBody:
 		return h.createAgent(v, ev, at, b)
 	case *kind.TokenBody:

@@ -60,15 +60,18 @@ func checkLevel(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKe
 	return nil
 }
 
-func setPerson(v ledger.View, at ledger.Stamp, b *kind.PersonBody) (d ledger.Decision) {
+func setPerson(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.PersonBody) (d ledger.Decision) {
 	rule := Rules(v).Find(b.Rule)
 	known, exists := approver.Find(v, approver.BySubject, b.Subject)
 	p := GetPerson(v, b.Human)
+	holdsExisting := exists && len(b.Matches) > 0 && v.Active() >= level.OneVote
 	switch {
 	case exists && known != b.Human:
 		return refuse(verify.OutcomeConflict, "this account at the identity provider is linked to another person")
 	case exists && !approver.Active(v, b.Human):
 		return refuse(verify.OutcomeUnauthorized, inactive)
+	case holdsExisting && !slices.Equal(HoldableFor(v, b.Human, b.Matches), b.Matches):
+		return refuse(verify.OutcomeConflict, "a matching person was held or resolved in the meantime")
 	case rule == nil && (b.Rule != "" || !exists && GroupRoles(v).Of(b.Groups)|approverRoles(v, b) == 0):
 		return refuse(verify.OutcomeUnauthorized, noRule)
 	case !exists:
@@ -79,7 +82,13 @@ func setPerson(v ledger.View, at ledger.Stamp, b *kind.PersonBody) (d ledger.Dec
 		d.Writes, p.Created = ledger.RegistryWrites(writes...), true
 	}
 	entry := approver.Get(v, b.Human)
-	if !exists && len(b.Matches) > 0 { // a held person gets nothing from the rule or the claims
+	if holdsExisting {
+		d.Writes = append(d.Writes, approver.EndSessions(v, b.Human))
+		if !p.Agent.IsZero() {
+			p.endTokens(v, ev, at, &d)
+		}
+	}
+	if holdsExisting || !exists && len(b.Matches) > 0 { // a held person gets nothing from the rule or the claims
 		entry.HeldFor, rule, b = b.Matches, nil, &kind.PersonBody{Human: b.Human, Subject: b.Subject}
 	}
 	if !exists || rulesSetRoles(v, b.Human, p) {

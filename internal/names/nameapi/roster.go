@@ -29,6 +29,7 @@ type roster struct {
 	people  names.People    // who are or were not linked to the provider
 
 	everybody names.People
+	addresses names.AddressBook // that anybody has or had
 }
 
 // Roster returns a tenant's roster, which includes every acknowledged write.
@@ -42,11 +43,12 @@ func (s *Service) Roster(ctx context.Context, tenant nhi.ID) (r names.Roster, er
 	return r, err
 }
 
-// Namesakes returns at least the people without single sign-on whose name or address matches a label.
+// Namesakes returns at least the people without single sign-on whose name or address matches a label,
+// and everybody who has a label as an address.
 func (s *Service) Namesakes(ctx context.Context, tenant nhi.ID, labels ...string) (ids []nhi.ID, err error) {
 	err = s.query(ctx, tenant, names.Identity, Access{}, func(q *query) {
 		if q.err = q.index.updateRoster(q.state); q.err == nil {
-			ids = q.index.roster.people.Match(labels...)
+			ids = append(q.index.roster.people.Match(labels...), q.index.roster.addresses.Match(labels...)...)
 		}
 	})
 	return ids, err
@@ -122,6 +124,7 @@ func (x *index) readProfile(s *state, o object) (*names.Profile, error) {
 	err = s.cfg.Describe(s.snap, s.View, p)
 	if p.Person != nil {
 		x.roster.everybody.Add(p.ID, p.Person.GetName(), p.Person.GetEmail())
+		x.roster.addresses.Add(p.ID, p.Addresses...)
 	}
 	if p.Person != nil && !p.Person.GetSso() {
 		x.roster.people.Add(p.ID, p.Person.GetName(), p.Person.GetEmail())

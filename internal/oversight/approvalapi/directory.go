@@ -113,11 +113,13 @@ func (s *State) Approver(human nhi.ID) (*cretov1.Approver, bool) {
 	return out, true
 }
 
-// StoredApprover is State.Approver with the invitation and the absence even if they have ended.
-func StoredApprover(cfg *Config, snap *ledger.Snapshot, v ledger.View, human nhi.ID) (*cretov1.Approver, error) {
+// DescribePerson sets a human's entry and addresses in a profile. Unlike State.Approver, the entry has
+// the invitation and the absence even if they have ended.
+func DescribePerson(cfg *Config, snap *ledger.Snapshot, v ledger.View, p *names.Profile) error {
 	s := &State{View: v, cfg: cfg, snap: snap, names: make(map[string]string)}
-	person, _ := s.Approver(human)
-	return person, s.err
+	p.Person, _ = s.Approver(p.ID)
+	p.Addresses = Addresses(s, p.ID)
+	return s.err
 }
 
 // Listed is Approver for a profile of the roster. It reads only an entry that time has changed.
