@@ -18,6 +18,7 @@ var unmailed = map[string]string{
 	"alerts":      "It means that mail cannot be sent",
 	"version":     "It is normal during an upgrade, until you finalize",
 	"expiry":      "Owners and admins get a notice of their own",
+	"admins":      "It stops no work, and a change request says why it cannot be confirmed",
 	"people":      "The person is told when they sign in",
 	"sandboxes":   "The person who starts a sandbox is told",
 	"channels":    "Requests still wait in the console and escalate",

@@ -6,10 +6,17 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
+
+const fixMorePairs = "resolve the pairs above, then run `creto doctor` again"
+
+func joinFix(a, b string) string {
+	return fmt.Sprintf("if they are one person, run `creto identity join %s %s`; otherwise add `--different`", a, b)
+}
 
 // checkPeople reports held sign-ins, and pairs of identities that are likely one person.
 func (r *Report) checkPeople(t *Tenant) {
@@ -24,10 +31,11 @@ func (r *Report) checkPeople(t *Tenant) {
 	for _, p := range t.People {
 		byID[p.GetId()] = p
 	}
+	reported := make(map[[2]string]bool)
 	warn := func(format, a, b string) {
+		reported[[2]string{a, b}], reported[[2]string{b, a}] = true, true
 		if found++; found <= maxNamed {
-			c.warn(fmt.Sprintf("if they are one person, run `creto identity join %s %s`; otherwise add `--different`", a, b),
-				format, byID[a].GetName(), a, byID[b].GetName(), b)
+			c.warn(joinFix(a, b), format, byID[a].GetName(), a, byID[b].GetName(), b)
 		}
 	}
 	people := slices.DeleteFunc(slices.Clone(t.People), func(p *cretov1.Approver) bool { return p.GetStatus() == registry.Revoked.String() })
@@ -50,10 +58,19 @@ func (r *Report) checkPeople(t *Tenant) {
 		}
 		earlier.Add(id, p.GetName(), p.GetEmail())
 	}
+	shared := slices.DeleteFunc(slices.Clone(t.Check.Pairs), func(p [2]nhi.ID) bool { return reported[[2]string{p[0].String(), p[1].String()}] })
+	for _, pair := range shared[:min(len(shared), maxNamed)] {
+		a, b := pair[0].String(), pair[1].String()
+		c.addedIn(level.V8).warn(joinFix(a, b), "%.64q (%s) and %.64q (%s) have the same e-mail address, but count as two people",
+			byID[a].GetName(), a, byID[b].GetName(), b)
+	}
+	if len(shared) > maxNamed || t.Check.MorePairs {
+		c.addedIn(level.V8).warn(fixMorePairs, "more pairs of people have the same e-mail address")
+	}
 	switch {
-	case found == 0:
+	case found+len(shared) == 0:
 		c.ok("no sign-in is held, and no two people have matching names or e-mail addresses")
 	case found > maxNamed:
-		c.warn("resolve the pairs above, then run `creto doctor` again", "%d more pairs may be one person", found-maxNamed)
+		c.warn(fixMorePairs, "%d more pairs may be one person", found-maxNamed)
 	}
 }

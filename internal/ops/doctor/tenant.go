@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
+	"github.com/creto-systems/creto/internal/oversight/peoplecheck"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -31,6 +32,7 @@ type Tenant struct {
 	Names      map[nhi.ID]string // those that the caller may read
 	Unresolved []*cretov1.OpenCall
 	People     []*cretov1.Approver
+	Check      peoplecheck.Result // of the people
 	Pools      []*cretov1.SandboxPool
 	// Err is why the tenant could not be read. The others say the same of its parts.
 	Err, CallsErr, PeopleErr, PoolsErr error
@@ -43,6 +45,9 @@ func SurveyTenant(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi
 		return t
 	}
 	t.People, t.PeopleErr = approvers.List(ctx, conn, tenant)
+	if t.PeopleErr == nil {
+		t.Check, t.PeopleErr = peoplecheck.Fetch(ctx, conn, tenant)
+	}
 	pools, err := cretov1.NewSandboxSessionServiceClient(conn).ListSandboxTemplates(ctx, &cretov1.ListSandboxTemplatesRequest{Tenant: tenant[:]})
 	t.Pools, t.PoolsErr = pools.GetPools(), err
 	if len(t.Gateways) > 0 {
@@ -99,6 +104,7 @@ func (r *Report) CheckTenant(t *Tenant, only bool) {
 		r.checkGateway(t, gateway)
 	}
 	r.checkPeople(t)
+	r.checkAdmins(t.Check)
 	r.checkSCIM(t.People)
 	r.checkSandboxes(t)
 

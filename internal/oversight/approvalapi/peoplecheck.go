@@ -1,0 +1,51 @@
+package approvalapi
+
+import (
+	"slices"
+
+	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/oversight/peoplecheck"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approver"
+)
+
+// checkPeople answers peoplecheck.Fetch.
+func checkPeople(s *State, roster names.Roster) peoplecheck.Result {
+	var r peoplecheck.Result
+	r.Pairs, r.MorePairs = sharedAddresses(s.View, roster)
+	if r.TwoAdmins = ledger.TwoAdmins(s.View); !r.TwoAdmins {
+		return r
+	}
+	admins := slices.DeleteFunc(s.PeopleWith(roles.TenantAdmin), func(id nhi.ID) bool {
+		return !approver.Active(s.View, id) || len(approver.Get(s.View, id).Passkeys) == 0
+	})
+	r.Admins = len(admins)
+	r.Together = slices.ContainsFunc(admins, func(first nhi.ID) bool {
+		return slices.ContainsFunc(admins, func(second nhi.ID) bool { return !approver.SameHuman(s.View, first, second) })
+	})
+	return r
+}
+
+// sharedAddresses returns the first pairs of people with the same address whom no admin has resolved.
+func sharedAddresses(v ledger.View, roster names.Roster) (pairs [][2]nhi.ID, more bool) {
+	var earlier names.AddressBook
+	for _, p := range roster.ByName {
+		if p.Ended || len(p.Person.GetHeldFor()) > 0 {
+			continue
+		}
+		for _, other := range earlier.Match(p.Addresses...) {
+			if registry.SamePerson(ledger.RegistryView(v), p.ID, other) || slices.Contains(p.Person.GetDifferentFrom(), other.String()) {
+				continue
+			}
+			if len(pairs) == peoplecheck.MaxPairs {
+				return pairs, true
+			}
+			pairs = append(pairs, [2]nhi.ID{other, p.ID})
+		}
+		earlier.Add(p.ID, p.Addresses...)
+	}
+	return pairs, false
+}
