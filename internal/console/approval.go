@@ -339,6 +339,10 @@ func (p *approvalPage) whyUncounted(state *approvalapi.State, v oversight.Vote) 
 		}
 	case !open || !inTime || !p.Pending() && v.Time > p.Since:
 		return "it arrived too late"
+	case barOf(state.View, p.Approval, v.Human) != "":
+		return "the voter counts as one person with somebody behind the request"
+	case rivalOf(state.View, p.Approval, v.Human) != "":
+		return "the voter counts as one person with another voter"
 	}
 	return ineligible
 }

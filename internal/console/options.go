@@ -61,36 +61,35 @@ func optionsOf(v ledger.View, a *oversight.Approval, s *session) (o options) {
 	approves := own != nil && own.Withdrawn == 0 && (own.Choice == kind.BreakGlass || own.Choice == kind.Approve && own.Counted)
 	o.Withdraw = approves && (pending || a.State == kind.StateApproved) && allowed(least)
 
-	inChain := registry.SamePerson(ledger.RegistryView(v), s.Human, a.Members...)
-	caused := a.BarredBecause(v, s.Human)
-	listed, strictest := pending && !inChain && caused == "", kind.AssurancePasskey
+	bar, rival := barOf(v, a, s.Human), rivalOf(v, a, s.Human)
+	listed, strictest := pending && bar == "", kind.AssurancePasskey
 	for _, c := range a.Chains {
 		listed, strictest = listed && kind.HasID(c.BreakGlass, s.Human), max(strictest, c.Minimum())
 	}
 	unreviewed := listed && approver.Unreviewed(v, s.Human) != 0
 	o.BreakGlass = listed && !unreviewed && allowed(strictest)
 
-	ownReview := registry.SamePerson(ledger.RegistryView(v), s.Human, a.BreakGlass) || (inChain || caused != "") && !a.BreakGlass.IsZero()
+	ownReview := !a.BreakGlass.IsZero() && (approver.SameHuman(v, s.Human, a.BreakGlass) || isBehind(v, a, s.Human))
 	o.Review = a.ReviewDue && !ownReview && (member || least != 0 || s.IsAdmin())
 
 	switch {
+	case a.ReviewDue && ownReview && bar == "" && !registry.SamePerson(ledger.RegistryView(v), s.Human, a.BreakGlass):
+		o.Why = "One person could hold both your credentials and those that broke the glass, " + sharedLink + ". Another person must review this request."
 	case a.ReviewDue && !o.Review:
 		o.Why = "Another approver or a tenant admin must review this request."
 	case !pending || eligible:
 	case !a.Owner.IsZero():
 		o.Why = "Only the agent's owner can confirm this, signed in as the identity that delegated to the agent."
-	case inChain && a.Budget != nil:
-		o.Why = "This is your request, so another person must decide."
-	case inChain:
-		o.Why = "The agent acts on your behalf, so another person must decide."
-	case caused != "":
-		o.Why = "You " + caused + ", so another person must decide."
+	case bar != "":
+		o.Why = bar
 	case own != nil:
 		o.Why = "You have voted. The request is waiting for other approvers."
 	case unreviewed:
 		o.Why = "You can use break-glass again after another person reviews your last use."
 	case least == 0:
 		o.Why = "You are not an approver of this request."
+	case rival != "":
+		o.Why = rival
 	case slices.ContainsFunc(a.Chains, func(c oversight.ChainStatus) bool { return kind.HasID(c.Asked(c.Step), s.Human) }):
 		o.Why = "This request asked you through a group or a person who is no longer eligible."
 	default:
