@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approver"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -45,10 +46,7 @@ func readPerson(state *approvalapi.State, who *registry.Identity) (personEntry, 
 		return personEntry{}, false
 	}
 	entry, ok := state.Approver(who.ID)
-	var same []personEntry
-	for _, id := range registry.Joined(ledger.RegistryView(state.View), who.ID) {
-		same = append(same, personEntry{Approver: &cretov1.Approver{Id: id.String(), Name: state.Personal(id).Name}, ID: id})
-	}
+	same := mentionPeople(state, registry.Joined(ledger.RegistryView(state.View), who.ID))
 	own, user := ledger.RolesOf(state.View, who), provision.GetUser(state.View, who.ID)
 	return personEntry{
 		Approver: entry, ID: who.ID, Roles: own, GroupRoles: signin.RolesOf(state.View, who) &^ own,
@@ -56,6 +54,14 @@ func readPerson(state *approvalapi.State, who *registry.Identity) (personEntry, 
 		Deactivated:      state.Active() >= level.SCIMLinks && registry.Deactivated(ledger.RegistryView(state.View), who, state.NextIndex()),
 		ProviderInactive: user != nil && !user.Active,
 	}, ok
+}
+
+// mentionPeople returns entries with only an ID and a name.
+func mentionPeople(state *approvalapi.State, ids []nhi.ID) (people []personEntry) {
+	for _, id := range ids {
+		people = append(people, personEntry{Approver: &cretov1.Approver{Id: id.String(), Name: state.Personal(id).Name}, ID: id})
+	}
+	return people
 }
 
 // Label returns the person's name, or their ID if it was erased.
@@ -180,6 +186,9 @@ type personView struct {
 	Rights peopleRights
 	Self   bool
 
+	Holders []personEntry // who else can have the person's credentials; with only an ID and a name
+	MailsTo string        // the address to which the reader's invitation would go, if it is mailed
+
 	Agents                 []personAgent // at most maxPersonAgents
 	AgentCount, LiveAgents int
 	Workloads              []personAgent // the live agents whose jobs run for the person; at most maxPersonAgents
@@ -212,6 +221,8 @@ func (c *Console) loadPerson(r *request) (view personView, err error) {
 			return errNotFound
 		}
 		view.Rights = peopleRightsOf(state, r.Roles)
+		view.Holders = mentionPeople(state, approver.Get(state.View, id).Holders)
+		view.MailsTo = invitee{id: id}.mailAddress(state, r.Human)
 		return nil
 	})
 	return view, err

@@ -60,7 +60,15 @@ func (c *Console) newPersonPage(r *request) error {
 	view := struct {
 		Rights      peopleRights
 		RoleChoices []roleChoice
-	}{rights, roleChoices(roles.SetOf(roles.Member))}
+		Mails       bool
+	}{Rights: rights, RoleChoices: roleChoices(roles.SetOf(roles.Member))}
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		view.Mails = mailsInvitations(state.View)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
 	return c.render(r, "person_new", page{Title: "Invite a person", Section: "people", Data: view})
 }
 
@@ -83,7 +91,7 @@ func (c *Console) addPerson(r *request) error {
 	} else if len(*person.Groups) > 0 || r.PostForm.Has("role") {
 		return failure(http.StatusForbidden, "A registrar cannot set roles or groups. Invite the person without them.")
 	}
-	return c.sendInvitation(r, person.Name, func(e approvers.Editor) (approvers.Invitation, error) {
+	return c.sendInvitation(r, newInvitee(person), func(e approvers.Editor) (approvers.Invitation, error) {
 		if err := c.checkPersonName(r, person.Name); err != nil {
 			return approvers.Invitation{}, err
 		}
@@ -101,33 +109,6 @@ func (c *Console) checkPersonName(r *request, name string) error {
 		return failure(http.StatusConflict, "The name %q is taken. Choose another name, or invite that person again from their page.", name)
 	}
 	return failure(http.StatusConflict, "The name %+q can be mistaken for %+q, which is taken. Choose another name.", name, taken.By.Name)
-}
-
-type invitationLinkView struct {
-	ID         nhi.ID
-	Name, Link string
-	Lasts      int64 // ns
-	NameTaken  bool  // an older identity has the same or a similar name
-}
-
-// sendInvitation commits an invitation and shows its link.
-func (c *Console) sendInvitation(r *request, name string, invite func(approvers.Editor) (approvers.Invitation, error)) error {
-	done, err := c.confirm(r, func(p *proposal) error {
-		invitation, err := invite(c.peopleEditor(r, p))
-		p.Result["id"], p.Result["name"], p.Result["link"] = invitation.Human.String(), name, invitation.Link
-		p.Secret = &secret{Name: "Invitation link", Value: invitation.Link, Note: "Anyone with this link can become " + name + ", so send it privately."}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	view := invitationLinkView{Name: done.Result["name"], Link: done.Result["link"], Lasts: int64(approvers.DefaultTTL)}
-	if view.ID, err = nhi.ParseID(done.Result["id"]); err != nil {
-		return err
-	}
-	// The name can be taken while the passkey prompt is open. Another error must not cost the link.
-	_, view.NameTaken = errors.AsType[*names.TakenError](names.CheckAvailable(r.Context(), c.cfg.Conn, r.Tenant, view.Name, view.ID))
-	return c.render(r, "person_new#invitation-link", page{Data: view})
 }
 
 // personDetails reads the fields email and groups, which has one group per line.
@@ -222,7 +203,7 @@ func (c *Console) invitePersonAgain(r *request, person personView) error {
 	if !person.Active() {
 		return failure(http.StatusConflict, "This person is %s and cannot be invited.", person.GetStatus())
 	}
-	return c.sendInvitation(r, person.Label(), func(e approvers.Editor) (approvers.Invitation, error) {
+	return c.sendInvitation(r, invitee{id: person.ID, name: person.Label()}, func(e approvers.Editor) (approvers.Invitation, error) {
 		return e.Invite(r.Context(), person.GetId(), approvers.Change{}, approvers.DefaultTTL)
 	})
 }

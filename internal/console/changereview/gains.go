@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi/registry"
+	oversight "github.com/creto-systems/creto/oversight/kind"
 )
 
 // gain says what the sender of an event gains, beyond the change itself. NAME stands for a field of
@@ -18,6 +19,8 @@ func gainOf(e *event) (_ gain, ok bool) {
 		return gain{"The sender gets an API key of NAME, and can use it until it expires.", "Agent"}, true
 	case *registry.RegisterBody:
 		return gain{"The sender chose the signing key of NAME, and can sign in its name.", "ID"}, len(b.Public) > 0
+	case *oversight.InviteBody:
+		return sharedInvitation, mailedTo(e) == ""
 	case *outbox.SetBody:
 		return gain{"The sender chose the secrets of the channel NAME. Whoever controls a channel sees approval requests, and can decide those that accept it.", "Name"}, true
 	}

@@ -54,6 +54,7 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 		return nil, err
 	}
 	r.Warnings = append(r.Warnings, reusedNameWarnings(state, events)...)
+	r.Warnings = append(r.Warnings, d.mailWarnings(events)...)
 	r.Unlisted = len(events) - len(r.Steps)
 
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)

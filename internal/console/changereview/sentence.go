@@ -42,6 +42,8 @@ func (d *describer) sentence(it *item) string {
 		if !b.Agent.IsZero() {
 			return strings.Replace(it.action, "the agent", "the agent "+d.name(b.Agent), 1)
 		}
+	case *oversight.InviteBody:
+		return it.action + " for " + d.name(b.Human) + mailClause(it.event)
 	case *ledger.RetentionBody:
 		var periods []string
 		for _, c := range b.Classes {

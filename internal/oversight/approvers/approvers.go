@@ -76,11 +76,13 @@ type Editor struct {
 	Conn   grpc.ClientConnInterface
 	Tenant nhi.ID
 	To     change.Submitter
+
+	Mailing *Mailing // nil if the caller passes invitations on
 }
 
 // SignedBy returns an editor that commits each event at once.
 func SignedBy(conn grpc.ClientConnInterface, signer *creto.Agent) Editor {
-	return Editor{conn, signer.Tenant(), change.SignedBy(signer)}
+	return Editor{Conn: conn, Tenant: signer.Tenant(), To: change.SignedBy(signer)}
 }
 
 // Submit submits a directory event.

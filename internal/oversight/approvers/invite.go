@@ -34,8 +34,8 @@ var ErrNoConsole = errors.New("the node has no console address; set console.url 
 // Invitation is a link with which a person sets up console access.
 type Invitation struct {
 	Human      nhi.ID
-	Link       string
-	Registered bool // the human is new
+	Link       string // empty if it is mailed
+	Registered bool   // the human is new
 }
 
 // Invite registers a human unless the name or ID is known, applies a change and replaces the
@@ -123,12 +123,23 @@ func (e Editor) consoleURL(ctx context.Context) (string, error) {
 	return first.GetConsoleUrl(), err
 }
 
-// issue replaces a human's invitation and returns its link.
-func (e Editor) issue(ctx context.Context, console string, human nhi.ID, ttl time.Duration) (string, error) {
-	secret := rand.Text()
+// issue replaces a human's invitation and returns its link, unless that is mailed.
+func (e Editor) issue(ctx context.Context, console string, human nhi.ID, ttl time.Duration) (link string, err error) {
+	var secret string
+	var addenda []nhi.Addendum
+	if e.Mailing == nil {
+		secret = rand.Text()
+		link = Link(console, e.Tenant, secret)
+	} else if secret, addenda, err = e.Mailing.prepare(e.Tenant, human); err != nil {
+		return "", err
+	}
+	return link, e.Submit(ctx, &kind.InviteBody{Human: human, Secret: sha256.Sum256([]byte(secret)), Duration: int64(ttl)}, addenda...)
+}
+
+// Link returns an invitation's link. The console's address ends in a slash.
+func Link(console string, tenant nhi.ID, secret string) string {
 	// Browsers send a fragment neither to the server nor in Referer.
-	link := console + "invitation#" + e.Tenant.String() + "." + secret
-	return link, e.Submit(ctx, &kind.InviteBody{Human: human, Secret: sha256.Sum256([]byte(secret)), Duration: int64(ttl)})
+	return console + "invitation#" + tenant.String() + "." + secret
 }
 
 func checkTTL(ttl time.Duration) error {

@@ -37,6 +37,7 @@ type notice struct {
 	details        []string // paragraphs after the summary
 	subject        string   // of a mail, if it is not the title; it can hold names
 	link           string   // of a mail, after the details
+	secret         string   // the part of the link that no error may repeat
 }
 
 type person struct {
@@ -80,7 +81,7 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 	switch m.Topic {
 	case outbox.KindTest:
 		n.title, n.summary = "Test message", "The notification channel "+d.Channel.Name+" works."
-	case topicControl, topicChange, topicPrices, topicBlocked: // describing these needs the channel's configuration
+	case topicControl, topicChange, topicPrices, topicBlocked, topicInvitation: // describing these needs the channel's configuration
 	case TopicThreshold:
 		if err := canon.Unmarshal(m.Data, &n.threshold); err != nil {
 			return nil, err

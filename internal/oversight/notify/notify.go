@@ -33,6 +33,8 @@ type Config struct {
 	Leading func() bool
 	// Origin is where browsers and providers reach the api listener, or "" if that is unknown.
 	Origin string
+	// Secret returns the cluster's secret, from which the console derives mailed invitations.
+	Secret func() []byte
 	// MayReadSettings reports whether the caller of an RPC may see addresses.
 	MayReadSettings func(context.Context) bool
 	Logger          *slog.Logger
@@ -109,6 +111,8 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 			unusable = n.describePrices(state, e, s.pageURL(d.Tenant, "/prices"))
 		} else if d.Message.Topic == topicBlocked {
 			unusable = n.describeBlocked(state, e, s.pageURL(d.Tenant, "/overview"))
+		} else if d.Message.Topic == topicInvitation {
+			unusable = n.describeInvitation(state, &s.cfg)
 		} else if n.threshold != nil {
 			n.people = n.thresholdRecipients(state, fixed)
 		} else if n.expiring != nil && !fixed {
@@ -136,7 +140,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 
 // onlyByMail reports whether a topic is for e-mail channels alone.
 func onlyByMail(topic string) bool {
-	return slices.Contains([]string{topicControl, topicChange, topicPrices, topicBlocked}, topic)
+	return slices.Contains([]string{topicControl, topicChange, topicPrices, topicBlocked, topicInvitation}, topic)
 }
 
 // pageURL returns the address of a tenant's page in the console, or only its path if the origin is unknown.
@@ -153,7 +157,7 @@ func redact(err error, e *endpoint, n *notice) error {
 	if classified, ok := errors.AsType[*outbox.SendError](err); ok {
 		out = *classified
 	}
-	private := e.Secrets.All()
+	private := append(e.Secrets.All(), n.secret)
 	for _, r := range e.recipients(n) {
 		private = append(private, r.address)
 	}

@@ -111,6 +111,4 @@ func queueMail(v ledger.View, at int64, m outbox.Message) []ledger.Write {
 	return outbox.Queue(v, at, m, outbox.Routing{Accepts: func(t string) bool { return t == channel.Email }})
 }
 
-func hasMailChannel(v ledger.View) bool {
-	return slices.ContainsFunc(outbox.Channels(v), func(c outbox.Channel) bool { return c.Type == channel.Email })
-}
+func hasMailChannel(v ledger.View) bool { return len(MailChannels(v)) > 0 }

@@ -96,7 +96,7 @@ func killSwitched(v ledger.View, members []nhi.ID) bool {
 
 // Kinds returns every kind of event that a server knows beside the ledger's own.
 func (d *Domains) Kinds() []ledger.Kind {
-	kinds := slices.Concat(d.endingRequests(d.Meter.Kinds()), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), withKillSwitch(d.Oversight.Kinds()), d.Sandbox.Kinds(), d.Messaging.Kinds())
+	kinds := slices.Concat(d.endingRequests(d.Meter.Kinds()), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), withKillSwitch(notify.MailInvitations(d.Oversight.Kinds())), d.Sandbox.Kinds(), d.Messaging.Kinds())
 	people := d.endingRequests(slices.Concat(signin.Kinds(d.Meter), provision.Kinds(d.Meter)))
 	return slices.Concat(d.Outbox.Wrap(withRuns(withTopics(kinds))), d.Outbox.Wrap(expiry.EventKinds()), d.Outbox.Kinds(), update.Kinds(), d.Outbox.Wrap(people), consent.Kinds(), workload.Kinds(), subaccount.Kinds(), gap.Kinds(), d.Outbox.Wrap(notify.AnnounceWaiting(notify.AnnounceChanges(counter.Kinds()))), setuprun.Kinds(), d.Outbox.Wrap(withTwoAdmins(request.Kinds(notify.AnnounceRequest))), sandboxtoken.Kinds(d.Sandbox))
 }
