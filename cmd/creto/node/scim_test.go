@@ -159,9 +159,10 @@ func (a *scimAccount) Claims(_ []string, claims *mockoidc.IDTokenClaims) (jwt.Cl
 	return struct {
 		*mockoidc.IDTokenClaims
 		Name      string   `json:"preferred_username"`
+		Email     string   `json:"email,omitempty"`
 		Groups    []string `json:"groups,omitempty"`
 		HasGroups bool     `json:"hasgroups,omitempty"`
-	}{claims, a.PreferredUsername, a.Groups, a.overage}, nil
+	}{claims, a.PreferredUsername, a.Email, a.Groups, a.overage}, nil
 }
 
 type scimLogin struct {

@@ -37,6 +37,7 @@ type signInTest struct {
 func newSignInTest(t *testing.T, nodes int, provider *datadir.OIDCConfig) *signInTest {
 	c := startDev(t, DevConfig{Nodes: nodes, production: true, edit: func(_ int, c *datadir.Config, o *Options) {
 		c.Console.URL = "https://" + consoleHost
+		c.Channels.AllowNetworks = []string{"127.0.0.1/32"} // for the test's mail server
 		if provider != nil {
 			provider.Tenant = o.dev.Tenant
 			c.Console.OIDC = []datadir.OIDCConfig{*provider}
@@ -216,7 +217,7 @@ func TestConsoleOIDC(t *testing.T) {
 		Issuer: provider.Issuer(), ClientID: provider.ClientID, ClientSecretFile: secretFile, Scopes: []string{"email", "groups"},
 	})
 	user := func(subject string, groups ...string) *providerUser {
-		return &providerUser{MockUser: mockoidc.MockUser{Subject: subject, Email: "ada@example.org", EmailVerified: true, Groups: groups}}
+		return &providerUser{MockUser: mockoidc.MockUser{Subject: subject, Email: subject + "@example.org", EmailVerified: true, Groups: groups}}
 	}
 	// authorize signs in at the provider and returns the callback URL.
 	authorize := func(b *browser, at string, u *providerUser) string {

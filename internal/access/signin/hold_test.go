@@ -35,3 +35,30 @@ func TestHeldPersonGetsNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestExistingPersonIsHeldOnlyIfAJoinCanEndIt(t *testing.T) {
+	bob := nhi.ID{7}
+	hold := func(human nhi.ID, subject byte, match nhi.ID) *kind.PersonBody {
+		return &kind.PersonBody{Human: human, Subject: nhi.Digest{subject}, Matches: []nhi.ID{match}}
+	}
+	isHeld := func(w *world) (held bool) {
+		w.WithView(w.Tenant, func(v ledger.View) { held = approver.Held(v, ada) })
+		return held
+	}
+	old := newWorldAt(t, level.V7)
+	old.Accepted(old.byNode(hold(ada, 1, bob)))
+	if isHeld(old) {
+		t.Error("an existing person is held below level 8")
+	}
+
+	w := newWorldAt(t, level.OneVote)
+	w.Want(verify.OutcomeConflict, w.byNode(hold(ada, 1, bob))) // who is not linked
+	w.Want(verify.OutcomeConflict, w.byNode(hold(ada, 1, ada)))
+	w.Accepted(w.byNode(&kind.PersonBody{Human: bob, Subject: nhi.Digest{2}, Rule: "engineering"}))
+	w.Accepted(w.byNode(hold(ada, 1, bob)))
+	if !isHeld(w) {
+		t.Error("the person is not held")
+	}
+	w.Want(verify.OutcomeUnauthorized, w.byNode(w.tokenBody()))
+	w.Want(verify.OutcomeConflict, w.byNode(hold(bob, 2, ada)))
+}
