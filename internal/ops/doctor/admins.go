@@ -4,7 +4,7 @@ import "github.com/creto-systems/creto/internal/oversight/peoplecheck"
 
 // checkAdmins warns if the rule of two admins is on, but no two admins can confirm a change.
 func (r *Report) checkAdmins(p peoplecheck.Result) {
-	const fix = "reinstate an admin or add another with `creto setup --emergency REASON`, which needs the recovery file, " +
+	const fix = "list another person under `admins` in creto.yaml, run `creto setup creto.yaml --emergency REASON` with the recovery file, " +
 		"and have them add a passkey; keep three admins"
 	switch c := r.check("admins", "", Node{}); {
 	case !p.TwoAdmins:
