@@ -31,14 +31,23 @@ func (r *requestRow) barredPeople() []nhi.ID {
 
 // isNewOwner reports whether an agent in the request's chain was handed over to a person after the request.
 func (r *requestRow) isNewOwner(v ledger.View, person nhi.ID) bool {
+	return handedOver(v, r.Members, r.Created, person)
+}
+
+// IsNewOwner reports whether a person cannot decide the request, because its agent has since become theirs.
+func (a *Approval) IsNewOwner(v ledger.View, person nhi.ID) bool {
+	return handedOver(v, a.Members, a.Created, person)
+}
+
+func handedOver(v ledger.View, members []nhi.ID, since int64, person nhi.ID) bool {
 	if v.Active() < level.OneVote {
 		return false
 	}
 	identities := ledger.RegistryView(v)
-	for _, member := range r.Members {
+	for _, member := range members {
 		for _, id := range registry.NewestLinksTo(identities, member, maxOwnerLinks) {
 			record, err := registry.ResolveLink(identities, id, v.NextIndex())
-			if err != nil || record.Time < r.Created {
+			if err != nil || record.Time < since {
 				break
 			}
 			if record.Link.Parent.IsZero() && samePerson(v, person, record.Link.Issuer) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
@@ -30,7 +29,7 @@ func barOf(v ledger.View, a *oversight.Approval, person nhi.ID) string {
 		return "You " + kind.CausePhrase(a.Causes[caused].Role) + ", so another person must decide."
 	case isBehind(v, a, person):
 		return "One person could hold both your credentials and those of somebody behind this request, " + sharedLink + ". Another person must decide."
-	case becameOwner(v, a, person):
+	case a.IsNewOwner(v, person):
 		return "You have become the agent's owner since this request, so another person must decide."
 	}
 	return ""
@@ -39,26 +38,6 @@ func barOf(v ledger.View, a *oversight.Approval, person nhi.ID) string {
 // isBehind reports whether a person can act as somebody who is in a request's delegation chain or caused it.
 func isBehind(v ledger.View, a *oversight.Approval, person nhi.ID) bool {
 	return approver.SameHuman(v, person, a.Members...) || a.BarredBecause(v, person) != ""
-}
-
-// becameOwner reports whether an agent of a request was handed over to a person after the request.
-func becameOwner(v ledger.View, a *oversight.Approval, person nhi.ID) bool {
-	if v.Active() < level.OneVote {
-		return false
-	}
-	identities := ledger.RegistryView(v)
-	for _, member := range a.Members {
-		for _, id := range registry.NewestLinksTo(identities, member, maxOwnerLinks) {
-			record, err := registry.ResolveLink(identities, id, v.NextIndex())
-			if err != nil || record.Time < a.Created {
-				break
-			}
-			if record.Link.Parent.IsZero() && approver.SameHuman(v, person, record.Link.Issuer) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // rivalOf explains which other identity has cast a person's one vote, or returns "".

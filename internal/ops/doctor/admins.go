@@ -1,13 +1,13 @@
 package doctor
 
-import "github.com/creto-systems/creto/internal/oversight/peoplecheck"
+import cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 
 // checkAdmins warns if the rule of two admins is on, but no two admins can confirm a change.
-func (r *Report) checkAdmins(p peoplecheck.Result) {
+func (r *Report) checkAdmins(p *cretov1.PeopleCheck) {
 	const fix = "list another person under `admins` in creto.yaml, run `creto setup creto.yaml --emergency REASON` with the recovery file, " +
 		"and have them add a passkey; keep three admins"
 	switch c := r.check("admins", "", Node{}); {
-	case !p.TwoAdmins:
+	case !p.GetTwoAdmins():
 	case p.Together:
 		c.ok("protected changes need two admins, and %d admins have a passkey", p.Admins)
 	case p.Admins < 2:

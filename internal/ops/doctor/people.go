@@ -58,13 +58,13 @@ func (r *Report) checkPeople(t *Tenant) {
 		}
 		earlier.Add(id, p.GetName(), p.GetEmail())
 	}
-	shared := slices.DeleteFunc(slices.Clone(t.Check.Pairs), func(p [2]nhi.ID) bool { return reported[[2]string{p[0].String(), p[1].String()}] })
+	shared := slices.DeleteFunc(slices.Clone(t.Check.GetPairs()), func(p *cretov1.PeoplePair) bool { return reported[[2]string{p.First, p.Second}] })
 	for _, pair := range shared[:min(len(shared), maxNamed)] {
-		a, b := pair[0].String(), pair[1].String()
+		a, b := pair.First, pair.Second
 		c.addedIn(level.V8).warn(joinFix(a, b), "%.64q (%s) and %.64q (%s) have the same e-mail address, but count as two people",
 			byID[a].GetName(), a, byID[b].GetName(), b)
 	}
-	if len(shared) > maxNamed || t.Check.MorePairs {
+	if len(shared) > maxNamed || t.Check.GetMorePairs() {
 		c.addedIn(level.V8).warn(fixMorePairs, "more pairs of people have the same e-mail address")
 	}
 	switch {

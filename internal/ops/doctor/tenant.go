@@ -17,7 +17,6 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
-	"github.com/creto-systems/creto/internal/oversight/peoplecheck"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -32,7 +31,7 @@ type Tenant struct {
 	Names      map[nhi.ID]string // those that the caller may read
 	Unresolved []*cretov1.OpenCall
 	People     []*cretov1.Approver
-	Check      peoplecheck.Result // of the people
+	Check      *cretov1.PeopleCheck // nil from an older node
 	Pools      []*cretov1.SandboxPool
 	// Err is why the tenant could not be read. The others say the same of its parts.
 	Err, CallsErr, PeopleErr, PoolsErr error
@@ -46,7 +45,8 @@ func SurveyTenant(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi
 	}
 	t.People, t.PeopleErr = approvers.List(ctx, conn, tenant)
 	if t.PeopleErr == nil {
-		t.Check, t.PeopleErr = peoplecheck.Fetch(ctx, conn, tenant)
+		checked, err := cretov1.NewApprovalServiceClient(conn).ListApprovers(ctx, &cretov1.ListApproversRequest{Tenant: tenant[:], Check: true})
+		t.Check, t.PeopleErr = checked.GetCheck(), err
 	}
 	pools, err := cretov1.NewSandboxSessionServiceClient(conn).ListSandboxTemplates(ctx, &cretov1.ListSandboxTemplatesRequest{Tenant: tenant[:]})
 	t.Pools, t.PoolsErr = pools.GetPools(), err

@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/provision"
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/oversight/peoplecheck"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -48,10 +47,8 @@ func (s *Service) ListApprovers(ctx context.Context, req *cretov1.ListApproversR
 			resp.Approvers = append(resp.Approvers, one)
 			return nil
 		}
-		if peoplecheck.Asked(ctx) {
-			if err := checkPeople(s, roster).Send(ctx); err != nil {
-				return err
-			}
+		if req.GetCheck() {
+			resp.Check = checkPeople(s, roster)
 		}
 		page := roster.After(after)
 		page = page[:min(len(page), pageSize)]

@@ -4,17 +4,19 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/oversight/peoplecheck"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// checkPeople answers peoplecheck.Fetch.
-func checkPeople(s *State, roster names.Roster) peoplecheck.Result {
-	var r peoplecheck.Result
+const maxCheckedPairs = 100
+
+// checkPeople finds what `creto doctor` cannot see in the directory's entries.
+func checkPeople(s *State, roster names.Roster) *cretov1.PeopleCheck {
+	r := new(cretov1.PeopleCheck)
 	r.Pairs, r.MorePairs = sharedAddresses(s.View, roster)
 	if r.TwoAdmins = ledger.TwoAdmins(s.View); !r.TwoAdmins {
 		return r
@@ -22,7 +24,7 @@ func checkPeople(s *State, roster names.Roster) peoplecheck.Result {
 	admins := slices.DeleteFunc(s.PeopleWith(roles.TenantAdmin), func(id nhi.ID) bool {
 		return !approver.Active(s.View, id) || len(approver.Get(s.View, id).Passkeys) == 0
 	})
-	r.Admins = len(admins)
+	r.Admins = uint32(len(admins))
 	r.Together = slices.ContainsFunc(admins, func(first nhi.ID) bool {
 		return slices.ContainsFunc(admins, func(second nhi.ID) bool { return !approver.SameHuman(s.View, first, second) })
 	})
@@ -30,7 +32,7 @@ func checkPeople(s *State, roster names.Roster) peoplecheck.Result {
 }
 
 // sharedAddresses returns the first pairs of people with the same address whom no admin has resolved.
-func sharedAddresses(v ledger.View, roster names.Roster) (pairs [][2]nhi.ID, more bool) {
+func sharedAddresses(v ledger.View, roster names.Roster) (pairs []*cretov1.PeoplePair, more bool) {
 	var earlier names.AddressBook
 	for _, p := range roster.ByName {
 		if p.Ended || len(p.Person.GetHeldFor()) > 0 {
@@ -40,10 +42,10 @@ func sharedAddresses(v ledger.View, roster names.Roster) (pairs [][2]nhi.ID, mor
 			if registry.SamePerson(ledger.RegistryView(v), p.ID, other) || slices.Contains(p.Person.GetDifferentFrom(), other.String()) {
 				continue
 			}
-			if len(pairs) == peoplecheck.MaxPairs {
+			if len(pairs) == maxCheckedPairs {
 				return pairs, true
 			}
-			pairs = append(pairs, [2]nhi.ID{other, p.ID})
+			pairs = append(pairs, &cretov1.PeoplePair{First: other.String(), Second: p.ID.String()})
 		}
 		earlier.Add(p.ID, p.Addresses...)
 	}

@@ -2412,6 +2412,8 @@ type ListApproversRequest struct {
 	// Return only this human.
 	Human  []byte `protobuf:"bytes,2,opt,name=human,proto3" json:"human,omitempty"`
 	Cursor string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Also check all people, unless human is set.
+	Check bool `protobuf:"varint,4,opt,name=check,proto3" json:"check,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	// Alternative to human: the ID as printed by the CLI.
@@ -2471,6 +2473,13 @@ func (x *ListApproversRequest) GetCursor() string {
 	return ""
 }
 
+func (x *ListApproversRequest) GetCheck() bool {
+	if x != nil {
+		return x.Check
+	}
+	return false
+}
+
 func (x *ListApproversRequest) GetTenantText() string {
 	if x != nil {
 		return x.TenantText
@@ -2492,7 +2501,9 @@ type ListApproversResponse struct {
 	NextCursor string      `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
 	Read       *ReadInfo   `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	// The console's address, ending in /console/. Empty if the node has none configured.
-	ConsoleUrl    string `protobuf:"bytes,4,opt,name=console_url,json=consoleUrl,proto3" json:"console_url,omitempty"`
+	ConsoleUrl string `protobuf:"bytes,4,opt,name=console_url,json=consoleUrl,proto3" json:"console_url,omitempty"`
+	// Only on request. Release 0.7 omits it.
+	Check         *PeopleCheck `protobuf:"bytes,5,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2555,6 +2566,147 @@ func (x *ListApproversResponse) GetConsoleUrl() string {
 	return ""
 }
 
+func (x *ListApproversResponse) GetCheck() *PeopleCheck {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
+// PeopleCheck has what the directory's entries do not show.
+type PeopleCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The first 100 pairs who have the same e-mail address, but are not revoked, held, joined or declared different.
+	Pairs     []*PeoplePair `protobuf:"bytes,1,rep,name=pairs,proto3" json:"pairs,omitempty"`
+	MorePairs bool          `protobuf:"varint,2,opt,name=more_pairs,json=morePairs,proto3" json:"more_pairs,omitempty"`
+	// The rule of two admins is on. The other fields are set only then.
+	TwoAdmins bool `protobuf:"varint,3,opt,name=two_admins,json=twoAdmins,proto3" json:"two_admins,omitempty"`
+	// How many admins are active and have a passkey.
+	Admins uint32 `protobuf:"varint,4,opt,name=admins,proto3" json:"admins,omitempty"`
+	// Two of those can confirm a change together.
+	Together      bool `protobuf:"varint,5,opt,name=together,proto3" json:"together,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeopleCheck) Reset() {
+	*x = PeopleCheck{}
+	mi := &file_creto_v1_approval_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeopleCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeopleCheck) ProtoMessage() {}
+
+func (x *PeopleCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_approval_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeopleCheck.ProtoReflect.Descriptor instead.
+func (*PeopleCheck) Descriptor() ([]byte, []int) {
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *PeopleCheck) GetPairs() []*PeoplePair {
+	if x != nil {
+		return x.Pairs
+	}
+	return nil
+}
+
+func (x *PeopleCheck) GetMorePairs() bool {
+	if x != nil {
+		return x.MorePairs
+	}
+	return false
+}
+
+func (x *PeopleCheck) GetTwoAdmins() bool {
+	if x != nil {
+		return x.TwoAdmins
+	}
+	return false
+}
+
+func (x *PeopleCheck) GetAdmins() uint32 {
+	if x != nil {
+		return x.Admins
+	}
+	return 0
+}
+
+func (x *PeopleCheck) GetTogether() bool {
+	if x != nil {
+		return x.Together
+	}
+	return false
+}
+
+// PeoplePair has the IDs of two people.
+type PeoplePair struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         string                 `protobuf:"bytes,1,opt,name=first,proto3" json:"first,omitempty"`
+	Second        string                 `protobuf:"bytes,2,opt,name=second,proto3" json:"second,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeoplePair) Reset() {
+	*x = PeoplePair{}
+	mi := &file_creto_v1_approval_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeoplePair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeoplePair) ProtoMessage() {}
+
+func (x *PeoplePair) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_approval_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeoplePair.ProtoReflect.Descriptor instead.
+func (*PeoplePair) Descriptor() ([]byte, []int) {
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *PeoplePair) GetFirst() string {
+	if x != nil {
+		return x.First
+	}
+	return ""
+}
+
+func (x *PeoplePair) GetSecond() string {
+	if x != nil {
+		return x.Second
+	}
+	return ""
+}
+
 type Approver struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2590,7 +2742,7 @@ type Approver struct {
 
 func (x *Approver) Reset() {
 	*x = Approver{}
-	mi := &file_creto_v1_approval_proto_msgTypes[28]
+	mi := &file_creto_v1_approval_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2754,7 @@ func (x *Approver) String() string {
 func (*Approver) ProtoMessage() {}
 
 func (x *Approver) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[28]
+	mi := &file_creto_v1_approval_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2767,7 @@ func (x *Approver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Approver.ProtoReflect.Descriptor instead.
 func (*Approver) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{28}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Approver) GetId() string {
@@ -2743,7 +2895,7 @@ type PasskeyInfo struct {
 
 func (x *PasskeyInfo) Reset() {
 	*x = PasskeyInfo{}
-	mi := &file_creto_v1_approval_proto_msgTypes[29]
+	mi := &file_creto_v1_approval_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +2907,7 @@ func (x *PasskeyInfo) String() string {
 func (*PasskeyInfo) ProtoMessage() {}
 
 func (x *PasskeyInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_approval_proto_msgTypes[29]
+	mi := &file_creto_v1_approval_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +2920,7 @@ func (x *PasskeyInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PasskeyInfo.ProtoReflect.Descriptor instead.
 func (*PasskeyInfo) Descriptor() ([]byte, []int) {
-	return file_creto_v1_approval_proto_rawDescGZIP(), []int{29}
+	return file_creto_v1_approval_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PasskeyInfo) GetIndex() uint64 {
@@ -3051,22 +3203,36 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"ends_at_ns\x18\v \x01(\x03R\bendsAtNs\x12$\n" +
 	"\x0erestored_to_ns\x18\f \x01(\x03R\frestoredToNs\x12\x16\n" +
 	"\x06always\x18\r \x01(\bR\x06always\x12\x18\n" +
-	"\acommand\x18\x0e \x01(\tR\acommand\"\xc9\x01\n" +
+	"\acommand\x18\x0e \x01(\tR\acommand\"\xdf\x01\n" +
 	"\x14ListApproversRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05human\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05human\x12\x1f\n" +
-	"\x06cursor\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06cursor\x12(\n" +
+	"\x06cursor\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06cursor\x12\x14\n" +
+	"\x05check\x18\x04 \x01(\bR\x05check\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12&\n" +
 	"\n" +
-	"human_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\thumanText\"\xb3\x01\n" +
+	"human_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\thumanText\"\xe0\x01\n" +
 	"\x15ListApproversResponse\x120\n" +
 	"\tapprovers\x18\x01 \x03(\v2\x12.creto.v1.ApproverR\tapprovers\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
 	"nextCursor\x12&\n" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\x1f\n" +
 	"\vconsole_url\x18\x04 \x01(\tR\n" +
-	"consoleUrl\"\xf2\x03\n" +
+	"consoleUrl\x12+\n" +
+	"\x05check\x18\x05 \x01(\v2\x15.creto.v1.PeopleCheckR\x05check\"\xab\x01\n" +
+	"\vPeopleCheck\x12*\n" +
+	"\x05pairs\x18\x01 \x03(\v2\x14.creto.v1.PeoplePairR\x05pairs\x12\x1d\n" +
+	"\n" +
+	"more_pairs\x18\x02 \x01(\bR\tmorePairs\x12\x1d\n" +
+	"\n" +
+	"two_admins\x18\x03 \x01(\bR\ttwoAdmins\x12\x16\n" +
+	"\x06admins\x18\x04 \x01(\rR\x06admins\x12\x1a\n" +
+	"\btogether\x18\x05 \x01(\bR\btogether\":\n" +
+	"\n" +
+	"PeoplePair\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\tR\x05first\x12\x16\n" +
+	"\x06second\x18\x02 \x01(\tR\x06second\"\xf2\x03\n" +
 	"\bApprover\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3115,7 +3281,7 @@ func file_creto_v1_approval_proto_rawDescGZIP() []byte {
 	return file_creto_v1_approval_proto_rawDescData
 }
 
-var file_creto_v1_approval_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_creto_v1_approval_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_creto_v1_approval_proto_goTypes = []any{
 	(*ApprovalAction)(nil),            // 0: creto.v1.ApprovalAction
 	(*ApprovalReservation)(nil),       // 1: creto.v1.ApprovalReservation
@@ -3145,22 +3311,24 @@ var file_creto_v1_approval_proto_goTypes = []any{
 	(*StandingGrant)(nil),             // 25: creto.v1.StandingGrant
 	(*ListApproversRequest)(nil),      // 26: creto.v1.ListApproversRequest
 	(*ListApproversResponse)(nil),     // 27: creto.v1.ListApproversResponse
-	(*Approver)(nil),                  // 28: creto.v1.Approver
-	(*PasskeyInfo)(nil),               // 29: creto.v1.PasskeyInfo
-	nil,                               // 30: creto.v1.ApprovalDetail.NamesEntry
-	nil,                               // 31: creto.v1.GetControlsResponse.NamesEntry
-	(*Approval)(nil),                  // 32: creto.v1.Approval
-	(*RunTask)(nil),                   // 33: creto.v1.RunTask
-	(*ReadInfo)(nil),                  // 34: creto.v1.ReadInfo
+	(*PeopleCheck)(nil),               // 28: creto.v1.PeopleCheck
+	(*PeoplePair)(nil),                // 29: creto.v1.PeoplePair
+	(*Approver)(nil),                  // 30: creto.v1.Approver
+	(*PasskeyInfo)(nil),               // 31: creto.v1.PasskeyInfo
+	nil,                               // 32: creto.v1.ApprovalDetail.NamesEntry
+	nil,                               // 33: creto.v1.GetControlsResponse.NamesEntry
+	(*Approval)(nil),                  // 34: creto.v1.Approval
+	(*RunTask)(nil),                   // 35: creto.v1.RunTask
+	(*ReadInfo)(nil),                  // 36: creto.v1.ReadInfo
 }
 var file_creto_v1_approval_proto_depIdxs = []int32{
 	0,  // 0: creto.v1.RequestApprovalRequest.action:type_name -> creto.v1.ApprovalAction
 	1,  // 1: creto.v1.RequestApprovalRequest.reserve:type_name -> creto.v1.ApprovalReservation
 	4,  // 2: creto.v1.RequestApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
 	15, // 3: creto.v1.RequestApprovalResponse.claim:type_name -> creto.v1.ClaimApprovalResponse
-	32, // 4: creto.v1.ApprovalDetail.approval:type_name -> creto.v1.Approval
+	34, // 4: creto.v1.ApprovalDetail.approval:type_name -> creto.v1.Approval
 	0,  // 5: creto.v1.ApprovalDetail.action:type_name -> creto.v1.ApprovalAction
-	30, // 6: creto.v1.ApprovalDetail.names:type_name -> creto.v1.ApprovalDetail.NamesEntry
+	32, // 6: creto.v1.ApprovalDetail.names:type_name -> creto.v1.ApprovalDetail.NamesEntry
 	8,  // 7: creto.v1.ApprovalDetail.rules:type_name -> creto.v1.PolicyRule
 	9,  // 8: creto.v1.ApprovalDetail.votes:type_name -> creto.v1.VoteDetail
 	10, // 9: creto.v1.ApprovalDetail.comments:type_name -> creto.v1.ApprovalComment
@@ -3169,38 +3337,40 @@ var file_creto_v1_approval_proto_depIdxs = []int32{
 	7,  // 12: creto.v1.ApprovalDetail.restores:type_name -> creto.v1.ApprovalRestore
 	6,  // 13: creto.v1.ApprovalDetail.early_escalations:type_name -> creto.v1.EarlyEscalation
 	5,  // 14: creto.v1.ApprovalDetail.causes:type_name -> creto.v1.RequestCause
-	33, // 15: creto.v1.ApprovalDetail.run_task:type_name -> creto.v1.RunTask
+	35, // 15: creto.v1.ApprovalDetail.run_task:type_name -> creto.v1.RunTask
 	4,  // 16: creto.v1.DescribeApprovalResponse.detail:type_name -> creto.v1.ApprovalDetail
-	34, // 17: creto.v1.DescribeApprovalResponse.read:type_name -> creto.v1.ReadInfo
+	36, // 17: creto.v1.DescribeApprovalResponse.read:type_name -> creto.v1.ReadInfo
 	0,  // 18: creto.v1.ClaimApprovalRequest.action:type_name -> creto.v1.ApprovalAction
 	24, // 19: creto.v1.GetControlsResponse.kill_switches:type_name -> creto.v1.KillSwitch
 	25, // 20: creto.v1.GetControlsResponse.standing_grants:type_name -> creto.v1.StandingGrant
-	31, // 21: creto.v1.GetControlsResponse.names:type_name -> creto.v1.GetControlsResponse.NamesEntry
-	34, // 22: creto.v1.GetControlsResponse.read:type_name -> creto.v1.ReadInfo
-	28, // 23: creto.v1.ListApproversResponse.approvers:type_name -> creto.v1.Approver
-	34, // 24: creto.v1.ListApproversResponse.read:type_name -> creto.v1.ReadInfo
-	29, // 25: creto.v1.Approver.passkeys:type_name -> creto.v1.PasskeyInfo
-	2,  // 26: creto.v1.ApprovalService.RequestApproval:input_type -> creto.v1.RequestApprovalRequest
-	12, // 27: creto.v1.ApprovalService.DescribeApproval:input_type -> creto.v1.DescribeApprovalRequest
-	14, // 28: creto.v1.ApprovalService.ClaimApproval:input_type -> creto.v1.ClaimApprovalRequest
-	16, // 29: creto.v1.ApprovalService.ReportApproval:input_type -> creto.v1.ReportApprovalRequest
-	18, // 30: creto.v1.ApprovalService.CancelApproval:input_type -> creto.v1.CancelApprovalRequest
-	20, // 31: creto.v1.ApprovalService.CommentOnApproval:input_type -> creto.v1.CommentOnApprovalRequest
-	22, // 32: creto.v1.ApprovalService.GetControls:input_type -> creto.v1.GetControlsRequest
-	26, // 33: creto.v1.ApprovalService.ListApprovers:input_type -> creto.v1.ListApproversRequest
-	3,  // 34: creto.v1.ApprovalService.RequestApproval:output_type -> creto.v1.RequestApprovalResponse
-	13, // 35: creto.v1.ApprovalService.DescribeApproval:output_type -> creto.v1.DescribeApprovalResponse
-	15, // 36: creto.v1.ApprovalService.ClaimApproval:output_type -> creto.v1.ClaimApprovalResponse
-	17, // 37: creto.v1.ApprovalService.ReportApproval:output_type -> creto.v1.ReportApprovalResponse
-	19, // 38: creto.v1.ApprovalService.CancelApproval:output_type -> creto.v1.CancelApprovalResponse
-	21, // 39: creto.v1.ApprovalService.CommentOnApproval:output_type -> creto.v1.CommentOnApprovalResponse
-	23, // 40: creto.v1.ApprovalService.GetControls:output_type -> creto.v1.GetControlsResponse
-	27, // 41: creto.v1.ApprovalService.ListApprovers:output_type -> creto.v1.ListApproversResponse
-	34, // [34:42] is the sub-list for method output_type
-	26, // [26:34] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	33, // 21: creto.v1.GetControlsResponse.names:type_name -> creto.v1.GetControlsResponse.NamesEntry
+	36, // 22: creto.v1.GetControlsResponse.read:type_name -> creto.v1.ReadInfo
+	30, // 23: creto.v1.ListApproversResponse.approvers:type_name -> creto.v1.Approver
+	36, // 24: creto.v1.ListApproversResponse.read:type_name -> creto.v1.ReadInfo
+	28, // 25: creto.v1.ListApproversResponse.check:type_name -> creto.v1.PeopleCheck
+	29, // 26: creto.v1.PeopleCheck.pairs:type_name -> creto.v1.PeoplePair
+	31, // 27: creto.v1.Approver.passkeys:type_name -> creto.v1.PasskeyInfo
+	2,  // 28: creto.v1.ApprovalService.RequestApproval:input_type -> creto.v1.RequestApprovalRequest
+	12, // 29: creto.v1.ApprovalService.DescribeApproval:input_type -> creto.v1.DescribeApprovalRequest
+	14, // 30: creto.v1.ApprovalService.ClaimApproval:input_type -> creto.v1.ClaimApprovalRequest
+	16, // 31: creto.v1.ApprovalService.ReportApproval:input_type -> creto.v1.ReportApprovalRequest
+	18, // 32: creto.v1.ApprovalService.CancelApproval:input_type -> creto.v1.CancelApprovalRequest
+	20, // 33: creto.v1.ApprovalService.CommentOnApproval:input_type -> creto.v1.CommentOnApprovalRequest
+	22, // 34: creto.v1.ApprovalService.GetControls:input_type -> creto.v1.GetControlsRequest
+	26, // 35: creto.v1.ApprovalService.ListApprovers:input_type -> creto.v1.ListApproversRequest
+	3,  // 36: creto.v1.ApprovalService.RequestApproval:output_type -> creto.v1.RequestApprovalResponse
+	13, // 37: creto.v1.ApprovalService.DescribeApproval:output_type -> creto.v1.DescribeApprovalResponse
+	15, // 38: creto.v1.ApprovalService.ClaimApproval:output_type -> creto.v1.ClaimApprovalResponse
+	17, // 39: creto.v1.ApprovalService.ReportApproval:output_type -> creto.v1.ReportApprovalResponse
+	19, // 40: creto.v1.ApprovalService.CancelApproval:output_type -> creto.v1.CancelApprovalResponse
+	21, // 41: creto.v1.ApprovalService.CommentOnApproval:output_type -> creto.v1.CommentOnApprovalResponse
+	23, // 42: creto.v1.ApprovalService.GetControls:output_type -> creto.v1.GetControlsResponse
+	27, // 43: creto.v1.ApprovalService.ListApprovers:output_type -> creto.v1.ListApproversResponse
+	36, // [36:44] is the sub-list for method output_type
+	28, // [28:36] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_approval_proto_init() }
@@ -3217,7 +3387,7 @@ func file_creto_v1_approval_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_approval_proto_rawDesc), len(file_creto_v1_approval_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
