@@ -53,6 +53,8 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 			once(s.Print, line)
 		}
 	}
+	invite := s.Invite
+	s.Invite = "" // a run's second plan must not end the first one's invitation
 	return tenant.NewPlan(ctx, tenant.Config{
 		File: s.File, Recovery: &s.recovery.Data, Prices: s.prices, Cluster: s.hosts.ClientOptions(leader.Addr), Turn: s.turn,
 		Print:      func(line string) { once(s.Print, line) },
@@ -62,6 +64,8 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		Ask:        s.Offer,
 		TrustNames: s.TrustNames,
 		Login:      s.Login,
+		Emergency:  s.Emergency,
+		Invite:     invite,
 	})
 }
 

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/tenant"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/ledger"
@@ -67,11 +69,31 @@ func (s rotation) rotateKey(ctx context.Context, l *leaderConn, key keyfile.Key)
 	if err != nil {
 		return err
 	}
-	if err := l.submit(ctx, signer, registry.KindRotate, body); err != nil {
+	agent, err := l.agentOf(signer)
+	if err != nil {
+		return err
+	}
+	if err := s.declareException(ctx, l, agent); err != nil {
+		return err
+	}
+	if err := change.Submit(ctx, change.SignedBy(agent), registry.KindRotate, nhi.ID{}, body); err != nil {
 		return err
 	}
 	s.Log("Replaced the %s.", strings.Replace(key.String(), "service", "gateway", 1))
 	return nil
+}
+
+// declareException gives the reason for replacing a tenant's key under the rule of two admins. No
+// passkey can confirm that change, so it needs no --emergency.
+func (s rotation) declareException(ctx context.Context, l *leaderConn, signer *creto.Agent) error {
+	if signer.Tenant().IsZero() {
+		return nil
+	}
+	declared, err := tenant.DeclareException(ctx, l.client, signer, cmp.Or(s.Emergency, "creto setup replaces the keys of the recovery file"))
+	if declared && err == nil {
+		s.Log("Only the authority's key can replace the next key, so the control record lists that as an exception to the rule of two admins.")
+	}
+	return err
 }
 
 // keyID returns nil for a damaged key.
@@ -84,13 +106,18 @@ func keyID(key keyfile.Key) []byte {
 	return id[:]
 }
 
-// submit signs an event with a key from the recovery file.
-func (l *leaderConn) submit(ctx context.Context, key keyfile.Key, kind string, body interface{ Encode() ([]byte, error) }) error {
+// agentOf returns a signer for a key from the recovery file.
+func (l *leaderConn) agentOf(key keyfile.Key) (*creto.Agent, error) {
 	private, err := key.Private()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	signer, err := creto.NewAgent(creto.AgentConfig{Client: l.client, Tenant: key.Tenant, ID: key.ID, Signer: private, LedgerID: l.admin.LedgerID()})
+	return creto.NewAgent(creto.AgentConfig{Client: l.client, Tenant: key.Tenant, ID: key.ID, Signer: private, LedgerID: l.admin.LedgerID()})
+}
+
+// submit signs an event with a key from the recovery file.
+func (l *leaderConn) submit(ctx context.Context, key keyfile.Key, kind string, body interface{ Encode() ([]byte, error) }) error {
+	signer, err := l.agentOf(key)
 	if err != nil {
 		return err
 	}

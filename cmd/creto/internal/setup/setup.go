@@ -33,9 +33,10 @@ type Config struct {
 	Finalize, Rotate bool
 	// Overwrite and Unlock are as in [tenant.Turn].
 	Overwrite, Unlock bool
-	// TrustNames and Login are as in [tenant.Config].
-	TrustNames bool
-	Login      func(ctx context.Context, tenant nhi.ID) (string, error)
+	// TrustNames, Emergency, Invite and Login are as in [tenant.Config].
+	TrustNames        bool
+	Emergency, Invite string
+	Login             func(ctx context.Context, tenant nhi.ID) (string, error)
 	// NewPassphrase asks for the passphrase that a rotation sets.
 	NewPassphrase func(what string) (string, error)
 	// Offer asks about an optional step. It returns false if nobody can answer.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -46,6 +48,9 @@ it or drains and restarts it, and restores its settings if it fails. Without the
 commands, and you run setup again after them.
 
 After "creto login URL --role tenant-admin", the control record names you for setup's changes.
+With "two_admins: true", setup needs that login for protected changes, and sends them as one change
+request that two admins confirm. --emergency signs them with the authority's key instead, which the
+control record lists as an exception.
 
 To replace a node, write another address in hosts. With "backups: s3://BUCKET/PREFIX", the cluster
 stores its backups there, and --test-restore checks the newest one without changing anything.
@@ -55,6 +60,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		Example: `  creto setup creto.yaml --ssh
   creto setup creto.yaml --ssh --package creto_1.2.3_amd64.deb
   creto setup creto.yaml --ssh --rotate
+  creto setup creto.yaml --invite ada --emergency 'Ada lost her passkey'
   creto setup creto.yaml --export keys
   creto setup creto.yaml --monitor monitoring
   creto setup creto.yaml --test-restore
@@ -68,6 +74,8 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	c.Flags().BoolVar(&strictNames, "strict-names", false, "with --yes, leave out a person who signed in under a name that the file was waiting for, until it has their ID")
 	c.Flags().BoolVar(&cfg.Overwrite, "overwrite", false, "apply these files although they lack changes from another workstation, or conflict with one from the console or CLI")
 	c.Flags().BoolVar(&cfg.Unlock, "unlock", false, "continue although a run on another workstation has not ended, as after its crash")
+	c.Flags().StringVar(&cfg.Emergency, "emergency", "", "sign the changes that need two admins with the authority's key, and record this reason")
+	c.Flags().StringVar(&cfg.Invite, "invite", "", "print a new invitation for this entry of admins, who has lost their link or passkey")
 	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup file, or from the newest in backups")
 	c.Flags().BoolVar(&testRestore, "test-restore", false, "restore the newest backup, or the one in --restore, into a temporary directory, and delete it")
 	c.Flags().StringVar(&cfg.Replace, "replace", "", "give this host, which has lost its disk, a new node at the same address")
@@ -78,7 +86,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	c.Flags().BoolVar(&cfg.Finalize, "finalize", false, "raise the feature level after an upgrade, which cannot be undone; --yes alone does not")
 	c.Flags().BoolVar(&cfg.Rotate, "rotate", false, "replace the recovery file's passphrase and keys, so that old copies lose their access")
 	c.Flags().StringVar(&newPassphraseFile, "new-passphrase-file", "", "with --rotate, a file whose first line is the new passphrase")
-	for _, name := range []string{"ssh", "package", "finalize", "rotate"} {
+	for _, name := range []string{"ssh", "package", "finalize", "rotate", "emergency", "invite"} {
 		c.MarkFlagsMutuallyExclusive(name, "test-restore", "export", "monitor")
 	}
 	c.MarkFlagsMutuallyExclusive("rotate", "restore")
@@ -89,6 +97,9 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		ctx := c.Context()
 		if newPassphraseFile != "" && !cfg.Rotate {
 			return cmdenv.UsageError(errors.New("--new-passphrase-file needs --rotate"))
+		}
+		if c.Flags().Changed("emergency") && !isReason(cfg.Emergency) {
+			return cmdenv.UsageError(fmt.Errorf("--emergency needs a reason: one line of at most %d characters", maxReasonLength))
 		}
 		file, err := spec.Load(args[0])
 		if err != nil {
@@ -120,6 +131,14 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		return setupError(env, err)
 	}
 	return c
+}
+
+const maxReasonLength = 500 // characters, as in the console
+
+// isReason is false for a flag, which --emergency takes as its value if the reason is left out.
+func isReason(text string) bool {
+	isText := utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+	return isText && strings.TrimSpace(text) != "" && !strings.HasPrefix(text, "--") && utf8.RuneCountInString(text) <= maxReasonLength
 }
 
 // connectSetup lets setup print and ask.

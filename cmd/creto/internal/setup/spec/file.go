@@ -42,8 +42,9 @@ type File struct {
 	SignIn     *SignIn             `yaml:"sign_in"`
 	Mail       *Mail               `yaml:"mail"`
 	Admins     []string            `yaml:"admins"`
-	Proposers  []string            `yaml:"proposers"` // people, and workloads of the teams
-	Prices     string              `yaml:"prices"`    // a file or a URL
+	TwoAdmins  *bool               `yaml:"two_admins"` // nil leaves the rule alone, unless the file has had the key
+	Proposers  []string            `yaml:"proposers"`  // people, and workloads of the teams
+	Prices     string              `yaml:"prices"`     // a file or a URL
 	Providers  []Provider          `yaml:"providers"`
 	MCPServers []MCPServer         `yaml:"mcp_servers"`
 	Admission  string              `yaml:"admission"` // Load sets the default
@@ -266,6 +267,7 @@ func (f *File) validatePeople() error {
 		errs = append(errs, f.Require(name != "" && !taken[name], fmt.Sprintf("admins[%d]", i), "give each admin a different name"))
 		taken[name] = true
 	}
+	errs = append(errs, f.validateTwoAdmins())
 	if s := f.SignIn; s != nil {
 		u, err := url.Parse(s.Issuer)
 		errs = append(errs, f.Require(err == nil && u.Host != "", "sign_in.issuer", issuerAdvice),

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
@@ -29,6 +30,9 @@ type adminPlanner struct {
 }
 
 func (t *adminPlanner) planAdmins(ctx context.Context) (items []*planItem, _ error) {
+	if t.Invite != "" && !slices.Contains(t.File.Admins, t.Invite) {
+		return nil, fmt.Errorf("--invite: admins in %s has no entry %q; write it as the file does", t.File.Path, t.Invite)
+	}
 	editor, listed := approvers.SignedBy(t.conn, t.authority), map[string]bool{}
 	for i, name := range t.File.Admins {
 		more, err := t.planAdmin(ctx, editor, fmt.Sprintf("admins[%d]", i), name)
@@ -37,17 +41,59 @@ func (t *adminPlanner) planAdmins(ctx context.Context) (items []*planItem, _ err
 		}
 		items, listed[more[0].file] = append(items, more...), true
 	}
+	planRemovals := t.planRemovedAdmins
 	if t.restored {
-		unlisted, err := t.planUnlistedAdmins(ctx, editor, listed)
-		return append(items, unlisted...), err
+		planRemovals = t.planUnlistedAdmins
 	}
+	removals, err := planRemovals(ctx, editor, listed)
+	if err != nil {
+		return nil, err
+	}
+	return append(items, removals...), t.warnOfLoneAdmin(ctx, removals, listed)
+}
+
+// warnOfLoneAdmin warns if removals, which wait for nobody, can leave too few admins to confirm their successors.
+func (t *adminPlanner) warnOfLoneAdmin(ctx context.Context, removals []*planItem, listed map[string]bool) error {
+	removes := slices.ContainsFunc(removals, func(item *planItem) bool { return len(item.steps) > 0 })
+	if !t.gate.twoAdmins || t.Emergency != "" || !removes {
+		return nil
+	}
+	admins, err := t.withPasskey(ctx)
+	staying := slices.DeleteFunc(admins, func(id nhi.ID) bool { return !listed[id.String()] })
+	if err == nil && len(staying) < 2 {
+		t.warnAt("admins", "this run removes an admin at once, and fewer than two of the listed ones have a passkey, so protected changes can then "+
+			"need --emergency; to avoid that, first add the new admin or turn off two_admins, and remove the old one in a later run")
+	}
+	return err
+}
+
+// withPasskey returns the active tenant admins who have a passkey.
+func (t *adminPlanner) withPasskey(ctx context.Context) (ids []nhi.ID, _ error) {
+	all, err := t.findUnlistedAdmins(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, admin := range all {
+		person, err := approvers.Get(ctx, t.conn, t.id, admin.id)
+		if err != nil {
+			return nil, fmt.Errorf("read the admin %s: %w", admin.label, err)
+		}
+		if admin.active && len(person.GetPasskeys()) > 0 {
+			ids = append(ids, admin.id)
+		}
+	}
+	return ids, nil
+}
+
+// planRemovedAdmins takes the role from the people whom the file has listed, and no longer does.
+func (t *adminPlanner) planRemovedAdmins(ctx context.Context, editor approvers.Editor, listed map[string]bool) (items []*planItem, _ error) {
 	for _, key := range slices.Sorted(maps.Keys(t.state.Applied)) {
 		name, isAdmin := strings.CutPrefix(key, adminItem)
 		id, err := nhi.ParseID(t.state.Applied[key].File)
 		if !isAdmin || err != nil || slices.Contains(t.File.Admins, name) {
 			continue
 		}
-		item := &planItem{name: key}
+		item := &planItem{name: key, exempt: adminkinds.ByBody}
 		held, active, err := t.rolesOf(ctx, id)
 		if err != nil {
 			return nil, err
@@ -102,6 +148,10 @@ func (t *adminPlanner) planAdmin(ctx context.Context, editor approvers.Editor, k
 		if err == nil {
 			t.printf("Send %s this invitation, which is valid once and for %.0f hours: %s", name, approvers.DefaultTTL.Hours(), inv.Link)
 		}
+		if err == nil && t.gate.draft != nil {
+			t.printf("That link works only after two admins have confirmed the change request. Whoever sees it cannot be the second admin for %s, "+
+				"unless it is redeemed through an account that is already linked to %[1]s.", name)
+		}
 		return err
 	}
 	id, err := t.findAdmin(ctx, key, name)
@@ -146,25 +196,31 @@ func (t *adminPlanner) planAdmin(ctx context.Context, editor approvers.Editor, k
 	if status != registry.Active.String() {
 		t.Kept(fmt.Sprintf("%s is listed in admins, but is %s. To invite a revoked person again, run setup once without their entry.", name, status))
 	}
-	if demoted || status != registry.Active.String() || len(person.GetPasskeys()) > 0 {
+	again := name == t.Invite
+	if demoted || status != registry.Active.String() || len(person.GetPasskeys()) > 0 && !again {
 		return []*planItem{item}, nil
 	}
-	if end := time.Unix(0, person.GetInvitationEndsAtNs()).UTC(); granted && !last.Started && end.After(t.now()) {
-		t.printf("%s has not accepted the invitation, which is valid until %s. If the link is lost, run `creto approver invite %s` with the authority's key from --export.",
-			name, end.Format("2006-01-02 15:04 UTC"), id)
+	if end := time.Unix(0, person.GetInvitationEndsAtNs()).UTC(); granted && !last.Started && end.After(t.now()) && !again {
+		t.printf("%s has not accepted the invitation, which is valid until %s. If the link is lost, run setup with --invite %[1]s.",
+			name, end.Format("2006-01-02 15:04 UTC"))
 		return []*planItem{item}, nil
+	}
+	why := ", who has no passkey yet"
+	if len(person.GetPasskeys()) > 0 {
+		why = " to add another passkey"
 	}
 	invitation := &planItem{name: "invitation of " + name, always: true}
 	invitation.add(func(ctx context.Context) error {
 		return invited(editor.Invite(ctx, id.String(), approvers.Change{}, approvers.DefaultTTL))
-	}, "invite %s, who has no passkey yet; this ends any earlier invitation", name)
+	}, "invite %s%s; this ends any earlier invitation", name, why)
 	return []*planItem{item, invitation}, nil
 }
 
 type unlistedAdmin struct {
-	id    nhi.ID
-	label string
-	roles roles.Set
+	id     nhi.ID
+	label  string
+	roles  roles.Set
+	active bool
 }
 
 // findUnlistedAdmins returns the tenant admins whose IDs are not in listed.
@@ -186,7 +242,7 @@ func (t *adminPlanner) findUnlistedAdmins(ctx context.Context, listed map[string
 		if err != nil {
 			return nil, err
 		}
-		unlisted = append(unlisted, unlistedAdmin{id, directory.Label(id), roles.SetOf(held...)})
+		unlisted = append(unlisted, unlistedAdmin{id, directory.Label(id), roles.SetOf(held...), who.GetStatus() == registry.Active.String()})
 	}
 	return unlisted, nil
 }

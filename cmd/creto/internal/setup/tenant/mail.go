@@ -34,6 +34,11 @@ func (t *mailPlanner) planMail(ctx context.Context) ([]*planItem, error) {
 	}}
 	i := slices.IndexFunc(channels, func(c channel.Info) bool { return c.GetName() == spec.MailChannel })
 	last, known := t.state.Applied[item.name]
+	if i >= 0 && last.File != "" && last.Cluster == last.File { // a change request made it, so no run has seen its version
+		last.Cluster = fmt.Sprintf("version %d", channels[i].GetIndex())
+		t.state.Applied[item.name] = last
+		t.unsaved = true
+	}
 	if t.File.Mail == nil {
 		if i >= 0 && last.File != "" {
 			item.add(func(ctx context.Context) error {

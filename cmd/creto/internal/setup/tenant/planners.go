@@ -2,6 +2,9 @@ package tenant
 
 import (
 	"context"
+
+	"github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // planners has a planner for each kind of item. A planner reads the tenant through the session, and
@@ -18,6 +21,7 @@ type planners struct {
 	workloads *workloadPlanner
 	requests  *requestPlanner
 	people    *peoplePlanner
+	twoAdmins *twoAdminsPlanner
 
 	merger *merger
 }
@@ -31,19 +35,20 @@ func newPlanners(ctx context.Context, s *session, m *merger) (*planners, error) 
 	accounts := finder.teams
 	people := &peoplePlanner{session: s, merger: m, people: map[string]string{}}
 	rules := &rulePlanner{session: s, merger: m, teams: accounts}
-	newWorkloads := map[string]bool{}
+	newWorkloads := map[string]nhi.ID{}
 	return &planners{
 		settings:  &settingsPlanner{s},
-		retention: &retentionPlanner{s},
+		retention: &retentionPlanner{session: s},
 		prices:    &pricePlanner{s, m},
 		mail:      &mailPlanner{s, m},
 		templates: &templatePlanner{s, m},
-		teams:     &teamPlanner{session: s, merger: m, teams: accounts, findPeople: people.findPeople, planRules: rules.planRules},
+		teams:     &teamPlanner{session: s, merger: m, teams: accounts, findPeople: people.findPeople, planRules: rules.planRules, drafted: map[nhi.ID]team.Record{}},
 		roles:     &rolePlanner{s, m},
 		admins:    &adminPlanner{s, m},
 		workloads: &workloadPlanner{session: s, merger: m, teams: accounts, findPeople: people.findPeople, newWorkloads: newWorkloads},
 		requests:  &requestPlanner{session: s, merger: m, findPeople: people.findPeople, newWorkloads: newWorkloads},
 		people:    people,
+		twoAdmins: &twoAdminsPlanner{s, m},
 		merger:    m,
 	}, nil
 }
@@ -63,7 +68,8 @@ func (p *planners) plan(ctx context.Context) (items []*planItem, _ error) {
 		p.admins.planAdmins,
 		p.workloads.planWorkloads,
 		p.requests.planRequests,
-		p.people.planPeople, // last, because the others look people up
+		p.people.planPeople, // after the others, which look people up
+		p.twoAdmins.planTwoAdmins,
 	} {
 		more, err := plan(ctx)
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/billing/modelprice"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -49,6 +50,7 @@ func (t *pricePlanner) planPrices(ctx context.Context) ([]*planItem, error) {
 	}
 	alone := len(t.File.Admins) == 1
 	item := &planItem{name: priceItem, key: t.File.PricesKey(), file: fmt.Sprintf("sha256 %.6x, one admin: %t", sha256.Sum256(t.Prices), alone)}
+	item.exempt = adminkinds.Always
 	item.file += t.File.ProviderPrices()
 	approved, pending, err := t.bookVersions(ctx)
 	last := t.state.Applied[item.name]

@@ -18,7 +18,7 @@ type requestPlanner struct {
 	*session
 	*merger
 	findPeople   peopleLookup
-	newWorkloads map[string]bool // workloadPlanner fills it
+	newWorkloads map[string]nhi.ID // workloadPlanner fills it
 }
 
 // planRequests allows change requests, and lists the proposers. It must follow planWorkloads, whose
@@ -52,7 +52,10 @@ func (t *requestPlanner) planRequests(ctx context.Context) ([]*planItem, error) 
 		settings, err := request.FetchSettings(ctx, t.conn, t.id)
 		return requestsText(settings), err
 	}}
-	if slices.ContainsFunc(workloads, func(name string) bool { return t.newWorkloads[name] }) {
+	if slices.ContainsFunc(workloads, func(name string) bool {
+		_, isNew := t.newWorkloads[name]
+		return isNew
+	}) {
 		item.file += ", and new workloads"
 	}
 	if err := item.refresh(ctx); err != nil {
@@ -64,6 +67,7 @@ func (t *requestPlanner) planRequests(ctx context.Context) ([]*planItem, error) 
 			if err != nil {
 				return err
 			}
+			item.expected = new(requestsText(settings))
 			return t.submit(ctx, request.KindSettings, settings)
 		}, "allow change requests; proposers: %s", cmp.Or(strings.Join(append(listed, workloads...), ", "), "none"))
 	}
@@ -74,6 +78,10 @@ func (t *requestPlanner) planRequests(ctx context.Context) ([]*planItem, error) 
 // name that somebody else has created must not become a proposer.
 func (t *requestPlanner) workloadAgents(ctx context.Context, workloads []string) (ids []nhi.ID, _ error) {
 	for _, name := range workloads {
+		if id := t.newWorkloads[name]; !id.IsZero() { // it can be in the same change request
+			ids = append(ids, id)
+			continue
+		}
 		matches, err := t.matchIdentities(ctx, name)
 		if err != nil {
 			return nil, err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/ledger"
@@ -49,7 +50,7 @@ func (t *merger) followsRestore(last string) bool {
 func (t *adminPlanner) planUnlistedAdmins(ctx context.Context, editor approvers.Editor, listed map[string]bool) (items []*planItem, _ error) {
 	unlisted, err := t.findUnlistedAdmins(ctx, listed)
 	for _, admin := range unlisted {
-		item := &planItem{name: "roles of " + admin.label, always: true}
+		item := &planItem{name: "roles of " + admin.label, always: true, exempt: adminkinds.ByBody}
 		item.add(func(ctx context.Context) error {
 			return editor.SetRoles(ctx, admin.id, (admin.roles &^ roles.SetOf(roles.TenantAdmin)).Roles())
 		}, "remove the tenant-admin role of %s, whom the file does not list", admin.label)
@@ -71,7 +72,8 @@ func (t *rulePlanner) teamsOfSetup(ctx context.Context, rules *access.RulesBody)
 	own := map[nhi.ID]bool{}
 	for _, id := range accounts {
 		entry, _ := directory.Get(id)
-		own[id] = t.teams.of(cmp.Or(entry.OriginalName, entry.Name)) == id
+		_, renamedByRequest := t.state.Applied[teamNameItem+id.String()]
+		own[id] = renamedByRequest || t.teams.of(cmp.Or(entry.OriginalName, entry.Name)) == id
 	}
 	return own, nil
 }

@@ -10,7 +10,10 @@ import (
 )
 
 // retentionPlanner plans the retention periods.
-type retentionPlanner struct{ *session }
+type retentionPlanner struct {
+	*session
+	drafted spec.Periods // by the steps in the draft of a change request
+}
 
 // readRetention returns the periods in force, and the shortest that the cluster allows.
 func (t *retentionPlanner) readRetention(ctx context.Context) (kept, floors spec.Periods, _ error) {
@@ -79,7 +82,14 @@ func (t *retentionPlanner) planPeriod(class ledger.RetentionClass, have, want ui
 		if err != nil {
 			return err
 		}
+		if t.drafted != nil {
+			kept = t.drafted
+		}
 		kept[class] = want
+		if t.gate.draft != nil {
+			t.drafted = kept
+		}
+		item.expected = new(chosen(want))
 		return t.submit(ctx, ledger.KindRetentionSet, kept.Body())
 	}, "change the retention of %s from %s to %s%s", class, spec.PeriodText(have), spec.PeriodText(want), warning)
 	return item

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/cookiejar"
@@ -47,6 +48,9 @@ type tenantRig struct {
 	cfg      Config
 	planned  []string
 	printed  string
+
+	server      *node.Server
+	beforeApply func(*Plan) // can be nil
 }
 
 func newTenantRig(t *testing.T) *tenantRig {
@@ -82,6 +86,7 @@ func newTenantRig(t *testing.T) *tenantRig {
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	gateway := embedded.New(c.Inference.Config, inference.Node{Tenant: keys.Tenant, KeyFile: c.Inference.KeyFile, DataDir: filepath.Join(r.dir, "gateway")}, log)
 	server := orPanic(node.New(*c, node.Options{Clock: r.clock, Logger: log, Listeners: l, Inference: gateway}))
+	r.server = server
 	stopped := make(chan struct{})
 	go gateway.Run(t.Context())
 	go func() {
@@ -128,6 +133,9 @@ func (r *tenantRig) run(ctx context.Context) error {
 	defer plan.Close(ctx)
 	for _, change := range plan.Changes {
 		r.planned = append(r.planned, change.Text)
+	}
+	if r.beforeApply != nil {
+		r.beforeApply(plan)
 	}
 	return plan.Apply(ctx)
 }
@@ -283,16 +291,23 @@ type loginAnswer struct {
 }
 
 // login does what `creto login` does.
-func (p *person) login(status int) (answer loginAnswer) {
+func (p *person) login(status int) loginAnswer {
+	p.r.Helper()
+	return p.loginWith(status, url.Values{})
+}
+
+// loginWith is login with further fields in the token request.
+func (p *person) loginWith(status int, form url.Values) (answer loginAnswer) {
 	p.r.Helper()
 	base, verifier := "/oauth/tenants/"+p.r.cfg.Recovery.Tenant.String(), oauth2.GenerateVerifier()
 	config := oauth2.Config{ClientID: oauth.ClientID, RedirectURL: "http://127.0.0.1:1/cli", Endpoint: oauth2.Endpoint{AuthURL: base + "/authorize"}}
 	p.r.idp.QueueUser(p.user)
 	_, header := p.visit(http.StatusFound, config.AuthCodeURL("state", oauth2.S256ChallengeOption(verifier)), nil)
-	text, _ := p.visit(status, base+"/token", url.Values{
+	maps.Copy(form, url.Values{
 		"grant_type": {"authorization_code"}, "client_id": {oauth.ClientID}, "redirect_uri": {config.RedirectURL},
 		"code": {orPanic(url.Parse(header.Get("Location"))).Query().Get("code")}, "code_verifier": {verifier},
 	})
+	text, _ := p.visit(status, base+"/token", form)
 	orPanic(0, json.Unmarshal([]byte(text), &answer))
 	return answer
 }

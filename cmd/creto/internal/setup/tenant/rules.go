@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -15,8 +16,10 @@ import (
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 )
 
 const rulesItem = "sign-in rules"
@@ -181,6 +184,9 @@ func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 	if item.cluster = digest + overlap; len(item.steps) == 0 {
 		return item, nil
 	}
+	if onlyBudgetsDiffer(read, merged) {
+		item.exempt = adminkinds.ByBody
+	}
 	merged.SetBase(read, t.info.GetActiveLevel())
 	body, err := access.Encode(merged)
 	if err != nil {
@@ -203,6 +209,14 @@ func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 		t.state.Applied[item.name] = last
 	}
 	return item, nil
+}
+
+// onlyBudgetsDiffer reports whether the rule of two admins exempts a change of the sign-in rules.
+func onlyBudgetsDiffer(a, b *access.RulesBody) bool {
+	withoutBudgets := func(rules *access.RulesBody) []byte {
+		return canon.MustMarshal(access.RulesBody{Rules: rules.Rules, InferenceURL: rules.InferenceURL})
+	}
+	return bytes.Equal(withoutBudgets(a), withoutBudgets(b))
 }
 
 // removeUsage returns the stored rules without the usage action that the console added, or that setup

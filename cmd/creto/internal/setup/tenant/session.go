@@ -27,6 +27,7 @@ type session struct {
 	conn      *creto.Client // with a read token, because cluster admins cannot read a tenant's people
 	token     nhi.Digest
 	authority *creto.Agent
+	gate      keyGate // gets the authority's events
 	instance  [8]byte // in the sequence numbers of the authority's events
 	info      *cretov1.GetTenantResponse
 }
@@ -67,7 +68,7 @@ func (t *session) matchIdentities(ctx context.Context, name string) ([]names.Ent
 
 func (t *session) policyCluster() policy.Cluster { return policy.Cluster{Conn: t.conn, Tenant: t.id} }
 
-// submit signs an event as the tenant's authority.
+// submit signs an event as the tenant's authority, or adds it to the draft of a change request.
 func (t *session) submit(ctx context.Context, kind string, body interface{ Encode() ([]byte, error) }) error {
 	return change.Submit(ctx, change.SignedBy(t.authority), kind, nhi.ID{}, body)
 }
@@ -128,8 +129,10 @@ func (t *session) connect(ctx context.Context, admin *creto.Client) (err error) 
 	if t.info, err = t.getTenant(ctx, admin); err != nil {
 		return err
 	}
+	t.gate.send = admin.Submit
 	t.authority, err = creto.NewAgent(creto.AgentConfig{
-		Client: admin, Tenant: t.id, ID: file.ID, Signer: key, LedgerID: nhi.Digest(t.info.GetLedgerId()), Observe: t.noteInstance,
+		Client: admin, Tenant: t.id, ID: file.ID, Signer: key, LedgerID: nhi.Digest(t.info.GetLedgerId()),
+		Observe: t.noteInstance, Submit: t.gate.submit,
 	})
 	if err != nil {
 		return err

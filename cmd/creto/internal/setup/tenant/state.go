@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/nhi"
@@ -34,6 +36,9 @@ type State struct {
 	Restore string                 `json:"restore,omitempty"` // the last restore after which the file was applied
 	// Revision is the ledger's time of the last run whose files this directory has.
 	Revision int64 `json:"revision,omitempty,string"`
+
+	// Request is the change request that a run has sent, until a run sees its end.
+	Request *sentRequest `json:"change_request,omitempty"`
 
 	Sandboxes    []SandboxNode      `json:"sandbox_nodes,omitempty"` // oldest first
 	NodeSettings hosts.Fingerprints `json:"node_settings,omitempty"`
@@ -71,6 +76,17 @@ type planItem struct {
 	// conflicts means that both have changed it, although the last run recorded the cluster's value.
 	conflicts bool
 	steps     []plannedStep
+
+	// The rest matters under the rule of two admins, where steps go into a change request by default.
+
+	// exempt leaves the steps to the authority's key. ByBody means that the planner has checked their bodies.
+	exempt adminkinds.Exemption
+	// after names an earlier item. If that goes into the request, so does this one.
+	after string
+	// removals is how many of the first steps only remove something, and are taken before the request.
+	removals int
+	// expected is what read returns after the steps, if that is not file.
+	expected *string
 }
 
 type plannedStep struct {
@@ -80,6 +96,51 @@ type plannedStep struct {
 
 func (i *planItem) add(do func(context.Context) error, format string, args ...any) {
 	i.steps = append(i.steps, plannedStep{fmt.Sprintf(format, args...), do})
+}
+
+func (i *planItem) isProtected() bool { return len(i.steps) > 0 && i.exempt == 0 }
+
+// texts returns the steps' lines of a plan. mark ends each, except those of the removals.
+func (i *planItem) texts(mark string) (texts []string) {
+	for n, step := range i.steps {
+		if n >= i.removals {
+			step.text += mark
+		}
+		texts = append(texts, step.text)
+	}
+	return texts
+}
+
+// valueWhenMade predicts the item's entry in creto.state. The steps must have run.
+func (i *planItem) valueWhenMade() lastApplied {
+	if i.read == nil || len(i.steps) == 0 {
+		return lastApplied{File: i.file, Cluster: i.cluster}
+	}
+	return lastApplied{File: i.file, Cluster: *cmp.Or(i.expected, &i.file)}
+}
+
+// checkUnchanged fails if the steps were planned for a value that the cluster no longer has.
+func (i *planItem) checkUnchanged(ctx context.Context) error {
+	if len(i.steps) == 0 || i.always {
+		return nil
+	}
+	planned := i.cluster
+	if err := i.refresh(ctx); err != nil {
+		return err
+	}
+	if i.cluster != planned {
+		return errors.New("somebody changed it during this run; run setup again")
+	}
+	return nil
+}
+
+func takeSteps(ctx context.Context, steps []plannedStep) error {
+	for _, step := range steps {
+		if err := step.do(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (i *planItem) refresh(ctx context.Context) (err error) {
@@ -145,7 +206,7 @@ type merger struct {
 	cfg      *Config
 	state    *State
 	restored bool    // this is the first run after a restore
-	renamed  bool    // the state has items under a team's new name, and is not written yet
+	unsaved  bool    // the plan has changed the state, which is not written yet
 	waiting  []error // what the file asks for but cannot have yet
 }
 
@@ -169,8 +230,8 @@ func (t *merger) removedItems(prefix string, listed []string) (names []string) {
 }
 
 // reconcile drops the items that only the cluster has changed, and fails for those that both the
-// file and the cluster have. It returns the others, and their changes.
-func (t *merger) reconcile(items []*planItem) (kept []*planItem, changes []string, _ error) {
+// file and the cluster have. It returns the others.
+func (t *merger) reconcile(items []*planItem) (kept []*planItem, _ error) {
 	var conflicts []error
 	for _, item := range items {
 		if len(item.steps) > 0 && !item.always {
@@ -181,11 +242,8 @@ func (t *merger) reconcile(items []*planItem) (kept []*planItem, changes []strin
 			}
 		}
 		kept = append(kept, item)
-		for _, step := range item.steps {
-			changes = append(changes, step.text)
-		}
 	}
-	return kept, changes, errors.Join(conflicts...)
+	return kept, errors.Join(conflicts...)
 }
 
 // fileWins decides about an item that differs between the file and the cluster.
@@ -206,35 +264,27 @@ func (t *merger) fileWins(item *planItem) (bool, error) {
 	return true, nil
 }
 
-func (t *merger) apply(ctx context.Context, items []*planItem) error {
-	for _, item := range items {
-		if err := t.applyItem(ctx, item); err != nil {
-			return fmt.Errorf("%s: %w", item.name, err)
-		}
+// markStarted precedes an item's first step, so that the next run finishes it after an interruption.
+func (t *merger) markStarted(item *planItem) error {
+	if len(item.steps) == 0 || item.always {
+		return nil
 	}
-	return nil
+	last := t.state.Applied[item.name]
+	last.Started = true
+	return t.saveState(item.name, last)
 }
 
 func (t *merger) applyItem(ctx context.Context, item *planItem) error {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
-	if len(item.steps) > 0 && !item.always {
-		planned, last := item.cluster, t.state.Applied[item.name]
-		if err := item.refresh(ctx); err != nil {
-			return err
-		}
-		if item.cluster != planned {
-			return errors.New("somebody changed it during this run; run setup again")
-		}
-		last.Started = true
-		if err := t.saveState(item.name, last); err != nil {
-			return err
-		}
+	if err := item.checkUnchanged(ctx); err != nil {
+		return err
 	}
-	for _, step := range item.steps {
-		if err := step.do(ctx); err != nil {
-			return err
-		}
+	if err := t.markStarted(item); err != nil {
+		return err
+	}
+	if err := takeSteps(ctx, item.steps); err != nil {
+		return err
 	}
 	if item.always {
 		return nil

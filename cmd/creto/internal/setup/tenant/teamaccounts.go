@@ -37,6 +37,8 @@ type teamAccount struct {
 	open    bool
 	renamed bool   // by setup: earlier, or by this run's plan
 	was     string // the name that this run's plan replaces
+	// signedName is the last name that a key gave it, as opposed to a change request of setup.
+	signedName string
 }
 
 func (t *session) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
@@ -111,6 +113,16 @@ func (a *teamAccounts) moved(id nhi.ID) bool {
 
 func (a *teamAccounts) exists(id nhi.ID) bool { return a.byID[id] != nil }
 
+// isRenaming reports whether the plan takes a name from a team.
+func (a *teamAccounts) isRenaming(name string) bool {
+	for _, account := range a.byID {
+		if account.was == name {
+			return true
+		}
+	}
+	return false
+}
+
 // topNames returns the names of the open teams that are in no other.
 func (a *teamAccounts) topNames() team.Names {
 	taken := team.Names{}
@@ -134,6 +146,7 @@ func (t *teamFinder) findTeams(ctx context.Context) (err error) {
 	if t.teams, err = t.readTeamAccounts(ctx); err != nil {
 		return err
 	}
+	t.applyRequestedNames()
 	for i, file := range t.File.Teams {
 		if file.RenamedFrom == "" {
 			file.RenamedFrom = cmp.Or(t.renamedInConsole(file.Name), t.nameAtBackup(file.Name))
@@ -229,7 +242,7 @@ func (a *teamAccounts) formerName(name string) string {
 }
 
 // teamItems start the names of the items that the state file has for each team.
-var teamItems = []string{"budget of ", "managers of ", "supervision of ", team.Models.Noun + " of ", team.MCPServers.Noun + " of "}
+var teamItems = []string{"budget of ", "managers of ", supervisionItem, team.Models.Noun + " of ", team.MCPServers.Noun + " of "}
 
 // renameInState moves what the state file says about a team to its new name, so that the console's
 // changes stay and its workloads keep their agents. It does nothing if that was done before.
@@ -239,7 +252,7 @@ func (t *merger) renameInState(from, to string) error {
 	if _, hasNew := applied[teamItems[0]+to]; hasNew || !hasOld {
 		return nil
 	}
-	t.renamed = true
+	t.unsaved = true
 	for _, prefix := range teamItems {
 		if last, ok := applied[prefix+from]; ok {
 			applied[prefix+to] = last

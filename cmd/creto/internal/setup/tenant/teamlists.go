@@ -36,6 +36,7 @@ func (t *teamPlanner) planLists(teams *team.Tenant) (items []*planItem, _ error)
 				}
 				errs = append(errs, teams.PlanList(l, account, file.Name, file.List(l)))
 				item.cluster = item.file
+				item.after = policyItem
 				if l == team.Models {
 					t.warnAboutModels(item.key, &file)
 				}

@@ -7,9 +7,15 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	supervisionItem = "supervision of "
+	policyItem      = "policy"
 )
 
 // planRecords plans the managers, supervision and approvers of each team, and then the policy.
@@ -48,7 +54,7 @@ func (t *teamPlanner) planRecords(ctx context.Context) (items []*planItem, _ err
 	if err != nil {
 		return nil, err
 	}
-	item := &planItem{name: "policy", always: true} // the publication names the version that it replaces
+	item := &planItem{name: policyItem, always: true} // the publication names the version that it replaces
 	for _, step := range plan.Steps {
 		item.add(t.submitStep(step.Event), "%s", step.Text)
 	}
@@ -97,14 +103,14 @@ func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int)
 			approvers = append(approvers, "group "+group)
 		}
 	}
-	item := t.teamItem(teams, "supervision of "+file.Name, key+".supervision", func() string {
+	item := t.teamItem(teams, supervisionItem+file.Name, key+".supervision", func() string {
 		if have, ok := teams.Stored(account); ok {
 			return describeRecord(have)
 		}
 		return ""
 	})
 	want.OwnLogin = file.OwnLogin
-	stored, _ := teams.Stored(account)
+	stored, hasRecord := teams.Stored(account)
 	want.OtherPrograms = stored.OtherPrograms // see planOtherPrograms
 	item.file = describeRecord(want)
 	event, err := teams.PlanRecord(account, want)
@@ -112,7 +118,15 @@ func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int)
 		return nil, t.File.ErrorAt(key, "%v", err)
 	}
 	if event != nil {
-		item.add(t.submitStep(*event), "set the supervision of %s: %s, approved by %s%s",
+		if hasRecord && onlyTightens(stored, want) {
+			item.exempt = adminkinds.ByBody
+		}
+		item.add(func(ctx context.Context) error {
+			if t.gate.draft != nil {
+				t.drafted[account] = want
+			}
+			return t.submitStep(*event)(ctx)
+		}, "set the supervision of %s: %s, approved by %s%s",
 			file.Name, file.Supervision, listOrNobody(approvers), describeLogin(want))
 	}
 	return item, nil
@@ -148,11 +162,17 @@ func (t *teamPlanner) planOtherPrograms(_ context.Context, teams *team.Tenant, i
 	if item.file == item.cluster {
 		return item, nil
 	}
+	if !allowed {
+		item.exempt = adminkinds.ByBody
+	}
 	item.add(func(ctx context.Context) error {
 		if err := teams.Refresh(ctx); err != nil { // an earlier step can have changed the record
 			return err
 		}
 		record, _ := teams.Stored(account)
+		if drafted, ok := t.drafted[account]; ok {
+			record = drafted
+		}
 		record.OtherPrograms = allowed
 		event, err := teams.PlanRecord(account, record)
 		if event == nil {
@@ -169,6 +189,7 @@ func (t *teamPlanner) planManagers(ctx context.Context, teams *team.Tenant, i in
 	account := t.teams.of(file.Name)
 	describe := func(ids []nhi.ID) string { return strings.Trim(fmt.Sprint(ids), "[]") }
 	item := t.teamItem(teams, "managers of "+file.Name, key, func() string { return describe(teams.Managers(account)) })
+	item.exempt = adminkinds.Always
 	want, found, err := t.findPeople(ctx, key, file.Managers)
 	if err != nil {
 		return nil, err

@@ -8,11 +8,13 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // teamPlanner plans each team's account, budget, managers and supervision, and the policy.
@@ -22,6 +24,7 @@ type teamPlanner struct {
 	teams      *teamAccounts
 	findPeople peopleLookup
 	planRules  func(context.Context) (*planItem, error)
+	drafted    map[nhi.ID]team.Record // the records in the draft of a change request
 }
 
 // planTeams puts the sign-in rules last, so that no new member runs without the policy. A team's only
@@ -40,6 +43,7 @@ func (t *teamPlanner) planTeams(ctx context.Context) ([]*planItem, error) {
 		}
 		items = append(items, accounts[i])
 		if file.Budget == "" {
+			budget.after = supervisionItem + file.Name
 			removals = append(removals, budget)
 		} else {
 			items = append(items, budget)
@@ -100,7 +104,10 @@ func (t *teamPlanner) planAccounts(ctx context.Context) (items []*planItem, _ er
 			}
 		}
 		switch account := t.teams.byID[id]; {
+		case account == nil && t.gate.twoAdmins && t.Emergency == "" && t.teams.isRenaming(file.Name):
+			return nil, t.File.ErrorAt(fmt.Sprintf("teams[%d].name", i), "another team has this name until two admins have confirmed its rename; add the new team after that")
 		case account == nil:
+			item.exempt = adminkinds.Always
 			item.add(checked(func(ctx context.Context) error {
 				return team.CreateAccount(ctx, authority, id, t.teams.parentOf(file.Name), path.Base(file.Name))
 			}), "create account %s: %s", file.Name, team.AccountType)
@@ -113,6 +120,7 @@ func (t *teamPlanner) planAccounts(ctx context.Context) (items []*planItem, _ er
 				return team.Rename(ctx, authority, id, path.Base(file.Name))
 			}), text, account.was, file.Name)
 			renames = append(renames, item)
+			renames = append(renames, t.recordName(id, item)...)
 			item = &planItem{name: item.name, always: true}
 		}
 		items = append(items, item)
@@ -158,6 +166,7 @@ func (t *teamPlanner) planBudget(ctx context.Context, i int) (*planItem, error) 
 		return nil, err
 	}
 	item := &planItem{name: "budget of " + file.Name, key: fmt.Sprintf("teams[%d].budget", i), file: file.Budget, cluster: describeBudgets(stored)}
+	item.exempt = adminkinds.Always
 	item.read = func(ctx context.Context) (string, error) {
 		now, err := team.ReadBudgets(ctx, t.policyCluster(), account)
 		return describeBudgets(now), err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/internal/sandboxd/image"
 	"github.com/creto-systems/creto/ledger/level"
@@ -17,8 +18,12 @@ import (
 const templateItem = "sandbox template "
 
 func describeTemplate(b *kind.TemplateBody, budget *kind.TemplateBudgetBody) string {
+	return describeVersion(b) + sandboxspec.BudgetText(budget)
+}
+
+func describeVersion(b *kind.TemplateBody) string {
 	id := b.ID()
-	return fmt.Sprintf("version %x, warm %d%s", id[:6], b.Warm, sandboxspec.BudgetText(budget))
+	return fmt.Sprintf("version %x, warm %d", id[:6], b.Warm)
 }
 
 // templatePlanner plans the sandbox templates.
@@ -58,6 +63,7 @@ func (t *templatePlanner) planRemovedTemplates(ctx context.Context) (items []*pl
 			return nil, err
 		}
 		if pool != nil {
+			item.exempt = adminkinds.Always
 			item.add(func(ctx context.Context) error {
 				return t.submit(ctx, kind.RemoveTemplate, &kind.RemoveTemplateBody{Name: name})
 			}, "remove the %s", item.name)
@@ -99,10 +105,17 @@ func (t *templatePlanner) planTemplates(ctx context.Context) (items []*planItem,
 		}
 		item.file = file.Image + " " + describeTemplate(body, budget)
 		if item.cluster != describeTemplate(body, budget) {
+			item.expected = new(describeTemplate(body, budget))
 			setBudget := budget.Initial() != "" || pool.GetTemplate().GetBudget() != nil
+			onlyBudget := t.gate.twoAdmins && strings.HasPrefix(item.cluster+",", describeVersion(body)+",")
+			if onlyBudget {
+				item.exempt = adminkinds.Always
+			}
 			item.add(func(ctx context.Context) error {
-				if err := t.submit(ctx, kind.SetTemplate, body); err != nil || !setBudget {
-					return err
+				if !onlyBudget {
+					if err := t.submit(ctx, kind.SetTemplate, body); err != nil || !setBudget {
+						return err
+					}
 				}
 				return t.submit(ctx, kind.SetTemplateBudget, budget)
 			}, "set the %s: %s (%x), memory %s%s", item.name, reference, digest[:6], sandboxspec.FormatSize(body.Resources.Memory), sandboxspec.BudgetText(budget))

@@ -5,6 +5,7 @@ package tenant
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 	stepLimit = 2 * time.Minute
 )
 
-// Config holds the inputs of NewPlan. All fields but Login are required.
+// Config holds the inputs of NewPlan. The fields from TrustNames on are optional.
 type Config struct {
 	File     *spec.File
 	Recovery *recovery.Data
@@ -43,6 +44,10 @@ type Config struct {
 	TrustNames bool
 	// Login returns the token of the operator's login as an admin of the tenant, or "" if they have none. It can be nil.
 	Login func(ctx context.Context, tenant nhi.ID) (string, error)
+	// Emergency is the reason why the authority's key signs the changes that need two admins.
+	Emergency string
+	// Invite is an entry of File.Admins who gets a new invitation, even if they have a passkey.
+	Invite string
 }
 
 func (c *Config) printf(format string, args ...any) { c.Print(fmt.Sprintf(format, args...)) }
@@ -67,42 +72,59 @@ type Plan struct {
 	// Restore identifies the ledger's last restore.
 	Restore string
 
-	session  *session
-	merger   *merger
-	planners *planners // nil until the tenant exists
-	admin    *creto.Client
-	isNew    bool
-	items    []*planItem
+	session   *session
+	merger    *merger
+	planners  *planners // nil until the tenant exists
+	admin     *creto.Client
+	isNew     bool
+	schedule  schedule
+	requester *requester
 }
 
 // NewPlan compares the tenant with the file. It adds only a read token to the ledger.
-func NewPlan(ctx context.Context, cfg Config) (_ *Plan, err error) {
-	state, err := LoadState(cfg.File, cfg.Recovery.Tenant)
+func NewPlan(ctx context.Context, cfg Config) (*Plan, error) {
+	p, err := openPlan(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{session: newSession(&cfg), merger: &merger{cfg: &cfg, state: state}}
-	if p.admin, err = creto.Dial(ctx, cfg.Cluster); err != nil {
-		return nil, err
+	restore, err := lastRestore(ctx, p.admin)
+	if err == nil {
+		err = p.read(ctx, restore)
 	}
-	if err := p.read(ctx); err != nil {
+	if err != nil {
 		p.Close(ctx)
 		return nil, err
 	}
 	return p, nil
 }
 
-func (p *Plan) read(ctx context.Context) error {
+// openPlan returns a plan that has read nothing from the cluster yet.
+func openPlan(ctx context.Context, cfg Config) (*Plan, error) {
+	state, err := LoadState(cfg.File, cfg.Recovery.Tenant)
+	if err != nil {
+		return nil, err
+	}
+	p := &Plan{session: newSession(&cfg), merger: &merger{cfg: &cfg, state: state}}
+	p.requester = &requester{session: p.session, merger: p.merger}
+	if p.admin, err = creto.Dial(ctx, cfg.Cluster); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *Plan) read(ctx context.Context, restore string) error {
 	t := p.session
 	_, err := t.getTenant(ctx, p.admin)
 	if p.isNew = creto.NotFound(err); err != nil && !p.isNew {
 		return fmt.Errorf("set up tenant %s: %w", t.id, err)
 	}
-	if p.Restore, err = lastRestore(ctx, p.admin); err != nil {
-		return err
-	}
+	p.Restore = restore
+	p.requester.restore = restore
 	if !p.isNew {
 		if err := p.connect(ctx); err != nil {
+			return err
+		}
+		if _, err := p.requester.settle(ctx); err != nil {
 			return err
 		}
 		if p.merger.restored = p.merger.followsRestore(p.Restore); p.merger.restored {
@@ -144,6 +166,9 @@ func (p *Plan) connect(ctx context.Context) error {
 	} else if err != nil {
 		return fmt.Errorf("connect to tenant %s: %w", t.id, err)
 	}
+	if t.gate.twoAdmins, err = readTwoAdmins(ctx, t.conn, t.id, t.info.GetActiveLevel()); err != nil {
+		return err
+	}
 	return t.Turn.check(ctx, t, p.merger.state, p.Restore)
 }
 
@@ -156,8 +181,23 @@ func (p *Plan) planItems(ctx context.Context) (changes []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.items, changes, err = p.merger.reconcile(items)
-	return changes, err
+	if items, err = p.merger.reconcile(items); err != nil {
+		return nil, err
+	}
+	p.schedule = newSchedule(items, p.session.gate.twoAdmins, p.session.Emergency != "")
+	changes = p.schedule.directTexts()
+	if len(p.schedule.requests) == 0 {
+		return changes, nil
+	}
+	confirmers, err := p.planners.admins.withPasskey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p.requester.prepare(ctx, len(confirmers))
+	if p.requester.obstacle != "" { // the report lists what this run cannot send
+		return changes, nil
+	}
+	return append(changes, p.schedule.requestedTexts()...), nil
 }
 
 // Apply makes the changes, and reports what is not in effect yet. After an interruption, a new plan
@@ -169,6 +209,7 @@ func (p *Plan) Apply(ctx context.Context) error {
 	}
 	if p.isNew { // its items can be read only once it exists
 		p.merger.state.Applied = map[string]lastApplied{}
+		p.merger.state.Request = nil
 		if err := t.create(ctx, p.admin); err != nil {
 			return fmt.Errorf("set up tenant %s: %w", t.id, err)
 		}
@@ -182,22 +223,64 @@ func (p *Plan) Apply(ctx context.Context) error {
 	if len(p.Changes) > 0 && !p.isNew {
 		t.nameOperator(ctx)
 	}
-	if err := p.merger.apply(ctx, p.items); err != nil {
+	if err := p.applyDirect(ctx); err != nil {
 		return err
 	}
-	if p.Restore != p.merger.state.Restore || p.merger.renamed {
+	unmade, err := p.requester.sendAll(ctx, p.schedule.requests)
+	if err != nil {
+		return err
+	}
+	// After a restore, the file wins until its protected values are in effect too.
+	keepsWinning := p.merger.restored && t.gate.twoAdmins && len(unmade) > 0
+	if !keepsWinning && p.Restore != p.merger.state.Restore {
 		p.merger.state.Restore = p.Restore
+		p.merger.unsaved = true
+	}
+	if p.merger.unsaved {
 		if err := p.merger.state.Write(); err != nil {
 			return err
 		}
 	}
-	return p.planners.report(ctx)
+	if err := p.planners.report(ctx); err != nil {
+		return err
+	}
+	p.requester.report(unmade)
+	return nil
+}
+
+// applyDirect applies the items that the authority's key signs.
+func (p *Plan) applyDirect(ctx context.Context) error {
+	t := p.session
+	twoAdmins, err := readTwoAdmins(ctx, t.conn, t.id, t.info.GetActiveLevel())
+	if err != nil {
+		return err
+	}
+	if twoAdmins != t.gate.twoAdmins {
+		return errors.New("the rule of two admins was turned on or off since this plan was made; run setup again")
+	}
+	if p.schedule.exception {
+		if err := declareEmergency(ctx, t.authority, t.Emergency); err != nil {
+			return err
+		}
+		t.gate.declared = true
+		t.printf("The authority's key takes the place of two admins. The control record lists each such change as an exception, with your reason.")
+	}
+	for _, item := range p.schedule.direct {
+		t.gate.exempt = item.exempt
+		if err := p.merger.applyItem(ctx, item); err != nil {
+			return fmt.Errorf("%s: %w", item.name, err)
+		}
+	}
+	return nil
 }
 
 // Close revokes the read token. Later calls do nothing.
 func (p *Plan) Close(ctx context.Context) {
 	if p.session.conn != nil {
 		p.session.disconnect(ctx)
+	}
+	if login := p.requester.login; login != nil {
+		login.Close()
 	}
 	p.admin.Close()
 }

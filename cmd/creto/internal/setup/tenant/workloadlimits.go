@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/names"
@@ -167,6 +168,7 @@ func (t *workloadPlanner) planPlacement(ctx context.Context, team spec.Team, w s
 	}
 	account, err := nhi.NewID(rand.Reader)
 	if w.HasLimits() { // otherwise the agent's item creates one
+		item.exempt = adminkinds.Always
 		item.add(func(ctx context.Context) error {
 			body := kind.AccountBody{ID: account, Parent: parent, Type: agents.AccountType}
 			return change.Submit(ctx, authority, kind.Account, parent, body, names.NewAddendum(w.Name))
@@ -193,7 +195,7 @@ func (t *workloadPlanner) limitItem(name, key string, q kind.QuotaBody, counters
 		}
 		return describeLimit(limits.QuotaOf(c), stateFormat(q.Meter))
 	}
-	return &planItem{name: name, key: key, cluster: describe(counters), read: func(ctx context.Context) (string, error) {
+	return &planItem{name: name, key: key, exempt: adminkinds.Always, cluster: describe(counters), read: func(ctx context.Context) (string, error) {
 		now, err := t.readCounters(ctx, q.Account)
 		return describe(now), err
 	}}

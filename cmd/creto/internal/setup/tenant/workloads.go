@@ -12,8 +12,10 @@ import (
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
+	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -35,7 +37,7 @@ type workloadPlanner struct {
 	*merger
 	teams        *teamAccounts
 	findPeople   peopleLookup
-	newWorkloads map[string]bool // whose agents the plan creates or replaces
+	newWorkloads map[string]nhi.ID // the agents that the plan creates or replaces; zero before their step
 }
 
 func (t *workloadPlanner) planWorkloads(ctx context.Context) (items []*planItem, _ error) {
@@ -61,7 +63,9 @@ func (t *workloadPlanner) planWorkloads(ctx context.Context) (items []*planItem,
 				items = append(append(items, starters), limits...)
 			}
 			items = append(items, item)
-			t.newWorkloads[w.Name] = p.creates
+			if p.creates {
+				t.newWorkloads[w.Name] = nhi.ID{}
+			}
 			if len(item.steps) > 0 || p.waits {
 				continue
 			}
@@ -78,6 +82,7 @@ func (t *workloadPlanner) planWorkloads(ctx context.Context) (items []*planItem,
 		if err != nil {
 			return nil, err
 		}
+		item.exempt = adminkinds.Always
 		removals = append(removals, item)
 	}
 	return append(removals, items...), nil
@@ -169,12 +174,14 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 		p.waits = true
 	case own && active >= level.WorkloadEdits:
 		item.steps = nil
+		item.expected = new(item.cluster)
 		item.add(func(ctx context.Context) error { return t.editWorkload(ctx, p, selector) },
 			"change the %s: team %s, owned by %s, %s; its running jobs keep their earlier rights for up to an hour", item.name, team.Name, owner.name, describeRights(p.rights))
 	default:
 		p.creates = true
 		agent := agents.Spec{Name: w.Name, ParentAccount: t.teams.of(team.Name), Delegation: p.rights}
-		item.add(func(ctx context.Context) error { return t.createWorkload(ctx, agent, selector) },
+		item.removals = len(item.steps) // the new agent needs the old one's name
+		item.add(func(ctx context.Context) error { return t.createWorkload(ctx, item, agent, selector) },
 			"create the %s in team %s, owned by %s, %s", item.name, team.Name, owner.name, describeRights(p.rights))
 	}
 	return p, nil
@@ -192,7 +199,11 @@ func describeRights(d agents.Delegation) string {
 }
 
 func (t *workloadPlanner) agents() *agents.Manager {
-	return &agents.Manager{Client: t.conn, Tenant: t.id, Authority: agents.Signer{ID: t.Recovery.Authority.ID}}
+	signer := agents.Signer{ID: t.Recovery.Authority.ID}
+	if d := t.gate.draft; d != nil { // a delegation names who assigns it
+		signer = agents.Signer{ID: d.sender, Deputy: true}
+	}
+	return &agents.Manager{Client: t.conn, Tenant: t.id, Authority: signer}
 }
 
 // planRenewal extends the delegation of an unchanged workload before it ends. The agent, its binding
@@ -208,13 +219,36 @@ func (t *workloadPlanner) planRenewal(ctx context.Context, workload *planItem, r
 		t.keep("scope or supervision of the " + workload.name)
 		return item, nil
 	}
-	if due {
-		item.add(func(ctx context.Context) error {
-			_, err := t.agents().Extend(ctx, change.SignedBy(t.authority), info, workloadTTL)
-			return err
-		}, "renew the %s for a year", workload.name)
+	if !due || err != nil {
+		return item, err
+	}
+	item.add(func(ctx context.Context) error {
+		_, err := t.agents().Extend(ctx, change.SignedBy(t.authority), info, workloadTTL)
+		return err
+	}, "renew the %s for a year", workload.name)
+	if !t.gate.twoAdmins || !*rights.Supervised {
+		return item, nil
+	}
+	// A renewal also creates a token, which the rule exempts only for a supervised agent in a team that enforces.
+	enforced, err := t.isInEnforcingTeam(ctx, info.Account)
+	if enforced {
+		item.exempt = adminkinds.ByBody
 	}
 	return item, err
+}
+
+func (t *workloadPlanner) isInEnforcingTeam(ctx context.Context, account nhi.ID) (bool, error) {
+	found, err := names.Describe(ctx, t.conn, t.id, names.Account, []nhi.ID{account}, names.MaxEntries)
+	if err != nil {
+		return false, err
+	}
+	teams, err := team.Read(ctx, t.policyCluster())
+	if err != nil {
+		return false, err
+	}
+	entry, _ := found.Get(account)
+	record, _ := teams.Stored(entry.Parent)
+	return record.Supervision == spec.SupervisionEnforce, nil
 }
 
 // hasActionsOf reports whether a delegation allows exactly what the file gives a workload.
@@ -231,12 +265,14 @@ func actionsOf(scopes []registry.Scope) (actions []string) {
 	return slices.Compact(actions)
 }
 
-func (t *workloadPlanner) createWorkload(ctx context.Context, agent agents.Spec, selector workload.Selector) error {
+func (t *workloadPlanner) createWorkload(ctx context.Context, item *planItem, agent agents.Spec, selector workload.Selector) error {
 	authority := change.SignedBy(t.authority)
 	issued, err := t.agents().CreateKeyless(ctx, authority, agent)
 	if err != nil {
 		return err
 	}
+	t.newWorkloads[agent.Name] = issued.Agent
+	item.expected = new(issued.Agent.String())
 	if err := workload.Bind(ctx, authority, agent.Name, selector, issued, false); err != nil {
 		return err
 	}
