@@ -24,7 +24,9 @@ func TestHandbook(t *testing.T) {
 	h.skip(t, "claude -p", "it needs the real Claude Code; test/deploy runs it")
 	h.c = startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t), func(c *company) {
 		c.withoutKeys = true
-		c.operator.copyKeys(t, file, "admins", "teams", "roles")
+		// The company starts with one admin, and never gets the file's two_admins.
+		c.operator.copyKeys(t, file, "teams", "roles")
+		c.operator.copyKeys(t, "admins: [platform-lead]")
 	})
 	h.people = map[string]*person{
 		"admin": h.c.admin, "deputy": h.c.newPerson("deputy", ""), "operator": {shell: h.c.operator.shell},
@@ -45,7 +47,8 @@ func TestHandbook(t *testing.T) {
 func (h *handbook) signInAndTeams(t *testing.T) {
 	h.run(t, "creto doctor")
 
-	h.c.operator.copyKeys(t, h.take(t, "admins: ").text)
+	h.c.operator.copyKeys(t, "admins: [platform-lead, deputy@example.com]")
+	h.c.operator.copyKeys(t, h.take(t, "roles: ").text)
 	deputy := h.people["deputy"]
 	deputy.acceptInvitation(t, h.run(t, "creto setup"))
 	approve := find(t, deputy.browser.Get(t, h.c.console("/prices")).Body, `/prices/\w{64}/approve`)

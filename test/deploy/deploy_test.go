@@ -111,7 +111,13 @@ func (s *site) prepareGuide() (script string, files []string) {
 	s.run("cp", "-rL", "../../bin/idp", tools+"/bin")
 	s.run("cp", "-r", provider, tools+"/test/internal/idp")
 	file := filepath.Join(t.TempDir(), "creto.yaml")
-	write(t, file, commands(t, deployGuide, "yaml"))
+	// Nobody here has a passkey to approve prices or the rule of two admins, and release 0.5 lacks that key.
+	const twoAdmins = "admins: [platform-lead, deputy@example.com]\ntwo_admins: true\n"
+	before, after, found := strings.Cut(commands(t, deployGuide, "yaml"), twoAdmins)
+	if !found {
+		t.Fatalf("the file in %s lacks %q", deployGuide, twoAdmins)
+	}
+	write(t, file, before+"admins: [platform-lead]\n"+after)
 
 	guide := "{\n" + commands(t, deployGuide, "sh workstation") + "} | tee first-run.txt\nregister_redirect\n"
 	return guide + commands(t, deployGuide, "sh laptop"), []string{file, tools, "testdata/provider.js"}
