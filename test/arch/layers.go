@@ -68,6 +68,10 @@ var productImports = [][2]string{
 	{"internal/oversight/control/counter", "internal/access/provision"},
 	{"internal/oversight/control/counter", "internal/access/signin"},
 	{"internal/oversight/control/counter", "internal/access/workload"},
+	// The rule of two admins reads changes to sign-in rules and workloads.
+	{"internal/oversight/twoadmins", "internal/access/kind"},
+	{"internal/oversight/twoadmins", "internal/access/signin"},
+	{"internal/oversight/twoadmins", "internal/access/workload"},
 	// A replay follows the agents, delegations and accounts that sign-in creates.
 	{"internal/oversight/replay", "internal/access/kind"},
 	// A person asks with their login, and only for a budget that limits their own agents.

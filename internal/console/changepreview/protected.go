@@ -6,7 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/change/adminkinds"
-	"github.com/creto-systems/creto/internal/change/twoadmins"
+	"github.com/creto-systems/creto/internal/oversight/twoadmins"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/registry"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/change/request"
-	"github.com/creto-systems/creto/internal/change/twoadmins"
 	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/internal/oversight/twoadmins"
 	"github.com/creto-systems/creto/internal/setuprun"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
