@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -57,6 +58,9 @@ func startDirectory(t testing.TB, c *company) *directory {
 	return d
 }
 
+// secondAccount ends the name of an account that has the address of the name before it.
+const secondAccount = "-adm"
+
 // identify makes mockoidc sign in the person whose browser asks.
 func (d *directory) identify(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -73,8 +77,8 @@ func (d *directory) identify(next http.Handler) http.Handler {
 				return
 			}
 			d.oidc.QueueUser(&mockoidc.MockUser{
-				Subject: subject(user.Value), PreferredUsername: address(user.Value), Email: address(user.Value), EmailVerified: true,
-				Groups: d.claimedGroups[user.Value],
+				Subject: subject(user.Value), PreferredUsername: address(user.Value), EmailVerified: true,
+				Email: address(strings.TrimSuffix(user.Value, secondAccount)), Groups: d.claimedGroups[user.Value],
 			})
 		}
 		next.ServeHTTP(w, r)
