@@ -37,6 +37,9 @@ type Signer struct {
 	// Requests, if set, replaces Key. Its events may take effect only when Flush is called.
 	Requests *creto.Agent
 	Flush    func() error
+	// BeforeSecondAdmin names a function for the next Flush to call before it waits for a second admin.
+	// It is nil without the rule of two admins.
+	BeforeSecondAdmin func(save func() (note string, err error))
 }
 
 // flush returns when the signer's events so far have taken effect.

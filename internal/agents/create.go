@@ -66,6 +66,9 @@ func (m *Manager) Create(ctx context.Context, spec Spec) (_ *Profile, err error)
 		return nil, err
 	}
 	defer unlock()
+	if _, err := m.installPending(ctx, spec.Name); err != nil {
+		return nil, err
+	}
 	issuer, err := m.issuer(ctx, spec.Parent, spec.Owner)
 	if err != nil {
 		return nil, err

@@ -332,11 +332,20 @@ func (m *Manager) delegate(ctx context.Context, authority *creto.Agent, from *is
 	if err != nil {
 		return err
 	}
+	next := *p
+	next.Link, next.Supervised = id, isSupervised(scopes) || from.profile.Supervised
+	// A handover's delegations are of no use without its later steps.
+	if m.Authority.BeforeSecondAdmin != nil && !p.Handover {
+		m.Authority.BeforeSecondAdmin(func() (string, error) { return m.Store.savePending(&next, token, p.Link.IsZero()) })
+	}
 	if err := m.keepToken(ctx, authority, p, token); err != nil {
+		if errors.Is(err, change.ErrNotMade) {
+			err = cmp.Or(m.Store.dropPending(&next), err)
+		}
 		return err
 	}
-	p.Link, p.Supervised = id, isSupervised(scopes) || from.profile.Supervised
-	return m.Store.save(p)
+	*p = next
+	return cmp.Or(m.Store.save(p), m.Store.pending(id).removePending(p.Name))
 }
 
 // createToken creates a token that expires with its delegation.

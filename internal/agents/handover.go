@@ -20,6 +20,9 @@ import (
 // rotationTTL is the lifetime of the delegation under which an agent rotates its key.
 const rotationTTL = 10 * time.Minute
 
+// secondAdminWait is how long a handover can wait for a second admin: as long as the sender's login lasts.
+const secondAdminWait = time.Hour
+
 // KeyReplacedError reports that an agent cannot change owners because its key was rotated elsewhere.
 type KeyReplacedError struct{ Agent, KeyFile string }
 
@@ -55,7 +58,11 @@ func (m *Manager) handOver(ctx context.Context, authority *creto.Agent, from *is
 	}
 	// The first delegation saves the profile, so the next renewal finishes an interrupted handover.
 	p.Handover = true
-	if err := m.delegate(ctx, authority, from, p, scopes, rotationTTL); err != nil {
+	firstTTL := rotationTTL
+	if m.Authority.BeforeSecondAdmin != nil {
+		firstTTL += secondAdminWait
+	}
+	if err := m.delegate(ctx, authority, from, p, scopes, firstTTL); err != nil {
 		return err
 	}
 	err := m.revokeOthers(ctx, authority, p) // first, so that a later failure leaves no old access

@@ -47,11 +47,15 @@ func (m *Manager) RenewRemote(ctx context.Context, id nhi.ID, r Renewal) (*Renew
 	if err := m.checkRemote(info); err != nil { // the files may have changed before the lock
 		return nil, err
 	}
+	installed, err := m.installPending(ctx, info.Name)
+	if err != nil {
+		return nil, err
+	}
 	p, err := m.remoteProfile(ctx, info, r.DataClass)
 	if err != nil {
 		return nil, err
 	}
-	return m.renew(ctx, p, r)
+	return m.renew(ctx, p, r, installed)
 }
 
 // remoteProfile builds a profile from an agent's newest token. Without a new data class, the next

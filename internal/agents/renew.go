@@ -31,6 +31,8 @@ type Renewed struct {
 	*Profile
 	// HandedOver reports that the owner changed, so the agent has a new key and no other credentials.
 	HandedOver bool
+	// Installed reports that an earlier command has requested these credentials, so none were issued.
+	Installed bool
 }
 
 // Renew issues a new delegation and token to the stored agent of that name. If that changes the owner
@@ -44,11 +46,15 @@ func (m *Manager) Renew(ctx context.Context, name string, r Renewal) (*Renewed, 
 		return nil, err
 	}
 	defer unlock()
+	installed, err := m.installPending(ctx, name)
+	if err != nil {
+		return nil, err
+	}
 	p, err := m.Store.Load(name)
 	if err != nil {
 		return nil, err
 	}
-	return m.renew(ctx, p, r)
+	return m.renew(ctx, p, r, installed)
 }
 
 // renewingIssuer returns who issues the delegation that follows old.
@@ -85,7 +91,8 @@ func (m *Manager) renewingIssuer(ctx context.Context, p *Profile, old *registry.
 	return from, err
 }
 
-func (m *Manager) renew(ctx context.Context, p *Profile, r Renewal) (*Renewed, error) {
+// renew issues nothing if installed, the result of installPending, is what the renewal asks for.
+func (m *Manager) renew(ctx context.Context, p *Profile, r Renewal, installed *Profile) (*Renewed, error) {
 	old, _, err := m.link(ctx, p.Link)
 	if err != nil {
 		return nil, err
@@ -116,11 +123,17 @@ func (m *Manager) renew(ctx context.Context, p *Profile, r Renewal) (*Renewed, e
 	if changed || p.Handover {
 		return &Renewed{Profile: p, HandedOver: true}, m.handOver(ctx, authority, issuer, p, scopes, r.TTL)
 	}
-	err = m.delegate(ctx, authority, issuer, p, scopes, r.TTL)
+	finished := false
+	if installed != nil && installed.Link == p.Link && installed.DataClass == p.DataClass && sameScopes(scopes, old.Scopes) {
+		finished, err = m.isRecent(ctx, old, r.TTL)
+	}
+	if err == nil && !finished {
+		err = m.delegate(ctx, authority, issuer, p, scopes, r.TTL)
+	}
 	if err == nil && r.RevokeOld {
 		err = m.revokeOld(ctx, authority, p)
 	}
-	return &Renewed{Profile: p}, err
+	return &Renewed{Profile: p, Installed: finished}, err
 }
 
 // revokeOld revokes the delegations of an agent's earlier tokens, or all others if it keeps no token.

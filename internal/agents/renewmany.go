@@ -96,6 +96,9 @@ func (m *Manager) RenewMany(ctx context.Context, b Bulk) ([]Outcome, error) {
 	for depth := 0; depth <= registry.MaxLinks; depth++ {
 		var g errgroup.Group
 		g.SetLimit(parallelRequests)
+		if m.Authority.Requests != nil { // it sends one change request at a time
+			g.SetLimit(1)
+		}
 		for _, t := range tasks {
 			if len(t.info.Chain) != depth || t.Result != "" {
 				continue

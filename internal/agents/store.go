@@ -151,6 +151,11 @@ func (s Store) Remove(id nhi.ID, name string) error {
 	if p == nil {
 		return nil
 	}
+	for _, pending := range s.allPending() {
+		if err := pending.removePending(p.Name); err != nil {
+			return err
+		}
+	}
 	for _, path := range []string{s.TokenFile(p.Name), mailboxKeyFile(s.KeyFile(p.Name)), s.KeyFile(p.Name), s.profileFile(p.Name)} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

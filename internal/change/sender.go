@@ -27,6 +27,9 @@ const (
 	runningPoll  = 500 * time.Millisecond
 )
 
+// afterInterrupt limits each call that is made after the user has interrupted the command.
+const afterInterrupt = 5 * time.Second
+
 // ErrNotMade matches the error of a request that has ended without any of its events.
 var ErrNotMade = errors.New("nothing was changed")
 
@@ -39,10 +42,24 @@ type Sender struct {
 	Large   bool          // the cluster takes large requests
 	// Progress receives how many events of a large request are committed. It may be nil.
 	Progress func(made, total uint64)
+	// AwaitsSecond is called once for a request, when the first of two admins has confirmed it. If it
+	// returns true, Await no longer withdraws the request. It may be nil.
+	AwaitsSecond func(First) (keep bool)
 
 	sent   []uint64
-	events int // of the last request
+	events int   // of the last request
+	first  First // of the last request
+	kept   bool  // AwaitsSecond has returned true for the last request
 }
+
+// First is the confirmation of a request by the first of two admins.
+type First struct {
+	Admin   string
+	Expires time.Time // when the request ends without the second admin
+}
+
+// ErrLeft matches the error of a request that stays although its sender has stopped waiting.
+var ErrLeft = errors.New("the request stays")
 
 // EventsOf returns the events of a submission without their signatures.
 func EventsOf(req *cretov1.SubmitRequest) (events []Event, _ error) {
@@ -128,7 +145,7 @@ func (s *Sender) Send(ctx context.Context, events []Event) (*cretov1.RequestChan
 		}
 	}
 	s.sent = append(s.sent, r.GetId())
-	s.events = len(events)
+	s.events, s.first, s.kept = len(events), First{}, false
 	return r, nil
 }
 
@@ -147,16 +164,23 @@ func (s *Sender) store(ctx context.Context, req *cretov1.StoreChangeChunkRequest
 // Outcome is the result of a confirmed request.
 type Outcome struct {
 	ConfirmedBy string
+	FirstAdmin  string          // if it needed two; ConfirmedBy is then the second
 	Results     []*creto.Result // of its first events
 	Stopped     string          // why the ledger stopped it between two events, if it did
 }
 
 // Await waits until the request that was sent last has ended. It withdraws a request that it stops
-// waiting for, because the caller may hold a secret that would be lost.
+// waiting for, because the caller may hold a secret that would be lost, unless AwaitsSecond has kept it.
 func (s *Sender) Await(ctx context.Context, sent *cretov1.RequestChangeResponse) (Outcome, error) {
 	id := sent.GetId()
 	r, err := s.poll(ctx, sent, 0)
+	if ctx.Err() != nil && err != nil {
+		s.checkFirst(ctx, id)
+	}
 	switch state := r.GetState(); {
+	case err != nil && s.kept:
+		// It does not wrap the cause, which callers would take for the request's own failure.
+		return Outcome{}, fmt.Errorf("the result of change request %d is not known yet, and %w; see %s", id, ErrLeft, sent.GetUrl())
 	case err != nil && s.withdraw(ctx, id):
 		return Outcome{}, fmt.Errorf("change request %d was withdrawn, and %w: %w", id, ErrNotMade, err)
 	case err != nil:
@@ -169,7 +193,7 @@ func (s *Sender) Await(ctx context.Context, sent *cretov1.RequestChangeResponse)
 	case state != "done":
 		return Outcome{}, fmt.Errorf("change request %d is %s; %w", id, state, ErrNotMade)
 	}
-	out := Outcome{ConfirmedBy: r.GetDecidedBy()}
+	out := Outcome{ConfirmedBy: r.GetDecidedBy(), FirstAdmin: r.GetFirstAdmin()}
 	for {
 		for _, p := range r.GetResults() {
 			result, err := creto.ResultOf(p, "sequenced")
@@ -199,6 +223,9 @@ func (s *Sender) poll(ctx context.Context, sent *cretov1.RequestChangeResponse, 
 		call, cancel := context.WithTimeout(ctx, s.Timeout)
 		r, err := cretov1.NewChangeServiceClient(s.Conn).GetChange(call, &cretov1.GetChangeRequest{Tenant: s.Tenant[:], Id: sent.GetId(), FromIndex: fromIndex})
 		cancel()
+		if s.noteFirst(r) {
+			expires = s.first.Expires
+		}
 		switch {
 		case err == nil && r.GetState() == "confirmed":
 			longest = runningPoll
@@ -215,10 +242,31 @@ func (s *Sender) poll(ctx context.Context, sent *cretov1.RequestChangeResponse, 
 	}
 }
 
+// noteFirst reports whether a response is the first in which the request waits for a second admin.
+func (s *Sender) noteFirst(r *cretov1.GetChangeResponse) bool {
+	if r.GetState() != "waiting" || r.GetFirstAdmin() == "" || s.first.Admin != "" {
+		return false
+	}
+	s.first = First{Admin: r.GetFirstAdmin(), Expires: time.Unix(0, r.GetExpiresNs())}
+	s.kept = s.AwaitsSecond != nil && s.AwaitsSecond(s.first)
+	return true
+}
+
+// checkFirst finds a first admin who has confirmed between the last poll and an interrupt.
+func (s *Sender) checkFirst(ctx context.Context, id uint64) {
+	if s.AwaitsSecond == nil || s.first.Admin != "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), afterInterrupt)
+	defer cancel()
+	if r, err := cretov1.NewChangeServiceClient(s.Conn).GetChange(ctx, &cretov1.GetChangeRequest{Tenant: s.Tenant[:], Id: id}); err == nil {
+		s.noteFirst(r)
+	}
+}
+
 // withdraw reports whether the request can no longer be confirmed.
 func (s *Sender) withdraw(ctx context.Context, id uint64) bool {
-	const limit = 5 * time.Second // the user has interrupted the command
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), afterInterrupt)
 	defer cancel()
 	_, err := cretov1.NewChangeServiceClient(s.Conn).WithdrawChange(ctx, &cretov1.WithdrawChangeRequest{Tenant: s.Tenant[:], Id: id})
 	return err == nil

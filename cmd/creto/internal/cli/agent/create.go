@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/meter/kind"
@@ -111,7 +112,7 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 		warnOfReplacedLimits(ctx, env, m, spec)
 		spec.Delegation, m.Suite = d, o.suite
 		p, err := m.Create(ctx, spec)
-		if e, ok := errors.AsType[*agents.UnfinishedError](err); ok {
+		if e, ok := errors.AsType[*agents.UnfinishedError](err); ok && !errors.Is(err, change.ErrLeft) {
 			f := cmdenv.Explain(e.Err)
 			f.Hints = append(f.Hints, fmt.Sprintf("agent %[1]s is registered but cannot act yet; fix the cause and repeat the command "+
 				"with this key directory, or remove it with `creto agent revoke %[1]s`", e.Agent))

@@ -124,7 +124,11 @@ func (o *delegationOptions) withAuthority(ctx context.Context, env *cmdenv.Env, 
 }
 
 func requestSigner(w *cmdenv.Actor) agents.Signer {
-	return agents.Signer{ID: w.ID(), Deputy: true, Requests: w.Agent, Flush: w.Flush}
+	signer := agents.Signer{ID: w.ID(), Deputy: true, Requests: w.Agent, Flush: w.Flush}
+	if w.UnderTwoAdmins() {
+		signer.BeforeSecondAdmin = w.BeforeSecondAdmin
+	}
+	return signer
 }
 
 func (o *delegationOptions) delegation(ctx context.Context, env *cmdenv.Env, hasParent bool) (d agents.Delegation, err error) {

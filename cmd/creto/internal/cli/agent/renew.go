@@ -128,6 +128,9 @@ func (o *renewOptions) renewOne(ctx context.Context, env *cmdenv.Env, name strin
 		if err != nil {
 			return nil, withRenewalHint(err)
 		}
+		if renewed.Installed {
+			env.Infof("two admins have confirmed the earlier renewal of %s, so this command has installed its API key", renewed.Name)
+		}
 		if remote && !renewed.NoToken {
 			env.Infof("the key of %[1]s is on another machine; copy %[1]s.token and %[1]s.json there from %[2]s", renewed.Name, store.Dir)
 		}

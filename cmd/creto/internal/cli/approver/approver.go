@@ -64,7 +64,10 @@ An unknown NAME is registered as a human without a signing key. Such a person ca
 "creto agent create bot --as NAME".
 
 Signed by the tenant's authority or a tenant admin. A registrar can invite only new people, without
---group, and they cannot vote until a tenant admin runs "creto identity confirm".`,
+--group, and they cannot vote until a tenant admin runs "creto identity confirm".
+
+An admin's login works only under the rule of two admins. You then see the link, so the person can
+never approve your requests or be your second admin.`,
 		Example: "  creto approver invite ada --email ada@example.org --group finance",
 		Args:    cmdenv.ExactArgs("NAME"),
 	}
@@ -77,11 +80,11 @@ Signed by the tenant's authority or a tenant admin. A registrar can invite only 
 		if err != nil {
 			return err
 		}
-		if env.Settings.SendsRequests(cmdenv.ByAuthority) {
-			return cmdenv.UsageError(errors.New("a login cannot create an invitation, because any program on this machine could then read its link"),
-				"invite the person on the console's People page")
-		}
 		return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			if env.Settings.SendsRequests(cmdenv.ByAuthority) && !w.UnderTwoAdmins() {
+				return cmdenv.UsageError(errors.New("a login cannot create an invitation, because any program on this machine could then read its link"),
+					"invite the person on the console's People page", cmdenv.HintTwoAdmins)
+			}
 			if change.Groups != nil && len(*change.Groups) > 0 && agents.OnlyRegistrar(ctx, w.Client, w.Tenant(), w.Key.ID) {
 				return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("a registrar cannot set groups"),
 					Hints: []string{"invite without --group; a tenant admin then runs `creto identity confirm` and `creto approver set --group`"}}
@@ -93,7 +96,7 @@ Signed by the tenant's authority or a tenant admin. A registrar can invite only 
 					return err
 				}
 			}
-			inv, err := approvers.SignedBy(w.Client, w.Agent).Invite(ctx, args[0], change, *ttl)
+			inv, err := invite(ctx, env, w, args[0], change, *ttl)
 			if err != nil && inv.Registered {
 				if _, readErr := approvers.Get(ctx, w.Client, w.Tenant(), inv.Human); readErr == nil {
 					env.Infof("%s is registered but not invited; repeat the command, or run `creto identity revoke %s`", args[0], inv.Human)
@@ -110,6 +113,20 @@ Signed by the tenant's authority or a tenant admin. A registrar can invite only 
 		})
 	}
 	return c
+}
+
+// invite sends the invitation's events, which need only one change request.
+func invite(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name string, change approvers.Change, ttl time.Duration) (inv approvers.Invitation, _ error) {
+	err := w.Together(func() (err error) {
+		inv, err = approvers.SignedBy(w.Client, w.Agent).Invite(ctx, name, change, ttl)
+		if err == nil && w.UnderTwoAdmins() {
+			env.Infof("warning: you will see the link, so %s will never be able to approve your requests or be your second admin; "+
+				"to avoid that, invite them on the console's People page", name)
+			w.BeforeSecondAdmin(cmdenv.Note("Send this link privately. It works only after the second admin has confirmed: %s", inv.Link))
+		}
+		return err
+	})
+	return inv, err
 }
 
 // update resolves a name, lets the signer change that person's entry and prints the result.
@@ -206,7 +223,8 @@ func newAwayCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Mark a person as out of office. Requests that open during the absence ask the substitute instead.
 Open requests do not change.
 
-Signed by the tenant's authority, or with --as by the person or a tenant admin.`,
+Signed by the tenant's authority, or with --as by the person or a tenant admin. Under the rule of two
+admins, an admin's login also works.`,
 		Example: "  creto approver away ada --until 2027-01-11 --substitute grace\n  creto approver away ada --clear",
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) (err error) {

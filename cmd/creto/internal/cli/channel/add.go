@@ -97,6 +97,9 @@ func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err
 				return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("channel %s already exists", name), Hints: []string{"pass --replace to replace it"}}
 			}
 		}
+		if added.Secret != "" {
+			w.BeforeSecondAdmin(cmdenv.Note("Store the signing secret now. The channel works only after the second admin has confirmed: %s", added.Secret))
+		}
 		r, err := channel.Set(ctx, w, name, o.channelType, o.config)
 		if err != nil {
 			return err

@@ -26,13 +26,14 @@ import (
 const (
 	hintAdminLogin = "on a company's cluster, a tenant admin runs `creto login URL --role tenant-admin`, and confirms the change with a passkey"
 	hintRecovery   = "on a cluster from `creto setup`, this needs the recovery file: `creto setup --export DIR` writes its keys, and prints how to use them"
+	HintTwoAdmins  = "with `two_admins: true` in the set-up file, admins do this with their logins and passkeys"
 	hintProposer   = "to let a workload send changes that an admin confirms, list it under `proposers` in the set-up file"
 )
 
 // needResult are the kinds after which a command has more to do, such as to print a secret.
 var needResult = []string{
 	ledger.KindReadTokenAdd, registry.KindTokenCreate, registry.KindRegister,
-	"channel.test", "inference.reconcile", "invoice.collect", "invoice.issue", "usage.import", "workload.bind",
+	"approver.invite", "channel.test", "inference.reconcile", "invoice.collect", "invoice.issue", "usage.import", "workload.bind",
 }
 
 // errSent ends a command whose request was sent with --no-wait.
@@ -54,6 +55,9 @@ type requester struct {
 	env     *Env
 	command context.Context // has no time limit, because a person must confirm
 	limit   *time.Timer     // ends the command's own work; nil if that is unbounded
+
+	twoAdmins bool // the sender is an admin, and the tenant has that rule
+	saveFirst SaveFunc
 
 	collecting bool
 	events     []change.Event
@@ -120,6 +124,7 @@ func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, err
 	r := &requester{env: env.Env, command: command, Sender: change.Sender{
 		Conn: c, Tenant: s.Tenant, Seen: t.GetRead().GetTreeSize(), Timeout: s.Timeout, Large: settings.GetLargeRequests(),
 	}}
+	r.twoAdmins = settings.GetTwoAdmins() && s.LoginHasRole(roles.TenantAdmin)
 	w := &Actor{Key: keyfile.Key{Role: registry.Human.String(), Tenant: s.Tenant, ID: id}, Signer: key, Client: c, requester: r}
 	w.Agent, err = creto.NewAgent(creto.AgentConfig{
 		Client: c, Signer: key, ID: id, Tenant: s.Tenant, Link: s.Link, LedgerID: nhi.Digest(t.GetLedgerId()), Submit: r.submit, Observe: w.observe,
@@ -159,7 +164,7 @@ func (r *requester) submit(_ context.Context, req *cretov1.SubmitRequest) ([]*cr
 	}
 	var results []*creto.Result
 	for _, e := range events {
-		if !ledger.ConfirmableOnRequest(e.Kind) {
+		if !ledger.ConfirmableOnRequest(e.Kind) && !(r.twoAdmins && ledger.ConfirmableUnderTwoAdmins(e.Kind)) {
 			return nil, needsKey(e.Kind)
 		}
 		results = append(results, change.Pending())
@@ -174,10 +179,14 @@ func (r *requester) submit(_ context.Context, req *cretov1.SubmitRequest) ([]*cr
 // needsKey says who can sign a kind that no passkey can confirm.
 func needsKey(kind string) error {
 	err := fmt.Errorf("%w: a passkey cannot confirm %s; %w", errNoKey, kind, change.ErrNotMade)
+	hints := []string{"an agent or a person does this in their own name: pass --agent NAME or --as KEYFILE, or use the console"}
 	if strings.HasPrefix(kind, "admin.") || strings.HasPrefix(kind, "identity.") || strings.HasPrefix(kind, "change.") {
-		return UsageError(err, hintRecovery)
+		hints = []string{hintRecovery}
 	}
-	return UsageError(err, "an agent or a person does this in their own name: pass --agent NAME or --as KEYFILE, or use the console")
+	if ledger.ConfirmableUnderTwoAdmins(kind) {
+		hints = append(hints, HintTwoAdmins)
+	}
+	return UsageError(err, hints...)
 }
 
 // flush sends the collected events, and fills in their results. Unless strict is set, the caller
@@ -185,6 +194,7 @@ func needsKey(kind string) error {
 func (r *requester) flush(strict bool) error {
 	events, results := r.events, r.results
 	r.events, r.results = nil, nil
+	defer func() { r.saveFirst = nil }()
 	if r.limit != nil && r.limit.Stop() {
 		defer r.limit.Reset(r.Timeout)
 	}
@@ -232,10 +242,14 @@ func (r *requester) checkNoWait(events []change.Event, requests int) error {
 	case requests > 1:
 		return UsageError(fmt.Errorf("--no-wait: this change has %d steps and needs %d confirmations, one after the other; %w",
 			len(events), requests, change.ErrNotMade), "run it without --no-wait")
-	case slices.ContainsFunc(events, func(e change.Event) bool { return slices.Contains(needResult, e.Kind) }):
+	case needsResult(events):
 		return ErrMustWait
 	}
 	return nil
+}
+
+func needsResult(events []change.Event) bool {
+	return slices.ContainsFunc(events, func(e change.Event) bool { return slices.Contains(needResult, e.Kind) })
 }
 
 // ErrMustWait refuses --no-wait for a command that would lose a secret or leave its work unfinished.
@@ -278,12 +292,17 @@ func (r *requester) confirm(events []change.Event) (none change.Outcome, _ error
 		}
 		bar.Set(made, total)
 	}
-	outcome, err := r.Await(r.command, sent)
+	outcome, err := r.await(sent, events)
 	bar.Done()
 	switch {
 	case err == nil:
-		r.env.Infof("Confirmed by %s.", outcome.ConfirmedBy)
+		by := outcome.ConfirmedBy
+		if outcome.FirstAdmin != "" {
+			by = outcome.FirstAdmin + " and " + by
+		}
+		r.env.Infof("Confirmed by %s.", by)
 		r.env.ForgetNames()
+	case errors.Is(err, change.ErrLeft): // await has explained it
 	case r.command.Err() != nil: // the root prints only that the command was interrupted
 		r.env.Infof("%s", strings.TrimSuffix(err.Error(), ": "+context.Canceled.Error()))
 	case errors.Is(err, change.ErrNotMade):

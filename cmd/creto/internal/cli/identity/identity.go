@@ -172,8 +172,8 @@ func dropRefused(err error, path, next string) error {
 	case codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied, codes.NotFound:
 		refused = true
 	}
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, change.ErrLeft) {
+		return err
 	}
 	if !refused {
 		f := cmdenv.Explain(err)
@@ -195,6 +195,7 @@ func register(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, key *nhi.Pr
 	if err != nil {
 		return err
 	}
+	w.BeforeSecondAdmin(cmdenv.Note("The key of %s is stored in %s. It works only after the second admin has confirmed.", id, file))
 	r, err := w.Do(ctx, registry.KindRegister, body, cmdenv.NameAddendum(name)...)
 	if err != nil {
 		return err

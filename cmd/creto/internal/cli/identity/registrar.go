@@ -78,6 +78,7 @@ func createConnectionToken(ctx context.Context, env *cmdenv.Env, name, out strin
 			return cmdenv.UsageError(errors.New("this tenant's admins cannot sign in place of its authority"),
 				"run `creto tenant set --delegated-admin` as the authority")
 		}
+		w.BeforeSecondAdmin(cmdenv.Note(storedTokenNote, out))
 		v, err := createAgentToken(ctx, env, w, &registry.TokenCreateBody{Agent: id, Actions: []string{registry.ActionConnect}}, out, ttl)
 		if err != nil {
 			return err

@@ -32,6 +32,8 @@ import (
 // defaultTokenLife is how long a token speaks for an agent, if nothing else was said.
 const defaultTokenLife = 90 * 24 * time.Hour
 
+const storedTokenNote = "The token is stored in %s. It works only after the second admin has confirmed."
+
 type tokenView struct {
 	File    string         `json:"file,omitempty"`
 	SHA256  string         `json:"sha256"`
@@ -162,6 +164,7 @@ cannot create read tokens. Only the authority can allow an administrative action
 			}
 			slices.Sort(b.Actions)
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+				w.BeforeSecondAdmin(cmdenv.Note(storedTokenNote, o.out))
 				v, err := createAgentToken(ctx, env, w, b, o.out, o.ttl)
 				if _, refused := errors.AsType[*creto.RefusedError](err); refused && b.Link.IsZero() && !deputyRefusal(err) {
 					f := cmdenv.Explain(err)
@@ -338,6 +341,8 @@ like "creto token create".`,
 				b := &registry.TokenCreateBody{Agent: nhi.ID(old.GetAgent()), Actions: old.GetActions()}
 				copy(b.Link[:], old.GetLinkId())
 				copy(b.Account[:], old.GetAccount())
+				w.BeforeSecondAdmin(cmdenv.Note(storedTokenNote+" If this command ends before that, the old token stays valid: "+
+					"revoke it with `creto token revoke %x`.", out, digest[:]))
 				v, err := createAgentToken(ctx, env, w, b, out, ttl)
 				if err != nil {
 					return err

@@ -95,6 +95,9 @@ func bind(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *workload.Bin
 	if err != nil {
 		return cmdenv.UsageError(err)
 	}
+	if !revokeTokens {
+		w.BeforeSecondAdmin(cmdenv.Note("The binding works only after the second admin has confirmed."))
+	}
 	if _, err := w.Do(ctx, workload.KindBind, body); err != nil {
 		return err
 	}
