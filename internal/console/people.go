@@ -188,6 +188,7 @@ type personView struct {
 
 	Holders []personEntry // who else can have the person's credentials; with only an ID and a name
 	MailsTo string        // the address to which the reader's invitation would go, if it is mailed
+	Erasure erasureOffer
 
 	Agents                 []personAgent // at most maxPersonAgents
 	AgentCount, LiveAgents int
@@ -234,6 +235,9 @@ func (c *Console) personPage(r *request) error {
 		return err
 	}
 	if err := c.addPersonAgents(r, &view); err != nil {
+		return err
+	}
+	if view.Erasure, err = (erasurePages{c}).offer(r); err != nil {
 		return err
 	}
 	return c.render(r, "person", page{Title: view.Label(), Section: "people", Data: view})

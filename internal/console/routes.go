@@ -120,6 +120,7 @@ func (c *Console) privateRoutes() {
 	c.private("POST /people/{id}/roles", changePeople, c.editPerson(c.setPersonRoles))
 	c.private("POST /people/{id}/details", changePeople, c.editPerson(c.setPersonDetails))
 	c.private("POST /people/{id}/confirm", changePeople, c.editPerson(c.confirmPerson))
+	c.private("POST /people/{id}/erase", changePeople, c.editPerson(erasurePages{c}.erase))
 	c.private("POST /people/{id}/passkeys/revoke", changePeople, c.editPerson(c.revokePersonPasskey))
 
 	c.private("GET /requests", confirmChanges, requestPages{c}.list)
