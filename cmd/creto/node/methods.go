@@ -92,6 +92,9 @@ var methods = map[string]rule{
 	cretov1.RetentionService_ListErasures_FullMethodName:     of(roles.LedgerRead),
 	cretov1.RetentionService_GetKeyEncryption_FullMethodName: accessOperator,
 
+	// With event.addenda, which a proposer lacks, that admits only a tenant admin; see more.
+	cretov1.ErasureService_FindCustomerRequests_FullMethodName: of(roles.ChangeRequest),
+
 	cretov1.ArchiveService_WriteArchive_FullMethodName:   of(roles.LedgerRead), // and event.submit; see more
 	cretov1.ArchiveService_ForwardArchive_FullMethodName: accessNode,
 
@@ -320,7 +323,7 @@ func more(req any) []roles.Action {
 		out = append(out, roles.EventAddenda)
 	}
 	switch req.(type) {
-	case *cretov1.StateControlRecordRequest, *cretov1.ReadControlRecordRequest:
+	case *cretov1.StateControlRecordRequest, *cretov1.ReadControlRecordRequest, *cretov1.FindCustomerRequestsRequest:
 		out = append(out, roles.EventPayload, roles.EventAddenda)
 	}
 	if _, ok := req.(*cretov1.WriteArchiveRequest); ok {

@@ -26,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/internal/console/changeapi"
 	"github.com/creto-systems/creto/internal/oversight/budgetrequest"
 	"github.com/creto-systems/creto/internal/oversight/control/controlapi"
+	"github.com/creto-systems/creto/internal/oversight/erasureapi"
 	"github.com/creto-systems/creto/internal/oversight/expiry"
 	"github.com/creto-systems/creto/internal/sandbox/runapi"
 	"github.com/creto-systems/creto/ledger"
@@ -189,6 +190,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterActivityServiceServer(g, &activity.Service{
 		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, ReaderOf: activityReader,
 	})
+	cretov1.RegisterErasureServiceServer(g, &erasureapi.Service{Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID})
 	cretov1.RegisterMCPRelayServiceServer(g, newMCPRelay(s))
 	cretov1.RegisterSignInServiceServer(g, s.newAccessService())
 	cretov1.RegisterChannelServiceServer(g, s.channels)

@@ -23,7 +23,8 @@ claimed. Its evidence still verifies, and says that the arguments were erased.
 REQUEST is the request's number. For a denied call, use the index of its leaf, from
 creto event list --kind approval.request.
 
-Requires the tenant's authority key (--as), and permission to read the event.`,
+Requires the tenant's authority key (--as) and permission to read the event, or an admin's login
+under the rule of two admins.`,
 		Example: "  creto erase request 120 --as acme/authority.key",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -145,7 +145,8 @@ func newRetentionSetCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "set CLASS=DAYS...", Short: "Set the tenant's retention periods",
 		Long: `Replace the retention periods of all classes. Omitted classes are kept forever; --forever keeps
-everything. Requires the tenant's authority key (--as).`,
+everything. Requires the tenant's authority key (--as), or an admin's login under the rule of two
+admins.`,
 		Example: "  creto retention set usage=400 approvals=3650 arguments=30 --as acme/authority.key\n  creto retention set --forever",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -224,6 +225,7 @@ func newRetentionHoldCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "hold", Short: "Place a legal hold on a tenant",
 		Long: `Block all pruning and erasure for the tenant until the hold is released. Requires the tenant's
 authority key (--as), or an admin key and --tenant. The authority cannot release an admin's hold.
+Under the rule of two admins, one tenant admin can place a hold with their login.
 
 The reason is recorded permanently. Use a case reference, not personal data.`,
 		Example: "  creto retention hold --reason 'case 17' --as acme/authority.key\n  creto retention hold --tenant TENANT --reason 'order 4' --as admin/admin.key",
@@ -273,7 +275,8 @@ func holdTenant(env *cmdenv.Env, w *cmdenv.Actor, b *ledger.HoldBody) error {
 func newRetentionReleaseCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "release HOLD", Short: "Release a legal hold",
-		Long:    "Release a legal hold. Sign (--as) as the party that placed it: the tenant's authority or an admin.",
+		Long: `Release a legal hold. Sign (--as) as the party that placed it: the tenant's authority or an admin.
+Under the rule of two admins, a tenant admin's login replaces the authority's key, and two admins confirm.`,
 		Example: "  creto retention release HOLD --as acme/authority.key",
 		Args:    cmdenv.ExactArgs("HOLD"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -352,51 +355,62 @@ func newEraseLeafCmd(env *cmdenv.Env) *cobra.Command {
 	return c
 }
 
+type erasureBody = interface{ Encode() ([]byte, error) }
+
 // erase submits an erasure and shows by when it is complete.
-func erase(ctx context.Context, env *cmdenv.Env, kind string, body interface{ Encode() ([]byte, error) }) error {
+func erase(ctx context.Context, env *cmdenv.Env, kind string, body erasureBody) error {
 	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 		return submitErasure(ctx, env, w, kind, body)
 	})
 }
 
-func submitErasure(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind string, body interface{ Encode() ([]byte, error) }) error {
-	raw, err := body.Encode()
-	if err != nil {
-		return cmdenv.UsageError(err)
+func submitErasure(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind string, body erasureBody) error {
+	if err := checkNoHold(ctx, env, w); err != nil {
+		return err
 	}
-	r, err := w.Do(ctx, kind, raw)
+	r, err := sendErasure(ctx, w, kind, body)
 	if err != nil {
 		return err
 	}
-	var d ledger.ErasureDetail
-	if err := canon.Unmarshal(r.Detail, &d); err != nil {
-		return fmt.Errorf("invalid response: %w", err)
+	view, err := erasingOf(r)
+	if err != nil {
+		return err
 	}
-	return env.PrintObject(erasingView{cmdenv.Count(r.Index), cmdenv.InstantNs(d.CompleteBy)})
+	return env.PrintObject(view)
 }
 
-func newEraseSubjectCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
-		Use: "subject SUBJECT", Short: "Erase the personal data of a human, agent, account or customer",
-		Long: `Erase the addenda of all existing events that the subject signed, that were signed under a
-delegation chain starting at it, that were charged to it, or that registered it. This includes
-the arguments of tool calls, and approvers' suggestions for them. Mentions in other events are not
-found; erase those leaves individually.
+func sendErasure(ctx context.Context, w *cmdenv.Actor, kind string, body erasureBody) (*creto.Result, error) {
+	raw, err := body.Encode()
+	if err != nil {
+		return nil, cmdenv.UsageError(err)
+	}
+	return w.Do(ctx, kind, raw)
+}
 
-The subject is a name or an ID. If a name is ambiguous, write identity:NAME, account:NAME or
-customer:NAME.
+func erasingOf(r *creto.Result) (erasingView, error) {
+	var d ledger.ErasureDetail
+	if err := canon.Unmarshal(r.Detail, &d); err != nil {
+		return erasingView{}, fmt.Errorf("invalid response: %w", err)
+	}
+	return erasingView{cmdenv.Count(r.Index), cmdenv.InstantNs(d.CompleteBy)}, nil
+}
 
-Requires the tenant's authority key (--as). Erasure runs in the background; see creto erase
-status.`,
-		Example: "  creto erase subject ada --as acme/authority.key\n  creto erase subject account:research --as acme/authority.key",
-		Args:    cmdenv.ExactArgs("SUBJECT"),
-		RunE: func(c *cobra.Command, args []string) error {
-			id, err := env.ResolveSubject(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return erase(c.Context(), env, ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: id})
-		},
+// checkNoHold keeps two admins from confirming an erasure that the ledger would refuse.
+func checkNoHold(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor) error {
+	if !w.UnderTwoAdmins() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
+	defer cancel()
+	tenant := w.Tenant()
+	r, err := cretov1.NewRetentionServiceClient(w.Client).GetRetention(ctx, &cretov1.GetRetentionRequest{Tenant: tenant[:]})
+	if err != nil || len(r.GetHolds()) == 0 {
+		return err
+	}
+	id := cmdenv.IDOf(r.GetHolds()[0].GetId())
+	return &cmdenv.Failure{
+		Code: cmdenv.ExitRefused, Err: fmt.Errorf("the legal hold %s (%s) blocks all erasure", id, r.GetHolds()[0].GetReason()),
+		Hints: []string{"when it no longer applies, run `creto retention release " + id + "`"},
 	}
 }
 
