@@ -2,19 +2,13 @@ package cmdenv
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/subaccount"
-	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // IdentityEraseCmd returns the command shared by `creto identity erase` and `creto erase leaf`.
@@ -56,55 +50,8 @@ authority key (--as), or an admin's login under the rule of two admins.`,
 	}
 }
 
-// ErrUnknownSubject matches the error of ResolveSubject for a name that nothing has.
-var ErrUnknownSubject = errors.New("not an id or a known name")
-
-// ResolveSubject returns the identity, account or customer that an ID, NAME or KIND:NAME refers to.
-// customer:NAME can also be the account of a workload's customer. Erasure cannot be undone, so the
-// name must be unique, even among revoked identities.
-func (env *Env) ResolveSubject(ctx context.Context, text string) (nhi.ID, error) {
-	kinds := []names.Kind{names.Identity, names.Account, names.Customer}
-	if kind, name, ok := strings.Cut(text, ":"); ok && slices.Contains(kinds, names.Kind(kind)) {
-		kinds, text = []names.Kind{names.Kind(kind)}, name
-	}
-	var accounts []names.Entry
-	if kinds[0] == names.Customer {
-		// A caller who cannot read the names of accounts can still erase a billing customer.
-		accounts, _ = subjectsNamed(ctx, env, names.Account, subaccount.Prefix+text)
-	}
-	if id, err := nhi.ParseID(text); err == nil && len(accounts) == 0 {
-		return id, nil
-	}
-	var id nhi.ID
-	var candidates []string
-	for _, e := range accounts {
-		id, candidates = e.ID, append(candidates, fmt.Sprintf("candidate: %s:%s", names.Account, e))
-	}
-	for _, kind := range kinds {
-		matches, err := subjectsNamed(ctx, env, kind, text)
-		if err != nil {
-			return nhi.ID{}, fmt.Errorf("subject %q is not an id, and looking up %s names failed: %w", text, kind, err)
-		}
-		for _, e := range matches {
-			if !paysForOneOf(ctx, env, e.ID, accounts) { // otherwise the account's erasure includes it
-				id, candidates = e.ID, append(candidates, fmt.Sprintf("candidate: %s:%s", kind, e))
-			}
-		}
-	}
-	switch len(candidates) {
-	case 0:
-		hints := []string{"see `creto identity list`, `creto account list` or `creto customer list`"}
-		if kinds[0] == names.Customer {
-			hints = append(hints, "if the name of a workload's customer was erased, write WORKLOAD/"+subaccount.Prefix+text)
-		}
-		return nhi.ID{}, LocalError(fmt.Errorf("subject %q is %w", text, ErrUnknownSubject), hints...)
-	case 1:
-		return id, nil
-	}
-	return nhi.ID{}, LocalError(fmt.Errorf("subject name %q is ambiguous: %d matches", text, len(candidates)), candidates...)
-}
-
-func subjectsNamed(ctx context.Context, env *Env, kind names.Kind, name string) ([]names.Entry, error) {
+// SubjectsNamed returns everything of a kind that has a name, even revoked identities.
+func (env *Env) SubjectsNamed(ctx context.Context, kind names.Kind, name string) ([]names.Entry, error) {
 	d, err := env.lookup(ctx, kind, name)
 	switch {
 	case err != nil:
@@ -113,17 +60,4 @@ func subjectsNamed(ctx context.Context, env *Env, kind names.Kind, name string) 
 		return nil, names.ErrPartial // a hidden object could have the same name
 	}
 	return d.AllMatches(name), nil
-}
-
-// paysForOneOf reports whether one of the accounts is known to be a billing customer's own.
-func paysForOneOf(ctx context.Context, env *Env, customer nhi.ID, accounts []names.Entry) (found bool) {
-	if len(accounts) == 0 {
-		return false
-	}
-	_ = env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error { // a failure makes the name ambiguous
-		r, err := cretov1.NewCustomerServiceClient(client).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: tenant, Id: customer[:]})
-		found = slices.ContainsFunc(accounts, func(e names.Entry) bool { return e.ID == names.ToID(r.GetCustomer().GetAccount()) })
-		return err
-	})
-	return found
 }

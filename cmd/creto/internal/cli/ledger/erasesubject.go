@@ -2,16 +2,13 @@ package ledger
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/metering/customeraccount"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
@@ -52,19 +49,6 @@ Erasure runs in the background; see creto erase status.`,
 			return erase(c.Context(), env, ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: id})
 		},
 	}
-}
-
-// resolveSubject is Env.ResolveSubject, and also finds a workload's customer whose name was erased.
-func resolveSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, error) {
-	id, err := env.ResolveSubject(ctx, text)
-	if !errors.Is(err, cmdenv.ErrUnknownSubject) || !strings.Contains(text, "/"+subaccount.Prefix) {
-		return id, err
-	}
-	account, findErr := customeraccount.Resolve(ctx, env, strings.TrimPrefix(text, "account:"))
-	if findErr == nil && !account.Exists {
-		return id, err
-	}
-	return account.ID, findErr
 }
 
 // isCustomerAccount is false for a caller who cannot read accounts, and can still erase one by its ID.
