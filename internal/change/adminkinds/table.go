@@ -55,7 +55,7 @@ var table = map[string]Row{
 	"identity.join":       {Recorded: 7, Mailed: 8, Confirmable: 7, Lost: true},
 	"identity.register":   {Confirmable: 7, Exempt: ByBody},
 	"identity.resume":     {Mailed: 7, Confirmable: 7, Lost: true},
-	"identity.revoke":     {Mailed: 7, Confirmable: 7, Lost: true, Exempt: Always},
+	"identity.revoke":     {Mailed: 7, Confirmable: 7, Lost: true, Exempt: ByBody},
 	"identity.rotate":     {Lost: true, Exempt: ByBody},
 	"identity.suspend":    {Mailed: 7, Confirmable: 7, Lost: true, Exempt: Always},
 	"token.create":        {Confirmable: 7, Exempt: ByBody},

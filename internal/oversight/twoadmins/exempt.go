@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -33,6 +34,8 @@ func isExempt(v ledger.View, ev *ledger.Event) bool {
 
 	case registry.KindRegister: // an agent can do nothing without a delegation
 		return bodyOf[registry.RegisterBody](ev).Type == registry.Agent
+	case registry.KindRevoke:
+		return !revokesSelf(v, ev, bodyOf[registry.StatusBody](ev))
 	case registry.KindRotate:
 		return bodyOf[registry.RotateBody](ev).ID == ev.Agent && !byAuthority(ev)
 	case registry.KindAssignLink:
@@ -86,6 +89,16 @@ func onlyRemovesRoles(v ledger.View, b *ledger.RoleSetBody) bool {
 	held, next := rolesOf(v, b.ID), roles.SetOf(b.Roles...)
 	frees := held&^next&ledger.NarrowRoles != 0 && !ledger.StrictAccess(v)
 	return next&^held == 0 && !frees
+}
+
+// revokesSelf reports whether a person revokes their own identity, or one that can hold their credential.
+// A sign-in is not held for a revoked person, so their second account could then approve what they caused.
+func revokesSelf(v ledger.View, ev *ledger.Event, b *registry.StatusBody) bool {
+	if ev.Signer.Type != registry.Human || b.Key != (nhi.Digest{}) {
+		return false
+	}
+	own := append([]nhi.ID{ev.Signer.ID}, approver.Get(v, ev.Signer.ID).Holders...)
+	return registry.SamePerson(ledger.RegistryView(v), b.ID, own...)
 }
 
 func onlyChangesBudgets(v ledger.View, b *access.RulesBody) bool {
