@@ -65,6 +65,19 @@ func (r result) String() string {
 	return fmt.Sprintf("%s\n  %s\nsteps: %v", r.found.text, strings.Join(r.story, "\n  "), r.steps)
 }
 
+// end completes the result of a run, which can have panicked.
+func (r *result) end(of *run, recovered any) {
+	switch e := recovered.(type) {
+	case nil:
+	case *mismatch:
+		r.found = e
+	default:
+		r.found = differ("error", "%v", e)
+	}
+	r.story = of.story
+	r.seen = of.seen
+}
+
 // play runs steps, and then compares the record of each period with the model.
 func play(t *testing.T, steps []step, m mutation) (played result) {
 	played.steps = steps
@@ -75,17 +88,7 @@ func play(t *testing.T, steps []step, m mutation) (played result) {
 	cleanups := &cleaner{TB: t}
 	defer cleanups.run()
 	r := newRun(newProduct(cleanups, activeLevel), activeLevel)
-	defer func() {
-		switch e := recover().(type) {
-		case nil:
-		case *mismatch:
-			played.found = e
-		default:
-			played.found = differ("error", "%v", e)
-		}
-		played.story = r.story
-		played.seen = r.seen
-	}()
+	defer func() { played.end(r, recover()) }()
 	for _, s := range steps {
 		r.p.Advance(time.Second)
 		i := slices.IndexFunc(actions, func(a action) bool { return a.name == s.action })
@@ -131,12 +134,12 @@ func (c *cleaner) run() {
 }
 
 // shrink removes ever shorter spans of steps, for as long as the same kind of mismatch stays.
-func shrink(t *testing.T, failed result, m mutation) result {
+func shrink(failed result, play func([]step) result) result {
 	for span := len(failed.steps) / 2; span > 0; {
 		before := len(failed.steps)
 		for end := before; end > 0; end -= span {
 			fewer := slices.Delete(slices.Clone(failed.steps), max(end-span, 0), end)
-			if again := play(t, fewer, m); again.found != nil && again.found.kind == failed.found.kind {
+			if again := play(fewer); again.found != nil && again.found.kind == failed.found.kind {
 				failed = again
 			}
 		}
@@ -161,31 +164,37 @@ const fixedSeeds = 24
 // TestRecordFollowsTheModel runs fixed seeds. CRETO_CONTROL_FOR=20m runs new ones for that long.
 func TestRecordFollowsTheModel(t *testing.T) {
 	lane.Volume(t)
+	playSteps := func(steps []step) result { return play(t, steps, mutation{}) }
+	for _, steps := range regressions {
+		if played := playSteps(steps); played.found != nil {
+			t.Error(played)
+		}
+	}
+	explore(t, fixedSeeds, generate, wanted(), playSteps)
+}
+
+// explore plays the first seeds, or new ones. It fails at a mismatch, or if a wanted outcome never occurs.
+func explore(t *testing.T, seeds uint64, generate func(seed uint64) []step, wanted []string, play func([]step) result) {
 	first := uint64(1)
-	more := func(seed uint64) bool { return seed <= fixedSeeds }
+	more := func(seed uint64) bool { return seed <= seeds }
 	if text := os.Getenv("CRETO_CONTROL_FOR"); text != "" {
 		end := time.Now().Add(must(time.ParseDuration(text)))
 		first = uint64(time.Now().UnixNano())
 		more = func(uint64) bool { return time.Now().Before(end) }
 	}
-	for _, steps := range regressions {
-		if played := play(t, steps, mutation{}); played.found != nil {
-			t.Error(played)
-		}
-	}
 	seen := map[string]int{}
 	seed := first
 	for ; more(seed); seed++ {
-		played := play(t, generate(seed), mutation{})
+		played := play(generate(seed))
 		if played.found != nil {
-			t.Fatalf("seed %d: %s", seed, shrink(t, played, mutation{}))
+			t.Fatalf("seed %d: %s", seed, shrink(played, play))
 		}
 		for name, n := range played.seen {
 			seen[name] += n
 		}
 	}
 	t.Logf("%d sequences from seed %d exercised %v", seed-first, first, seen)
-	for _, name := range wanted() {
+	for _, name := range wanted {
 		if seen[name] == 0 {
 			t.Errorf("no sequence had %q", name)
 		}
@@ -217,22 +226,27 @@ func wanted() []string {
 
 func TestModelFindsMutations(t *testing.T) {
 	lane.Volume(t)
-	const fewSteps = 4
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			for seed := uint64(1); seed <= fixedSeeds; seed++ {
-				played := play(t, generate(seed)[:sequenceLength/2], m) // which takes less time to shrink
-				if played.found == nil {
-					continue
-				}
-				shrunk := shrink(t, played, m)
-				t.Logf("seed %d: %s", seed, shrunk)
-				if shrunk.found.kind != m.want || len(shrunk.steps) > fewSteps {
-					t.Errorf("got %q in %d steps, want %q in at most %d", shrunk.found.kind, len(shrunk.steps), m.want, fewSteps)
-				}
-				return
-			}
-			t.Error("no sequence found it")
+			find(t, fixedSeeds, generate, m.want, func(steps []step) result { return play(t, steps, m) })
 		})
 	}
+}
+
+// find checks that one of the first seeds has a mismatch of a kind, and that it shrinks to a few steps.
+func find(t *testing.T, seeds uint64, generate func(seed uint64) []step, want string, play func([]step) result) {
+	const fewSteps = 4
+	for seed := uint64(1); seed <= seeds; seed++ {
+		played := play(generate(seed)[:sequenceLength/2]) // which takes less time to shrink
+		if played.found == nil {
+			continue
+		}
+		shrunk := shrink(played, play)
+		t.Logf("seed %d: %s", seed, shrunk)
+		if shrunk.found.kind != want || len(shrunk.steps) > fewSteps {
+			t.Errorf("got %q in %d steps, want %q in at most %d", shrunk.found.kind, len(shrunk.steps), want, fewSteps)
+		}
+		return
+	}
+	t.Error("no sequence found it")
 }

@@ -46,10 +46,15 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func newProduct(t testing.TB, active uint32) *product {
+// newProduct starts a ledger, after the edits have changed its kinds.
+func newProduct(t testing.TB, active uint32, edits ...func([]ledger.Kind)) *product {
 	d := domains.New()
+	kinds := d.Kinds()
+	for _, edit := range edits {
+		edit(kinds)
+	}
 	p := &product{authorizer: d.Authorizer().(edge.PlaintextAuthorizer), random: ledgertest.Random("seal"), addenda: plaintext{}}
-	p.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: active, Kinds: d.Kinds(), Config: func(c *ledger.Config) {
+	p.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: active, Kinds: kinds, Config: func(c *ledger.Config) {
 		c.Tree = domains.Tree
 		c.Stopped = domains.Stopped
 	}})
@@ -185,6 +190,7 @@ type record struct {
 	complete bool
 	escapes  []row
 	outside  []row
+	changes  []row
 }
 
 // record downloads and verifies the record of [from, to).
@@ -197,7 +203,10 @@ func (p *product) record(from, to int64) record {
 		return files[name]
 	})
 	must(0, err)
-	return record{complete: summary.Complete, escapes: parseCSV(files["escapes.csv"]), outside: parseCSV(files["outside.csv"])}
+	return record{
+		complete: summary.Complete,
+		escapes:  parseCSV(files["escapes.csv"]), outside: parseCSV(files["outside.csv"]), changes: parseCSV(files["changes.csv"]),
+	}
 }
 
 func parseCSV(file *strings.Builder) (rows []row) {

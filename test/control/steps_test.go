@@ -8,6 +8,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -75,41 +76,50 @@ var actions = []action{
 	{raiseLevel, 0, (*run).raiseLevel, nil},
 }
 
-// withoutGenerator says why no action submits some kinds of configuration.
+// withoutGenerator says why no action submits some kinds of configuration, or some protected kinds.
 var withoutGenerator = map[string][]string{
-	"it can give one human a second identity or vote, which the record does not detect yet": {
-		kind.Invite, kind.Enroll, kind.Away, kind.Join, workload.KindStarters,
+	"only the authority can sign it, and the rule does not bind the authority": {
+		"admin.erase.tenant", "admin.tenant.delegate", "admin.tenant.member_default", "admin.tenant.strict",
 	},
-	"it changes who can approve, but not whether a call waits": {
-		kind.SetApprover, kind.SetManagers, kind.RevokePasskey,
+	"it gives roles to the provider's groups, and the steps give the same roles directly": {"access.group_roles"},
+	"it only changes who can send a request, which admins still confirm":                  {"change.settings"},
+	"only a key's holder or the authority can replace the key, so it has no new holder":   {registry.KindRotate},
+	"it only confirms what a registrar made, and the steps have no registrar":             {registry.KindConfirm},
+	"it only routes notices": {"channel.set", "channel.remove"},
+	"it only removes old records": {
+		"admin.retention.set", "admin.erase.subject", "admin.hold.release", registry.KindErase,
 	},
-	"it changes who can read or sign other events, and the steps sign those with full rights": {
-		control.KindRoles, "access.group_roles", "admin.tenant.delegate", "admin.tenant.member_default", "admin.tenant.strict",
-		"change.accept", "change.settings",
-	},
-	"it only refuses calls":       {kind.Stop},
-	"it only routes notices":      {"channel.set", "channel.remove"},
-	"it only removes old records": {"admin.retention.set"},
+	"it only changes a name":                  {"quota.account.rename"},
+	"it only applies to calls from sandboxes": {"sandbox.template"},
 }
 
-func TestEveryConfigurationKindHasAGeneratorOrAReason(t *testing.T) {
-	covered := map[string]int{}
+// TestEveryKindHasAGeneratorOrAReason requires an action of either model for each kind of configuration,
+// and one of the company for each kind that the rule of two admins can protect.
+func TestEveryKindHasAGeneratorOrAReason(t *testing.T) {
+	var ofRun, ofCompany, excused []string
 	for _, a := range actions {
-		for _, name := range a.kinds {
-			covered[name]++
-		}
+		ofRun = append(ofRun, a.kinds...)
+	}
+	for _, a := range companyActions {
+		ofCompany = append(ofCompany, a.kinds...)
 	}
 	for _, names := range withoutGenerator {
-		for _, name := range names {
-			covered[name]++
-			if !control.IsConfiguration(name) {
-				t.Errorf("%s is not a kind of configuration; remove it from withoutGenerator", name)
-			}
+		excused = append(excused, names...)
+	}
+	needed := adminkinds.Where(func(row adminkinds.Row) bool { return row.Exempt != adminkinds.Always })
+	for _, name := range kinds.Names() {
+		if control.IsConfiguration(name) && !slices.Contains(ofRun, name) {
+			needed = append(needed, name)
 		}
 	}
-	for _, name := range kinds.Names() {
-		if control.IsConfiguration(name) && covered[name] != 1 {
-			t.Errorf("%s is in actions and withoutGenerator %d times, want once", name, covered[name])
+	for _, name := range needed {
+		if !slices.Contains(ofCompany, name) && !slices.Contains(excused, name) {
+			t.Errorf("%s has no generator; add it to companyActions or to withoutGenerator", name)
+		}
+	}
+	for _, name := range excused {
+		if !slices.Contains(needed, name) || slices.Contains(ofCompany, name) {
+			t.Errorf("%s needs no reason; remove it from withoutGenerator", name)
 		}
 	}
 }
@@ -123,11 +133,17 @@ func generate(seed uint64) (steps []step) {
 	for _, a := range actions {
 		names = append(names, slices.Repeat([]string{a.name}, a.weight)...)
 	}
-	for range sequenceLength {
-		steps = append(steps, step{names[random.IntN(len(names))], random.IntN(1000), random.IntN(1000), random.IntN(1000)})
-	}
+	steps = draw(random, names)
 	if seed%3 == 0 {
 		steps[random.IntN(sequenceLength/2)] = step{action: raiseLevel}
+	}
+	return steps
+}
+
+// draw returns a sequence of the named actions.
+func draw(random *rand.Rand, names []string) (steps []step) {
+	for range sequenceLength {
+		steps = append(steps, step{names[random.IntN(len(names))], random.IntN(1000), random.IntN(1000), random.IntN(1000)})
 	}
 	return steps
 }
