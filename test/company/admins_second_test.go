@@ -9,11 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/change"
-	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
-	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -47,19 +42,10 @@ func TestCommandsOfTwoAdmins(t *testing.T) {
 }
 
 func (c *commandsOfTwo) turnRuleOn(t *testing.T) {
-	token := find(t, readFile(t, c.admin.loginFile(t)), `token": ?"([^"]+)"`)
-	bundle := c.operator.path("cluster/bundle.pem")
-	client, err := creto.Dial(t.Context(), creto.Options{Addrs: []string{c.hosts[0].grpcAddr(t)}, CA: bundle, Token: token})
-	expect.NoError(t, err)
-	defer client.Close()
-	tenant, err := nhi.ParseID(c.tenant)
-	expect.NoError(t, err)
-	on := change.Event{Kind: ledger.KindTenantTwoAdmins, Body: canon.MustMarshal(ledger.TenantTwoAdminsBody{Enabled: true})}
-	s := &change.Sender{Conn: client, Tenant: tenant, Timeout: patience}
-	sent, err := s.Send(t.Context(), []change.Event{on})
-	expect.NoError(t, err)
-	r := &sender{page: sent.GetUrl(), code: sent.GetCode()}
+	c.operator.edit(t, "admins: [", "two_admins: true\nadmins: [")
+	r := c.operator.with("HOME="+c.admin.home).send(t, "setup", "creto.yaml", "--yes")
 	c.confirmFirst(t, r)
+	r.end(t)
 	c.confirmSecond(t, r)
 }
 

@@ -104,9 +104,9 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 		byPerson := v.Active() >= level.Causes && ev.Signer.Type == registry.Human
 		binding := &Binding{Body: *b, Index: v.NextIndex(), By: ev.Signer.ID, Rank: rank, ByPerson: byPerson}
 		if v.Active() >= level.WorkloadEdits && !b.Account.IsZero() && ev.Account == b.Account {
-			return rebind(v, binding, at)
+			return requireStarter(v, ev, b.Name, rebind(v, binding, at))
 		}
-		return bind(v, binding, at)
+		return requireStarter(v, ev, b.Name, bind(v, binding, at))
 	case *StartersBody:
 		if rank < registry.RankTenantAdmin { // a registrar could map their own CI user to a colleague
 			return ledger.Decision{Outcome: verify.OutcomeUnauthorized}

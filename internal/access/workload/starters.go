@@ -78,6 +78,19 @@ func setStarters(v ledger.View, ev *ledger.Event, b *StartersBody) ledger.Decisi
 	return ledger.Decision{Writes: writes}
 }
 
+// requireStarter adds to the decision about a new binding. Under the rule of two admins, one admin could
+// otherwise drop a workload's need for a known starter, by binding its jobs under another name.
+func requireStarter(v ledger.View, ev *ledger.Event, name string, d ledger.Decision) ledger.Decision {
+	if !d.Outcome.Accepted() || !ledger.TwoAdmins(v) || ledger.ByTwoAdmins(v, ev) || ev.Signer.Type == registry.Authority {
+		return d
+	}
+	if _, exists := Get(v, name); !exists && GetStarters(v, name).Index == 0 {
+		row := Starters{StartersBody{Name: name, Required: true}, v.NextIndex()}
+		d.Writes = append(d.Writes, set(hashedKey(prefixStarters, name), canon.MustMarshal(row)))
+	}
+	return d
+}
+
 // jobBody gives access.JobBody its check.
 type jobBody access.JobBody
 

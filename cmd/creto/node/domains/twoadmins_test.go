@@ -307,6 +307,21 @@ func TestOneAdminCanMakeOnlyUnprotectedChanges(t *testing.T) {
 	}
 }
 
+func TestOneAdminsNewWorkloadNeedsAKnownStarter(t *testing.T) {
+	for _, on := range []bool{false, true} {
+		a := newAdminPair(t)
+		if on {
+			a.Accepted(a.together(a.setRule(true)))
+		}
+		a.Accepted(a.alone(a.agentWithCredentials(a.team, agents.SupervisedActions())...))
+		a.WithView(a.Tenant, func(v ledger.View) {
+			if got := workload.GetStarters(v, "job").Body.Required; got != on {
+				t.Errorf("with the rule on=%t: got required=%t", on, got)
+			}
+		})
+	}
+}
+
 func TestAdminsKeyIsNotEnough(t *testing.T) {
 	a := newTwoAdmins(t)
 	lower := &approval.TeamBody{Account: a.team, Supervision: "off"}
