@@ -13,7 +13,8 @@ import (
 // ErrNotItsFiles means that an invoice does not follow from the log and the price book that were given for it.
 var ErrNotItsFiles = errors.New("the invoice was not computed from this log and price book")
 
-// Adjustment says what a line gives back of an earlier invoice, because usage on that one was taken back after its period.
+// Adjustment says what a line gives back of an earlier invoice, because usage on that one was taken back after its period,
+// or what it settles because a subscription change has altered that invoice's included units.
 type Adjustment struct {
 	SHA256   string    `json:"sha256"`           // of the earlier invoice
 	To       time.Time `json:"to"`               // its end
@@ -27,9 +28,15 @@ type Adjustment struct {
 	// Used is set if usage before the earlier invoice had used its allowances. It has their order,
 	// followed by that of Allowances.
 	Used []UseChange `json:"used,omitempty"`
+	// BilledUsed replaces Used for the part that was billed before, in the order of its allowances
+	// followed by Billed.
+	BilledUsed []UseChange `json:"billed_used,omitempty"`
+	// Inclusion replaces the earlier invoice's included units, if a subscription has changed since.
+	Inclusion *InclusionChange `json:"inclusion,omitempty"`
 }
 
 // Return is by how much less the earlier invoice would have left a fund's running term spent, and exceeded.
+// After a subscription change it can be more, and the amounts are then negative.
 type Return struct {
 	Fund   string        `json:"fund"`
 	Spent  price.Decimal `json:"spent,omitzero"`
@@ -89,6 +96,19 @@ func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error
 		for n, u := range a.Used {
 			t.setUsed(n, [...]price.Decimal{u.Before, u.After}[i])
 		}
+		if len(a.BilledUsed) > 0 {
+			if t.Billed == nil || len(a.BilledUsed) != len(t.Billed.Allowances) {
+				return Fee{}, errors.New("adjust invoice: the earlier use is not that of the allowances that were billed before")
+			}
+			t.Billed = new(*t.Billed)
+			t.Billed.Allowances = slices.Clone(t.Billed.Allowances)
+			for n, u := range a.BilledUsed {
+				t.Billed.Allowances[n].Used = [...]price.Decimal{u.Before, u.After}[i]
+			}
+		}
+		if c := a.Inclusion; c != nil {
+			t = [...]Inclusion{c.Before, c.After}[i].applyTo(t)
+		}
 		for i := range t.Fees {
 			if t.Fees[i].Adjusts != nil { // its money would stop at zero, and hide the difference; the credit that it returned has paid for usage
 				t.Fees[i].Price = "0"
@@ -106,21 +126,30 @@ func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error
 			return Fee{}, err
 		}
 	}
+	name := "reversed usage of " + earlier.Details.Number
+	less := func(x, y price.Decimal) price.Decimal { return price.Shortfall(x, y) }
+	if a.SettlesChange() {
+		name, less = ChangePrefix+earlier.Details.Number, price.Decimal.Sub
+		if len(a.Reversed) > 0 {
+			name += ", and its reversed usage"
+		}
+	}
 	var returns []Return
 	for i, was := range balances[0] {
 		is := balances[1][i]
-		r := Return{Fund: was.Fund, Spent: price.Shortfall(was.Spent, is.Spent), Over: price.Shortfall(was.Over, is.Over)}
-		if r.Rolled = price.Shortfall(is.Closing, was.Closing.Add(r.Spent)); !r.Spent.IsZero() || !r.Over.IsZero() || !r.Rolled.IsZero() {
+		r := Return{Fund: was.Fund, Spent: less(was.Spent, is.Spent), Over: less(was.Over, is.Over)}
+		if r.Rolled = less(is.Closing, was.Closing.Add(r.Spent)); !r.Spent.IsZero() || !r.Over.IsZero() || !r.Rolled.IsZero() {
 			returns = append(returns, r)
 		}
 	}
 	sum := earlier.Hash()
 	a.SHA256, a.To, a.Funds = hex.EncodeToString(sum[:]), to, returns
-	return Fee{Name: "reversed usage of " + earlier.Details.Number, Price: net[1].Sub(net[0]).String(), Days: 1, Of: 1, Adjusts: &a}, nil
+	return Fee{Name: name, Price: net[1].Sub(net[0]).String(), Days: 1, Of: 1, Adjusts: &a}, nil
 }
 
 // adjust gives a fund back what reversed usage had drawn from it: what was paid with credit is refunded as credit.
-func (a *account) adjust(fees []Fee) {
+// A subscription change can also draw on the fund.
+func (a *account) adjust(b *price.Book, fees []Fee) error {
 	var zero price.Decimal
 	former := price.Shortfall(a.fund.Drawn, a.Spent) // drawn in earlier terms
 	for _, f := range fees {
@@ -133,16 +162,29 @@ func (a *account) adjust(fees []Fee) {
 				a.Closing, a.Returned, former = a.Closing.Add(n), a.Returned.Add(n), former.Sub(n)
 				a.giveBack(price.Max(zero, r.Spent))
 				a.Over = price.Shortfall(a.Over, price.Max(zero, r.Over))
+				if !f.Adjusts.SettlesChange() {
+					continue
+				}
+				if err := a.drawLate(b, r); err != nil {
+					return err
+				}
 			}
 		}
 	}
+	return nil
 }
 
 // adjust applies the adjustments among an invoice's fees to its net amount, and returns what is left of that. They take it to zero at
-// most: the rest, a line's price less its amount, is for a credit note.
+// most: the rest, a line's price less its amount, is for a credit note. A subscription change is settled in full, as its
+// prorated fees are.
 func (d *Draft) adjust(t *Terms, net price.Decimal) (price.Decimal, error) {
 	if t == nil {
 		return net, nil
+	}
+	for _, f := range t.Fees {
+		if f.Adjusts.SettlesChange() {
+			net = net.Add(price.MustParse(f.Amount))
+		}
 	}
 	seen := make(map[string]bool)
 	for i := range t.Fees {
@@ -150,7 +192,8 @@ func (d *Draft) adjust(t *Terms, net price.Decimal) (price.Decimal, error) {
 		if f.Adjusts == nil {
 			continue
 		}
-		if seen[f.Adjusts.SHA256] || len(f.Adjusts.Reversed) == 0 || f.Days != f.Of {
+		noCause := len(f.Adjusts.Reversed) == 0 && !f.Adjusts.SettlesChange()
+		if seen[f.Adjusts.SHA256] || noCause || f.Days != f.Of {
 			return net, fmt.Errorf("read terms: %q is duplicated, references no leaf, or is prorated", f.Name)
 		}
 		seen[f.Adjusts.SHA256] = true
@@ -158,6 +201,9 @@ func (d *Draft) adjust(t *Terms, net price.Decimal) (price.Decimal, error) {
 			if !d.earlier[index] {
 				return net, fmt.Errorf("read terms: %q references leaf %d, which is not reversed in this period", f.Name, index)
 			}
+		}
+		if f.Adjusts.SettlesChange() {
+			continue
 		}
 		var zero price.Decimal
 		net = d.book.Round(net)

@@ -39,6 +39,7 @@ type allowances struct {
 	customer      nhi.ID
 	loc           *time.Location
 	subscriptions []nhi.ID
+	plans         ledger.View        // has the versions of the subscriptions that count
 	issued        []*cretov1.Invoice // not void, latest first
 	reversedUntil int64
 	used          []invoice.Allowance // each allowance so far, with its Used
@@ -53,6 +54,12 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 		return err
 	}
 	a.reversedUntil = cmp.Or(req.GetReversedUntilNs(), req.GetToNs())
+	last := slices.IndexFunc(a.issued, func(i *cretov1.Invoice) bool { return i.GetToNs() == req.GetToNs() })
+	if last >= 0 && req.GetReversedUntilNs() != 0 {
+		if err := a.rewind(a.issued[last], a.reversedUntil); err != nil {
+			return err
+		}
+	}
 	from, until := req.GetFromNs(), req.GetBilledUntilNs()
 	list, err := a.between(ctx, from, min(req.GetToNs(), s.info.GetTimeNs()+1))
 	if err != nil || len(list) == 0 {
@@ -61,10 +68,7 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 	if err := a.countUntil(ctx, from); err != nil {
 		return err
 	}
-	// The last invoice of a billing period settles the difference of those before it.
-	res.AdjustByPeriods = slices.ContainsFunc(a.issued, func(i *cretov1.Invoice) bool {
-		return i.GetToNs() == req.GetToNs() && a.followsPeriods(i) && !invoicing.IsContinued(i, a.issued, a.loc)
-	})
+	res.AdjustByPeriods = last >= 0 && a.adjustable(a.issued[last])
 	if res.Allowances = allowanceProtos(a.withUse(list)); until == 0 {
 		return nil
 	}
@@ -98,7 +102,7 @@ func (s *session) newAllowances(ctx context.Context, who nhi.ID) (*allowances, e
 	if !ok {
 		return nil, problem(invoicing.UnknownName, "customer %s does not exist", who)
 	}
-	a := &allowances{session: s, customer: who}
+	a := &allowances{session: s, customer: who, plans: s.view}
 	zone := cmp.Or(c.Zone, s.tenant.Zone)
 	if a.loc, ok = s.Meter.Location(s.view, zone); !ok {
 		return nil, problem(invoicing.Invalid, "the system log has no rules for time zone %s", zone)
@@ -118,7 +122,7 @@ func (s *session) newAllowances(ctx context.Context, who nhi.ID) (*allowances, e
 
 // between returns the allowances of sums and counts that overlap [from, to).
 func (a *allowances) between(ctx context.Context, from, to int64) (list []invoice.Allowance, err error) {
-	for _, x := range billing.AllowancesOf(a.view, a.loc, a.subscriptions, from, to) {
+	for _, x := range billing.AllowancesOf(a.plans, a.loc, a.subscriptions, from, to) {
 		list = append(list, invoicing.AllowanceTerm(x))
 	}
 	if len(list) == 0 {
@@ -197,7 +201,7 @@ func (a *allowances) followsPeriods(record *cretov1.Invoice) bool {
 type part struct {
 	from, to int64
 	issued   *invoice.Invoice
-	// byPeriods means that the subscription's periods count even if the invoice does not state them.
+	// byPeriods means that the subscription's periods count, whatever the invoice states.
 	byPeriods bool
 }
 
@@ -206,7 +210,7 @@ func (a *allowances) countUntil(ctx context.Context, end int64) error {
 	// What reaches one subscription's allowance depends on what the one before had left.
 	start := end
 	for range a.subscriptions {
-		for _, x := range billing.AllowancesOf(a.view, a.loc, a.subscriptions, start, start+1) {
+		for _, x := range billing.AllowancesOf(a.plans, a.loc, a.subscriptions, start, start+1) {
 			if !x.Unlimited {
 				start = min(start, x.From)
 			}
@@ -248,7 +252,7 @@ func (a *allowances) count(ctx context.Context, p part) error {
 		return err
 	}
 	list := current
-	if p.issued != nil && (!p.byPeriods || len(p.issued.Terms.Allowances) > 0) {
+	if p.issued != nil && !p.byPeriods {
 		list = appliedBy(p, current)
 	}
 	list, err = a.cover(ctx, p, a.withUse(list))

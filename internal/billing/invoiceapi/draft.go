@@ -189,9 +189,12 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 	j.request.Customer, j.request.Details.Preview = &j.customer.ID, j.preview
 	log := &indexedLog{s: b.session, span: j.span, header: header, customer: j.customer.ID}
 	j.request.Log = log
-	j.request.FindEarlier = func(record *cretov1.Invoice) (*invoicing.Source, error) { return b.earlier(ctx, record) }
+	j.request = b.withHistory(ctx, j.request)
 	j.service = b.newInvoicing(&j.warnings)
 	if err := b.reviewPrevious(ctx, j); err != nil {
+		return err
+	}
+	if err := b.warnSettled(ctx, j); err != nil {
 		return err
 	}
 	if j.draft, err = j.service.Prepare(ctx, &j.request); err != nil {

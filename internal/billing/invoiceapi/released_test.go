@@ -122,7 +122,7 @@ func TestWrongCorrectionIsRefused(t *testing.T) {
 	inv := w.parse(w.service.PreviewInvoice(t.Context(), req))
 	last := &inv.Terms.Fees[len(inv.Terms.Fees)-1]
 	last.Price, last.Amount, inv.Net, inv.Total = "9", "9.00", "40.00", "40.00"
-	if refusal := w.screen(inv); refusal == nil || !strings.Contains(refusal.Error(), "give a total of 36.00 EUR") {
+	if refusal := w.screen(inv); refusal == nil || !strings.Contains(refusal.Error(), "(100 tokens included, and a correcting line of 9.00 EUR), but the subscription's periods give a total of 36.00 EUR") {
 		t.Errorf("got the refusal %v, want one with the right total", refusal)
 	}
 	if warnings, _ := w.verifyWith(inv, nil); !strings.Contains(warnings, "may be wrong") {
@@ -278,5 +278,51 @@ func TestBackdatedSubscriptionDoesNotCutARefund(t *testing.T) {
 	fees := w.issue(who, "2026-02").Terms.Fees
 	if last := fees[len(fees)-1]; last.Adjusts == nil || last.Price != "-5" {
 		t.Errorf("got the line %+v, want a refund of 5", last)
+	}
+}
+
+// February's invoice refunds 2 EUR of January's usage as credit. The wallet pays for the fee, and for
+// the correction of the 100 units that the period no longer includes.
+func TestWalletPaysACorrectionAndGetsCreditBack(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.do(kind.FundOpen, kind.FundBody{ID: ledgertest.ID("wallet"), Customer: who, Name: "credit", Type: kind.Wallet, Amount: 9000, Fees: true})
+	w.goToDay(time.January, 20)
+	w.subscribeTo(who, "first", "pro")
+	w.use(who, "tokens", 100)
+	billed := w.use(who, "tokens", 40)
+	w.goToDay(time.February, 2)
+	w.issueAsReleased(who, "2026-01")
+	w.use(who, "tokens", 100)
+	w.reverse(billed, "test traffic")
+	w.goToDay(time.March, 2)
+	right := w.preview(who, "2026-02")
+	inv, readable := w.issueAsReleased(who, "2026-02")
+	correction, _ := inv.Terms.Correction()
+	if !readable || inv.Total != "0.00" || correction.Amount != "5.00" {
+		t.Errorf("got %s with the correction %q, readable %t; want 0.00 and 5.00", inv.Total, correction.Amount, readable)
+	}
+	const want = "credit: 57.00 before, 2.00 returned, 36.00 used, 23.00 EUR left"
+	for _, x := range []*invoice.Invoice{right, inv} {
+		if got := x.Balances[0].Text("EUR"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// Whether January has used the period's units changes only how much credit February uses.
+func TestTotalThatDoesNotDependOnEarlierUseIsNotCalledWrong(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.do(kind.FundOpen, kind.FundBody{ID: ledgertest.ID("wallet"), Customer: who, Name: "credit", Type: kind.Wallet, Amount: 9000, Fees: true})
+	w.goToDay(time.January, 20)
+	w.subscribeTo(who, "first", "pro")
+	w.goToDay(time.February, 2)
+	w.use(who, "tokens", 100)
+	w.goToDay(time.March, 2)
+	w.issueAsReleased(who, "2026-01")
+	inv, _ := w.issueAsReleased(who, "2026-02")
+	if warnings, unchecked := w.verifyWith(inv, nil); warnings != "" || !strings.Contains(unchecked, "the total is right, but what a wallet") {
+		t.Errorf("got the warnings %q and the unchecked inputs %q", warnings, unchecked)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -24,7 +25,7 @@ import (
 const screenTimeout = 8 * time.Second
 
 // Screen refuses to issue an invoice whose amount is wrong because a client applied included units by
-// calendar month. It has the type of edge.Config.Screen. An invoice that it cannot check is issued, and
+// calendar month, or missed a subscription change. It has the type of edge.Config.Screen. An invoice that it cannot check is issued, and
 // reviewed again whenever it is read.
 func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Addendum) (refusal error) {
 	if ev.Kind != kind.InvoiceIssue || len(addenda) == 0 {
@@ -48,12 +49,17 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 			return nil
 		}
 		warnings := x.reviewAdjustments(ctx, body, inv)
-		if inv.Terms.Billed != nil || x.lacksAllowances(ctx, body, inv) {
+		src, periods := x.periodsFor(ctx, body, inv)
+		if src.Book != nil && !body.Interim && invoicing.IsStale(src, periods) && !x.isIssued(ctx, body) {
+			refusal = errors.New("a subscription change has altered the included units since the draft was made; make the invoice again")
+			return nil
+		}
+		if inv.Terms.Billed != nil || invoicing.LacksAllowances(src, periods) {
 			warnings = append(warnings, x.review(ctx, record, inv)...)
 		}
 		for _, w := range warnings {
-			if invoicing.ErrorOf(w).Code == invoicing.WrongIncluded && !x.isIssued(ctx, body) {
-				refusal = fmt.Errorf("%s; upgrade the CLI, and make the invoice again with the same options", w.GetMessage())
+			if fix, ok := fixes[invoicing.ErrorOf(w).Code]; ok && !x.isIssued(ctx, body) {
+				refusal = fmt.Errorf("%s; %s", w.GetMessage(), fix)
 			}
 		}
 		return nil
@@ -61,41 +67,55 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 	return refusal
 }
 
-// reviewAdjustments warns if a draft that release 0.7 may have made has wrong adjustments.
+// fixes has the warnings for which Screen refuses an invoice, and what to do about each.
+var fixes = map[invoicing.Code]string{
+	invoicing.WrongIncluded:   "upgrade the CLI, and make the invoice again with the same options",
+	invoicing.UnsettledChange: "make the invoice again with `invoice run`, or with `invoice make` without --log",
+}
+
+// reviewAdjustments warns if a draft that a client may have made has wrong adjustments, or lacks
+// one for a subscription change.
 func (s *session) reviewAdjustments(ctx context.Context, body *kind.InvoiceBody, inv *invoice.Invoice) (warnings []*cretov1.InvoiceProblem) {
-	if invoicing.StatesPeriods(inv) || !slices.ContainsFunc(inv.Terms.Fees, func(f invoice.Fee) bool { return f.Adjusts != nil }) {
-		return nil
-	}
 	subscriptions, _ := s.subscriptionIDs(ctx, body.Customer)
 	header, _, err := invoicing.Inputs(inv)
 	if err != nil || len(subscriptions) == 0 {
 		return nil
 	}
-	_ = s.newInvoicing(&warnings).ReviewAdjustments(ctx, invoicing.DraftRequest{ // see Screen for a failure
-		Log:         &indexedLog{header: header},
-		FindEarlier: func(record *cretov1.Invoice) (*invoicing.Source, error) { return s.earlier(ctx, record) },
-	}, inv)
+	byCalendar := !invoicing.StatesPeriods(inv) && slices.ContainsFunc(inv.Terms.Fees, func(f invoice.Fee) bool { return f.Adjusts != nil })
+	changed := slices.ContainsFunc(subscriptions, func(id nhi.ID) bool {
+		_, since, _ := customer.InForce(s.view, id, versions.Latest, billing.Forever)
+		_, _, older := customer.InForce(s.view, id, since-1, billing.Forever)
+		return older && since >= header.A
+	})
+	if byCalendar || changed {
+		req := s.withHistory(ctx, invoicing.DraftRequest{Log: &indexedLog{header: header}})
+		_ = s.newInvoicing(&warnings).ReviewAdjustments(ctx, req, inv) // see Screen for a failure
+	}
 	return warnings
 }
 
-// lacksAllowances reports whether an invoice has included units where today's draft states periods.
-// A month's run issues thousands of invoices, so it reads neither their usage nor a whole table.
-func (s *session) lacksAllowances(ctx context.Context, body *kind.InvoiceBody, inv *invoice.Invoice) bool {
+// periodsFor returns an invoice with its book, and the subscription's periods in its time. Without
+// the book there are no periods. A month's run issues thousands of invoices, so it reads neither
+// their usage nor a whole table.
+func (s *session) periodsFor(ctx context.Context, body *kind.InvoiceBody, inv *invoice.Invoice) (src invoicing.Source, periods []invoice.Allowance) {
 	subscriptions, err := s.subscriptionIDs(ctx, body.Customer)
 	payer, _, known := customer.LookupCustomer(s.view, body.Customer, versions.Latest)
 	if err != nil || !known || len(subscriptions) == 0 {
-		return false
+		return src, nil
 	}
 	loc, ok := s.Meter.Location(s.view, cmp.Or(payer.Zone, s.tenant.Zone))
 	book, err := s.book(body.Book)
 	if !ok || err != nil {
-		return false
+		return src, nil
 	}
-	var periods []invoice.Allowance
-	for _, a := range billing.AllowancesOf(s.view, loc, subscriptions, body.From, body.To) {
+	header, _, err := invoicing.Inputs(inv)
+	if err != nil {
+		return src, nil
+	}
+	for _, a := range billing.AllowancesOf(s.view, loc, subscriptions, header.From, header.To) {
 		periods = append(periods, invoicing.AllowanceTerm(a))
 	}
-	return invoicing.LacksAllowances(invoicing.Source{Invoice: inv, Book: book}, periods)
+	return invoicing.Source{Invoice: inv, Book: book}, periods
 }
 
 // isIssued keeps a repeated event from being refused after its first attempt was committed.

@@ -132,7 +132,7 @@ func (d *dataset) addFees() {
 	for _, f := range fees(d.inv) {
 		c := charge{category: purchase, description: f.Name, sku: f.Name, service: cmp.Or(f.Plan, f.Name), billed: f.Amount, from: f.From, to: f.To}
 		switch {
-		case f.Adjusts != nil:
+		case f.Adjusts != nil, f.Subscription == "" && strings.HasPrefix(f.Name, invoice.ChangePrefix):
 			c.category, c.class = adjustment, "Correction"
 		case f.Subscription == "" && strings.HasPrefix(f.Name, invoice.IncludedCorrection):
 			c.category = adjustment

@@ -57,12 +57,13 @@ type reversals struct {
 	origin map[uint64]invoice.Origin // of those of now that are not pruned
 	issued []*cretov1.Invoice
 
-	customer nhi.ID
-	from     int64 // start of the time that is billed
+	customer   nhi.ID
+	from       int64  // start of the time that is billed
+	lastChange uint64 // index of the latest change of the customer's subscriptions
 }
 
 // addAdjustments gives a customer back what earlier invoices have billed for usage that this period reverses. No later invoice would, so
-// one that is due is left out only on request.
+// one that is due is left out only on request. It also settles what this period's subscription changes do to their included units.
 func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invoice.Terms) error {
 	files, err := indexByHash(req.Earlier)
 	if err != nil {
@@ -73,12 +74,21 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 	if err := s.call(ctx, func(ctx context.Context, cl Client) error { return s.findReversals(ctx, cl, h, t, &r) }); err != nil {
 		return err
 	}
+	changed, err := s.changedInvoices(ctx, req, &r)
+	if err != nil {
+		return err
+	}
+	if err := settleBilled(ctx, req, &r, t); err != nil {
+		return err
+	}
 	var missing []string
 	for _, i := range r.issued {
 		outside := func(index uint64) bool { return index < i.GetFirstIndex() || index >= i.GetEndIndex() }
 		e, given := files[hex.EncodeToString(i.GetSha256())]
 		if i.GetToNs() > h.From {
-			if given {
+			if i.GetToNs() == r.from && r.lastChange > i.GetIssuedIndex() { // for settleBilled
+				delete(files, hex.EncodeToString(i.GetSha256()))
+			} else if given {
 				return newError(NeedlessAdjustment, "an adjusted invoice must end before the log begins, but %s ends at %s", i.GetNumber(), rfc3339(i.GetToNs()))
 			}
 			continue
@@ -88,16 +98,24 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 		if err != nil {
 			return err
 		}
+		leave := false // the reversed usage is not to be refunded
 		if !given {
-			if len(freed) == 0 && !slices.ContainsFunc(r.owed, func(l *verify.Leaf) bool { return !outside(l.Index) && l.Time < i.GetToNs() }) {
-				continue
+			refunds := len(freed) > 0 || slices.ContainsFunc(r.owed, func(l *verify.Leaf) bool { return !outside(l.Index) && l.Time < i.GetToNs() })
+			// An invoice with credit notes may already be refunded, so a person has to pass it explicitly.
+			leave = req.LeaveReversed || i.GetCredited() > 0
+			var found *Source
+			if req.FindEarlier != nil && (changed[i.GetNumber()] || refunds && !leave) {
+				if found, err = req.FindEarlier(i); err != nil {
+					return err
+				}
 			}
-			found, err := findEarlier(req, i)
-			if err != nil {
-				return err
+			if refunds && (found == nil || leave) {
+				missing = append(missing, "invoice "+i.GetNumber())
 			}
 			if found == nil {
-				missing = append(missing, "invoice "+i.GetNumber())
+				if changed[i.GetNumber()] {
+					s.warn(UnsettledChange, "not in the total: a subscription change has altered the included units of invoice %s, and no later invoice would settle the difference", i.GetNumber())
+				}
 				continue
 			}
 			e = *found
@@ -111,23 +129,36 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 			origin, known := r.origin[index]
 			return (outside(index) || known && billed[origin] == nil) && !slices.Contains(freed, index)
 		})
-		if len(reversed) == 0 {
+		if len(reversed) == 0 && !changed[i.GetNumber()] {
 			continue
 		}
 		e.Invoice = new(*e.Invoice) // leave the caller's invoice unchanged
 		e.Invoice.Details.Number = i.GetNumber()
-		a := invoice.Adjustment{Before: slices.DeleteFunc(slices.Clone(r.before), outside), Reversed: reversed}
+		a := invoice.Adjustment{Before: slices.DeleteFunc(slices.Clone(r.before), outside), Reversed: append([]uint64{}, reversed...)}
+		if leave {
+			a.Before, a.Reversed = slices.Concat(a.Before, slices.DeleteFunc(reversed, outside)), []uint64{}
+		}
 		if !req.byCalendarMonth {
-			if err := s.addAdjustedAllowances(ctx, h, &r, e, &a); err != nil {
+			if err := s.addPeriods(ctx, req, &r, i, e, &a); err != nil {
 				return err
 			}
+		}
+		if len(a.Reversed) == 0 && !a.SettlesChange() {
+			continue
 		}
 		fee, err := adjustment(ctx, e, a)
 		if err != nil {
 			return err
 		}
-		if i.GetCredited() > 0 {
+		if len(reversed) == 0 && !hasEffect(fee) {
+			continue
+		}
+		switch {
+		case i.GetCredited() == 0:
+		case len(a.Reversed) > 0:
 			s.warn(AlreadyCredited, "%s has credit notes, which may already cover the reversed usage", i.GetNumber())
+		case priceOf(fee).Sign() < 0:
+			s.warn(Notice, "%s has credit notes, which may already cover the refund for its included units", i.GetNumber())
 		}
 		t.Fees = append(t.Fees, fee)
 	}
@@ -153,14 +184,23 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 	return problem
 }
 
-// findEarlier looks up an invoice to adjust. One with credit notes may already be refunded, so a
-// person has to pass it explicitly.
-func findEarlier(req *DraftRequest, record *cretov1.Invoice) (*Source, error) {
-	if req.FindEarlier == nil || req.LeaveReversed || record.GetCredited() > 0 {
-		return nil, nil
+// addPeriods gives an adjustment all that it needs to follow the subscription's periods.
+func (s *Service) addPeriods(ctx context.Context, req *DraftRequest, r *reversals, record *cretov1.Invoice, issued Source, to *invoice.Adjustment) error {
+	h := req.Log.Header()
+	if err := s.addAdjustedAllowances(ctx, h, r, issued, to); err != nil {
+		return err
 	}
-	return req.FindEarlier(record)
+	if err := s.addBilledUse(ctx, h, r, record, issued, to); err != nil {
+		return err
+	}
+	if err := addSettledInclusion(req, r, record, issued, to); err != nil {
+		return err
+	}
+	return s.addInclusion(ctx, req, r, record, issued, to)
 }
+
+// hasEffect reports whether an adjustment changes the total or a balance.
+func hasEffect(f invoice.Fee) bool { return !priceOf(f).IsZero() || len(f.Adjusts.Funds) > 0 }
 
 // findReversals asks the ledger what was taken back of the time before a log, and whose it was: only the earlier leaf says that.
 func (s *Service) findReversals(ctx context.Context, cl Client, h *verify.CompletenessHeader, t *invoice.Terms, r *reversals) error {
@@ -216,6 +256,9 @@ func (s *Service) findReversals(ctx context.Context, cl Client, h *verify.Comple
 			return err
 		}
 	}
+	if r.lastChange, err = lastChange(ctx, cl, h.Tenant, customer); err != nil {
+		return err
+	}
 	r.issued, err = listInvoices(ctx, cl, h.Tenant, customer)
 	r.issued = slices.DeleteFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetState() == "void" })
 	return err
@@ -231,6 +274,10 @@ func (s *Service) warnUnreturned(inv *invoice.Invoice) {
 			s.warn(ExcessAdjustment, "%s exceeds this invoice by %s %s before tax", f.Name, left, inv.Currency)
 		}
 		for _, r := range f.Adjusts.Lapsed(inv.Terms.Funds) {
+			if drawn := r.Spent.Add(r.Rolled).Neg(); drawn.Sign() > 0 {
+				s.warn(Notice, "not in the total: %q would have drawn %s %s from wallet or contract %s, in a term that is already settled", f.Name, drawn, inv.Currency, r.Fund)
+				continue
+			}
 			s.warn(SettledFund, "%s drew %s %s from wallet or contract %s, plus %s of overage, in a term that is already settled; its expiry, overage and true-up are not corrected",
 				f.Name, r.Spent.Add(r.Rolled), inv.Currency, r.Fund, r.Over)
 		}
@@ -265,9 +312,9 @@ func (s *Service) checkAdjustments(ctx context.Context, earlier []Source, inv *i
 		if is, want := fmt.Sprint(f.Adjusts.Funds, f.Adjusts.To), fmt.Sprint(again.Adjusts.Funds, again.Adjusts.To); is != want {
 			return nil, newError(AmountMismatch, "the invoice is wrong: %q returns %s to funds, expected %s", f.Name, is, want)
 		}
-		if len(f.Adjusts.Allowances) > 0 {
+		if len(f.Adjusts.Allowances) > 0 || f.Adjusts.Inclusion != nil {
 			unchecked = append(unchecked, fmt.Sprintf("the included units of the invoice that %q adjusts", f.Name))
-		} else if len(f.Adjusts.Used) > 0 {
+		} else if len(f.Adjusts.Used)+len(f.Adjusts.BilledUsed) > 0 {
 			unchecked = append(unchecked, fmt.Sprintf("how many included units were used before the invoice that %q adjusts", f.Name))
 		}
 		if again.Price != f.Price {

@@ -168,8 +168,8 @@ func (r *replica) setAllowances(want, stated *invoice.Terms, period *verify.Comp
 	return all, true
 }
 
-// earlierUse returns the allowances of [from, to) before and after the reversals that an invoice of
-// h's period accounts for.
+// earlierUse returns the allowances of [from, to) before and after the reversals and subscription
+// changes that an invoice of h's period accounts for.
 func (s *Service) earlierUse(ctx context.Context, h *verify.CompletenessHeader, r *reversals, from, to int64) (before, after allowanceList, err error) {
 	err = s.call(ctx, func(ctx context.Context, cl Client) error {
 		req := &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: r.customer[:], FromNs: from, ToNs: to, ReversedUntilNs: r.from}
@@ -191,8 +191,8 @@ func (s *Service) freeingLeaves(ctx context.Context, h *verify.CompletenessHeade
 			indices = append(indices, l.Index)
 		}
 	}
-	if len(indices) == 0 {
-		return nil, nil
+	if len(indices) == 0 || r.changedWithinPeriod(issued) {
+		return indices, nil
 	}
 	before, after, err := s.earlierUse(ctx, h, r, issued.GetFromNs(), issued.GetToNs())
 	if err != nil || slices.EqualFunc(before.all, after.all, func(a, b invoice.Allowance) bool { return a.Used.Equal(b.Used) }) {
@@ -230,7 +230,13 @@ func (s *Service) addAdjustedAllowances(ctx context.Context, h *verify.Completen
 	if !slices.ContainsFunc(stated, differs) {
 		return nil
 	}
-	to.Used = mapSlice(applied, func(a invoice.Allowance) invoice.UseChange {
+	to.Used = useChanges(applied, before, after)
+	return nil
+}
+
+// useChanges returns the earlier use of each applied allowance according to two lists.
+func useChanges(applied []invoice.Allowance, before, after allowanceList) []invoice.UseChange {
+	return mapSlice(applied, func(a invoice.Allowance) invoice.UseChange {
 		used := func(list []invoice.Allowance) price.Decimal {
 			if i := slices.IndexFunc(list, a.SamePeriod); i >= 0 {
 				return list[i].Used
@@ -239,7 +245,6 @@ func (s *Service) addAdjustedAllowances(ctx context.Context, h *verify.Completen
 		}
 		return invoice.UseChange{Before: used(before.all), After: used(after.all)}
 	})
-	return nil
 }
 
 // missingBilled returns the allowances that the invoice before src in its period has applied, if src

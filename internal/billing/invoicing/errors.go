@@ -52,6 +52,7 @@ const (
 	MissingGlyph                          // no font has a character of the PDF
 	WrongIncluded                         // the subscription's periods give other included units
 	UncheckedIncluded                     // they may, depending on the usage before the invoice
+	UnsettledChange                       // an earlier invoice is needed to settle a subscription change
 )
 
 // codeNames are the names of codes in the API.
@@ -65,6 +66,7 @@ var codeNames = map[Code]string{
 	Notice: "notice", NoPayer: "no_payer", BookNotInForce: "book_not_in_force", AlreadyCredited: "already_credited",
 	UncheckedAdjustment: "unchecked_adjustment", ExcessAdjustment: "excess_adjustment", SettledFund: "settled_fund", Ceiling: "ceiling",
 	MissingGlyph: "missing_glyph", WrongIncluded: "wrong_included_units", UncheckedIncluded: "unchecked_included_units",
+	UnsettledChange: "unsettled_change",
 }
 
 // Error is a violated invoicing rule or a warning. Failed calls and proofs keep their own types.

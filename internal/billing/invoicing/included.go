@@ -63,6 +63,13 @@ func (s *Service) checkIncluded(ctx context.Context, src Source, done *checked) 
 		return uncheckedIncluded + ": their correction depends on how many were used before the period", nil
 	case sameAmounts(inv, most) && sameAmounts(inv, least) && !(sameUsage(inv, most) && sameUsage(inv, least)):
 		return uncheckedIncluded + ": the invoice applies them by calendar month, which gives the right amount", nil
+	case !sameUsage(most, least) && most.Total == inv.Total && least.Total == inv.Total:
+		if terms.Billed != nil || isBetween(subtotal(inv), subtotal(most), subtotal(least)) {
+			return uncheckedIncluded + ": the total is right, but what a wallet, commitment or discount absorbs depends on their earlier use", nil
+		}
+		s.warn(UncheckedIncluded, "%s has the right total, but its fees and usage come to %s %s before wallets, commitments and discounts; the subscription's periods give between %s and %s",
+			invoiceName(inv), subtotal(inv), inv.Currency, subtotal(most), subtotal(least))
+		return uncheckedIncluded + ": they differ from the subscription's periods", nil
 	case !sameUsage(most, least):
 		s.warn(UncheckedIncluded, "%s applies included units by calendar month, and may be wrong: it has %s; the subscription's periods give "+
 			"between %s and %s, depending on how many units were used before %s",
@@ -114,6 +121,7 @@ func absorbed(a, b *invoice.Invoice) string {
 }
 
 // periodsOf asks the cluster for the allowances of an invoice's log. Below level 8 there are none.
+// An issued invoice has those of its time: later invoices settle later subscription changes.
 func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list allowanceList, err error) {
 	h, _, err := Inputs(inv)
 	if err != nil {
@@ -124,6 +132,9 @@ func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list all
 		return list, err
 	}
 	req := &cretov1.ListAllowancesRequest{Tenant: h.Tenant[:], Customer: who[:], FromNs: h.From, ToNs: h.To}
+	if inv.Details.Number != "" {
+		req.ReversedUntilNs = h.To
+	}
 	if inv.Terms.Billed != nil {
 		own, err := parseRef(inv)
 		if err != nil {
@@ -231,7 +242,7 @@ func subtotal(inv *invoice.Invoice) price.Decimal {
 		sum = sum.Sub(amount(l.Amount))
 	}
 	for _, f := range Fees(inv) {
-		if isAdjustment(f) {
+		if isAdjustment(f) || settlesChange(f) {
 			sum = sum.Sub(amount(f.Amount))
 		}
 	}
@@ -263,7 +274,11 @@ func describeIncluded(inv *invoice.Invoice, of []invoice.Allowance) string {
 		}
 		parts = append(parts, fmt.Sprintf("%s %s", sum, a.Meter))
 	}
-	return fmt.Sprintf("a total of %s %s (%s included)", inv.Total, inv.Currency, strings.Join(parts, ", "))
+	text := strings.Join(parts, ", ") + " included"
+	if fee, ok := inv.Terms.Correction(); ok {
+		text += fmt.Sprintf(", and a correcting line of %s %s", fee.Amount, inv.Currency)
+	}
+	return fmt.Sprintf("a total of %s %s (%s)", inv.Total, inv.Currency, text)
 }
 
 func invoiceName(inv *invoice.Invoice) string {

@@ -43,6 +43,15 @@ func IsContinued(i *cretov1.Invoice, issued []*cretov1.Invoice, loc *time.Locati
 	})
 }
 
+// PeriodStart returns the start of the billing period that an issued invoice belongs to.
+func PeriodStart(i *cretov1.Invoice, issued []*cretov1.Invoice, loc *time.Location) int64 {
+	before := slices.DeleteFunc(slices.Clone(issued), func(other *cretov1.Invoice) bool { return other.GetToNs() > i.GetFromNs() })
+	if cycle := sameCycle(before, i.GetFromNs(), i.GetToNs(), loc); len(cycle) > 0 {
+		return cycle[0].GetFromNs()
+	}
+	return i.GetFromNs()
+}
+
 // billedUntil returns the last of the invoices that have billed the beginning of a log's time: the next one goes on there, because tiers and a
 // minimum are for a billing period and not for an invoice. nil: none has, or all of it is billed, which the ledger refuses.
 func billedUntil(issued []*cretov1.Invoice, from, to int64, loc *time.Location) (*cretov1.Invoice, error) {

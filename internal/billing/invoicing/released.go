@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 )
 
@@ -17,7 +18,8 @@ func StatesPeriods(inv *invoice.Invoice) bool {
 }
 
 func adjustsByPeriods(f invoice.Fee) bool {
-	return f.Adjusts != nil && len(f.Adjusts.Allowances)+len(f.Adjusts.Used) > 0
+	a := f.Adjusts
+	return a != nil && (len(a.Allowances)+len(a.Used)+len(a.BilledUsed) > 0 || a.Inclusion != nil)
 }
 
 // UnreadableWarning tells a client that may be release 0.7 why it cannot read an invoice. detail may be empty.
@@ -49,7 +51,7 @@ func (s *Service) WithoutPeriods(ctx context.Context, req DraftRequest, inv *inv
 		}
 		detail = ", on which the balance of a wallet or contract depends"
 		if len(inv.Balances) == 0 {
-			detail = ", on which its rounding depends"
+			detail = ", on which its rounding or its discount depends"
 		}
 	}
 	s.warn(Notice, "%w", UnreadableWarning(detail).Err)
@@ -81,8 +83,9 @@ func (s *Service) byCalendarMonth(ctx context.Context, req DraftRequest, right *
 	if !difference.IsZero() {
 		terms.Fees = append(terms.Fees, invoice.Fee{Name: invoice.IncludedCorrection, Price: difference.String(), Days: 1, Of: 1})
 	}
+	terms.Fees = append(terms.Fees, changeFees(right, req.Book)...)
 	for _, f := range right.Terms.Fees {
-		if isAdjustment(f) {
+		if isAdjustment(f) && !f.Adjusts.SettlesChange() {
 			terms.Fees = append(terms.Fees, adjustmentWithoutPeriods(f, old.Terms.Fees))
 		}
 	}
@@ -94,11 +97,56 @@ func (s *Service) byCalendarMonth(ctx context.Context, req DraftRequest, right *
 	return corrected, req.TaxHook.Apply(ctx, corrected, req.Book)
 }
 
+// changeFees returns plain fees in place of the adjustments that settle subscription changes, which
+// release 0.7 refuses. Unlike adjustments, fees come before discounts and funds. So each has what
+// credit pays for too, and the last one makes up for the discounts.
+func changeFees(inv *invoice.Invoice, book *price.Book) (fees []invoice.Fee) {
+	var sum, last price.Decimal
+	for _, f := range inv.Terms.Fees {
+		if !f.Adjusts.SettlesChange() {
+			continue
+		}
+		last = priceOf(f)
+		for _, r := range f.Adjusts.Funds {
+			isCredit := func(x invoice.Fund) bool { return x.ID == r.Fund && x.Type != kind.Postpaid.String() }
+			lapsed := slices.ContainsFunc(f.Adjusts.Lapsed(inv.Terms.Funds), func(x invoice.Return) bool { return x.Fund == r.Fund })
+			if !lapsed && slices.ContainsFunc(inv.Terms.Funds, isCredit) {
+				last = last.Sub(r.Spent).Sub(r.Rolled)
+			}
+		}
+		sum = sum.Add(last)
+		fees = append(fees, invoice.Fee{Name: f.Name, Price: last.String(), Days: 1, Of: 1})
+	}
+	if len(fees) == 0 {
+		return nil
+	}
+	want := subtotal(inv).Add(sum)
+	for _, l := range inv.Lines {
+		if l.Kind == invoice.LineDiscount {
+			want = want.Add(price.MustParse(l.Amount))
+		}
+	}
+	extra := book.Round(beforeDiscounts(want, inv.Terms.Discounts)).Sub(subtotal(inv)).Sub(sum)
+	fees[len(fees)-1].Price = last.Add(extra).String()
+	return fees
+}
+
+// beforeDiscounts returns the amount of which discounts leave net, if there is one.
+func beforeDiscounts(net price.Decimal, discounts []invoice.Discount) price.Decimal {
+	for _, d := range slices.Backward(discounts) {
+		if left := price.Int(100).Sub(d.Percent); net.Sign() > 0 && left.Sign() > 0 {
+			net = net.Add(d.Amount).Mul(price.Int(100)).Quo(left)
+		}
+	}
+	return net
+}
+
 // adjustmentWithoutPeriods returns an adjustment in the form that release 0.7 reads. byCalendar has
 // the fees that the release would compute.
 func adjustmentWithoutPeriods(f invoice.Fee, byCalendar []invoice.Fee) invoice.Fee {
 	a := *f.Adjusts
 	a.Allowances, a.Billed, a.Used = nil, nil, nil
+	a.BilledUsed, a.Inclusion = nil, nil
 	if !slices.ContainsFunc(byCalendar, func(other invoice.Fee) bool { return isAdjustment(other) && effect(other) == effect(f) }) {
 		// No verifier can recompute the amount without the periods. A verifier looks up the earlier
 		// invoice by its hash in lower case, so it reports this line as unchecked, and not as wrong.
@@ -113,14 +161,22 @@ func isAdjustment(f invoice.Fee) bool { return f.Adjusts != nil }
 func (s *Service) quiet() *Service { return New(Config{Call: s.cfg.Call}) }
 
 // ReviewAdjustments warns if a draft's adjustments differ from those that the subscription's periods
-// give. req needs a log with the draft's header, and FindEarlier.
+// give. req needs a log with the draft's header, FindEarlier and FindIncluded.
 func (s *Service) ReviewAdjustments(ctx context.Context, req DraftRequest, inv *invoice.Invoice) error {
 	right := *inv.Terms
 	right.Fees = nil
 	if err := s.quiet().addAdjustments(ctx, &req, &right); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(right.Fees, adjustsByPeriods) && !sameAdjustments(inv.Terms, &right) {
+	settled := SettledInvoices(inv)
+	for _, number := range SettledInvoices(&invoice.Invoice{Terms: &right}) {
+		if !slices.Contains(settled, number) {
+			s.warn(UnsettledChange, "%s does not settle the subscription change that has altered the included units of invoice %s", invoiceName(inv), number)
+			return nil
+		}
+	}
+	right.Fees = slices.DeleteFunc(right.Fees, settlesChange)
+	if !StatesPeriods(inv) && slices.ContainsFunc(right.Fees, adjustsByPeriods) && !sameAdjustments(inv.Terms, &right) {
 		s.warn(WrongIncluded, "%s has the wrong adjustments, because it applies included units by calendar month as release 0.7 does: "+
 			"they come to %s %s, but the subscription's periods give %s", invoiceName(inv), adjusted(inv.Terms), inv.Currency, adjusted(&right))
 	}
@@ -146,7 +202,7 @@ func priceOf(f invoice.Fee) price.Decimal {
 func sameAdjustments(a, b *invoice.Terms) bool {
 	effects := func(t *invoice.Terms) (list []string) {
 		for _, f := range t.Fees {
-			if f.Adjusts != nil && (!priceOf(f).IsZero() || len(f.Adjusts.Funds) > 0) {
+			if f.Adjusts != nil && hasEffect(f) {
 				list = append(list, effect(f))
 			}
 		}

@@ -1,0 +1,110 @@
+package invoicing
+
+import (
+	"context"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/invoice"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// An invoice that continues a billing period computes all of it again, and subtracts the part that
+// was billed before. This file keeps that part equal to what the earlier invoices have billed when a
+// subscription changes in between.
+
+// findIssued returns an issued invoice from a request's files or, from level 8, from the cluster. It
+// returns nil if neither has it.
+func findIssued(req *DraftRequest, record *cretov1.Invoice) (*Source, error) {
+	for _, e := range req.Earlier {
+		if IsRecordOf(record, e.Invoice) {
+			e.Invoice = new(*e.Invoice) // leave the caller's invoice unchanged
+			e.Invoice.Details.Number = record.GetNumber()
+			return &e, nil
+		}
+	}
+	if req.FindIncluded == nil {
+		return nil, nil
+	}
+	return req.FindEarlier(record)
+}
+
+// settleBilled adjusts the invoice that t continues to the included units that t subtracts for it.
+// Verifiers derive those from the current subscriptions, so t cannot state the old ones.
+func settleBilled(ctx context.Context, req *DraftRequest, r *reversals, t *invoice.Terms) error {
+	i := slices.IndexFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetToNs() == r.from })
+	if t.Billed == nil || i < 0 || req.byCalendarMonth || r.lastChange < req.Log.Header().A {
+		return nil
+	}
+	previous, err := findIssued(req, r.issued[i])
+	if err != nil || previous == nil {
+		return err
+	}
+	stated := previous.Invoice.Terms
+	a := invoice.Adjustment{Reversed: []uint64{}, Inclusion: &invoice.InclusionChange{
+		Before: invoice.Inclusion{Included: stated.Included, Allowances: stated.Allowances},
+		After:  invoice.Inclusion{Included: withoutMeters(slices.Clone(t.Billed.Included), stated.Allowances), Allowances: stated.Allowances},
+	}}
+	if !a.SettlesChange() {
+		return nil
+	}
+	fee, err := adjustment(ctx, *previous, a)
+	if err == nil && hasEffect(fee) {
+		t.Fees = append(t.Fees, fee)
+	}
+	return err
+}
+
+// addSettledInclusion gives the adjustment of a continued invoice the included units to which
+// settleBilled has adjusted it.
+func addSettledInclusion(req *DraftRequest, r *reversals, record *cretov1.Invoice, issued Source, to *invoice.Adjustment) error {
+	i := slices.IndexFunc(r.issued, func(i *cretov1.Invoice) bool {
+		return i.GetFromNs() == record.GetToNs() && i.GetFirstIndex() == record.GetFirstIndex()
+	})
+	if i < 0 || r.lastChange < record.GetFirstIndex() {
+		return nil
+	}
+	next, err := findIssued(req, r.issued[i])
+	if err != nil || next == nil || next.Invoice.Terms.Billed == nil {
+		return err
+	}
+	stated := issued.Invoice.Terms
+	included := withoutMeters(slices.Clone(next.Invoice.Terms.Billed.Included), stated.Allowances)
+	if slices.Equal(included, stated.Included) {
+		return nil
+	}
+	before, after := slices.Clone(stated.Allowances), slices.Clone(stated.Allowances)
+	for n, u := range to.Used[:min(len(to.Used), len(before))] {
+		before[n].Used, after[n].Used = u.Before, u.After
+	}
+	to.Inclusion = &invoice.InclusionChange{
+		Before: invoice.Inclusion{Included: included, Allowances: before},
+		After:  invoice.Inclusion{Included: included, Allowances: after},
+	}
+	return nil
+}
+
+// changedWithinPeriod reports whether an invoice continues one that was issued before a
+// subscription change. The two can then count the earlier use of included units differently.
+func (r *reversals) changedWithinPeriod(record *cretov1.Invoice) bool {
+	return slices.ContainsFunc(r.issued, func(i *cretov1.Invoice) bool {
+		continued := i.GetFirstIndex() == record.GetFirstIndex() && i.GetToNs() <= record.GetFromNs()
+		return continued && i.GetIssuedIndex() < r.lastChange
+	})
+}
+
+// addBilledUse gives an adjustment the earlier use that the adjustment of the invoice before it in
+// the billing period has, so that the two add up to the change of the whole period.
+func (s *Service) addBilledUse(ctx context.Context, h *verify.CompletenessHeader, r *reversals, record *cretov1.Invoice, issued Source, to *invoice.Adjustment) error {
+	billed := issued.Invoice.Terms.Billed
+	if billed == nil || len(billed.Allowances)+len(to.Billed) == 0 || !r.changedWithinPeriod(record) {
+		return nil
+	}
+	ref, err := parseLogRef(issued.Invoice)
+	if err != nil {
+		return err
+	}
+	before, after, err := s.earlierUse(ctx, h, r, ref.from, record.GetFromNs())
+	to.BilledUsed = useChanges(slices.Concat(billed.Allowances, to.Billed), before, after)
+	return err
+}
