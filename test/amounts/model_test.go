@@ -52,6 +52,9 @@ type mismatch struct{ figure, text string }
 // In a sequence with the step releasedClient, most invoices are requested as release 0.7 does.
 var releasedClient = step{action: "released client"}
 
+// A sequence with the step invoicesOnly compares no other figure, which is faster.
+var invoicesOnly = step{action: "invoices only"}
+
 func generate(seed uint64) (steps []step) {
 	random := rand.New(rand.NewPCG(seed, 96))
 	var names []string
@@ -65,6 +68,31 @@ func generate(seed uint64) (steps []step) {
 		steps = append(steps, step{names[random.IntN(len(names))], random.IntN(100), random.IntN(100)})
 	}
 	if seed%3 == 0 {
+		steps = append(steps, releasedClient)
+	}
+	return steps
+}
+
+// generateBilling returns a sequence about one subscription and its invoices.
+func generateBilling(seed uint64) []step {
+	random := rand.New(rand.NewPCG(seed, 97))
+	var names []string
+	for _, a := range actions {
+		names = append(names, slices.Repeat([]string{a.name}, billingWeights[a.name])...)
+	}
+	next := func(name string) step {
+		s := step{name, random.IntN(100), random.IntN(100)}
+		if name == "subscribe" || name == "change plan" {
+			s.b %= 50 // few enough units to be used up within a month
+		}
+		return s
+	}
+	// The first period begins between 14 and 25 January, and has usage in that month.
+	steps := []step{invoicesOnly, {"wait", 12 + random.IntN(12), 0}, next("subscribe"), next("report sold units")}
+	for range 28 {
+		steps = append(steps, next(names[random.IntN(len(names))]))
+	}
+	if seed%2 == 0 {
 		steps = append(steps, releasedClient)
 	}
 	return steps
@@ -102,7 +130,9 @@ func play(t *testing.T, steps []step, m mutation, seen map[string]int) (found *m
 				r.seen[a.name]++
 			}
 		}
-		r.compare()
+		if !slices.Contains(steps, invoicesOnly) {
+			r.compare()
+		}
 	}
 	for r.settle(0, 0) {
 	}
@@ -185,6 +215,10 @@ var regressions = [][]step{
 		{"wait", 71, 32}, {"subscribe", 46, 60}, {"report sold units", 73, 0}, {"wait", 66, 62}, {"report sold units", 43, 69}, {"wait", 54, 71},
 		{"report sold units", 81, 41}, {"report sold units", 49, 46}, {"interim invoice", 86, 51}, {"reverse", 77, 50}, {"wait", 87, 22}, {"reverse", 0, 17},
 	},
+	// A downgrade leaves the period fewer units than an issued invoice has included.
+	{{"subscribe", 68, 16}, {"wait", 52, 3}, {"wait", 52, 50}, {"report sold units", 4, 20}, {"wait", 93, 78}, {"invoice", 39, 14}, {"change plan", 32, 6}},
+	// A cancellation shrinks the units that an interim invoice has applied by calendar month.
+	{{"wait", 19, 82}, {"subscribe", 53, 38}, {"report sold units", 60, 5}, {"wait", 30, 90}, {"interim invoice", 50, 9}, {"cancel prorated", 53, 89}, releasedClient},
 }
 
 // TestAmountsFollowTheModel runs fixed seeds. CRETO_AMOUNTS_FOR=20m runs new ones for that long.
@@ -207,13 +241,18 @@ func TestAmountsFollowTheModel(t *testing.T) {
 		}
 	}
 	for ; more(seed); seed++ {
-		if found := play(t, generate(seed), "", seen); found != nil {
-			steps, found := shrink(t, generate(seed), found)
-			t.Fatalf("seed %d: %s\nsteps: %v", seed, found.text, steps)
+		for _, steps := range [][]step{generate(seed), generateBilling(seed)} {
+			if found := play(t, steps, "", seen); found != nil {
+				steps, found := shrink(t, steps, found)
+				t.Fatalf("seed %d: %s\nsteps: %v", seed, found.text, steps)
+			}
 		}
 	}
-	t.Logf("%d sequences from seed %d exercised %v", seed-first, first, seen)
-	wanted := []string{"repeat after eviction", "allowance on two invoices", "adjustment of an allowance", "call across an approval", "budget adjustment", "no access"}
+	t.Logf("%d sequences from seed %d exercised %v", 2*(seed-first), first, seen)
+	wanted := []string{
+		"repeat after eviction", "allowance on two invoices", "adjustment of an allowance", "call across an approval", "budget adjustment", "no access",
+		"charge after a change", "refund after a change",
+	}
 	for _, a := range actions {
 		wanted = append(wanted, a.name)
 	}

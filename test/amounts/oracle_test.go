@@ -52,6 +52,13 @@ type subscription struct {
 	months   int
 	units    int64
 	canceled time.Time // when it was canceled for the end of its period
+	changes  []change  // in time order
+}
+
+// change is a prorated change of plan. Without units, it is a prorated cancellation.
+type change struct {
+	at    time.Time
+	units int64
 }
 
 // salesPrices has the price of a unit in USD, of the meters that customers pay for.
@@ -180,11 +187,38 @@ func (s *subscription) allowance(at time.Time) (period int, units int64) {
 		return -1, 0
 	}
 	of := int64(to.Sub(from).Hours()) / 24
-	days := min(of, int64(to.Sub(s.start.Truncate(24*time.Hour)).Hours())/24)
-	return period, (s.units*days + of - 1) / of
+	days := map[change]int64{}
+	for d := from; d.Before(to); d = d.Add(day) {
+		days[s.termsOn(d)]++
+	}
+	if s.termsOn(at.Truncate(day)).units == 0 {
+		return -1, 0
+	}
+	for terms, n := range days {
+		units += (terms.units*n + of - 1) / of
+	}
+	return period, units
 }
 
-// billed returns the sum of all the customer's invoices, in USD.
+// termsOn returns the terms with which a day begins. The first day has those with which it ends.
+func (s *subscription) termsOn(midnight time.Time) change {
+	if midnight.Before(s.start.Truncate(day)) {
+		return change{}
+	}
+	if midnight.Before(s.start) {
+		midnight = midnight.Add(day)
+	}
+	terms := change{s.start, s.units}
+	for _, c := range s.changes {
+		if c.at.Before(midnight) {
+			terms = c
+		}
+	}
+	return terms
+}
+
+// billed returns the sum of all the customer's invoices, in USD. It does not depend on when they
+// were issued.
 func (o *oracle) billed() (usd int64) {
 	for aggregation, price := range salesPrices {
 		used := map[int]int64{}

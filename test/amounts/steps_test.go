@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/big"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
@@ -22,7 +23,7 @@ type step struct {
 	a, b   int
 }
 
-// actions has each action with its weight.
+// actions has each action with its weight in generate. See also billingWeights.
 var actions = []struct {
 	name   string
 	weight int
@@ -39,6 +40,8 @@ var actions = []struct {
 	{"set budget", 2, (*run).setBudget},
 	{"subscribe", 4, (*run).subscribe},
 	{"cancel", 1, (*run).cancel},
+	{"cancel prorated", 0, (*run).cancelProrated},
+	{"change plan", 0, (*run).changePlan},
 	{"invoice", 3, (*run).invoice},
 	{"interim invoice", 1, (*run).interim},
 	{"call", 3, func(r *run, a, b int) bool { return r.reserve(a, b) && r.settle(0, 0) }},
@@ -49,6 +52,12 @@ var actions = []struct {
 	{"mark", 1, (*run).mark},
 	{"evict", 2, (*run).evict},
 	{"new leader", 1, (*run).newLeader},
+}
+
+// billingWeights has the actions of generateBilling. A change alters an issued invoice only after a
+// particular order of steps, which is rare among all actions.
+var billingWeights = map[string]int{
+	"wait": 10, "report sold units": 14, "reverse": 5, "invoice": 2, "interim invoice": 4, "change plan": 8, "cancel prorated": 1,
 }
 
 // run applies steps to the product and to the oracle.
@@ -191,14 +200,46 @@ func (r *run) subscribe(a, b int) bool {
 	}
 	s := &subscription{start: r.o.now, calendar: a%4 == 0, months: []int{1, 1, 3}[a%3], units: int64(1 + b)}
 	r.o.plan = s
-	r.p.do(kind.PlanSet, kind.PlanBody{Name: "plan", Version: 1, Currency: "USD", Months: uint8(s.months), Included: []kind.Included{
-		{Meter: "m_count", Amount: uint64(s.units)}, {Meter: "m_sum", Amount: uint64(s.units)},
-	}})
-	body := kind.SubscriptionBody{ID: ledgertest.ID("subscription"), Customer: r.p.customer, Plan: "plan", Change: kind.ChangeNow}
+	body := kind.SubscriptionBody{ID: ledgertest.ID("subscription"), Customer: r.p.customer, Plan: r.addPlan(s.units), Change: kind.ChangeNow}
 	if s.calendar {
 		body.Anchor = 1
 	}
 	r.p.do(kind.SubscriptionSet, body)
+	return true
+}
+
+// addPlan creates a plan with the subscription's length of periods, and returns its name.
+func (r *run) addPlan(units int64) string {
+	name := fmt.Sprint("plan-", r.step)
+	r.p.do(kind.PlanSet, kind.PlanBody{Name: name, Version: 1, Currency: "USD", Months: uint8(r.o.plan.months), Included: []kind.Included{
+		{Meter: "m_count", Amount: uint64(units)}, {Meter: "m_sum", Amount: uint64(units)},
+	}})
+	return name
+}
+
+// changePlan mostly bills the past months first, so that the change alters their included units.
+func (r *run) changePlan(a, b int) bool {
+	s := r.o.plan
+	if s == nil || !s.canceled.IsZero() {
+		return false
+	}
+	if a%4 > 0 {
+		r.invoice(0, 0)
+	}
+	units := int64(1 + b)
+	s.changes = append(s.changes, change{r.o.now, units})
+	r.p.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("subscription"), Customer: r.p.customer, Plan: r.addPlan(units), Change: kind.ChangeProrated})
+	return true
+}
+
+func (r *run) cancelProrated(_, _ int) bool {
+	s := r.o.plan
+	if s == nil || !s.canceled.IsZero() {
+		return false
+	}
+	s.canceled = r.o.now
+	s.changes = append(s.changes, change{at: r.o.now})
+	r.p.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ledgertest.ID("subscription"), Change: kind.ChangeProrated})
 	return true
 }
 
@@ -246,6 +287,9 @@ func (r *run) issue(to time.Time, interim bool) bool {
 	for _, f := range inv.Terms.Fees {
 		// What an adjustment cannot take off its invoice is for a credit note.
 		r.billed.Add(r.billed, new(big.Rat).Sub(number(f.Price), number(f.Amount)))
+		if strings.Contains(f.Name, "subscription change") {
+			r.seen[map[bool]string{true: "refund after a change", false: "charge after a change"}[number(f.Price).Sign() < 0]]++
+		}
 		if f.Adjusts != nil && len(f.Adjusts.Used) > 0 {
 			r.seen["adjustment of an allowance"]++
 		}
