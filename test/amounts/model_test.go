@@ -219,6 +219,13 @@ var regressions = [][]step{
 	{{"subscribe", 68, 16}, {"wait", 52, 3}, {"wait", 52, 50}, {"report sold units", 4, 20}, {"wait", 93, 78}, {"invoice", 39, 14}, {"change plan", 32, 6}},
 	// A cancellation shrinks the units that an interim invoice has applied by calendar month.
 	{{"wait", 19, 82}, {"subscribe", 53, 38}, {"report sold units", 60, 5}, {"wait", 30, 90}, {"interim invoice", 50, 9}, {"cancel prorated", 53, 89}, releasedClient},
+	// Release 0.7 needs the line for a change even if its own adjustment has the same amount.
+	{
+		invoicesOnly, {"wait", 16, 0}, {"subscribe", 6, 28}, {"report sold units", 5, 23}, {"wait", 10, 18}, {"interim invoice", 33, 63}, {"reverse", 49, 90},
+		{"report sold units", 98, 30}, {"wait", 26, 76}, {"change plan", 68, 29}, {"change plan", 51, 24}, {"change plan", 86, 38}, {"change plan", 71, 41},
+		{"change plan", 34, 22}, {"reverse", 27, 51}, {"change plan", 67, 12}, {"change plan", 83, 26}, {"wait", 63, 45}, {"wait", 47, 3},
+		{"report sold units", 50, 96}, releasedClient,
+	},
 }
 
 // TestAmountsFollowTheModel runs fixed seeds. CRETO_AMOUNTS_FOR=20m runs new ones for that long.

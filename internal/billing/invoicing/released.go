@@ -75,7 +75,7 @@ func (s *Service) byCalendarMonth(ctx context.Context, req DraftRequest, right *
 		return nil, err
 	}
 	difference := subtotal(right).Sub(subtotal(old))
-	if difference.IsZero() && sameAdjustments(right.Terms, old.Terms) {
+	if difference.IsZero() && sameAdjustments(right.Terms, old.Terms) && len(SettledInvoices(right)) == 0 {
 		return old, nil
 	}
 	terms := *old.Terms
