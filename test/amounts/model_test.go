@@ -226,6 +226,13 @@ var regressions = [][]step{
 		{"change plan", 34, 22}, {"reverse", 27, 51}, {"change plan", 67, 12}, {"change plan", 83, 26}, {"wait", 63, 45}, {"wait", 47, 3},
 		{"report sold units", 50, 96}, releasedClient,
 	},
+	// Release 0.7 makes an interim invoice after one that states the periods, and then the month's last.
+	{
+		invoicesOnly, {"wait", 21, 0}, {"subscribe", 42, 13}, {"report sold units", 11, 56}, {"report sold units", 20, 19}, {"wait", 90, 16},
+		{"report sold units", 69, 82}, {"report sold units", 59, 38}, {"wait", 17, 72}, {"reverse", 14, 89}, {"wait", 59, 90}, {"interim invoice", 14, 39},
+		{"report sold units", 55, 78}, {"wait", 7, 99}, {"report sold units", 70, 28}, {"interim invoice", 46, 44}, {"change plan", 79, 38},
+		{"report sold units", 48, 73}, {"report sold units", 83, 54}, {"wait", 56, 32}, {"interim invoice", 51, 1}, releasedClient,
+	},
 }
 
 // TestAmountsFollowTheModel runs fixed seeds. CRETO_AMOUNTS_FOR=20m runs new ones for that long.

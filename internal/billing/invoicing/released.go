@@ -75,11 +75,19 @@ func (s *Service) byCalendarMonth(ctx context.Context, req DraftRequest, right *
 		return nil, err
 	}
 	difference := subtotal(right).Sub(subtotal(old))
-	if difference.IsZero() && sameAdjustments(right.Terms, old.Terms) && len(SettledInvoices(right)) == 0 {
+	billed, err := billedDifference(ctx, req, right, old)
+	if err != nil {
+		return nil, err
+	}
+	difference = difference.Sub(billed)
+	if difference.IsZero() && billed.IsZero() && sameAdjustments(right.Terms, old.Terms) && len(SettledInvoices(right)) == 0 {
 		return old, nil
 	}
 	terms := *old.Terms
 	terms.Fees = slices.DeleteFunc(slices.Clone(terms.Fees), isAdjustment)
+	if !billed.IsZero() {
+		terms.Fees = append(terms.Fees, invoice.Fee{Name: billedCorrection, Price: billed.String(), Days: 1, Of: 1})
+	}
 	if !difference.IsZero() {
 		terms.Fees = append(terms.Fees, invoice.Fee{Name: invoice.IncludedCorrection, Price: difference.String(), Days: 1, Of: 1})
 	}
@@ -95,6 +103,22 @@ func (s *Service) byCalendarMonth(ctx context.Context, req DraftRequest, right *
 	}
 	corrected.Details = old.Details
 	return corrected, req.TaxHook.Apply(ctx, corrected, req.Book)
+}
+
+// billedDifference returns the part of an interim invoice's correction that is due to the periods
+// of the invoice before it. That needs its own line, because the next invoice takes the correction
+// for that of the whole month so far.
+func billedDifference(ctx context.Context, req DraftRequest, right, old *invoice.Invoice) (n price.Decimal, err error) {
+	terms := *right.Terms
+	if !terms.Interim || terms.Billed == nil || len(terms.Billed.Allowances) == 0 {
+		return n, nil
+	}
+	terms.Billed = old.Terms.Billed
+	mixed, err := compute(ctx, req.Log, req.Book, right.Meters, req.Taxes, &terms)
+	if err != nil {
+		return n, err
+	}
+	return subtotal(right).Sub(subtotal(mixed)), nil
 }
 
 // changeFees returns plain fees in place of the adjustments that settle subscription changes, which
