@@ -44,6 +44,9 @@ func (s *shell) start(t testing.TB, args ...string) *sender {
 	r.cmd.Stdout = &r.stdout
 	pipe, err := r.cmd.StderrPipe()
 	expect.NoError(t, err)
+	if args[0] == "setup" { // its requests are on standard output
+		r.cmd.Stdout = r.cmd.Stderr
+	}
 	expect.NoError(t, r.cmd.Start())
 	r.lines = bufio.NewScanner(io.TeeReader(pipe, &r.stderr))
 	return r

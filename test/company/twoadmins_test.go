@@ -95,7 +95,7 @@ func (s *adminPair) command(t *testing.T, command string, unchanged func(), show
 	t.Helper()
 	r := s.admin.send(t, strings.Fields(command)...)
 	s.together(t, r.page, r.code, unchanged, shown...)
-	r.wantEnd(t, 0, "second admin")
+	r.wantEnd(t, 0, "Confirmed by "+address(s.admin.name)+" and "+address("deputy"))
 }
 
 // submit posts a form that must become a request, and returns that request's page and its text.
@@ -163,7 +163,7 @@ func (s *adminPair) commands(t *testing.T) {
 	s.confirmFirst(t, r.page, r.code)
 	s.deputy.browser.Post(t, r.page+"/reject", nil)
 	r.wantEnd(t, 2, "deputy@example.com rejected")
-	wantText(t, s.admin.creto(t, "agent", "show", "payout"), "treasury")
+	wantText(t, s.admin.creto(t, "account", "list", "-o", "json"), "treasury/payout")
 	if r := s.newScript(job).hook(t, "PreToolUse"); r.code == 0 {
 		t.Errorf("the workload's force-push ran:\n%s", r)
 	}
@@ -194,21 +194,21 @@ func (s *adminPair) forms(t *testing.T) {
 	s.adaWaits(t)()
 
 	page, body := s.submit(t, "/agents", s.createAgent("stray-bot", ""))
-	stray := s.newScript(find(t, body, `creto-api-[\w-]+`))
+	key := find(t, body, `creto-api-[\w-]+`)
 	s.together(t, page, "", func() {
-		if r := stray.hook(t, "PreToolUse"); r.code == 0 {
+		if r := s.newScript(key).hook(t, "PreToolUse"); r.code == 0 {
 			t.Errorf("the key works before the second admin has confirmed it:\n%s", r)
 		}
 		if strings.Contains(s.deputy.browser.Get(t, page).Body, "creto-api-") {
 			t.Error("the second admin sees the key")
 		}
 	}, "added the agent stray-bot without a team")
-	stray.wantRuns(t)
+	s.newScript(key).wantRuns(t)
 
 	s.deputy.browser.Post(t, s.console("/controls/kill-switch"), url.Values{"agent": {"stray-bot"}})
 	page, _ = s.submit(t, "/controls/kill-switch", url.Values{"agent": {"stray-bot"}, "clear": {""}})
-	s.together(t, page, "", func() { wantText(t, stray.hook(t, "PreToolUse").String(), "kill switch") }, "Clear the kill switch")
-	stray.wantRuns(t)
+	s.together(t, page, "", func() { wantText(t, s.newScript(key).hook(t, "PreToolUse").String(), "kill switch") }, "Clear the kill switch")
+	s.newScript(key).wantRuns(t)
 }
 
 func (s *adminPair) proposal(t *testing.T) {
@@ -281,10 +281,11 @@ func (s *adminPair) secondAccount(t *testing.T) {
 	s.command(t, join, func() { wantText(t, other.tryLogin(t).String(), "is held") }, "one person")
 	other.signIn(t)
 	s.people["ada"].login(t)
-	request := s.newScript(s.people["ada"].token).wantWaits(t)
-	s.people["dan"].signIn(t)
-	s.people["dan"].wantText(t, "/approvals/"+request, "Approve")
-	other.wantText(t, "/approvals/"+request, "another person must decide")
+	push := s.newScript(s.people["ada"].token)
+	page := s.console("/approvals/" + push.wantWaits(t))
+	ballot := s.people["ben"].browser.Get(t, page).Field(t, "ballot")
+	other.wantRefused(t, page+"/decide", url.Values{"choice": {"approve"}, "ballot": {ballot}}, "")
+	push.wantWaits(t)
 }
 
 func (s *adminPair) pageOf(t *testing.T, p *person) string {
@@ -320,6 +321,10 @@ func (s *adminPair) emergency(t *testing.T) {
 	s.deputy.acceptInvitation(t, printed)
 	s.auditor.awaitMail(t, "the authority's key invited deputy.*lost passkey")
 	s.command(t, "account move ada-agent --to research", nothing)
+
+	// One admin can lock out another, whose passkey may be stolen.
+	s.admin.change(t, "role set "+address("deputy")+" member")
+	s.admin.change(t, "identity suspend "+address("deputy"))
 }
 
 func (s *adminPair) checkRecord(t *testing.T, start time.Time) {
