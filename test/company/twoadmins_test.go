@@ -163,7 +163,7 @@ func (s *adminPair) commands(t *testing.T) {
 	s.confirmFirst(t, r.page, r.code)
 	s.deputy.browser.Post(t, r.page+"/reject", nil)
 	r.wantEnd(t, 2, "deputy@example.com rejected")
-	wantText(t, s.admin.creto(t, "account", "list", "-o", "json"), "treasury/payout")
+	find(t, s.admin.creto(t, "account", "list", "-o", "json"), `"name": "payout",\s+"parent": "`+s.teamID(t, "treasury"))
 	if r := s.newScript(job).hook(t, "PreToolUse"); r.code == 0 {
 		t.Errorf("the workload's force-push ran:\n%s", r)
 	}
@@ -176,7 +176,7 @@ func (s *adminPair) commands(t *testing.T) {
 	s.admin.write(t, "weakened/policy/soft.cedar", original)
 	s.command(t, "policy publish --prune --dir weakened/policy", nothing)
 
-	s.command(t, "approver away "+address("ben")+" --substitute "+address("eve")+" --for 1h", nothing, "with the substitute")
+	s.command(t, "approver away "+address("ben")+" --substitute "+address("eve")+" --until 1h", nothing, "with the substitute")
 }
 
 // teamForm returns the address and the form of a team, with one field changed.
