@@ -139,7 +139,6 @@ func (s *adminPair) createAgent(name, team string) url.Values {
 func (s *adminPair) aloneIsEnough(t *testing.T) {
 	admin := s.admin
 	admin.change(t, "quota set research calls 1")
-	admin.change(t, "identity suspend "+address("ivy"))
 	admin.change(t, "kill-switch set --all")
 	admin.change(t, "kill-switch clear --all")
 	key := find(t, admin.browser.Confirm(t, s.console("/agents"), s.createAgent("helper", "engineering")).Body, `creto-api-[\w-]+`)
@@ -152,6 +151,7 @@ func (p *person) wantText(t *testing.T, path string, parts ...string) {
 }
 
 func (s *adminPair) commands(t *testing.T) {
+	s.admin.change(t, "identity suspend "+address("ivy"))
 	s.command(t, "identity resume "+address("ivy"), nothing, "Resume the identity")
 
 	s.command(t, "account move ada-agent --to general", s.adaWaits(t), "took the agent ada-agent out of the rule")
