@@ -44,11 +44,12 @@ type preflight struct {
 }
 
 // Check tests a description against its certificate, prices and providers. It writes nothing. The
-// notes are doubts and skipped checks. Neither they nor the error contain a secret. On a later run, an
-// identity provider that is down does not stop the work.
+// notes are advice, doubts and skipped checks. Neither they nor the error contain a secret. On a later
+// run, an identity provider that is down does not stop the work.
 func Check(ctx context.Context, f *File, prices []byte, laterRun bool) (notes []string, _ error) {
 	p := &preflight{File: f, laterRun: laterRun}
 	p.checkTenant(prices)
+	p.adviseThirdAdmin()
 	if f.TLS != nil {
 		p.checkCertificate(time.Now())
 	}

@@ -11,8 +11,14 @@ func (f *File) validateTwoAdmins() error {
 	case !f.WantsTwoAdmins():
 	case len(f.Admins) < 2:
 		return f.ErrorAt(key, "this needs at least two people in admins, and better three")
-	case len(f.Admins) == 2:
-		f.warnAt(key, "with only two admins, protected changes wait while one is away or has lost their passkey; add a third to admins")
 	}
 	return nil
+}
+
+// adviseThirdAdmin adds a note, not a warning, because the file means what it says and --strict must accept it.
+func (p *preflight) adviseThirdAdmin() {
+	if p.WantsTwoAdmins() && len(p.Admins) == 2 {
+		const advice = "with only two admins, protected changes wait while one is away or has lost their passkey; add a third to admins"
+		p.notes = append(p.notes, p.ErrorAt("two_admins", advice).Error())
+	}
 }

@@ -7,10 +7,10 @@ import (
 )
 
 func TestTwoAdminsKey(t *testing.T) {
-	for _, c := range []struct{ admins, value, problem, warning string }{
+	for _, c := range []struct{ admins, value, problem, note string }{
 		{admins: "ada, bob, cleo", value: "true"},
 		{admins: "ada", value: "false"},
-		{admins: "ada, bob", value: "true", warning: "add a third"},
+		{admins: "ada, bob", value: "true", note: "add a third"},
 		{admins: "ada", value: "true", problem: "at least two people"},
 		{admins: "ada, bob, cleo", value: "", problem: "write true or false"},
 		{admins: "ada, bob, cleo", value: "maybe", problem: "two_admins"},
@@ -23,8 +23,15 @@ func TestTwoAdminsKey(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		if got := strings.Join(f.Warnings, "\n"); (got == "") != (c.warning == "") || !strings.Contains(got, c.warning) {
-			t.Errorf("%+v: got the warnings %q", c, got)
+		if len(f.Warnings) > 0 {
+			t.Errorf("%+v: got the warnings %q, which --strict refuses", c, f.Warnings)
+		}
+		notes, err := Check(t.Context(), f, nil, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(notes, "\n"); (got == "") != (c.note == "") || !strings.Contains(got, c.note) {
+			t.Errorf("%+v: got the notes %q", c, got)
 		}
 	}
 }
