@@ -142,7 +142,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{scripts + "*.txt", "test/compat/testdata/*/scripts.tar.gz"}, []string{"cmd/creto/released_test.go"}},
 	{[]string{"docs/runbooks"}, []string{"test/{deploy,ops}"}},
 	{[]string{"docs/operations/proxies.md"}, []string{"test/company/proxies_test.go"}},
-	{[]string{"docs/handbook"}, []string{"test/company/handbook_test.go"}},
+	{[]string{"docs/handbook"}, []string{"test/company/handbook_test.go", "cmd/creto/internal/setup/spec/handbook_test.go"}},
 	{[]string{
 		guides + "{agents,billing,budgets,call-tokens,channels,enforcer,llm-prices}.md",
 		guides + "{messaging,messaging-sdks,meters,migrate,policies,stripe,totals,usage}.md",
