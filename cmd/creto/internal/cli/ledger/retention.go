@@ -43,19 +43,6 @@ func (r retentionClassView) String() string {
 	return s
 }
 
-type holdView struct {
-	Hold   string         `json:"hold_id"`
-	Index  cmdenv.Count   `json:"index"`
-	Time   cmdenv.Instant `json:"time"`
-	Reason string         `json:"reason"`
-	By     string         `json:"by"`
-}
-
-// String is a hold in a table.
-func (h holdView) String() string {
-	return fmt.Sprintf("%s  %s  by the %s  %s", h.Hold, h.Time, h.By, h.Reason)
-}
-
 type retentionView struct {
 	Classes   []retentionClassView `json:"classes"`
 	Holds     []holdView           `json:"holds"`
@@ -109,11 +96,7 @@ func newRetentionShowCmd(env *cmdenv.Env) *cobra.Command {
 					})
 				}
 				for _, h := range r.GetHolds() {
-					by := "authority"
-					if h.GetSystem() {
-						by = "admins"
-					}
-					v.Holds = append(v.Holds, holdView{Hold: cmdenv.IDOf(h.GetId()), Index: cmdenv.Count(h.GetIndex()), Time: cmdenv.InstantNs(h.GetTimeNs()), Reason: h.GetReason(), By: by})
+					v.Holds = append(v.Holds, readHold(ctx, env, cl, tenant, h))
 				}
 				return env.PrintObject(v)
 			})
