@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/metering/customeraccount"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/nhi"
@@ -117,9 +118,33 @@ func (env *Env) ForgetNames() {
 	clear(env.names.failed)
 }
 
-// ResolveAccount returns the account that an ID, name or path refers to.
+// ResolveAccount returns the account that an ID, name or path refers to. WORKLOAD/customer:ID also
+// finds the account that the workload charges for that customer after its name was erased.
 func (env *Env) ResolveAccount(ctx context.Context, text string) (nhi.ID, error) {
-	return env.resolve(ctx, names.Account, text)
+	id, err := env.resolve(ctx, names.Account, text)
+	if _, unknown := errors.AsType[*names.NotFoundError](err); !unknown || !strings.Contains(text, "/"+subaccount.Prefix) {
+		return id, err
+	}
+	account, findErr := customeraccount.Resolve(ctx, accountsByName{env}, text)
+	if findErr == nil && account.Exists {
+		return account.ID, nil
+	}
+	if st, fromNode := status.FromError(findErr); findErr != nil && fromNode && st.Code() != codes.PermissionDenied {
+		return id, findErr // a failed read does not show that the account is missing
+	}
+	return id, err
+}
+
+// ErasedCustomerHint is for a name, customer:ID, that no account has.
+func ErasedCustomerHint(name string) string {
+	return "if the customer was erased, the account has no name; write WORKLOAD/" + name
+}
+
+// accountsByName is a customeraccount.Session that finds only names, so that ResolveAccount does not call itself.
+type accountsByName struct{ *Env }
+
+func (a accountsByName) ResolveAccount(ctx context.Context, text string) (nhi.ID, error) {
+	return a.resolve(ctx, names.Account, text)
 }
 
 // ResolveIdentity returns the identity that an ID or name refers to.
@@ -166,7 +191,8 @@ func (env *Env) resolve(ctx context.Context, kind names.Kind, text string) (nhi.
 		return id, LocalError(err, Map(ambiguous.Candidates, func(e names.Entry) string { return "candidate: " + e.String() })...)
 	}
 	if err != nil && kind == names.Account && strings.HasPrefix(text, subaccount.Prefix) {
-		return id, LocalError(err, "before a customer's first usage, write WORKLOAD/"+text+" in `creto budget set`, `quota set` or `customer create`")
+		return id, LocalError(err, "before a customer's first usage, write WORKLOAD/"+text+" in `creto budget set`, `quota set` or `customer create`",
+			ErasedCustomerHint(text))
 	}
 	if err != nil && d.Partial && len(env.Settings.shortLived.roles) > 0 {
 		return id, LocalError(err, "write the name as the console shows it, or use the ID if your role cannot read names")

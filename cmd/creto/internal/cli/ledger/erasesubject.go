@@ -30,8 +30,9 @@ The subject is a name or an ID. If a name is ambiguous, write identity:NAME, acc
 customer:NAME.
 
 For a workload's customer, write customer:ID. The command then also erases the requests that were
-made for that customer, and says what it cannot find or erase. WORKLOAD/customer:ID also works
-after the account's name has been erased.
+made for that customer, and says what it cannot find or erase. The account stays open without a
+name, and later usage under the ID is charged to it; creto account close refuses that usage.
+Commands then find the account as WORKLOAD/customer:ID.
 
 Requires the tenant's authority key (--as), or an admin's login under the rule of two admins.
 Erasure runs in the background; see creto erase status.`,
@@ -145,7 +146,8 @@ func findCustomerRequests(ctx context.Context, env *cmdenv.Env, account nhi.ID) 
 	if len(view.Permanent) > 0 {
 		env.Infof("warning: the log has the parameters or resource of the requests %v; only `creto retention set approvals=DAYS` removes them", view.Permanent)
 	}
-	env.Infof("The account and its totals stay, without a name. If the workload uses the ID again, it charges the same account, " +
-		"and its new requests are not erased.")
+	env.Infof("The account stays open, with its limits and totals but without a name. If the workload uses the ID again, it charges the same account, "+
+		"and its new requests are not erased. To refuse that usage, run `creto account close %s`.", account)
+	env.Infof("From now on, commands find the account only by that ID or as WORKLOAD/%sID.", subaccount.Prefix)
 	return view, nil
 }

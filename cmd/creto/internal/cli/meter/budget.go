@@ -240,7 +240,7 @@ decimal strings.`,
 				}
 				r, err := cretov1.NewBudgetServiceClient(cl).GetBudget(ctx, req)
 				if err != nil {
-					return err
+					return explainRead(err, req.AccountText)
 				}
 				env.SayRead(r.GetRead())
 				env.Settings.SayUnmeasured(ctx, env.Err, cl, tenant)

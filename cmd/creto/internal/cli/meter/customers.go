@@ -7,6 +7,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/subaccount"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // accountToRead returns the account or account_text of a quota or budget read. The node resolves a
@@ -17,6 +18,16 @@ func accountToRead(ctx context.Context, env *cmdenv.Env, text string) (id []byte
 		return nil, text, nil
 	}
 	return account[:], "", err
+}
+
+// explainRead adds a hint to the error of a read that sent the name from accountToRead.
+func explainRead(err error, name string) error {
+	if name == "" || !creto.NotFound(err) {
+		return err
+	}
+	f := cmdenv.Explain(err)
+	f.Hints = append(f.Hints, cmdenv.ErasedCustomerHint(name))
+	return f
 }
 
 // sayDefaults explains the rows whose limit stands for none.

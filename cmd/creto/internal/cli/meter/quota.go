@@ -222,7 +222,7 @@ func newQuotaGetCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				r, err := cretov1.NewMeterServiceClient(cl).GetQuota(ctx, req)
 				if err != nil {
-					return err
+					return explainRead(err, req.AccountText)
 				}
 				env.SayRead(r.GetRead())
 				sayRaises(env, r.GetCounters())
