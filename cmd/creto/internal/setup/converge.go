@@ -134,6 +134,11 @@ func (s *Setup) applyTenant(ctx context.Context, p *tenant.Plan) error {
 	if err := s.confirm(p.Changes...); err != nil {
 		return err
 	}
+	if p.RequestMade && s.File.Backups != "" { // the run that sent the request took its backup too early
+		if err := (backups{s.cluster}).owe(); err != nil {
+			return err
+		}
+	}
 	return p.Apply(ctx)
 }
 

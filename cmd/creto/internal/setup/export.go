@@ -26,6 +26,10 @@ func (s *Setup) Export(dir string) error {
 	if err := makeNewDir(dir); err != nil {
 		return err
 	}
+	if s.File.WantsTwoAdmins() {
+		s.Log("warning: the authority's key needs no second admin. Under the rule of two admins, each protected change that it signs "+
+			"is an exception in the control record, and is mailed. Delete %s after use.", dir)
+	}
 	r := s.recovery
 	return errors.Join(s.exportKey(dir, "admin", r.Admins[0]), s.exportKey(dir, "admin2", r.Admins[1]), s.exportKey(dir, "authority", r.Authority))
 }

@@ -38,6 +38,8 @@ type requester struct {
 	operator nhi.ID
 	loginErr error
 	obstacle string // why this run sends nothing
+
+	madeChanges bool // a request that this run has settled made some
 }
 
 // settle records the request in the state if it has ended, and reports whether all of it was made.
@@ -68,6 +70,7 @@ func (r *requester) settle(ctx context.Context) (complete bool, _ error) {
 		r.printf("Change request %d has ended as %s, and changed nothing.", sent.ID, state)
 	}
 	sent.record(r.state, made)
+	r.madeChanges = r.madeChanges || made > 0
 	r.forgetRequest()
 	return made == sent.Events, nil
 }

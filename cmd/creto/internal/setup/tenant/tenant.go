@@ -71,6 +71,8 @@ type Plan struct {
 	Changes []consent.Change
 	// Restore identifies the ledger's last restore.
 	Restore string
+	// RequestMade means that two admins have made changes which an earlier run requested.
+	RequestMade bool
 
 	session   *session
 	merger    *merger
@@ -127,6 +129,7 @@ func (p *Plan) read(ctx context.Context, restore string) error {
 		if _, err := p.requester.settle(ctx); err != nil {
 			return err
 		}
+		p.RequestMade = p.requester.madeChanges
 		if p.merger.restored = p.merger.followsRestore(p.Restore); p.merger.restored {
 			t.printf("The cluster was restored or recovered, and can have lost changes, so the values in %s win.", t.File.Path)
 		}

@@ -35,6 +35,9 @@ func (t *twoAdminsPlanner) planTwoAdmins(context.Context) ([]*planItem, error) {
 	if want && t.info.GetActiveLevel() < level.TwoAdmins {
 		return nil, t.File.ErrorAt(item.key, "this needs feature level %d; upgrade every node and run setup with --finalize", level.TwoAdmins)
 	}
+	if want && t.restored && !t.gate.twoAdmins {
+		t.Warn("the restored cluster lacks the rule of two admins, so one admin can make any change; turn it on before you let the agents run")
+	}
 	text := "turn off the rule of two admins; one admin can then make any change"
 	if want {
 		item.file = on
