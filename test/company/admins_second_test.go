@@ -3,17 +3,16 @@
 package company
 
 import (
+	"maps"
+	"net/http"
 	"net/url"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
-
-var requestDone = regexp.MustCompile(`All \d+ steps were made|A step that is not listed`)
 
 // commandsOfTwo is a company whose admins run commands under the rule of two admins.
 type commandsOfTwo struct {
@@ -23,12 +22,7 @@ type commandsOfTwo struct {
 
 func TestCommandsOfTwoAdmins(t *testing.T) {
 	lane.E2E(t)
-	c := &commandsOfTwo{company: startCompany(t, size{people: len(cast), teams: 2})}
-	c.operator.edit(t, "admins: [", "admins: [deputy@example.com, ")
-	c.deputy = c.newPerson("deputy", "")
-	c.deputy.acceptInvitation(t, c.operator.creto(t, "setup", "creto.yaml", "--yes"))
-	c.admin.loginAs(t, "tenant-admin")
-	c.people["ada"].login(t)
+	c := startWithDeputy(t)
 
 	t.Run("without the rule", c.withoutTheRule)
 	c.turnRuleOn(t)
@@ -38,14 +32,33 @@ func TestCommandsOfTwoAdmins(t *testing.T) {
 	t.Run("an invitation", c.invitation)
 	t.Run("a command that must not be left", c.mustNotBeLeft)
 	t.Run("a customer", c.erasesCustomer)
+	t.Run("an erased customer's account", c.closesErasedCustomer)
+	t.Run("holds", c.holdsNameTheirSigner)
 	t.Run("a leaver", c.erasesLeaver)
+}
+
+// startWithDeputy returns a company whose two admins have passkeys. The rule is not on yet.
+func startWithDeputy(t *testing.T) *commandsOfTwo {
+	c := &commandsOfTwo{company: startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t))}
+	c.operator.edit(t, "admins: [", "admins: [deputy@example.com, ")
+	c.deputy = c.newPerson("deputy", "")
+	c.deputy.acceptInvitation(t, c.operator.creto(t, "setup", "creto.yaml", "--yes"))
+	c.admin.loginAs(t, "tenant-admin")
+	c.people["ada"].login(t)
+	return c
 }
 
 func (c *commandsOfTwo) turnRuleOn(t *testing.T) {
 	c.operator.edit(t, "admins: [", "two_admins: true\nadmins: [")
+	c.confirmSetup(t)
+}
+
+// confirmSetup runs setup with the admin's login, and has both admins confirm its request.
+func (c *commandsOfTwo) confirmSetup(t *testing.T) {
+	t.Helper()
 	r := c.operator.with("HOME="+c.admin.home).send(t, "setup", "creto.yaml", "--yes")
 	c.confirmFirst(t, r)
-	r.end(t)
+	r.wantEnd(t, 0)
 	c.confirmSecond(t, r)
 }
 
@@ -56,8 +69,7 @@ func (c *commandsOfTwo) confirmFirst(t *testing.T, r *sender) {
 
 func (c *commandsOfTwo) confirmSecond(t *testing.T, r *sender) {
 	t.Helper()
-	c.deputy.browser.Confirm(t, r.page+"/confirm", url.Values{})
-	expect.Until(t, "all steps are made", func() bool { return requestDone.MatchString(c.admin.read(t, r.page)) })
+	c.deputy.second(t, r.page)
 }
 
 // both runs a command until both admins have confirmed its request, and returns its output.
@@ -209,6 +221,69 @@ func (c *commandsOfTwo) erasesCustomer(t *testing.T) {
 	expect.Until(t, "the name is erased", func() bool { return strings.Count(c.admin.creto(t, "account", "list"), "customer:acme") == 1 })
 	later := c.ask(t, `{"to":"acme"}`)
 	wantText(t, c.operator.authority.creto(t, "erase", "subject", "bot/customer:acme", "-o", "json"), "[\n    "+later+"\n  ]")
+}
+
+// closesErasedCustomer: a workload still charges an erased customer, until an admin closes the account.
+func (c *commandsOfTwo) closesErasedCustomer(t *testing.T) {
+	c.operator.edit(t, "{name: research,", "{name: research, workloads: [{name: support, owner: ada@example.com, "+
+		"claims: {repository_id: 7, event_name: schedule}, customers: {create: 5, budget: 3USD/7d}}],")
+	c.confirmSetup(t)
+	job := c.startJob(t)
+	callFor := func(customer string) reply {
+		job.header = "Creto-Customer: " + customer
+		return job.gpt(t, "Hello.")
+	}
+	callFor("globex").wantAnswer(t)
+	callFor("initech").wantAnswer(t)
+	c.admin.change(t, "customer create customer:initech --currency USD --name Initech --external-id initech")
+
+	for _, customer := range []string{"globex", "initech"} {
+		name, path := "customer:"+customer, "support/customer:"+customer
+		id := find(t, c.admin.creto(t, "account", "list", "-o", "json"), `"\w+": "(\w{26})",\s+"name": "`+name+`"`)
+		c.both(t, "erase subject "+name, "The account stays open", "`creto account close "+id+"`", "WORKLOAD/customer:ID")
+		expect.Until(t, "the name is erased", func() bool { return !strings.Contains(c.admin.creto(t, "account", "list"), name) })
+		callFor(customer).wantAnswer(t)
+
+		hint := "if the customer was erased, the account has no name; write WORKLOAD/" + name
+		c.admin.start(t, "account", "close", name).wantEnd(t, 1, hint)
+		for _, command := range []string{"quota", "budget"} {
+			c.admin.start(t, command, "get", name).wantEnd(t, 3, hint)
+			wantText(t, c.admin.creto(t, command, "get", path, "-o", "json"), id)
+		}
+		c.admin.change(t, "account close "+path)
+		expect.Until(t, "the closed account is refused", func() bool { return callFor(customer).status != http.StatusOK })
+		wantText(t, callFor(customer).body, "closed")
+		c.admin.change(t, "account reopen "+path)
+		expect.Until(t, "the reopened account is charged", func() bool { return callFor(customer).status == http.StatusOK })
+	}
+	c.admin.start(t, "account", "close", "support/customer:nobody").wantEnd(t, 1, "support/customer:nobody")
+}
+
+func (c *commandsOfTwo) holdsNameTheirSigner(t *testing.T) {
+	byAdmin := c.admin.change(t, "retention hold --reason by-login -q")
+	byKey := strings.TrimSpace(c.operator.authority.try(t, "retention", "hold", "--reason", "by-key", "-q").stdout)
+	wantText(t, c.admin.creto(t, "retention", "show"), "by "+address(c.admin.name)+"  by-login", "by the authority  by-key")
+
+	adminID := find(t, c.admin.creto(t, "identity", "show", address(c.admin.name), "-o", "json"), `"id": "(\w{26})"`)
+	want := map[string]string{"by-login": "tenant-admin " + adminID, "by-key": "authority "}
+	for _, reader := range []*shell{c.admin.shell, c.operator.authority, c.operator.clusterAdmin.with("CRETO_TENANT=" + c.tenant)} {
+		var shown struct {
+			Holds []struct {
+				Reason, By string
+				Admin      string `json:"admin_id"`
+			}
+		}
+		reader.cretoJSON(t, &shown, "retention", "show")
+		got := map[string]string{}
+		for _, h := range shown.Holds {
+			got[h.Reason] = h.By + " " + h.Admin
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("%v: got the holds %q, want %q", reader.env, got, want)
+		}
+	}
+	c.both(t, "retention release "+byAdmin)
+	c.both(t, "retention release "+byKey)
 }
 
 func (c *commandsOfTwo) erasesLeaver(t *testing.T) {

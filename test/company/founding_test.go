@@ -52,6 +52,8 @@ type company struct {
 	people   map[string]*person // by name
 	operator *operator
 	admin    *person
+	// firstRun is the output of the setup that created the tenant, with the admins' invitations.
+	firstRun string
 	// withoutKeys means that nobody runs `creto setup --export`, so the checks cannot run.
 	withoutKeys bool
 
@@ -80,13 +82,13 @@ func startCompany(t testing.TB, s size, edits ...func(*company)) *company {
 	c.operator.cheapenRecoveryFile(t)
 	c.operator.storedRecovery = readFile(t, c.operator.path("creto.recovery"))
 	c.startHosts(t, c.hosts...)
-	printed := c.operator.creto(t, "setup", "creto.yaml", "--yes")
+	c.firstRun = c.operator.creto(t, "setup", "creto.yaml", "--yes")
 	if !c.withoutKeys {
 		c.operator.exportKeys(t)
 	}
 
 	c.admin = c.newPerson("platform-lead", "")
-	c.admin.acceptInvitation(t, printed)
+	c.admin.acceptInvitation(t, c.firstRun)
 	c.directory.provision(t)
 	return c
 }

@@ -112,8 +112,9 @@ func (h *handbook) wantAllRun(t *testing.T) {
 }
 
 // run gives the next fence that has a text to Bash, as the person whom its label names. Their browser
-// opens sign-in links, and confirms the requests that have a code. Only the example's URL and month
-// are replaced. It returns the output and the confirmed pages, which must have the wanted parts.
+// opens sign-in links, and confirms the requests that have a code; the deputy seconds the protected ones.
+// Only the example's URL and month are replaced. It returns the output and the confirmed pages, which
+// must have the wanted parts.
 func (h *handbook) run(t *testing.T, text string, want ...string) string {
 	t.Helper()
 	return h.runFence(t, h.take(t, text), want...)
@@ -137,17 +138,29 @@ func (h *handbook) runFence(t *testing.T, f *fence, want ...string) string {
 	defer cancel()
 	var stdout, stderr, pages strings.Builder
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
-	cmd.Dir, cmd.Stdout = p.home, &stdout
+	cmd.Dir = p.home
 	cmd.Env = p.with("BROWSER=/bin/true", "PATH="+programs+":"+standIns+":"+os.Getenv("PATH")).env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // also a command that waits
+	// Setup prints its requests on standard output, and does not wait for the second admin.
+	isSetup := strings.HasPrefix(f.text, "creto setup ")
 	pipe, err := cmd.StderrPipe()
 	expect.NoError(t, err)
+	if cmd.Stdout = &stdout; isSetup {
+		cmd.Stdout = cmd.Stderr
+	}
 	expect.NoError(t, cmd.Start())
+	var waiting []string // the pages of setup's requests
 	for lines := bufio.NewScanner(io.TeeReader(pipe, &stderr)); lines.Scan(); {
 		line := strings.TrimSpace(lines.Text())
 		if m := requestLink.FindStringSubmatch(line); m != nil && m[1] != "" {
-			pages.WriteString(p.confirm(t, &sender{code: m[1], page: m[2]}))
+			page := p.confirm(t, &sender{code: m[1], page: m[2]})
+			pages.WriteString(page)
+			if isSetup {
+				waiting = append(waiting, m[2])
+			} else if strings.Contains(page, needsTwoAdmins) {
+				h.people["deputy"].second(t, m[2])
+			}
 		} else if strings.HasPrefix(line, h.c.url+"/oauth/") {
 			resp, err := p.browser.Client.Get(line) // the command reports a refusal
 			expect.NoError(t, err)
@@ -161,6 +174,9 @@ func (h *handbook) runFence(t *testing.T, f *fence, want ...string) string {
 	}
 	if *transcriptFlag {
 		t.Log(r)
+	}
+	for _, page := range waiting {
+		h.people["deputy"].second(t, page)
 	}
 	seen := r.stdout + r.stderr + pages.String()
 	wantText(t, seen, want...)

@@ -3,7 +3,6 @@
 package company
 
 import (
-	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -24,13 +23,11 @@ func TestHandbook(t *testing.T) {
 	h.skip(t, "claude -p", "it needs the real Claude Code; test/deploy runs it")
 	h.c = startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t), func(c *company) {
 		c.withoutKeys = true
-		// The company starts with one admin, and never gets the file's two_admins.
-		c.operator.copyKeys(t, file, "teams", "roles")
-		c.operator.copyKeys(t, "admins: [platform-lead]")
+		c.operator.copyKeys(t, file, "admins", "two_admins", "teams", "roles")
 	})
-	h.people = map[string]*person{
-		"admin": h.c.admin, "deputy": h.c.newPerson("deputy", ""), "operator": {shell: h.c.operator.shell},
-	}
+	operator := *h.c.admin // in the directory of the set-up file
+	operator.shell = h.c.operator.with("HOME=" + h.c.admin.home)
+	h.people = map[string]*person{"admin": h.c.admin, "deputy": h.c.newPerson("deputy", ""), "operator": &operator}
 	for name, group := range map[string]string{
 		"engineer": "engineering", "analyst": "engineering", "manager": "engineering", "approver": "eng-leads",
 		"finance": "fin", "auditor": "audit", "investigator": "secops",
@@ -38,21 +35,32 @@ func TestHandbook(t *testing.T) {
 		h.people[name] = h.c.hireInto(t, name, group)
 	}
 
-	for _, page := range []func(*testing.T){h.signInAndTeams, h.controls, h.leaver, h.monthEnd, h.audit, h.change} {
+	for _, page := range []func(*testing.T){h.turnOnTwoAdmins, h.signInAndTeams, h.controls, h.leaver, h.monthEnd, h.audit, h.change} {
 		page(t)
 	}
 	h.wantAllRun(t)
 }
 
+// turnOnTwoAdmins takes the numbered steps of the first page.
+func (h *handbook) turnOnTwoAdmins(t *testing.T) {
+	admin, deputy, operator := h.c.admin, h.people["deputy"], h.people["operator"]
+	wantText(t, h.c.firstRun, "The rule of two admins is not on yet")
+	deputy.acceptInvitation(t, find(t, h.c.firstRun, `(?s)/console/invitation#(.*)`))
+	deputy.approvePrices(t)
+
+	admin.loginAs(t, "tenant-admin")
+	r := operator.send(t, "setup", "creto.yaml", "--yes", "--strict")
+	admin.confirm(t, r)
+	r.wantEnd(t, 0, "waits for a second admin")
+	deputy.second(t, r.page)
+	wantText(t, operator.creto(t, "setup", "creto.yaml", "--yes", "--strict"), "was confirmed and made", "Wrote the backup")
+}
+
 func (h *handbook) signInAndTeams(t *testing.T) {
 	h.run(t, "creto doctor")
 
-	h.c.operator.copyKeys(t, "admins: [platform-lead, deputy@example.com]")
 	h.c.operator.copyKeys(t, h.take(t, "roles: ").text)
-	deputy := h.people["deputy"]
-	deputy.acceptInvitation(t, h.run(t, "creto setup"))
-	approve := find(t, deputy.browser.Get(t, h.c.console("/prices")).Body, `/prices/\w{64}/approve`)
-	deputy.browser.Confirm(t, h.c.console(approve), url.Values{})
+	h.run(t, "creto setup", needsTwoAdmins)
 
 	h.teams = h.take(t, "teams:").text
 	h.c.operator.copyKeys(t, h.teams)

@@ -116,6 +116,13 @@ func (p *person) acceptInvitation(t testing.TB, text string) {
 	p.browser.AcceptInvitation(t, find(t, text, `https://[^\s"]+/console/invitation#[^\s"<]+`))
 }
 
+// approvePrices approves the prices that wait in the console.
+func (p *person) approvePrices(t testing.TB) {
+	t.Helper()
+	approve := find(t, p.browser.Get(t, p.company.console("/prices")).Body, `/prices/\w{64}/approve`)
+	p.browser.Confirm(t, p.company.console(approve), url.Values{})
+}
+
 // decide approves or denies a request in the console, and returns the page that the person saw.
 func (p *person) decide(t testing.TB, request, choice string) string {
 	t.Helper()

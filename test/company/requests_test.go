@@ -5,6 +5,7 @@ package company
 import (
 	"bufio"
 	"context"
+	"errors"
 	"html"
 	"io"
 	"maps"
@@ -23,8 +24,12 @@ import (
 
 var (
 	requestLink = regexp.MustCompile(`(?:the code (\w+)|this change): (https://\S+/requests/\d+)$`)
+	requestDone = regexp.MustCompile(`All \d+ steps were made|A step that is not listed`)
 	markup      = regexp.MustCompile(`(\s*<[^>]*>)+\s*`)
 )
+
+// needsTwoAdmins is on the page of a protected change.
+const needsTwoAdmins = "This change needs two admins"
 
 // A sender is a running command that can send change requests.
 type sender struct {
@@ -112,11 +117,27 @@ func (p *person) confirm(t testing.TB, r *sender) string {
 	if *transcriptFlag {
 		t.Log(page)
 	}
-	p.browser.Confirm(t, r.page+"/confirm", url.Values{"code": {r.code}})
+	form := url.Values{"code": {r.code}}
+	if strings.Contains(page, needsTwoAdmins) {
+		form.Set("reason", "ticket 17")
+	}
+	p.browser.Confirm(t, r.page+"/confirm", form)
 	if strings.Contains(page, "would now refuse") || strings.Contains(page, "in ways that are not shown") {
 		t.Errorf("the preview of a valid request failed:\n%s", page)
 	}
 	return page
+}
+
+// second confirms a request as its second admin, and waits until its steps are made.
+func (p *person) second(t testing.TB, page string) {
+	t.Helper()
+	p.browser.Confirm(t, page+"/confirm", url.Values{})
+	expect.Eventually(t, "all steps of "+page, func() error {
+		if text := p.read(t, page); !requestDone.MatchString(text) {
+			return errors.New(text)
+		}
+		return nil
+	})
 }
 
 // change runs a command that needs exactly one confirmation, on a page with some texts. It returns
