@@ -33,6 +33,11 @@ type Adjustment struct {
 	BilledUsed []UseChange `json:"billed_used,omitempty"`
 	// Inclusion replaces the earlier invoice's included units, if a subscription has changed since.
 	Inclusion *InclusionChange `json:"inclusion,omitempty"`
+	// Meters are those whose usage costs more after that change. Credit that covers them can pay for it.
+	Meters []string `json:"meters,omitempty"`
+	// TakesBack means that the line cancels what the invoice with SHA256, which can be a later one, has
+	// settled for a void invoice. No other field is then set.
+	TakesBack bool `json:"takes_back,omitempty"`
 }
 
 // Return is by how much less the earlier invoice would have left a fund's running term spent, and exceeded.
@@ -63,7 +68,7 @@ func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*
 }
 
 // Line is Adjust with the allowances of a. Reversing their earlier use leaves more units for the
-// invoice. It ignores the fields that it computes: SHA256, To and Funds.
+// invoice. It ignores the fields that it computes: SHA256, To, Funds and Meters.
 func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error)) (Fee, error) {
 	if earlier.Terms == nil {
 		return Fee{}, errors.New("adjust invoice: the invoice is not for a single customer")
@@ -83,7 +88,7 @@ func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error
 		return Fee{}, err
 	}
 	var net [2]price.Decimal
-	var balances [2][]Balance
+	var computed [2]*Invoice
 	for i, without := range [...][]uint64{a.Before, slices.Concat(a.Before, a.Reversed)} {
 		t := *earlier.Terms.WithAllowances(a.Allowances)
 		t.Fees, t.Funds, t.Without = slices.Clone(t.Fees), slices.Clone(t.Funds), without
@@ -119,24 +124,25 @@ func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error
 		}
 		inv, err := compute(&t)
 		if err == nil {
-			balances[i] = inv.Balances
+			computed[i] = inv
 			net[i], err = price.Parse(inv.Net)
 		}
 		if err != nil {
 			return Fee{}, err
 		}
 	}
-	name := "reversed usage of " + earlier.Details.Number
+	name := ReversalPrefix + earlier.Details.Number
 	less := func(x, y price.Decimal) price.Decimal { return price.Shortfall(x, y) }
-	if a.SettlesChange() {
+	if a.Meters = nil; a.SettlesChange() {
+		a.Meters = dearerMeters(computed[0], computed[1])
 		name, less = ChangePrefix+earlier.Details.Number, price.Decimal.Sub
 		if len(a.Reversed) > 0 {
-			name += ", and its reversed usage"
+			name += ReversalSuffix
 		}
 	}
 	var returns []Return
-	for i, was := range balances[0] {
-		is := balances[1][i]
+	for i, was := range computed[0].Balances {
+		is := computed[1].Balances[i]
 		r := Return{Fund: was.Fund, Spent: less(was.Spent, is.Spent), Over: less(was.Over, is.Over)}
 		if r.Rolled = less(is.Closing, was.Closing.Add(r.Spent)); !r.Spent.IsZero() || !r.Over.IsZero() || !r.Rolled.IsZero() {
 			returns = append(returns, r)
@@ -148,8 +154,7 @@ func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error
 }
 
 // adjust gives a fund back what reversed usage had drawn from it: what was paid with credit is refunded as credit.
-// A subscription change can also draw on the fund.
-func (a *account) adjust(b *price.Book, fees []Fee) error {
+func (a *account) adjust(fees []Fee) {
 	var zero price.Decimal
 	former := price.Shortfall(a.fund.Drawn, a.Spent) // drawn in earlier terms
 	for _, f := range fees {
@@ -162,16 +167,9 @@ func (a *account) adjust(b *price.Book, fees []Fee) error {
 				a.Closing, a.Returned, former = a.Closing.Add(n), a.Returned.Add(n), former.Sub(n)
 				a.giveBack(price.Max(zero, r.Spent))
 				a.Over = price.Shortfall(a.Over, price.Max(zero, r.Over))
-				if !f.Adjusts.SettlesChange() {
-					continue
-				}
-				if err := a.drawLate(b, r); err != nil {
-					return err
-				}
 			}
 		}
 	}
-	return nil
 }
 
 // adjust applies the adjustments among an invoice's fees to its net amount, and returns what is left of that. They take it to zero at
@@ -189,7 +187,7 @@ func (d *Draft) adjust(t *Terms, net price.Decimal) (price.Decimal, error) {
 	seen := make(map[string]bool)
 	for i := range t.Fees {
 		f := &t.Fees[i]
-		if f.Adjusts == nil {
+		if f.Adjusts == nil || f.Adjusts.TakesBack {
 			continue
 		}
 		noCause := len(f.Adjusts.Reversed) == 0 && !f.Adjusts.SettlesChange()

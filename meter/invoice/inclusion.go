@@ -1,29 +1,28 @@
 package invoice
 
-import (
-	"slices"
+import "slices"
 
-	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/price"
-)
-
-// Inclusion is all the included units of an invoice. No meter is in both lists.
+// Inclusion is what subscriptions contribute to the price of an invoice's usage. No meter is in both lists.
 type Inclusion struct {
 	Included   []Included  `json:"included,omitempty"`
 	Allowances []Allowance `json:"allowances,omitempty"`
+	Subscribed bool        `json:"subscribed,omitempty"` // see Terms
 }
 
+// Inclusion returns that of the terms.
+func (t *Terms) Inclusion() Inclusion { return Inclusion{t.Included, t.Allowances, t.Subscribed} }
+
 // SameUnits reports whether two inclusions have the same units for the same times, however many
-// of them are used.
+// of them are used, and make the same fixed prices due.
 func (x Inclusion) SameUnits(y Inclusion) bool {
-	return slices.Equal(x.Included, y.Included) && slices.EqualFunc(x.Allowances, y.Allowances, func(a, b Allowance) bool {
+	return x.Subscribed == y.Subscribed && slices.Equal(x.Included, y.Included) && slices.EqualFunc(x.Allowances, y.Allowances, func(a, b Allowance) bool {
 		return a.SamePeriod(b) && a.Units == b.Units && a.From.Equal(b.From) && a.To.Equal(b.To)
 	})
 }
 
 // applyTo returns a copy of t with these included units. It leaves the part that was billed before.
 func (x Inclusion) applyTo(t Terms) Terms {
-	t.Included, t.Allowances = x.Included, nil
+	t.Included, t.Allowances, t.Subscribed = x.Included, nil, x.Subscribed
 	return *t.WithAllowances(x.Allowances)
 }
 
@@ -35,30 +34,15 @@ type InclusionChange struct {
 }
 
 // SettlesChange reports whether a is the adjustment for a subscription change that altered the
-// earlier invoice's included units. It needs no reversed usage, and can also be a charge. a may be nil.
+// earlier invoice's included units, or takes one back. It needs no reversed usage, and can also be a
+// charge. a may be nil.
 func (a *Adjustment) SettlesChange() bool {
-	return a != nil && a.Inclusion != nil && !a.Inclusion.Before.SameUnits(a.Inclusion.After)
+	return a != nil && (a.TakesBack || a.Inclusion != nil && !a.Inclusion.Before.SameUnits(a.Inclusion.After))
 }
 
-// ChangePrefix starts the name of a line that settles a subscription change.
-const ChangePrefix = "subscription change: included units of "
-
-// drawLate takes from a fund what an earlier invoice would have drawn with fewer included units.
-// What the fund no longer has is overage.
-func (a *account) drawLate(b *price.Book, r Return) error {
-	var zero price.Decimal
-	inTerm := price.Shortfall(zero, r.Spent)
-	due := inTerm.Add(price.Shortfall(zero, r.Rolled))
-	n := price.Min(a.Closing, due)
-	a.Closing, a.Drawn = a.Closing.Sub(n), a.Drawn.Add(n)
-	a.Spent = a.Spent.Add(price.Min(n, inTerm))
-	a.Over = a.Over.Add(price.Shortfall(zero, r.Over)) // the line's price has its surcharge
-	rest := due.Sub(n)
-	if !a.fund.is(kind.Postpaid) { // the line's price leaves out what credit pays for
-		a.surcharge = a.surcharge.Add(rest)
-	}
-	if a.fund.is(kind.Wallet) || rest.IsZero() {
-		return nil
-	}
-	return a.exceed(b, rest)
-}
+// Parts of the names of adjustments. The earlier invoice's number follows a prefix.
+const (
+	ChangePrefix   = "subscription change: included units of "
+	ReversalPrefix = "reversed usage of "
+	ReversalSuffix = ", and its reversed usage" // after a change
+)

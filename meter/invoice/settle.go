@@ -18,6 +18,14 @@ type Discount struct {
 	Amount  price.Decimal `json:"amount,omitzero"`
 }
 
+// Of returns what the discount takes off a net amount.
+func (x Discount) Of(b *price.Book, net price.Decimal) price.Decimal {
+	if net.Sign() <= 0 {
+		return price.Decimal{}
+	}
+	return price.Min(net, b.Round(net.Mul(x.Percent).Quo(price.Int(100)).Add(x.Amount)))
+}
+
 // Line is what a discount or a fund adds to fees and usage, before taxes.
 type Line struct {
 	Kind   string `json:"kind"`
@@ -54,9 +62,7 @@ func (d *Draft) settle(inv *Invoice, p Period, costs []spend, exact price.Decima
 		if x.Percent.Sign() < 0 || x.Amount.Sign() < 0 {
 			return net, fmt.Errorf("read terms: discount %q is below zero", x.Name)
 		}
-		if net.Sign() > 0 {
-			line(LineDiscount, x.Name, "", price.Min(net, b.Round(net.Mul(x.Percent).Quo(price.Int(100)).Add(x.Amount))).Neg())
-		}
+		line(LineDiscount, x.Name, "", x.Of(b, net).Neg())
 	}
 	if len(t.Funds) == 0 {
 		return net, nil
@@ -68,11 +74,18 @@ func (d *Draft) settle(inv *Invoice, p Period, costs []spend, exact price.Decima
 	accounts := make([]*account, len(t.Funds))
 	for i := range t.Funds {
 		accounts[i] = open(&t.Funds[i])
-		if err := accounts[i].adjust(b, t.Fees); err != nil {
+		accounts[i].adjust(t.Fees)
+	}
+	inOrder := slices.SortedFunc(slices.Values(accounts), burnOrder)
+	for _, f := range inv.Terms.Fees {
+		if !f.Adjusts.SettlesChange() {
+			continue
+		}
+		if err := chargeLate(b, inOrder, f, p.From); err != nil {
 			return net, err
 		}
 	}
-	if err := d.burn(slices.SortedFunc(slices.Values(accounts), burnOrder), costs, p.To); err != nil {
+	if err := d.burn(inOrder, costs, p.To); err != nil {
 		return net, err
 	}
 	for _, a := range accounts {

@@ -273,6 +273,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "BillingService.GetInvoice", as: token, req: &cretov1.GetInvoiceRequest{Tenant: tenant, Which: &cretov1.GetInvoiceRequest_Number{Number: "INV-1"}}},
 		{row: "InvoiceService.PreviewInvoice", as: token, req: &cretov1.InvoiceRequest{Tenant: tenant, Customer: id}},
 		{row: "AllowanceService.ListAllowances", as: token, req: &cretov1.ListAllowancesRequest{Tenant: tenant, Customer: id}},
+		{row: "AllowanceService.ListCorrections", as: token, req: &cretov1.ListCorrectionsRequest{Tenant: tenant, Customer: id}},
 		{row: "InvoiceService.IssueInvoice", as: issuer, req: &cretov1.InvoiceRequest{Tenant: tenant, Customer: id}},
 		{row: "InvoiceService.DraftInvoices", as: token, req: &cretov1.DraftInvoicesRequest{Tenant: tenant}},
 		{row: "InvoiceService.GetInvoiceDocument", as: token, req: &cretov1.GetInvoiceDocumentRequest{Tenant: tenant, Number: "INV-1"}},

@@ -125,6 +125,7 @@ var needsMore = map[string]string{
 	cretov1.BillingService_GetFund_FullMethodName:                 "meter/billing: TestFundsService",
 	cretov1.InvoiceService_PreviewInvoice_FullMethodName:          "internal/billing/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.AllowanceService_ListAllowances_FullMethodName:        "internal/billing/invoiceapi: TestResponsesHaveReadInfo",
+	cretov1.AllowanceService_ListCorrections_FullMethodName:       "internal/billing/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.InvoiceService_IssueInvoice_FullMethodName:            "internal/billing/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.InvoiceService_DraftInvoices_FullMethodName:           "internal/billing/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.InvoiceService_GetInvoiceDocument_FullMethodName:      "internal/billing/invoiceapi: TestResponsesHaveReadInfo",

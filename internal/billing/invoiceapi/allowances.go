@@ -39,7 +39,7 @@ type allowances struct {
 	customer      nhi.ID
 	loc           *time.Location
 	subscriptions []nhi.ID
-	plans         ledger.View        // has the versions of the subscriptions that count
+	plans         pastSubscriptions  // has the versions of the subscriptions that count
 	issued        []*cretov1.Invoice // not void, latest first
 	reversedUntil int64
 	used          []invoice.Allowance // each allowance so far, with its Used
@@ -60,6 +60,10 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 			return err
 		}
 	}
+	if last >= 0 {
+		res.Invoiced = a.invoicedPeriod(a.issued[last])
+		res.AdjustByPeriods = a.followsPeriods(a.issued[last]) && !res.Invoiced.GetContinued()
+	}
 	from, until := req.GetFromNs(), req.GetBilledUntilNs()
 	list, err := a.between(ctx, from, min(req.GetToNs(), s.info.GetTimeNs()+1))
 	if err != nil || len(list) == 0 {
@@ -68,7 +72,6 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 	if err := a.countUntil(ctx, from); err != nil {
 		return err
 	}
-	res.AdjustByPeriods = last >= 0 && a.adjustable(a.issued[last])
 	if res.Allowances = allowanceProtos(a.withUse(list)); until == 0 {
 		return nil
 	}
@@ -102,7 +105,7 @@ func (s *session) newAllowances(ctx context.Context, who nhi.ID) (*allowances, e
 	if !ok {
 		return nil, problem(invoicing.UnknownName, "customer %s does not exist", who)
 	}
-	a := &allowances{session: s, customer: who, plans: s.view}
+	a := &allowances{session: s, customer: who, plans: pastSubscriptions{s.view, versions.Latest}}
 	zone := cmp.Or(c.Zone, s.tenant.Zone)
 	if a.loc, ok = s.Meter.Location(s.view, zone); !ok {
 		return nil, problem(invoicing.Invalid, "the system log has no rules for time zone %s", zone)
@@ -188,13 +191,10 @@ func (a *allowances) documentUntil(to int64) (*invoice.Invoice, error) {
 }
 
 // followsPeriods reports whether an invoice has the amount that the subscription's periods give,
-// whatever it states. That does not hold if a subscription was later backdated into its time.
+// whatever it states.
 func (a *allowances) followsPeriods(record *cretov1.Invoice) bool {
 	row, _, ok := billing.LookupInvoice(a.view, record.GetNumber())
-	return ok && row.FollowsPeriods && !slices.ContainsFunc(a.subscriptions, func(id nhi.ID) bool {
-		_, _, existed := customer.InForce(a.view, id, record.GetIssuedIndex(), billing.Forever)
-		return !existed && len(billing.AllowancesOf(a.view, a.loc, []nhi.ID{id}, record.GetFromNs(), record.GetToNs())) > 0
-	})
+	return ok && row.FollowsPeriods
 }
 
 // part is a time with one set of allowances: the log of an issued invoice, or a gap between two.
@@ -227,6 +227,11 @@ func (a *allowances) countUntil(ctx context.Context, end int64) error {
 		}
 		if doc == nil {
 			continue
+		}
+		if !a.followsPeriods(record) {
+			if doc, err = a.asSettled(record, doc); err != nil {
+				return err
+			}
 		}
 		log, _, err := invoicing.Inputs(doc)
 		if err != nil {

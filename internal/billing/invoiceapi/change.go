@@ -3,12 +3,9 @@ package invoiceapi
 import (
 	"context"
 	"encoding/binary"
-	"fmt"
-	"slices"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -30,81 +27,97 @@ func (v pastSubscriptions) Scan(t ledger.Table, prefix, from []byte, reverse boo
 	})
 }
 
-// adjustable reports whether an invoice's adjustments follow the subscription's periods. The last
-// invoice of a billing period settles the difference of those before it.
-func (a *allowances) adjustable(record *cretov1.Invoice) bool {
-	return a.followsPeriods(record) && !invoicing.IsContinued(record, a.issued, a.loc)
+// subscribed is what the subscriptions before an index give an invoice.
+type subscribed struct {
+	monthly    invoice.Inclusion // by calendar month
+	allowances []billing.Allowance
+	fees       int // later changes add fees to an invoice's time, and never alter one
+}
+
+func (x subscribed) sameByMonth(y subscribed) bool {
+	return x.monthly.SameUnits(y.monthly) && x.fees == y.fees
+}
+
+// subscribedAt returns the terms of an invoice's billing period, up to the invoice's end, without the
+// subscription changes from an index on.
+func (a *allowances) subscribedAt(record *cretov1.Invoice, end uint64) (x subscribed) {
+	view, from := pastSubscriptions{a.view, end}, invoicing.PeriodStart(record, a.issued, a.loc)
+	var sum invoice.Allowances
+	for _, id := range a.subscriptions {
+		dues := billing.DuesOf(view, a.loc, id, from, record.GetToNs())
+		for _, i := range dues.Included {
+			sum.Add(i.Meter, i.Amount)
+		}
+		x.fees, x.monthly.Subscribed = x.fees+len(dues.Fees), x.monthly.Subscribed || dues.Book != nhi.Digest{}
+	}
+	x.monthly.Included, x.allowances = sum.List(), billing.AllowancesOf(view, a.loc, a.subscriptions, from, record.GetToNs())
+	return x
+}
+
+// firstSettled returns the index from which invoices settle subscription changes. Those from below
+// level 8 have not settled the changes of their time.
+func (a *allowances) firstSettled() (uint64, error) {
+	for _, record := range a.issued {
+		if !a.followsPeriods(record) {
+			return a.snap.IndexAt(a.tenant.Slot, record.GetToNs())
+		}
+	}
+	return 0, nil
+}
+
+// settledUntil returns the end of the subscription changes that an issued invoice is billed by, once
+// those before an index are settled.
+func (a *allowances) settledUntil(record *cretov1.Invoice, end uint64) (uint64, error) {
+	issued := record.GetIssuedIndex()
+	if end <= issued || invoicing.IsContinued(record, a.issued, a.loc) { // its period's last invoice is adjusted
+		return issued, nil
+	}
+	if a.followsPeriods(record) {
+		return end, nil
+	}
+	// A change that no invoice has settled counts only together with a later one that alters the invoice.
+	first, err := a.firstSettled()
+	if err != nil || end <= first || a.subscribedAt(record, max(first, issued)).monthly.SameUnits(a.subscribedAt(record, end).monthly) {
+		return issued, err
+	}
+	return end, nil
 }
 
 // rewind selects the subscriptions that an issued invoice is billed by at a time: those with which
 // it was issued, and the changes that the invoices up to that time settle.
-func (a *allowances) rewind(record *cretov1.Invoice, at int64) (err error) {
-	var end uint64
-	if a.adjustable(record) {
-		end, err = a.snap.IndexAt(a.tenant.Slot, at)
+func (a *allowances) rewind(record *cretov1.Invoice, at int64) error {
+	end, err := a.snap.IndexAt(a.tenant.Slot, at)
+	if err == nil {
+		a.plans.end, err = a.settledUntil(record, end)
 	}
-	a.plans = pastSubscriptions{a.view, max(end, record.GetIssuedIndex())}
 	return err
 }
 
-// includedAt implements invoicing.DraftRequest.FindIncluded.
-func (s *session) includedAt(ctx context.Context, record *cretov1.Invoice, at int64) (list []invoice.Included, adjustable bool, err error) {
-	a, err := s.newAllowances(ctx, nhi.ID(record.GetCustomer()))
-	if err != nil {
-		return nil, false, err
+// invoicedPeriod describes an issued invoice's billing period by the selected subscriptions.
+func (a *allowances) invoicedPeriod(record *cretov1.Invoice) *cretov1.InvoicedPeriod {
+	x := a.subscribedAt(record, a.plans.end).monthly
+	out := &cretov1.InvoicedPeriod{Subscribed: x.Subscribed, Continued: invoicing.IsContinued(record, a.issued, a.loc)}
+	for _, i := range x.Included {
+		out.Included = append(out.Included, &cretov1.IncludedUnits{Meter: i.Meter, Units: i.Units})
 	}
-	i := slices.IndexFunc(a.issued, func(i *cretov1.Invoice) bool { return i.GetNumber() == record.GetNumber() })
-	if i < 0 || !a.adjustable(a.issued[i]) {
-		return nil, false, nil
+	return out
+}
+
+// asSettled returns an invoice from below level 8 with the included units to which the selected
+// subscription changes adjust it.
+func (a *allowances) asSettled(record *cretov1.Invoice, doc *invoice.Invoice) (*invoice.Invoice, error) {
+	end, err := a.settledUntil(record, a.plans.end)
+	if err != nil || end == record.GetIssuedIndex() {
+		return doc, err
 	}
-	if err := a.rewind(a.issued[i], at); err != nil {
-		return nil, false, err
-	}
-	var sum invoice.Allowances
-	from := invoicing.PeriodStart(a.issued[i], a.issued, a.loc)
-	for _, id := range a.subscriptions {
-		for _, x := range billing.DuesOf(a.plans, a.loc, id, from, record.GetToNs()).Included {
-			sum.Add(x.Meter, x.Amount)
-		}
-	}
-	return sum.List(), true, nil
+	doc = new(*doc)
+	doc.Terms = new(*doc.Terms)
+	doc.Terms.Included = a.subscribedAt(record, end).monthly.Included
+	return doc, nil
 }
 
 // withHistory lets a request read the session's issued invoices.
 func (s *session) withHistory(ctx context.Context, req invoicing.DraftRequest) invoicing.DraftRequest {
 	req.FindEarlier = func(record *cretov1.Invoice) (*invoicing.Source, error) { return s.earlier(ctx, record) }
-	if s.view.Active() < level.Allowances {
-		return req
-	}
-	req.FindIncluded = func(record *cretov1.Invoice, at int64) ([]invoice.Included, bool, error) {
-		return s.includedAt(ctx, record, at)
-	}
 	return req
-}
-
-// warnSettled warns if a job bills the time of a void invoice again, for which a later one has
-// settled a subscription change. The new invoice includes that change too.
-func (b *batch) warnSettled(ctx context.Context, j *job) error {
-	all, err := b.client.invoicesOf(ctx, j.customer.ID)
-	if err != nil || b.view.Active() < level.Allowances {
-		return err
-	}
-	for _, void := range all {
-		if void.GetState() != billing.Void.String() || void.GetToNs() != j.to {
-			continue
-		}
-		for _, later := range all {
-			if later.GetState() == billing.Void.String() || later.GetFromNs() < j.to {
-				continue
-			}
-			inv, _ := b.document(later) // an unreadable document must not stop this invoice
-			if inv != nil && slices.Contains(invoicing.SettledInvoices(inv), void.GetNumber()) {
-				notice := invoicing.Error{Code: invoicing.Notice, Err: fmt.Errorf(
-					"invoice %s settles a subscription change for the void invoice %s, and this invoice includes that change too; void %[1]s and bill its period again",
-					later.GetNumber(), void.GetNumber())}
-				j.warnings = append(j.warnings, notice.Problem())
-			}
-		}
-	}
-	return nil
 }

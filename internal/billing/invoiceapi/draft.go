@@ -194,9 +194,6 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 	if err := b.reviewPrevious(ctx, j); err != nil {
 		return err
 	}
-	if err := b.warnSettled(ctx, j); err != nil {
-		return err
-	}
 	if j.draft, err = j.service.Prepare(ctx, &j.request); err != nil {
 		return err
 	}

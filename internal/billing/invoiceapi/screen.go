@@ -50,8 +50,8 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 		}
 		warnings := x.reviewAdjustments(ctx, body, inv)
 		src, periods := x.periodsFor(ctx, body, inv)
-		if src.Book != nil && !body.Interim && invoicing.IsStale(src, periods) && !x.isIssued(ctx, body) {
-			refusal = errors.New("a subscription change has altered the included units since the draft was made; make the invoice again")
+		if (src.Book != nil && !body.Interim && invoicing.IsStale(src, periods) || x.hasStaleFees(ctx, body, inv)) && !x.isIssued(ctx, body) {
+			refusal = errors.New("a subscription change has altered the fees or included units since the draft was made; make the invoice again")
 			return nil
 		}
 		if inv.Terms.Billed != nil || invoicing.LacksAllowances(src, periods) {
@@ -83,15 +83,29 @@ func (s *session) reviewAdjustments(ctx context.Context, body *kind.InvoiceBody,
 	}
 	byCalendar := !invoicing.StatesPeriods(inv) && slices.ContainsFunc(inv.Terms.Fees, func(f invoice.Fee) bool { return f.Adjusts != nil })
 	changed := slices.ContainsFunc(subscriptions, func(id nhi.ID) bool {
-		_, since, _ := customer.InForce(s.view, id, versions.Latest, billing.Forever)
+		last, since, ok := customer.InForce(s.view, id, versions.Latest, billing.Forever)
 		_, _, older := customer.InForce(s.view, id, since-1, billing.Forever)
-		return older && since >= header.A
+		backdated := ok && (last.Start < body.From || last.Start < header.To && since >= header.B)
+		return (older || backdated) && since >= header.A
 	})
 	if byCalendar || changed {
 		req := s.withHistory(ctx, invoicing.DraftRequest{Log: &indexedLog{header: header}})
 		_ = s.newInvoicing(&warnings).ReviewAdjustments(ctx, req, inv) // see Screen for a failure
 	}
 	return warnings
+}
+
+// hasStaleFees reports whether a subscription was changed after a draft's period, and the draft lacks
+// what that does to its fees or its included units by calendar month.
+func (s *session) hasStaleFees(ctx context.Context, body *kind.InvoiceBody, inv *invoice.Invoice) (stale bool) {
+	subscriptions, _ := s.subscriptionIDs(ctx, body.Customer)
+	if slices.ContainsFunc(subscriptions, func(id nhi.ID) bool {
+		_, since, _ := customer.InForce(s.view, id, versions.Latest, billing.Forever)
+		return since >= inv.Log.End
+	}) {
+		stale, _ = s.newInvoicing(new([]*cretov1.InvoiceProblem)).HasStaleFees(ctx, inv) // see Screen for a failure
+	}
+	return stale
 }
 
 // periodsFor returns an invoice with its book, and the subscription's periods in its time. Without

@@ -32,6 +32,7 @@ func TestResponsesHaveReadInfo(t *testing.T) {
 	}
 	check("PreviewInvoice", must(rpc.PreviewInvoice(ctx, w.request(acme, "2026-01")))(t).GetRead())
 	check("ListAllowances", must(w.service.ListAllowances(ctx, &cretov1.ListAllowancesRequest{Tenant: tenant, Customer: acme[:], ToNs: day(2, 1)}))(t).GetRead())
+	check("ListCorrections", must(w.service.ListCorrections(ctx, &cretov1.ListCorrectionsRequest{Tenant: tenant, Customer: acme[:], ToNs: day(2, 1)}))(t).GetRead())
 	issued := must(rpc.IssueInvoice(ctx, w.request(acme, "2026-01")))(t)
 	check("IssueInvoice", issued.GetRead())
 	document := &cretov1.GetInvoiceDocumentRequest{Tenant: tenant, Number: issued.GetIssued().GetNumber()}

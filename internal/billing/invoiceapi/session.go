@@ -132,6 +132,8 @@ func (c *client) Invoke(ctx context.Context, method string, request, reply any, 
 		reply.(*cretov1.ListSubscriptionsResponse).Subscriptions, err = c.subscriptionsOf(ctx, nhi.ID(req.GetCustomer()))
 	case *cretov1.ListAllowancesRequest:
 		err = c.s.listAllowances(ctx, req, reply.(*cretov1.ListAllowancesResponse))
+	case *cretov1.ListCorrectionsRequest:
+		err = c.s.listCorrections(ctx, req, reply.(*cretov1.ListCorrectionsResponse))
 	default:
 		err = c.Direct.Invoke(ctx, method, request, reply)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -132,7 +133,7 @@ func (d *dataset) addFees() {
 	for _, f := range fees(d.inv) {
 		c := charge{category: purchase, description: f.Name, sku: f.Name, service: cmp.Or(f.Plan, f.Name), billed: f.Amount, from: f.From, to: f.To}
 		switch {
-		case f.Adjusts != nil, f.Subscription == "" && strings.HasPrefix(f.Name, invoice.ChangePrefix):
+		case invoicing.IsAdjustment(f):
 			c.category, c.class = adjustment, "Correction"
 		case f.Subscription == "" && strings.HasPrefix(f.Name, invoice.IncludedCorrection):
 			c.category = adjustment

@@ -60,6 +60,7 @@ type reversals struct {
 	customer   nhi.ID
 	from       int64  // start of the time that is billed
 	lastChange uint64 // index of the latest change of the customer's subscriptions
+	settles    bool   // the cluster is at level 8, and the customer has a subscription
 }
 
 // addAdjustments gives a customer back what earlier invoices have billed for usage that this period reverses. No later invoice would, so
@@ -74,11 +75,14 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 	if err := s.call(ctx, func(ctx context.Context, cl Client) error { return s.findReversals(ctx, cl, h, t, &r) }); err != nil {
 		return err
 	}
+	if err := s.addCorrections(ctx, req, &r, t); err != nil {
+		return err
+	}
 	changed, err := s.changedInvoices(ctx, req, &r)
 	if err != nil {
 		return err
 	}
-	if err := settleBilled(ctx, req, &r, t); err != nil {
+	if err := s.settleBilled(ctx, req, &r, t); err != nil {
 		return err
 	}
 	var missing []string
@@ -114,7 +118,7 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 			}
 			if found == nil {
 				if changed[i.GetNumber()] {
-					s.warn(UnsettledChange, "not in the total: a subscription change has altered the included units of invoice %s, and no later invoice would settle the difference", i.GetNumber())
+					s.warnUnsettled(i)
 				}
 				continue
 			}
@@ -295,6 +299,10 @@ func (s *Service) checkAdjustments(ctx context.Context, earlier []Source, inv *i
 		if f.Adjusts == nil {
 			continue
 		}
+		if f.Adjusts.TakesBack {
+			unchecked = append(unchecked, describeFee(f))
+			continue
+		}
 		e, given := files[f.Adjusts.SHA256]
 		if !given {
 			if f.Adjusts.SHA256 == strings.ToLower(f.Adjusts.SHA256) {
@@ -311,6 +319,9 @@ func (s *Service) checkAdjustments(ctx context.Context, earlier []Source, inv *i
 		}
 		if is, want := fmt.Sprint(f.Adjusts.Funds, f.Adjusts.To), fmt.Sprint(again.Adjusts.Funds, again.Adjusts.To); is != want {
 			return nil, newError(AmountMismatch, "the invoice is wrong: %q returns %s to funds, expected %s", f.Name, is, want)
+		}
+		if !slices.Equal(f.Adjusts.Meters, again.Adjusts.Meters) {
+			return nil, newError(AmountMismatch, "the invoice is wrong: %q charges for the meters %q, expected %q", f.Name, f.Adjusts.Meters, again.Adjusts.Meters)
 		}
 		if len(f.Adjusts.Allowances) > 0 || f.Adjusts.Inclusion != nil {
 			unchecked = append(unchecked, fmt.Sprintf("the included units of the invoice that %q adjusts", f.Name))

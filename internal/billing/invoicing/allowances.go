@@ -39,6 +39,14 @@ type allowanceList struct {
 	billedCorrection string
 	billedStored     bool
 	adjustByPeriods  bool
+	invoiced         *cretov1.InvoicedPeriod
+}
+
+// inclusion returns the included units of the issued invoice. A meter can be in both lists.
+func (l allowanceList) inclusion() invoice.Inclusion {
+	return invoice.Inclusion{Allowances: l.all, Subscribed: l.invoiced.GetSubscribed(), Included: mapSlice(l.invoiced.GetIncluded(), func(i *cretov1.IncludedUnits) invoice.Included {
+		return invoice.Included{Meter: i.GetMeter(), Units: i.GetUnits()}
+	})}
 }
 
 func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowancesRequest) (list allowanceList, err error) {
@@ -55,7 +63,7 @@ func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowances
 		}
 	}
 	list = allowanceList{
-		all: mapSlice(r.GetAllowances(), convert), adjustByPeriods: r.GetAdjustByPeriods(),
+		all: mapSlice(r.GetAllowances(), convert), adjustByPeriods: r.GetAdjustByPeriods(), invoiced: r.GetInvoiced(),
 		billed: mapSlice(r.GetBilled(), convert), billedCorrection: r.GetBilledCorrection(), billedStored: r.GetBilledStored(),
 	}
 	return list, err
@@ -285,7 +293,7 @@ func (s *Service) warnLaterUse(ctx context.Context, req *DraftRequest, inv *invo
 		for _, a := range inv.Terms.Allowances {
 			used := a.Used.Add(a.Covered)
 			if j := slices.IndexFunc(applied, a.SamePeriod); j >= 0 && a.Units != invoice.Unlimited && !applied[j].Used.Equal(used) {
-				s.warn(Notice, "invoice %s counted %s included units of %s as used, but after this invoice %s are; unless a reversal has adjusted %[1]s, void it and bill its period again",
+				s.warn(Notice, "invoice %s counted %s included units of %s as used, but after this invoice %s are; unless a later invoice has adjusted %[1]s, void it and bill its period again",
 					next.GetNumber(), applied[j].Used, a.Meter, used)
 			}
 		}

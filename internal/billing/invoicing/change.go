@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -13,8 +12,9 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// A subscription change can alter the included units of invoices that are already issued. As with a
-// reversal, the invoice in whose time the change was recorded settles it, so that happens once.
+// A subscription change, or a backdated subscription, can alter the included units of invoices that
+// are already issued. As with a reversal, the invoice in whose time the change was recorded settles
+// it, so that happens once.
 
 // lastChange returns the index of the latest event that changed one of a customer's subscriptions.
 func lastChange(ctx context.Context, cl Client, tenant, customer nhi.ID) (index uint64, err error) {
@@ -59,26 +59,21 @@ func (s *Service) changedInvoices(ctx context.Context, req *DraftRequest, r *rev
 
 // inclusionChange returns an issued invoice's included units from a time on, at the start and the
 // end of the time that is billed. A meter can be in both lists. It returns nil if changes do not
-// affect the invoice: it is from below level 8, or not the last of its billing period.
+// affect the invoice: it is not the last of its billing period, or the cluster is below level 8.
 func (s *Service) inclusionChange(ctx context.Context, req *DraftRequest, r *reversals, issued *cretov1.Invoice, from int64) (*invoice.InclusionChange, error) {
-	h := req.Log.Header()
-	c := new(invoice.InclusionChange)
-	if req.FindIncluded != nil {
-		var adjustable bool
-		var err error
-		if c.Before.Included, adjustable, err = req.FindIncluded(issued, r.from); err != nil || !adjustable {
-			return nil, err
-		}
-		if c.After.Included, _, err = req.FindIncluded(issued, h.To); err != nil {
-			return nil, err
-		}
-	}
-	before, after, err := s.earlierUse(ctx, h, r, from, issued.GetToNs())
-	if err != nil || req.FindIncluded == nil && !before.adjustByPeriods && !after.adjustByPeriods {
+	before, after, err := s.earlierUse(ctx, req.Log.Header(), r, from, issued.GetToNs())
+	if err != nil || before.invoiced == nil || before.invoiced.GetContinued() {
 		return nil, err
 	}
-	c.Before.Allowances, c.After.Allowances = before.all, after.all
-	return c, nil
+	if !before.adjustByPeriods { // it was billed by calendar month
+		before.all, after.all = nil, nil
+	}
+	return &invoice.InclusionChange{Before: before.inclusion(), After: after.inclusion()}, nil
+}
+
+func (s *Service) warnUnsettled(issued *cretov1.Invoice) {
+	s.warn(UnsettledChange, "not in the total: a subscription change has altered the included units of invoice %s, and no later invoice would settle the difference; "+
+		"pass that invoice as --adjust INVOICE,LOG[,BOOK], or void it and bill its period again", issued.GetNumber())
 }
 
 // addInclusion gives an adjustment the included units that subscription changes have left an
@@ -101,29 +96,25 @@ func (s *Service) addInclusion(ctx context.Context, req *DraftRequest, r *revers
 	}
 	applied := issued.Invoice.Terms.WithAllowances(to.Allowances)
 	for _, x := range []*invoice.Inclusion{&c.Before, &c.After} {
-		if req.FindIncluded == nil {
-			x.Included = slices.Clone(applied.Included)
-		}
 		x.Allowances = neededAllowances(draft, x.Allowances, x.Included, ref.from, ref.to)
 		x.Included = withoutMeters(x.Included, x.Allowances)
 	}
-	if !c.Before.SameUnits(c.After) || !c.Before.SameUnits(invoice.Inclusion{Included: applied.Included, Allowances: applied.Allowances}) {
+	if !c.Before.SameUnits(c.After) || !c.Before.SameUnits(applied.Inclusion()) {
 		to.Inclusion = c
 	}
 	return nil
 }
 
-// settlesChange reports whether a line settles a subscription change, in either form.
+// settlesChange reports whether a line settles a subscription change or takes that back, in either form.
 func settlesChange(f invoice.Fee) bool {
-	return f.Subscription == "" && strings.HasPrefix(f.Name, invoice.ChangePrefix)
+	return hasPrefix(f, invoice.ChangePrefix) || hasPrefix(f, takeBackPrefix)
 }
 
 // SettledInvoices returns the numbers of the invoices for which inv settles a subscription change.
 func SettledInvoices(inv *invoice.Invoice) (numbers []string) {
 	for _, f := range Fees(inv) {
-		if settlesChange(f) {
-			number, _, _ := strings.Cut(strings.TrimPrefix(f.Name, invoice.ChangePrefix), ",")
-			numbers = append(numbers, number)
+		if hasPrefix(f, invoice.ChangePrefix) {
+			numbers = append(numbers, correctedInvoice(f))
 		}
 	}
 	return numbers
@@ -138,4 +129,33 @@ func IsStale(src Source, periods []invoice.Allowance) bool {
 		return true
 	}
 	return len(t.Allowances) > 0 && LacksAllowances(src, periods)
+}
+
+// HasStaleFees reports whether a draft would now have other subscription fees, or other included
+// units by calendar month.
+func (s *Service) HasStaleFees(ctx context.Context, inv *invoice.Invoice) (stale bool, err error) {
+	h, _, err := Inputs(inv)
+	if err != nil {
+		return false, err
+	}
+	own, err := parseRef(inv)
+	if err != nil {
+		return false, err
+	}
+	who, err := nhi.ParseID(inv.Terms.Customer)
+	if err != nil {
+		return false, err
+	}
+	var until int64
+	now := &invoice.Terms{Billed: new(invoice.Billed)}
+	if inv.Terms.Billed != nil {
+		until = own.from
+	}
+	err = s.call(ctx, func(ctx context.Context, cl Client) error {
+		return s.quiet().addFees(ctx, cl, h, who, until, nil, inv.Currency, now)
+	})
+	fees := slices.DeleteFunc(slices.Clone(inv.Terms.Fees), func(f invoice.Fee) bool { return f.Subscription == "" })
+	same := len(fees) == len(now.Fees) && inv.Terms.Subscribed == now.Subscribed &&
+		slices.Equal(inv.Terms.Included, withoutMeters(now.Included, inv.Terms.Allowances))
+	return err == nil && !same, err
 }

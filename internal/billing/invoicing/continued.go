@@ -13,8 +13,8 @@ import (
 // was billed before. This file keeps that part equal to what the earlier invoices have billed when a
 // subscription changes in between.
 
-// findIssued returns an issued invoice from a request's files or, from level 8, from the cluster. It
-// returns nil if neither has it.
+// findIssued returns an issued invoice from a request's files or from the cluster. It returns nil if
+// neither has it.
 func findIssued(req *DraftRequest, record *cretov1.Invoice) (*Source, error) {
 	for _, e := range req.Earlier {
 		if IsRecordOf(record, e.Invoice) {
@@ -23,7 +23,7 @@ func findIssued(req *DraftRequest, record *cretov1.Invoice) (*Source, error) {
 			return &e, nil
 		}
 	}
-	if req.FindIncluded == nil {
+	if req.FindEarlier == nil {
 		return nil, nil
 	}
 	return req.FindEarlier(record)
@@ -31,19 +31,22 @@ func findIssued(req *DraftRequest, record *cretov1.Invoice) (*Source, error) {
 
 // settleBilled adjusts the invoice that t continues to the included units that t subtracts for it.
 // Verifiers derive those from the current subscriptions, so t cannot state the old ones.
-func settleBilled(ctx context.Context, req *DraftRequest, r *reversals, t *invoice.Terms) error {
+func (s *Service) settleBilled(ctx context.Context, req *DraftRequest, r *reversals, t *invoice.Terms) error {
 	i := slices.IndexFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetToNs() == r.from })
-	if t.Billed == nil || i < 0 || req.byCalendarMonth || r.lastChange < req.Log.Header().A {
+	if t.Billed == nil || i < 0 || req.byCalendarMonth || !r.settles || r.lastChange < req.Log.Header().A {
 		return nil
 	}
 	previous, err := findIssued(req, r.issued[i])
-	if err != nil || previous == nil {
+	if err != nil {
 		return err
+	}
+	if previous == nil {
+		return s.warnBilledChanged(ctx, req.Log.Header(), r, r.issued[i], t.Billed)
 	}
 	stated := previous.Invoice.Terms
 	a := invoice.Adjustment{Reversed: []uint64{}, Inclusion: &invoice.InclusionChange{
-		Before: invoice.Inclusion{Included: stated.Included, Allowances: stated.Allowances},
-		After:  invoice.Inclusion{Included: withoutMeters(slices.Clone(t.Billed.Included), stated.Allowances), Allowances: stated.Allowances},
+		Before: stated.Inclusion(),
+		After:  invoice.Inclusion{Included: withoutMeters(slices.Clone(t.Billed.Included), stated.Allowances), Allowances: stated.Allowances, Subscribed: t.Billed.Subscribed},
 	}}
 	if !a.SettlesChange() {
 		return nil
@@ -55,13 +58,30 @@ func settleBilled(ctx context.Context, req *DraftRequest, r *reversals, t *invoi
 	return err
 }
 
+// warnBilledChanged warns if a draft subtracts other included units for the invoice that it continues
+// than that one was issued with.
+func (s *Service) warnBilledChanged(ctx context.Context, h *verify.CompletenessHeader, r *reversals, previous *cretov1.Invoice, billed *invoice.Billed) error {
+	return s.call(ctx, func(ctx context.Context, cl Client) error {
+		list, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
+			Tenant: h.Tenant[:], Customer: r.customer[:], FromNs: h.From, ToNs: r.from, ReversedUntilNs: r.from,
+		})
+		was := list.inclusion()
+		was.Included = withoutMeters(was.Included, billed.Allowances)
+		was.Allowances = slices.DeleteFunc(was.Allowances, func(a invoice.Allowance) bool { return !hasMeter(billed.Allowances, a.Meter) })
+		if err == nil && !was.SameUnits(invoice.Inclusion{Included: billed.Included, Allowances: billed.Allowances, Subscribed: billed.Subscribed}) {
+			s.warnUnsettled(previous)
+		}
+		return err
+	})
+}
+
 // addSettledInclusion gives the adjustment of a continued invoice the included units to which
 // settleBilled has adjusted it.
 func addSettledInclusion(req *DraftRequest, r *reversals, record *cretov1.Invoice, issued Source, to *invoice.Adjustment) error {
 	i := slices.IndexFunc(r.issued, func(i *cretov1.Invoice) bool {
 		return i.GetFromNs() == record.GetToNs() && i.GetFirstIndex() == record.GetFirstIndex()
 	})
-	if i < 0 || r.lastChange < record.GetFirstIndex() {
+	if i < 0 || !r.settles || r.lastChange < record.GetFirstIndex() {
 		return nil
 	}
 	next, err := findIssued(req, r.issued[i])
@@ -70,7 +90,8 @@ func addSettledInclusion(req *DraftRequest, r *reversals, record *cretov1.Invoic
 	}
 	stated := issued.Invoice.Terms
 	included := withoutMeters(slices.Clone(next.Invoice.Terms.Billed.Included), stated.Allowances)
-	if slices.Equal(included, stated.Included) {
+	subscribed := next.Invoice.Terms.Billed.Subscribed
+	if slices.Equal(included, stated.Included) && subscribed == stated.Subscribed {
 		return nil
 	}
 	before, after := slices.Clone(stated.Allowances), slices.Clone(stated.Allowances)
@@ -78,8 +99,8 @@ func addSettledInclusion(req *DraftRequest, r *reversals, record *cretov1.Invoic
 		before[n].Used, after[n].Used = u.Before, u.After
 	}
 	to.Inclusion = &invoice.InclusionChange{
-		Before: invoice.Inclusion{Included: included, Allowances: before},
-		After:  invoice.Inclusion{Included: included, Allowances: after},
+		Before: invoice.Inclusion{Included: included, Allowances: before, Subscribed: subscribed},
+		After:  invoice.Inclusion{Included: included, Allowances: after, Subscribed: subscribed},
 	}
 	return nil
 }

@@ -36,10 +36,6 @@ type DraftRequest struct {
 	// FindEarlier, if set, is asked for an invoice that needs an adjustment and is not in Earlier.
 	// It returns nil if it does not have the invoice.
 	FindEarlier func(*cretov1.Invoice) (*Source, error)
-	// FindIncluded, if set, returns an issued invoice's included units by calendar month, after the
-	// subscription changes before a time. Without it, changes are settled only for sums and counts.
-	// It needs FindEarlier, and feature level 8.
-	FindIncluded func(issued *cretov1.Invoice, at int64) (list []invoice.Included, adjustable bool, err error)
 
 	byCalendarMonth bool // apply included units as release 0.7 does
 }

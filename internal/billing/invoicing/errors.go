@@ -52,7 +52,7 @@ const (
 	MissingGlyph                          // no font has a character of the PDF
 	WrongIncluded                         // the subscription's periods give other included units
 	UncheckedIncluded                     // they may, depending on the usage before the invoice
-	UnsettledChange                       // an earlier invoice is needed to settle a subscription change
+	UnsettledChange                       // no line settles what a subscription change does to another invoice
 )
 
 // codeNames are the names of codes in the API.

@@ -242,7 +242,7 @@ func subtotal(inv *invoice.Invoice) price.Decimal {
 		sum = sum.Sub(amount(l.Amount))
 	}
 	for _, f := range Fees(inv) {
-		if isAdjustment(f) || settlesChange(f) {
+		if IsAdjustment(f) {
 			sum = sum.Sub(amount(f.Amount))
 		}
 	}

@@ -19,7 +19,7 @@ func StatesPeriods(inv *invoice.Invoice) bool {
 
 func adjustsByPeriods(f invoice.Fee) bool {
 	a := f.Adjusts
-	return a != nil && (len(a.Allowances)+len(a.Used)+len(a.BilledUsed) > 0 || a.Inclusion != nil)
+	return a != nil && (len(a.Allowances)+len(a.Used)+len(a.BilledUsed) > 0 || a.Inclusion != nil || a.TakesBack)
 }
 
 // UnreadableWarning tells a client that may be release 0.7 why it cannot read an invoice. detail may be empty.
@@ -80,7 +80,7 @@ func (s *Service) byCalendarMonth(ctx context.Context, req DraftRequest, right *
 		return nil, err
 	}
 	difference = difference.Sub(billed)
-	if difference.IsZero() && billed.IsZero() && sameAdjustments(right.Terms, old.Terms) && len(SettledInvoices(right)) == 0 {
+	if difference.IsZero() && billed.IsZero() && sameAdjustments(right.Terms, old.Terms) && !slices.ContainsFunc(right.Terms.Fees, settlesChange) {
 		return old, nil
 	}
 	terms := *old.Terms
@@ -185,17 +185,19 @@ func isAdjustment(f invoice.Fee) bool { return f.Adjusts != nil }
 func (s *Service) quiet() *Service { return New(Config{Call: s.cfg.Call}) }
 
 // ReviewAdjustments warns if a draft's adjustments differ from those that the subscription's periods
-// give. req needs a log with the draft's header, FindEarlier and FindIncluded.
+// give. req needs a log with the draft's header and FindEarlier.
 func (s *Service) ReviewAdjustments(ctx context.Context, req DraftRequest, inv *invoice.Invoice) error {
 	right := *inv.Terms
 	right.Fees = nil
 	if err := s.quiet().addAdjustments(ctx, &req, &right); err != nil {
 		return err
 	}
-	settled := SettledInvoices(inv)
-	for _, number := range SettledInvoices(&invoice.Invoice{Terms: &right}) {
-		if !slices.Contains(settled, number) {
-			s.warn(UnsettledChange, "%s does not settle the subscription change that has altered the included units of invoice %s", invoiceName(inv), number)
+	for _, want := range right.Fees {
+		same := func(f invoice.Fee) bool {
+			return correctedInvoice(f) == correctedInvoice(want) && prefixOf(f) == prefixOf(want)
+		}
+		if (settlesChange(want) || hasPrefix(want, lateFeePrefix)) && !slices.ContainsFunc(inv.Terms.Fees, same) {
+			s.warn(UnsettledChange, "%s does not settle the subscription change that concerns invoice %s: it lacks the line %q", invoiceName(inv), correctedInvoice(want), want.Name)
 			return nil
 		}
 	}

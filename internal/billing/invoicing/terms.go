@@ -177,6 +177,14 @@ func EachPayer(ctx context.Context, cl Client, tenant nhi.ID, used *invoice.Sour
 // refundSuffix ends the name of a fee that is refunded.
 const refundSuffix = ", unused days"
 
+// feeText returns the name of a plan's fee on an invoice, and its price for a whole period.
+func feeText(name string, amount uint64, refund bool, currency string) (line, whole string) {
+	if refund {
+		return name + refundSuffix, "-" + FormatMoney(amount, currency)
+	}
+	return name, FormatMoney(amount, currency)
+}
+
 // addFees adds what the customer's subscriptions cost, and what they include. If earlier invoices have billed the log's time until some moment,
 // only the fees since then are due, and what was included until then is noted.
 func (s *Service) addFees(ctx context.Context, cl grpc.ClientConnInterface, h *verify.CompletenessHeader, customer nhi.ID, until int64, book []byte, currency string, t *invoice.Terms) error {
@@ -214,10 +222,7 @@ func (s *Service) addFees(ctx context.Context, cl grpc.ClientConnInterface, h *v
 			}
 		}
 		for _, f := range r.GetFees() {
-			name, whole := f.GetName(), FormatMoney(f.GetAmount(), currency)
-			if f.GetRefund() {
-				name, whole = name+refundSuffix, "-"+whole
-			}
+			name, whole := feeText(f.GetName(), f.GetAmount(), f.GetRefund(), currency)
 			t.Fees = append(t.Fees, invoice.Fee{
 				Subscription: idString(sub.GetId()), Plan: f.GetPlan(), Name: name, Price: whole, Days: int(f.GetDays()), Of: int(f.GetOfDays()),
 				From: rfc3339(f.GetFromNs()), To: rfc3339(f.GetToNs()),

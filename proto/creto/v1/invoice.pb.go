@@ -1040,6 +1040,9 @@ type ListAllowancesRequest struct {
 	// End of the period (exclusive).
 	ToNs int64 `protobuf:"varint,4,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
 	// Usage that was reversed before this time does not count as used. Default: to_ns.
+	// If it is set and an issued invoice ends at to_ns, it also bounds subscription changes: only those
+	// that were recorded before this time, or before that invoice was issued, count. If another invoice
+	// continues that one's billing period, only the latter count.
 	ReversedUntilNs int64 `protobuf:"varint,5,opt,name=reversed_until_ns,json=reversedUntilNs,proto3" json:"reversed_until_ns,omitempty"`
 	// End of an issued invoice that has billed the start of the period.
 	BilledUntilNs int64 `protobuf:"varint,6,opt,name=billed_until_ns,json=billedUntilNs,proto3" json:"billed_until_ns,omitempty"`
@@ -1133,7 +1136,9 @@ type ListAllowancesResponse struct {
 	// the customer's currency. Empty if that invoice has no such line.
 	BilledCorrection string `protobuf:"bytes,5,opt,name=billed_correction,json=billedCorrection,proto3" json:"billed_correction,omitempty"`
 	// False if the cluster does not store that invoice. Then billed has the periods that had begun.
-	BilledStored  bool `protobuf:"varint,6,opt,name=billed_stored,json=billedStored,proto3" json:"billed_stored,omitempty"`
+	BilledStored bool `protobuf:"varint,6,opt,name=billed_stored,json=billedStored,proto3" json:"billed_stored,omitempty"`
+	// Set if an issued invoice ends at to_ns.
+	Invoiced      *InvoicedPeriod `protobuf:"bytes,7,opt,name=invoiced,proto3" json:"invoiced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1210,6 +1215,350 @@ func (x *ListAllowancesResponse) GetBilledStored() bool {
 	return false
 }
 
+func (x *ListAllowancesResponse) GetInvoiced() *InvoicedPeriod {
+	if x != nil {
+		return x.Invoiced
+	}
+	return nil
+}
+
+// InvoicedPeriod is what the subscriptions give an issued invoice's billing period, up to its end.
+type InvoicedPeriod struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By calendar month, for meters of any aggregation.
+	Included []*IncludedUnits `protobuf:"bytes,1,rep,name=included,proto3" json:"included,omitempty"`
+	// True if a plan has a price book, so that the book's fixed prices are due.
+	Subscribed bool `protobuf:"varint,2,opt,name=subscribed,proto3" json:"subscribed,omitempty"`
+	// True if another invoice continues the billing period, or will.
+	Continued     bool `protobuf:"varint,3,opt,name=continued,proto3" json:"continued,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InvoicedPeriod) Reset() {
+	*x = InvoicedPeriod{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InvoicedPeriod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InvoicedPeriod) ProtoMessage() {}
+
+func (x *InvoicedPeriod) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InvoicedPeriod.ProtoReflect.Descriptor instead.
+func (*InvoicedPeriod) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *InvoicedPeriod) GetIncluded() []*IncludedUnits {
+	if x != nil {
+		return x.Included
+	}
+	return nil
+}
+
+func (x *InvoicedPeriod) GetSubscribed() bool {
+	if x != nil {
+		return x.Subscribed
+	}
+	return false
+}
+
+func (x *InvoicedPeriod) GetContinued() bool {
+	if x != nil {
+		return x.Continued
+	}
+	return false
+}
+
+type IncludedUnits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Meter string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
+	// A decimal number at the meter's scale, or unlimited.
+	Units         string `protobuf:"bytes,2,opt,name=units,proto3" json:"units,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IncludedUnits) Reset() {
+	*x = IncludedUnits{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IncludedUnits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IncludedUnits) ProtoMessage() {}
+
+func (x *IncludedUnits) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IncludedUnits.ProtoReflect.Descriptor instead.
+func (*IncludedUnits) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *IncludedUnits) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
+func (x *IncludedUnits) GetUnits() string {
+	if x != nil {
+		return x.Units
+	}
+	return ""
+}
+
+type ListCorrectionsRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Customer []byte                 `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
+	// Start of the time that the new invoice bills. After an interim invoice, it is that one's end.
+	FromNs int64 `protobuf:"varint,3,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
+	// End of that time (exclusive).
+	ToNs          int64 `protobuf:"varint,4,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCorrectionsRequest) Reset() {
+	*x = ListCorrectionsRequest{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCorrectionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCorrectionsRequest) ProtoMessage() {}
+
+func (x *ListCorrectionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCorrectionsRequest.ProtoReflect.Descriptor instead.
+func (*ListCorrectionsRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ListCorrectionsRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ListCorrectionsRequest) GetCustomer() []byte {
+	if x != nil {
+		return x.Customer
+	}
+	return nil
+}
+
+func (x *ListCorrectionsRequest) GetFromNs() int64 {
+	if x != nil {
+		return x.FromNs
+	}
+	return 0
+}
+
+func (x *ListCorrectionsRequest) GetToNs() int64 {
+	if x != nil {
+		return x.ToNs
+	}
+	return 0
+}
+
+type ListCorrectionsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Lines []*InvoiceCorrection   `protobuf:"bytes,1,rep,name=lines,proto3" json:"lines,omitempty"`
+	// The differences that no line settles.
+	Warnings []*InvoiceProblem `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Read     *ReadInfo         `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// False below feature level 8, where no invoice settles a subscription change.
+	SettlesChanges bool `protobuf:"varint,4,opt,name=settles_changes,json=settlesChanges,proto3" json:"settles_changes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ListCorrectionsResponse) Reset() {
+	*x = ListCorrectionsResponse{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCorrectionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCorrectionsResponse) ProtoMessage() {}
+
+func (x *ListCorrectionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCorrectionsResponse.ProtoReflect.Descriptor instead.
+func (*ListCorrectionsResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ListCorrectionsResponse) GetLines() []*InvoiceCorrection {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
+func (x *ListCorrectionsResponse) GetWarnings() []*InvoiceProblem {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ListCorrectionsResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+func (x *ListCorrectionsResponse) GetSettlesChanges() bool {
+	if x != nil {
+		return x.SettlesChanges
+	}
+	return false
+}
+
+// InvoiceCorrection is a fee of a subscription that was backdated into the time of an issued invoice,
+// or takes back what another invoice has settled for a void one.
+type InvoiceCorrection struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A decimal amount in the customer's currency, of which days / of_days are due.
+	Price  string `protobuf:"bytes,2,opt,name=price,proto3" json:"price,omitempty"`
+	Days   uint32 `protobuf:"varint,3,opt,name=days,proto3" json:"days,omitempty"`
+	OfDays uint32 `protobuf:"varint,4,opt,name=of_days,json=ofDays,proto3" json:"of_days,omitempty"`
+	// SHA-256 of the invoice whose lines are taken back. The price is then after discounts.
+	TakesBack     []byte `protobuf:"bytes,5,opt,name=takes_back,json=takesBack,proto3" json:"takes_back,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InvoiceCorrection) Reset() {
+	*x = InvoiceCorrection{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InvoiceCorrection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InvoiceCorrection) ProtoMessage() {}
+
+func (x *InvoiceCorrection) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InvoiceCorrection.ProtoReflect.Descriptor instead.
+func (*InvoiceCorrection) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *InvoiceCorrection) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *InvoiceCorrection) GetPrice() string {
+	if x != nil {
+		return x.Price
+	}
+	return ""
+}
+
+func (x *InvoiceCorrection) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
+func (x *InvoiceCorrection) GetOfDays() uint32 {
+	if x != nil {
+		return x.OfDays
+	}
+	return 0
+}
+
+func (x *InvoiceCorrection) GetTakesBack() []byte {
+	if x != nil {
+		return x.TakesBack
+	}
+	return nil
+}
+
 // Allowance is the units of a meter that one period of a subscription includes.
 type Allowance struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -1227,7 +1576,7 @@ type Allowance struct {
 
 func (x *Allowance) Reset() {
 	*x = Allowance{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[14]
+	mi := &file_creto_v1_invoice_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1588,7 @@ func (x *Allowance) String() string {
 func (*Allowance) ProtoMessage() {}
 
 func (x *Allowance) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[14]
+	mi := &file_creto_v1_invoice_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1601,7 @@ func (x *Allowance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowance.ProtoReflect.Descriptor instead.
 func (*Allowance) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Allowance) GetSubscription() []byte {
@@ -1394,7 +1743,7 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\afrom_ns\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06fromNs\x12\x1c\n" +
 	"\x05to_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x123\n" +
 	"\x11reversed_until_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x0freversedUntilNs\x12/\n" +
-	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\"\xa0\x02\n" +
+	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\"\xd6\x02\n" +
 	"\x16ListAllowancesResponse\x123\n" +
 	"\n" +
 	"allowances\x18\x01 \x03(\v2\x13.creto.v1.AllowanceR\n" +
@@ -1403,7 +1752,34 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12*\n" +
 	"\x11adjust_by_periods\x18\x04 \x01(\bR\x0fadjustByPeriods\x12+\n" +
 	"\x11billed_correction\x18\x05 \x01(\tR\x10billedCorrection\x12#\n" +
-	"\rbilled_stored\x18\x06 \x01(\bR\fbilledStored\"\x9d\x01\n" +
+	"\rbilled_stored\x18\x06 \x01(\bR\fbilledStored\x124\n" +
+	"\binvoiced\x18\a \x01(\v2\x18.creto.v1.InvoicedPeriodR\binvoiced\"\x83\x01\n" +
+	"\x0eInvoicedPeriod\x123\n" +
+	"\bincluded\x18\x01 \x03(\v2\x17.creto.v1.IncludedUnitsR\bincluded\x12\x1e\n" +
+	"\n" +
+	"subscribed\x18\x02 \x01(\bR\n" +
+	"subscribed\x12\x1c\n" +
+	"\tcontinued\x18\x03 \x01(\bR\tcontinued\";\n" +
+	"\rIncludedUnits\x12\x14\n" +
+	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x14\n" +
+	"\x05units\x18\x02 \x01(\tR\x05units\"\x9e\x01\n" +
+	"\x16ListCorrectionsRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
+	"\bcustomer\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\bcustomer\x12 \n" +
+	"\afrom_ns\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06fromNs\x12\x1c\n" +
+	"\x05to_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\"\xd3\x01\n" +
+	"\x17ListCorrectionsResponse\x121\n" +
+	"\x05lines\x18\x01 \x03(\v2\x1b.creto.v1.InvoiceCorrectionR\x05lines\x124\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.creto.v1.InvoiceProblemR\bwarnings\x12&\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12'\n" +
+	"\x0fsettles_changes\x18\x04 \x01(\bR\x0esettlesChanges\"\x89\x01\n" +
+	"\x11InvoiceCorrection\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05price\x18\x02 \x01(\tR\x05price\x12\x12\n" +
+	"\x04days\x18\x03 \x01(\rR\x04days\x12\x17\n" +
+	"\aof_days\x18\x04 \x01(\rR\x06ofDays\x12\x1d\n" +
+	"\n" +
+	"takes_back\x18\x05 \x01(\fR\ttakesBack\"\x9d\x01\n" +
 	"\tAllowance\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\fR\fsubscription\x12\x14\n" +
 	"\x05meter\x18\x02 \x01(\tR\x05meter\x12\x17\n" +
@@ -1417,9 +1793,10 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\rDraftInvoices\x12\x1e.creto.v1.DraftInvoicesRequest\x1a\x1f.creto.v1.DraftInvoicesResponse0\x01\x12R\n" +
 	"\x12GetInvoiceDocument\x12#.creto.v1.GetInvoiceDocumentRequest\x1a\x17.creto.v1.InvoiceResult\x12L\n" +
 	"\x0eStreamEvidence\x12\x1f.creto.v1.StreamEvidenceRequest\x1a\x17.creto.v1.EvidenceChunk0\x01\x12J\n" +
-	"\vGetBookText\x12\x1c.creto.v1.GetBookTextRequest\x1a\x1d.creto.v1.GetBookTextResponse2g\n" +
+	"\vGetBookText\x12\x1c.creto.v1.GetBookTextRequest\x1a\x1d.creto.v1.GetBookTextResponse2\xbf\x01\n" +
 	"\x10AllowanceService\x12S\n" +
-	"\x0eListAllowances\x12\x1f.creto.v1.ListAllowancesRequest\x1a .creto.v1.ListAllowancesResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x0eListAllowances\x12\x1f.creto.v1.ListAllowancesRequest\x1a .creto.v1.ListAllowancesResponse\x12V\n" +
+	"\x0fListCorrections\x12 .creto.v1.ListCorrectionsRequest\x1a!.creto.v1.ListCorrectionsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_invoice_proto_rawDescOnce sync.Once
@@ -1433,7 +1810,7 @@ func file_creto_v1_invoice_proto_rawDescGZIP() []byte {
 	return file_creto_v1_invoice_proto_rawDescData
 }
 
-var file_creto_v1_invoice_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_creto_v1_invoice_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_creto_v1_invoice_proto_goTypes = []any{
 	(*InvoiceRequest)(nil),            // 0: creto.v1.InvoiceRequest
 	(*InvoiceOptions)(nil),            // 1: creto.v1.InvoiceOptions
@@ -1449,51 +1826,63 @@ var file_creto_v1_invoice_proto_goTypes = []any{
 	(*GetBookTextResponse)(nil),       // 11: creto.v1.GetBookTextResponse
 	(*ListAllowancesRequest)(nil),     // 12: creto.v1.ListAllowancesRequest
 	(*ListAllowancesResponse)(nil),    // 13: creto.v1.ListAllowancesResponse
-	(*Allowance)(nil),                 // 14: creto.v1.Allowance
-	(*Invoice)(nil),                   // 15: creto.v1.Invoice
-	(*ReadInfo)(nil),                  // 16: creto.v1.ReadInfo
-	(*Progress)(nil),                  // 17: creto.v1.Progress
+	(*InvoicedPeriod)(nil),            // 14: creto.v1.InvoicedPeriod
+	(*IncludedUnits)(nil),             // 15: creto.v1.IncludedUnits
+	(*ListCorrectionsRequest)(nil),    // 16: creto.v1.ListCorrectionsRequest
+	(*ListCorrectionsResponse)(nil),   // 17: creto.v1.ListCorrectionsResponse
+	(*InvoiceCorrection)(nil),         // 18: creto.v1.InvoiceCorrection
+	(*Allowance)(nil),                 // 19: creto.v1.Allowance
+	(*Invoice)(nil),                   // 20: creto.v1.Invoice
+	(*ReadInfo)(nil),                  // 21: creto.v1.ReadInfo
+	(*Progress)(nil),                  // 22: creto.v1.Progress
 }
 var file_creto_v1_invoice_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.InvoiceRequest.options:type_name -> creto.v1.InvoiceOptions
 	2,  // 1: creto.v1.InvoiceOptions.taxes:type_name -> creto.v1.InvoiceRate
 	2,  // 2: creto.v1.InvoiceOptions.discounts:type_name -> creto.v1.InvoiceRate
 	2,  // 3: creto.v1.InvoiceOptions.extra_lines:type_name -> creto.v1.InvoiceRate
-	15, // 4: creto.v1.InvoiceResult.issued:type_name -> creto.v1.Invoice
+	20, // 4: creto.v1.InvoiceResult.issued:type_name -> creto.v1.Invoice
 	4,  // 5: creto.v1.InvoiceResult.warnings:type_name -> creto.v1.InvoiceProblem
 	4,  // 6: creto.v1.InvoiceResult.problem:type_name -> creto.v1.InvoiceProblem
-	16, // 7: creto.v1.InvoiceResult.read:type_name -> creto.v1.ReadInfo
+	21, // 7: creto.v1.InvoiceResult.read:type_name -> creto.v1.ReadInfo
 	1,  // 8: creto.v1.DraftInvoicesRequest.options:type_name -> creto.v1.InvoiceOptions
 	3,  // 9: creto.v1.DraftInvoicesResponse.result:type_name -> creto.v1.InvoiceResult
-	17, // 10: creto.v1.DraftInvoicesResponse.progress:type_name -> creto.v1.Progress
+	22, // 10: creto.v1.DraftInvoicesResponse.progress:type_name -> creto.v1.Progress
 	4,  // 11: creto.v1.DraftInvoicesResponse.warning:type_name -> creto.v1.InvoiceProblem
-	16, // 12: creto.v1.DraftInvoicesResponse.read:type_name -> creto.v1.ReadInfo
+	21, // 12: creto.v1.DraftInvoicesResponse.read:type_name -> creto.v1.ReadInfo
 	4,  // 13: creto.v1.EvidenceChunk.problem:type_name -> creto.v1.InvoiceProblem
-	17, // 14: creto.v1.EvidenceChunk.progress:type_name -> creto.v1.Progress
-	16, // 15: creto.v1.EvidenceChunk.read:type_name -> creto.v1.ReadInfo
-	16, // 16: creto.v1.GetBookTextResponse.read:type_name -> creto.v1.ReadInfo
-	14, // 17: creto.v1.ListAllowancesResponse.allowances:type_name -> creto.v1.Allowance
-	14, // 18: creto.v1.ListAllowancesResponse.billed:type_name -> creto.v1.Allowance
-	16, // 19: creto.v1.ListAllowancesResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 20: creto.v1.InvoiceService.PreviewInvoice:input_type -> creto.v1.InvoiceRequest
-	0,  // 21: creto.v1.InvoiceService.IssueInvoice:input_type -> creto.v1.InvoiceRequest
-	5,  // 22: creto.v1.InvoiceService.DraftInvoices:input_type -> creto.v1.DraftInvoicesRequest
-	7,  // 23: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
-	8,  // 24: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
-	10, // 25: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
-	12, // 26: creto.v1.AllowanceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
-	3,  // 27: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
-	3,  // 28: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
-	6,  // 29: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
-	3,  // 30: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
-	9,  // 31: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
-	11, // 32: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
-	13, // 33: creto.v1.AllowanceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
-	27, // [27:34] is the sub-list for method output_type
-	20, // [20:27] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	22, // 14: creto.v1.EvidenceChunk.progress:type_name -> creto.v1.Progress
+	21, // 15: creto.v1.EvidenceChunk.read:type_name -> creto.v1.ReadInfo
+	21, // 16: creto.v1.GetBookTextResponse.read:type_name -> creto.v1.ReadInfo
+	19, // 17: creto.v1.ListAllowancesResponse.allowances:type_name -> creto.v1.Allowance
+	19, // 18: creto.v1.ListAllowancesResponse.billed:type_name -> creto.v1.Allowance
+	21, // 19: creto.v1.ListAllowancesResponse.read:type_name -> creto.v1.ReadInfo
+	14, // 20: creto.v1.ListAllowancesResponse.invoiced:type_name -> creto.v1.InvoicedPeriod
+	15, // 21: creto.v1.InvoicedPeriod.included:type_name -> creto.v1.IncludedUnits
+	18, // 22: creto.v1.ListCorrectionsResponse.lines:type_name -> creto.v1.InvoiceCorrection
+	4,  // 23: creto.v1.ListCorrectionsResponse.warnings:type_name -> creto.v1.InvoiceProblem
+	21, // 24: creto.v1.ListCorrectionsResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 25: creto.v1.InvoiceService.PreviewInvoice:input_type -> creto.v1.InvoiceRequest
+	0,  // 26: creto.v1.InvoiceService.IssueInvoice:input_type -> creto.v1.InvoiceRequest
+	5,  // 27: creto.v1.InvoiceService.DraftInvoices:input_type -> creto.v1.DraftInvoicesRequest
+	7,  // 28: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
+	8,  // 29: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
+	10, // 30: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
+	12, // 31: creto.v1.AllowanceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
+	16, // 32: creto.v1.AllowanceService.ListCorrections:input_type -> creto.v1.ListCorrectionsRequest
+	3,  // 33: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
+	3,  // 34: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
+	6,  // 35: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
+	3,  // 36: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
+	9,  // 37: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
+	11, // 38: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
+	13, // 39: creto.v1.AllowanceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
+	17, // 40: creto.v1.AllowanceService.ListCorrections:output_type -> creto.v1.ListCorrectionsResponse
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_invoice_proto_init() }
@@ -1510,7 +1899,7 @@ func file_creto_v1_invoice_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_invoice_proto_rawDesc), len(file_creto_v1_invoice_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -340,7 +340,8 @@ var InvoiceService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	AllowanceService_ListAllowances_FullMethodName = "/creto.v1.AllowanceService/ListAllowances"
+	AllowanceService_ListAllowances_FullMethodName  = "/creto.v1.AllowanceService/ListAllowances"
+	AllowanceService_ListCorrections_FullMethodName = "/creto.v1.AllowanceService/ListCorrections"
 )
 
 // AllowanceServiceClient is the client API for AllowanceService service.
@@ -352,6 +353,10 @@ type AllowanceServiceClient interface {
 	// ListAllowances returns the units that a customer's plans include in a period, with how many
 	// were used before it. It returns none below feature level 8.
 	ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error)
+	// ListCorrections returns the lines that a new invoice needs because subscriptions have changed
+	// since other invoices were issued, except those that depend on usage. It returns none below
+	// feature level 8.
+	ListCorrections(ctx context.Context, in *ListCorrectionsRequest, opts ...grpc.CallOption) (*ListCorrectionsResponse, error)
 }
 
 type allowanceServiceClient struct {
@@ -372,6 +377,16 @@ func (c *allowanceServiceClient) ListAllowances(ctx context.Context, in *ListAll
 	return out, nil
 }
 
+func (c *allowanceServiceClient) ListCorrections(ctx context.Context, in *ListCorrectionsRequest, opts ...grpc.CallOption) (*ListCorrectionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListCorrectionsResponse)
+	err := c.cc.Invoke(ctx, AllowanceService_ListCorrections_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AllowanceServiceServer is the server API for AllowanceService service.
 // All implementations must embed UnimplementedAllowanceServiceServer
 // for forward compatibility.
@@ -381,6 +396,10 @@ type AllowanceServiceServer interface {
 	// ListAllowances returns the units that a customer's plans include in a period, with how many
 	// were used before it. It returns none below feature level 8.
 	ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error)
+	// ListCorrections returns the lines that a new invoice needs because subscriptions have changed
+	// since other invoices were issued, except those that depend on usage. It returns none below
+	// feature level 8.
+	ListCorrections(context.Context, *ListCorrectionsRequest) (*ListCorrectionsResponse, error)
 	mustEmbedUnimplementedAllowanceServiceServer()
 }
 
@@ -393,6 +412,9 @@ type UnimplementedAllowanceServiceServer struct{}
 
 func (UnimplementedAllowanceServiceServer) ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListAllowances not implemented")
+}
+func (UnimplementedAllowanceServiceServer) ListCorrections(context.Context, *ListCorrectionsRequest) (*ListCorrectionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListCorrections not implemented")
 }
 func (UnimplementedAllowanceServiceServer) mustEmbedUnimplementedAllowanceServiceServer() {}
 func (UnimplementedAllowanceServiceServer) testEmbeddedByValue()                          {}
@@ -433,6 +455,24 @@ func _AllowanceService_ListAllowances_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AllowanceService_ListCorrections_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListCorrectionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AllowanceServiceServer).ListCorrections(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AllowanceService_ListCorrections_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AllowanceServiceServer).ListCorrections(ctx, req.(*ListCorrectionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AllowanceService_ServiceDesc is the grpc.ServiceDesc for AllowanceService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -443,6 +483,10 @@ var AllowanceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListAllowances",
 			Handler:    _AllowanceService_ListAllowances_Handler,
+		},
+		{
+			MethodName: "ListCorrections",
+			Handler:    _AllowanceService_ListCorrections_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

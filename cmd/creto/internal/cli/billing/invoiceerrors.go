@@ -89,7 +89,7 @@ var invoiceHints = map[invoicing.Code][]string{
 		"the issuer corrects it with `creto invoice void NUMBER --reason TEXT`, and bills the period again with `creto invoice run --period MONTH --issue`",
 		"if it is paid, see \"Invoices by calendar month\" in docs/reference/billing.md; upgrade every CLI that runs `creto invoice make --log`",
 	},
-	invoicing.UnsettledChange:   {"with --log, pass that invoice as --adjust INVOICE,LOG[,BOOK]; if its document or usage is gone, bill or refund the difference with --add"},
+	invoicing.UnsettledChange:   {"if it is paid, or its usage is gone, bill the difference with `creto invoice make --add`, or refund it with `creto invoice credit`"},
 	invoicing.UncheckedIncluded: {"the issuer gets the exact figure from `creto invoice verify` with a connection to a cluster at feature level 8"},
 }
 
