@@ -76,19 +76,34 @@ func generate(seed uint64) (steps []step) {
 // generateBilling returns a sequence about one subscription and its invoices.
 func generateBilling(seed uint64) []step {
 	random := rand.New(rand.NewPCG(seed, 97))
+	// The first period begins between 14 and 25 January, and has usage in that month.
+	return billingSteps(seed, random, billingWeights, 12+random.IntN(12), "subscribe", "report sold units")
+}
+
+// generateRebilling returns a sequence with a backdated subscription and void invoices.
+func generateRebilling(seed uint64) []step {
+	random := rand.New(rand.NewPCG(seed, 98))
+	return billingSteps(seed, random, rebillingWeights, 12+random.IntN(12),
+		"report sold units", "wait", "report sold units", "wait", "report sold units", "subscribe backdated", "subscribe")
+}
+
+// billingSteps waits for some days, takes the first actions, and then random ones.
+func billingSteps(seed uint64, random *rand.Rand, weights map[string]int, days int, first ...string) []step {
 	var names []string
 	for _, a := range actions {
-		names = append(names, slices.Repeat([]string{a.name}, billingWeights[a.name])...)
+		names = append(names, slices.Repeat([]string{a.name}, weights[a.name])...)
 	}
 	next := func(name string) step {
 		s := step{name, random.IntN(100), random.IntN(100)}
-		if name == "subscribe" || name == "change plan" {
+		if strings.HasPrefix(name, "subscribe") || name == "change plan" {
 			s.b %= 50 // few enough units to be used up within a month
 		}
 		return s
 	}
-	// The first period begins between 14 and 25 January, and has usage in that month.
-	steps := []step{invoicesOnly, {"wait", 12 + random.IntN(12), 0}, next("subscribe"), next("report sold units")}
+	steps := []step{invoicesOnly, {"wait", days, 0}}
+	for _, name := range first {
+		steps = append(steps, next(name))
+	}
 	for range 28 {
 		steps = append(steps, next(names[random.IntN(len(names))]))
 	}
@@ -138,7 +153,7 @@ func play(t *testing.T, steps []step, m mutation, seen map[string]int) (found *m
 	}
 	r.goTo(monthOf(r.o.now).AddDate(0, 1, 1))
 	r.invoice(0, 0)
-	r.want("invoices", r.billed, big.NewRat(r.o.billed(), 1))
+	r.want("invoices", r.billed(), big.NewRat(100*r.o.billed()+r.o.plan.fees(r.invoiced), 100))
 	return nil
 }
 
@@ -255,17 +270,17 @@ func TestAmountsFollowTheModel(t *testing.T) {
 		}
 	}
 	for ; more(seed); seed++ {
-		for _, steps := range [][]step{generate(seed), generateBilling(seed)} {
+		for _, steps := range [][]step{generate(seed), generateBilling(seed), generateRebilling(seed)} {
 			if found := play(t, steps, "", seen); found != nil {
 				steps, found := shrink(t, steps, found)
 				t.Fatalf("seed %d: %s\nsteps: %v", seed, found.text, steps)
 			}
 		}
 	}
-	t.Logf("%d sequences from seed %d exercised %v", 2*(seed-first), first, seen)
+	t.Logf("%d sequences from seed %d exercised %v", 3*(seed-first), first, seen)
 	wanted := []string{
 		"repeat after eviction", "allowance on two invoices", "adjustment of an allowance", "call across an approval", "budget adjustment", "no access",
-		"charge after a change", "refund after a change",
+		"charge after a change", "refund after a change", "fee of a backdated subscription", "change taken back", "invoice replaced after a warning",
 	}
 	for _, a := range actions {
 		wanted = append(wanted, a.name)

@@ -51,6 +51,7 @@ type subscription struct {
 	calendar bool // periods start on the 1st
 	months   int
 	units    int64
+	fee      int64     // of a period, in cents, in advance
 	canceled time.Time // when it was canceled for the end of its period
 	changes  []change  // in time order
 }
@@ -217,7 +218,7 @@ func (s *subscription) termsOn(midnight time.Time) change {
 	return terms
 }
 
-// billed returns the sum of all the customer's invoices, in USD. It does not depend on when they
+// billed returns the sum of the usage on all the customer's invoices, in USD. It does not depend on when they
 // were issued.
 func (o *oracle) billed() (usd int64) {
 	for aggregation, price := range salesPrices {
@@ -231,4 +232,17 @@ func (o *oracle) billed() (usd int64) {
 		}
 	}
 	return usd
+}
+
+// fees returns the fees of the periods that have begun before a time, in cents.
+func (s *subscription) fees(end time.Time) (cents int64) {
+	for n := 0; s != nil && s.periodStart(n).Before(end); n++ {
+		from, to := s.periodStart(n), s.periodStart(n+1)
+		for d := from; d.Before(to); d = d.Add(day) {
+			if period, _ := s.allowance(d); period == n {
+				cents += s.fee / int64(to.Sub(from)/day)
+			}
+		}
+	}
+	return cents
 }

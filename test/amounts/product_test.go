@@ -255,7 +255,7 @@ func (p *product) issueEvent(ctx context.Context, body, document []byte) (*creto
 }
 
 // issue issues the customer's invoice, and verifies it offline. It returns nil if there is nothing to bill.
-func (p *product) issue(from, to time.Time, interim, stateAllowances bool) *invoice.Invoice {
+func (p *product) issue(from, to time.Time, interim, stateAllowances bool) (*invoice.Invoice, []*cretov1.InvoiceProblem) {
 	ctx := p.T.Context()
 	r := must(cretov1.NewInvoiceServiceClient(p.conn).IssueInvoice(ctx, &cretov1.InvoiceRequest{
 		Tenant: p.Tenant[:], Customer: p.customer[:],
@@ -264,7 +264,7 @@ func (p *product) issue(from, to time.Time, interim, stateAllowances bool) *invo
 		},
 	}))
 	if r.GetNothingToBill() {
-		return nil
+		return nil, r.GetWarnings()
 	}
 	inv := must(invoicing.Parse([]byte(r.GetDocument())))
 	var file []byte
@@ -274,7 +274,7 @@ func (p *product) issue(from, to time.Time, interim, stateAllowances bool) *invo
 	}))
 	e := must(invoicing.OpenEvidence(bytes.NewReader(must(file, problems[0])), inv, p.Trust()))
 	must(invoicing.New(invoicing.Config{}).Check(ctx, invoicing.Source{Invoice: inv, Log: e, Book: e.Book}, nil))
-	return inv
+	return inv, r.GetWarnings()
 }
 
 type entitlement struct {

@@ -2,12 +2,9 @@ package amounts
 
 import (
 	"fmt"
-	"math/big"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/billing/repricing"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -39,6 +36,8 @@ var actions = []struct {
 	{"set quota", 2, (*run).setQuota},
 	{"set budget", 2, (*run).setBudget},
 	{"subscribe", 4, (*run).subscribe},
+	{"subscribe backdated", 0, (*run).subscribeBackdated},
+	{"void and bill again", 0, (*run).voidAndBill},
 	{"cancel", 1, (*run).cancel},
 	{"cancel prorated", 0, (*run).cancelProrated},
 	{"change plan", 0, (*run).changePlan},
@@ -60,6 +59,11 @@ var billingWeights = map[string]int{
 	"wait": 10, "report sold units": 14, "reverse": 5, "invoice": 2, "interim invoice": 4, "change plan": 8, "cancel prorated": 1,
 }
 
+// rebillingWeights has the actions of generateRebilling.
+var rebillingWeights = map[string]int{
+	"wait": 10, "report sold units": 12, "reverse": 3, "invoice": 3, "interim invoice": 3, "change plan": 6, "cancel prorated": 1, "void and bill again": 7,
+}
+
 // run applies steps to the product and to the oracle.
 type run struct {
 	p        *product
@@ -78,7 +82,7 @@ type run struct {
 	budgetSets []int
 	invoiced   time.Time // the start of the first month without a final invoice
 	interimEnd time.Time
-	billed     *big.Rat
+	bills      []*bill // in time order
 	evicted    uint64
 }
 
@@ -96,7 +100,7 @@ type openCall struct {
 func meterName(a kind.Aggregation) string { return "m_" + a.String() }
 
 func (r *run) start() {
-	r.events, r.quotaSets, r.billed, r.o.limits = map[*report]sent{}, map[kind.Aggregation][]int{}, new(big.Rat), map[kind.Aggregation]int64{}
+	r.events, r.quotaSets, r.o.limits = map[*report]sent{}, map[kind.Aggregation][]int{}, map[kind.Aggregation]int64{}
 	r.invoiced = ledgertest.Start
 	r.goTo(ledgertest.Start.Add(12 * time.Hour))
 	for i, a := range kind.Aggregations() {
@@ -194,13 +198,30 @@ func (r *run) setBudget(_, b int) bool {
 	return true
 }
 
-func (r *run) subscribe(a, b int) bool {
+func (r *run) subscribe(a, b int) bool { return r.subscribeFrom(r.o.now, 0, a, b) }
+
+// subscribeBackdated bills the past first. Its plans have a fee that any period's days divide.
+func (r *run) subscribeBackdated(a, b int) bool {
+	start := r.o.now.AddDate(0, 0, -1-(a+b)%45)
+	if r.o.plan != nil || start.Before(ledgertest.Start) {
+		return false
+	}
+	if r.invoice(0, 0); b%3 == 0 {
+		r.interim(0, 0)
+	}
+	return r.subscribeFrom(start, 4*9*5*7*13*23*29*31*89, a, b)
+}
+
+func (r *run) subscribeFrom(start time.Time, fee int64, a, b int) bool {
 	if r.o.plan != nil {
 		return false
 	}
-	s := &subscription{start: r.o.now, calendar: a%4 == 0, months: []int{1, 1, 3}[a%3], units: int64(1 + b)}
+	s := &subscription{start: start, fee: fee, calendar: a%4 == 0, months: []int{1, 1, 3}[a%3], units: int64(1 + b)}
 	r.o.plan = s
 	body := kind.SubscriptionBody{ID: ledgertest.ID("subscription"), Customer: r.p.customer, Plan: r.addPlan(s.units), Change: kind.ChangeNow}
+	if start.Before(r.o.now) {
+		body.Start = start.UnixNano()
+	}
 	if s.calendar {
 		body.Anchor = 1
 	}
@@ -211,7 +232,11 @@ func (r *run) subscribe(a, b int) bool {
 // addPlan creates a plan with the subscription's length of periods, and returns its name.
 func (r *run) addPlan(units int64) string {
 	name := fmt.Sprint("plan-", r.step)
-	r.p.do(kind.PlanSet, kind.PlanBody{Name: name, Version: 1, Currency: "USD", Months: uint8(r.o.plan.months), Included: []kind.Included{
+	var fees []kind.Fee
+	if cents := r.o.plan.fee; cents > 0 {
+		fees = []kind.Fee{{Name: "base", Amount: uint64(cents)}}
+	}
+	r.p.do(kind.PlanSet, kind.PlanBody{Name: name, Version: 1, Currency: "USD", Fees: fees, Months: uint8(r.o.plan.months), Included: []kind.Included{
 		{Meter: "m_count", Amount: uint64(units)}, {Meter: "m_sum", Amount: uint64(units)},
 	}})
 	return name
@@ -249,59 +274,6 @@ func (r *run) cancel(_, _ int) bool {
 	}
 	r.o.plan.canceled = r.o.now
 	r.p.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ledgertest.ID("subscription"), Change: kind.ChangeNext})
-	return true
-}
-
-// invoice issues the invoices of the months that have ended.
-func (r *run) invoice(_, _ int) (done bool) {
-	for ; r.invoiced.Before(monthOf(r.o.now)); r.invoiced = r.invoiced.AddDate(0, 1, 0) {
-		done = r.issue(r.invoiced.AddDate(0, 1, 0), false) || done
-	}
-	return done
-}
-
-// interim bills the month until this morning.
-func (r *run) interim(_, _ int) bool {
-	r.invoice(0, 0)
-	until := r.o.now.Truncate(day)
-	if !until.After(r.invoiced) || until.Equal(r.interimEnd) {
-		return false
-	}
-	r.interimEnd = until
-	return r.issue(until, true)
-}
-
-func (r *run) issue(to time.Time, interim bool) bool {
-	asReleased := r.released && r.step%4 != 0
-	inv := r.p.issue(r.invoiced, to, interim, !asReleased)
-	if inv == nil {
-		return false
-	}
-	if asReleased && invoicing.StatesPeriods(inv) {
-		panic("release 0.7 cannot read its invoice")
-	}
-	if _, ok := inv.Terms.Correction(); ok {
-		r.seen["correction for the release"]++
-	}
-	r.billed.Add(r.billed, number(inv.Total))
-	for _, f := range inv.Terms.Fees {
-		// What an adjustment cannot take off its invoice is for a credit note.
-		r.billed.Add(r.billed, new(big.Rat).Sub(number(f.Price), number(f.Amount)))
-		if strings.Contains(f.Name, "subscription change") {
-			r.seen[map[bool]string{true: "refund after a change", false: "charge after a change"}[number(f.Price).Sign() < 0]]++
-		}
-		if f.Adjusts != nil && len(f.Adjusts.Used) > 0 {
-			r.seen["adjustment of an allowance"]++
-		}
-		if f.Adjusts != nil && len(f.Adjusts.Allowances) > 0 {
-			r.seen["adjustment of an invoice by calendar month"]++
-		}
-	}
-	for _, a := range inv.Terms.Allowances {
-		if !a.Used.IsZero() {
-			r.seen["allowance on two invoices"]++
-		}
-	}
 	return true
 }
 
