@@ -65,8 +65,8 @@ func (c budgetPages) readInbox(r *request) inbox {
 
 type waitingChange struct {
 	*changerequest.Request
-	Sender  string
-	Checked bool // it is known not to be stale
+	Sender, FirstAdmin string
+	Summary            string // empty unless it is known not to be stale
 }
 
 // listWaitingChanges returns the change requests that the admin can confirm, the oldest first. The
@@ -83,7 +83,7 @@ func (c budgetPages) listWaitingChanges(r *request) (list inboxList[waitingChang
 			if !forReader || r.Now >= b.Expires || changerequest.Obstacle(state.View, b) != "" {
 				continue
 			}
-			var checked bool
+			var summary string
 			if opened < maxChangesChecked {
 				opened++
 				plan, err := changereview.OpenHead(state, stored)
@@ -95,9 +95,17 @@ func (c budgetPages) listWaitingChanges(r *request) (list inboxList[waitingChang
 				if plan.Obstacle(state, stored) != "" {
 					continue
 				}
-				checked = len(plan.Chunks) == 0
+				if len(plan.Chunks) == 0 && len(list.Rows) < cardRows {
+					summary = changereview.Headline(state, plan.Events, r.Now)
+				}
 			}
-			list.add(func() waitingChange { return waitingChange{stored, identityName(state, b.Sender), checked} })
+			list.add(func() waitingChange {
+				row := waitingChange{Request: stored, Sender: identityName(state, b.Sender), Summary: summary}
+				if stored.First != nil {
+					row.FirstAdmin = identityName(state, stored.First.Admin)
+				}
+				return row
+			})
 		}
 		return nil
 	})

@@ -70,7 +70,9 @@ func (s *adminPair) confirmFirst(t *testing.T, page, code string) (reason string
 // confirmSecond has the deputy follow the mail about a request, and waits until all its steps are made.
 func (s *adminPair) confirmSecond(t *testing.T, page, reason string, shown ...string) {
 	t.Helper()
-	s.deputy.awaitMail(t, `(?s)needs a second admin.*`+page[strings.LastIndex(page, "/requests/"):]+`\b`)
+	_, id, _ := strings.Cut(page, "/requests/")
+	s.deputy.awaitMail(t, `(?s)needs a second admin.*/requests/`+id+`\b`)
+	s.deputy.wantText(t, "/overview", "Review change request "+id+" from", "has confirmed it, and it needs a second admin")
 	wantText(t, s.deputy.read(t, page), append(shown, address(s.admin.name), reason)...)
 	s.deputy.browser.Confirm(t, page+"/confirm", url.Values{})
 	expect.Eventually(t, "all steps of "+page, func() error {

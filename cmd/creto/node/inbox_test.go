@@ -266,6 +266,7 @@ func (s *inboxTenant) testChanges(t *testing.T) {
 	quota := &meterkind.QuotaBody{Account: s.team, Meter: "pages", Period: meterkind.Day, Mode: meterkind.Block, Limit: 9}
 	stale := s.requestChange(t, s.bob, true, time.Hour, change.Event{Kind: meterkind.Set, Body: must(quota.Encode())})
 	s.wantListed(t, fmt.Sprint("Review change request ", stale, " "), s.admin)
+	s.wantListed(t, "9 pages", s.admin)
 	s.byAuthority(meterkind.Set, quota)
 	s.wantListed(t, fmt.Sprint("Review change request ", stale, " "))
 
