@@ -47,6 +47,9 @@ type Return struct {
 	Spent  price.Decimal `json:"spent,omitzero"`
 	Over   price.Decimal `json:"over,omitzero"`
 	Rolled price.Decimal `json:"rolled,omitzero"` // what more would have rolled over into that term, and be left
+	// Exceeded is the overage from which Over is counted, in an adjustment with an Inclusion. It gives
+	// the tiers of the surcharge in the line's price.
+	Exceeded price.Decimal `json:"exceeded,omitzero"`
 }
 
 // reaches says whether a return is for a fund, and the fund still in the term in which the earlier invoice left it.
@@ -144,6 +147,9 @@ func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error
 	for i, was := range computed[0].Balances {
 		is := computed[1].Balances[i]
 		r := Return{Fund: was.Fund, Spent: less(was.Spent, is.Spent), Over: less(was.Over, is.Over)}
+		if a.Inclusion != nil && !r.Over.IsZero() {
+			r.Exceeded = was.Over
+		}
 		if r.Rolled = less(is.Closing, was.Closing.Add(r.Spent)); !r.Spent.IsZero() || !r.Over.IsZero() || !r.Rolled.IsZero() {
 			returns = append(returns, r)
 		}
@@ -154,7 +160,7 @@ func (a Adjustment) Line(earlier *Invoice, compute func(*Terms) (*Invoice, error
 }
 
 // adjust gives a fund back what reversed usage had drawn from it: what was paid with credit is refunded as credit.
-func (a *account) adjust(fees []Fee) {
+func (a *account) adjust(b *price.Book, fees []Fee) error {
 	var zero price.Decimal
 	former := price.Shortfall(a.fund.Drawn, a.Spent) // drawn in earlier terms
 	for _, f := range fees {
@@ -162,14 +168,20 @@ func (a *account) adjust(fees []Fee) {
 			continue
 		}
 		for _, r := range f.Adjusts.Funds {
-			if f.Adjusts.reaches(r, a.fund) {
-				n := price.Min(former, price.Max(zero, r.Rolled))
-				a.Closing, a.Returned, former = a.Closing.Add(n), a.Returned.Add(n), former.Sub(n)
+			if !f.Adjusts.reaches(r, a.fund) {
+				continue
+			}
+			n := price.Min(former, price.Max(zero, r.Rolled))
+			a.Closing, a.Returned, former = a.Closing.Add(n), a.Returned.Add(n), former.Sub(n)
+			if f.Adjusts.Inclusion == nil {
 				a.giveBack(price.Max(zero, r.Spent))
 				a.Over = price.Shortfall(a.Over, price.Max(zero, r.Over))
+			} else if err := a.refundLate(b, r, f.Adjusts.SettlesChange()); err != nil {
+				return err
 			}
 		}
 	}
+	return nil
 }
 
 // adjust applies the adjustments among an invoice's fees to its net amount, and returns what is left of that. They take it to zero at

@@ -10,6 +10,10 @@ import (
 
 // A subscription change can make an issued invoice's usage cost more. The funds of that invoice pay
 // first. What they cannot pay draws on the customer's other credit, before it is due as money or overage.
+//
+// A line's price has the surcharge that the earlier invoice would have had. Since then, other invoices
+// can have reached another tier, and other credit can have paid instead. So a contract cancels that
+// surcharge, and bills or refunds the one for the overage that it has now.
 
 // dearerMeters returns the meters of the items that cost more on one computed invoice than on another.
 func dearerMeters(before, after *Invoice) (meters []string) {
@@ -80,7 +84,7 @@ func (a *account) drawLate(b *price.Book, r Return, other credit) error {
 	n := price.Min(a.Closing, due)
 	a.Closing, a.Drawn = a.Closing.Sub(n), a.Drawn.Add(n)
 	a.Spent = a.Spent.Add(price.Min(n, inTerm))
-	// The line's price leaves out what credit pays for. It has the overage, with its surcharge.
+	// The line's price leaves out what credit pays for. It has the overage.
 	rest := due.Sub(n)
 	rest = rest.Sub(other.draw(rest, a.fund.is(kind.Postpaid)))
 	if !a.fund.is(kind.Postpaid) {
@@ -89,6 +93,25 @@ func (a *account) drawLate(b *price.Book, r Return, other credit) error {
 	if a.fund.is(kind.Wallet) {
 		return nil
 	}
-	a.Over = a.Over.Add(over)
-	return a.exceed(b, rest.Sub(other.draw(over, true)))
+	return a.exceed(b, rest.Add(over).Sub(other.draw(over, true)))
+}
+
+// refundLate cancels the surcharge in a line's price, and gives back what the earlier invoice would
+// not have drawn or exceeded. With overageFirst, returned credit pays for the term's later overage.
+func (a *account) refundLate(b *price.Book, r Return, overageFirst bool) error {
+	priced := account{fund: a.fund, Balance: Balance{Over: r.Exceeded}}
+	if err := priced.exceed(b, r.Over.Neg()); err != nil {
+		return err
+	}
+	a.surcharge = a.surcharge.Sub(priced.surcharge)
+	var zero, paid price.Decimal
+	spent, over := price.Max(zero, r.Spent), price.Min(a.Over, price.Max(zero, r.Over))
+	if overageFirst {
+		paid = price.Min(spent, a.Over.Sub(over))
+	}
+	a.giveBack(spent.Sub(paid))
+	if !a.fund.is(kind.Postpaid) { // the line's price leaves out what credit pays for
+		a.surcharge = a.surcharge.Sub(paid)
+	}
+	return a.exceed(b, over.Add(paid).Neg())
 }

@@ -74,7 +74,9 @@ func (d *Draft) settle(inv *Invoice, p Period, costs []spend, exact price.Decima
 	accounts := make([]*account, len(t.Funds))
 	for i := range t.Funds {
 		accounts[i] = open(&t.Funds[i])
-		accounts[i].adjust(t.Fees)
+		if err := accounts[i].adjust(b, t.Fees); err != nil {
+			return net, err
+		}
 	}
 	inOrder := slices.SortedFunc(slices.Values(accounts), burnOrder)
 	for _, f := range inv.Terms.Fees {

@@ -389,3 +389,84 @@ func TestOtherCreditPaysForAChange(t *testing.T) {
 		})
 	}
 }
+
+// Credit has paid January's additional 6.75 EUR, so the contract's surcharge was never billed.
+func TestRefundOfAChangeThatCreditHasPaidHasNoSurcharge(t *testing.T) {
+	w, who, _ := newSubscriber(t, &kind.FundBody{
+		Type: kind.Prepaid, Amount: 750, Start: day(time.January, 1), End: day(time.December, 1), Overage: []kind.OverageTier{{Rate: 20000}},
+	})
+	w.bill(who, "2026-01")
+	w.do(kind.FundOpen, kind.FundBody{ID: ledgertest.ID("second"), Customer: who, Name: "second", Type: kind.Wallet, Amount: 5000})
+	w.goToDay(time.February, 5)
+	w.do(kind.SubscriptionPause, kind.StandingBody{Subscription: ledgertest.ID("first"), Change: kind.ChangeProrated})
+	w.goToDay(time.February, 6)
+	w.wantNet(who, "", "-14.00", interimUntil(time.February, 6))
+	w.do(kind.SubscriptionResume, kind.StandingBody{Subscription: ledgertest.ID("first"), Change: kind.ChangeProrated})
+	w.goToDay(time.March, 2)
+	w.wantNet(who, "2026-02", "37.70") // 13 days and the next period, less 42 tokens and a peak of 42
+}
+
+// A trial frees no usage of a billing period that ended before its subscription was created.
+func TestBackdatedTrialGivesTheSameSumWheneverItIsBilled(t *testing.T) {
+	var sums []string
+	for _, early := range []bool{false, true} {
+		w := newWorld(t)
+		who := w.addCustomer("acme")
+		w.goToDay(time.January, 12)
+		w.use(who, "tokens", 60)
+		w.goToDay(time.February, 2)
+		var january *invoice.Invoice
+		if early {
+			january = w.issue(who, "2026-01")
+		}
+		w.do(kind.SubscriptionSet, kind.SubscriptionBody{
+			ID: ledgertest.ID("first"), Customer: who, Plan: "pro", Change: kind.ChangeNow, Start: day(time.January, 10), TrialEnd: day(time.January, 24),
+		})
+		if w.goToDay(time.March, 2); !early {
+			january = w.issue(who, "2026-01")
+		}
+		sums = append(sums, price.MustParse(january.Net).Add(price.MustParse(w.issue(who, "2026-02").Net)).String())
+	}
+	if sums[1] != sums[0] {
+		t.Errorf("got %s, want %s", sums[1], sums[0])
+	}
+}
+
+// January's usage is 7.50 EUR, and an interim invoice has billed 10 EUR of February's before the change.
+func TestOverageDoesNotDependOnWhenAChangeIsSettled(t *testing.T) {
+	for _, contract := range []kind.FundType{kind.Prepaid, kind.Postpaid} {
+		for _, amount := range []uint64{500, 1000} {
+			for _, plan := range []string{"", "small", "large"} {
+				bill := func(early bool, form func(*cretov1.InvoiceOptions)) string {
+					w, who, _ := newSubscriber(t, &kind.FundBody{
+						Type: contract, Amount: amount, Start: day(time.January, 1), End: day(time.December, 1),
+						Overage: []kind.OverageTier{{UpTo: 600, Rate: 12000}, {Rate: 20000}},
+					})
+					var sum price.Decimal
+					issue := func(period string, edits ...func(*cretov1.InvoiceOptions)) invoice.Balance {
+						inv, _ := w.bill(who, period, append(edits, form)...)
+						sum = sum.Add(price.MustParse(inv.Net))
+						return inv.Balances[0]
+					}
+					w.use(who, "tokens", 200)
+					if w.goToDay(time.February, 5); early {
+						issue("2026-01")
+						issue("", interimUntil(time.February, 4))
+					}
+					w.changeTo(plan)
+					if w.goToDay(time.March, 2); !early {
+						issue("2026-01")
+					}
+					b := issue("2026-02")
+					return fmt.Sprintf("%s EUR, with %s left and %s of overage", sum, b.Closing, b.Over)
+				}
+				want := bill(false, func(*cretov1.InvoiceOptions) {})
+				for _, periods := range []bool{true, false} {
+					if got := bill(true, func(o *cretov1.InvoiceOptions) { o.StateAllowances = periods }); got != want {
+						t.Errorf("%s contract of %d, change to %q, periods %t: got %s, want %s", contract, amount, plan, periods, got, want)
+					}
+				}
+			}
+		}
+	}
+}

@@ -170,7 +170,7 @@ func beforeDiscounts(net price.Decimal, discounts []invoice.Discount) price.Deci
 func adjustmentWithoutPeriods(f invoice.Fee, byCalendar []invoice.Fee) invoice.Fee {
 	a := *f.Adjusts
 	a.Allowances, a.Billed, a.Used = nil, nil, nil
-	a.BilledUsed, a.Inclusion = nil, nil
+	a.BilledUsed, a.Inclusion, a.Funds = nil, nil, releasedReturns(a.Funds)
 	if !slices.ContainsFunc(byCalendar, func(other invoice.Fee) bool { return isAdjustment(other) && effect(other) == effect(f) }) {
 		// No verifier can recompute the amount without the periods. A verifier looks up the earlier
 		// invoice by its hash in lower case, so it reports this line as unchecked, and not as wrong.
@@ -239,5 +239,14 @@ func sameAdjustments(a, b *invoice.Terms) bool {
 
 // effect describes what an adjustment returns, and of which invoice.
 func effect(f invoice.Fee) string {
-	return fmt.Sprint(strings.ToLower(f.Adjusts.SHA256), priceOf(f), f.Adjusts.Funds)
+	return fmt.Sprint(strings.ToLower(f.Adjusts.SHA256), priceOf(f), releasedReturns(f.Adjusts.Funds))
+}
+
+// releasedReturns returns a copy with only the fields that release 0.7 reads.
+func releasedReturns(list []invoice.Return) []invoice.Return {
+	list = slices.Clone(list)
+	for i := range list {
+		list[i].Exceeded = price.Decimal{}
+	}
+	return list
 }
