@@ -42,9 +42,16 @@ func (s *session) listCorrections(ctx context.Context, req *cretov1.ListCorrecti
 		return err
 	}
 	c := &corrections{a, req.GetFromNs(), req.GetToNs(), res}
-	if err := c.addLateFees(); err != nil {
+	first, err := c.snap.IndexAt(c.tenant.Slot, c.from)
+	if err != nil {
 		return err
 	}
+	end, err := c.snap.IndexAt(c.tenant.Slot, c.to)
+	if err != nil {
+		return err
+	}
+	c.addLateFees(first, end)
+	c.warnChangedTrials(first, end)
 	if err := c.warnNeverSettled(); err != nil {
 		return err
 	}
@@ -55,23 +62,18 @@ func (c *corrections) warn(code invoicing.Code, format string, args ...any) {
 	c.res.Warnings = append(c.res.Warnings, (&invoicing.Error{Code: code, Err: fmt.Errorf(format, args...)}).Problem())
 }
 
-// addLateFees bills the fees that the subscriptions created in this time have in that of issued invoices.
-func (c *corrections) addLateFees() error {
-	first, err := c.snap.IndexAt(c.tenant.Slot, c.from)
-	if err != nil {
-		return err
-	}
-	end, err := c.snap.IndexAt(c.tenant.Slot, c.to)
-	if err != nil {
-		return err
-	}
-	existed := func(id nhi.ID, before uint64) (*customer.Subscription, bool) {
-		sub, _, ok := customer.InForce(pastSubscriptions{c.view, before}, id, versions.Latest, billing.Forever)
-		return sub, ok
-	}
+// existed returns a subscription's last version before an index, if it has one.
+func (c *corrections) existed(id nhi.ID, before uint64) (*customer.Subscription, bool) {
+	sub, _, ok := customer.InForce(pastSubscriptions{c.view, before}, id, versions.Latest, billing.Forever)
+	return sub, ok
+}
+
+// addLateFees bills the fees that the subscriptions created in the leaves [first, end) have in the
+// time of issued invoices.
+func (c *corrections) addLateFees(first, end uint64) {
 	for _, id := range c.subscriptions {
-		sub, created := existed(id, end)
-		if _, older := existed(id, first); older || !created {
+		sub, created := c.existed(id, end)
+		if _, older := c.existed(id, first); older || !created {
 			continue
 		}
 		fees := func(from, to int64) []billing.Fee { return billing.DuesOf(c.view, c.loc, id, from, to).Fees }
@@ -88,7 +90,7 @@ func (c *corrections) addLateFees() error {
 			}
 			checkGap(record.GetFromNs())
 			unbilled = max(unbilled, record.GetToNs())
-			if _, billed := existed(id, record.GetIssuedIndex()); billed {
+			if _, billed := c.existed(id, record.GetIssuedIndex()); billed {
 				continue
 			}
 			for _, f := range fees(record.GetFromNs(), record.GetToNs()) {
@@ -97,7 +99,40 @@ func (c *corrections) addLateFees() error {
 		}
 		checkGap(c.from)
 	}
-	return nil
+}
+
+// warnChangedTrials reports the issued invoices in whose time the leaves [first, end) have changed a
+// trial. No line settles that.
+func (c *corrections) warnChangedTrials(first, end uint64) {
+	for _, id := range c.subscriptions {
+		sub, ok := c.existed(id, end)
+		if !ok || sub.TrialEnd == 0 {
+			continue
+		}
+		samePeriod := true // as the new invoice
+		for _, record := range c.issued {
+			if record.GetToNs() > c.from {
+				continue
+			}
+			samePeriod = samePeriod && invoicing.IsContinued(record, c.issued, c.loc)
+			// A trial applies only to the invoices whose log ends after its subscription was created.
+			known := first
+			if _, applied := c.existed(id, record.GetEndIndex()); applied {
+				known = max(first, record.GetIssuedIndex())
+			} else if !samePeriod {
+				continue
+			}
+			was := sub.Start
+			if old, ok := c.existed(id, min(known, end)); ok {
+				was = max(was, old.TrialEnd)
+			}
+			from := max(min(was, sub.TrialEnd), sub.Start, record.GetFromNs())
+			if to := min(max(was, sub.TrialEnd), record.GetToNs()); from < to {
+				c.warn(invoicing.UnsettledChange, "not in the total: the trial of subscription %s has changed for the time from %s to %s, which invoice %s covers; "+
+					"if the customer has usage in that time, void that invoice and bill its whole billing period again", id, formatTime(from), formatTime(to), record.GetNumber())
+			}
+		}
+	}
 }
 
 // warnNeverSettled reports the changes in the time of invoices from below level 8, on the invoice that

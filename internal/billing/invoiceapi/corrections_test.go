@@ -470,3 +470,62 @@ func TestOverageDoesNotDependOnWhenAChangeIsSettled(t *testing.T) {
 		}
 	}
 }
+
+// January's 160 tokens cost 3 EUR after a trial until 10 January, and nothing in a longer one.
+func TestTrialThatChangesAfterAnInvoiceIsReported(t *testing.T) {
+	setTrial := func(w *world, who nhi.ID, start, end int64) {
+		w.do(kind.SubscriptionSet, kind.SubscriptionBody{
+			ID: ledgertest.ID("first"), Customer: who, Plan: "pro", Change: kind.ChangeProrated, Start: start, TrialEnd: end,
+		})
+	}
+	begin := func(t *testing.T, trialEnd int64) (*world, nhi.ID) {
+		w := newWorld(t)
+		who := w.addCustomer("acme")
+		if w.goToDay(time.January, 5); trialEnd != 0 {
+			setTrial(w, who, 0, trialEnd)
+		}
+		w.goToDay(time.January, 12)
+		w.use(who, "tokens", 160)
+		return w, who
+	}
+	wantFree := func(t *testing.T, w *world, who nhi.ID) {
+		t.Helper()
+		if inv, warnings := w.bill(who, "2026-01"); len(inv.Items) > 0 || warnings != "" {
+			t.Errorf("got the items %+v with the warnings %q, want neither", inv.Items, warnings)
+		}
+	}
+	t.Run("extended after its end", func(t *testing.T) {
+		w, who := begin(t, day(time.January, 10))
+		w.goToDay(time.February, 2)
+		january, _ := w.bill(who, "2026-01")
+		setTrial(w, who, 0, day(time.February, 10))
+		w.goToDay(time.April, 2)
+		_, warnings := w.bill(who, "2026-02")
+		wantUnsettled(t, warnings, january)
+		w.wantNet(who, "2026-03", "31.00")
+		w.void(january)
+		wantFree(t, w, who)
+	})
+	t.Run("backdated into an interim invoice", func(t *testing.T) {
+		w, who := begin(t, 0)
+		w.goToDay(time.January, 20)
+		interim := w.wantNet(who, "", "8.00", interimUntil(time.January, 15))
+		setTrial(w, who, day(time.January, 10), day(time.January, 24))
+		w.goToDay(time.February, 2)
+		january, warnings := w.bill(who, "2026-01")
+		wantUnsettled(t, warnings, interim)
+		w.void(january)
+		w.void(interim)
+		wantFree(t, w, who)
+	})
+	t.Run("extended in time", func(t *testing.T) {
+		w, who := begin(t, day(time.February, 4))
+		w.goToDay(time.February, 2)
+		w.bill(who, "2026-01")
+		setTrial(w, who, 0, day(time.February, 10))
+		w.goToDay(time.March, 2)
+		if _, warnings := w.bill(who, "2026-02"); warnings != "" {
+			t.Errorf("got the warnings %q, want none", warnings)
+		}
+	})
+}
