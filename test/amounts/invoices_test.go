@@ -16,6 +16,8 @@ type bill struct {
 	from, to time.Time
 	interim  bool
 	issued   *invoice.Invoice
+	replaces bool // a void invoice
+	advised  bool // a warning says to bill it again
 }
 
 // invoice issues the invoices of the months that have ended.
@@ -43,12 +45,11 @@ func (r *run) issue(to time.Time, interim bool) bool {
 	return r.send(x)
 }
 
-// send issues an invoice, and replaces the others that its warnings name.
+// send issues an invoice, and notes the others that its warnings name.
 func (r *run) send(x *bill) bool {
 	asReleased := r.released && r.step%4 != 0
 	inv, warnings := r.p.issue(x.from, x.to, x.interim, !asReleased)
-	x.issued = inv
-	var named []*bill
+	x.issued, x.advised = inv, false
 	for _, w := range warnings {
 		if w.GetCode() != "unsettled_change" {
 			continue
@@ -56,14 +57,10 @@ func (r *run) send(x *bill) bool {
 		i := slices.IndexFunc(r.bills, func(y *bill) bool {
 			return y.issued != nil && y.from.Compare(x.from) >= 0 && strings.Contains(w.GetMessage(), "void "+y.issued.Details.Number+" and")
 		})
-		if i < 0 {
+		if i < 0 || !x.replaces {
 			panic(w.GetMessage())
 		}
-		named = append(named, r.bills[i])
-	}
-	for _, y := range named {
-		r.seen["invoice replaced after a warning"]++
-		r.replace(y)
+		r.bills[i].advised = true
 	}
 	if inv == nil {
 		return false
@@ -111,15 +108,20 @@ func (r *run) voidAndBill(a, b int) bool {
 	return true
 }
 
-// replace voids an invoice and those that continue it, and bills their time again.
+// replace voids an invoice and those that continue it, and bills their time again. It then does the
+// same with those that the warnings name.
 func (r *run) replace(x *bill) {
 	list := slices.DeleteFunc(slices.Clone(r.bills), func(y *bill) bool { return y.issued == nil || !y.from.Equal(x.from) || y.to.Before(x.to) })
 	for _, y := range slices.Backward(list) {
 		r.p.accepted(r.p.Submit(r.p.Event(r.p.ada, kind.InvoiceVoid, kind.MoveBody{Number: y.issued.Details.Number, Reason: "wrong address"}))[0])
-		y.issued = nil
+		y.issued, y.replaces = nil, true
 	}
 	for _, y := range list {
 		r.send(y)
+	}
+	if i := slices.IndexFunc(r.bills, func(y *bill) bool { return y.advised }); i >= 0 {
+		r.seen["invoice replaced after a warning"]++
+		r.replace(r.bills[i])
 	}
 }
 
