@@ -84,7 +84,7 @@ func NewSum(f *Figure) (*Sum, error) {
 		s.from = make(map[Origin]bool)
 	}
 	for i := range f.Usage {
-		o, err := f.Usage[i].origin()
+		o, err := f.Usage[i].Origin()
 		if err != nil {
 			return nil, fmt.Errorf("read figure: %w", err)
 		}

@@ -28,7 +28,7 @@ func (d *Draft) Terms() *Terms { return d.terms }
 func (t *Terms) Origins() (map[Origin][]Source, error) {
 	out := make(map[Origin][]Source)
 	for _, s := range t.Usage {
-		o, err := s.origin()
+		o, err := s.Origin()
 		if err != nil {
 			return nil, fmt.Errorf("read terms: %w", err)
 		}

@@ -96,7 +96,7 @@ func (d *Draft) addOpening(p Period) error {
 }
 
 func (d *Draft) addLevel(m *meterOf, l Level) error {
-	from, err := (&Source{Account: l.Account, External: l.External, Lease: l.Lease}).origin()
+	from, err := (&Source{Account: l.Account, External: l.External, Lease: l.Lease}).Origin()
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,7 @@ func (o Origin) Compare(p Origin) int {
 func (d *Draft) Bill(t *Terms) error {
 	d.terms, d.paid = t, make(map[Origin][]stretch)
 	for _, s := range t.Usage {
-		p, err := s.origin()
+		p, err := s.Origin()
 		var account nhi.ID
 		if err == nil && s.At != "" {
 			account, err = nhi.ParseID(s.At)
@@ -153,7 +153,8 @@ func (d *Draft) Bill(t *Terms) error {
 		Allowances: t.Billed.Allowances, Opening: t.Opening.billedPart()})
 }
 
-func (s *Source) origin() (o Origin, err error) {
+// Origin is the inverse of SourceOf.
+func (s *Source) Origin() (o Origin, err error) {
 	switch {
 	case s.External != "":
 		o.External, err = parseDigest(s.External)

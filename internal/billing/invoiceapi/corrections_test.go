@@ -166,6 +166,41 @@ func TestDraftFromBeforeABackdatedSubscriptionIsRefused(t *testing.T) {
 	}
 }
 
+// The plan has no fees, so only the trial differs between the drafts.
+func TestDraftFromBeforeATrialChangeIsRefused(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after int64
+		stale         bool
+	}{
+		"added":                    {0, day(time.January, 20), true},
+		"extended":                 {day(time.January, 10), day(time.January, 20), true},
+		"shortened":                {day(time.January, 20), day(time.January, 10), true},
+		"extended after the month": {day(time.February, 4), day(time.February, 20), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.do(kind.PlanSet, kind.PlanBody{Name: "usage", Version: 1, Currency: "EUR", Months: 1})
+			who := w.addCustomer("acme")
+			setTrial := func(end int64) {
+				w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("first"), Customer: who, Plan: "usage", Change: kind.ChangeProrated, TrialEnd: end})
+			}
+			w.goToDay(time.January, 5)
+			setTrial(c.before)
+			w.goToDay(time.January, 12)
+			w.use(who, "tokens", 160)
+			w.goToDay(time.February, 2)
+			draft := w.preview(who, "2026-01")
+			setTrial(c.after)
+			if refusal := w.screen(draft); (refusal != nil) != c.stale {
+				t.Errorf("the old draft: got the refusal %v, want one: %v", refusal, c.stale)
+			}
+			if refusal := w.screen(w.preview(who, "2026-01")); refusal != nil {
+				t.Errorf("a new draft: got the refusal %v, want none", refusal)
+			}
+		})
+	}
+}
+
 // January's invoice includes 100 of 150 tokens. On 5 February, a cancellation leaves the period 55
 // and refunds 14 EUR. An upgrade gives it 55 + 181 and costs 42 EUR, besides the next period's 124.
 func TestChangeAfterAnInvoiceOfLevel7(t *testing.T) {

@@ -50,8 +50,8 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 		}
 		warnings := x.reviewAdjustments(ctx, body, inv)
 		src, periods := x.periodsFor(ctx, body, inv)
-		if (src.Book != nil && !body.Interim && invoicing.IsStale(src, periods) || x.hasStaleFees(ctx, body, inv)) && !x.isIssued(ctx, body) {
-			refusal = errors.New("a subscription change has altered the fees or included units since the draft was made; make the invoice again")
+		if (src.Book != nil && !body.Interim && invoicing.IsStale(src, periods) || x.hasStaleTerms(ctx, body, inv)) && !x.isIssued(ctx, body) {
+			refusal = errors.New("a subscription change has altered the fees, trials or included units since the draft was made; make the invoice again")
 			return nil
 		}
 		if inv.Terms.Billed != nil || invoicing.LacksAllowances(src, periods) {
@@ -95,15 +95,46 @@ func (s *session) reviewAdjustments(ctx context.Context, body *kind.InvoiceBody,
 	return warnings
 }
 
-// hasStaleFees reports whether a subscription was changed after a draft's period, and the draft lacks
-// what that does to its fees or its included units by calendar month.
-func (s *session) hasStaleFees(ctx context.Context, body *kind.InvoiceBody, inv *invoice.Invoice) (stale bool) {
+// hasStaleTerms reports whether a subscription was changed after a draft's period, and the draft lacks
+// what that does to its fees, its trials or its included units by calendar month.
+func (s *session) hasStaleTerms(ctx context.Context, body *kind.InvoiceBody, inv *invoice.Invoice) (stale bool) {
 	subscriptions, _ := s.subscriptionIDs(ctx, body.Customer)
 	if slices.ContainsFunc(subscriptions, func(id nhi.ID) bool {
 		_, since, _ := customer.InForce(s.view, id, versions.Latest, billing.Forever)
 		return since >= inv.Log.End
 	}) {
 		stale, _ = s.newInvoicing(new([]*cretov1.InvoiceProblem)).HasStaleFees(ctx, inv) // see Screen for a failure
+		stale = stale || slices.ContainsFunc(inv.Terms.Usage, func(source invoice.Source) bool { return s.hasStaleTrial(body, inv, source) })
+	}
+	return stale
+}
+
+// hasStaleTrial reports whether a source's usage would now be free for another part of an invoice's
+// time. The invoice does not say which subscription applies, so any that the source had can match.
+func (s *session) hasStaleTrial(body *kind.InvoiceBody, inv *invoice.Invoice, source invoice.Source) (stale bool) {
+	origin, err := source.Origin()
+	if err != nil || inv.Log.End == 0 {
+		return false
+	}
+	clip := func(t billing.Trial) billing.Trial {
+		if t.Start, t.End = max(t.Start, body.From), min(t.End, body.To); t.Start >= t.End {
+			return billing.Trial{}
+		}
+		return t
+	}
+	var stated billing.Trial
+	if end, err := time.Parse(time.RFC3339Nano, source.From); err == nil {
+		start, _ := time.Parse(time.RFC3339Nano, source.Trial) // the two are set together
+		stated = clip(billing.Trial{Start: start.UnixNano(), End: end.UnixNano()})
+	}
+	for end := cmp.Or(source.End, inv.Log.End); end > max(source.First, inv.Log.First, 1); {
+		who, free := billing.PayerFor(s.view, billing.Source{Account: origin.Account, External: origin.External, Lease: origin.Lease, Last: end - 1}, inv.Log.End-1)
+		if who.Customer == body.Customer {
+			if stale = clip(free) != stated; !stale {
+				break
+			}
+		}
+		end = min(who.Since, end-1)
 	}
 	return stale
 }
