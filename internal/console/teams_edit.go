@@ -220,8 +220,8 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 	if err != nil {
 		return err
 	}
-	if budget.Warning != "" {
-		p.Result["notice"] += " " + sentence(budget.Warning)
+	for _, warning := range budget.Warnings {
+		p.Result["notice"] += " " + sentence(warning)
 	}
 	if budget.Set != nil {
 		if err := budgets.Set(r.Context(), p, *budget.Set); err != nil {

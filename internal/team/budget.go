@@ -12,15 +12,15 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// ReadBudgets returns an account's own budgets, without temporary raises. A missing account has none.
-func ReadBudgets(ctx context.Context, c policy.Cluster, account nhi.ID) (list []meter.QuotaBody, _ error) {
+// ReadBudgets returns an account's own budgets. A missing account has none.
+func ReadBudgets(ctx context.Context, c policy.Cluster, account nhi.ID) (list limits.Counters, _ error) {
 	counters, err := limits.Read(ctx, c.Conn, c.Tenant, account, "")
 	if creto.NotFound(err) {
 		return nil, nil
 	}
 	for _, counter := range counters {
 		if _, isMoney := meter.MoneyCurrency(counter.GetMeter()); isMoney && !counter.GetFromAbove() {
-			list = append(list, limits.QuotaOf(counter))
+			list = append(list, counter)
 		}
 	}
 	return list, err
@@ -40,11 +40,12 @@ type BudgetEdit struct {
 type BudgetPlan struct {
 	Set, Remove *meter.QuotaBody
 	Changes     *meter.QuotaBody // the stored budget that Set overwrites, or nil
-	Warning     string           // set if Set does not count what the team has spent
+	Warnings    []string         // Set ends a raise, or does not count what the team has spent
 }
 
 // Plan compares the edit with the result of ReadBudgets.
-func (e BudgetEdit) Plan(stored []meter.QuotaBody) (p BudgetPlan) {
+func (e BudgetEdit) Plan(counters limits.Counters) (p BudgetPlan) {
+	stored := counters.Quotas()
 	if e.New != nil {
 		want := *e.New
 		want.Account = e.Account
@@ -58,7 +59,10 @@ func (e BudgetEdit) Plan(stored []meter.QuotaBody) (p BudgetPlan) {
 		if have == nil || !reflect.DeepEqual(*have, want) {
 			p.Set = &want
 			p.Changes = have
-			p.Warning = limits.Restart(&want, stored)
+			p.Warnings = limits.EndedRaises(counters.Find(&want), limits.MoneyMeter(want.Meter))
+			if restart := limits.Restart(&want, stored); restart != "" {
+				p.Warnings = append(p.Warnings, restart)
+			}
 		}
 	}
 	// A budget with another currency or period does not replace the old one.

@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/internal/metering/budgets"
+	"github.com/creto-systems/creto/internal/metering/limits"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 func TestBudgetEdit(t *testing.T) {
@@ -26,7 +28,14 @@ func TestBudgetEdit(t *testing.T) {
 	}
 	observing := *parse("5USD/month")
 	observing.Mode = meter.Observe
-	stored := []meter.QuotaBody{observing, *parse("2USD/7d")}
+	var stored limits.Counters
+	for _, b := range []meter.QuotaBody{observing, *parse("2USD/7d")} {
+		c := &cretov1.Counter{Meter: b.Meter, LimitSet: b.Limit, Period: b.Period.Span(b.Last), Mode: b.Mode.String()}
+		for _, percent := range b.Thresholds {
+			c.Thresholds = append(c.Thresholds, uint32(percent))
+		}
+		stored = append(stored, c)
+	}
 	for _, c := range []struct {
 		old, new    string
 		keep        bool

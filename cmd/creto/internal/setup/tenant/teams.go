@@ -165,11 +165,11 @@ func (t *teamPlanner) planBudget(ctx context.Context, i int) (*planItem, error) 
 	if err != nil {
 		return nil, err
 	}
-	item := &planItem{name: "budget of " + file.Name, key: fmt.Sprintf("teams[%d].budget", i), file: file.Budget, cluster: describeBudgets(stored)}
+	item := &planItem{name: "budget of " + file.Name, key: fmt.Sprintf("teams[%d].budget", i), file: file.Budget, cluster: describeBudgets(stored.Quotas())}
 	item.exempt = adminkinds.Always
 	item.read = func(ctx context.Context) (string, error) {
 		now, err := team.ReadBudgets(ctx, t.policyCluster(), account)
-		return describeBudgets(now), err
+		return describeBudgets(now.Quotas()), err
 	}
 	plan := team.BudgetEdit{Account: account, Old: parseBudget(t.state.Applied[item.name].File), New: parseBudget(file.Budget)}.Plan(stored)
 	submit := func(b kind.QuotaBody) func(context.Context) error {
@@ -177,7 +177,7 @@ func (t *teamPlanner) planBudget(ctx context.Context, i int) (*planItem, error) 
 		return func(ctx context.Context) error { return budgets.Set(ctx, change.SignedBy(t.authority), b) }
 	}
 	if item.file != t.state.Applied[item.name].File {
-		t.warnAt(item.key, plan.Warning)
+		t.warnAt(item.key, plan.Warnings...)
 	}
 	if b := plan.Set; b != nil {
 		action, old := "create", ""

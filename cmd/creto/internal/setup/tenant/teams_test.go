@@ -3,6 +3,7 @@ package tenant
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/change"
@@ -43,6 +44,14 @@ func TestTeamNamesAndBudgets(t *testing.T) {
 	if want := `warning: ` + r.cfg.File.Path + `: line 7: teams[2].name`; !strings.Contains(r.printed, want) {
 		t.Errorf("got %q, want %q", r.printed, want)
 	}
+
+	week := parseBudget("5USD/7d")
+	orPanic(0, budgets.Raise(t.Context(), change.SignedBy(read.authority), kind.RaiseBody{
+		Account: spec.TeamAccount(read.id, "Payments"), Meter: week.Meter, Period: week.Period, By: 2e9, Until: read.now().Add(time.Hour).UnixNano(), Reason: "launch",
+	}))
+	r.edit("group: Payments, budget: 5USD", "group: Payments, budget: 6USD")
+	r.apply("change quota Payments:cost_usd/7d: 6.00 USD")
+	r.wantPrinted("this also ends the raise of 2.00 USD")
 
 	// A budget that no longer blocks differs from the file, although its amount is the same.
 	weak := *parseBudget("5USD/7d")
