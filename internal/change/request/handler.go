@@ -123,13 +123,14 @@ func Obstacle(v ledger.View, b *Body) string {
 		return "the sender is suspended or revoked"
 	case b.Proposed && !IsProposer(v, b.Sender):
 		return "the sender is not a proposer"
-	case !b.Proposed && !isActiveAdmin(v, b.Sender):
+	case !b.Proposed && !IsActiveAdmin(v, b.Sender):
 		return "the sender is not a tenant admin"
 	}
 	return ""
 }
 
-func isActiveAdmin(v ledger.View, id nhi.ID) bool {
+// IsActiveAdmin reports whether an identity is a tenant admin, and neither suspended nor revoked.
+func IsActiveAdmin(v ledger.View, id nhi.ID) bool {
 	who, err := registry.ResolveIdentity(ledger.RegistryView(v), id, v.NextIndex())
 	return err == nil && who.Status == registry.Active && ledger.RolesOf(v, who).Has(roles.TenantAdmin)
 }

@@ -49,11 +49,19 @@ func (h handler) awaitSecond(v ledger.View, ev *ledger.Event, at int64, r *Reque
 	return d
 }
 
+// FirstObstacle returns why the first admin's confirmation no longer counts, or "".
+func (r *Request) FirstObstacle(v ledger.View) string {
+	if r.First != nil && !IsActiveAdmin(v, r.First.Admin) {
+		return "the admin who confirmed it first is suspended, or is no longer a tenant admin"
+	}
+	return ""
+}
+
 // SecondObstacle returns why an admin cannot be the second one of a request, or "".
 func (r *Request) SecondObstacle(v ledger.View, admin nhi.ID) string {
-	switch {
-	case !isActiveAdmin(v, r.First.Admin):
-		return "the admin who confirmed it first is suspended, or is no longer a tenant admin"
+	switch why := r.FirstObstacle(v); {
+	case why != "":
+		return why
 	case registry.SamePerson(ledger.RegistryView(v), admin, r.First.Admin):
 		return "you confirmed it first, so another admin must confirm it too"
 	case approver.SameHuman(v, admin, r.First.Admin):

@@ -37,7 +37,7 @@ func checkRoom(state *approvalapi.State, sent *change.Requested, headBytes int) 
 func (s *Service) StoreChangeChunk(ctx context.Context, req *cretov1.StoreChangeChunkRequest) (*cretov1.StoreChangeChunkResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
 	var stored bool
-	err := s.readOwn(ctx, tenant, req.GetId(), func(state *approvalapi.State, r *request.Request) (err error) {
+	err := s.read(ctx, tenant, req.GetId(), func(state *approvalapi.State, r *request.Request, _ nhi.ID) (err error) {
 		stored, err = s.checkChunk(state, r, int(req.GetNumber()), req.GetEvents())
 		return err
 	})

@@ -172,25 +172,46 @@ func (s *Service) submit(ctx context.Context, tenant nhi.ID, kind string, body a
 	return r, nil
 }
 
-// readOwn calls fn with a request that the caller sent.
-func (s *Service) readOwn(ctx context.Context, tenant nhi.ID, id uint64, fn func(*approvalapi.State, *request.Request) error) error {
+// read calls fn with a request that the caller sent. An admin also gets another's request that waits
+// for a second admin and that nobody can confirm, so that they can replace it.
+func (s *Service) read(ctx context.Context, tenant nhi.ID, id uint64, fn func(_ *approvalapi.State, _ *request.Request, caller nhi.ID) error) error {
 	token, err := s.Token(ctx, tenant)
 	if err != nil {
 		return err
 	}
 	return s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
 		r := request.Get(state.View, id)
-		if r == nil || r.Body.Sender != token.Agent {
+		visible := r != nil && r.Body.Sender == token.Agent
+		if r != nil && !visible && r.State == request.Waiting && r.First != nil && request.IsActiveAdmin(state.View, token.Agent) {
+			why, err := obstacle(state, r)
+			if err != nil {
+				return err
+			}
+			visible = why != ""
+		}
+		if !visible {
 			return status.Errorf(codes.NotFound, "you have sent no change request %d in the last 30 days", id)
 		}
-		return fn(state, r)
+		return fn(state, r, token.Agent)
 	})
+}
+
+// obstacle returns why nobody can confirm a waiting request, or "".
+func obstacle(state *approvalapi.State, r *request.Request) (string, error) {
+	switch plan, err := changereview.Open(state, r); {
+	case errors.Is(err, changereview.ErrErased):
+		return err.Error(), nil
+	case err != nil:
+		return "", err
+	default:
+		return plan.Obstacle(state, r), nil
+	}
 }
 
 // GetChange implements cretov1.ChangeServiceServer.
 func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) (*cretov1.GetChangeResponse, error) {
 	resp := new(cretov1.GetChangeResponse)
-	err := s.readOwn(ctx, nhi.ID(req.GetTenant()), req.GetId(), func(state *approvalapi.State, r *request.Request) error {
+	err := s.read(ctx, nhi.ID(req.GetTenant()), req.GetId(), func(state *approvalapi.State, r *request.Request, _ nhi.ID) (err error) {
 		resp.State, resp.Read, resp.MadeEvents = string(r.State), state.Info, r.Progress(state.View)
 		name := func(id nhi.ID) string { return cmp.Or(state.Personal(id).Name, id.String()) }
 		if !r.By.IsZero() {
@@ -202,17 +223,10 @@ func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) 
 		switch r.State {
 		case request.Waiting:
 			resp.ExpiresNs = r.Body.Expires
-			switch plan, err := changereview.Open(state, r); {
-			case errors.Is(err, changereview.ErrErased):
-				resp.Reason = err.Error()
-			case err != nil:
-				return err
-			default:
-				resp.Reason = plan.Obstacle(state, r)
-			}
-			if resp.Reason != "" {
+			if resp.Reason, err = obstacle(state, r); resp.Reason != "" {
 				resp.State = StateStale
 			}
+			return err
 		case request.Done:
 			return s.addResults(state, r, req.GetFromIndex(), resp)
 		}
@@ -244,12 +258,16 @@ func resultOf(e *ledger.StoredEvent) (r edge.Result) {
 func (s *Service) WithdrawChange(ctx context.Context, req *cretov1.WithdrawChangeRequest) (*cretov1.WithdrawChangeResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
 	var withdrawn bool
-	err := s.readOwn(ctx, tenant, req.GetId(), func(_ *approvalapi.State, r *request.Request) error {
+	end := &request.CloseBody{Request: req.GetId(), State: request.Withdrawn}
+	err := s.read(ctx, tenant, req.GetId(), func(_ *approvalapi.State, r *request.Request, caller nhi.ID) error {
 		withdrawn = r.State == request.Withdrawn
+		if caller != r.Body.Sender {
+			end.State, end.By = request.Rejected, caller
+		}
 		return nil
 	})
 	if err == nil && !withdrawn {
-		_, err = s.submit(ctx, tenant, request.KindClose, &request.CloseBody{Request: req.GetId(), State: request.Withdrawn})
+		_, err = s.submit(ctx, tenant, request.KindClose, end)
 	}
 	return new(cretov1.WithdrawChangeResponse), err
 }

@@ -3,6 +3,7 @@
 package changereview
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ func OpenHead(state *approvalapi.State, r *request.Request) (*Plan, error) {
 
 // Obstacle returns why a waiting request cannot be confirmed, or "".
 func (p *Plan) Obstacle(state *approvalapi.State, r *request.Request) string {
-	if why := request.Obstacle(state.View, &r.Body); why != "" {
+	if why := cmp.Or(request.Obstacle(state.View, &r.Body), r.FirstObstacle(state.View)); why != "" {
 		return why
 	}
 	if p.TwoAdmins && !ledger.TwoAdmins(state.View) {

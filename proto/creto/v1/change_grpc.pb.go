@@ -34,7 +34,8 @@ const (
 type ChangeServiceClient interface {
 	// RequestChange stores events for confirmation in the console.
 	RequestChange(ctx context.Context, in *RequestChangeRequest, opts ...grpc.CallOption) (*RequestChangeResponse, error)
-	// GetChange returns the state of one of the caller's requests.
+	// GetChange returns the state of one of the caller's requests. A tenant admin can also read and end
+	// another's stale request that waits for a second admin.
 	GetChange(ctx context.Context, in *GetChangeRequest, opts ...grpc.CallOption) (*GetChangeResponse, error)
 	// WithdrawChange ends one of the caller's requests, unless it has been confirmed.
 	WithdrawChange(ctx context.Context, in *WithdrawChangeRequest, opts ...grpc.CallOption) (*WithdrawChangeResponse, error)
@@ -99,7 +100,8 @@ func (c *changeServiceClient) GetChangeSettings(ctx context.Context, in *GetChan
 type ChangeServiceServer interface {
 	// RequestChange stores events for confirmation in the console.
 	RequestChange(context.Context, *RequestChangeRequest) (*RequestChangeResponse, error)
-	// GetChange returns the state of one of the caller's requests.
+	// GetChange returns the state of one of the caller's requests. A tenant admin can also read and end
+	// another's stale request that waits for a second admin.
 	GetChange(context.Context, *GetChangeRequest) (*GetChangeResponse, error)
 	// WithdrawChange ends one of the caller's requests, unless it has been confirmed.
 	WithdrawChange(context.Context, *WithdrawChangeRequest) (*WithdrawChangeResponse, error)

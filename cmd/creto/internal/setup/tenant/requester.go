@@ -121,7 +121,7 @@ func (r *requester) logIn(ctx context.Context) error {
 	return err
 }
 
-// isStale reports whether nobody can confirm the request that waits. Only its sender's login can tell.
+// isStale reports whether nobody can confirm the request that waits. That takes an admin's login.
 func (r *requester) isStale(ctx context.Context) bool {
 	if r.login == nil {
 		return false

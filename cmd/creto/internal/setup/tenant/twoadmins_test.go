@@ -242,6 +242,26 @@ func TestTwoAdminsFromDayOne(t *testing.T) {
 		r.wantMatch()
 	})
 
+	step("the request of a former admin is replaced", func(t *testing.T) {
+		asAda := r.answer
+		r.cleo.signIn()
+		r.token = r.cleo.loginWith(200, url.Values{"role": {"tenant-admin"}}).Token
+		r.answer = func(page, code string) {
+			r.cleo.confirm(page+"/confirm", url.Values{"code": {code}, "reason": {"before I leave"}})
+		}
+		r.edit("supervision: enforce", "supervision: record")
+		r.apply(lower)
+		r.answer = asAda
+		r.logIn()
+		r.edit("ada, bob, cleo", "ada, bob")
+		r.apply("remove the tenant-admin role of cleo")
+		r.wantPrinted("Setup sends no other request")
+		r.apply(lower)
+		r.wantPrinted("because the sender is not a tenant admin. A new one replaces it")
+		r.confirmSecond()
+		r.wantMatch()
+	})
+
 	step("an interrupted run withdraws its request", func(t *testing.T) {
 		r.logIn()
 		r.edit("two_admins: true\n", "")
