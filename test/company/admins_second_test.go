@@ -118,6 +118,7 @@ func (c *commandsOfTwo) agentOutlivesCommand(t *testing.T) {
 	create := strings.Fields("agent create bot --account research --data-class public --scope usage,pay,inference.*")
 	r := c.admin.send(t, create...)
 	c.leave(t, r)
+	wantText(t, c.deputy.read(t, r.page), "Creto will not supervise bot")
 	c.deputy.browser.Post(t, r.page+"/reject", nil)
 
 	r = c.admin.send(t, create...)

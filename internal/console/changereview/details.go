@@ -25,7 +25,7 @@ func (d *describer) detail(g group) string {
 // or refuse nothing.
 func (d *describer) limitsDetail(g group) string {
 	largest := make(map[string]*meterkind.QuotaBody)
-	var otherOptions, unenforced uint64
+	var otherOptions, raised, unenforced uint64
 	for _, it := range g {
 		b := it.body.(*meterkind.QuotaBody)
 		if b.Mode == meterkind.Remove {
@@ -37,6 +37,9 @@ func (d *describer) limitsDetail(g group) string {
 		}
 		if it.oldLimit != nil && optionChanges(it.oldLimit, b) != "" {
 			otherOptions++
+		}
+		if it.raised > 0 {
+			raised++
 		}
 		if !refuses(b) {
 			unenforced++
@@ -52,6 +55,9 @@ func (d *describer) limitsDetail(g group) string {
 	text := "Up to " + someOf(limits, len(largest)) + "."
 	if otherOptions > 0 {
 		text += " Alerts or other options change for " + number(otherOptions) + " of them."
+	}
+	if raised > 0 {
+		text += " Temporary raises end for " + number(raised) + " of them."
 	}
 	if unenforced > 0 {
 		text += " Usage can exceed " + number(unenforced) + " of them."

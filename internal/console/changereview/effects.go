@@ -70,7 +70,7 @@ func shortened(text string, limit int) string {
 	return text + "."
 }
 
-func (r *Review) addChanges(changes []control.Change) {
+func (r *Review) addChanges(author string, changes []control.Change) {
 	var others []string
 	for _, c := range changes {
 		if len(c.Weakens) > 0 {
@@ -81,7 +81,7 @@ func (r *Review) addChanges(changes []control.Change) {
 	}
 	if len(others) > 0 {
 		text := either(len(r.Weakenings) > 0, "Other entries", "Entries") + " for the control record"
-		r.Recorded = folded(text, len(others), func(i int) string { return "You " + others[i] + "." })
+		r.Recorded = folded(text, len(others), func(i int) string { return author + " " + others[i] + "." })
 	}
 }
 

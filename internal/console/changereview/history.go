@@ -133,11 +133,8 @@ func lastChanges(state *approvalapi.State, subjects []string, from uint64, ignor
 func inState(v ledger.View, e *event, now int64) (body any, known bool) {
 	switch b := e.body.(type) {
 	case *meterkind.QuotaBody:
-		counters, _ := meter.New().QueryQuota(v, b.Account, b.Meter, nhi.LinkID{}, now) // a new account has none
-		for _, c := range counters {
-			if q := c.Quota; c.Account == b.Account && !c.FromAbove && q.Period == b.Period {
-				return quotaBody(b, q), true
-			}
+		if c := storedLimit(v, b, now); c != nil {
+			return quotaBody(b, c.Quota), true
 		}
 		return nil, true
 	case *meterkind.MeterBody: // the standard meters are not in the log
@@ -155,6 +152,17 @@ func inState(v ledger.View, e *event, now int64) (body any, known bool) {
 		return nil, true
 	}
 	return nil, false
+}
+
+// storedLimit returns the limit that b would replace, or nil.
+func storedLimit(v ledger.View, b *meterkind.QuotaBody, now int64) *meter.Counter {
+	counters, _ := meter.New().QueryQuota(v, b.Account, b.Meter, nhi.LinkID{}, now) // a new account has none
+	for _, c := range counters {
+		if c.Account == b.Account && !c.FromAbove && c.Quota.Period == b.Period {
+			return &c
+		}
+	}
+	return nil
 }
 
 func quotaBody(b *meterkind.QuotaBody, q meter.Quota) *meterkind.QuotaBody {

@@ -47,7 +47,6 @@ var objects = map[string]string{
 	"quota.account":           " {ID}",
 	"quota.account.close":     " {Account}",
 	"quota.account.move":      " {Account} to {Parent}",
-	"quota.account.rename":    " {Account}",
 	"quota.correct":           " of {Account}",
 	"quota.grant":             "[ of {Amount}] for {Account}",
 	"quota.share":             " of {Account} with {For}: {Amount:none}",

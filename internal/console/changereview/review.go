@@ -55,6 +55,7 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 	}
 	r.Warnings = append(r.Warnings, reusedNameWarnings(state, events)...)
 	r.Warnings = append(r.Warnings, d.mailWarnings(events)...)
+	r.Warnings = append(r.Warnings, d.unsupervisedWarnings(events)...)
 	r.Unlisted = len(events) - len(r.Steps)
 
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
@@ -67,7 +68,7 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 	if err != nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("This request may weaken the control or stop agents in ways that are not shown: %v.", err))
 	}
-	r.addChanges(effects.Changes)
+	r.addChanges(either(cmp.Or(by.Reader, by.Admin) == by.Admin, "You", d.name(by.Admin)), effects.Changes)
 	r.addStops("workload", len(effects.Workloads), func(i int) string { return quoted(effects.Workloads[i]) })
 	r.addStops("agent", len(effects.Agents), func(i int) string { return d.name(effects.Agents[i]) })
 	r.addBlocked(d, effects.Blocked)

@@ -105,6 +105,31 @@ func TestTheSummaryHidesNoOptionOrAmount(t *testing.T) {
 		"The records add up to 2,000 calls, from 2025-12-31 05:00 UTC to 2026-01-01 00:00 UTC. An import cannot be reversed.")
 }
 
+func TestTheSummaryNamesWhatASecondAdminDecides(t *testing.T) {
+	w := newTenant(t, level.Supported)
+	w.commit(w.limit("treasury", 5), w.event(meterkind.Raise,
+		meterkind.RaiseBody{Account: idOf("treasury"), Meter: "calls", Period: meterkind.Day, By: 2, Reason: "launch", Until: w.Now + int64(time.Hour)}))
+	for want, e := range map[string]change.Event{
+		"Raise the limit of treasury from 5 calls to 6 calls a day; end its temporary raise of 2 calls": w.limit("treasury", 6),
+		"Rename the team treasury to funds": w.event(meterkind.RenameAccount, meterkind.RenameAccountBody{Account: idOf("treasury")}, names.NewAddendum("funds")),
+		"Set the roles of groups: none":     w.event(access.GroupRoles, access.GroupRolesBody{}),
+		"Set the roles of groups: audit has auditor; fin has finance": w.event(access.GroupRoles, access.GroupRolesBody{Groups: []access.GroupRole{
+			{Group: "audit", Roles: []roles.Role{roles.Auditor}}, {Group: "fin", Roles: []roles.Role{roles.Finance}},
+		}}),
+	} {
+		wantTexts(t, "summary", texts(w.review(e).Summary), want)
+	}
+	w.withState(func(state *approvalapi.State) error {
+		by := w.reviewer()
+		by.Reader = idOf("ben")
+		r, err := (&Plan{Events: []change.Event{w.team("general", callerteam.Enforce)}}).Review(t.Context(), state, by)
+		if err == nil && (len(r.Recorded.Folded) != 1 || strings.HasPrefix(r.Recorded.Folded[0], "You ")) {
+			t.Errorf("got the entries %q, want one in the first admin's name", r.Recorded.Folded)
+		}
+		return err
+	})
+}
+
 func TestAnAccountWithATeamsOldName(t *testing.T) {
 	w := newTenant(t, level.Supported)
 	rename := func(team, name string) change.Event {

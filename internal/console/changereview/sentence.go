@@ -1,6 +1,7 @@
 package changereview
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -29,7 +31,19 @@ func (d *describer) sentence(it *item) string {
 	}
 	switch b := it.body.(type) {
 	case *meterkind.QuotaBody:
-		return it.action + " of " + d.name(b.Account) + d.limitChange(it.oldLimit, b)
+		text := it.action + " of " + d.name(b.Account) + d.limitChange(it.oldLimit, b)
+		if it.raised > 0 && b.Mode != meterkind.Remove {
+			text += "; end its temporary raise of " + d.quantity(it.raised, b.Meter)
+		}
+		return text
+	case *meterkind.RenameAccountBody:
+		return it.action + " " + d.name(b.Account) + " to " + quoted(it.name())
+	case *access.GroupRolesBody:
+		var groups []string
+		for _, g := range b.Groups {
+			groups = append(groups, quoted(g.Group)+" has "+d.words(reflect.ValueOf(g.Roles)))
+		}
+		return it.action + ": " + cmp.Or(strings.Join(groups, "; "), "none")
 	case *meterkind.RaiseBody:
 		return it.action + " of " + d.name(b.Account) + d.raise(b)
 	case *meterkind.ImportBody:
@@ -103,9 +117,13 @@ func (d *describer) value(e *event, field string) string {
 	if v.Kind() != reflect.Slice {
 		return d.word(v)
 	}
+	return d.words(v)
+}
+
+func (d *describer) words(list reflect.Value) string {
 	var words []string
-	for i := range v.Len() {
-		words = append(words, d.word(v.Index(i)))
+	for i := range list.Len() {
+		words = append(words, d.word(list.Index(i)))
 	}
 	return strings.Join(words, ", ")
 }

@@ -68,9 +68,10 @@ func (d *describer) groups(events []*event, compared int) (groups []group) {
 }
 
 func (d *describer) compareLimit(it *item) {
-	if old, _ := inState(d.state.View, it.event, d.now); old != nil {
-		it.oldLimit = old.(*meterkind.QuotaBody)
-		it.action = limitAction(it.oldLimit, it.body.(*meterkind.QuotaBody))
+	b := it.body.(*meterkind.QuotaBody)
+	if c := storedLimit(d.state.View, b, d.now); c != nil {
+		it.oldLimit, it.raised = quotaBody(b, c.Quota), c.Limit-c.Quota.Limit
+		it.action = limitAction(it.oldLimit, b)
 	}
 }
 

@@ -6,9 +6,11 @@ import (
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/console/changepreview"
+	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 )
@@ -19,6 +21,31 @@ func NeedsSecond(ctx context.Context, state *approvalapi.State, events []change.
 	defer cancel()
 	protected, err := changepreview.Protected(ctx, changepreview.Config{View: state.View, Kind: by.Kind, Admin: by.Admin, Now: by.Now}, events)
 	return protected || err != nil
+}
+
+// unsupervisedWarnings names the agents that get a delegation without supervision, under the rule of
+// two admins. Nothing else on the page says why those need a second admin.
+func (d *describer) unsupervisedWarnings(events []*event) []string {
+	if !ledger.TwoAdmins(d.state.View) {
+		return nil
+	}
+	var names []string
+	var total int
+	for _, e := range events {
+		b, ok := e.body.(*registry.AssignLinkBody)
+		if !ok {
+			continue
+		}
+		if link, err := registry.DecodeLink(b.Body); err == nil && len(callerteam.SupervisedAccounts(link)) == 0 {
+			if total++; total <= maxNamed {
+				names = append(names, d.name(link.Subject))
+			}
+		}
+	}
+	if total == 0 {
+		return nil
+	}
+	return []string{"Creto will not supervise " + someOf(names, total) + ": no tool call is checked, or waits for approval."}
 }
 
 // CheckEvent is CheckKind with what an admin's login can send only under the rule of two admins. That
