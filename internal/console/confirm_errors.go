@@ -21,7 +21,7 @@ const needsTenantAdmin = "Your roles do not allow this. It needs a tenant admin,
 // registryRefusals explain the identity registry's codes to a person in the console.
 var registryRefusals = map[registry.Code]string{
 	registry.CodeUnauthorized:    needsTenantAdmin,
-	registry.CodeProtected:       "Only the tenant's authority can do this to an admin or a registrar, or change the registrar role. Use the CLI with the authority's key.",
+	registry.CodeProtected:       "Only the tenant's authority can do this to an admin or a registrar, or change the registrar role. To suspend or revoke an admin, first remove their admin role. Otherwise, use the CLI with the authority's key.",
 	registry.CodeAdminScope:      "Only the tenant's authority can grant an administrative action.",
 	registry.CodeHasKey:          "The owner has a signing key, so only they can delegate. Ask them to do it, or choose another owner.",
 	registry.CodeUnconfirmed:     "A registrar created this identity, and a tenant admin must confirm it first.",

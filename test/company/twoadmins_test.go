@@ -325,7 +325,7 @@ func (s *adminPair) emergency(t *testing.T) {
 	s.command(t, "account move ada-agent --to research", nothing)
 
 	// One admin can lock out another, whose passkey may be stolen.
-	s.admin.change(t, "role set "+address("deputy")+" member")
+	s.admin.change(t, "role set "+address("deputy")+" --none")
 	s.admin.change(t, "identity suspend "+address("deputy"))
 }
 

@@ -16,6 +16,9 @@ func deputyHint(w *Actor) string {
 		if w.last.event.Kind == registry.KindAssignLink {
 			return "a registrar cannot do this for an owner who is an admin; sign as a tenant admin or the tenant's authority"
 		}
+		if kind := w.last.event.Kind; kind == registry.KindSuspend || kind == registry.KindRevoke {
+			return "this identity's roles put it beyond the signer's reach; a tenant admin can first remove an admin's roles with `creto role set NAME --none`; otherwise, sign as the tenant's authority"
+		}
 		return "this identity's roles put it beyond the signer's reach, or the change involves the registrar role; sign as the tenant's authority"
 	case registry.CodeHasKey.String():
 		return "the owner has a signing key; pass its file with --as"
