@@ -36,6 +36,8 @@ type AgentConfig struct {
 	Observe func(payload []byte, r *Result)
 	// Submit, if it is set, sends events in place of Client.Submit. It returns one result for each.
 	Submit func(context.Context, *cretov1.SubmitRequest) ([]*Result, error)
+	// Unnumbered, if it is set, is asked before each event whether that gets the option [Unnumbered].
+	Unnumbered func() bool
 	// Random draws ids and nonces; nil = crypto/rand. Now is the clock of client times, which decide nothing; nil = time.Now.
 	Random io.Reader
 	Now    func() time.Time
@@ -175,6 +177,7 @@ func (a *Agent) draft(kind string, body []byte, opts []EventOption) (*draft, err
 	if _, err := io.ReadFull(a.c.Random, drawn[:]); err != nil {
 		return nil, fmt.Errorf("make %s event: draw id: %w", kind, err)
 	}
+	d.unnumbered = a.c.Unnumbered != nil && a.c.Unnumbered()
 	d.event.ID = eventID(a.c.Now(), [16]byte(drawn[:16]))
 	copy(d.event.Nonce[:], drawn[16:])
 	for _, o := range opts {

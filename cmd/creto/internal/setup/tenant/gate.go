@@ -35,6 +35,9 @@ type draft struct {
 	events []change.Event
 }
 
+// isDrafting implements creto.AgentConfig.Unnumbered. The key never sends a draft's events.
+func (g *keyGate) isDrafting() bool { return g.draft != nil }
+
 // submit implements creto.AgentConfig.Submit.
 func (g *keyGate) submit(ctx context.Context, req *cretov1.SubmitRequest) (results []*creto.Result, _ error) {
 	if g.draft == nil && (!g.twoAdmins || g.declared) {

@@ -132,7 +132,7 @@ func (t *session) connect(ctx context.Context, admin *creto.Client) (err error) 
 	t.gate.send = admin.Submit
 	t.authority, err = creto.NewAgent(creto.AgentConfig{
 		Client: admin, Tenant: t.id, ID: file.ID, Signer: key, LedgerID: nhi.Digest(t.info.GetLedgerId()),
-		Observe: t.noteInstance, Submit: t.gate.submit,
+		Observe: t.noteInstance, Submit: t.gate.submit, Unnumbered: t.gate.isDrafting,
 	})
 	if err != nil {
 		return err
