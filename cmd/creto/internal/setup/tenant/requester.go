@@ -222,7 +222,7 @@ func (r *requester) draftItem(ctx context.Context, d *draft, item *planItem) err
 		return err
 	}
 	if item.removals > 0 {
-		r.gate.exempt = adminkinds.Always
+		r.gate.exempt = adminkinds.ByBody
 		if err := r.markStarted(item); err != nil {
 			return err
 		}

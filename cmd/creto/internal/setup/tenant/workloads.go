@@ -82,7 +82,7 @@ func (t *workloadPlanner) planWorkloads(ctx context.Context) (items []*planItem,
 		if err != nil {
 			return nil, err
 		}
-		item.exempt = adminkinds.Always
+		item.exempt = adminkinds.ByBody // only a person who revokes themselves needs a second admin
 		removals = append(removals, item)
 	}
 	return append(removals, items...), nil
