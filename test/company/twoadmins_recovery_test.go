@@ -24,7 +24,10 @@ func TestRecoveryFileUnderTwoAdmins(t *testing.T) {
 	beforeRule := c.keepBackup(t, c.operator.creto(t, "setup", "creto.yaml", "--yes", "--invite", address("deputy")))
 	c.turnRuleOn(t)
 	start := time.Now()
+	waiting := c.admin.send(t, "retention", "set", "usage=400")
+	c.leave(t, waiting)
 	beforeRotation := c.keepBackup(t, c.operator.creto(t, "setup", "creto.yaml", "--yes"))
+	c.deputy.browser.Post(t, waiting.page+"/reject", nil)
 
 	const (
 		exported = "the authority's key resumes somebody"
@@ -39,6 +42,10 @@ func TestRecoveryFileUnderTwoAdmins(t *testing.T) {
 		c.deputy.awaitMail(t, rotationReason)
 	}, exported, rotated)
 	done.run(t, restored, func(t *testing.T) { c.restoreKeepsRule(t, beforeRotation) }, rotated)
+	done.run(t, "a request that was rejected after the backup", func(t *testing.T) {
+		_, id, _ := strings.Cut(waiting.page, "/requests/")
+		c.deputy.wantRefused(t, c.console("/requests/"+id+"/confirm"), prepare, "the cluster was restored after the first confirmation")
+	}, restored)
 	done.run(t, "a restore of a backup from before the rule", func(t *testing.T) { c.restoreLacksRule(t, beforeRule) }, restored)
 	done.end(t)
 }

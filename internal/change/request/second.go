@@ -51,8 +51,14 @@ func (h handler) awaitSecond(v ledger.View, ev *ledger.Event, at int64, r *Reque
 
 // FirstObstacle returns why the first admin's confirmation no longer counts, or "".
 func (r *Request) FirstObstacle(v ledger.View) string {
-	if r.First != nil && !IsActiveAdmin(v, r.First.Admin) {
+	if r.First == nil {
+		return ""
+	}
+	if !IsActiveAdmin(v, r.First.Admin) {
 		return "the admin who confirmed it first is suspended, or is no longer a tenant admin"
+	}
+	if restore, ok := ledger.LastRestore(v); ok && restore.Index > r.First.Index {
+		return "the cluster was restored after the first confirmation, so a later rejection may be lost"
 	}
 	return ""
 }
