@@ -20,12 +20,16 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
+const maxUnfoldedSteps = 10
+
 // requestReview is what the page shows of a waiting request.
 type requestReview struct {
 	*changereview.Review
 	Listed      []requestStep
 	Comparisons []comparison
-	firstAdmin  string // in whose name the events are recorded, if that is not the reader
+	// ShowValues unfolds the steps of a short request for two admins, whatever its summary leaves out.
+	ShowValues bool
+	firstAdmin string // in whose name the events are recorded, if that is not the reader
 }
 
 // Author returns the subject of the control record's phrases.
@@ -65,6 +69,7 @@ func (c requestPages) show(r *request) error {
 			by := c.reviewer(r, cr.author(r.Human))
 			data.NeedsCode = cr.plan.Code != "" && cr.First == nil
 			data.NeedsSecond = cr.First == nil && changereview.NeedsSecond(r.Context(), state, cr.plan.Events, by)
+			data.Review.ShowValues = (data.NeedsSecond || cr.First != nil) && len(cr.plan.Events) <= maxUnfoldedSteps
 			data.Secret = c.secretOf(r, cr.ID)
 			if by.Admin != r.Human {
 				data.Review.firstAdmin = cmp.Or(cr.FirstAdmin, cr.Sender)

@@ -178,6 +178,7 @@ func (s *adminPair) commands(t *testing.T) {
 	s.admin.write(t, "weakened/policy/soft.cedar", original)
 	s.command(t, "policy publish --prune --dir weakened/policy", nothing)
 
+	s.people["eve"].signIn(t)
 	s.command(t, "approver away "+address("ben")+" --substitute "+address("eve")+" --until 1h", nothing, "with the substitute")
 }
 
@@ -305,7 +306,7 @@ func (s *adminPair) eraseLeaver(t *testing.T) {
 	s.admin.change(t, "retention hold --reason case-17", "Place the legal hold")
 	s.admin.wantText(t, path, "legal hold")
 	hold := find(t, s.admin.creto(t, "retention", "show"), `(\w{26}).*case-17`)
-	s.command(t, "retention release "+hold, nothing, "Lift the legal hold")
+	s.command(t, "retention release "+hold, nothing, "Lift the legal hold", "case-17")
 	s.command(t, "retention set usage=400", nothing, "usage for 400 days")
 
 	page, _ := s.submit(t, path+"/erase", url.Values{})

@@ -13,7 +13,6 @@ var objects = map[string]string{
 	"admin.role.set":          " of {ID} to {Roles:none}",
 	"approver.invite":         " for {Human}",
 	"approver.passkey.revoke": " of {Human}",
-	"approver.set":            " of {Human}",
 	"book.activate":           " {ID}",
 	"book.mark":               " {ID}",
 	"book.propose":            " {ID}",

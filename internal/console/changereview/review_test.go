@@ -109,10 +109,13 @@ func TestTheSummaryNamesWhatASecondAdminDecides(t *testing.T) {
 	w := newTenant(t, level.Supported)
 	w.commit(w.limit("treasury", 5), w.event(meterkind.Raise,
 		meterkind.RaiseBody{Account: idOf("treasury"), Meter: "calls", Period: meterkind.Day, By: 2, Reason: "launch", Until: w.Now + int64(time.Hour)}))
+	contact, digest := approvalapi.NewAddendum([]byte(`{"email":"b\u0435n@example.com"}`))
 	for want, e := range map[string]change.Event{
 		"Raise the limit of treasury from 5 calls to 6 calls a day; end its temporary raise of 2 calls": w.limit("treasury", 6),
 		"Rename the team treasury to funds": w.event(meterkind.RenameAccount, meterkind.RenameAccountBody{Account: idOf("treasury")}, names.NewAddendum("funds")),
-		"Set the roles of groups: none":     w.event(access.GroupRoles, access.GroupRolesBody{}),
+		`Set the groups and contact details of ada: in oncall; mail goes to "b\u0435n@example.com"`: w.event(oversight.SetApprover,
+			oversight.ApproverBody{Human: idOf("ada"), Groups: []string{"oncall"}, Contact: digest}, contact),
+		"Set the roles of groups: none": w.event(access.GroupRoles, access.GroupRolesBody{}),
 		"Set the roles of groups: audit has auditor; fin has finance": w.event(access.GroupRoles, access.GroupRolesBody{Groups: []access.GroupRole{
 			{Group: "audit", Roles: []roles.Role{roles.Auditor}}, {Group: "fin", Roles: []roles.Role{roles.Finance}},
 		}}),

@@ -2,8 +2,10 @@ package changereview
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -58,6 +60,12 @@ func (d *describer) sentence(it *item) string {
 		}
 	case *oversight.InviteBody:
 		return it.action + " for " + d.name(b.Human) + mailClause(it.event)
+	case *oversight.ApproverBody:
+		return it.action + " of " + d.name(b.Human) + ": " + contactText(it.event, b)
+	case *ledger.HoldBody:
+		if reason := d.holdReason(b.ID); reason != "" && it.Kind == ledger.KindHoldRelease {
+			return it.action + " " + d.name(b.ID) + ": " + quoted(reason)
+		}
 	case *ledger.RetentionBody:
 		var periods []string
 		for _, c := range b.Classes {
@@ -98,6 +106,32 @@ func (d *describer) agentSentence(it *item) string {
 		text += ", with " + someOf(limits, len(limits))
 	}
 	return text
+}
+
+// contactText shows whole addresses, and escapes letters that could pass for others.
+func contactText(e *event, b *oversight.ApproverBody) string {
+	var contact oversight.Contact
+	for _, a := range e.Addenda {
+		if nhi.AddendumDigest(a) == b.Contact {
+			_ = json.Unmarshal(a.Data, &contact) // nothing is sent to a malformed one
+		}
+	}
+	groups := make([]string, len(b.Groups))
+	for i, group := range b.Groups {
+		groups[i] = quoted(group)
+	}
+	text := either(len(groups) == 0, "no group", "in "+strings.Join(groups, ", "))
+	text += either(contact.Email == "", "; no e-mail address", "; mail goes to "+strconv.QuoteToASCII(contact.Email))
+	return text + either(contact.SlackUser == "", "", "; Slack member "+strconv.QuoteToASCII(contact.SlackUser))
+}
+
+func (d *describer) holdReason(hold nhi.ID) (reason string) {
+	for _, index := range ledger.IndexesOfKind(d.state.View, ledger.KindHoldSet, 0, math.MaxInt) {
+		if e := logged(d.state, index); e != nil && e.body.(*ledger.HoldBody).ID == hold {
+			reason = e.body.(*ledger.HoldBody).Reason
+		}
+	}
+	return reason
 }
 
 // value formats a field of a body for a sentence. It is empty if the field is not set.
