@@ -47,6 +47,9 @@ Erasure runs in the background; see creto erase status.`,
 			if isCustomerAccount(c.Context(), env, id) {
 				return eraseCustomer(c.Context(), env, id)
 			}
+			if account := accountOfCustomer(c.Context(), env, id); !account.IsZero() {
+				env.Infof("The customer's account keeps its own name. To erase that too, run `creto erase subject %s`.", account)
+			}
 			return erase(c.Context(), env, ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: id})
 		},
 	}

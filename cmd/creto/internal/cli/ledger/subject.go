@@ -82,14 +82,20 @@ func findSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, err
 }
 
 // paysForOneOf reports whether one of the accounts is known to be a billing customer's own.
-func paysForOneOf(ctx context.Context, env *cmdenv.Env, customer nhi.ID, accounts []names.Entry) (found bool) {
+func paysForOneOf(ctx context.Context, env *cmdenv.Env, customer nhi.ID, accounts []names.Entry) bool {
 	if len(accounts) == 0 {
 		return false
 	}
-	_ = env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error { // a failure makes the name ambiguous
+	own := accountOfCustomer(ctx, env, customer) // a failure makes the name ambiguous
+	return slices.ContainsFunc(accounts, func(e names.Entry) bool { return e.ID == own })
+}
+
+// accountOfCustomer is zero for an ID that is no billing customer's, or that the caller cannot read.
+func accountOfCustomer(ctx context.Context, env *cmdenv.Env, customer nhi.ID) (account nhi.ID) {
+	_ = env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error {
 		r, err := cretov1.NewCustomerServiceClient(client).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: tenant, Id: customer[:]})
-		found = slices.ContainsFunc(accounts, func(e names.Entry) bool { return e.ID == names.ToID(r.GetCustomer().GetAccount()) })
+		account = names.ToID(r.GetCustomer().GetAccount())
 		return err
 	})
-	return found
+	return account
 }
