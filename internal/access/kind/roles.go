@@ -48,6 +48,11 @@ func (b *GroupRolesBody) Of(groups []string) (granted roles.Set) {
 	return granted
 }
 
+// Within reports whether b gives no group a role that it lacks in old.
+func (b *GroupRolesBody) Within(old *GroupRolesBody) bool {
+	return !slices.ContainsFunc(b.Groups, func(g GroupRole) bool { return roles.SetOf(g.Roles...)&^old.Of([]string{g.Group}) != 0 })
+}
+
 // Check implements Body.
 func (b *GroupRolesBody) Check() error {
 	if len(b.Groups) > MaxRoleGroups {

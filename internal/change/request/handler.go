@@ -3,6 +3,7 @@ package request
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -97,10 +98,16 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	return closeRequest(v, at.Time, decoded.(*CloseBody))
 }
 
-// setSettings is not for one admin, because a passkey signs whatever a node asks for.
+// OnlyRemovesProposers reports whether b allows nothing that old does not, and forbids no admin's request.
+func (b *SettingsBody) OnlyRemovesProposers(old *SettingsBody) bool {
+	return b.Enabled && old.Enabled && !slices.ContainsFunc(b.Proposers, func(id nhi.ID) bool { return !slices.Contains(old.Proposers, id) })
+}
+
+// setSettings lets one admin add nobody, because a passkey signs whatever a node asks for.
 func setSettings(v ledger.View, ev *ledger.Event, b *SettingsBody) ledger.Decision {
 	byAuthority := ev.Signer != nil && !ev.SignerSystem && ev.Signer.Type == registry.Authority
-	if !byAuthority && !ledger.ByTwoAdmins(v, ev) {
+	removes := ledger.TwoAdmins(v) && ledger.ByTenantAdmin(v, ev) && b.OnlyRemovesProposers(Settings(v))
+	if !byAuthority && !ledger.ByTwoAdmins(v, ev) && !removes {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only the tenant's authority can allow change requests or name proposers")
 	}
 	for _, id := range b.Proposers {

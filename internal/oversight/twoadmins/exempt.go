@@ -7,6 +7,7 @@ import (
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
@@ -27,6 +28,10 @@ func isExempt(v ledger.View, ev *ledger.Event) bool {
 	switch ev.Kind {
 	case ledger.KindRoleSet:
 		return onlyRemovesRoles(v, bodyOf[ledger.RoleSetBody](ev))
+	case access.GroupRoles:
+		return bodyOf[access.GroupRolesBody](ev).Within(signin.GroupRoles(v))
+	case request.KindSettings:
+		return bodyOf[request.SettingsBody](ev).OnlyRemovesProposers(request.Settings(v))
 	case access.Rules:
 		return onlyChangesBudgets(v, bodyOf[access.RulesBody](ev))
 	case kind.SetTeam:

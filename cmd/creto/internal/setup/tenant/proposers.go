@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -48,18 +49,23 @@ func (t *requestPlanner) planRequests(ctx context.Context) ([]*planItem, error) 
 	if err != nil {
 		return nil, err
 	}
-	item := &planItem{name: "change requests", key: "proposers", file: requestsText(now), read: func(ctx context.Context) (string, error) {
-		settings, err := request.FetchSettings(ctx, t.conn, t.id)
-		return requestsText(settings), err
+	var stored *request.SettingsBody
+	item := &planItem{name: "change requests", key: "proposers", file: requestsText(now), read: func(ctx context.Context) (_ string, err error) {
+		stored, err = request.FetchSettings(ctx, t.conn, t.id)
+		return requestsText(stored), err
 	}}
-	if slices.ContainsFunc(workloads, func(name string) bool {
+	addsWorkloads := slices.ContainsFunc(workloads, func(name string) bool {
 		_, isNew := t.newWorkloads[name]
 		return isNew
-	}) {
+	})
+	if addsWorkloads {
 		item.file += ", and new workloads"
 	}
 	if err := item.refresh(ctx); err != nil {
 		return nil, fmt.Errorf("read the settings of change requests: %w", err)
+	}
+	if !addsWorkloads && now.OnlyRemovesProposers(stored) {
+		item.exempt = adminkinds.ByBody
 	}
 	if item.cluster != item.file {
 		item.add(func(ctx context.Context) error {

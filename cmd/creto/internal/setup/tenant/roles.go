@@ -8,6 +8,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -31,7 +32,13 @@ type rolePlanner struct {
 // planRoles leaves the cluster's mapping alone until the file has had one.
 func (t *rolePlanner) planRoles(ctx context.Context) ([]*planItem, error) {
 	want := t.File.GroupRoles()
-	item := &planItem{name: "roles of groups", key: "roles", file: groupRolesText(want), read: t.readGroupRoles}
+	var stored *access.GroupRolesBody
+	item := &planItem{name: "roles of groups", key: "roles", file: groupRolesText(want), read: func(ctx context.Context) (_ string, err error) {
+		if stored, err = t.readGroupRoles(ctx); err != nil {
+			return "", err
+		}
+		return groupRolesText(stored), nil
+	}}
 	if last := t.state.Applied[item.name]; item.file == "" && last.File == "" && !last.Started && !t.restored {
 		return nil, nil
 	}
@@ -45,6 +52,9 @@ func (t *rolePlanner) planRoles(ctx context.Context) ([]*planItem, error) {
 	if item.cluster == item.file {
 		return []*planItem{item}, nil
 	}
+	if want.Within(stored) {
+		item.exempt = adminkinds.ByBody
+	}
 	body, err := access.Encode(want)
 	if err != nil {
 		return nil, err
@@ -55,14 +65,14 @@ func (t *rolePlanner) planRoles(ctx context.Context) ([]*planItem, error) {
 	return []*planItem{item}, nil
 }
 
-func (t *rolePlanner) readGroupRoles(ctx context.Context) (string, error) {
+func (t *rolePlanner) readGroupRoles(ctx context.Context) (*access.GroupRolesBody, error) {
 	r, err := cretov1.NewSignInServiceClient(t.conn).GetSignInRules(ctx, &cretov1.GetSignInRulesRequest{Tenant: t.id[:]})
 	if err != nil || len(r.GetGroupRoles()) == 0 {
-		return "", err
+		return new(access.GroupRolesBody), err
 	}
 	b, err := access.Decode(access.GroupRoles, r.GetGroupRoles())
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	return groupRolesText(b.(*access.GroupRolesBody)), nil
+	return b.(*access.GroupRolesBody), nil
 }

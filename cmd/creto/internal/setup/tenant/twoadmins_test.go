@@ -83,10 +83,16 @@ func (r *ruleRig) watchKey(p *Plan) {
 	if send == nil { // the tenant is new
 		return
 	}
+	var last uint64
 	p.session.gate.send = func(ctx context.Context, req *cretov1.SubmitRequest) ([]*creto.Result, error) {
 		for _, envelope := range req.GetEnvelopes() {
 			for _, payload := range envelope.GetPayloads() {
-				r.judge(orPanic(nhi.DecodeEvent(payload)))
+				event := orPanic(nhi.DecodeEvent(payload))
+				if last != 0 && event.Seq.N > last+1 {
+					r.Errorf("got %s with the number %d after %d, which an audit reports as a gap", event.Kind, event.Seq.N, last)
+				}
+				last = event.Seq.N
+				r.judge(event)
 			}
 		}
 		return send(ctx, req)
@@ -378,6 +384,21 @@ func TestReplacedWorkloadUnderTwoAdmins(t *testing.T) {
 	r.apply("set the starter", "create the workload ci")
 	r.confirmSecond()
 	r.wantMatch()
+}
+
+func TestRemovedAccessWaitsForNobody(t *testing.T) {
+	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "roles: {auditor: [audit], investigator: [secops]}\nproposers: [bob, cleo]\n").turnOn()
+	r.token = ""
+	r.edit(", investigator: [secops]", "")
+	r.edit("[bob, cleo]\n", "[bob]\n")
+	r.apply("set the roles of groups: audit has auditor", "allow change requests; proposers: bob")
+	r.wantMatch()
+
+	r.edit("auditor: [audit]", "finance: [audit]")
+	r.edit("proposers: [bob]", "proposers: [cleo]")
+	r.apply()
+	r.wantPrinted("incomplete:   set the roles of groups: audit has finance")
+	r.wantPrinted("incomplete:   allow change requests; proposers: cleo")
 }
 
 func TestRenamesUnderTwoAdmins(t *testing.T) {
