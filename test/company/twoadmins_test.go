@@ -178,8 +178,7 @@ func (s *adminPair) commands(t *testing.T) {
 	s.admin.write(t, "weakened/policy/soft.cedar", original)
 	s.command(t, "policy publish --prune --dir weakened/policy", nothing)
 
-	s.people["eve"].signIn(t)
-	s.command(t, "approver away "+address("ben")+" --substitute "+address("eve")+" --until 1h", nothing, "with the substitute")
+	s.command(t, "approver away "+address("mia")+" --substitute "+address("eve")+" --until 1h", nothing, "with the substitute")
 }
 
 // teamForm returns the address and the form of a team, with one field changed.
