@@ -318,7 +318,8 @@ func checkRightsTable(t *testing.T, optedIn bool) {
 					t.Fatalf("%s: %v", k.Name, err)
 				}
 				r := w.sign(s.Identity, s.link, k.Name, raw)
-				refused := r.Outcome == verify.OutcomeUnauthorized || r.Outcome == verify.OutcomeNotFound && slices.Contains(hiddenKinds, k.Name)
+				refused := r.Outcome == verify.OutcomeUnauthorized || needsTwoAdmins(r) ||
+					r.Outcome == verify.OutcomeNotFound && slices.Contains(hiddenKinds, k.Name)
 				if r.State != ledger.Sequenced || r.Outcome == verify.OutcomeInvalid || refused == allowed {
 					wrong[describe(r)] += fmt.Sprintf(" %s:%s", s.Type, s.role)
 				}

@@ -217,6 +217,18 @@ func TestOneAdminCanMakeOnlyUnprotectedChanges(t *testing.T) {
 			return &approval.StopBody{Agent: a.bot.ID, Resume: resume}
 		})
 	}
+	groupRoles := func(group string, held ...roles.Role) func(*adminPair) []change.Event {
+		return one(access.GroupRoles, func(a *adminPair) any {
+			a.admin(access.GroupRoles, &access.GroupRolesBody{Groups: []access.GroupRole{{Group: "audit", Roles: []roles.Role{roles.Auditor, roles.Finance}}}})
+			return &access.GroupRolesBody{Groups: []access.GroupRole{{Group: group, Roles: held}}}
+		})
+	}
+	noProposers := func(enabled bool) func(*adminPair) []change.Event {
+		return one(request.KindSettings, func(a *adminPair) any {
+			a.admin(request.KindSettings, &request.SettingsBody{Enabled: true, Proposers: []nhi.ID{a.bot.ID}})
+			return &request.SettingsBody{Enabled: enabled}
+		})
+	}
 	hold := &ledger.HoldBody{ID: ledgertest.ID("case")}
 	supervised := agents.SupervisedActions()
 
@@ -225,6 +237,8 @@ func TestOneAdminCanMakeOnlyUnprotectedChanges(t *testing.T) {
 		"a suspension":       one(registry.KindSuspend, func(a *adminPair) any { return &registry.StatusBody{ID: a.member.id} }),
 		"a legal hold":       one(ledger.KindHoldSet, func(*adminPair) any { return hold }),
 		"fewer roles":        setRoles(roles.Member),
+		"fewer group roles":  groupRoles("audit", roles.Auditor),
+		"fewer proposers":    noProposers(true),
 		"fewer approvers":    team("enforce", false, "a"),
 		"a member's passkey": one(approval.RevokePasskey, func(a *adminPair) any { return a.passkeyOf(a.member) }),
 		"a supervised agent": func(a *adminPair) []change.Event { return a.agentWithCredentials(a.team, supervised) },
@@ -244,6 +258,9 @@ func TestOneAdminCanMakeOnlyUnprotectedChanges(t *testing.T) {
 		"another approver":   team("enforce", false, "a", "c"),
 		"own logins":         team("enforce", true, "a", "b"),
 		"a new admin":        setRoles(roles.TenantAdmin),
+		"a group's new role": groupRoles("audit", roles.Investigator),
+		"another group":      groupRoles("all", roles.Auditor),
+		"no more requests":   noProposers(false),
 		"a sign-in rule":     one(access.Rules, func(a *adminPair) any { return rules(a, 5) }),
 		"a new team":         one(approval.SetTeam, func(a *adminPair) any { return &approval.TeamBody{Account: a.org, Supervision: "enforce"} }),
 		"a move":             one(meterkind.MoveAccount, func(a *adminPair) any { return meterkind.MoveAccountBody{Account: a.team, Parent: a.Tenant} }),
