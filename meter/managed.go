@@ -40,6 +40,17 @@ func RemoveUnchangedQuota(v ledger.View, b *kind.QuotaBody) []ledger.Write {
 	return removeQuota(v, b).Writes
 }
 
+// KeepRaises returns the writes that give the quota of b the raises that it had in an earlier view.
+func KeepRaises(v, before ledger.View, b *kind.QuotaBody) []ledger.Write {
+	old, i, missing := quotaAt(before, b.Account, b.Meter, b.Period)
+	qs, j, removed := quotaAt(v, b.Account, b.Meter, b.Period)
+	if missing != nil || removed != nil || len(old[i].Raises) == 0 || old[i].limitAt(0)-old[i].Limit > kind.MaxAmount-qs[j].Limit {
+		return nil
+	}
+	qs[j].Raises = old[i].Raises
+	return []ledger.Write{{Table: TableQuota, Key: quotaKey(b.Account, b.Meter), Value: quotaRow(qs)}}
+}
+
 // MoveOpenAccount returns the writes that put an account under a parent. It refuses to move an account
 // out of a closed one, which would let it spend again.
 func MoveOpenAccount(v ledger.View, account, parent nhi.ID) ([]ledger.Write, *Refusal) {

@@ -188,4 +188,6 @@ const (
 
 	TwoAdmins = V8 // a tenant can require two admins for a protected change
 	OneVote   = V8 // the ledger knows who saw an invitation's link, and a workload's new owner cannot approve earlier requests
+
+	KeptRaises = V8 // a new member budget keeps a person's temporary raises
 )

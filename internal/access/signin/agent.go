@@ -6,6 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -65,6 +66,7 @@ func (h handler) followRule(v ledger.View, ev *ledger.Event, at ledger.Stamp, p 
 		d.Bump |= ledger.BumpEntities
 	}
 	budgets := Rules(v).BudgetsOf(rule.Group)
+	before := meter.Ahead(v, slices.Clone(d.Writes)) // a move has ended the raises
 	for _, old := range p.Budgets {
 		if !slices.Contains(budgets, old) {
 			d.Writes = append(d.Writes, meter.RemoveUnchangedQuota(meter.Ahead(v, d.Writes), old.Quota(p.Account))...)
@@ -76,6 +78,9 @@ func (h handler) followRule(v ledger.View, ev *ledger.Event, at ledger.Stamp, p 
 			return refused
 		}
 		d.Writes = append(d.Writes, added...)
+		if len(added) > 0 && v.Active() >= level.KeptRaises {
+			d.Writes = append(d.Writes, meter.KeepRaises(meter.Ahead(v, d.Writes), before, budget.Quota(p.Account))...)
+		}
 	}
 	p.Budgets = budgets
 	return nil

@@ -192,6 +192,22 @@ func TestChangesOfGroupsAndRules(t *testing.T) {
 	w.Want(verify.OutcomeUnauthorized, w.byNode(w.tokenBody()))
 }
 
+func TestNewMemberBudgetKeepsARaise(t *testing.T) {
+	for active, want := range map[uint32]uint64{level.KeptRaises - 1: 70, level.KeptRaises: 570} {
+		w := newWorldAt(t, active)
+		w.administer(meterkind.Raise, meterkind.RaiseBody{
+			Account: account, Meter: "cost_usd", Period: meterkind.Total, By: 500, Until: w.Now + int64(time.Hour), Reason: "launch",
+		})
+		w.administer(kind.Rules, rules(70))
+		w.issue(nil)
+		w.want(roles.SetOf(roles.Member), engineering, want)
+
+		w.Accepted(w.person("research"))
+		w.issue(nil)
+		w.want(roles.SetOf(roles.Auditor), research, 200)
+	}
+}
+
 func TestAdministratorsChangesStay(t *testing.T) {
 	w := newWorld(t)
 	w.administer(meterkind.Set, budget(500).Quota(account))
