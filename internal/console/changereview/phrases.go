@@ -65,7 +65,6 @@ var objects = map[string]string{
 	"token.create":            " for {Agent}",
 	"token.revoke":            " {Token}",
 	"usage.reverse":           " of event {Index}",
-	"workload.bind":           " {Name} to the agent {Agent}",
 	"workload.starters":       ": {Name}",
 	"workload.unbind":         " {Name}",
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -66,6 +67,8 @@ func (d *describer) sentence(it *item) string {
 		if reason := d.holdReason(b.ID); reason != "" && it.Kind == ledger.KindHoldRelease {
 			return it.action + " " + d.name(b.ID) + ": " + quoted(reason)
 		}
+	case *workload.BindBody:
+		return it.action + " " + quoted(b.Name) + " to the agent " + d.name(b.Agent) + ", for jobs with " + claimsText(b.Selector)
 	case *ledger.RetentionBody:
 		var periods []string
 		for _, c := range b.Classes {
@@ -106,6 +109,17 @@ func (d *describer) agentSentence(it *item) string {
 		text += ", with " + someOf(limits, len(limits))
 	}
 	return text
+}
+
+func claimsText(s workload.Selector) string {
+	var claims []string
+	if s.Subject != "" {
+		claims = append(claims, "sub="+quoted(s.Subject))
+	}
+	for _, c := range s.Claims {
+		claims = append(claims, quoted(c.Name)+"="+quoted(c.Value))
+	}
+	return strings.Join(claims, ", ")
 }
 
 // contactText shows whole addresses, and escapes letters that could pass for others.
