@@ -32,7 +32,8 @@ Payments: pending collections stop. Repeat later Stripe links, credit notes, voi
   payments. Then "creto invoice collect NUMBER" finds an earlier charge instead of repeating it.
 Spend: budgets lack what was spent after the backup. Compare with the providers' bills, then:
     creto inference calls --unresolved  list calls for "creto inference resolve"
-    creto usage add cost_usd=AMOUNT --account ACCOUNT --as ADMIN  record the rest, such as 0.38USD`
+    creto usage add cost_usd=AMOUNT --account ACCOUNT --as KEY  record the rest, such as 0.38USD
+  KEY is the key file of the tenant's authority or of an admin. A passkey cannot confirm usage.`
 
 	adviceStopped = `Agents are stopped. When a tenant's checks are done, run: creto kill-switch clear --all`
 
