@@ -65,9 +65,11 @@ type Account struct {
 func (s *Service) HoldSecondAccount(ctx context.Context, tenant nhi.ID, a Account, record func()) error {
 	var addresses []string
 	err := s.cfg.Read(ctx, tenant, func(state State) error {
-		human, linked := approver.Find(state.View, approver.BySubject, a.Subject)
-		switch {
-		case !linked || state.Active() < level.OneVote:
+		if state.Active() < level.OneVote {
+			return nil
+		}
+		switch human, linked := approver.Find(state.View, approver.BySubject, a.Subject); {
+		case !linked:
 		case approver.Movable(state.View, human):
 			return heldRefusal(human, approver.Get(state.View, human).HeldFor)
 		default:

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
@@ -27,6 +28,9 @@ func newLevel4Server(t testing.TB, read *[]nhi.ID, tokens ...string) *Server {
 		*read = append(*read, tenant)
 		return fn(State{View: level4{}})
 	}
+	cfg.Access = accessapi.New(accessapi.Config{Read: func(_ context.Context, _ nhi.ID, fn func(accessapi.State) error) error {
+		return fn(accessapi.State{View: level4{}})
+	}})
 	for i, token := range tokens {
 		cfg.Providers[nhi.ID{byte(i + 1)}] = Provider{Token: func() (string, error) { return token, nil }}
 	}

@@ -52,6 +52,7 @@ var protectedPhrases = map[string]string{
 	kind.Join:                     "recorded whether SUBJECT and another identity are one person",
 	"identity.register":           "registered SUBJECT",
 	"identity.resume":             "resumed SUBJECT",
+	"identity.revoke":             "revoked SUBJECT",
 	"identity.rotate":             "replaced the key of SUBJECT",
 	kind.Stop:                     "changed the kill switch of SUBJECT",
 	kind.Publish:                  "published a policy",

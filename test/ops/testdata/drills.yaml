@@ -156,6 +156,9 @@ runbooks:
     - test/ops.TestAlertDrills
     - cmd/creto/node.TestFault23BlockedLogHoldsUpNothing
     - consensus.TestFault23BlockedLogSink
+  lost-passkey.md:
+    - test/company.TestTwoAdmins
+    - cmd/creto/internal/setup/tenant.TestEmergency
   lost-passphrase.md:
     - test/deploy.TestDeployGuide # replaces a provider's key; no test moves to a new cluster
   lost-quorum.md:

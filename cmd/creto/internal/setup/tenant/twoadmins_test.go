@@ -46,7 +46,6 @@ type ruleRig struct {
 var confirmLine = regexp.MustCompile(`^Confirm with your passkey and the code (\w+): .*(/requests/\d+)$`)
 
 func newRuleRig(t *testing.T, teams, more string) *ruleRig {
-	lane.Integration(t)
 	r := &ruleRig{tenantRig: newTenantRig(t)}
 	r.ada, r.bob, r.cleo = r.person("ada", "engineering"), r.person("bob", "engineering"), r.person("cleo", "engineering")
 	r.answer = func(page, code string) {
@@ -171,6 +170,7 @@ func (r *ruleRig) wantMarked(mark string, marked, others []string) {
 }
 
 func TestTwoAdminsFromDayOne(t *testing.T) {
+	lane.Integration(t)
 	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "")
 	step := func(name string, fn func(*testing.T)) {
 		if !t.Run(name, func(t *testing.T) { r.T = t; fn(t) }) {
@@ -300,6 +300,7 @@ func testWorkload(name, more string) string {
 }
 
 func TestEveryKindOfItemUnderTwoAdmins(t *testing.T) {
+	lane.Integration(t)
 	r := newRuleRig(t, fmt.Sprintf(`
   {name: eng, group: engineering, budget: 5000USD/month, member_budget: 50USD/month, supervision: enforce, sandboxes: [coder], workloads: [%s, %s]},
   {name: sales, group: sales, budget: 100USD/month, supervision: record, other_programs: true, workloads: [%s]},
@@ -375,6 +376,7 @@ func TestEveryKindOfItemUnderTwoAdmins(t *testing.T) {
 }
 
 func TestReplacedWorkloadUnderTwoAdmins(t *testing.T) {
+	lane.Integration(t)
 	r := newRuleRig(t, "{name: eng, group: eng, budget: 10USD/month, workloads: ["+testWorkload("ci", "")+"]}", "").turnOn()
 	orPanic(0, r.reader().submit(t.Context(), workload.KindUnbind, &workload.UnbindBody{Name: "ci"}))
 	r.edit("owner: ada", "owner: bob")
@@ -387,6 +389,7 @@ func TestReplacedWorkloadUnderTwoAdmins(t *testing.T) {
 }
 
 func TestRemovedAccessWaitsForNobody(t *testing.T) {
+	lane.Integration(t)
 	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "roles: {auditor: [audit], investigator: [secops]}\nproposers: [bob, cleo]\n").turnOn()
 	r.token = ""
 	r.edit(", investigator: [secops]", "")
@@ -402,6 +405,7 @@ func TestRemovedAccessWaitsForNobody(t *testing.T) {
 }
 
 func TestRenamesUnderTwoAdmins(t *testing.T) {
+	lane.Integration(t)
 	r := newRuleRig(t, "{name: lab, group: lab, budget: 10USD/month}", "").turnOn()
 	rename := func(from, to string) {
 		t.Helper()
@@ -426,6 +430,7 @@ func TestRenamesUnderTwoAdmins(t *testing.T) {
 }
 
 func TestFileWinsAfterRestoreUnderTwoAdmins(t *testing.T) {
+	lane.Integration(t)
 	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "").turnOn()
 	r.wantMatch()
 	read := r.reader()
@@ -459,6 +464,7 @@ func TestFileWinsAfterRestoreUnderTwoAdmins(t *testing.T) {
 }
 
 func TestEmergency(t *testing.T) {
+	lane.Integration(t)
 	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "").turnOn()
 	r.token = ""
 	wantDeclared := func(want ...string) {
@@ -502,6 +508,7 @@ func TestEmergency(t *testing.T) {
 }
 
 func TestExceptionOutsideAPlan(t *testing.T) {
+	lane.Integration(t)
 	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "")
 	admin, authority := orPanic(creto.Dial(t.Context(), r.cfg.Cluster)), r.reader().authority
 	defer admin.Close()
@@ -529,6 +536,7 @@ func TestExceptionOutsideAPlan(t *testing.T) {
 }
 
 func TestPartlyMadeRequest(t *testing.T) {
+	lane.Integration(t)
 	sent := &sentRequest{Events: 4, Restore: "new", Items: []requestedItem{
 		{"made", lastApplied{File: "b"}, 0, 1}, {"begun", lastApplied{File: "b"}, 1, 3}, {"not begun", lastApplied{File: "b"}, 3, 4},
 	}}
