@@ -21,7 +21,8 @@ type Allowance struct {
 
 // AllowancesOf returns the allowances of a customer's subscriptions that overlap [from, to). They
 // are in the order in which usage draws on them: unlimited ones first, and then those of the oldest
-// subscription. loc is the customer's zone.
+// subscription. A period that is still in its trial at to also has its limited ones, which would
+// otherwise apply by calendar month. loc is the customer's zone.
 func AllowancesOf(v ledger.View, loc *time.Location, subscriptions []nhi.ID, from, to int64) (list []Allowance) {
 	starts := make(map[nhi.ID]int64)
 	for _, id := range subscriptions {
@@ -39,7 +40,7 @@ func AllowancesOf(v ledger.View, loc *time.Location, subscriptions []nhi.ID, fro
 			list, at = append(list, periodAllowances(v, loc, id, p.Start, p.End)...), p.End
 		}
 	}
-	list = slices.DeleteFunc(list, func(a Allowance) bool { return a.To <= from || a.From >= to })
+	list = slices.DeleteFunc(list, func(a Allowance) bool { return a.To <= from || a.Unlimited && a.From >= to })
 	rank := map[bool]int{true: 0, false: 1}
 	slices.SortStableFunc(list, func(a, b Allowance) int {
 		return cmp.Or(cmp.Compare(rank[a.Unlimited], rank[b.Unlimited]), cmp.Compare(starts[a.Subscription], starts[b.Subscription]),
