@@ -564,3 +564,50 @@ func TestTrialThatChangesAfterAnInvoiceIsReported(t *testing.T) {
 		}
 	})
 }
+
+// The period from 15 January has 12 days after its trial. They cost 12 EUR, and include 39 tokens.
+func TestUnitsAfterATrialCoverNoEarlierMonth(t *testing.T) {
+	inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
+		w := newWorld(t)
+		who := w.addCustomer("acme")
+		w.goToDay(time.January, 10)
+		w.use(who, "tokens", 90)
+		w.goToDay(time.January, 15)
+		w.do(kind.SubscriptionSet, kind.SubscriptionBody{
+			ID: ledgertest.ID("first"), Customer: who, Plan: "pro", Change: kind.ChangeNow, TrialEnd: day(time.February, 3),
+		})
+		w.goToDay(time.February, 2)
+		w.wantNet(who, "2026-01", "16.50", form)
+		w.goToDay(time.February, 12)
+		w.use(who, "tokens", 90)
+		w.goToDay(time.March, 2)
+		w.wantNet(who, "2026-02", "33.55", form)
+	})
+}
+
+func TestOverageThatOutlastsAReversalIsReported(t *testing.T) {
+	for _, february := range []uint64{0, 20} {
+		w := newWorld(t)
+		who := w.addCustomer("acme")
+		w.do(kind.FundOpen, kind.FundBody{
+			ID: ledgertest.ID("fund"), Customer: who, Name: "credit", Type: kind.Prepaid, Amount: 300, Start: day(time.January, 1), End: day(time.December, 1),
+		})
+		tokens := w.use(who, "tokens", 60)
+		w.goToDay(time.February, 2)
+		w.bill(who, "2026-01")
+		w.use(who, "tokens", february+1)
+		if february == 0 {
+			w.reverse(tokens, "counted twice")
+		}
+		w.goToDay(time.March, 2)
+		_, warnings := w.bill(who, "2026-02")
+		if february > 0 {
+			w.reverse(tokens, "counted twice")
+			w.goToDay(time.April, 2)
+			_, warnings = w.bill(who, "2026-03")
+		}
+		if got := strings.Contains(warnings, "returns 3 EUR to the contract credit, for usage from now on; the 1.05 EUR of overage"); got != (february > 0) {
+			t.Errorf("with %d tokens of overage: got the warnings %q", february, warnings)
+		}
+	}
+}

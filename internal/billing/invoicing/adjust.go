@@ -277,6 +277,7 @@ func (s *Service) warnUnreturned(inv *invoice.Invoice) {
 		if left := price.MustParse(f.Amount).Sub(price.MustParse(f.Price)); left.Sign() > 0 {
 			s.warn(ExcessAdjustment, "%s exceeds this invoice by %s %s before tax", f.Name, left, inv.Currency)
 		}
+		s.warnOverageStays(inv, f)
 		for _, r := range f.Adjusts.Lapsed(inv.Terms.Funds) {
 			if drawn := r.Spent.Add(r.Rolled).Neg(); drawn.Sign() > 0 {
 				s.warn(Notice, "not in the total: %q would have drawn %s %s from wallet or contract %s, in a term that is already settled", f.Name, drawn, inv.Currency, r.Fund)
@@ -284,6 +285,20 @@ func (s *Service) warnUnreturned(inv *invoice.Invoice) {
 			}
 			s.warn(SettledFund, "%s drew %s %s from wallet or contract %s, plus %s of overage, in a term that is already settled; its expiry, overage and true-up are not corrected",
 				f.Name, r.Spent.Add(r.Rolled), inv.Currency, r.Fund, r.Over)
+		}
+	}
+}
+
+// warnOverageStays reports credit that a reversal returns to a contract after a later invoice has billed overage.
+func (s *Service) warnOverageStays(inv *invoice.Invoice, f invoice.Fee) {
+	for _, r := range f.Adjusts.Funds {
+		i := slices.IndexFunc(inv.Terms.Funds, func(x invoice.Fund) bool { return x.ID == r.Fund && !x.Renewed.After(f.Adjusts.To) })
+		if i < 0 || f.Adjusts.SettlesChange() || r.Spent.Sign() <= 0 {
+			continue
+		}
+		if over := price.Shortfall(inv.Terms.Funds[i].Over, r.Over); over.Sign() > 0 {
+			s.warn(Notice, "%s returns %s %s to the contract %s, for usage from now on; the %s %[3]s of overage on the invoices in between stay billed, "+
+				"so refund them with `creto invoice credit` if that is what you have agreed", f.Name, r.Spent, inv.Currency, inv.Terms.Funds[i].Name, over)
 		}
 	}
 }
