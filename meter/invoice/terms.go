@@ -153,6 +153,16 @@ func (d *Draft) Bill(t *Terms) error {
 		Allowances: t.Billed.Allowances, Opening: t.Opening.billedPart()})
 }
 
+// TrialTime returns the start and the end of the source's trial, in ns. Both are 0 without a valid one.
+func (s *Source) TrialTime() (start, end int64) {
+	from, bad := time.Parse(time.RFC3339Nano, s.Trial)
+	to, err := time.Parse(time.RFC3339Nano, s.From)
+	if bad != nil || err != nil {
+		return 0, 0
+	}
+	return from.UnixNano(), to.UnixNano()
+}
+
 // Origin is the inverse of SourceOf.
 func (s *Source) Origin() (o Origin, err error) {
 	switch {

@@ -234,6 +234,8 @@ var regressions = [][]step{
 	{{"subscribe", 68, 16}, {"wait", 52, 3}, {"wait", 52, 50}, {"report sold units", 4, 20}, {"wait", 93, 78}, {"invoice", 39, 14}, {"change plan", 32, 6}},
 	// A cancellation shrinks the units that an interim invoice has applied by calendar month.
 	{{"wait", 19, 82}, {"subscribe", 53, 38}, {"report sold units", 60, 5}, {"wait", 30, 90}, {"interim invoice", 50, 9}, {"cancel prorated", 53, 89}, releasedClient},
+	// Usage of a trial is reversed after a month that had nothing to bill.
+	{{"wait", 18, 0}, {"subscribe", 8, 17}, {"report sold units", 71, 56}, {"wait", 38, 41}, {"reverse", 84, 64}},
 	// Release 0.7 needs the line for a change even if its own adjustment has the same amount.
 	{
 		invoicesOnly, {"wait", 16, 0}, {"subscribe", 6, 28}, {"report sold units", 5, 23}, {"wait", 10, 18}, {"interim invoice", 33, 63}, {"reverse", 49, 90},
@@ -281,6 +283,7 @@ func TestAmountsFollowTheModel(t *testing.T) {
 	wanted := []string{
 		"repeat after eviction", "allowance on two invoices", "adjustment of an allowance", "call across an approval", "budget adjustment", "no access",
 		"charge after a change", "refund after a change", "fee of a backdated subscription", "change taken back", "invoice replaced after a warning",
+		"subscription with a trial",
 	}
 	for _, a := range actions {
 		wanted = append(wanted, a.name)

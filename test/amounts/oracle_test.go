@@ -48,7 +48,9 @@ type version struct {
 
 type subscription struct {
 	start    time.Time
-	calendar bool // periods start on the 1st
+	trialEnd time.Time // a midnight, or zero
+	step     int       // that created it
+	calendar bool      // periods start on the 1st
 	months   int
 	units    int64
 	fee      int64     // of a period, in cents, in advance
@@ -203,7 +205,7 @@ func (s *subscription) allowance(at time.Time) (period int, units int64) {
 
 // termsOn returns the terms with which a day begins. The first day has those with which it ends.
 func (s *subscription) termsOn(midnight time.Time) change {
-	if midnight.Before(s.start.Truncate(day)) {
+	if midnight.Before(s.start.Truncate(day)) || midnight.Before(s.trialEnd) {
 		return change{}
 	}
 	if midnight.Before(s.start) {
@@ -218,13 +220,18 @@ func (s *subscription) termsOn(midnight time.Time) change {
 	return terms
 }
 
+// frees reports whether usage is in the subscription's trial.
+func (s *subscription) frees(r *report) bool {
+	return s != nil && r.step > s.step && r.at.Before(s.trialEnd)
+}
+
 // billed returns the sum of the usage on all the customer's invoices, in USD. It does not depend on when they
 // were issued.
 func (o *oracle) billed() (usd int64) {
 	for aggregation, price := range salesPrices {
 		used := map[int]int64{}
 		for _, r := range o.reports {
-			if r.aggregation == aggregation && r.reversed == 0 {
+			if r.aggregation == aggregation && r.reversed == 0 && !o.plan.frees(r) {
 				period, included := o.plan.allowance(r.at)
 				usd += price * (max(0, used[period]+r.units()-included) - max(0, used[period]-included))
 				used[period] += r.units()

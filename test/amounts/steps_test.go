@@ -216,11 +216,15 @@ func (r *run) subscribeFrom(start time.Time, fee int64, a, b int) bool {
 	if r.o.plan != nil {
 		return false
 	}
-	s := &subscription{start: start, fee: fee, calendar: a%4 == 0, months: []int{1, 1, 3}[a%3], units: int64(1 + b)}
+	s := &subscription{start: start, step: r.step, fee: fee, calendar: a%4 == 0, months: []int{1, 1, 3}[a%3], units: int64(1 + b)}
 	r.o.plan = s
 	body := kind.SubscriptionBody{ID: ledgertest.ID("subscription"), Customer: r.p.customer, Plan: r.addPlan(s.units), Change: kind.ChangeNow}
 	if start.Before(r.o.now) {
 		body.Start = start.UnixNano()
+	} else if (a+b)%4 == 1 {
+		s.trialEnd = start.Truncate(day).AddDate(0, 0, 1+a*b%40)
+		body.TrialEnd = s.trialEnd.UnixNano()
+		r.seen["subscription with a trial"]++
 	}
 	if s.calendar {
 		body.Anchor = 1

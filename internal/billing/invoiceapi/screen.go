@@ -122,11 +122,8 @@ func (s *session) hasStaleTrial(body *kind.InvoiceBody, inv *invoice.Invoice, so
 		}
 		return t
 	}
-	var stated billing.Trial
-	if end, err := time.Parse(time.RFC3339Nano, source.From); err == nil {
-		start, _ := time.Parse(time.RFC3339Nano, source.Trial) // the two are set together
-		stated = clip(billing.Trial{Start: start.UnixNano(), End: end.UnixNano()})
-	}
+	start, until := source.TrialTime()
+	stated := clip(billing.Trial{Start: start, End: until})
 	for end := cmp.Or(source.End, inv.Log.End); end > max(source.First, inv.Log.First, 1); {
 		who, free := billing.PayerFor(s.view, billing.Source{Account: origin.Account, External: origin.External, Lease: origin.Lease, Last: end - 1}, inv.Log.End-1)
 		if who.Customer == body.Customer {

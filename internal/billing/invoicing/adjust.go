@@ -54,6 +54,7 @@ type reversals struct {
 	now    []uint64                  // within the time that is billed
 	before []uint64                  // earlier
 	owed   []*verify.Leaf            // those of now that the customer pays for
+	free   []uint64                  // those of owed that were in a trial
 	origin map[uint64]invoice.Origin // of those of now that are not pruned
 	issued []*cretov1.Invoice
 
@@ -170,7 +171,7 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 		return newError(UnknownInvoice, "an invoice to adjust was not issued to this customer, has been modified, or is void")
 	}
 	for _, l := range r.owed {
-		if !slices.ContainsFunc(r.issued, func(i *cretov1.Invoice) bool {
+		if !slices.Contains(r.free, l.Index) && !slices.ContainsFunc(r.issued, func(i *cretov1.Invoice) bool {
 			return i.GetFromNs() <= l.Time && l.Time < i.GetToNs() && i.GetToNs() <= h.From
 		}) {
 			missing = append(missing, "a period that has no invoice yet, "+rfc3339(l.Time))
@@ -252,6 +253,9 @@ func (s *Service) findReversals(ctx context.Context, cl Client, h *verify.Comple
 		_, err = addSources(ctx, cl, h.Tenant, customer, &used, &own)
 		if len(own.Usage) > 0 {
 			r.owed = append(r.owed, report)
+			if start, end := own.Usage[0].TrialTime(); start <= report.Time && report.Time < end {
+				r.free = append(r.free, report.Index)
+			}
 		}
 		return err
 	}
