@@ -234,6 +234,15 @@ var regressions = [][]step{
 	{{"subscribe", 68, 16}, {"wait", 52, 3}, {"wait", 52, 50}, {"report sold units", 4, 20}, {"wait", 93, 78}, {"invoice", 39, 14}, {"change plan", 32, 6}},
 	// A cancellation shrinks the units that an interim invoice has applied by calendar month.
 	{{"wait", 19, 82}, {"subscribe", 53, 38}, {"report sold units", 60, 5}, {"wait", 30, 90}, {"interim invoice", 50, 9}, {"cancel prorated", 53, 89}, releasedClient},
+	// A reversal frees a unit for an interim invoice of release 0.7, but none for the one that continues it.
+	{
+		invoicesOnly, {"wait", 16, 0}, {"subscribe", 98, 30}, {"report sold units", 1, 42}, {"invoice", 13, 56}, {"report sold units", 61, 93},
+		{"report sold units", 76, 6}, {"report sold units", 39, 79}, {"report sold units", 73, 97}, {"report sold units", 12, 39},
+		{"change plan", 74, 5}, {"change plan", 61, 42}, {"interim invoice", 50, 96}, {"wait", 79, 67}, {"wait", 17, 11}, {"reverse", 93, 0},
+		{"change plan", 9, 24}, {"invoice", 29, 17}, {"change plan", 24, 16}, {"reverse", 84, 53}, {"change plan", 90, 11},
+		{"report sold units", 90, 93}, {"wait", 98, 71}, {"reverse", 88, 34}, {"interim invoice", 69, 97}, {"report sold units", 55, 18},
+		{"wait", 35, 49}, {"wait", 81, 95}, {"report sold units", 83, 44}, {"reverse", 38, 85}, releasedClient,
+	},
 	// Usage of a trial is reversed after a month that had nothing to bill.
 	{{"wait", 18, 0}, {"subscribe", 8, 17}, {"report sold units", 71, 56}, {"wait", 38, 41}, {"reverse", 84, 64}},
 	// Release 0.7 needs the line for a change even if its own adjustment has the same amount.

@@ -202,11 +202,20 @@ func (s *Service) freeingLeaves(ctx context.Context, h *verify.CompletenessHeade
 	if len(indices) == 0 || r.changedWithinPeriod(issued) {
 		return indices, nil
 	}
-	before, after, err := s.earlierUse(ctx, h, r, issued.GetFromNs(), issued.GetToNs())
-	if err != nil || slices.EqualFunc(before.all, after.all, func(a, b invoice.Allowance) bool { return a.Used.Equal(b.Used) }) {
-		return nil, err
+	// The last invoice of a billing period is also adjusted for those before it that state no periods.
+	for _, i := range r.issued {
+		if i.GetFirstIndex() != issued.GetFirstIndex() || i.GetFromNs() > issued.GetFromNs() {
+			continue
+		}
+		before, after, err := s.earlierUse(ctx, h, r, i.GetFromNs(), issued.GetToNs())
+		if err != nil {
+			return nil, err
+		}
+		if !slices.EqualFunc(before.all, after.all, func(a, b invoice.Allowance) bool { return a.Used.Equal(b.Used) }) {
+			return indices, nil
+		}
 	}
-	return indices, nil
+	return nil, nil
 }
 
 // addAdjustedAllowances gives an adjustment the allowances that apply to an issued invoice although
