@@ -1,6 +1,7 @@
 package amounts
 
 import (
+	"cmp"
 	"math/big"
 	"math/rand/v2"
 	"slices"
@@ -49,6 +50,43 @@ func (r *run) openFund(a, b int) bool {
 	return true
 }
 
+func (r *run) hasFund() bool { return r.o.fund != nil || r.late }
+
+// generateLateContract returns a sequence in which a contract starts after an interim invoice that
+// release 0.7 has requested.
+func generateLateContract(seed uint64) []step {
+	random := rand.New(rand.NewPCG(seed, 100))
+	weights := []map[string]int{billingWeights, rebillingWeights}[random.IntN(2)]
+	steps := billingSteps(2*seed, random, weights, 12+random.IntN(12), "subscribe", "report sold units")
+	next := func(action string) step { return step{action, random.IntN(100), random.IntN(100)} }
+	return slices.Insert(steps, 5+random.IntN(12),
+		next("wait"), next("report sold units"), step{action: "wait", a: 1}, next("open contract later"), next("report sold units"))
+}
+
+// openLateContract bills until this morning, and starts a postpaid contract there. The contract is too
+// large to be exceeded, so the invoices have the same sum as without it.
+func (r *run) openLateContract(a, _ int) bool {
+	if r.interim(0, 0); r.hasFund() || !r.interimEnd.Equal(r.o.now.Truncate(day)) {
+		return false
+	}
+	r.late = true
+	r.p.do(kind.FundOpen, kind.FundBody{
+		ID: ledgertest.ID("fund"), Customer: r.p.customer, Name: "commitment", Type: kind.Postpaid, Amount: 1e9, Fees: a%4 == 0,
+		Start: r.interimEnd.UnixNano(), End: ledgertest.Start.AddDate(10, 0, 0).UnixNano(),
+	})
+	return true
+}
+
+// closing returns the balance of the fund on the last invoice that has one, or nil.
+func (r *run) closing() (balance *big.Rat) {
+	for _, x := range r.bills {
+		if x.issued != nil && len(x.issued.Balances) > 0 {
+			balance = number(x.issued.Balances[0].Closing.String())
+		}
+	}
+	return balance
+}
+
 // due returns the sum of a customer's invoices, and what is left of the fund, in cents.
 func (f *fund) due(usage, fees int64) (money, left int64) {
 	if f.fees {
@@ -74,12 +112,7 @@ func (r *run) compareInvoices() {
 		r.want("invoices", billed, big.NewRat(usage+fees, 100))
 		return
 	}
-	closing := big.NewRat(r.o.fund.amount, 100)
-	for _, x := range r.bills {
-		if x.issued != nil {
-			closing = number(x.issued.Balances[0].Closing.String())
-		}
-	}
+	closing := cmp.Or(r.closing(), big.NewRat(r.o.fund.amount, 100))
 	money, left := r.o.fund.due(usage, fees)
 	if r.o.fund.of == kind.Wallet { // credit that returns does not replace what was paid with money
 		r.want("invoices less credit", billed.Sub(billed, closing), big.NewRat(money-left, 100))

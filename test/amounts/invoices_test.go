@@ -67,7 +67,7 @@ func (r *run) send(x *bill) bool {
 		return false
 	}
 	if asReleased && invoicing.StatesPeriods(inv) {
-		if r.o.fund == nil || !strings.Contains(fmt.Sprint(warnings), "release 0.7 cannot read") {
+		if !r.hasFund() || !strings.Contains(fmt.Sprint(warnings), "release 0.7 cannot read") {
 			panic("release 0.7 cannot read its invoice")
 		}
 		r.seen["invoice that the release skips"]++
@@ -119,7 +119,7 @@ func (r *run) voidAndBill(a, b int) bool {
 // then does the same with those that the warnings name.
 func (r *run) replace(x *bill) {
 	list := slices.DeleteFunc(slices.Clone(r.bills), func(y *bill) bool {
-		return y.issued == nil || !y.from.Equal(x.from) && r.o.fund == nil || y.to.Before(x.to)
+		return y.issued == nil || !y.from.Equal(x.from) && !r.hasFund() || y.to.Before(x.to)
 	})
 	for _, y := range slices.Backward(list) {
 		r.p.accepted(r.p.Submit(r.p.Event(r.p.ada, kind.InvoiceVoid, kind.MoveBody{Number: y.issued.Details.Number, Reason: "wrong address"}))[0])

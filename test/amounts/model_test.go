@@ -113,8 +113,23 @@ func billingSteps(seed uint64, random *rand.Rand, weights map[string]int, days i
 	return steps
 }
 
-// play runs steps, and returns the first mismatch. It adds what they exercised to seen.
-func play(t *testing.T, steps []step, m mutation, seen map[string]int) (found *mismatch) {
+// play runs steps, and returns the first mismatch. It adds what they exercised to seen. A contract
+// that starts late must have the same balance whichever release has requested the invoices.
+func play(t *testing.T, steps []step, m mutation, seen map[string]int) *mismatch {
+	r, found := playOnce(t, steps, m, seen)
+	if found != nil || !r.late || !r.released {
+		return found
+	}
+	steps = slices.Clone(steps)
+	steps[slices.Index(steps, releasedClient)] = step{}
+	newer, found := playOnce(t, steps, m, map[string]int{})
+	if got, want := fmt.Sprint(r.closing()), fmt.Sprint(newer.closing()); found == nil && got != want {
+		found = &mismatch{"late contract", fmt.Sprintf("balance of the contract: got %s with release 0.7, and %s without", got, want)}
+	}
+	return found
+}
+
+func playOnce(t *testing.T, steps []step, m mutation, seen map[string]int) (r *run, found *mismatch) {
 	active := uint32(level.Supported)
 	if m.released() {
 		active = level.V7
@@ -123,7 +138,7 @@ func play(t *testing.T, steps []step, m mutation, seen map[string]int) (found *m
 	defer cleanups.run()
 	p, stop := newProduct(cleanups, active)
 	defer stop()
-	r := &run{p: p, mutation: m, released: slices.Contains(steps, releasedClient), seen: map[string]int{}}
+	r = &run{p: p, mutation: m, released: slices.Contains(steps, releasedClient), seen: map[string]int{}}
 	defer func() {
 		switch e := recover().(type) {
 		case nil:
@@ -154,7 +169,7 @@ func play(t *testing.T, steps []step, m mutation, seen map[string]int) (found *m
 	r.goTo(monthOf(r.o.now).AddDate(0, 1, 1))
 	r.invoice(0, 0)
 	r.compareInvoices()
-	return nil
+	return r, nil
 }
 
 // cleaner lets one sequence release its ledger before the test ends.
@@ -243,14 +258,14 @@ func TestAmountsFollowTheModel(t *testing.T) {
 		}
 	}
 	for ; more(seed); seed++ {
-		for _, steps := range [][]step{generate(seed), generateBilling(seed), generateRebilling(seed), generateFunded(seed)} {
+		for _, steps := range [][]step{generate(seed), generateBilling(seed), generateRebilling(seed), generateFunded(seed), generateLateContract(seed)} {
 			if found := play(t, steps, "", seen); found != nil {
 				steps, found := shrink(t, steps, found)
 				t.Fatalf("seed %d: %s\nsteps: %v", seed, found.text, steps)
 			}
 		}
 	}
-	t.Logf("%d sequences from seed %d exercised %v", 4*(seed-first), first, seen)
+	t.Logf("%d sequences from seed %d exercised %v", 5*(seed-first), first, seen)
 	wanted := []string{
 		"repeat after eviction", "allowance on two invoices", "adjustment of an allowance", "call across an approval", "budget adjustment", "no access",
 		"charge after a change", "refund after a change", "fee of a backdated subscription", "change taken back", "invoice replaced after a warning",

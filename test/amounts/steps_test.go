@@ -39,6 +39,7 @@ var actions = []struct {
 	{"subscribe backdated", 0, (*run).subscribeBackdated},
 	{"void and bill again", 0, (*run).voidAndBill},
 	{"open fund", 0, (*run).openFund},
+	{"open contract later", 0, (*run).openLateContract},
 	{"cancel", 1, (*run).cancel},
 	{"cancel prorated", 0, (*run).cancelProrated},
 	{"change plan", 0, (*run).changePlan},
@@ -72,6 +73,7 @@ type run struct {
 	mutation mutation
 	step     int
 	released bool // see releasedClient
+	late     bool // see openLateContract
 	seen     map[string]int
 
 	events     map[*report]sent

@@ -62,7 +62,9 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 	}
 	if last >= 0 {
 		res.Invoiced = a.invoicedPeriod(a.issued[last])
-		res.AdjustByPeriods = a.followsPeriods(a.issued[last]) && !res.Invoiced.GetContinued()
+		if res.AdjustByPeriods, err = a.adjustsByPeriods(a.issued[last]); err != nil {
+			return err
+		}
 	}
 	from, until := req.GetFromNs(), req.GetBilledUntilNs()
 	list, err := a.between(ctx, from, min(req.GetToNs(), s.info.GetTimeNs()+1))
@@ -78,6 +80,11 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 	doc, err := a.documentUntil(until)
 	switch {
 	case err != nil:
+		return err
+	case doc != nil && req.GetContinuedWithFunds() && a.countsByPeriodsUnderFunds(doc, until):
+		var then cretov1.ListAllowancesResponse
+		err := s.listAllowances(ctx, &cretov1.ListAllowancesRequest{Customer: req.GetCustomer(), FromNs: from, ToNs: until, ReversedUntilNs: until}, &then)
+		res.Billed, res.BilledStored = then.GetAllowances(), true
 		return err
 	case doc != nil:
 		res.Billed, res.BilledStored = allowanceProtos(doc.Terms.Allowances), true
@@ -195,6 +202,32 @@ func (a *allowances) documentUntil(to int64) (*invoice.Invoice, error) {
 func (a *allowances) followsPeriods(record *cretov1.Invoice) bool {
 	row, _, ok := billing.LookupInvoice(a.view, record.GetNumber())
 	return ok && row.FollowsPeriods
+}
+
+// countsByPeriodsUnderFunds reports whether the customer's first invoice with a wallet or contract
+// subtracts the one before it by the subscription's periods, although that states calendar months.
+// Otherwise a fee would take its correction back, and fees move a fund differently than usage.
+func (a *allowances) countsByPeriodsUnderFunds(doc *invoice.Invoice, to int64) bool {
+	return len(doc.Terms.Funds)+len(doc.Terms.Allowances) == 0 &&
+		slices.ContainsFunc(a.issued, func(i *cretov1.Invoice) bool { return i.GetToNs() == to && a.followsPeriods(i) })
+}
+
+// adjustsByPeriods reports whether an invoice's adjustments apply the subscription's periods, whatever
+// it states. One that is continued must be adjusted as the next invoice has subtracted it.
+func (a *allowances) adjustsByPeriods(record *cretov1.Invoice) (bool, error) {
+	if !invoicing.IsContinued(record, a.issued, a.loc) {
+		return a.followsPeriods(record), nil
+	}
+	i := slices.IndexFunc(a.issued, func(i *cretov1.Invoice) bool { return i.GetFromNs() == record.GetToNs() })
+	if i < 0 {
+		return false, nil
+	}
+	next, err := a.document(a.issued[i])
+	if err != nil || next == nil || len(next.Terms.Funds) == 0 {
+		return false, err
+	}
+	doc, err := a.document(record)
+	return doc != nil && a.countsByPeriodsUnderFunds(doc, record.GetToNs()), err
 }
 
 // part is a time with one set of allowances: the log of an issued invoice, or a gap between two.

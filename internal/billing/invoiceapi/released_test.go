@@ -326,3 +326,24 @@ func TestTotalThatDoesNotDependOnEarlierUseIsNotCalledWrong(t *testing.T) {
 		t.Errorf("got the warnings %q and the unchecked inputs %q", warnings, unchecked)
 	}
 }
+
+// The interim invoice bills 3 EUR by calendar month, and corrects that to nothing.
+func TestContractAfterACorrectedInterimInvoiceCountsAllLaterUsage(t *testing.T) {
+	inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
+		w, who, january := newSubscriber(t, nil)
+		w.reverse(january, "twice")
+		w.bill(who, "2026-01")
+		w.use(who, "tokens", 60)
+		w.goToDay(time.February, 10)
+		w.bill(who, "", interimUntil(time.February, 10), form)
+		f := contract(kind.Postpaid, 10000)
+		f.ID, f.Customer, f.Start = ledgertest.ID("commitment"), who, day(time.February, 10)
+		w.do(kind.FundOpen, f)
+		w.goToDay(time.February, 25)
+		w.use(who, "tokens", 300)
+		w.goToDay(time.March, 2)
+		if inv, _ := w.bill(who, "2026-02"); inv.Balances[0].Spent.String() != "10" {
+			t.Errorf("the contract counts %s EUR, want 10", inv.Balances[0].Spent)
+		}
+	})
+}

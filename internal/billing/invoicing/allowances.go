@@ -73,7 +73,7 @@ func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowances
 // result. Earlier releases can verify only invoices without allowances.
 func addAllowances(ctx context.Context, cl Client, h *verify.CompletenessHeader, customer nhi.ID, until int64, book *price.Book, meters []aggregate.Meter, t *invoice.Terms) error {
 	list, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
-		Tenant: h.Tenant[:], Customer: customer[:], FromNs: h.From, ToNs: h.To, BilledUntilNs: until,
+		Tenant: h.Tenant[:], Customer: customer[:], FromNs: h.From, ToNs: h.To, BilledUntilNs: until, ContinuedWithFunds: len(t.Funds) > 0,
 	})
 	if err != nil || len(list.all)+len(list.billed) == 0 {
 		return err

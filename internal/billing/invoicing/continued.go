@@ -1,6 +1,7 @@
 package invoicing
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -46,7 +47,7 @@ func (s *Service) settleBilled(ctx context.Context, req *DraftRequest, r *revers
 	stated := previous.Invoice.Terms
 	a := invoice.Adjustment{Reversed: []uint64{}, Inclusion: &invoice.InclusionChange{
 		Before: stated.Inclusion(),
-		After:  invoice.Inclusion{Included: withoutMeters(slices.Clone(t.Billed.Included), stated.Allowances), Allowances: stated.Allowances, Subscribed: t.Billed.Subscribed},
+		After:  invoice.Inclusion{Included: subtractedUnits(stated, t.Billed), Allowances: stated.Allowances, Subscribed: t.Billed.Subscribed},
 	}}
 	if !a.SettlesChange() {
 		return nil
@@ -56,6 +57,20 @@ func (s *Service) settleBilled(ctx context.Context, req *DraftRequest, r *revers
 		t.Fees = append(t.Fees, fee)
 	}
 	return err
+}
+
+// subtractedUnits returns the included units to which a continued invoice is adjusted: those that the
+// next one subtracts for it. Where that subtracts allowances instead, they are the ones of the
+// invoice's own time, so nothing has changed.
+func subtractedUnits(stated *invoice.Terms, billed *invoice.Billed) []invoice.Included {
+	list := withoutMeters(slices.Clone(billed.Included), stated.Allowances)
+	for _, i := range stated.Included {
+		if hasMeter(billed.Allowances, i.Meter) {
+			list = append(list, i)
+		}
+	}
+	slices.SortFunc(list, func(a, b invoice.Included) int { return cmp.Compare(a.Meter, b.Meter) })
+	return list
 }
 
 // warnBilledChanged warns if a draft subtracts other included units for the invoice that it continues
@@ -88,8 +103,8 @@ func addSettledInclusion(req *DraftRequest, r *reversals, record *cretov1.Invoic
 	if err != nil || next == nil || next.Invoice.Terms.Billed == nil {
 		return err
 	}
-	stated := issued.Invoice.Terms
-	included := withoutMeters(slices.Clone(next.Invoice.Terms.Billed.Included), stated.Allowances)
+	stated := issued.Invoice.Terms.WithAllowances(to.Allowances)
+	included := subtractedUnits(stated, next.Invoice.Terms.Billed)
 	subscribed := next.Invoice.Terms.Billed.Subscribed
 	if slices.Equal(included, stated.Included) && subscribed == stated.Subscribed {
 		return nil

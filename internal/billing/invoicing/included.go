@@ -90,12 +90,16 @@ func (s *Service) ReviewIncluded(ctx context.Context, src Source, openLog func()
 		return err
 	}
 	missing, err := missingAllowances(src, periods.all)
-	if err != nil || len(missing) == 0 && periods.billedCorrection == "" {
+	if err != nil {
 		return err
 	}
 	terms, err := withBilled(src, periods)
 	if err != nil {
 		return err
+	}
+	sameBilled := terms.Billed == nil || len(terms.Billed.Allowances) == len(src.Invoice.Terms.Billed.Allowances)
+	if len(missing) == 0 && periods.billedCorrection == "" && sameBilled {
+		return nil
 	}
 	if src.Log, err = openLog(); err != nil {
 		return err
@@ -140,7 +144,7 @@ func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list all
 		if err != nil {
 			return list, err
 		}
-		req.BilledUntilNs = own.from
+		req.BilledUntilNs, req.ContinuedWithFunds = own.from, len(inv.Terms.Funds) > 0
 	}
 	err = s.call(ctx, func(ctx context.Context, cl Client) (err error) {
 		list, err = fetchAllowances(ctx, cl, req)

@@ -204,6 +204,17 @@ func (s *Service) quiet() *Service { return New(Config{Call: s.cfg.Call}) }
 func (s *Service) ReviewAdjustments(ctx context.Context, req DraftRequest, inv *invoice.Invoice) error {
 	right := *inv.Terms
 	right.Fees = nil
+	if len(right.Funds) > 0 && right.Billed != nil { // it subtracts the invoice before it by the periods, whatever it states
+		periods, err := s.periodsOf(ctx, inv)
+		if err != nil {
+			return err
+		}
+		if periods.billedStored {
+			right.Billed = new(*right.Billed)
+			right.Billed.Allowances = periods.billed
+			right.Billed.Included = withoutMeters(slices.Clone(right.Billed.Included), periods.billed)
+		}
+	}
 	if err := s.quiet().addAdjustments(ctx, &req, &right); err != nil {
 		return err
 	}

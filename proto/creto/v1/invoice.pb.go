@@ -1046,8 +1046,11 @@ type ListAllowancesRequest struct {
 	ReversedUntilNs int64 `protobuf:"varint,5,opt,name=reversed_until_ns,json=reversedUntilNs,proto3" json:"reversed_until_ns,omitempty"`
 	// End of an issued invoice that has billed the start of the period.
 	BilledUntilNs int64 `protobuf:"varint,6,opt,name=billed_until_ns,json=billedUntilNs,proto3" json:"billed_until_ns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// True if the invoice that continues that one has a wallet or contract. If that one has none, billed
+	// then has the periods from which its amount follows, in place of billed_correction.
+	ContinuedWithFunds bool `protobuf:"varint,7,opt,name=continued_with_funds,json=continuedWithFunds,proto3" json:"continued_with_funds,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListAllowancesRequest) Reset() {
@@ -1120,6 +1123,13 @@ func (x *ListAllowancesRequest) GetBilledUntilNs() int64 {
 		return x.BilledUntilNs
 	}
 	return 0
+}
+
+func (x *ListAllowancesRequest) GetContinuedWithFunds() bool {
+	if x != nil {
+		return x.ContinuedWithFunds
+	}
+	return false
 }
 
 type ListAllowancesResponse struct {
@@ -1736,14 +1746,15 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\x04call\x18\x03 \x01(\x04R\x04call\"Q\n" +
 	"\x13GetBookTextResponse\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x83\x02\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xb5\x02\n" +
 	"\x15ListAllowancesRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
 	"\bcustomer\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\bcustomer\x12 \n" +
 	"\afrom_ns\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06fromNs\x12\x1c\n" +
 	"\x05to_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x123\n" +
 	"\x11reversed_until_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x0freversedUntilNs\x12/\n" +
-	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\"\xd6\x02\n" +
+	"\x0fbilled_until_ns\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\rbilledUntilNs\x120\n" +
+	"\x14continued_with_funds\x18\a \x01(\bR\x12continuedWithFunds\"\xd6\x02\n" +
 	"\x16ListAllowancesResponse\x123\n" +
 	"\n" +
 	"allowances\x18\x01 \x03(\v2\x13.creto.v1.AllowanceR\n" +
