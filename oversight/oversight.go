@@ -147,7 +147,7 @@ func (o *Oversight) Kinds() []ledger.Kind {
 		{Name: kind.Withdraw, Class: ledger.Ask, Handler: o, InApply: true, Open: open, Check: eventbody.Check(kind.DecodeRefBody)},
 		forTokens(ledger.Kind{Name: kind.Claim, OtherLink: true, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Open: open, Check: eventbody.Check(kind.DecodeClaimBody), Hold: holdAll(checkLevel, checkUnrecordedRestore)}),
 		forTokens(ledger.Kind{Name: kind.Report, Class: ledger.Fact, Handler: o, Cites: citesClaim, Open: open, Check: eventbody.Check(kind.DecodeReportBody)}),
-		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Open: open, Check: eventbody.Check(kind.DecodeRefBody)}),
+		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Nodes: true, NodesSince: level.Voids, Open: open, Check: eventbody.Check(kind.DecodeRefBody)}),
 		forTokens(act(kind.Comment)), decide, act(kind.Review), standing, act(kind.RevokeStanding), act(kind.Stop),
 		{
 			Name: kind.BudgetRequest, Since: level.BudgetRequests, Handler: o, InApply: true, Nodes: true, DiscardRefused: true, Check: approver.CheckBody,

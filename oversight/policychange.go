@@ -77,7 +77,11 @@ func (o *Oversight) Voids(v ledger.View, request uint64, policy *authz.Bundle, e
 		return false, fmt.Errorf("evaluate request %d: %w", request, err)
 	}
 	e.draft = policy
-	d, _, err := o.Evaluate(v, &nhi.Event{Kind: kind.Claim, Agent: r.Agent, Link: r.Link, Account: r.Account, Body: body}, chain, e)
+	claim := &nhi.Event{Kind: kind.Claim, Agent: r.Agent, Link: r.Link, Account: r.Account, Body: body}
+	if leaf, ok := v.Leaf(r.id); ok && leaf.Token != (nhi.Digest{}) { // rules can tell a run by its token
+		claim.Gateway = &nhi.Gateway{Token: leaf.Token}
+	}
+	d, _, err := o.Evaluate(v, claim, chain, e)
 	return err == nil && d.Outcome != authz.Allow, err
 }
 

@@ -87,6 +87,8 @@ type Approval struct {
 
 	Causes []kind.Cause // who else had a part in the request
 
+	Voided bool // it is cancelled because a policy change would have refused its claim
+
 	former []nhi.ID // listed in a step, but they have not voted and have since lost that right; sorted
 }
 
@@ -165,7 +167,7 @@ func getApproval(v ledger.View, id uint64, groups groupMembers) (*Approval, bool
 		ReviewDue: s.ReviewDue, Review: s.Review, Reviewer: s.Reviewer, ReviewNote: s.ReviewNote, Restores: s.Restores,
 		Allowed: s.Allowed != nil, Execution: r.Execution, Call: r.call(), Conversation: r.conversation(), ArgumentsErased: r.erased(v),
 		Owner: r.Owner, Prompted: s.Prompted, Budget: r.Budget, Team: r.Team, AnyMember: r.AnyMember,
-		Login: r.Login, Causes: r.Causes, former: r.formerApprovers(v),
+		Login: r.Login, Causes: r.Causes, Voided: s.Voided, former: r.formerApprovers(v),
 	}
 	if one := r.denial(); one != nil {
 		a.Denial, a.Suggested, a.SuggestedArguments = one.Index, one.Parameters, one.Arguments

@@ -179,6 +179,8 @@ type statusRow struct {
 	Prompted bool `cbor:"26,keyasint,omitzero"` // the client claimed it to ask the owner; from feature level 5
 
 	Notified []nhi.ID `cbor:"27,keyasint,omitempty"` // sorted; only with requestRow.AnyMember
+
+	Voided bool `cbor:"28,keyasint,omitzero"` // a server cancelled it after a policy change; from level.Voids
 }
 
 // stepRow is where one chain of a request stands.

@@ -197,7 +197,8 @@ func (o *Oversight) decideCancel(v ledger.View, ev *ledger.Event, at ledger.Stam
 	if !ok {
 		return noRequest()
 	}
-	if refused := r.checkCanceller(v, ev); refused != nil {
+	void := isVoid(v, ev) && r.Budget == nil
+	if refused := r.checkCanceller(v, ev); refused != nil && !void {
 		return *refused
 	}
 	r.settle(v, at.Time)
@@ -206,6 +207,10 @@ func (o *Oversight) decideCancel(v ledger.View, ev *ledger.Event, at ledger.Stam
 		return r.over()
 	}
 	r.become(kind.StateCancelled, at.Time)
+	if void {
+		r.status.Voided = true
+		r.leaf(kind.Voided, kind.Resolution{State: kind.StateCancelled, Time: at.Time})
+	}
 	return o.accept(v, r, at.Time, kind.Cancelled{Request: r.id, Was: was})
 }
 

@@ -87,6 +87,9 @@ func timelineOf(state *approvalapi.State, p *approvalPage) []timelineEntry {
 		if p.Budget != nil {
 			what = cmp.Or(map[kind.State]string{kind.StateExecuted: "The budget was raised", kind.StateFailed: "The budget could not be raised"}[p.State], what)
 		}
+		if p.Voided {
+			what = "A policy change voided the request"
+		}
 		entries = append(entries, timelineEntry{Time: p.Since, What: what, Class: badgeOf(p.Approval).Class})
 	}
 	if review := p.Detail.GetReview(); review != nil {

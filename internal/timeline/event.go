@@ -103,7 +103,7 @@ func (e *event) continues() bool {
 		return e.settle != nil || len(e.Quantities) == 0
 	case oversight.Confirm, // each confirmed event has a row
 		oversight.Claim, oversight.Report, oversight.Cancel,
-		oversight.Granted, oversight.Denied, oversight.Escalated, oversight.Expired, oversight.Lapsed, oversight.Unknown, oversight.Closed,
+		oversight.Granted, oversight.Denied, oversight.Escalated, oversight.Expired, oversight.Lapsed, oversight.Unknown, oversight.Closed, oversight.Voided,
 		meter.CallProgress, meter.BookStore,
 		message.Prekeys, message.Open, // they prepare a message
 		sandbox.Allocated, sandbox.Bind, sandbox.Sample, sandbox.Token, sandbox.Usage, sandbox.Report:

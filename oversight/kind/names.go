@@ -34,6 +34,7 @@ const (
 	Expired   = "system.approval.expired"   // body Resolution: nobody decided in time
 	Lapsed    = "system.approval.lapsed"    // body Resolution: approved and not claimed in time
 	Unknown   = "system.approval.unknown"   // body Resolution: claimed and never reported
+	Voided    = "system.approval.voided"    // body Resolution: a server cancelled it after a policy change; from level 8
 )
 
 // State is where an approval request stands. The numbers stand in rows and leaves and are never reused.

@@ -76,13 +76,14 @@ type Approval struct {
 	Suggested  json.RawMessage         // the parameters that an approver suggested
 	Response   string                  // the approver's reason, feedback or answer
 	Checkpoint []byte                  // Request.Checkpoint
+	Voided     bool                    // a policy change has made it unusable; Request then returns its successor
 	Detail     *cretov1.ApprovalDetail // nil if ID is 0
 }
 
 func approvalOf(d *cretov1.ApprovalDetail) *Approval {
 	p := &Approval{
 		ID: d.GetApproval().GetRequestId(), Outcome: ApprovalOutcome(d.GetOutcome()), Response: d.GetResponse(),
-		Checkpoint: d.GetCheckpoint(), Detail: d,
+		Checkpoint: d.GetCheckpoint(), Voided: d.GetVoided(), Detail: d,
 	}
 	if s := d.GetSuggestedParameters(); s != "" {
 		if p.Suggested = json.RawMessage(s); d.GetAction().GetErasable() {
@@ -114,7 +115,8 @@ func ApprovalReason(err error) kind.Reason {
 
 // Request evaluates policy for an action and opens a request if people must approve it. With the
 // same Key and action it returns the existing request, which is how a restarted agent resumes. An
-// action that policy allows is allowed each time; only Run records that it ran.
+// action that policy allows is allowed each time; only Run records that it ran. If a policy change
+// has voided the existing request, policy decides again, and every repeat finds that same successor.
 func (a *Approvals) Request(ctx context.Context, r Request) (*Approval, error) {
 	p, _, err := a.request(ctx, r, "")
 	return p, err
@@ -152,12 +154,38 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 			p.Outcome, p.Checkpoint = ApprovalAllowed, r.Checkpoint
 			return p, resp.GetClaim(), nil
 		}
+		if p.Voided {
+			if err := a.endVoided(ctx, p); err != nil {
+				return nil, nil, err
+			}
+			r.Supersedes = 0 // the voided request has used the suggestion
+			req.IdempotencyKey, req.Supersedes = successorKey(p), 0
+			continue
+		}
 		if !p.recorded() || r.Supersedes != 0 || p.Outcome != ApprovalFailed {
 			return p, nil, nil
 		}
 		// Policy decides again. Every repeat derives the same key, so one retry runs once.
 		req.IdempotencyKey = fmt.Sprintf("retry/%d/%x", p.ID, p.Detail.GetApproval().GetRequestDigest())
 	}
+}
+
+// successorKey returns the idempotency key of the request that replaces a voided one.
+func successorKey(p *Approval) string {
+	return fmt.Sprintf("voided/%d/%x", p.ID, p.Detail.GetApproval().GetRequestDigest())
+}
+
+// endVoided cancels a voided request that is still open, as below feature level 8. Restoring the
+// policy could otherwise make it usable beside its successor.
+func (a *Approvals) endVoided(ctx context.Context, p *Approval) error {
+	if p.Outcome == ApprovalCancelled {
+		return nil
+	}
+	err := untilAvailable(ctx, func() error { return a.Cancel(ctx, p.ID) })
+	if ApprovalReason(err) == kind.ReasonOver {
+		return nil
+	}
+	return err
 }
 
 // Get returns a request.
@@ -179,8 +207,10 @@ func (a *Approvals) Await(ctx context.Context, request uint64, answer AnswerFunc
 	return a.await(ctx, request, nil, answer)
 }
 
-// await is Await for a request that may have been read before.
+// await is Await for a request that may have been read before. If it was, await also returns once
+// the request is void.
 func (a *Approvals) await(ctx context.Context, request uint64, known *Approval, answer AnswerFunc) (*Approval, error) {
+	untilVoid := known != nil
 	req := &cretov1.DescribeApprovalRequest{
 		Tenant: a.tenant[:], RequestId: request, KnownComments: math.MaxUint32, // the first call returns at once
 		WaitMs: uint32(min(a.client.timeout/2, 30*time.Second).Milliseconds()),
@@ -191,7 +221,7 @@ func (a *Approvals) await(ctx context.Context, request uint64, known *Approval, 
 			return nil, err
 		}
 		p, comments := approvalOf(resp.GetDetail()), resp.GetDetail().GetComments()
-		if p.Outcome != ApprovalPending {
+		if p.Outcome != ApprovalPending || untilVoid && p.Voided {
 			return p, nil
 		}
 		if n := uint32(len(comments)); n != req.GetKnownComments() && answer != nil {
@@ -276,9 +306,16 @@ func (a *Approvals) Cancel(ctx context.Context, request uint64) error {
 // resource, which a soft policy must route to a chain. key is as in Request. If nobody answers, the
 // error is a *NotApprovedError.
 func (a *Approvals) Ask(ctx context.Context, resource, question, key string) (string, error) {
-	p, err := a.Request(ctx, Request{Operation: "ask", Resource: resource, Parameters: map[string]string{"question": question}, Key: key})
-	if err == nil && p.Outcome == ApprovalPending {
-		p, err = a.await(ctx, p.ID, p, nil)
+	r := Request{Operation: "ask", Resource: resource, Parameters: map[string]string{"question": question}, Key: key}
+	p, err := a.Request(ctx, r)
+	for err == nil && p.Outcome == ApprovalPending {
+		if p, err = a.await(ctx, p.ID, p, nil); err != nil || !p.Voided {
+			break
+		}
+		if err = a.endVoided(ctx, p); err == nil {
+			r.Key = successorKey(p)
+			p, err = a.Request(ctx, r)
+		}
 	}
 	switch {
 	case err != nil:

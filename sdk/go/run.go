@@ -135,9 +135,15 @@ func (a *Approvals) Run(ctx context.Context, r Request, answer AnswerFunc, fn fu
 		return fmt.Errorf("request approval: %w", err)
 	}
 	ownNames := hasReservedName(text)
+	var voided *Approval // the request that the next one replaces
 	for {
 		r.Parameters = json.RawMessage(text)
-		p, claim, err := a.request(ctx, r, rand.Text())
+		next := r
+		if voided != nil {
+			next.Key, next.Supersedes = successorKey(voided), 0
+			voided = nil
+		}
+		p, claim, err := a.request(ctx, next, rand.Text())
 		if err != nil {
 			return err
 		}
@@ -150,6 +156,13 @@ func (a *Approvals) Run(ctx context.Context, r Request, answer AnswerFunc, fn fu
 			e, err = a.acquire(ctx, r, p, answer)
 		} else if claim != nil {
 			e, err = executionOf(p, claim)
+		}
+		if refused, ok := errors.AsType[*NotApprovedError](err); ok && refused.Approval.Voided {
+			if err := a.endVoided(ctx, refused.Approval); err != nil {
+				return err
+			}
+			voided = refused.Approval
+			continue
 		}
 		if refused, ok := errors.AsType[*NotApprovedError](err); ok && refused.Approval.ID == p.ID && refused.Approval.Suggested != nil {
 			if text, r.Supersedes = refused.Approval.Suggested, p.ID; ownNames {
@@ -182,11 +195,14 @@ func executionOf(p *Approval, resp *cretov1.ClaimApprovalResponse) (*Execution, 
 func (a *Approvals) acquire(ctx context.Context, r Request, p *Approval, answer AnswerFunc) (*Execution, error) {
 	var err error
 	for err == nil {
+		if p.Voided {
+			return nil, &NotApprovedError{p}
+		}
 		switch p.Outcome {
 		case ApprovalPending:
 			p, err = a.await(ctx, p.ID, p, answer)
 		case ApprovalApproved:
-			if p, err = a.awaitHold(ctx, p); err != nil || p.Outcome != ApprovalApproved {
+			if p, err = a.awaitHold(ctx, p); err != nil || p.Outcome != ApprovalApproved || p.Voided {
 				continue
 			}
 			claim, claimErr := a.claim(ctx, p.ID, r)
@@ -194,6 +210,9 @@ func (a *Approvals) acquire(ctx context.Context, r Request, p *Approval, answer 
 				return executionOf(p, claim)
 			}
 			if ApprovalReason(claimErr) != kind.ReasonRestored {
+				if now, err := a.Get(ctx, p.ID); ApprovalReason(claimErr) != "" && err == nil && now.Voided {
+					return nil, &NotApprovedError{now}
+				}
 				return nil, claimErr
 			}
 			if p, err = a.awaitHold(ctx, p); err == nil && p.Outcome == ApprovalApproved {
@@ -239,7 +258,7 @@ func (a *Approvals) awaitHold(ctx context.Context, known *Approval) (*Approval, 
 		}
 		p := approvalOf(resp.GetDetail())
 		left := time.Duration(resp.GetDetail().GetNotBeforeNs() - resp.GetRead().GetTimeNs())
-		if p.Outcome != ApprovalApproved || left <= 0 {
+		if p.Outcome != ApprovalApproved || p.Voided || left <= 0 {
 			return p, nil
 		}
 		if err := wait(ctx, min(max(left, minBackoff), 5*time.Second)); err != nil {

@@ -24,6 +24,12 @@ func (s *Server) newApprovalService() *approvalapi.Service {
 	return approvalapi.New(s.approvalConfig())
 }
 
+// commitVoids has the leader cancel the requests that a policy change has voided.
+func (s *Server) commitVoids(ctx context.Context) error {
+	leader := approvalapi.VoidLeader{Service: s.newApprovalService(), Log: s.ledger, Leading: s.raft.Leading, Logger: s.log}
+	return leader.Run(ctx)
+}
+
 func (s *Server) approvalConfig() approvalapi.Config {
 	g := &gatewayService{s: s}
 	return approvalapi.Config{

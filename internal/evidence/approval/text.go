@@ -230,6 +230,9 @@ func (s *Summary) Lines() []string {
 			l.add("", "after the claim, which counted them as two people")
 		}
 	}
+	if s.Voided {
+		l.add("cancelled", "by the cluster, because a policy change voided the request")
+	}
 	if s.Cancelled != nil {
 		l.add("cancelled", "by %s", s.Cancelled.describe())
 	}

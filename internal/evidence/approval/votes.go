@@ -283,6 +283,9 @@ func (v *verifier) checkOutcome() (string, error) {
 		}
 		s.Outcome, s.Cancelled, needsGrant = kind.StateCancelled.String(), new(v.act(r)), cancelled.Was == kind.StateApproved
 	}
+	if v.takeOne(kind.Voided) != nil {
+		s.Outcome, s.Voided = kind.StateCancelled.String(), true
+	}
 	if v.takeOne(kind.Lapsed) != nil {
 		s.Outcome, needsGrant = kind.StateLapsed.String(), true
 	}

@@ -109,15 +109,29 @@ func (a *agent) submit(ctx context.Context, e Event, encode func() ([]byte, erro
 	return r, resultError(e.Kind, r)
 }
 
-// CancelApproval ends a request. Repeating it succeeds.
+// CancelApproval ends a request. Repeating it succeeds. A void request ends as void even if its agent
+// is faster than the leader, so that a restarted agent finds the request that replaces it.
 func (s *Service) CancelApproval(ctx context.Context, req *cretov1.CancelApprovalRequest) (*cretov1.CancelApprovalResponse, error) {
 	a, err := s.agent(ctx, req.GetTenant())
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.own(ctx, req.GetRequestId())
-	if err == nil && found.State != kind.StateCancelled {
+	var found *oversight.Approval
+	var void bool
+	err = a.read(ctx, func(state *State) (err error) {
+		found, err = state.requestOf(a.token.Agent, req.GetRequestId())
+		void = err == nil && state.Active() >= level.Voids && state.Voided(found)
+		return err
+	})
+	switch {
+	case err != nil || found.State == kind.StateCancelled:
+	case void:
+		err = s.commitVoid(ctx, a.tenant, found.ID)
+	default:
 		_, err = a.submit(ctx, Event{Kind: kind.Cancel}, (&kind.RefBody{Request: found.ID}).Encode)
+	}
+	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.State == kind.StateCancelled {
+		err = nil // another cancellation came first
 	}
 	return new(cretov1.CancelApprovalResponse), err
 }

@@ -17,15 +17,19 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Voided reports whether a request is open, but the policy in force would refuse its claim.
+// Voided reports whether a request was cancelled as void, or is still open although the policy in
+// force would refuse its claim.
 func (s *State) Voided(a *oversight.Approval) bool {
+	if a.Voided {
+		return true
+	}
 	digest, _ := oversight.PolicyVersion(s.View)
 	open := a.State == kind.StatePending || a.State == kind.StateApproved
 	return open && digest != a.PolicyDigest && s.VoidedBy(a, &oversight.CurrentPolicy(s.View).Bundle)
 }
 
-// VoidedBy is Voided for any policy. It only informs people, because the ledger checks each claim
-// itself. So it reports false for a request that cannot be evaluated.
+// VoidedBy reports whether a policy would refuse the claim of an open request. The ledger checks each
+// claim itself, so it reports false for a request that cannot be evaluated.
 func (s *State) VoidedBy(a *oversight.Approval, policy *authz.Bundle) bool {
 	e, _, err := s.evaluator(a, policy)
 	if err != nil {

@@ -76,20 +76,34 @@ func (c Cluster) LoadTotals(ctx context.Context, p *oversight.Policy) (bool, err
 	return true, nil
 }
 
-// Voided returns the IDs of the void ones among the newest open requests that the caller can read.
-func (c Cluster) Voided(ctx context.Context) (ids []string) {
+// Usable returns the newest open requests that the caller can read, without the void ones.
+func (c Cluster) Usable(ctx context.Context) (ids []uint64) {
 	const maxChecked = 50 // of each state
 	for _, state := range []kind.State{kind.StateApproved, kind.StatePending} {
 		// The getters treat a call that failed as an empty answer.
 		list, _ := cretov1.NewOversightServiceClient(c.Conn).ListApprovals(ctx, &cretov1.ListApprovalsRequest{Tenant: c.Tenant[:], State: state.String(), PageSize: maxChecked})
 		for _, a := range list.GetApprovals() {
-			r, _ := cretov1.NewApprovalServiceClient(c.Conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: c.Tenant[:], RequestId: a.GetRequestId()})
-			if r.GetDetail().GetVoided() {
-				ids = append(ids, fmt.Sprint(a.GetRequestId()))
+			if !c.isVoided(ctx, a.GetRequestId()) {
+				ids = append(ids, a.GetRequestId())
 			}
 		}
 	}
 	return ids
+}
+
+// Voided returns the IDs of the void ones among some requests.
+func (c Cluster) Voided(ctx context.Context, requests []uint64) (ids []string) {
+	for _, id := range requests {
+		if c.isVoided(ctx, id) {
+			ids = append(ids, fmt.Sprint(id))
+		}
+	}
+	return ids
+}
+
+func (c Cluster) isVoided(ctx context.Context, request uint64) bool {
+	r, _ := cretov1.NewApprovalServiceClient(c.Conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: c.Tenant[:], RequestId: request})
+	return r.GetDetail().GetVoided()
 }
 
 // RuleLines returns the line at which each rule starts. Its keys are like "hard/ID" and "soft/ID".

@@ -164,18 +164,25 @@ func (a *attempt) obtain(ctx context.Context) error {
 		}
 		if d.GetOutcome() == "pending" && !d.GetVoided() {
 			if a.CanPrompt && leftToOwner(d) {
-				return a.claimForPrompt(ctx, d)
+				if err = a.claimForPrompt(ctx, d); a.voidedMeanwhile(ctx, d, err) {
+					continue
+				}
+				return err
 			}
 			if a.Announce && isNew && a.State != "" && a.Wait > 0 { // without State, every repeat would be new
 				return announcement(d)
 			}
 		}
 		waited := d.GetOutcome() == "pending" || a.hold > 0
+		wasOpen := d.GetOutcome() != "cancelled" // a replay passes the requests that were voided before
 		if d, err = a.await(ctx, d); err != nil {
 			return err
 		}
 		if d.GetVoided() {
-			if renewals++; renewals > maxRenewals {
+			if wasOpen {
+				renewals++
+			}
+			if renewals > maxRenewals {
 				return NotRun("the policy keeps changing while it waits for approval. Try again later.")
 			}
 			if err := a.startOver(ctx, d); err != nil {
@@ -209,8 +216,21 @@ func (a *attempt) obtain(ctx context.Context) error {
 		if reasonOf(err) == kind.ReasonRestored && status.Code(err) == codes.PermissionDenied {
 			continue // the request is pending again
 		}
-		return err
+		if !a.voidedMeanwhile(ctx, d, err) {
+			return err
+		}
 	}
+}
+
+// voidedMeanwhile reports whether a claim was refused because a policy change has just voided its request.
+func (a *attempt) voidedMeanwhile(ctx context.Context, d *cretov1.ApprovalDetail, claimErr error) bool {
+	if reasonOf(claimErr) == "" || creto.Unavailable(claimErr) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	now, err := a.describe(ctx, d, 0)
+	return err == nil && now.GetVoided()
 }
 
 // claimForPrompt claims a pending request that the owner will answer in the client.
@@ -224,7 +244,8 @@ func (a *attempt) claimForPrompt(ctx context.Context, d *cretov1.ApprovalDetail)
 	return nil
 }
 
-// startOver cancels a voided request, and gives the call a new key and its original arguments.
+// startOver cancels a voided request, and gives the call its original arguments and a new key. That is
+// derived from the request, so that a replay of the call finds the same successor and cannot run twice.
 func (a *attempt) startOver(ctx context.Context, d *cretov1.ApprovalDetail) error {
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
@@ -235,7 +256,8 @@ func (a *attempt) startOver(ctx context.Context, d *cretov1.ApprovalDetail) erro
 		return err
 	}
 	a.Forget(&a.Execution)
-	a.key, a.State, a.Edited = rand.Text(), "", nil
+	a.key = fmt.Sprintf("voided/%d/%x", d.GetApproval().GetRequestId(), d.GetApproval().GetRequestDigest())
+	a.State, a.Edited = "", nil
 	return nil
 }
 

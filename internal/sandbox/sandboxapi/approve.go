@@ -1,6 +1,7 @@
 package sandboxapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
@@ -27,6 +29,16 @@ import (
 // ApproveEgress asks for approval of a connection or request in the name of the sandbox's agent.
 // Calls about the same action share one request until a call uses its approval.
 func (s *Service) ApproveEgress(ctx context.Context, req *cretov1.ApproveEgressRequest) (*cretov1.ApproveEgressResponse, error) {
+	resp, err := s.approveEgress(ctx, req)
+	if errors.Is(err, errVoided) { // the new policy decides; the node has no time for a second wait
+		req = proto.CloneOf(req)
+		req.WaitMs = 0
+		return s.approveEgress(ctx, req)
+	}
+	return resp, err
+}
+
+func (s *Service) approveEgress(ctx context.Context, req *cretov1.ApproveEgressRequest) (*cretov1.ApproveEgressResponse, error) {
 	node, ok := s.cfg.Peer(ctx)
 	if !ok {
 		return nil, errNotNode
@@ -90,25 +102,48 @@ func egressAction(agent nhi.ID, req *cretov1.ApproveEgressRequest) (*approval.Ac
 	return action, nil
 }
 
+// maxEarlierPolicies is how many policy changes an open request of a sandbox can outlast.
+const maxEarlierPolicies = 16
+
 // approvalKey returns the idempotency key of the request that decides an action now. It skips the
 // requests that were used or have ended undecided. A denial stands, so that a sandbox that retries
-// cannot wear its approvers down. A change of the soft policies or chains voids approvals, so it
-// starts a new series.
+// cannot wear its approvers down. A change of the soft policies or chains starts a new series, once
+// no request of an earlier one is open.
 func approvalKey(st *state, claim uint64, action *approval.Action) string {
-	bundle := oversight.CurrentPolicy(st).Bundle
-	series, digest := authz.Bundle{Soft: bundle.Soft, Chains: bundle.Chains}.Digest(), action.Digest()
+	current := oversight.CurrentPolicy(st)
+	if current.Index > claim {
+		for _, earlier := range oversight.PolicyHistory(st, current.Index-1, maxEarlierPolicies) {
+			if key, state := lastInSeries(st, claim, action, earlier); state == approval.StatePending || state == approval.StateApproved {
+				return key
+			}
+			if earlier.Index < claim {
+				break
+			}
+		}
+	}
+	key, _ := lastInSeries(st, claim, action, current)
+	return key
+}
+
+// lastInSeries returns the key and the state of a policy's request that is open or denied, or else the
+// key of a new one.
+func lastInSeries(st *state, claim uint64, action *approval.Action, policy *oversight.Policy) (string, approval.State) {
+	series, digest := authz.Bundle{Soft: policy.Bundle.Soft, Chains: policy.Bundle.Chains}.Digest(), action.Digest()
 	for n := 0; ; n++ {
 		key := fmt.Sprintf("sandbox %d %x %d", claim, series, n)
 		id, ok := oversight.FindRequest(st.View, action.Agent, sha256.Sum256([]byte(key)), digest)
 		if !ok {
-			return key
+			return key, 0
 		}
 		request, ok := oversight.GetApproval(st.View, id)
 		if ok && slices.Contains([]approval.State{approval.StatePending, approval.StateApproved, approval.StateDenied}, request.State) {
-			return key
+			return key, request.State
 		}
 	}
 }
+
+// errVoided means that a policy change has voided a request, which is now cancelled.
+var errVoided = status.Error(codes.Aborted, "the policy keeps changing while the action waits for approval; try again")
 
 // useApproval opens or finds a request, waits for its decision, and claims and reports an approval.
 func useApproval(ctx context.Context, approvals *approvalapi.Service, req *cretov1.ApproveEgressRequest, key string) (*cretov1.ApproveEgressResponse, error) {
@@ -127,6 +162,10 @@ func useApproval(ctx context.Context, approvals *approvalapi.Service, req *creto
 	})
 	if err != nil {
 		return nil, err
+	}
+	if decided.GetDetail().GetVoided() {
+		_, err := approvals.CancelApproval(ctx, &cretov1.CancelApprovalRequest{Tenant: tenant, RequestId: id})
+		return nil, cmp.Or(err, errVoided)
 	}
 	resp := &cretov1.ApproveEgressResponse{RequestId: id, State: decided.GetDetail().GetApproval().GetState()}
 	if resp.GetState() != approval.StateApproved.String() || decided.GetRead().GetTimeNs() < decided.GetDetail().GetNotBeforeNs() {

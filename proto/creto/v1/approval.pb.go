@@ -480,7 +480,8 @@ type ApprovalDetail struct {
 	ArgumentsSalt []byte `protobuf:"bytes,30,opt,name=arguments_salt,json=argumentsSalt,proto3" json:"arguments_salt,omitempty"`
 	// True if the action's parameters were erased. They are then empty.
 	ArgumentsErased bool `protobuf:"varint,31,opt,name=arguments_erased,json=argumentsErased,proto3" json:"arguments_erased,omitempty"`
-	// True if the request is open, but a policy change would refuse its claim. Request the action again.
+	// True if a policy change would refuse the request's claim. From feature level 8, the leader then
+	// cancels it, and this stays true. Request the action again, with a key that is derived from this request.
 	Voided bool `protobuf:"varint,32,opt,name=voided,proto3" json:"voided,omitempty"`
 	// A short link to console_url.
 	ShortUrl string `protobuf:"bytes,33,opt,name=short_url,json=shortUrl,proto3" json:"short_url,omitempty"`

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -113,12 +112,12 @@ func (p *publication) publish(ctx context.Context, w *cmdenv.Actor) error {
 	if err != nil {
 		return cmdenv.UsageError(err)
 	}
-	warnings, earlier := cluster.Warnings(ctx, p.body), cluster.Voided(ctx)
+	warnings, usable := cluster.Warnings(ctx, p.body), cluster.Usable(ctx)
 	r, err := w.Do(ctx, kind.Publish, body, p.options...)
 	if err != nil {
 		return err
 	}
-	if voided := slices.DeleteFunc(cluster.Voided(ctx), func(id string) bool { return slices.Contains(earlier, id) }); len(voided) > 0 {
+	if voided := cluster.Voided(ctx, usable); len(voided) > 0 {
 		warnings = append(warnings, "these open requests are void under this policy, so their agents must ask again: "+strings.Join(voided, ", "))
 	}
 	for _, note := range p.notes {
