@@ -190,4 +190,6 @@ const (
 	OneVote   = V8 // the ledger knows who saw an invitation's link, and a workload's new owner cannot approve earlier requests
 
 	KeptRaises = V8 // a new member budget keeps a person's temporary raises
+
+	ExpiredLogins = V8 // after a refused refresh, a person's other logins have time to confirm them
 )

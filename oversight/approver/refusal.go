@@ -15,6 +15,8 @@ type refusal struct {
 	Index uint64 `cbor:"1,keyasint"` // of the refusal, or of a later EndSessions
 	// Subject is the refused account. It is zero once the provider has confirmed the human again.
 	Subject nhi.Digest `cbor:"2,keyasint,omitzero"`
+	// Due is when a deferred refusal takes effect, in ns, or zero. It needs level.ExpiredLogins.
+	Due int64 `cbor:"3,keyasint,omitempty"`
 }
 
 func refusalKey(human nhi.ID) []byte { return append(human[:], 'r') }
@@ -44,11 +46,22 @@ func RecordRefusal(v ledger.View, human nhi.ID) ledger.Write {
 	return refusal{Index: v.NextIndex(), Subject: Get(v, human).Subject}.write(human)
 }
 
-// ClearRefusal returns the writes for a human whom the provider has just confirmed. Sessions that
-// the refusal ended stay ended.
+// DeferRefusal returns the write that notes a refusal without any effect yet. At the due time, the
+// caller must call RecordRefusal if RefusalDue still returns that time.
+func DeferRefusal(v ledger.View, human nhi.ID, due int64) ledger.Write {
+	r := lastRefusal(v, human)
+	r.Due = due
+	return r.write(human)
+}
+
+// RefusalDue returns when a human's deferred refusal takes effect, or 0 if there is none.
+func RefusalDue(v ledger.View, human nhi.ID) int64 { return lastRefusal(v, human).Due }
+
+// ClearRefusal returns the writes for a human whom the provider has just confirmed. They cancel a
+// deferred refusal. Sessions that a refusal has ended stay ended.
 func ClearRefusal(v ledger.View, human nhi.ID) []ledger.Write {
 	r := lastRefusal(v, human)
-	if r.Subject == (nhi.Digest{}) {
+	if r.Subject == (nhi.Digest{}) && r.Due == 0 {
 		return nil
 	}
 	return []ledger.Write{refusal{Index: r.Index}.write(human)}
@@ -56,7 +69,9 @@ func ClearRefusal(v ledger.View, human nhi.ID) []ledger.Write {
 
 // EndSessions returns the write that ends a human's console sessions and role tokens for good.
 func EndSessions(v ledger.View, human nhi.ID) ledger.Write {
-	return refusal{Index: v.NextIndex(), Subject: lastRefusal(v, human).Subject}.write(human)
+	r := lastRefusal(v, human)
+	r.Index = v.NextIndex()
+	return r.write(human)
 }
 
 // SessionEnded reports whether a human's session or role token, which the event at an index started,

@@ -2,7 +2,6 @@ package accessapi
 
 import (
 	"context"
-	"time"
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
@@ -21,7 +20,6 @@ import (
 type Login struct {
 	ID              nhi.Digest
 	Issuer, Subject string
-	LastToken       nhi.Digest // zero if that token's Grant was not Tracked
 }
 
 // CheckLogin returns a Refusal if a login has ended. tracked is false below the feature level at
@@ -73,20 +71,9 @@ func supervisionChanged(v ledger.View, agent nhi.ID, chain *registry.Chain) bool
 	return signinrule.Supervised(rule) != (len(callerteam.SupervisedAccounts(chain.Links...)) > 0)
 }
 
-// HasOtherLogin reports whether another login of the same person got a token after this one, and
-// that token is still valid. That login must ask the provider again before its token expires.
-func (s *Service) HasOtherLogin(ctx context.Context, tenant nhi.ID, l Login) (found bool, err error) {
-	err = s.cfg.Read(ctx, tenant, func(state State) error {
-		human, linked := approver.Find(state.View, approver.BySubject, oversightkind.SubjectDigest(tenant, l.Issuer, l.Subject))
-		now := max(state.Info.GetTimeNs(), time.Now().UnixNano()) // the ledger's time stands still while it is idle
-		found = linked && signin.HasNewerToken(state.View, human, l.LastToken, now)
-		return nil
-	})
-	return found, err
-}
-
 // EndLogin ends a login. If the provider refused it, the person's tokens and console sessions end
-// too, and their decisions do not count until the provider confirms them again.
+// too, and their decisions do not count until the provider confirms them again. From
+// level.ExpiredLogins, the ledger defers that while another of their logins is in use.
 func (s *Service) EndLogin(ctx context.Context, tenant nhi.ID, l Login, refused bool) error {
 	b := &kind.EndLoginBody{Login: l.ID, Refused: refused}
 	var live bool

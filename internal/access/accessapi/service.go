@@ -75,11 +75,10 @@ type Grant struct {
 	OwnLogin                       bool   // of the account's team
 	Notice                         string // about the person's team, for them to read
 
-	// Tracked means that the ledger keeps Token as the person's newest. See [Service.HasOtherLogin].
-	Tracked bool
-
 	// Roles is set for a role token, which has no agent, account or delegation.
 	Roles roles.Set
+
+	level uint32 // the feature level before the token was issued
 }
 
 // SubAgent is a workload's request for a sub-agent.
@@ -101,6 +100,11 @@ var (
 	ErrUncertified = errors.New(refusal.Uncertified)
 	ErrDiskFull    = errors.New("the cluster's disks are nearly full; an admin must free space")
 )
+
+// ErrUnconfirmed means that only the provider can refresh a login now. It is not a Refusal, because
+// the login's token still works, and so does a refresh once the provider is back.
+var ErrUnconfirmed = errors.New("the identity provider is unreachable, and must confirm you because it has refused another of your logins; " +
+	"try again when it is back")
 
 // errConflict means that another sign-in of the same person got ahead of this one.
 var errConflict = errors.New("a concurrent sign-in changed this person")

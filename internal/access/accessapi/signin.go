@@ -44,9 +44,8 @@ type Person struct {
 	RoleRefresh bool       // the person is not present, and their sign-in has a role token
 	NeedsAgent  bool       // the client has no use for a role token
 
-	// Server and Login are set if an MCP client signs in for one server. See BindsClients.
-	Server string
-	Login  nhi.Digest
+	Login  nhi.Digest // the ID of the login that gets the token
+	Server string     // set if an MCP client signs in for one server; see BindsClients
 }
 
 // Enroll creates the person if their groups have a rule or a role, or updates the groups and roles
@@ -89,6 +88,9 @@ func (s *Service) Extend(ctx context.Context, tenant nhi.ID, p Person) (*Grant, 
 		if !linked || approver.RefusedByProvider(state.View, human) {
 			return &Refusal{"the identity provider is unreachable, and has refused you before; try again when it is back"}
 		}
+		if approver.RefusalDue(state.View, human) != 0 {
+			return ErrUnconfirmed
+		}
 		return nil
 	})
 	if err != nil {
@@ -105,6 +107,9 @@ func (s *Service) issueToken(ctx context.Context, tenant, human nhi.ID, p Person
 	}
 	if g.Token, err = registry.NewToken(rand.Reader, tenant); err != nil {
 		return nil, err
+	}
+	if p.Server == "" && g.level < level.ExpiredLogins {
+		p.Login = nhi.Digest{}
 	}
 	detail, err := s.submit(ctx, tenant, &kind.TokenBody{
 		Human: g.Person, Agent: g.Agent, Token: sha256.Sum256([]byte(g.Token)), Provider: p.Issuer, Device: p.Device, Refresh: !p.Agent.IsZero(),
@@ -269,7 +274,7 @@ func (s *Service) ensureAgent(ctx context.Context, tenant, human nhi.ID, p Perso
 			notices = append(notices, state.Limits(rule.Account)...)
 		}
 		g.Notice = strings.Join(notices, "; ")
-		g.Tracked = state.Active() >= signin.NewestTokenLevel
+		g.level = state.Active()
 		if !p.Agent.IsZero() && (create || p.Agent != person.Agent) {
 			return &Refusal{"the personal agent of this sign-in is revoked; run `creto login` again"}
 		}

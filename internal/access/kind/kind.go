@@ -29,6 +29,10 @@ const (
 	SenderToken = "access.sender_token" // level.ChangeRequests
 )
 
+// Unconfirmed is the system leaf that revokes a person's access after a deferred refusal. It exists
+// from level.ExpiredLogins.
+const Unconfirmed = "system.access.unconfirmed"
+
 // AccountType is the type of the personal accounts that sign-in creates and manages.
 const AccountType = "sign-in"
 
@@ -70,6 +74,7 @@ type TokenBody struct {
 	Device   bool       `cbor:"5,keyasint,omitempty"`
 	Refresh  bool       `cbor:"6,keyasint,omitempty"` // the person was not present
 	// Login and Server are set if an MCP client signed in for one server. They need level.MCPAuthority.
+	// From level.ExpiredLogins, every other token has Login too.
 	Login  nhi.Digest `cbor:"7,keyasint,omitzero"`
 	Server string     `cbor:"8,keyasint,omitempty"`
 }
@@ -92,6 +97,11 @@ type EndLoginBody struct {
 	Human   nhi.ID     `cbor:"1,keyasint"`
 	Login   nhi.Digest `cbor:"2,keyasint"`
 	Refused bool       `cbor:"3,keyasint,omitempty"` // the provider refused a refresh; otherwise a logout
+}
+
+// UnconfirmedBody is the body of Unconfirmed.
+type UnconfirmedBody struct {
+	Human nhi.ID `cbor:"1,keyasint"`
 }
 
 // Issued is the detail of an accepted Token event.
@@ -159,7 +169,7 @@ func (b *TokenBody) Check() error {
 	if b.Provider == "" || len(b.Provider) > registry.MaxProvider || !visibleASCII(b.Provider) {
 		return fmt.Errorf("the provider's issuer must be 1 to %d visible ASCII characters", registry.MaxProvider)
 	}
-	if (b.Login == nhi.Digest{}) != (b.Server == "") || len(b.Server) > 64 || !visibleASCII(b.Server) {
+	if b.Server != "" && b.Login == (nhi.Digest{}) || len(b.Server) > 64 || !visibleASCII(b.Server) {
 		return errors.New("an MCP client's token needs a login and the name of a server")
 	}
 	return nil

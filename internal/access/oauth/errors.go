@@ -66,7 +66,7 @@ func (s *Server) explain(r *request, err error) *errorResponse {
 		}
 		return invalidGrant("%s", refusal.Message)
 	}
-	if errors.Is(err, accessapi.ErrUncertified) || errors.Is(err, accessapi.ErrDiskFull) {
+	if errors.Is(err, accessapi.ErrUncertified) || errors.Is(err, accessapi.ErrDiskFull) || errors.Is(err, accessapi.ErrUnconfirmed) {
 		return unavailable("%v", err)
 	}
 	s.cfg.Logger.Warn("OAuth request failed", "route", r.Pattern, "tenant", r.tenant.String(), "error", err)
@@ -90,8 +90,6 @@ func (s *Server) providerFailed(r *request, err error) *errorResponse {
 		return unavailable("the identity provider could not be reached, or its answer was not valid; try again, or ask an operator to check the node's log")
 	case answer.Temporary():
 		return unavailable("%v; try again", answer)
-	case answer.Expired():
-		return invalidGrant("your login has expired: %v", answer)
 	case answer.Denied():
 		return invalidGrant("%v; the sign-in has expired or was revoked, or your account is disabled", answer)
 	case answer.Code == "not_allowed": // Keycloak has used up the code, so a retry would hide this error

@@ -40,12 +40,13 @@ type fixture struct {
 	server *Server
 	log    bytes.Buffer
 
-	signIns   []accessapi.Person
-	ended     []string
-	logins    map[nhi.Digest]bool // the ended ones, and whether they were refused; nil at level 4
-	ledgerErr error
-	binds     bool           // MCP clients to a server, as at level 6
-	cookies   []*http.Cookie // that the browser has
+	signIns      []accessapi.Person
+	signInLogins []nhi.Digest
+	ended        []string
+	logins       map[nhi.Digest]bool // the ended ones, and whether they were refused; nil at level 4
+	ledgerErr    error
+	binds        bool           // MCP clients to a server, as at level 6
+	cookies      []*http.Cookie // that the browser has
 
 	mu        sync.Mutex // held by the provider while it answers, and by set
 	discovery object
@@ -127,6 +128,10 @@ func (f *fixture) answer(r *http.Request, key ed25519.PrivateKey) (int, object) 
 }
 
 func (f *fixture) SignIn(_ context.Context, tenant nhi.ID, p accessapi.Person) (*accessapi.Grant, error) {
+	f.signInLogins = append(f.signInLogins, p.Login)
+	if p.Server == "" {
+		p.Login = nhi.Digest{} // it depends on the provider's token
+	}
 	f.signIns = append(f.signIns, p)
 	return &accessapi.Grant{Token: "SECRET-creto", Lifetime: time.Hour, Tenant: tenant, Agent: agent}, f.ledgerErr
 }

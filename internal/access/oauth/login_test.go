@@ -20,10 +20,6 @@ func (f *fixture) CheckLogin(_ context.Context, _ nhi.ID, l accessapi.Login) (bo
 	return f.logins != nil, nil
 }
 
-func (f *fixture) HasOtherLogin(context.Context, nhi.ID, accessapi.Login) (bool, error) {
-	return false, f.ledgerErr
-}
-
 func (f *fixture) EndLogin(_ context.Context, _ nhi.ID, l accessapi.Login, refused bool) error {
 	if f.logins != nil && f.ledgerErr == nil {
 		f.logins[l.ID] = refused
@@ -69,5 +65,22 @@ func TestOnlyTheProvidersRefusalEndsAccess(t *testing.T) {
 	f.want(f.renew(token), 400, "invalid_grant", "identity provider")
 	if got := slices.Collect(maps.Values(f.logins)); !slices.Equal(got, []bool{true}) {
 		t.Errorf("got ended logins %v, want one refusal", got)
+	}
+}
+
+// Otherwise the ledger would take a refused login's own token for that of another login.
+func TestLoginKeepsItsIDWhenTheProviderRotates(t *testing.T) {
+	f := newFixture(t)
+	f.logins = map[nhi.Digest]bool{}
+	token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
+	for _, rotated := range []string{"SECRET-2", "SECRET-3"} {
+		f.set(func() { f.refresh = rotated })
+		token = f.want(f.renew(token), 200, "", "").RefreshToken
+	}
+	f.set(func() { f.reject = rejectPosts(400, "invalid_grant") })
+	f.want(f.renew(token), 400, "invalid_grant", "identity provider")
+	ids := slices.Compact(f.signInLogins)
+	if len(ids) != 1 || !f.logins[ids[0]] {
+		t.Errorf("got tokens for the logins %x and the refusals %x, want one login", ids, slices.Collect(maps.Keys(f.logins)))
 	}
 }

@@ -37,7 +37,6 @@ type Ledger interface {
 	EndToken(ctx context.Context, token string) error
 	TokenEnded(ctx context.Context, token string) (bool, error)
 	CheckLogin(ctx context.Context, tenant nhi.ID, l accessapi.Login) (tracked bool, err error)
-	HasOtherLogin(ctx context.Context, tenant nhi.ID, l accessapi.Login) (bool, error)
 	EndLogin(ctx context.Context, tenant nhi.ID, l accessapi.Login, refused bool) error
 	BindsClients(ctx context.Context, tenant nhi.ID) (bool, error)
 }

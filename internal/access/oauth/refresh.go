@@ -35,20 +35,11 @@ type credential struct {
 	Login nhi.Digest `cbor:"3,keyasint,omitzero"`
 	// Server is the only MCP server for which the credential gets tokens, or empty for `creto login`.
 	Server string `cbor:"4,keyasint,omitempty"`
-	// LastToken is the hash of the login's last token. Like Login, it is set only once every node
-	// can read it.
-	LastToken nhi.Digest `cbor:"5,keyasint,omitzero"`
-}
-
-func (c *credential) noteToken(g *accessapi.Grant) {
-	if g.Tracked {
-		c.LastToken = sha256.Sum256([]byte(g.Token))
-	}
 }
 
 func (c credential) login(p *openid.Provider) accessapi.Login {
 	first := sha256.Sum256([]byte("creto/oauth/login/v1\x00" + c.Session.RefreshToken))
-	return accessapi.Login{ID: cmp.Or(c.Login, first), Issuer: p.Issuer, Subject: c.Session.Subject, LastToken: c.LastToken}
+	return accessapi.Login{ID: cmp.Or(c.Login, first), Issuer: p.Issuer, Subject: c.Session.Subject}
 }
 
 func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, error) {
@@ -80,7 +71,7 @@ func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, e
 	current.Session = session
 	if answer, ok := errors.AsType[*openid.Error](err); ok && answer.Denied() {
 		// The refusal counts even if the client hangs up.
-		if err := s.endRefusedLogin(context.WithoutCancel(r.Context()), r.tenant, login, answer); err != nil {
+		if err := s.cfg.Ledger.EndLogin(context.WithoutCancel(r.Context()), r.tenant, login, true); err != nil {
 			return nil, err
 		}
 	}
@@ -94,7 +85,7 @@ func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, e
 		}
 	case openid.IsOutage(err) && mayExtend(p, current, expires.Add(-refreshLifetime)):
 		s.logProviderError(r, err)
-		response, err = s.extend(r, p, &current)
+		response, err = s.extend(r, p, current)
 	default:
 		err = s.providerFailed(r, err)
 	}
@@ -113,31 +104,16 @@ func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, e
 	return nil, e
 }
 
-// endRefusedLogin ends a login that the provider has refused, and normally all of the person's access.
-// It spares that only if the answer means expiry, and another login's next refresh will show whether
-// the provider still accepts the person. A provider can report a disabled person's login as expired.
-func (s *Server) endRefusedLogin(ctx context.Context, tenant nhi.ID, l accessapi.Login, answer *openid.Error) (err error) {
-	var spared bool
-	if answer.Expired() {
-		if spared, err = s.cfg.Ledger.HasOtherLogin(ctx, tenant, l); err != nil {
-			return err
-		}
-	}
-	return s.cfg.Ledger.EndLogin(ctx, tenant, l, !spared)
-}
-
 // mayExtend reports whether a new token would end within the provider's grace period. A login that has
 // only reading roles stops no work, and is not extended.
 func mayExtend(p *openid.Provider, c credential, confirmed time.Time) bool {
 	return p.OutageGrace > 0 && !c.Agent.IsZero() && time.Since(confirmed)+signin.TokenLifetime <= p.OutageGrace
 }
 
-// extend issues a token without the provider, from what that last said about the person. It
-// notes the token in c.
-func (s *Server) extend(r *request, p *openid.Provider, c *credential) (*tokenResponse, error) {
-	person := accessapi.Person{Issuer: p.Issuer, Subject: c.Session.Subject, Device: c.Session.Device, Agent: c.Agent}
-	if c.Server != "" {
-		person.Server, person.Login = c.Server, c.Login
+// extend issues a token without the provider, from what that last said about the person.
+func (s *Server) extend(r *request, p *openid.Provider, c credential) (*tokenResponse, error) {
+	person := accessapi.Person{
+		Issuer: p.Issuer, Subject: c.Session.Subject, Device: c.Session.Device, Agent: c.Agent, Login: c.login(p).ID, Server: c.Server,
 	}
 	grant, err := s.cfg.Ledger.Extend(r.Context(), r.tenant, person)
 	if refusal, ok := errors.AsType[*accessapi.Refusal](err); ok {
@@ -146,8 +122,7 @@ func (s *Server) extend(r *request, p *openid.Provider, c *credential) (*tokenRe
 		return nil, err
 	}
 	s.cfg.Logger.Warn("extended a login while the identity provider is unreachable", "tenant", r.tenant.String(), "person", grant.Person.String())
-	c.noteToken(grant)
-	return s.respondWith(r, p, grant, *c)
+	return s.respondWith(r, p, grant, c)
 }
 
 // tokenStatus tells a client whether it must refresh before its token expires.

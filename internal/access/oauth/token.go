@@ -176,8 +176,8 @@ func (s *Server) signIn(r *request, p *openid.Provider, who *openid.Identity, c 
 	}
 	if c.Server != "" {
 		c.Login = cmp.Or(c.Login, sha256.Sum256([]byte(rand.Text()))) // the provider may issue no refresh token to derive it from
-		person.Server, person.Login = c.Server, c.Login
 	}
+	person.Server, person.Login = c.Server, c.login(p).ID
 	grant, err := s.cfg.Ledger.SignIn(r.Context(), r.tenant, person)
 	if refusal, ok := errors.AsType[*accessapi.Refusal](err); ok {
 		message := who.Explain(refusal.Message)
@@ -200,7 +200,6 @@ func (s *Server) signIn(r *request, p *openid.Provider, who *openid.Identity, c 
 		return response, nil
 	}
 	c.Agent = grant.Agent
-	c.noteToken(grant)
 	response.RefreshToken, err = newSealer[credential](s, r, p, purposeRefresh).seal(c, refreshLifetime)
 	return response, err
 }

@@ -65,18 +65,6 @@ func (e *Error) Denied() bool {
 	}, e.Code)
 }
 
-// Expired reports whether a refusal says only that a refresh token has reached the end of its life.
-// Texts that also cover a revocation do not count, and neither does any that a provider changes.
-func (e *Error) Expired() bool {
-	reason, _, _ := strings.Cut(e.Description, ":")
-	return e.Denied() && slices.Contains([]string{
-		"AADSTS70043",                // Entra ID: sign-in frequency
-		"AADSTS700082",               // Entra ID: inactivity
-		"Token is not active",        // Keycloak: the token's exp has passed
-		"Offline session not active", // Keycloak: idle or maximum time; a revoked one is "not found"
-	}, reason)
-}
-
 // Pending reports whether a device grant still waits for the person.
 func (e *Error) Pending() bool { return e.Code == "authorization_pending" || e.Code == "slow_down" }
 

@@ -63,11 +63,13 @@ func (h handler) Tables() []ledger.Table {
 	return tables
 }
 
-// Expire deletes a token, an ended login or an unused MCP client.
+// Expire deletes a token, an ended login or an unused MCP client, or revokes a refused person's access.
 func (handler) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.Decision {
 	switch t.Name {
 	case timerLogin:
 		return ledger.Decision{Writes: []ledger.Write{{Table: TableSignIn, Key: t.Ref, Delete: true}}}
+	case timerRefusal:
+		return expireRefusal(v, t, at)
 	case timerClient:
 		return expireClient(v, t, at)
 	}

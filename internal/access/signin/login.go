@@ -5,7 +5,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -23,28 +22,6 @@ const (
 )
 
 func endedLoginKey(login nhi.Digest) []byte { return append([]byte("l"), login[:]...) }
-
-// NewestTokenLevel is the feature level from which the ledger keeps each person's newest token.
-const NewestTokenLevel = level.V8
-
-func newestTokenKey(human nhi.ID) []byte { return append([]byte("t"), human[:]...) }
-
-func recordNewestToken(v ledger.View, human nhi.ID, token nhi.Digest) []ledger.Write {
-	if v.Active() < NewestTokenLevel {
-		return nil
-	}
-	return []ledger.Write{{Table: TableSignIn, Key: newestTokenKey(human), Value: token[:]}}
-}
-
-// HasNewerToken reports whether a person's newest token is another than last, and is valid at a time.
-func HasNewerToken(v ledger.View, human nhi.ID, last nhi.Digest, now int64) bool {
-	newest, ok := v.Get(TableSignIn, newestTokenKey(human))
-	if !ok || nhi.Digest(newest) == last {
-		return false
-	}
-	token, err := registry.ResolveToken(ledger.RegistryView(v), nhi.Digest(newest), v.NextIndex())
-	return err == nil && token.Live(now) == nil
-}
 
 // LoginEnded reports whether a login was logged out, or refused by its provider.
 func LoginEnded(v ledger.View, login nhi.Digest) bool {
@@ -67,9 +44,7 @@ func endLogin(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.EndLogin
 	}
 	d.Writes = append(d.Writes, endClient(v, at, b.Human, b.Login)...)
 	if b.Refused {
-		p := GetPerson(v, b.Human)
-		p.endTokens(v, ev, at, &d)
-		d.Writes = append(d.Writes, approver.RecordRefusal(v, b.Human), setRow(personKey(b.Human), p))
+		recordRefusal(v, ev, at, b, &d)
 	}
 	return d
 }
@@ -77,12 +52,12 @@ func endLogin(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.EndLogin
 // endTokens adds to d what revokes the personal agent's delegations, and so its tokens. It forgets
 // those that it revokes, so that a login which the provider still accepts gets a new one. The caller
 // stores p.
-func (p *Person) endTokens(v ledger.View, ev *ledger.Event, at ledger.Stamp, d *ledger.Decision) {
+func (p *Person) endTokens(v ledger.View, at ledger.Stamp, by nhi.ID, d *ledger.Decision) {
 	for _, link := range []*nhi.LinkID{&p.BrowserLink, &p.DeviceLink} {
 		if _, revoked := registry.LinkTombstone(ledger.RegistryView(v), *link, v.NextIndex()); link.IsZero() || revoked {
 			continue
 		}
-		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.RevokeLink(ledger.RegistryEnv(v, at.Time), *link, ev.Agent))...)
+		d.Writes = append(d.Writes, ledger.RegistryWrites(registry.RevokeLink(ledger.RegistryEnv(v, at.Time), *link, by))...)
 		d.Bump |= ledger.BumpRevocation
 		*link = nhi.LinkID{}
 	}

@@ -57,27 +57,6 @@ func TestEndedLoginOutlastsItsCredentials(t *testing.T) {
 	}
 }
 
-func TestNewestToken(t *testing.T) {
-	for _, active := range []uint32{NewestTokenLevel - 1, NewestTokenLevel} {
-		w := newWorldAt(t, active)
-		want := func(last *registry.Token, now int64, want bool) {
-			t.Helper()
-			w.WithView(w.Tenant, func(v ledger.View) {
-				if got := HasNewerToken(v, ada, last.ID, now); got != want {
-					t.Errorf("level %d: got a newer token %t, want %t", active, got, want)
-				}
-			})
-		}
-		older, _ := w.issue(nil)
-		newer, _ := w.issue(nil)
-		want(older, newer.Until-1, active >= NewestTokenLevel)
-		want(older, newer.Until, false)
-		want(newer, newer.Until-1, false)
-		w.Accepted(w.byNode(&kind.SignOutBody{Token: newer.ID}))
-		want(older, newer.Until-1, false)
-	}
-}
-
 func TestLevel4EndsNoLogin(t *testing.T) {
 	if r := newWorld(t).byNode(&kind.EndLoginBody{Human: ada, Login: nhi.Digest{1}}); r.State != ledger.Invalid {
 		t.Errorf("got %s, want an unknown kind", r.State)

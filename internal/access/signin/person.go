@@ -45,7 +45,10 @@ func aboveLevel(v ledger.View, body kind.Body) bool {
 		return hasAlerts && v.Active() < level.SelfService || b.Base != (nhi.Digest{}) && v.Active() < level.RulesBase
 	}
 	if b, ok := body.(*kind.TokenBody); ok {
-		return b.Server != "" && v.Active() < level.MCPAuthority
+		if b.Server != "" {
+			return v.Active() < level.MCPAuthority
+		}
+		return b.Login != (nhi.Digest{}) && v.Active() < level.ExpiredLogins
 	}
 	b, ok := body.(*kind.PersonBody)
 	return ok && (len(b.Matches) > 0 && v.Active() < level.JoinedPeople || !b.Approves.IsZero() && v.Active() < level.Teams)
@@ -55,7 +58,7 @@ func aboveLevel(v ledger.View, body kind.Body) bool {
 func checkLevel(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
 	if body, err := kind.Decode(ev.Kind, ev.Body); err == nil && aboveLevel(v, body) {
 		return errors.New("held sign-ins, approvers without a rule, alerts on personal budgets, a base version of the rules " +
-			"and tokens for one MCP server require a higher feature level")
+			"and tokens for one MCP server or login require a higher feature level")
 	}
 	return nil
 }
@@ -85,7 +88,7 @@ func setPerson(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.PersonB
 	if holdsExisting {
 		d.Writes = append(d.Writes, approver.EndSessions(v, b.Human))
 		if !p.Agent.IsZero() {
-			p.endTokens(v, ev, at, &d)
+			p.endTokens(v, at, ev.Agent, &d)
 		}
 	}
 	if holdsExisting || !exists && len(b.Matches) > 0 { // a held person gets nothing from the rule or the claims

@@ -23,7 +23,7 @@ func LinkProvisioned(v ledger.View, human nhi.ID, subject nhi.Digest) []ledger.W
 func EndAccess(v ledger.View, ev *ledger.Event, at ledger.Stamp, human nhi.ID, d *ledger.Decision) {
 	d.Writes = append(d.Writes, approver.EndSessions(v, human))
 	if p := GetPerson(v, human); !p.Agent.IsZero() {
-		p.endTokens(v, ev, at, d)
+		p.endTokens(v, at, ev.Agent, d)
 		d.Writes = append(d.Writes, setRow(personKey(human), p))
 	}
 }
@@ -65,7 +65,7 @@ func ChangeGroups(m *meter.Meter, v ledger.View, ev *ledger.Event, at ledger.Sta
 		}
 	}
 	if !followed || old == nil || !slices.Equal(old.TokenActions(), rule.TokenActions()) {
-		p.endTokens(v, ev, at, &d)
+		p.endTokens(v, at, ev.Agent, &d)
 	}
 	d.Writes = append(d.Writes, setRow(personKey(b.Human), p))
 	return d

@@ -67,8 +67,13 @@ func issueRoleToken(v ledger.View, at ledger.Stamp, b *kind.RoleTokenBody) ledge
 		Token: b.Token, Agent: b.Human, Actions: authn.RoleTokenActions(asked), Expires: at.Time + int64(TokenLifetime),
 	}
 	d := scheduleDeletion(registry.CreatePersonToken(ledger.RegistryEnv(v, at.Time), token), token)
-	if d.Outcome.Accepted() {
-		d.Writes = append(d.Writes, approver.ClearRefusal(v, b.Human)...)
+	if !d.Outcome.Accepted() {
+		return d
+	}
+	d.Writes = append(d.Writes, approver.ClearRefusal(v, b.Human)...)
+	// The body names no login, so only a token that is never refreshed can count as a login of its own.
+	if asked&roles.Sending != 0 || GetPerson(v, b.Human).Rule != "" {
+		d.Writes = append(d.Writes, recordLoginToken(v, at, b.Human, loginToken{b.Token, b.Token, token.Expires})...)
 	}
 	return d
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
-// TableSignIn holds the rules, the roles of groups, the people, their newest tokens, ended logins,
+// TableSignIn holds the rules, the roles of groups, the people, their logins' tokens, ended logins,
 // MCP clients, accepted agents, and the events that name personal agents.
 const TableSignIn ledger.Table = 0x92
 

@@ -93,7 +93,7 @@ func (h handler) issuePersonalToken(v ledger.View, ev *ledger.Event, at ledger.S
 		return token
 	}
 	d.Writes, d.Timers, d.Detail = append(d.Writes, token.Writes...), token.Timers, canon.MustMarshal(issued)
-	d.Writes = append(d.Writes, recordNewestToken(v, b.Human, b.Token)...)
+	d.Writes = append(d.Writes, recordLoginToken(v, at, b.Human, loginToken{b.Login, b.Token, issued.Expires})...)
 	if b.Server != "" {
 		recordClient(v, at, b, &d)
 	}

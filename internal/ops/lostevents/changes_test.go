@@ -33,7 +33,7 @@ admin.log_key.add admin.log_key.retire admin.member admin.min_suite admin.node.a
 admin.retention.terms admin.tenant.create admin.tenant.limits admin.tz admin.update.accept
 admin.update.enroll approval.claim approval.request delegation.subagent inference.reserve
 message.open message.prekeys message.send node.diverged quota.account.customer quota.reserve
-sandbox.claim sandbox.create sandbox.extend system.approval.causes system.approval.closed
+sandbox.claim sandbox.create sandbox.extend system.access.unconfirmed system.approval.causes system.approval.closed
 system.approval.escalated system.approval.expired system.approval.granted system.approval.lapsed
 system.approval.unknown system.archived system.change.ended system.conflict system.erased
 system.genesis system.inference.resolved system.kek.rotated system.lease.expired

@@ -160,12 +160,13 @@ gone bob "$old"
 fails 2 deactivated login_device bob
 set_active "$BOB" true
 
-# Keycloak refuses the refresh of a disabled user.
-works ada bob
-old=$(token ada)
-keycloak PUT "$(user ada)" '{"enabled": false}'
-expire ada
-fails 2 'answered "invalid_grant"' call ada
-gone ada "$old"
+# Keycloak refuses the refresh of a disabled user. The deactivation has ended bob's earlier tokens, so
+# the refused login is his only one in use.
+works bob ada
+old=$(token bob)
+keycloak PUT "$(user bob)" '{"enabled": false}'
+expire bob
+fails 2 'answered "invalid_grant"' call bob
+gone bob "$old"
 
 if grep -E "$CLIENT_SECRET|wrong-secret|eyJ|creto-(api|code|device|refresh)-" node.log; then exit 1; fi

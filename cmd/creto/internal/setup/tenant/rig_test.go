@@ -75,7 +75,7 @@ func newTenantRig(t *testing.T) *tenantRig {
 	c.PlainAPI, c.Listen.Admin, c.Console.URL, c.RaftLog.FileBytes = true, "off", r.url, 8<<20
 	c.Console.OIDC = []datadir.OIDCConfig{{
 		Tenant: keys.Tenant, Issuer: r.idp.Issuer(), ClientID: r.idp.ClientID, Scopes: []string{"profile", "email", "groups"},
-		ClientSecretFile: writeTestFile(r.dir, "oidc.secret", r.idp.ClientSecret),
+		ClientSecretFile: writeTestFile(r.dir, "oidc.secret", r.idp.ClientSecret), OutageGrace: 8 * time.Hour,
 	}}
 	c.MCP = datadir.MCPConfig{Tenant: keys.Tenant} // without a file, it has no servers
 	c.Inference = datadir.InferenceConfig{
