@@ -417,8 +417,23 @@ func TestLogin(t *testing.T) {
 				t.Errorf("got the token status %s, want %s", got, want)
 			}
 		}
-		wantRefresh("false")
+		other := l.token(l.authorize("ada"), 200, "")
 		l.provider.Disable("ada")
+
+		// One refusal can be an expired login.
+		l.refresh(other, 400, "invalid_grant")
+		for i := range l.Nodes {
+			l.ok(l.Kill(i))
+		}
+		for i := range l.Nodes {
+			l.ok(l.StartNode(i))
+		}
+		l.ok(l.WaitReady(t.Context()))
+		l.wantAccess(other, false)
+		l.wantAccess(ada, true)
+		wantRefresh("false")
+		l.want(200, account, nil)
+
 		l.refresh(ada, 400, "invalid_grant")
 		wantRefresh("true")
 		l.wantAccess(ada, false)

@@ -89,7 +89,7 @@ func TestFormatsKnowEverythingOnTheLog(t *testing.T) {
 		kinds[k.Name] = "the binary"
 	}
 	types, contexts := 0, 0
-	for _, c := range constants(t, "internal/change/request", "internal/lib/segment", "internal/subaccount", "ledger", "nhi", "messaging", "meter", "oversight", "sandbox") {
+	for _, c := range constants(t, "internal/access/kind", "internal/change/request", "internal/lib/segment", "internal/subaccount", "ledger", "nhi", "messaging", "meter", "oversight", "sandbox") {
 		switch {
 		case c.typ == "" && kindName.MatchString(c.value), c.typ == "" && strings.HasPrefix(c.name, "Kind") && !strings.ContainsAny(c.value, " /") && strings.Contains(c.value, "."):
 			kinds[c.value] = c.file

@@ -73,7 +73,7 @@ func TestLeaverLosesAccessWhenTheSilentLoginsTokenExpires(t *testing.T) {
 		"nothing": func(*world) {},
 		"logout":  func(w *world) { w.Accepted(w.byNode(&kind.EndLoginBody{Human: ada, Login: desktop})) },
 		"crash and election": func(w *world) {
-			w.Config.FS, w.Config.Dir = nil, w.T.TempDir()
+			w.Config.Dir = "replayed"
 			w.Log = w.Open(w.Config)
 			if _, err := w.Log.Apply(w.Entries); err != nil {
 				w.T.Fatal(err)
