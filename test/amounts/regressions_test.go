@@ -80,4 +80,14 @@ var regressions = [][]step{
 		{"report sold units", 55, 78}, {"wait", 7, 99}, {"report sold units", 70, 28}, {"interim invoice", 46, 44}, {"change plan", 79, 38},
 		{"report sold units", 48, 73}, {"report sold units", 83, 54}, {"wait", 56, 32}, {"interim invoice", 51, 1}, releasedClient,
 	},
+	// An interim invoice by calendar month lists a contract that starts at its end. Its usage is then reversed.
+	{
+		{"invoices only", 0, 0}, {"wait", 18, 0}, {"subscribe", 8, 6}, {"report sold units", 79, 80}, {"interim invoice", 47, 2},
+		{"void and bill again", 8, 25}, {"wait", 68, 42}, {"void and bill again", 72, 53}, {"invoice", 48, 83}, {"report sold units", 41, 72},
+		{"invoice", 74, 33}, {"wait", 52, 85}, {"report sold units", 34, 20}, {"wait", 1, 0}, {"open contract later", 24, 39},
+		{"report sold units", 91, 0}, {"void and bill again", 62, 5}, {"wait", 60, 37}, {"reverse", 76, 16}, {"wait", 32, 68},
+		{"report sold units", 25, 27}, {"void and bill again", 21, 15}, {"report sold units", 88, 51}, {"void and bill again", 88, 89}, {"void and bill again", 67, 49},
+		{"change plan", 5, 32}, {"reverse", 21, 15}, {"cancel prorated", 57, 28}, {"wait", 23, 43}, {"wait", 0, 8},
+		{"void and bill again", 65, 64}, {"report sold units", 40, 52}, {"void and bill again", 50, 95}, {"released client", 0, 0},
+	},
 }

@@ -204,11 +204,11 @@ func (a *allowances) followsPeriods(record *cretov1.Invoice) bool {
 	return ok && row.FollowsPeriods
 }
 
-// countsByPeriodsUnderFunds reports whether the customer's first invoice with a wallet or contract
-// subtracts the one before it by the subscription's periods, although that states calendar months.
-// Otherwise a fee would take its correction back, and fees move a fund differently than usage.
+// countsByPeriodsUnderFunds reports whether an invoice with a wallet or contract subtracts the one
+// before it by the subscription's periods, although that states calendar months. Otherwise amounts
+// would move between the two, and a fund may cover only one of them, or no fees.
 func (a *allowances) countsByPeriodsUnderFunds(doc *invoice.Invoice, to int64) bool {
-	return len(doc.Terms.Funds)+len(doc.Terms.Allowances) == 0 &&
+	return len(doc.Terms.Allowances) == 0 &&
 		slices.ContainsFunc(a.issued, func(i *cretov1.Invoice) bool { return i.GetToNs() == to && a.followsPeriods(i) })
 }
 

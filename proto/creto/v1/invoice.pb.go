@@ -1046,8 +1046,8 @@ type ListAllowancesRequest struct {
 	ReversedUntilNs int64 `protobuf:"varint,5,opt,name=reversed_until_ns,json=reversedUntilNs,proto3" json:"reversed_until_ns,omitempty"`
 	// End of an issued invoice that has billed the start of the period.
 	BilledUntilNs int64 `protobuf:"varint,6,opt,name=billed_until_ns,json=billedUntilNs,proto3" json:"billed_until_ns,omitempty"`
-	// True if the invoice that continues that one has a wallet or contract. If that one has none, billed
-	// then has the periods from which its amount follows, in place of billed_correction.
+	// True if the invoice that continues that one has a wallet or contract. Then billed has the periods
+	// from which that one's amount follows, even if it states none, and billed_correction is empty.
 	ContinuedWithFunds bool `protobuf:"varint,7,opt,name=continued_with_funds,json=continuedWithFunds,proto3" json:"continued_with_funds,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
