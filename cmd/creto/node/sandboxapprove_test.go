@@ -120,7 +120,7 @@ func TestSupervisedSandboxGetsNoModelSecret(t *testing.T) {
 func TestApproveEgress(t *testing.T) {
 	lane.Integration(t)
 	a := newApprovalTest(t, 1)
-	publish := func(softID string) {
+	publish := func(softID string, moreSoft ...string) {
 		chains, err := oversightkind.EncodeChains([]oversightkind.Chain{{
 			Name: "ops", MinAssurance: oversightkind.AssuranceSession,
 			Steps: []oversightkind.Step{{Eligible: a.approvers[:1], Approve: 1, Deny: 1, Timeout: int64(time.Hour)}},
@@ -131,7 +131,7 @@ func TestApproveEgress(t *testing.T) {
 		a.byAuthority(oversightkind.Publish, &oversightkind.PublishBody{
 			Hard: `@id("all") permit (principal, action, resource);
 @id("api") permit (principal, action in Action::"egress", resource == Resource::"api.test") when { context.method == "GET" };`,
-			Soft:   `@id("` + softID + `") @oversight("ops") forbid (principal, action in Action::"egress", resource);`,
+			Soft:   `@id("` + softID + `") @oversight("ops") forbid (principal, action in Action::"egress", resource);` + strings.Join(moreSoft, ""),
 			Chains: chains,
 		})
 	}
@@ -202,7 +202,20 @@ func TestApproveEgress(t *testing.T) {
 	ask("denied")
 	ask("denied")
 	publish("second")
-	ask("pending")
+	fourth := ask("pending")
+
+	// A request outlasts a change of other rules, and one that is void gets a successor.
+	publish("second", `@id("other") @oversight("ops") forbid (principal, action == Action::"pay", resource);`)
+	if same := ask("pending"); same != fourth {
+		t.Errorf("got request %d after another rule was added, want %d", same, fourth)
+	}
+	publish("renamed")
+	if next := ask("pending"); next == fourth {
+		t.Errorf("got the void request %d, want a new one", next)
+	}
+	eventually(t, "the void request to end", func() bool {
+		return a.want(bot.token, fmt.Sprintf("GET /approvals/%d/detail", fourth), "", 200)["detail.outcome"] == "cancelled"
+	})
 
 	// The node's own token replaces the creator's, which a login or workload lets expire.
 	text, err := registry.NewToken(rand.Reader, a.Tenant)

@@ -20,7 +20,7 @@ func OpenToAnyone(b authz.Bundle, t *cretov1.GetTenantResponse) (fix string) {
 	if err != nil {
 		return "" // such a policy denies everything
 	}
-	d := decidePublish(engine, names.ToID(t.GetTenant()), nhi.ID{}, ledger.BaseRoles(registry.Human))
+	d := oversight.DecidePublish(engine, names.ToID(t.GetTenant()), nhi.ID{}, ledger.BaseRoles(registry.Human))
 	const addRule = "add the rule only-tenant-admins-publish from docs/guides/policies.md"
 	switch {
 	case d.Outcome != authz.Allow:
@@ -33,14 +33,6 @@ func OpenToAnyone(b authz.Bundle, t *cretov1.GetTenantResponse) (fix string) {
 		return "upgrade every node and run `creto cluster finalize`, or " + addRule
 	}
 	return ""
-}
-
-func decidePublish(engine *authz.Engine, tenant, person nhi.ID, held roles.Set) authz.Decision {
-	return engine.Decide(&authz.Request{
-		PrincipalType: authz.TypeHuman, Principal: person.String(), Action: kind.Publish,
-		ResourceType: authz.TypeAccount, Resource: tenant.String(),
-		Context: map[string]authz.Value{authz.KeyRoles: oversight.RolesValue(held)},
-	}, nil, nil, authz.Epochs{})
 }
 
 // Publisher is a person who wants to replace a tenant's policy with a passkey. Their roles count
@@ -57,7 +49,7 @@ func (p Publisher) Obstacle(b authz.Bundle) string {
 	if err != nil {
 		return "the policy is invalid, so only the tenant's authority can replace it"
 	}
-	switch d := decidePublish(engine, p.Tenant, p.ID, p.Roles); {
+	switch d := oversight.DecidePublish(engine, p.Tenant, p.ID, p.Roles); {
 	case d.Outcome != authz.Allow && len(d.Errors) > 0:
 		return "the rule " + join(d.Errors) + " fails to evaluate for policy.publish"
 	case d.Outcome != authz.Allow && len(d.Policies) > 0:

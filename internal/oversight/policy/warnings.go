@@ -38,7 +38,7 @@ func (c Cluster) Warnings(ctx context.Context, b *kind.PublishBody, newChannels 
 	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
 	defer cancel()
 	if !permitRule.MatchString(b.Hard) {
-		warnings = append(warnings, "no rule permits anything, so every action stops, and only the authority's key can publish again; "+
+		warnings = append(warnings, "no rule permits anything, so every action would stop, and only the authority's key can publish this; "+
 			`add @id("permit") permit (principal, action, resource); to hard.cedar`)
 	}
 	if !HasRules(b.Soft) {
