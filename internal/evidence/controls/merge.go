@@ -66,5 +66,5 @@ func (m Merges) Text() string {
 	if m == (Merges{}) {
 		return ""
 	}
-	return fmt.Sprintf("pull requests and review rounds that the run's starter could merge alone: %d; for which that is unknown: %d", m.Alone, m.Unknown)
+	return fmt.Sprintf("pull requests and review rounds that allowed self-approval: %d; for which that is unknown: %d", m.Alone, m.Unknown)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/oversight/control/rules"
 	"github.com/creto-systems/creto/internal/sandbox/mergerule"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -104,7 +105,7 @@ func (n *newer) addEscape(e *control.Entry, f *control.Escape) error {
 	merge := recordedMerge(f)
 	s.Merges.count(merge)
 	if merge == mergerule.Alone && row.mergeRule != merge { // its arguments are absent
-		row.MergeWarning = "whoever started the run can merge its pull request alone"
+		row.MergeWarning = runspec.SelfApproval
 	}
 	s.Escapes.add(row)
 	s.EscapeCauses[row.Cause]++

@@ -22,19 +22,20 @@ type MergeRule struct {
 	Unknown   string `json:"unknown,omitempty"` // why the rule could not be read
 }
 
-// Warning says why the person who started a run may be able to merge its work alone. It returns "" if
-// they cannot, or if m is nil.
+// SelfApproval says that a run's starter can approve and merge its pull request without a second person.
+const SelfApproval = "the base branch allows self-approval by whoever started the run"
+
+// Warning says why self-approval is or may be possible. It returns "" if it is not, or if m is nil.
 func (m *MergeRule) Warning() string {
-	const alone = "whoever started the run can merge its pull request alone"
 	switch {
 	case m == nil || m.Approvals >= 2:
 		return ""
 	case m.Unknown != "":
-		return "it is unknown whether " + alone + ": " + m.Unknown
+		return "it is unknown whether " + SelfApproval + ": " + m.Unknown
 	case m.Approvals == 1:
-		return alone + ", because its base branch needs only one approval"
+		return SelfApproval + ", because it needs only one approval"
 	}
-	return alone + ", because its base branch needs no approval"
+	return SelfApproval + ", because it needs no approval"
 }
 
 // A Source is an issue or a pull request.
@@ -44,6 +45,9 @@ type Source struct {
 	Authors []string `json:"authors"`           // of the text that the agent got
 	Omitted int      `json:"omitted,omitempty"` // comments by people without write access
 	Digest  string   `json:"sha256"`            // of that text
+	// Unverified are the people whose text or label was accepted although the token could not tell
+	// whether they have write access.
+	Unverified []string `json:"unverified,omitempty"`
 }
 
 // PullRequest is the erasable arguments of a git.pull_request action, which opens a draft, or adds to

@@ -66,9 +66,9 @@ func (f *finisher) description() string {
 	switch {
 	case f.merge.Warning() == "":
 	case f.merge.Unknown != "":
-		text += "\n\n**Creto cannot tell whether the person who started this run can merge it alone.** Have somebody else review it."
+		text += "\n\n**It is unknown whether " + runspec.SelfApproval + ".** Have somebody else review it."
 	default:
-		text += "\n\n**The person who started this run can merge it alone,** because its base needs fewer than two approvals. Have somebody else review it."
+		text += "\n\n**Warning: " + f.merge.Warning() + ".** Have somebody else review it."
 	}
 	return text
 }
