@@ -49,6 +49,9 @@ func taskText(t runspec.Task) string {
 		if s.Omitted > 0 {
 			text += fmt.Sprintf(" (comments left out: %d)", s.Omitted)
 		}
+		if len(s.Unverified) > 0 {
+			text += fmt.Sprintf(" (write access not verified: %s)", quote(s.Unverified...))
+		}
 	}
 	return text
 }

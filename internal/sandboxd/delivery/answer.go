@@ -54,7 +54,7 @@ func (f *finisher) postAnswer(ctx context.Context, answer string, finished bool)
 	} else if a.Number == 0 && f.pullRequest {
 		a.Number, a.OnIssue = int64(f.issueNumber), true
 	}
-	if answer = strings.TrimSpace(answer); a.Number == 0 || f.isDenied() || answer == "" && f.pull == nil {
+	if answer = strings.TrimSpace(answer); a.Number == 0 || f.checkMayPublish() != nil || answer == "" && f.pull == nil {
 		return
 	}
 	a.Text = f.introduction()

@@ -162,7 +162,7 @@ func (f *finisher) pushHead(ctx context.Context, head string) {
 // propose adds the run's commits to the branch that it continues, and opens or updates the pull request.
 func (f *finisher) propose(ctx context.Context, head string) {
 	if f.continues != "" {
-		if head != "" && !f.deliver(f.continues, head, f.push(ctx, head, f.continues, f.rewriteFlags(ctx, head)...)) {
+		if head != "" && !f.deliver(f.continues, head, f.pushContinued(ctx, head)) {
 			return
 		}
 		if head == "" {

@@ -131,7 +131,12 @@ func (h *modelHost) serveLFS(w http.ResponseWriter, req *http.Request, body []by
 		}
 		must(0, json.Unmarshal(body, &batch))
 		for _, o := range batch.Objects {
-			o["actions"] = map[string]any{batch.Operation: map[string]any{"href": fmt.Sprint(h.URL, "/app.git/info/lfs/objects/", o["oid"])}}
+			switch _, stored := h.objects[fmt.Sprint(o["oid"])]; {
+			case !stored && batch.Operation == "download":
+				o["error"] = map[string]any{"code": http.StatusNotFound, "message": "Object does not exist"}
+			case !stored || batch.Operation == "download":
+				o["actions"] = map[string]any{batch.Operation: map[string]any{"href": fmt.Sprint(h.URL, "/app.git/info/lfs/objects/", o["oid"])}}
+			}
 		}
 		_ = json.NewEncoder(w).Encode(map[string]any{"objects": batch.Objects})
 	default:

@@ -56,6 +56,11 @@ func (p *push) equals(a runspec.Push) bool {
 func (r *Run) Prepare(a runspec.Push) (_ runspec.Push, advice string) {
 	r.mu.Lock()
 	t, denied := r.task, r.denied
+	if t.isConfidential() {
+		r.mu.Unlock()
+		a.OwnBranches = false // a person decides whether to publish it
+		return a, ""
+	}
 	if !t.delivers() {
 		r.mu.Unlock()
 		return a, ""

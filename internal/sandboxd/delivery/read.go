@@ -25,6 +25,9 @@ func (r *taskReader) note(format string, args ...any) {
 	r.notices = append(r.notices, valid(fmt.Sprintf(format, args...)))
 }
 
+// needsPush reports whether the run is of no use without a push. Other runs can be meant to change nothing.
+func (r *taskReader) needsPush() bool { return r.pullRequest || r.request.GetReview() != 0 }
+
 // read returns the threads that the agent gets.
 func (r *taskReader) read(ctx context.Context) (threads []*forge.Thread, err error) {
 	needsAPI := r.issueNumber != 0 || r.continues != "" || r.pullRequest || r.request.GetReview() != 0
@@ -82,28 +85,48 @@ func (r *taskReader) readPullRequest(ctx context.Context) (review *forge.Thread,
 	if review, err = r.forge.Review(ctx, r.pull); err != nil {
 		return nil, err
 	}
-	r.removed = slices.DeleteFunc(earlierCommits(review), func(commit string) bool {
-		contains, _ := r.isAncestor(ctx, commit, origin+r.continues) // the clone can lack a removed one
-		return contains
-	})
+	for _, commit := range earlierCommits(review) {
+		if contains, err := r.contains(ctx, origin+r.continues, commit); err != nil {
+			return nil, fmt.Errorf("cannot check %s for removed commits: %w", r.continues, err)
+		} else if !contains {
+			r.removed = append(r.removed, commit)
+		}
+	}
 	if r.start != "" && r.start != base {
 		return review, nil
 	}
 	r.start = r.continues
 	if branch, from := unfinishedBranch(review); branch != "" {
-		r.resume(ctx, branch, from)
+		if err := r.resume(ctx, branch, from); err != nil {
+			return nil, fmt.Errorf("cannot check the last round's unfinished work on %s: %w", branch, err)
+		}
 	}
 	return review, nil
 }
 
 // resume starts from the work of a failed round, unless the pull request has changed since. That work
 // would lack its new commits, or bring back removed ones.
-func (r *taskReader) resume(ctx context.Context, branch, from string) {
-	now, _ := r.git(ctx, "rev-parse", "--verify", "--quiet", origin+r.continues) // the command reports a missing branch
-	switch contains, err := r.isAncestor(ctx, origin+r.continues, origin+branch); {
-	case err != nil:
+func (r *taskReader) resume(ctx context.Context, branch, from string) error {
+	work, err := r.resolve(ctx, origin+branch)
+	if err != nil {
+		return err
+	}
+	if work == "" {
 		r.note("the last round's unfinished work is left out, because %s is gone", branch)
-	case r.findRemoved(ctx, r.task, origin+branch) != "":
+		return nil
+	}
+	now, err := r.resolve(ctx, origin+r.continues)
+	if now == "" { // the command reports a missing branch
+		return err
+	}
+	contains, err := r.isAncestor(ctx, now, work)
+	if err != nil {
+		return err
+	}
+	switch removed, err := r.findRemoved(ctx, r.task, work); {
+	case err != nil:
+		return err
+	case removed != "":
 		r.note("the last round's unfinished work on %s is left out, because it has commits that somebody has removed from the pull request", branch)
 	case !contains || now != from:
 		r.note("the last round's unfinished work is left out, because the pull request has changed; to use it, tell the agent to merge origin/%s", branch)
@@ -111,6 +134,7 @@ func (r *taskReader) resume(ctx context.Context, branch, from string) {
 		r.start = branch
 		r.note("the run continues the last round's unfinished work on %s", branch)
 	}
+	return nil
 }
 
 // readIssue reads that of --issue, or else that of the pull request of --review.
@@ -119,14 +143,29 @@ func (r *taskReader) readIssue(ctx context.Context) (err error) {
 		if r.request.GetReview() == 0 || r.pull.Issue() == 0 {
 			return nil
 		}
-		if r.issue, err = r.forge.IssueOf(ctx, r.repository, r.pull); err != nil {
-			r.issue = nil
+		issue, err := r.forge.IssueOf(ctx, r.repository, r.pull)
+		switch {
+		case err != nil:
 			r.note("the agent does not get the pull request's issue: %v", err)
+		case issue.Confidential:
+			r.note("the agent does not get the pull request's issue, because that is confidential")
+		default:
+			r.issue = issue
 		}
 		return nil
 	}
-	if r.issue, err = r.forge.Issue(ctx, r.repository, int64(r.issueNumber)); err != nil || !r.pullRequest || r.pull != nil {
+	if r.issue, err = r.forge.Issue(ctx, r.repository, int64(r.issueNumber)); err != nil {
 		return err
+	}
+	if r.isConfidential() && r.needsPush() {
+		return fmt.Errorf("issue %d is confidential, and everybody who can read the project would see the run's work; "+
+			"leave out --pull-request and --review to have the work saved on your machine, or move the issue to a private project", r.issueNumber)
+	} else if r.isConfidential() {
+		r.note("warning: issue %d is confidential, so Creto pushes and posts nothing, and the agent's own pushes need approval; "+
+			"its work is saved on your machine", r.issueNumber)
+	}
+	if !r.pullRequest || r.pull != nil {
+		return nil
 	}
 	others, _ := r.forge.PullRequestsOf(ctx, int64(r.issueNumber)) // only for a notice
 	for _, other := range others {
@@ -136,31 +175,47 @@ func (r *taskReader) readIssue(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkClone notes where the continued branch is, and finds a wrong branch or a token that cannot push.
+// checkClone finds a wrong branch or a token that cannot push.
 func (r *taskReader) checkClone(ctx context.Context) (err error) {
 	if !r.delivers() {
 		return nil
 	}
-	if r.continues != "" {
-		r.continued, _ = r.git(ctx, "rev-parse", "--verify", "--quiet", origin+r.continues) // the command reports a missing branch
-	}
-	if r.continues != "" && r.start != r.continues {
-		if contains, err := r.isAncestor(ctx, r.continued, origin+r.start); err == nil && !contains {
-			r.note("warning: %s lacks commits of the pull request; unless the agent merges them, the run asks an approver to discard them", r.start)
-		}
+	if err := r.checkStart(ctx); err != nil {
+		return fmt.Errorf("cannot check the branch %s: %w", r.continues, err)
 	}
 	if base := r.request.GetBase(); base != "" {
-		if _, err := r.git(ctx, "rev-parse", "--verify", "--quiet", origin+base); err != nil {
+		if commit, err := r.resolve(ctx, origin+base); err != nil {
+			return fmt.Errorf("cannot check the branch %s: %w", base, err)
+		} else if commit == "" {
 			return fmt.Errorf("--base: the repository has no branch %s", base)
 		}
 	}
 	if err = r.checkWriteAccess(ctx); err == nil && r.repository != nil && r.repository.ReadOnly {
 		err = fmt.Errorf("the run cannot push to %s, because the user of its git secret can only read it", r.clone.URL)
 	}
-	// Other runs can be meant to change nothing.
-	if err != nil && !r.pullRequest && r.request.GetReview() == 0 {
+	if err != nil && !r.needsPush() {
 		r.note("warning: %v", err)
 		return nil
+	}
+	return err
+}
+
+// checkStart notes where the continued branch is, and warns if the run starts without its commits.
+// The command reports a missing branch.
+func (r *taskReader) checkStart(ctx context.Context) (err error) {
+	if r.continues == "" {
+		return nil
+	}
+	if r.continued, err = r.resolve(ctx, origin+r.continues); r.continued == "" || r.start == r.continues {
+		return err
+	}
+	start, err := r.resolve(ctx, origin+r.start)
+	if start == "" {
+		return err
+	}
+	contains, err := r.isAncestor(ctx, r.continued, start)
+	if err == nil && !contains {
+		r.note("warning: %s lacks commits of the pull request; unless the agent merges them, the run asks an approver to discard them", r.start)
 	}
 	return err
 }

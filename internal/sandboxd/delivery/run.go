@@ -183,13 +183,38 @@ func (e *gitError) Error() string {
 	return fmt.Sprintf("git %s: %s", e.command, e.message)
 }
 
-// isAncestor reports whether a commit contains another.
+// isNo reports whether git has answered a question with no. Any other error is a check that has failed.
+func isNo(err error) bool {
+	e, ok := errors.AsType[*gitError](err)
+	return ok && e.code == 1
+}
+
+// isAncestor reports whether a commit contains another. The clone must have both.
 func (r *Run) isAncestor(ctx context.Context, ancestor, commit string) (bool, error) {
 	_, err := r.git(ctx, "merge-base", "--is-ancestor", ancestor, commit)
-	if e, ok := errors.AsType[*gitError](err); ok && e.code == 1 {
+	if isNo(err) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// contains reports whether some work contains a commit, which the clone can lack.
+func (r *Run) contains(ctx context.Context, work, commit string) (bool, error) {
+	if id, err := r.resolve(ctx, commit); id == "" {
+		return false, err
+	}
+	return r.isAncestor(ctx, commit, work)
+}
+
+// resolve returns the ID of a commit or a ref, or "" if the clone lacks it.
+func (r *Run) resolve(ctx context.Context, name string) (string, error) {
+	id, err := r.git(ctx, "rev-parse", "--verify", "--quiet", name+"^{commit}")
+	if isNo(err) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	return id, nil
 }
 
 // limited refuses output beyond maxOutput, which the sandbox then discards.

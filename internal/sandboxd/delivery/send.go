@@ -57,6 +57,9 @@ func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
 	if r.has(branch, commit) {
 		return nil
 	}
+	if err := r.checkMayPublish(); err != nil {
+		return err
+	}
 	if exists, err := r.Sandbox.Exists(ctx, r.clone.Dir+"/.git/lfs/objects"); exists || err != nil { // --no-verify skips the hook that sends them
 		r.pushLFS(ctx, commit, branch)
 	}
@@ -66,27 +69,13 @@ func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
 	var flags []string
 	// The agent can have rewritten what it has pushed. Somebody else's commits on the branch must stay.
 	if last != "" {
-		if contains, _ := r.isAncestor(ctx, last, commit); !contains {
+		if contains, err := r.contains(ctx, commit, last); err != nil {
+			return fmt.Errorf("cannot check that it has the commits that the run has pushed there: %w", err)
+		} else if !contains {
 			flags = append(flags, "--force-with-lease="+heads+branch+":"+last)
 		}
 	}
 	return r.push(ctx, commit, branch, flags...)
-}
-
-// pushLFS tries at least twice, because a repack that the agent's git has started can disturb it.
-func (r *Run) pushLFS(ctx context.Context, commit, branch string) {
-	if _, err := r.git(ctx, "lfs", "push", "origin", commit); err == nil {
-		return
-	}
-	err := r.retry(ctx, func() (bool, error) {
-		_, err := r.git(ctx, "lfs", "push", "origin", commit)
-		return err == nil || !lfsOutage.MatchString(err.Error()), err
-	})
-	if err != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.missingLFS = append(r.missingLFS, valid(fmt.Sprintf("the Git LFS objects of %s did not arrive: %v", branch, err)))
-	}
 }
 
 // push returns nil only if the host has accepted the commit.
@@ -170,11 +159,27 @@ func (r *Run) checkWriteAccess(ctx context.Context) error {
 	return nil
 }
 
-var errDenied = errors.New("an approver denied a push of this run, so Creto sends no more")
+var (
+	errDenied       = errors.New("an approver denied a push of this run, so Creto sends no more")
+	errConfidential = errors.New("the issue is confidential, so Creto pushes nothing; restore the saved work, and push it to a private project")
+)
+
+// checkMayPublish returns why Creto must not send anything of the run to the host, or nil.
+func (r *Run) checkMayPublish() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.denied:
+		return errDenied
+	case r.task.isConfidential():
+		return errConfidential
+	}
+	return nil
+}
 
 func (r *Run) gitPush(ctx context.Context, flags []string, url string, refspecs ...string) error {
-	if r.isDenied() {
-		return errDenied
+	if err := r.checkMayPublish(); err != nil {
+		return err
 	}
 	// The agent's configuration must not add tags or submodules to the push.
 	always := []string{"push", "--quiet", "--no-verify", "--no-follow-tags", "--recurse-submodules=no"}

@@ -53,6 +53,9 @@ func (t *task) delivers() bool {
 	return t != nil && (t.wait || t.pullRequest || t.continues != "")
 }
 
+// isConfidential reports whether the run's work would reveal its issue to the repository's readers.
+func (t *task) isConfidential() bool { return t != nil && t.issue != nil && t.issue.Confidential }
+
 // Begin reads and records the task. Repeat it until the response says done.
 func (r *Run) Begin(req *cretov1.BeginRunRequest) (*cretov1.BeginRunResponse, error) {
 	r.mu.Lock()
@@ -90,15 +93,7 @@ func (r *Run) begin(ctx context.Context, req *cretov1.BeginRunRequest) (*cretov1
 		text, source := describe(thread)
 		resp.Task += text
 		record.Sources = append(record.Sources, source)
-		if thread.Trimmed {
-			resp.Notices = append(resp.Notices, fmt.Sprintf("text that the page of %s hides was left out, because its author has no write access", thread.URL))
-		}
-		if thread.Omitted > 0 {
-			resp.Notices = append(resp.Notices, fmt.Sprintf("comments on %s that were left out, because their authors have no write access: %d", thread.URL, thread.Omitted))
-		}
-		if thread.Omitted > 0 && thread.Unknown != "" {
-			resp.Notices = append(resp.Notices, "some of those authors may have write access: "+thread.Unknown)
-		}
+		resp.Notices = append(resp.Notices, threadNotices(thread)...)
 	}
 	if len(resp.Task) > maxTask {
 		return nil, fmt.Errorf("the issue and the comments exceed %d MiB; write a shorter issue", maxTask>>20)
@@ -124,9 +119,28 @@ func (r *Run) begin(ctx context.Context, req *cretov1.BeginRunRequest) (*cretov1
 	return resp, nil
 }
 
+// threadNotices says whose text the agent does not get, and whose it gets without a check.
+func threadNotices(t *forge.Thread) (notices []string) {
+	if t.Trimmed {
+		notices = append(notices, fmt.Sprintf("text that the page of %s hides was left out, because its author has no write access", t.URL))
+	}
+	if t.Omitted > 0 {
+		notices = append(notices, fmt.Sprintf("comments on %s that were left out, because their authors have no write access: %d", t.URL, t.Omitted))
+	}
+	if t.Omitted > 0 && t.Unknown != "" {
+		notices = append(notices, "some of those authors may have write access: "+t.Unknown)
+	}
+	if len(t.Unverified) > 0 {
+		notices = append(notices, fmt.Sprintf("warning: the agent gets text of %s that was written or labeled by people who may only have read access: %s; "+
+			"the git secret's token cannot tell writers from the members of read-only teams; for an exact check, %s",
+			t.URL, strings.Join(t.Unverified, ", "), forge.GiteaAdvice))
+	}
+	return notices
+}
+
 // describe returns a thread as Markdown. Each text is quoted, so that it cannot pass for another's.
 func describe(t *forge.Thread) (string, runspec.Source) {
-	source := runspec.Source{URL: t.URL, Title: t.Title, Omitted: t.Omitted}
+	source := runspec.Source{URL: t.URL, Title: t.Title, Omitted: t.Omitted, Unverified: t.Unverified}
 	var text strings.Builder
 	fmt.Fprintf(&text, "\n# %s\n\n%s\n", t.Title, t.URL)
 	for _, post := range t.Posts {

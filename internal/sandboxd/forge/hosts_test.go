@@ -98,15 +98,13 @@ func TestPullRequestIsOpenedOnce(t *testing.T) {
 	})
 }
 
-func TestConfidentialIssueNeedsAPrivateProject(t *testing.T) {
+func TestIssueIsConfidentialUnlessTheProjectIsPrivate(t *testing.T) {
 	c, h := connectFlaky(t, GitLab, "")
 	h.answers["GET"+lab+"/issues/1"] = `{"title": "Login bypass", "confidential": true, "author": {"id": 1, "username": "ben"}}`
-	for _, visibility := range []string{"public", "internal", ""} {
-		_, err := c.Issue(t.Context(), &Repository{Visibility: visibility}, 1)
-		wantError(t, err, "is confidential")
+	for visibility, want := range map[string]bool{"public": true, "internal": true, "": true, "private": false} {
+		got, err := c.Issue(t.Context(), &Repository{Visibility: visibility}, 1)
+		wantEqual(t, got.Confidential, want, err)
 	}
-	got, err := c.Issue(t.Context(), &Repository{Visibility: "private"}, 1)
-	wantEqual(t, got.Title, "Login bypass", err)
 }
 
 func TestIssueThatAReporterHasEditedNeedsALabel(t *testing.T) {

@@ -19,6 +19,10 @@ type Thread struct {
 	Omitted    int    // texts by other people
 	Trimmed    bool   // the description had hidden text, which is left out
 	Unknown    string // why some of the other people may have write access after all
+	// Unverified are the people who count as writers although they may only be able to read. See [GiteaAdvice].
+	Unverified []string
+	// Confidential is set for an issue that fewer people can read than the repository.
+	Confidential bool
 }
 
 // A Post is a description or a comment.
@@ -90,7 +94,7 @@ func (c *Client) place(i *item) string {
 }
 
 // Issue reads an issue. It fails unless somebody with write access wrote the issue, or labeled it after
-// its last edit. A confidential one needs a private repository, because a run's work would reveal it.
+// its last edit.
 func (c *Client) Issue(ctx context.Context, r *Repository, number int64) (*Thread, error) {
 	return c.issue(ctx, r, number, nil)
 }
@@ -114,22 +118,20 @@ func (c *Client) issue(ctx context.Context, r *Repository, number int64, p *Pull
 	} else if err != nil {
 		return nil, err
 	}
-	if issue.Confidential && r.Visibility != "private" {
-		return nil, fmt.Errorf("issue %d is confidential, and everybody who can read %s would see the run's branch; work on it in a private project", number, c.web)
-	}
 	comments, err := c.comments(ctx, "/issues", number)
 	if err != nil {
 		return nil, err
 	}
-	writers := &writers{Client: c, known: map[user]bool{}}
-	outsider, err := writers.firstOutsider(ctx, append([]user{issue.author()}, editors(comments)...))
-	byOutsider := outsider != nil
+	writers := c.newWriters()
+	stranger, err := writers.firstOutsider(ctx, append([]user{issue.author()}, editors(comments)...))
+	byOutsider := stranger != nil
 	title, text := issue.Title, issue.text()
 	if byOutsider {
 		title, text = invisible.ReplaceAllString(title, ""), removeHidden(text)
 	}
 	t := &Thread{URL: issue.url(), Title: title, Posts: []Post{{Author: issue.author().name(), Text: text}}}
 	t.Trimmed = text != issue.text()
+	t.Confidential = issue.Confidential && r.Visibility != "private"
 	trusted := !byOutsider
 	if err == nil && !trusted && p != nil && strings.Contains(p.text(), t.Mark()) {
 		trusted, err = writers.has(ctx, p.author())
@@ -140,11 +142,13 @@ func (c *Client) issue(ctx context.Context, r *Repository, number int64, p *Pull
 	switch {
 	case err != nil:
 		return nil, err
-	case !trusted && writers.unknown != "":
-		return nil, fmt.Errorf("it is unknown whether somebody with write access wrote or labeled issue %d: %s", number, writers.unknown)
 	case !trusted:
-		return nil, fmt.Errorf("%s wrote issue %d and has no write access; it must be open, and somebody who has must read it and add a label after its last change",
-			outsider.name(), number)
+		err = fmt.Errorf("%s wrote issue %d and has no write access; it must be open, and somebody who has must read it and add a label after its last change",
+			stranger.name(), number)
+		if doubt := writers.doubt(); doubt != "" {
+			err = fmt.Errorf("%w; %s", err, doubt)
+		}
+		return nil, err
 	}
 	return t, writers.add(ctx, t, comments)
 }
@@ -174,9 +178,11 @@ func (c *Client) Review(ctx context.Context, p *PullRequest) (*Thread, error) {
 		}
 		comments = append(comments, reviews...)
 	}
-	writers := &writers{Client: c, known: map[user]bool{}}
+	writers := c.newWriters()
 	t := &Thread{URL: p.URL()}
-	if trusted, _ := writers.has(ctx, p.author()); trusted { // add returns the error
+	if trusted, err := writers.has(ctx, p.author()); err != nil {
+		return nil, err
+	} else if trusted {
 		t.Title = p.Title
 	}
 	comments = slices.DeleteFunc(comments, func(i item) bool { return i.Resolved })

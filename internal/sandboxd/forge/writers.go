@@ -3,18 +3,32 @@ package forge
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 )
 
+// An access is what the token can learn about a person's right to write.
+type access int
+
+const (
+	outsider access = iota
+	writer
+	// Gitea lists the person as an assignee, and the token cannot tell whether that is for a team that
+	// can only read. They count as a writer, and the thread says so.
+	unverified
+	// On Gitea, the person can only read, unless they own the organization. They count as an outsider.
+	possibleOwner
+)
+
 // writers remembers who has write access.
 type writers struct {
 	*Client
-	known   map[user]bool
-	unknown string // why somebody who may have it counts as an outsider
+	known map[user]access
+	teams []giteaTeam // nil until they are read
 }
+
+func (c *Client) newWriters() *writers { return &writers{Client: c, known: map[user]access{}} }
 
 // add appends the texts of writers to a thread, oldest first, and counts the others.
 func (w *writers) add(ctx context.Context, t *Thread, items []item) error {
@@ -32,7 +46,8 @@ func (w *writers) add(ctx context.Context, t *Thread, items []item) error {
 			t.Omitted++
 		}
 	}
-	t.Unknown = w.unknown
+	t.Unverified = w.named(unverified)
+	t.Unknown = w.doubt()
 	return nil
 }
 
@@ -46,11 +61,21 @@ func (w *writers) firstOutsider(ctx context.Context, people []user) (*user, erro
 	return nil, nil
 }
 
-func (w *writers) has(ctx context.Context, u user) (writes bool, err error) {
-	if writes, ok := w.known[u]; ok || u.name() == "" {
-		return writes, nil
+// has reports whether a person's text counts as a writer's.
+func (w *writers) has(ctx context.Context, u user) (bool, error) {
+	a, ok := w.known[u]
+	if !ok && u.name() != "" {
+		var err error
+		if a, err = w.accessOf(ctx, u); err != nil {
+			return false, err
+		}
+		w.known[u] = a
 	}
-	var access struct {
+	return a == writer || a == unverified, nil
+}
+
+func (w *writers) accessOf(ctx context.Context, u user) (access, error) {
+	var member struct {
 		Permission string // GitHub reports the role maintain as write
 		Level      int    `json:"access_level"`
 	}
@@ -58,63 +83,39 @@ func (w *writers) has(ctx context.Context, u user) (writes bool, err error) {
 	if w.kind == GitLab {
 		route = fmt.Sprintf("/members/all/%d", u.ID)
 	}
-	err = w.get(ctx, route, &access)
-	hidden := w.kind == Gitea && isHidden(err) // it tells only admins about the permissions of others
-	if err != nil && !isNotFound(err) && !hidden {
-		return false, err
-	}
 	const developer = 30
-	if writes = canWrite(access.Permission) || access.Level >= developer; !writes && w.kind == Gitea {
-		if writes, err = w.writesOnGitea(ctx, u); err != nil {
-			return false, err
+	switch err := w.get(ctx, route, &member); {
+	case canWrite(member.Permission) || member.Level >= developer:
+		return writer, err
+	case w.kind == Gitea && (err == nil || isHidden(err)):
+		return w.accessOnGitea(ctx, u, err != nil)
+	case isNotFound(err):
+		return outsider, nil
+	default:
+		return outsider, err
+	}
+}
+
+// named returns the people who were found to have some access, in order.
+func (w *writers) named(a access) (names []string) {
+	for u, found := range w.known {
+		if found == a {
+			names = append(names, u.name())
 		}
 	}
-	w.known[u] = writes
-	return writes, nil
+	slices.Sort(names)
+	return names
+}
+
+// doubt returns a clause about the outsiders who may have write access after all, or "".
+func (w *writers) doubt() string {
+	names := w.named(possibleOwner)
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("secret %s needs the scope read:user to recognize an owner of the organization among %s", w.secret, strings.Join(names, ", "))
 }
 
 func canWrite(permission string) bool {
 	return slices.Contains([]string{"write", "admin", "owner"}, permission)
-}
-
-// writesOnGitea derives the permission from the assignees. Those are the people who can write, and the
-// members of teams that have other rights to the repository.
-func (w *writers) writesOnGitea(ctx context.Context, u user) (bool, error) {
-	var assignees []user
-	if err := w.get(ctx, "/assignees", &assignees); err != nil || !slices.ContainsFunc(assignees, func(a user) bool { return a.ID == u.ID }) {
-		return false, err
-	}
-	var teams []struct {
-		ID         int64
-		Permission string
-		Units      map[string]string `json:"units_map"`
-	}
-	err := w.get(ctx, "/teams", &teams)
-	if hasStatus(err, http.StatusMethodNotAllowed) { // a person owns the repository
-		return true, nil
-	} else if err != nil {
-		return false, err
-	}
-	root := strings.TrimSuffix(w.api, "/repos/"+w.name)
-	var reader, hidden bool
-	for _, team := range teams {
-		writes := canWrite(team.Units["repo.code"]) || team.Permission == "admin" || team.Permission == "owner"
-		err := w.send(ctx, http.MethodGet, fmt.Sprintf("%s/teams/%d/members/%s", root, team.ID, url.PathEscape(u.Login)), nil, new(user))
-		switch {
-		case err == nil && writes:
-			return true, nil
-		case err != nil && !isHidden(err):
-			return false, err
-		case !writes:
-			// A token that cannot read a team also gets 404.
-			listed := w.send(ctx, http.MethodGet, fmt.Sprintf("%s/teams/%d", root, team.ID), nil, new(struct{})) == nil
-			reader = reader || err == nil
-			hidden = hidden || err != nil && (!isNotFound(err) || !listed)
-		}
-	}
-	if hidden {
-		w.unknown = fmt.Sprintf("a team can only read the repository, and secret %s cannot tell its members from writers; "+
-			"give its token the scope read:organization, and put its user and every writer in a team that can write", w.secret)
-	}
-	return !reader && !hidden, nil
 }

@@ -4,6 +4,7 @@ package gitea
 import (
 	"bytes"
 	"cmp"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -141,14 +142,20 @@ func (s *Server) Call(login, request string, body, result any) {
 	expect.NoError(s.t, s.Try(login, request, body, result))
 }
 
-// AddUser creates a user, and returns a token that can read issues and teams, and write to repositories.
+// AddUser creates a user, and returns a token that can read issues, teams and users, and write to repositories.
 func (s *Server) AddUser(login string) string {
 	s.t.Helper()
 	s.Call(Admin, "POST /admin/users", map[string]any{
 		"username": login, "password": Password, "email": login + "@example.com", "must_change_password": false,
 	}, nil)
+	return s.AddToken(login, "write:repository", "read:issue", "read:organization", "read:user")
+}
+
+// AddToken returns a new token of a user.
+func (s *Server) AddToken(login string, scopes ...string) string {
+	s.t.Helper()
 	var token struct{ SHA1 string }
-	s.Call(login, "POST /users/"+login+"/tokens", map[string]any{"name": "test", "scopes": []string{"write:repository", "read:issue", "read:organization"}}, &token)
+	s.Call(login, "POST /users/"+login+"/tokens", map[string]any{"name": rand.Text(), "scopes": scopes}, &token)
 	return token.SHA1
 }
 
