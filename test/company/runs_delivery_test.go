@@ -260,7 +260,8 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 	cleo.signIn(t)
 	mails = len(c.mail.Mails())
 	waiting = startRun(t, job, inShop("Rebase on main", "rebase.creto-run", "--review", fmt.Sprint(pull.Number)))
-	wantText(t, cleo.decide(t, c.awaitRequest(t, mails, "git.push", waiting.ended), "approve"), "This push discards")
+	waiting.await(t, "This push discards")
+	wantText(t, cleo.decide(t, c.awaitRequest(t, mails, "This push discards", waiting.ended), "approve"), "This push discards")
 	wantText(t, (<-waiting.ended).String(), "(exit code 0)")
 	wantText(t, s.Shell("git clone -q -b "+branch+" "+shopURL+" . && git log --format=%s"), "Explain", "Ship it")
 

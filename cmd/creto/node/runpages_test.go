@@ -27,7 +27,7 @@ import (
 
 const (
 	runRepository = "https://git.test/acme/app.git"
-	mergesAlone   = "whoever started the run can merge its pull request alone, because its base branch needs only one approval"
+	mergesAlone   = "the base branch allows self-approval by whoever started the run, because it needs only one approval"
 )
 
 // runPagesTest has a job whose push to main waits for the judge, and a run of bob's agent that has ended.
@@ -100,6 +100,7 @@ func (e *runPagesTest) showsDeadline(t *testing.T) {
 	element := `<time datetime="` + deadline.Format(time.RFC3339)
 	finance := e.tenant.console(t, e.tenant.finance)
 	e.contains(finance(200, fmt.Sprint("approvals/", e.push), nil), "Decide by</dt><dd>"+element, "Times out "+element, "The run then stops waiting")
+	e.inOrder(finance(200, fmt.Sprint("approvals/", e.push), nil), "Crash in", ">Diff<", `<details id="arguments">`, `value="approve"`)
 	e.contains(finance(200, "approvals", nil), "due "+element)
 	e.contains(finance(200, "overview", nil), "due "+element)
 
@@ -109,7 +110,7 @@ func (e *runPagesTest) showsDeadline(t *testing.T) {
 
 	eventually(t, "the mail", func() bool { return len(e.relay.Mails()) > 0 })
 	mail := e.relay.Mails()[0].Body
-	e.contains(mail, `Task: "Crash in the parser, see https[:]//evil[.]test/login"`, `Branch: "main"`, "Decide by: "+deadline.Format("2006-01-02 15:04"))
+	e.contains(mail, `Task: "Crash in the parser, see https[:]//evil[.]test/login"`, `Branch: "main"`, "Warning: This push discards 2 commits.", "Decide by: "+deadline.Format("2006-01-02 15:04"))
 	e.lacks(mail, "git.test", "Fix <i>it")
 }
 
@@ -158,7 +159,7 @@ func (e *runPagesTest) namesPeople(t *testing.T) {
 func (e *runPagesTest) countsMerges(t *testing.T) {
 	safe := e.start(e.tenant.other)
 	safe.do(kind.ActionPullRequest, runspec.PullRequest{Head: "agent/safe", Merge: &runspec.MergeRule{Base: "main", Approvals: 2}})
-	const counts = "could merge alone: 1; for which that is unknown: 1"
+	const counts = "allowed self-approval: 1; for which that is unknown: 1"
 	record := e.controlRecord(controls.Request{})
 	record.want(controls.EscapesFile, "operation rules", "git.pull_request|starter-can-merge-alone", "git.pull_request|merge-rule-unknown")
 	e.contains(strings.Join(record.Lines(), "\n"), counts)
@@ -166,7 +167,7 @@ func (e *runPagesTest) countsMerges(t *testing.T) {
 
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: e.pull})
 	record = e.controlRecord(controls.Request{})
-	e.contains(string(record.read(controls.ReportFile)), counts, "Merge: whoever started the run can merge its pull request alone<")
+	e.contains(string(record.read(controls.ReportFile)), counts, "Merge: "+runspec.SelfApproval+"<")
 	e.lacks(string(e.firstVersion(controls.Request{}).read(controls.ReportFile)), "Merge")
 }
 

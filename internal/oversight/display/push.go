@@ -53,6 +53,7 @@ func (s *Summary) pushUpdates(d declarations, rest object, inRun bool) {
 	if unreviewed {
 		s.warn("Moving an existing ref can be a force-push, which discards commits. Git's protocol does not say whether this is one.")
 	}
+	s.CoversPush = len(updates) == 1 && len(reviews) == 1 && rest["options"] == nil
 	if string(rest["port"]) == "443" {
 		delete(rest, "port")
 	}

@@ -59,6 +59,8 @@ type Summary struct {
 	Notes    []string // the raw value of each amount, and who declared its unit
 	Warnings []string
 	Facts    []Fact // what the git host says about a run's push
+	// CoversPush is set if Action and Facts describe all that a run's push does, so a page can fold its parameters.
+	CoversPush bool
 
 	html string // of Action
 }

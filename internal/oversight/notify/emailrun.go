@@ -20,8 +20,9 @@ const (
 // hostDot matches a dot that can make a mail program take a word for a host's name or address.
 var hostDot = regexp.MustCompile(`\.(\pL|\d+\.\d+\.\d)`)
 
-// runFacts names the task and the branches of a run's request. They are the only parameters that a
-// mail has. An agent can choose a branch's name, so each value is short, quoted and no link.
+// runFacts names the task and the branches of a run's request, and says if it discards commits. They
+// are the only parameters that a mail has. An agent can choose a branch's name, so each name is short,
+// quoted and no link.
 func (r *request) runFacts() (facts []fact) {
 	if r.detail.GetSandboxRun() == 0 { // otherwise the agent, and no sandbox node, wrote the arguments
 		return nil
@@ -31,6 +32,10 @@ func (r *request) runFacts() (facts []fact) {
 	}
 	if title := approvalapi.TaskTitle(r.detail.GetRunTask()); title != "" {
 		add("Task", title)
+	}
+	var push runspec.Push
+	if r.Action.Operation == sandboxkind.ActionPush && json.Unmarshal(r.parameters(), &push) == nil && push.DiscardWarning() != "" {
+		facts = append(facts, fact{"Warning", push.DiscardWarning()})
 	}
 	for i, ref := range r.refs() {
 		if i == maxMailedRefs {

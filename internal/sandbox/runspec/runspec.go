@@ -1,7 +1,12 @@
 // Package runspec has what the command, the sandbox node and the verifier of a run must agree on.
 package runspec
 
-import "time"
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
 
 // Grace is how much longer than its --timeout the sandbox of `creto run` lives, to deliver and save its work.
 const Grace = 5 * time.Minute
@@ -52,6 +57,32 @@ type Push struct {
 	Continues bool `json:"continues,omitempty"`
 	// Reviews describe the updates for an approver. Only a run that delivers its work has them.
 	Reviews []Review `json:"reviews,omitempty"`
+}
+
+// DiscardWarning says that a push discards commits. It returns "" if the push discards none, and if the node
+// has not compared them. The text has nothing from the sandbox or the host but a number.
+func (p *Push) DiscardWarning() string {
+	var discarded int
+	var unknown bool
+	for _, r := range p.Reviews {
+		isNew := slices.ContainsFunc(p.Updates, func(u Update) bool { return u.Ref == r.Ref && strings.Trim(u.Old, "0") == "" })
+		if r.Unknown == "" {
+			discarded += r.Discarded
+		} else if !isNew {
+			unknown = true
+		}
+	}
+	switch {
+	case discarded > 0 && unknown:
+		return "This push discards commits."
+	case discarded == 1:
+		return "This push discards 1 commit."
+	case discarded > 1:
+		return fmt.Sprintf("This push discards %d commits.", discarded)
+	case unknown:
+		return "It is unknown whether this push discards commits."
+	}
+	return ""
 }
 
 // A Review is what the git host says about one update. None of it comes from the sandbox.

@@ -3,6 +3,7 @@ package sandbox
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -117,6 +119,10 @@ func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
 		}
 		if announce && d.GetOutcome() == "pending" {
 			reasons := cmdenv.Map(d.GetRules(), func(r *cretov1.PolicyRule) string { return cmp.Or(r.GetReason(), r.GetId()) })
+			var push runspec.Push
+			if d.GetApproval().GetOperation() == kind.ActionPush && json.Unmarshal([]byte(d.GetAction().GetParameters()), &push) == nil {
+				reasons = append(reasons, push.DiscardWarning())
+			}
 			line := fmt.Sprintf("creto: request %d (%s) waits for approval: %s %s",
 				w.last, d.GetApproval().GetOperation(), strings.Join(reasons, " "), d.GetShortUrl())
 			fmt.Fprint(w.env.Err, notice(line, cmdenv.IsTerminal(w.env.Err), w.fullScreen))
