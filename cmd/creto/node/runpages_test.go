@@ -135,7 +135,7 @@ func (e *runPagesTest) leadsWithWork(t *testing.T) {
 	guest := s.console(t, e.judge)(200, path, nil)
 	e.inOrder(guest, mergesAlone, "make test", "git reset --hard", "comment on pull request", "2 git commands with the form", "git clone", "git worktree list")
 	e.lacks(guest, `href="#egress`, `[&#34;`, `{&#34;`, "managed-settings")
-	e.contains(s.console(t, s.bob)(200, fmt.Sprint("sandboxes/", e.plain.id), nil), "it is unknown whether whoever started", "starter is recorded")
+	e.contains(s.console(t, s.bob)(200, fmt.Sprint("sandboxes/", e.plain.id), nil), "it is unknown whether the base branch allows self-approval", "starter is recorded")
 }
 
 func (e *runPagesTest) namesPeople(t *testing.T) {
@@ -153,7 +153,7 @@ func (e *runPagesTest) namesPeople(t *testing.T) {
 		"1 tool.Bash", "move refs/heads/main", `starter "sue"`, "approvers approved by human "+e.judge.id.String(), "git 2 with the form of Creto's own commands: 1 clone, 1 worktree")
 	e.lacks(text, "git clone")
 	e.contains(e.text(must(e.job.tryDownload(e.dial(0, e.job.creator, false)))), "starter not named in this file", "approvers not named in this file")
-	e.contains(e.text(must(e.plain.tryDownload(e.auditor))), "warning it is unknown whether whoever started", "approvers none")
+	e.contains(e.text(must(e.plain.tryDownload(e.auditor))), "warning it is unknown whether the base branch allows self-approval", "approvers none")
 }
 
 func (e *runPagesTest) countsMerges(t *testing.T) {
