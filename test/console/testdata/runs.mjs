@@ -18,7 +18,7 @@ await browse(async (newPage) => {
     work.getByText("This push discards"),
     work.getByRole("link", { name: /compare/ }),
     work.getByText("Decide by"),
-    page.locator("#action .parameters"),
+    page.locator("#action details:not([open]) > summary"),
     page.getByRole("button", { name: "Approve", exact: true }),
   ];
   let above = 0;
