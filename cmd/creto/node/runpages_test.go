@@ -27,7 +27,7 @@ import (
 
 const (
 	runRepository = "https://git.test/acme/app.git"
-	mergesAlone   = "whoever started the run can merge its pull request alone, because its base branch needs only one approval"
+	mergesAlone   = "the base branch allows self-approval by whoever started the run, because it needs only one approval"
 )
 
 // runPagesTest has a job whose push to main waits for the judge, and a run of bob's agent that has ended.
@@ -100,6 +100,7 @@ func (e *runPagesTest) showsDeadline(t *testing.T) {
 	element := `<time datetime="` + deadline.Format(time.RFC3339)
 	finance := e.tenant.console(t, e.tenant.finance)
 	e.contains(finance(200, fmt.Sprint("approvals/", e.push), nil), "Decide by</dt><dd>"+element, "Times out "+element, "The run then stops waiting")
+	e.inOrder(finance(200, fmt.Sprint("approvals/", e.push), nil), "Crash in", ">Diff<", `<details id="arguments">`, `value="approve"`)
 	e.contains(finance(200, "approvals", nil), "due "+element)
 	e.contains(finance(200, "overview", nil), "due "+element)
 
@@ -109,7 +110,7 @@ func (e *runPagesTest) showsDeadline(t *testing.T) {
 
 	eventually(t, "the mail", func() bool { return len(e.relay.Mails()) > 0 })
 	mail := e.relay.Mails()[0].Body
-	e.contains(mail, `Task: "Crash in the parser, see https[:]//evil[.]test/login"`, `Branch: "main"`, "Decide by: "+deadline.Format("2006-01-02 15:04"))
+	e.contains(mail, `Task: "Crash in the parser, see https[:]//evil[.]test/login"`, `Branch: "main"`, "Warning: This push discards 2 commits.", "Decide by: "+deadline.Format("2006-01-02 15:04"))
 	e.lacks(mail, "git.test", "Fix <i>it")
 }
 
@@ -134,7 +135,7 @@ func (e *runPagesTest) leadsWithWork(t *testing.T) {
 	guest := s.console(t, e.judge)(200, path, nil)
 	e.inOrder(guest, mergesAlone, "make test", "git reset --hard", "comment on pull request", "2 git commands with the form", "git clone", "git worktree list")
 	e.lacks(guest, `href="#egress`, `[&#34;`, `{&#34;`, "managed-settings")
-	e.contains(s.console(t, s.bob)(200, fmt.Sprint("sandboxes/", e.plain.id), nil), "it is unknown whether whoever started", "starter is recorded")
+	e.contains(s.console(t, s.bob)(200, fmt.Sprint("sandboxes/", e.plain.id), nil), "it is unknown whether the base branch allows self-approval", "starter is recorded")
 }
 
 func (e *runPagesTest) namesPeople(t *testing.T) {
@@ -152,13 +153,13 @@ func (e *runPagesTest) namesPeople(t *testing.T) {
 		"1 tool.Bash", "move refs/heads/main", `starter "sue"`, "approvers approved by human "+e.judge.id.String(), "git 2 with the form of Creto's own commands: 1 clone, 1 worktree")
 	e.lacks(text, "git clone")
 	e.contains(e.text(must(e.job.tryDownload(e.dial(0, e.job.creator, false)))), "starter not named in this file", "approvers not named in this file")
-	e.contains(e.text(must(e.plain.tryDownload(e.auditor))), "warning it is unknown whether whoever started", "approvers none")
+	e.contains(e.text(must(e.plain.tryDownload(e.auditor))), "warning it is unknown whether the base branch allows self-approval", "approvers none")
 }
 
 func (e *runPagesTest) countsMerges(t *testing.T) {
 	safe := e.start(e.tenant.other)
 	safe.do(kind.ActionPullRequest, runspec.PullRequest{Head: "agent/safe", Merge: &runspec.MergeRule{Base: "main", Approvals: 2}})
-	const counts = "could merge alone: 1; for which that is unknown: 1"
+	const counts = "allowed self-approval: 1; for which that is unknown: 1"
 	record := e.controlRecord(controls.Request{})
 	record.want(controls.EscapesFile, "operation rules", "git.pull_request|starter-can-merge-alone", "git.pull_request|merge-rule-unknown")
 	e.contains(strings.Join(record.Lines(), "\n"), counts)
@@ -166,7 +167,7 @@ func (e *runPagesTest) countsMerges(t *testing.T) {
 
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: e.pull})
 	record = e.controlRecord(controls.Request{})
-	e.contains(string(record.read(controls.ReportFile)), counts, "Merge: whoever started the run can merge its pull request alone<")
+	e.contains(string(record.read(controls.ReportFile)), counts, "Merge: "+runspec.SelfApproval+"<")
 	e.lacks(string(e.firstVersion(controls.Request{}).read(controls.ReportFile)), "Merge")
 }
 
