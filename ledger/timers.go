@@ -103,6 +103,12 @@ func (a *apply) expire(slot uint32, t Timer) error {
 		}
 	}
 	d.EraseAddenda = nil
+	effect, watched := timerEffect(&d, a.now().Time)
+	if watched {
+		if err := a.notifyWatchers(ts, Watcher.Before, effect); err != nil {
+			return err
+		}
+	}
 	if err := a.perform(ts, h, &d); err != nil {
 		return fmt.Errorf("timer %q: %w", t.Name, err)
 	}
@@ -115,6 +121,12 @@ func (a *apply) expire(slot uint32, t Timer) error {
 		}
 		if err := a.systemLeaf(ts, l, cause, nhi.ID{}); err != nil {
 			return fmt.Errorf("timer %q: %w", t.Name, err)
+		}
+	}
+	if watched {
+		effect.Leaf = &verify.Leaf{Index: firstLeaf, Time: effect.Time, Kind: effect.Event.Kind}
+		if err := a.notifyWatchers(ts, Watcher.After, effect); err != nil {
+			return err
 		}
 	}
 	for _, index := range erased {

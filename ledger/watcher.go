@@ -5,8 +5,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// A Watcher follows a part of the state, whichever kind of event changes it. Its methods are pure
-// functions, and only the Writes and Timers of their results are used.
+// A Watcher follows a part of the state, whichever kind of event or timer changes it. Its methods
+// are pure functions, and only the Writes and Timers of their results are used.
 type Watcher interface {
 	// Before is called if an event's writes are about to be applied. The effect has no leaf yet.
 	Before(v View, e Effect) Decision
@@ -15,6 +15,8 @@ type Watcher interface {
 }
 
 // Effect is what an event did. It is valid only during the call that receives it.
+// For a timer that leaves a leaf, the event has only that leaf's kind, the leaf has only its index, time
+// and kind, and there is no hash.
 type Effect struct {
 	Event  *Event
 	Time   int64
@@ -23,6 +25,14 @@ type Effect struct {
 
 	Leaf *verify.Leaf
 	Hash nhi.Digest // of the leaf
+}
+
+// timerEffect returns the effect of a timer's decision, unless it writes nothing or leaves no leaf.
+func timerEffect(d *Decision, at int64) (Effect, bool) {
+	if len(d.Leaves) == 0 || len(d.Writes) == 0 {
+		return Effect{}, false
+	}
+	return Effect{Event: &Event{Event: &nhi.Event{Kind: d.Leaves[0].Kind}}, Time: at, Writes: d.Writes}, true
 }
 
 // notifyWatchers applies the results of one method of each Watcher.

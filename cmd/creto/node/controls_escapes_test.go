@@ -15,10 +15,14 @@ import (
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/evidence/controls"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
+	"github.com/creto-systems/creto/internal/oversight/approvalapi"
+	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/internal/oversight/control/counter"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -273,4 +277,41 @@ func TestOneReorderDoesNotMailEachSignIn(t *testing.T) {
 	c.closeBatch()
 	c.wantMails(c.relay, "a0 a1", "put the group eng before all")
 	c.wantMails(c.relay, "a0 a1", "Control changed: a sign-in brought the agent "+signIn(2, false).String()+" under the rule")
+}
+
+func TestRecordFollowsARevocationByATimer(t *testing.T) {
+	lane.Integration(t)
+	c := newControlTest(t, DevConfig{})
+	encoded := func(body access.Body) encodeFunc {
+		return func() ([]byte, error) { return access.Encode(body) }
+	}
+	budget := access.Budget{Meter: "cost_usd", Period: meterkind.Total, Limit: 5, Group: "eng"}
+	c.byAuthority(meterkind.Set, budget.Quota(controlTeam))
+	c.byAuthority(access.Rules, encoded(&access.RulesBody{Rules: []access.Rule{signinrule.New("eng", controlTeam, nil, true)}, Budgets: []access.Budget{budget}}))
+	human, agent := nhi.ID{20}, nhi.ID{21}
+	token := func(login byte) access.Body {
+		return &access.TokenBody{Human: human, Agent: agent, Token: digestOf(rand.Text()), Provider: "https://id.example.com", Login: nhi.Digest{login}}
+	}
+	for _, body := range []access.Body{
+		&access.PersonBody{Human: human, Subject: nhi.Digest{1}, Rule: "eng", Groups: []string{"eng"}},
+		&access.AgentBody{Human: human, Agent: agent, Account: nhi.ID{22}},
+		token(1), token(2), &access.EndLoginBody{Human: human, Login: nhi.Digest{1}, Refused: true},
+	} {
+		if err := c.Servers()[0].actIn(t.Context(), c.Tenant, body.Kind(), encoded(body)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Clock.Advance(time.Hour + time.Minute)
+	eventually(t, "the record to show the agent without a delegation", func() (ended bool) {
+		_ = c.Servers()[0].newApprovalService().Current(t.Context(), c.Tenant, func(s *approvalapi.State) error {
+			counter.States(s.View, s.NextIndex(), func(l *control.Link, state *control.State) {
+				ended = ended || l.Kind == access.Unconfirmed && state.Subject == agent && len(state.Delegations) == 0
+			})
+			return nil
+		})
+		return ended
+	})
+	admin := c.dial(0, c.ReadToken, false)
+	record := &evidenceTest{cluster: c.cluster, admin: admin}
+	record.writeRecord(record.withRole(roles.Auditor), controls.Request{})
 }

@@ -47,7 +47,7 @@ func IsSignIn(kindName string) bool {
 // Author returns who made a change, given the name of its event's signer.
 func Author(kindName, signer string) string {
 	switch {
-	case kindName == KindPerson, kindName == KindSCIMMember:
+	case kindName == KindPerson, kindName == KindSCIMMember, kindName == "system.access.unconfirmed":
 		return "the identity provider"
 	case IsSignIn(kindName):
 		return "a sign-in"
