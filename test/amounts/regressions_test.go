@@ -90,4 +90,10 @@ var regressions = [][]step{
 		{"change plan", 5, 32}, {"reverse", 21, 15}, {"cancel prorated", 57, 28}, {"wait", 23, 43}, {"wait", 0, 8},
 		{"void and bill again", 65, 64}, {"report sold units", 40, 52}, {"void and bill again", 50, 95}, {"released client", 0, 0},
 	},
+	// A cancellation leaves no included units in a month whose interim invoice has a correction.
+	{
+		{"invoices only", 0, 0}, {"wait", 17, 0}, {"report sold units", 12, 87}, {"wait", 97, 93}, {"report sold units", 25, 45},
+		{"wait", 19, 96}, {"report sold units", 68, 20}, {"subscribe backdated", 67, 18}, {"subscribe", 95, 14}, {"invoice", 84, 55},
+		{"change plan", 84, 35}, {"wait", 52, 19}, {"interim invoice", 2, 77}, {"cancel prorated", 86, 74}, {"released client", 0, 0},
+	},
 }

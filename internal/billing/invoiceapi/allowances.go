@@ -68,13 +68,14 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 	}
 	from, until := req.GetFromNs(), req.GetBilledUntilNs()
 	list, err := a.between(ctx, from, min(req.GetToNs(), s.info.GetTimeNs()+1))
-	if err != nil || len(list) == 0 {
+	if err == nil && len(list) > 0 {
+		err = a.countUntil(ctx, from)
+	}
+	if err != nil {
 		return err
 	}
-	if err := a.countUntil(ctx, from); err != nil {
-		return err
-	}
-	if res.Allowances = allowanceProtos(a.withUse(list)); until == 0 {
+	// An earlier invoice can have applied allowances although a subscription change has left none.
+	if res.Allowances = allowanceProtos(a.withUse(list)); until == 0 || len(a.subscriptions) == 0 {
 		return nil
 	}
 	doc, err := a.documentUntil(until)

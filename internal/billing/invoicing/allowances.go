@@ -75,7 +75,7 @@ func addAllowances(ctx context.Context, cl Client, h *verify.CompletenessHeader,
 	list, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
 		Tenant: h.Tenant[:], Customer: customer[:], FromNs: h.From, ToNs: h.To, BilledUntilNs: until, ContinuedWithFunds: len(t.Funds) > 0,
 	})
-	if err != nil || len(list.all)+len(list.billed) == 0 {
+	if err != nil || len(list.all)+len(list.billed) == 0 && list.billedCorrection == "" {
 		return err
 	}
 	draft, err := newDraft(book, meters, nil)
