@@ -313,10 +313,13 @@ func TestDeliveryFollowsTheModel(t *testing.T) {
 		first, more = uint64(time.Now().UnixNano()), func(uint64) bool { return time.Now().Before(end) }
 	}
 	seen, seed := map[string]int{}, first
-	// New seeds have found this one.
-	rebased := sequence{flag: pullRequest, fault: healthy, steps: []step{{"look at a colleague's branch", 0}, {"rebase on main", 0}}}
-	if found := play(t, rebased, seen); found != nil {
-		t.Errorf("%+v breaks the promise that %s: %s", rebased, found.promise, found.text)
+	for _, q := range []sequence{ // new seeds have found these
+		{flag: pullRequest, fault: healthy, steps: []step{{"look at a colleague's branch", 0}, {"rebase on main", 0}}},
+		{flag: noDelivery, fault: healthy, steps: []step{{"commit", 1}, {"push", 6}, {"rebase on main", 5}}},
+	} {
+		if found := play(t, q, seen); found != nil {
+			t.Errorf("%+v breaks the promise that %s: %s", q, found.promise, found.text)
+		}
 	}
 	for ; more(seed); seed++ {
 		if found := play(t, generate(seed), seen); found != nil {

@@ -94,7 +94,7 @@ func (s *script) follow(command string, n int) bool {
 	if n%3 > 0 {
 		change = "git -C lib commit -qm Newer --allow-empty && git -C lib push -q origin HEAD:main && " + change
 	}
-	s.sh(s.colleague, change+" && git commit -qm Colleague && git push -q origin main")
+	s.sh(s.colleague, "GIT_LFS_SKIP_SMUDGE=1 git pull -q --no-recurse-submodules --ff-only origin main && "+change+" && git commit -qm Colleague && git push -q origin main")
 	return s.try(s.dir, "git fetch -q && git "+command+" -q origin/main")
 }
 
