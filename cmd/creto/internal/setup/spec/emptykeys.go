@@ -39,6 +39,21 @@ func (f *File) warnOfEmptyBudgets(team string) {
 	}
 }
 
+// checkEmptySafeguards refuses a template's two_approvals without a value, which would turn it off.
+// single_repository only warns, so that a file that earlier releases accepted keeps working.
+func (f *File) checkEmptySafeguards() error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(f.Sandboxes.Templates)) {
+		template := "sandboxes.templates." + name
+		if key := template + ".single_repository"; f.doc.IsEmpty(key) {
+			f.warnAt(key, "without a value it is off; write true or false")
+		}
+		key := template + ".two_approvals"
+		errs = append(errs, f.Require(!f.doc.IsEmpty(key), key, "write true or false"))
+	}
+	return errors.Join(errs...)
+}
+
 // warnOfTemplateBudgets adds [sandboxspec.BudgetWarnings] to the warnings of a valid file.
 func (f *File) warnOfTemplateBudgets() {
 	for _, name := range slices.Sorted(maps.Keys(f.Sandboxes.Templates)) {
