@@ -29,8 +29,21 @@ _log = logging.getLogger("creto")
 OnQuestion = Callable[[Comment, Approval], str | Awaitable[str | None] | None]
 
 _POLL = 20.0  # seconds; below the idle timeout of common proxies
+_VOID_DELAY = 1.0  # seconds in which the leader usually commits a void
 _MAX_TEXT = 16 << 10
 _ALLOWED_TTL = 16 * 60  # seconds; as long as the reservations of a claim last
+
+
+class Deadline:
+    """One timeout for a request and for those that replace it after a policy change."""
+
+    def __init__(self, timeout: float | None) -> None:
+        self.timeout, self._started = timeout, time.monotonic()
+
+    def left(self) -> float | None:
+        if self.timeout is None or not self.timeout >= 0:  # the wait refuses an invalid timeout
+            return self.timeout
+        return max(0.0, self._started + self.timeout - time.monotonic())
 
 
 class Approvals(Operations):
@@ -57,10 +70,13 @@ class Approvals(Operations):
         once: bool = True,
         new_idempotency_key: str = "",
         call_token: bool = False,
+        _is_own: Callable[[Approval], bool] | None = None,
     ) -> Steps[Approval]:
         """Evaluate policy for an action, and open a request if people must approve it.
 
         This does not wait. It raises DeniedError if policy or a kill switch forbids the action.
+        If a policy change voided the key's request, this returns the request that replaces it. If
+        policy now allows the action, it is recorded as with `record`.
 
         Args:
             operation: The policy's action, such as "pay".
@@ -139,16 +155,83 @@ class Approvals(Operations):
         if call_token:  # older nodes refuse the field
             extension["with_call_token"] = True
         with _idempotent(idempotency_key) as key:
-            while True:
-                answer = yield from self._post(allowed, {**body, "idempotency_key": key}, extension)
-                if answer["allowed"] is True:
-                    return _recorded(allowed, answer) if answer.get("claim") else allowed
-                found = _approval(answer["detail"])
-                if not found.recorded or supersedes is not None or found.outcome != "failed":
+            body["idempotency_key"] = key
+            return (yield from self._post_latest(allowed, body, extension, _is_own))
+
+    def _post_latest(
+        self,
+        action: Approval,
+        body: JSON,
+        extension: JSON,
+        is_own: Callable[[Approval], bool] | None,
+    ) -> Steps[Approval]:
+        """Send a request, and ask again while it finds a failed allowed action or a void request.
+
+        Policy decides again. Every repeat derives the same keys, so the action runs once. A void
+        request that `is_own` rejects belongs to another call, which alone may replace it.
+        """
+        while True:
+            answer = yield from self._post(action, body, extension)
+            if answer["allowed"] is True:
+                return _recorded(action, answer) if answer.get("claim") else action
+            found = _approval(answer["detail"])
+            if found.recorded and found.outcome == "failed" and body["supersedes"] == "0":
+                body = {**body, "idempotency_key": f"retry/{found._digest or found.id}"}
+                extension = {**extension, "new_idempotency_key": ""}
+                continue
+            if not (found.voided or found.outcome == "cancelled") or (is_own and not is_own(found)):
+                return found
+            key = f"voided/{found._digest or found.id}"
+            body = {**body, "idempotency_key": key, "supersedes": "0"}
+            # The void request would have run once, so its successor does even if it is allowed.
+            once = {"execution_id": uuid.uuid4().hex, "repeatable": False}
+            extension = {**extension, **once, "new_idempotency_key": ""}
+            if not found.voided:
+                # A void request that a client cancelled reads like any other cancelled request.
+                if not (yield from self._exists(action, body, extension)):
                     return found
-                # Policy decides again. Every repeat derives the same key, so one retry runs once.
-                key = f"retry/{found._digest or found.id}"
-                extension["new_idempotency_key"] = ""
+            elif not (yield from self._cancel_if_open(found)):
+                return (yield from self._read(found))
+
+    def _exists(self, action: Approval, body: JSON, extension: JSON) -> Steps[bool]:
+        """Whether this request has been made, without making it. See `is_lookup_miss`."""
+        lookup = {**body, "reserve": [{"meter": "lookup", "amount": "0"}]}
+        current = {**extension, "new_idempotency_key": body["idempotency_key"]}
+        try:
+            yield from self._post(action, lookup, current)
+        except errors.InvalidRequestError as error:
+            if not is_lookup_miss(error):
+                raise
+            return False
+        return True
+
+    def _cancel_if_open(self, approval: Approval) -> Steps[bool]:
+        """Cancel a request unless it has ended, and return whether it is now cancelled."""
+        if approval.outcome not in ("pending", "approved"):
+            return approval.outcome == "cancelled"
+        try:
+            yield from self.cancel_approval(approval)
+        except errors.CretoError as error:
+            if error.kind not in ("over", "already_claimed"):
+                raise
+            return (yield from self._read(approval)).outcome == "cancelled"
+        return True
+
+    def cancel_abandoned(self, reference: str) -> Steps[None]:
+        """Cancel the request of a call that will not be resumed, if it is still open.
+
+        The reference is from `reference_to`. Its digest keeps a restore or a forged history from
+        naming another request.
+        """
+        request, _, digest = reference.partition("/")
+        if not request.isdecimal():
+            return
+        try:
+            approval = yield from self._read(int(request))
+        except errors.NotFoundError:
+            return
+        if approval._digest == digest:
+            yield from self._cancel_if_open(approval)
 
     def _post(self, action: Approval, body: JSON, extension: JSON) -> Steps[JSON]:
         """Send a request. A node that predates feature level 4 gets it without the extension."""
@@ -195,7 +278,8 @@ class Approvals(Operations):
 
         The wait continues through outages. It raises UnavailableError only if the cluster is
         unreachable when the timeout ends. `on_question(comment, approval)` is called for each new
-        comment by an approver, and returns the agent's answer or None.
+        comment by an approver, and returns the agent's answer or None. A policy change that voids
+        the request also ends the wait; see `Approval.voided`.
         """
         return (yield from self.await_any([approval], timeout, on_question))[0]
 
@@ -205,7 +289,7 @@ class Approvals(Operations):
         timeout: float | None,
         on_question: OnQuestion | None,
     ) -> Steps[list[Approval]]:
-        """Wait until at least one of the requests is decided, and return them all."""
+        """Wait until at least one of the requests is decided or void, and return them all."""
         if timeout is not None and not timeout >= 0:
             raise errors.InvalidRequestError("timeout must be None or at least 0 seconds")
         deadline = time.monotonic() + (math.inf if timeout is None else timeout)
@@ -220,7 +304,11 @@ class Approvals(Operations):
                         poll = _POLL if len(requests) == 1 else 1 / len(requests)
                         wait = max(0, min(poll, deadline - time.monotonic()))
                         known[i] = yield from self._poll(known[i], wait)
-                    if on_question is not None and known[i].outcome == "pending":
+                    if known[i].voided and known[i].outcome == "pending":
+                        # This also slows a caller that loops while the outcome is "pending".
+                        yield min(_VOID_DELAY, max(0, deadline - time.monotonic()))
+                        known[i] = yield from self._read(known[i])
+                    if on_question is not None and is_waiting(known[i]):
                         yield from self._answer(known[i], on_question, asked)
             except errors.UnavailableError as error:
                 if time.monotonic() >= deadline:
@@ -228,7 +316,7 @@ class Approvals(Operations):
                 _log.warning("still waiting for an approval: %s", error)
                 yield min(1.0, max(0, deadline - time.monotonic()))
                 continue
-            waiting = known and all(a.outcome == "pending" for a in known.values())
+            waiting = known and all(map(is_waiting, known.values()))
             if not waiting or time.monotonic() >= deadline:
                 return list(known.values())
 
@@ -396,14 +484,21 @@ class Approvals(Operations):
         A plain approval returns "approved". Other outcomes raise an ApprovalError.
         """
         parameters = {"question": values.text("question", question, 1, 1 << 20)}
-        approval = yield from self.request_approval(
-            "ask", parameters, idempotency_key=idempotency_key, ttl=ttl
-        )
-        if approval.outcome == "allowed":
-            raise errors.ConfigurationError(
-                'nobody was asked: publish a soft policy for Action::"ask" that names a chain'
+        cancel = idempotency_key is None
+        key = uuid.uuid4().hex if idempotency_key is None else idempotency_key
+        deadline = Deadline(timeout)
+        while True:
+            approval = yield from self.request_approval(
+                "ask", parameters, idempotency_key=key, ttl=ttl
             )
-        approval = yield from self.await_decision(approval, timeout, None, idempotency_key is None)
+            if approval.outcome == "allowed":
+                yield from (yield from self.claim_approval(approval, parameters)).abandon()
+                raise errors.ConfigurationError(
+                    'nobody was asked: publish a soft policy for Action::"ask" that names a chain'
+                )
+            approval = yield from self.await_decision(approval, deadline, None, cancel)
+            if not approval.voided:
+                break
         if approval.outcome == "responded":
             return approval.response
         if approval.outcome in ("approved", "lapsed"):
@@ -413,7 +508,7 @@ class Approvals(Operations):
     def await_decision(
         self,
         approval: Approval,
-        timeout: float | None,
+        deadline: Deadline,
         on_question: OnQuestion | None,
         cancel: bool,
     ) -> Steps[Approval]:
@@ -422,12 +517,16 @@ class Approvals(Operations):
         Set `cancel` if nobody can resume the request, so that approvers do not decide it in vain.
         """
         approval = yield from self.await_approval(
-            approval, timeout=timeout, on_question=on_question
+            approval, timeout=deadline.left(), on_question=on_question
         )
-        if approval.outcome != "pending":
+        if not is_waiting(approval):
             return approval
         if not cancel:
             raise refusal(approval)
+        return (yield from self.give_up(approval, deadline))
+
+    def give_up(self, approval: Approval, deadline: Deadline) -> Steps[Approval]:
+        """Cancel a request after a timeout and raise, or return it if it has ended meanwhile."""
         try:
             yield from self.cancel_approval(approval)
         except errors.CretoError as error:
@@ -436,7 +535,7 @@ class Approvals(Operations):
         approval = yield from self.get_approval(approval)
         if approval.outcome != "cancelled":
             return approval
-        text = f"was cancelled because nobody decided within {timeout:g} s"
+        text = f"was cancelled because nobody decided within {deadline.timeout:g} s"
         raise approval_error(errors.ApprovalExpiredError, approval, text)
 
     def _check_can_request(self) -> None:
@@ -449,6 +548,26 @@ class Approvals(Operations):
 
     def _path(self, approval: Approval | int, route: str) -> str:
         return f"{self._tenant}/approvals/{_id(approval)}/{route}"
+
+
+def is_waiting(approval: Approval) -> bool:
+    """Whether people can still decide the request."""
+    return approval.outcome == "pending" and not approval.voided
+
+
+def reference_to(approval: Approval) -> str:
+    """Return what an adapter saves with a paused call, for `cancel_abandoned`."""
+    return f"{approval.id}/{approval._digest}"
+
+
+def is_lookup_miss(error: errors.InvalidRequestError) -> bool:
+    """Whether a request that reserves 0 units found no earlier one with its key.
+
+    Nodes have no route that looks up a key. They return a repeat before they validate a new
+    request, and never log one that reserves 0 units. With new_idempotency_key, a node looks in the
+    current state instead of its own.
+    """
+    return "has an amount outside" in str(error)
 
 
 def _id(approval: Approval | int) -> int:
@@ -548,4 +667,5 @@ def _approval(detail: JSON) -> Approval:
         _erasable=erasable,
         _text=action["parameters"],
         _suggested_text=detail["suggested_parameters"],
+        voided=detail.get("voided") is True,
     )

@@ -35,6 +35,8 @@ def refusal(approval: Approval) -> errors.ApprovalError:
     """Return the error for a request whose outcome does not let the action run."""
     default = errors.ApprovalError, f"is {approval.outcome}"
     error_type, text = _REFUSALS.get(approval.outcome, default)
+    if approval.voided:
+        text = "was voided by a policy change; request the action again"
     if approval.suggested_parameters is not None:
         text += f" {approval.suggested_parameters!s:.16384}"
     if approval.response:

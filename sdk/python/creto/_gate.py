@@ -7,6 +7,7 @@ import inspect
 import itertools
 import time
 import typing
+import uuid
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast, overload
@@ -14,7 +15,7 @@ from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast, overload
 import httpx
 
 from . import _parameters, errors
-from ._approvals import Approvals, OnQuestion
+from ._approvals import Approvals, Deadline, OnQuestion, is_lookup_miss
 from ._config import load
 from ._execution import Execution, approval_error
 from ._generated import find_generated
@@ -170,14 +171,24 @@ class Gate:
         """Return the result of a call that ran."""
         return result
 
+    def failed(self, call: Call) -> None:
+        """Note that a call ran and raised."""
+
+    def cancel_abandoned(self, approvals: Approvals, call: Call) -> Steps[None]:
+        """Cancel the requests of earlier calls that the conversation will not resume.
+
+        This runs before policy decides about the call, so that they count in no running total.
+        """
+        yield from ()
+
     def is_injected(self, hint: Any) -> bool:
         """Whether the framework, not the model, supplies arguments with this annotation."""
         return False
 
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
-        """Return the request once it is decided, or raise."""
-        timeout, on_question = self.options.get("timeout"), self.options.get("on_question")
-        return approvals.await_decision(approval, timeout, on_question, call.origin.key is None)
+        """Return the request once it is decided or void, or raise."""
+        on_question, cancel = self.options.get("on_question"), call.origin.key is None
+        return approvals.await_decision(approval, call.deadline, on_question, cancel)
 
     def refuse(self, error: errors.CretoError) -> Any:
         """Return the result of a call that did not run, or raise."""
@@ -193,7 +204,7 @@ class Gate:
                     execution = run(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
-                with Claim(http, execution):
+                with Claim(http, execution), self._noting_failure(call):
                     return self.remember(call, self.function(*call.bound.args, **call.bound.kwargs))
 
         async def awaitable(*args: Any, **kwargs: Any) -> Any:
@@ -206,11 +217,20 @@ class Gate:
                 except errors.CretoError as error:
                     return self.refuse(error)
                 async with AsyncClaim(http, execution):
-                    result = await self.function(*call.bound.args, **call.bound.kwargs)
+                    with self._noting_failure(call):
+                        result = await self.function(*call.bound.args, **call.bound.kwargs)
                     return self.remember(call, result)
 
         wrapper = awaitable if inspect.iscoroutinefunction(self.function) else blocking
         return functools.wraps(self.function)(wrapper)
+
+    @contextmanager
+    def _noting_failure(self, call: Call) -> Iterator[None]:
+        try:
+            yield
+        except Exception:
+            self.failed(call)
+            raise
 
     def check(self, approvals: Approvals, call: Call) -> Steps[Approval]:
         """Make the request of a call that the framework runs later, through the wrapper."""
@@ -241,7 +261,7 @@ class Gate:
         `given` is the model's input, if it is known.
         """
         arguments = {name: call.bound.arguments[name] for name in self.shown.values()}
-        if approval.supersedes or not (path := find_generated(self.signature, arguments, given)):
+        if call.is_edited or not (path := find_generated(self.signature, arguments, given)):
             return
         yield from approvals.cancel_approval(approval)
         error = errors.InvalidRequestError(
@@ -254,8 +274,10 @@ class Gate:
     def _request(self, approvals: Approvals, call: Call) -> Steps[Approval]:
         """Open or find the request that belongs to this call."""
         origin = call.origin
+        yield from self.cancel_abandoned(approvals, call)
         if not origin.occurrence:
-            return (yield from self._send(approvals, call, origin.key))
+            key = call.random_key if origin.key is None else origin.key
+            return (yield from self._send(approvals, call, key))
         if origin.position:
             approval = yield from self._request_by_position(approvals, call)
             if approval._erasable and approval.checkpoint() != origin.encode():
@@ -283,8 +305,11 @@ class Gate:
         for key in (origin.own_key(), origin.own_key(*origin.marks[:1])):
             if (earlier := (yield from self._find(approvals, call, key))) is None:
                 break
-            if origin.matches(earlier.checkpoint()):
-                return earlier
+            if not origin.matches(earlier.checkpoint()):
+                continue
+            if earlier.voided or earlier.outcome == "cancelled":  # it can have a successor
+                return (yield from self._send(approvals, call, key, None, own))
+            return earlier
         keys = ((origin.position_key(n), "") for n in itertools.count())
         first = [] if unique else [(cast(str, origin.key), origin.position_key(0))]
         attempts = itertools.chain(first, keys)
@@ -295,12 +320,7 @@ class Gate:
                 return approval
 
     def _find(self, approvals: Approvals, call: Call, key: str) -> Steps[Approval | None]:
-        """Return the call's request with this key, if there is one, without writing to the log.
-
-        Released nodes have no route for this. They return a repeat before they validate a new
-        request, and never log one that reserves 0 units. With new_idempotency_key, a node looks in
-        the current state instead of its own.
-        """
+        """Return the call's request with this key, if there is one, without writing to the log."""
         try:
             return (
                 yield from approvals.request_approval(
@@ -313,10 +333,11 @@ class Gate:
                     reserve={"lookup": 0},
                     record=True,
                     once=self.options.get("once", True),
+                    _is_own=lambda _: False,
                 )
             )
         except errors.InvalidRequestError as error:
-            if "has an amount outside" not in str(error):
+            if not is_lookup_miss(error):
                 raise
             return None
 
@@ -346,34 +367,60 @@ class Gate:
             conversation=call.origin.conversation,
             once=self.options.get("once", not call.origin.repeatable),
             new_idempotency_key=new_key,
+            _is_own=lambda found: checkpoint is None or call.origin.matches(found.checkpoint()),
         )
 
     def _authorize(self, approvals: Approvals, call: Call) -> Steps[Execution]:
         approval = yield from self._take_checked(approvals, call)
         if approval is None:
             approval = yield from self._request(approvals, call)
-        origin = {"call_id": call.call_id, "conversation": call.origin.conversation}
+        edited: Approval | None = None
         while True:
-            if approval.outcome == "pending":
+            if approval.outcome == "pending" and not approval.voided:
                 approval = yield from self.wait(approvals, approval, call)
-            if approval.outcome != "edited" or not self.options.get("follow_edits", True):
-                try:
-                    actual = _parameters.escape_names(call.arguments())
-                    return (yield from approvals.claim_call(approval, actual, origin))
-                except errors.ApprovalPendingError as error:
-                    if approval.outcome != "approved":
-                        raise
-                    approval = error.approval  # a restore voided the approval
-                    continue
-            call.edit(approval)
-            try:
-                # With the call's own key, an edit back to earlier arguments would find the denial.
-                approval = yield from self._send(approvals, call, f"edit/{approval.id}", approval)
-            except errors.ConflictError as error:
-                if error.kind != "already_claimed":
-                    raise
-                text = "was edited, and an earlier call used the suggested parameters"
-                raise approval_error(errors.AlreadyClaimedError, approval, text) from None
+            if approval.outcome == "edited" and self.options.get("follow_edits", True):
+                call.edit(edited := approval)
+            elif not approval.voided:
+                claimed = yield from self._claim(approvals, approval, call)
+                if isinstance(claimed, Execution):
+                    return claimed
+                approval = claimed
+                continue
+            # After a void, the same key leads to the request's successor.
+            if edited is None:
+                approval = yield from self._request(approvals, call)
+            else:
+                approval = yield from self._request_edit(approvals, call, edited)
+
+    def _claim(
+        self, approvals: Approvals, approval: Approval, call: Call
+    ) -> Steps[Execution | Approval]:
+        """Claim a request, or return it if a restore or a policy change voided its approval."""
+        origin = {"call_id": call.call_id, "conversation": call.origin.conversation}
+        actual = _parameters.escape_names(call.arguments())
+        try:
+            return (yield from approvals.claim_call(approval, actual, origin))
+        except errors.ApprovalError as error:
+            restored = approval.outcome == "approved" and error.approval.outcome == "pending"
+            if not (restored or error.approval.voided):
+                raise
+            return error.approval
+        except errors.CretoError as error:
+            if error.kind != "policy_changed":
+                raise
+            if not (current := (yield from approvals.get_approval(approval))).voided:
+                raise
+            return current
+
+    def _request_edit(self, approvals: Approvals, call: Call, edited: Approval) -> Steps[Approval]:
+        try:
+            # With the call's own key, an edit back to earlier arguments would find the denial.
+            return (yield from self._send(approvals, call, f"edit/{edited.id}", edited))
+        except errors.ConflictError as error:
+            if error.kind != "already_claimed":
+                raise
+            text = "was edited, and an earlier call used the suggested parameters"
+            raise approval_error(errors.AlreadyClaimedError, edited, text) from None
 
     @functools.cached_property
     def hints(self) -> dict[str, Any]:
@@ -431,6 +478,24 @@ class Call:
     def origin(self) -> Origin:
         return self._gate.origin(self) if self._key is None else Origin(self._key, repeatable=True)
 
+    @functools.cached_property
+    def random_key(self) -> str:
+        return uuid.uuid4().hex
+
+    @functools.cached_property
+    def deadline(self) -> Deadline:
+        """The end of the wait for the current arguments, which starts at its first use."""
+        return Deadline(self._gate.options.get("timeout"))
+
+    @property
+    def has_own_key(self) -> bool:
+        """Whether the application chose the key. Other conversations can then share the request."""
+        return self._key is not None
+
+    @property
+    def is_edited(self) -> bool:
+        return self._edited is not None
+
     def slot(self) -> tuple[str | None, str]:
         return self.origin.key, self.call_id
 
@@ -457,6 +522,7 @@ class Call:
     def edit(self, approval: Approval) -> None:
         """Replace the arguments with those that an approver suggested."""
         gate, arguments = self._gate, self.bound.arguments
+        vars(self).pop("deadline", None)
         suggested, seen = approval.suggested_parameters, approval.arguments or {}
         if suggested is None:
             text = "was denied with suggested parameters that have been erased"

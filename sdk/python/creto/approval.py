@@ -78,6 +78,9 @@ class Approval:
     _suggested_text: str = field(default="", repr=False, compare=False)
     # The claim of a newly recorded action, until it is used.
     _claim: list[dict[str, Any]] = field(default_factory=list, repr=False, compare=False)
+    voided: bool = False
+    """Whether a policy change voided the request. Repeat `request_approval` with the same
+    idempotency key to ask again. From feature level 8, the outcome becomes "cancelled"."""
 
     def __bool__(self) -> bool:
         """Whether the action can be claimed, so that `if approval:` does not pass on a denial."""

@@ -7,11 +7,13 @@ cluster, and claims it for its actual arguments.
 from __future__ import annotations
 
 import hashlib
+import inspect
 import itertools
 import json
+import threading
 import typing
 import weakref
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal
 
 from langchain_core.messages import HumanMessage, ToolMessage
@@ -22,7 +24,7 @@ from langgraph.prebuilt import ToolRuntime
 from langgraph.runtime import Runtime, get_runtime
 from langgraph.types import Command, Interrupt, Send, interrupt
 
-from ._approvals import Approvals, OnQuestion
+from ._approvals import Approvals, OnQuestion, reference_to
 from ._gate import (
     REFUSALS,
     AnyClient,
@@ -35,6 +37,7 @@ from ._gate import (
     connect_async,
     not_run,
 )
+from ._langgraph_checkpoints import EarlierPause
 from ._origin import Memo, Origin, looks_unique
 from ._transport import Steps, run, run_async
 from .approval import Approval
@@ -47,8 +50,9 @@ __all__ = ["aresume", "require_approval", "resume", "route_tools"]
 
 # A resume repeats a whole task. The calls in it that have finished get their results from here.
 _results: Memo[tuple[Any]] = Memo()
-# Numbers the identical calls within one run of a task.
-_counters: weakref.WeakKeyDictionary[Any, dict[Any, Iterator[int]]] = weakref.WeakKeyDictionary()
+# The numbers that identical calls have taken within one run of a task.
+_numbers: weakref.WeakKeyDictionary[Any, set[Any]] = weakref.WeakKeyDictionary()
+_numbers_lock = threading.Lock()
 
 
 def require_approval(
@@ -59,6 +63,8 @@ def require_approval(
     Put it below `@tool`. The idempotency key defaults to the thread and tool call IDs. A refusal
     becomes an error message for the model; outside a tool call, it is raised. The interrupt's
     value has the keys creto_approval (the request ID), operation, parameters and url.
+
+    If the thread continues without resuming a paused call, its next call cancels that request.
     """
     if "timeout" in options or "on_question" in options:
         raise TypeError("pass timeout and on_question to creto.langgraph.resume, which waits")
@@ -85,8 +91,8 @@ def resume(
 ) -> Command[Any]:
     """Wait until one of the interrupts' requests is decided, and return the graph's next input.
 
-    Calls that are still pending, such as after the timeout, interrupt the graph again. If the tools
-    have a `client`, pass it here too.
+    Calls that are still pending, such as after the timeout, interrupt the graph again. So does one
+    that must ask again after a policy change. If the tools have a `client`, pass it here too.
     """
     with connect(client) as (http, approvals):
         return run(http, _resume(approvals, interrupts, timeout, on_question))
@@ -131,12 +137,19 @@ def _read_state() -> Any:
     return get_config().get("configurable", {}).get("__pregel_read")
 
 
-def _count(identity: tuple[str, ...]) -> int:
-    """Return how many such calls this attempt of the current task has made before."""
+def _attempt() -> int:
+    return getattr(get_runtime().execution_info, "node_attempt", 1)
+
+
+def _take_number(identity: tuple[str, ...]) -> int:
+    """Return the lowest number that no such call has in this attempt of the current task."""
     if (task := _read_state()) is None:
         return 0
-    attempt = getattr(get_runtime().execution_info, "node_attempt", 1)
-    return next(_counters.setdefault(task, {}).setdefault((attempt, identity), itertools.count()))
+    with _numbers_lock:
+        taken = _numbers.setdefault(task, set())
+        number = next(n for n in itertools.count() if (_attempt(), *identity, n) not in taken)
+        taken.add((_attempt(), *identity, number))
+    return number
 
 
 def _history() -> list[Any]:
@@ -178,6 +191,21 @@ def _turn_id(messages: list[Any]) -> str | None:
     return getattr(starts[-1], "id", None) if starts else None
 
 
+def _fingerprints() -> dict[str, str]:
+    """Identify the current tool call and the other calls of its message, by their IDs.
+
+    A call keeps its fingerprint, and its request, when `update_state` makes its task run again.
+    """
+    if not (messages := _history()):
+        call_id = _tool_call_id() or ""
+        return {call_id: _digest(call_id)} if looks_unique(call_id) else {}
+    position = [_turn_id(messages), _outline(messages)]
+    return {
+        call["id"]: _digest([call["id"], call["args"], looks_unique(call["id"] or "") or position])
+        for call in messages[-1].tool_calls
+    }
+
+
 class _Gate(Gate):
     def origin(self, call: Call) -> Origin:
         config = get_config()
@@ -189,7 +217,7 @@ class _Gate(Gate):
         key = f"langgraph/{hashlib.sha256(repr((thread, name)).encode()).hexdigest()}"
         action = json.dumps([call.option("resource"), call.option("run"), call.arguments()])
         identity = (key, task, self.operation, hashlib.sha256(action.encode()).hexdigest())
-        if earlier := _count(identity):
+        if earlier := _take_number(identity):
             key += f"/{earlier}"
         origin = Origin(key, thread, result_key=(self.function, *identity, earlier))
         if looks_unique(call_id):
@@ -226,6 +254,29 @@ class _Gate(Gate):
             _results.put(call.origin.result_key, (result,))
         return result
 
+    def failed(self, call: Call) -> None:
+        # A middleware's retry is the same call. A resume would not reach it with another number,
+        # because the first attempt then returns a refusal instead of raising.
+        if call.call_id and isinstance(key := call.origin.result_key, tuple):
+            with _numbers_lock:
+                _numbers.get(_read_state() or self, set()).discard((_attempt(), *key[1:]))
+
+    def cancel_abandoned(self, approvals: Approvals, call: Call) -> Steps[None]:
+        try:
+            settings = get_config().get("configurable", {})
+        except RuntimeError:  # outside a graph
+            return
+        pause = EarlierPause(settings, inspect.iscoroutinefunction(self.function))
+        if paused := (yield from pause.find()):
+            current = _fingerprints()
+            # Without the messages, only new input shows that no parallel call runs again.
+            if call.call_id and not (_history() or pause.has_later_input):
+                return
+            for item in paused:
+                if item["fingerprint"] not in current.values():
+                    yield from approvals.cancel_abandoned(item["request"])
+        pause.mark_handled()
+
     def _model_input(self) -> Any:
         """Return the arguments that the model gave this tool, if the state has the message."""
         for message in _history()[-1:]:
@@ -244,17 +295,19 @@ class _Gate(Gate):
 
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
         yield from self.check_resumable(approvals, approval, call, self._model_input())
+        value: dict[str, Any] = {
+            "creto_approval": approval.id,
+            "operation": approval.operation,
+            "parameters": approval.parameters,
+            "url": approval.url,
+        }
+        if not call.has_own_key:
+            fingerprint = _fingerprints().get(call.call_id, "")
+            value["creto_call"] = {"request": reference_to(approval), "fingerprint": fingerprint}
         # The node runs again from its start, so this read is newer than any resume. interrupt()
         # returns once for each earlier resume, and then raises.
         while True:
-            interrupt(
-                {
-                    "creto_approval": approval.id,
-                    "operation": approval.operation,
-                    "parameters": approval.parameters,
-                    "url": approval.url,
-                }
-            )
+            interrupt(value)
 
     def refuse(self, error: CretoError) -> ToolMessage:
         call = _tool_call_id()
