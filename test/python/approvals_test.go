@@ -21,7 +21,15 @@ func TestApprovalsAndAdapters(t *testing.T) {
 	typeCheck(t, python, "creto/gateway.py", "creto/langgraph.py", "creto/openai_agents.py", "creto/agent_framework.py")
 }
 
-// TestAdaptersWithReleasedServer checks that the release's nodes find earlier requests for this SDK.
+// TestAdapterSituations runs sdk/testdata/situations.json. TestCrewAI, TestClaudeAgentSDK and
+// TestVercelAI run it for the other adapters.
+func TestAdapterSituations(t *testing.T) {
+	lane.System(t)
+	pytestApprovals(t, lane.FrameworkPython(t, "frameworks"), "test_situations.py")
+}
+
+// TestAdaptersWithReleasedServer checks that the release's nodes find earlier requests for this SDK,
+// and that it replaces void requests there, where nothing commits a void.
 func TestAdaptersWithReleasedServer(t *testing.T) {
 	lane.Long(t)
 	python := lane.FrameworkPython(t, "frameworks")
@@ -29,7 +37,7 @@ func TestAdaptersWithReleasedServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pytestApprovalsWith(t, binary, python, "test_frameworks.py", "test_erasure.py")
+	pytestApprovalsWith(t, binary, python, "test_frameworks.py", "test_erasure.py", "test_situations.py")
 }
 
 func TestCrewAI(t *testing.T) {

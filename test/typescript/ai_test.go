@@ -39,6 +39,12 @@ func TestVercelAI(t *testing.T) {
 	t.Run("adapter", func(t *testing.T) {
 		startDev(t, bin, project).nodeTestWith(t, node, filepath.Join("test", "ai", "ai.test.js"))
 	})
+	t.Run("situations", func(t *testing.T) {
+		table, err := filepath.Abs("../../sdk/testdata/situations.json")
+		check(t, err)
+		dev := startDev(t, bin, project).with("CRETO_SITUATIONS=" + table)
+		dev.nodeTestWith(t, node, filepath.Join("test", "ai", "situations.test.js"))
+	})
 	t.Run("example", func(t *testing.T) {
 		refundtest.Start(t).Check(t, refundtest.Example{Command: []string{node, example}, Model: provider.Claude})
 	})

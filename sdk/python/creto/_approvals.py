@@ -34,6 +34,16 @@ _MAX_TEXT = 16 << 10
 _ALLOWED_TTL = 16 * 60  # seconds; as long as the reservations of a claim last
 
 
+@dataclasses.dataclass(frozen=True)
+class Caller:
+    """What an adapter knows about the call for which it requests approval."""
+
+    owns: Callable[[Approval], bool] = lambda _request: True
+    """Whether a request is this call's. Calls can share a key, but not replace another's request."""
+    runs_call: bool = True
+    """If False, the call is paused and may run in another process, which then needs the claim."""
+
+
 class Deadline:
     """One timeout for a request and for those that replace it after a policy change."""
 
@@ -70,7 +80,7 @@ class Approvals(Operations):
         once: bool = True,
         new_idempotency_key: str = "",
         call_token: bool = False,
-        _is_own: Callable[[Approval], bool] | None = None,
+        _caller: Caller | None = None,
     ) -> Steps[Approval]:
         """Evaluate policy for an action, and open a request if people must approve it.
 
@@ -156,42 +166,45 @@ class Approvals(Operations):
             extension["with_call_token"] = True
         with _idempotent(idempotency_key) as key:
             body["idempotency_key"] = key
-            return (yield from self._post_latest(allowed, body, extension, _is_own))
+            return (yield from self._post_latest(allowed, body, extension, _caller or Caller()))
 
     def _post_latest(
-        self,
-        action: Approval,
-        body: JSON,
-        extension: JSON,
-        is_own: Callable[[Approval], bool] | None,
+        self, action: Approval, body: JSON, extension: JSON, caller: Caller
     ) -> Steps[Approval]:
         """Send a request, and ask again while it finds a failed allowed action or a void request.
 
-        Policy decides again. Every repeat derives the same keys, so the action runs once. A void
-        request that `is_own` rejects belongs to another call, which alone may replace it.
+        Policy decides again. Every repeat derives the same keys, so the action runs once.
         """
         while True:
             answer = yield from self._post(action, body, extension)
             if answer["allowed"] is True:
-                return _recorded(action, answer) if answer.get("claim") else action
+                allowed = _recorded(action, answer) if answer.get("claim") else action
+                if caller.runs_call or not allowed.recorded:
+                    return allowed
+                yield from self._execution(allowed, answer["claim"]).abandon()
+                return action
             found = _approval(answer["detail"])
             if found.recorded and found.outcome == "failed" and body["supersedes"] == "0":
                 body = {**body, "idempotency_key": f"retry/{found._digest or found.id}"}
                 extension = {**extension, "new_idempotency_key": ""}
                 continue
-            if not (found.voided or found.outcome == "cancelled") or (is_own and not is_own(found)):
+            if not (found.voided or found.outcome == "cancelled") or not caller.owns(found):
                 return found
-            key = f"voided/{found._digest or found.id}"
-            body = {**body, "idempotency_key": key, "supersedes": "0"}
+            body = {**body, "idempotency_key": successor_key(found), "supersedes": "0"}
             # The void request would have run once, so its successor does even if it is allowed.
-            once = {"execution_id": uuid.uuid4().hex, "repeatable": False}
+            execution = uuid.uuid4().hex if caller.runs_call else ""
+            once = {"execution_id": execution, "repeatable": False}
             extension = {**extension, **once, "new_idempotency_key": ""}
             if not found.voided:
-                # A void request that a client cancelled reads like any other cancelled request.
+                # Below feature level 8, only its successor shows that a cancelled request was void.
                 if not (yield from self._exists(action, body, extension)):
                     return found
-            elif not (yield from self._cancel_if_open(found)):
-                return (yield from self._read(found))
+            elif found.outcome != "cancelled":
+                yield from self.cancel_if_open(found)
+                if (found := (yield from self._read(found))).outcome != "cancelled":
+                    return found
+                if not found.voided:  # so the successor must be recorded, even if it cannot run yet
+                    extension["execution_id"] = uuid.uuid4().hex
 
     def _exists(self, action: Approval, body: JSON, extension: JSON) -> Steps[bool]:
         """Whether this request has been made, without making it. See `is_lookup_miss`."""
@@ -205,17 +218,15 @@ class Approvals(Operations):
             return False
         return True
 
-    def _cancel_if_open(self, approval: Approval) -> Steps[bool]:
-        """Cancel a request unless it has ended, and return whether it is now cancelled."""
+    def cancel_if_open(self, approval: Approval) -> Steps[None]:
+        """Cancel a request unless it has ended."""
         if approval.outcome not in ("pending", "approved"):
-            return approval.outcome == "cancelled"
+            return
         try:
             yield from self.cancel_approval(approval)
         except errors.CretoError as error:
             if error.kind not in ("over", "already_claimed"):
                 raise
-            return (yield from self._read(approval)).outcome == "cancelled"
-        return True
 
     def cancel_abandoned(self, reference: str) -> Steps[None]:
         """Cancel the request of a call that will not be resumed, if it is still open.
@@ -231,7 +242,7 @@ class Approvals(Operations):
         except errors.NotFoundError:
             return
         if approval._digest == digest:
-            yield from self._cancel_if_open(approval)
+            yield from self.cancel_if_open(approval)
 
     def _post(self, action: Approval, body: JSON, extension: JSON) -> Steps[JSON]:
         """Send a request. A node that predates feature level 4 gets it without the extension."""
@@ -553,6 +564,11 @@ class Approvals(Operations):
 def is_waiting(approval: Approval) -> bool:
     """Whether people can still decide the request."""
     return approval.outcome == "pending" and not approval.voided
+
+
+def successor_key(approval: Approval) -> str:
+    """Return the idempotency key of the request that replaces a void one."""
+    return f"voided/{approval._digest or approval.id}"
 
 
 def reference_to(approval: Approval) -> str:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast, overload
 import httpx
 
 from . import _parameters, errors
-from ._approvals import Approvals, Deadline, OnQuestion, is_lookup_miss
+from ._approvals import Approvals, Caller, Deadline, OnQuestion, is_lookup_miss, successor_key
 from ._config import load
 from ._execution import Execution, approval_error
 from ._generated import find_generated
@@ -34,6 +34,8 @@ Text = str | Callable[[Mapping[str, Any]], str]
 
 REFUSALS = (errors.ApprovalError, errors.DeniedError, errors.InvalidRequestError)
 """The errors that a model can act on. Others mean that the program or the cluster needs a fix."""
+
+SUB_AGENT = "it needs approval, and a sub-agent cannot pause; have the main agent make this call"
 
 _START_WINDOW = 60  # seconds for which an early check stays valid, like a claim
 
@@ -128,6 +130,14 @@ def not_run(error: errors.CretoError) -> str:
 
 def already_ran(error: errors.CretoError) -> bool:
     return isinstance(error, errors.AlreadyClaimedError) and error.approval.outcome == "executed"
+
+
+def refuse_pause(approvals: Approvals, approval: Approval, text: str, kind: str) -> Steps[None]:
+    """Cancel the request of a call that could not be resumed, and raise the reason."""
+    yield from approvals.cancel_approval(approval)
+    error = errors.InvalidRequestError(text)
+    error.kind = kind
+    raise error
 
 
 class Gate:
@@ -263,13 +273,11 @@ class Gate:
         arguments = {name: call.bound.arguments[name] for name in self.shown.values()}
         if call.is_edited or not (path := find_generated(self.signature, arguments, given)):
             return
-        yield from approvals.cancel_approval(approval)
-        error = errors.InvalidRequestError(
+        text = (
             f"{path} has a generated default, which would change after the approval; give it a "
             "value, or generate it inside the tool"
         )
-        error.kind = "generated_default"
-        raise error
+        yield from refuse_pause(approvals, approval, text, "generated_default")
 
     def _request(self, approvals: Approvals, call: Call) -> Steps[Approval]:
         """Open or find the request that belongs to this call."""
@@ -319,6 +327,28 @@ class Gate:
             if origin.matches(approval.checkpoint()):
                 return approval
 
+    def cancel_request(self, approvals: Approvals, call: Call) -> Steps[None]:
+        """Cancel the open request of an earlier call, for a framework that cannot save its ID."""
+        if (found := (yield from self.find_latest(approvals, call))) is not None:
+            yield from approvals.cancel_if_open(found)
+
+    def find_latest(self, approvals: Approvals, call: Call) -> Steps[Approval | None]:
+        """Return the call's request, or its last successor, without opening one."""
+        origin = call.origin
+        if origin.key is None:
+            return None
+        # These are the keys of `_request`, for an ID that is unique or has no occurrence.
+        later = map(origin.position_key, itertools.count()) if origin.position else ()
+        for key in itertools.chain([origin.key], later):
+            found = yield from self._find(approvals, call, key)
+            if found is None or not origin.occurrence or origin.matches(found.checkpoint()):
+                break
+        while found is not None and found.outcome == "cancelled":
+            if (successor := (yield from self._find(approvals, call, successor_key(found)))) is None:
+                break
+            found = successor
+        return found
+
     def _find(self, approvals: Approvals, call: Call, key: str) -> Steps[Approval | None]:
         """Return the call's request with this key, if there is one, without writing to the log."""
         try:
@@ -333,7 +363,7 @@ class Gate:
                     reserve={"lookup": 0},
                     record=True,
                     once=self.options.get("once", True),
-                    _is_own=lambda _: False,
+                    _caller=Caller(owns=lambda _: False),
                 )
             )
         except errors.InvalidRequestError as error:
@@ -367,7 +397,10 @@ class Gate:
             conversation=call.origin.conversation,
             once=self.options.get("once", not call.origin.repeatable),
             new_idempotency_key=new_key,
-            _is_own=lambda found: checkpoint is None or call.origin.matches(found.checkpoint()),
+            _caller=Caller(
+                owns=lambda found: checkpoint is None or call.origin.matches(found.checkpoint()),
+                runs_call=not call.paused,
+            ),
         )
 
     def _authorize(self, approvals: Approvals, call: Call) -> Steps[Execution]:
@@ -463,8 +496,10 @@ def _default(parameter: inspect.Parameter) -> Any:
 class Call:
     """The arguments of one call."""
 
-    def __init__(self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-        self._gate = gate
+    def __init__(
+        self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any], paused: bool = False
+    ) -> None:
+        self._gate, self.paused = gate, paused
         # After an edit: the arguments as they were then, and as the approver wrote them. The next
         # request must equal the suggestion, so it does not get an omitted argument's default.
         self._edited: tuple[dict[str, Any], dict[str, Any]] | None = None

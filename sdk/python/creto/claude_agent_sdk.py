@@ -14,7 +14,7 @@ import json
 import re
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import anyio.to_thread
 import pydantic
@@ -26,17 +26,30 @@ from claude_agent_sdk import (
     create_sdk_mcp_server,
 )
 
-from ._approvals import Approvals, OnQuestion
-from ._gate import REFUSALS, Call, Gate, Options, already_ran, connect_async, not_run
+from ._approvals import Approvals, Deadline, OnQuestion
+from ._gate import (
+    REFUSALS,
+    SUB_AGENT,
+    Call,
+    Gate,
+    Options,
+    already_ran,
+    connect_async,
+    not_run,
+    refuse_pause,
+)
 from ._origin import Memo, Origin
 from ._transport import Steps, run_async
 from .approval import Approval
-from .errors import ConfigurationError, CretoError, InvalidRequestError
+from .errors import ConfigurationError, CretoError, DeniedError, InvalidRequestError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 __all__ = ["ApprovalServer", "ApprovalTool", "approval_tool"]
+
+T = TypeVar("T")
+_CallInput = tuple[str, str, dict[str, Any]]  # the session, the call's ID and the model's input
 
 # The current call's session and ID.
 _current: ContextVar[tuple[str, str]] = ContextVar("creto_call")
@@ -50,7 +63,8 @@ def approval_tool(
     The function returns text, a JSON value or a result with "content". The options are those of
     `creto.require_approval`. The idempotency key defaults to the session and tool call IDs, and a
     refusal becomes the tool's result. A tool whose edited arguments need another approval waits
-    inside the run.
+    inside the run. Claude Code cannot defer a sub-agent's call, so one that needs approval is
+    refused.
     """
     return lambda function: ApprovalTool(function, operation, options)
 
@@ -86,14 +100,38 @@ class ApprovalServer:
     ) -> Approval:
         """Wait until the result's deferred call is decided, and return its request.
 
-        Then resume the session. A call that is still pending is deferred again.
+        Then resume the session. A call that is still pending is deferred again. If a policy change
+        voids the request, this asks again and keeps waiting.
         """
+        tool, call = self._deferred_call(result)
+        deadline = Deadline(timeout)
+        while True:
+            try:
+                approval = await tool.find(*call, paused=True)
+            except DeniedError:  # the resumed session tells the model why
+                if (ended := await tool.with_call(*call, tool.find_latest)) is None:
+                    raise
+                return ended
+            async with connect_async(tool.client) as (http, approvals):
+                waiting = approvals.await_any([approval], deadline.left(), on_question)
+                [approval] = await run_async(http, waiting)
+            if not approval.voided:
+                return approval
+
+    async def cancel(self, result: ResultMessage) -> None:
+        """Cancel the request of the result's deferred call.
+
+        Call it before you send a prompt that replaces the call. Claude Code resumes a deferred call
+        before it reads the prompt, so one that has been approved would run.
+        """
+        tool, call = self._deferred_call(result)
+        await tool.with_call(*call, tool.cancel_request)
+
+    def _deferred_call(self, result: ResultMessage) -> tuple[ApprovalTool, _CallInput]:
         use = result.deferred_tool_use
         if use is None or (tool := self._tools.get(use.name)) is None:
             raise InvalidRequestError(f"the result has no deferred call of server {self._name}")
-        approval = await tool.find(result.session_id, use.id, use.input)
-        async with connect_async(tool.client) as (http, approvals):
-            return (await run_async(http, approvals.await_any([approval], timeout, on_question)))[0]
+        return tool, (result.session_id, use.id, use.input)
 
 
 class ApprovalTool(Gate):
@@ -107,19 +145,42 @@ class ApprovalTool(Gate):
         }
         return pydantic.create_model(self.function.__name__, **fields)
 
-    async def find(self, session: str, call_id: str, given: dict[str, Any]) -> Approval:
+    async def find(
+        self,
+        session: str,
+        call_id: str,
+        given: dict[str, Any],
+        in_sub_agent: bool = False,
+        paused: bool = False,
+    ) -> Approval:
         """Open or find the request that the tool will use."""
+        check = functools.partial(self._check, given=given, in_sub_agent=in_sub_agent)
+        return await self.with_call(session, call_id, given, check, paused)
+
+    async def with_call(
+        self,
+        session: str,
+        call_id: str,
+        given: dict[str, Any],
+        action: Callable[[Approvals, Call], Steps[T]],
+        paused: bool = True,
+    ) -> T:
+        """Run an action on the call with the model's input."""
         token = _current.set((session, call_id))
         try:
-            call = Call(self, (), dict(self.schema.model_validate(given)))
+            call = Call(self, (), dict(self.schema.model_validate(given)), paused)
             async with connect_async(self.client) as (http, approvals):
-                return await run_async(http, self._check(approvals, call, given))
+                return await run_async(http, action(approvals, call))
         finally:
             _current.reset(token)
 
-    def _check(self, approvals: Approvals, call: Call, given: Any) -> Steps[Approval]:
+    def _check(
+        self, approvals: Approvals, call: Call, given: Any, in_sub_agent: bool
+    ) -> Steps[Approval]:
         approval = yield from self.check(approvals, call)
         if approval.outcome == "pending":
+            if in_sub_agent:
+                yield from refuse_pause(approvals, approval, SUB_AGENT, "cannot_pause")
             yield from self.check_resumable(approvals, approval, call, given)
         return approval
 
@@ -155,6 +216,8 @@ class _Query:
         """The calls that the hook let through, by their tool and input."""
         self._deferred: dict[tuple[Any, ...], str] = {}
         """The ID of each turn's deferred call."""
+        self._last_deferred: dict[str, tuple[ApprovalTool, _CallInput]] = {}
+        """Each session's latest deferred call."""
 
     def sdk_tool(self, name: str) -> SdkMcpTool[Any]:
         function, schema = self._tools[name].function, self._tools[name].schema.model_json_schema()
@@ -169,18 +232,31 @@ class _Query:
         if self._deferred.get(turn, call_id) != call_id:
             return _decision("deny", "Another call waits for approval. Repeat this one afterwards.")
         self._deferred.pop(turn, None)
+        in_sub_agent = bool(event.get("agent_id"))
         try:
-            approval = await self._tools[name].find(session, call_id, given)
+            if not in_sub_agent:
+                await self._cancel_abandoned(session, call_id)
+            approval = await self._tools[name].find(session, call_id, given, in_sub_agent)
         except CretoError as error:
             return _decision("deny", not_run(error))
         except pydantic.ValidationError as error:
             return _decision("deny", str(error))
         if approval.outcome == "pending":
             self._deferred[turn] = call_id
+            if "idempotency_key" not in self._tools[name].options:
+                self._last_deferred[session] = self._tools[name], (session, call_id, given)
             return _decision("defer", f"approval request {approval.id} is not decided yet")
         key = json.dumps([name, given], sort_keys=True)
         self._passed.put(key, [*(self._passed.get(key) or ()), (session, call_id)])
         return _decision("allow", "the tool checks its approval")  # it also reports a denial
+
+    async def _cancel_abandoned(self, session: str, call_id: str) -> None:
+        """Cancel the request of a deferred call that another prompt has followed."""
+        if deferred := self._last_deferred.get(session):
+            tool, call = deferred
+            if call[1] != call_id:
+                await tool.with_call(*call, tool.cancel_request)
+            self._last_deferred.pop(session, None)
 
     async def _call(self, name: str, given: dict[str, Any]) -> dict[str, Any]:
         if not (calls := self._passed.get(json.dumps([name, given], sort_keys=True))):

@@ -5,6 +5,8 @@ The check is in the tool itself, because CrewAI runs a tool even if a hook raise
 
 from __future__ import annotations
 
+import threading
+from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -13,9 +15,12 @@ from crewai.flow import Flow, HumanFeedbackPending, PendingFeedbackContext
 from crewai.llms.providers.openai.completion import OpenAICompletion
 from openai import AsyncOpenAI, OpenAI
 
+from ._approvals import Approvals, is_waiting, reference_to
+from ._execution import refusal
 from ._gate import REFUSALS, Call, F, Gate, Options, connect, not_run
 from ._origin import Origin
-from ._transport import run
+from ._transport import Steps, run
+from .approval import Approval
 from .errors import CretoError
 
 if TYPE_CHECKING:
@@ -25,6 +30,10 @@ if TYPE_CHECKING:
 
 __all__ = ["ApprovalProvider", "gateway_llm", "require_approval"]
 
+# How many calls wait for each request. Equal calls of one kickoff share a request.
+_waiting: Counter[str] = Counter()
+_waiting_lock = threading.Lock()
+
 
 def require_approval(
     operation: str | None = None, /, **options: Unpack[Options]
@@ -33,7 +42,8 @@ def require_approval(
 
     Put it below `@tool`, or on a BaseTool's `_run`. CrewAI retries tools and gives them no call
     ID, so by default an approval covers one run of the same arguments in each kickoff. Calls that
-    need no approval all run, and each is recorded.
+    need no approval all run, and each is recorded. A timeout cancels a request that has no
+    idempotency_key, because no later kickoff can use it.
     """
     decorator: Callable[[F], F] = _ToolGate.decorator(operation, options)
     return decorator
@@ -69,6 +79,25 @@ class _ToolGate(Gate):
         kickoff = get_execution_uuid()
         return _origin(kickoff) if kickoff else Origin()
 
+    def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
+        request, on_question = reference_to(approval), self.options.get("on_question")
+        with _waiting_lock:
+            _waiting[request] += 1
+        try:
+            approval = yield from approvals.await_approval(
+                approval, timeout=call.deadline.left(), on_question=on_question
+            )
+        finally:
+            with _waiting_lock:
+                _waiting[request] -= 1
+                if is_last := _waiting[request] == 0:
+                    del _waiting[request]
+        if not is_waiting(approval):
+            return approval
+        if call.has_own_key or not is_last:
+            raise refusal(approval)
+        return (yield from approvals.give_up(approval, call.deadline))
+
     def refuse(self, error: CretoError) -> str:
         if not isinstance(error, REFUSALS):
             raise error
@@ -91,8 +120,15 @@ class ApprovalProvider:
     def request_feedback(self, context: PendingFeedbackContext, flow: Flow[Any]) -> str:
         """Pause the flow if the request is pending. `callback_info` has creto_approval and url."""
         gate = self._for_flow(flow)
+        call = Call(gate, (), context.method_output)
+        history = [r for r in flow.human_feedback_history if r.method_name == context.method_name]
         with connect(gate.client) as (http, approvals):
-            approval = run(http, gate.check(approvals, Call(gate, (), context.method_output)))
+            # The method has run again, so the flow has left its earlier call.
+            for result in () if call.has_own_key else history[-1:]:
+                earlier = Call(gate, (), result.output)
+                if earlier.arguments() != call.arguments():
+                    run(http, gate.cancel_request(approvals, earlier))
+            approval = run(http, gate.check(approvals, call))
         if approval.outcome == "pending":
             raise HumanFeedbackPending(
                 context, {"creto_approval": approval.id, "url": approval.url}

@@ -257,9 +257,10 @@ class _Gate(Gate):
     def failed(self, call: Call) -> None:
         # A middleware's retry is the same call. A resume would not reach it with another number,
         # because the first attempt then returns a refusal instead of raising.
-        if call.call_id and isinstance(key := call.origin.result_key, tuple):
+        key = call.origin.result_key
+        if call.call_id and isinstance(key, tuple) and (task := _read_state()):
             with _numbers_lock:
-                _numbers.get(_read_state() or self, set()).discard((_attempt(), *key[1:]))
+                _numbers[task].discard((_attempt(), *key[1:]))
 
     def cancel_abandoned(self, approvals: Approvals, call: Call) -> Steps[None]:
         try:

@@ -11,16 +11,16 @@ import hashlib
 import json
 import typing
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from agents import FunctionTool, RunContextWrapper, RunState, function_tool
+from agents import FunctionTool, RunContextWrapper, RunState, ToolApprovalItem, function_tool
 from agents.function_schema import function_schema
 from agents.run_context import _ApprovalRecord
 from agents.tool_context import ToolContext
 
-from ._approvals import Approvals, OnQuestion
+from ._approvals import Approvals, Deadline, OnQuestion
 from ._gate import REFUSALS, Call, Gate, Options, connect_async, not_run
 from ._origin import Memo, Origin, looks_unique
 from ._transport import Steps, run_async
@@ -30,7 +30,9 @@ from .errors import CretoError, InvalidRequestError
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["approval_tool", "resume"]
+__all__ = ["approval_tool", "cancel", "resume"]
+
+T = TypeVar("T")
 
 # The current call's ID and conversation.
 _current: ContextVar[tuple[str, str]] = ContextVar("creto_call")
@@ -78,32 +80,51 @@ async def resume(
     """Wait until one of the state's requests is decided, and return the state for `Runner.run`.
 
     Calls that are still pending, such as after the timeout, interrupt the run again. Interruptions
-    of other tools are left for the caller. The state can come from `RunState.from_string`.
+    of other tools are left for the caller. The state can come from `RunState.from_string`. If a
+    policy change voids a request, this asks again and keeps waiting.
     """
-    items, requests, client = [], [], None
-    for item in state.get_interruptions():
-        for tool in item.agent.tools:
-            gate = getattr(tool, "needs_approval", None)
-            if tool.name != item.name or not isinstance(gate, _Gate):
-                continue
+    deadline = Deadline(timeout)
+    while True:
+        items, requests, client = [], [], None
+        for item, gate, context in _paused_calls(state):
             arguments = json.loads(item.arguments or "{}")
-            nested = state._find_nested_approval_state(item)  # of an agent that runs as a tool
-            context = (nested[0] if nested else state)._context
             approval = await gate.find(context, arguments, item.call_id or "", paused=True)
             if approval is None:
                 state.approve(item)  # the tool tells the model why it cannot run
-                timeout = 0
+                deadline = Deadline(0)
             else:
                 items.append(item)
                 requests.append(approval)
                 client = gate.client
-    if requests:
-        async with connect_async(client) as (http, approvals):
-            requests = await run_async(http, approvals.await_any(requests, timeout, on_question))
+        if requests:
+            async with connect_async(client) as (http, approvals):
+                waiting = approvals.await_any(requests, deadline.left(), on_question)
+                requests = await run_async(http, waiting)
+        if not any(approval.voided for approval in requests):
+            break
     for item, approval in zip(items, requests, strict=True):
         if approval.outcome != "pending":
             state.approve(item)  # also after a denial, which the tool reports
     return state
+
+
+async def cancel(state: RunState[Any, Any]) -> None:
+    """Cancel the requests of the state's interruptions, before you reject them or drop the state.
+
+    A later run has no link to this one, so the adapter cannot do that by itself.
+    """
+    for item, gate, context in _paused_calls(state):
+        await gate.cancel(context, json.loads(item.arguments or "{}"), item.call_id or "")
+
+
+def _paused_calls(state: RunState[Any, Any]) -> Iterator[tuple[ToolApprovalItem, _Gate, Any]]:
+    """Return the interruptions of this module's tools, each with its gate and its run's context."""
+    for item in state.get_interruptions():
+        for tool in item.agent.tools:
+            gate = getattr(tool, "needs_approval", None)
+            if tool.name == item.name and isinstance(gate, _Gate):
+                nested = state._find_nested_approval_state(item)  # of an agent that runs as a tool
+                yield item, gate, (nested[0] if nested else state)._context
 
 
 def _conversation(context: Any, call_id: str, paused: bool = False) -> str:
@@ -143,6 +164,24 @@ class _Gate(Gate):
         self, context: Any, arguments: Any, call_id: str, paused: bool = False
     ) -> Approval | None:
         """Open or find the request that the tool will use. Return None if the tool will refuse."""
+        check = functools.partial(self._check, given=arguments)
+        try:
+            return await self._with_call(context, arguments, call_id, paused, check)
+        except REFUSALS:
+            return None
+
+    async def cancel(self, context: Any, arguments: Any, call_id: str) -> None:
+        await self._with_call(context, arguments, call_id, True, self.cancel_request)
+
+    async def _with_call(
+        self,
+        context: Any,
+        arguments: Any,
+        call_id: str,
+        paused: bool,
+        action: Callable[[Approvals, Call], Steps[T]],
+    ) -> T | None:
+        """Run an action on the call with the model's arguments, unless they are invalid."""
         schema = function_schema(self.function)
         try:
             args, kwargs = schema.to_call_args(
@@ -152,11 +191,9 @@ class _Gate(Gate):
             return None
         token = _current.set((call_id, _conversation(context, call_id, paused)))
         try:
-            call = Call(self, [context, *args] if schema.takes_context else args, kwargs)
+            call = Call(self, [context, *args] if schema.takes_context else args, kwargs, paused)
             async with connect_async(self.client) as (http, approvals):
-                return await run_async(http, self._check(approvals, call, arguments))
-        except REFUSALS:
-            return None
+                return await run_async(http, action(approvals, call))
         finally:
             _current.reset(token)
 

@@ -7,21 +7,24 @@ its actual arguments.
 from __future__ import annotations
 
 import hashlib
+import threading
 import typing
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from pydantic_ai import (
     ApprovalRequired,
     DeferredToolRequests,
     DeferredToolResults,
+    ModelResponse,
     RunContext,
     ToolCallPart,
     ToolFailed,
 )
 from pydantic_ai._run_context import get_current_run_context
+from pydantic_ai.capabilities import AbstractCapability
 
-from ._approvals import Approvals, OnQuestion
+from ._approvals import Approvals, OnQuestion, reference_to
 from ._gate import (
     REFUSALS,
     AnyClient,
@@ -33,6 +36,7 @@ from ._gate import (
     connect,
     connect_async,
     not_run,
+    refuse_pause,
 )
 from ._origin import Origin
 from ._transport import Steps, run, run_async
@@ -44,6 +48,10 @@ if TYPE_CHECKING:
 
 __all__ = ["require_approval", "resume", "resume_sync"]
 
+# The key in a ModelResponse's metadata for the requests of its deferred calls, by their IDs.
+_DEFERRED = "creto_requests"
+_metadata_lock = threading.Lock()
+
 
 def require_approval(
     operation: str | None = None, /, **options: Unpack[Options]
@@ -53,6 +61,9 @@ def require_approval(
     Put it below `@agent.tool`, and add DeferredToolRequests to the agent's output types. The
     idempotency key defaults to the conversation and tool call IDs, and a refusal becomes the tool's
     result. A deferred call's metadata has creto_approval (the request ID) and url.
+
+    If the conversation continues without running a deferred call, its next call cancels that
+    request.
     """
     if "timeout" in options or "on_question" in options:
         raise TypeError("pass timeout and on_question to creto.pydantic_ai.resume, which waits")
@@ -122,6 +133,30 @@ def _calls(context: RunContext[Any]) -> list[ToolCallPart]:
     ]
 
 
+def _responses(context: RunContext[Any]) -> list[ModelResponse]:
+    """Return the model's responses. The last made the current call."""
+    return [message for message in context.messages if isinstance(message, ModelResponse)]
+
+
+def _can_defer(context: RunContext[Any]) -> bool:
+    """Whether the run can end with deferred calls, or may have a handler for them.
+
+    A run can override its agent's output types, and only private fields have the result. If those
+    change, this returns True, and the framework raises its own error.
+    """
+    try:
+        schema = cast(Any, context)._output_submitter.deps().output_schema
+        if schema.allows_deferred_tools:
+            return True
+    except AttributeError:
+        return True
+    capabilities: list[Any] = []
+    if context.root_capability is not None:
+        context.root_capability.apply(capabilities.append)
+    default = AbstractCapability.handle_deferred_tool_calls
+    return any(type(c).handle_deferred_tool_calls is not default for c in capabilities)
+
+
 class _Gate(Gate):
     def origin(self, call: Call) -> Origin:
         context = _context()
@@ -135,12 +170,28 @@ class _Gate(Gate):
     def is_injected(self, hint: Any) -> bool:
         return (typing.get_origin(hint) or hint) is RunContext
 
+    def cancel_abandoned(self, approvals: Approvals, call: Call) -> Steps[None]:
+        for response in _responses(_context())[:-1]:
+            metadata = response.metadata or {}
+            for reference in metadata.get(_DEFERRED, {}).values():
+                yield from approvals.cancel_abandoned(reference)
+            metadata.pop(_DEFERRED, None)
+
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
-        calls = _calls(_context())
+        context = _context()
+        if not _can_defer(context):
+            text = "it needs approval, but DeferredToolRequests is not among the output types"
+            yield from refuse_pause(approvals, approval, text, "cannot_pause")
+        calls = _calls(context)
         given = calls[-1].args_as_dict() if calls else None
         if given is not None and len(self.shown) == 1 and given.keys().isdisjoint(self.shown):
             given = dict.fromkeys(self.shown.values(), given)  # a lone model's fields are flattened
         yield from self.check_resumable(approvals, approval, call, given)
+        if not call.has_own_key:
+            for response in _responses(context)[-1:]:
+                with _metadata_lock:
+                    response.metadata = metadata = response.metadata or {_DEFERRED: {}}
+                    metadata.setdefault(_DEFERRED, {})[call.call_id] = reference_to(approval)
         raise ApprovalRequired({"creto_approval": approval.id, "url": approval.url})
 
     def refuse(self, error: CretoError) -> str:

@@ -3,8 +3,9 @@
 // An approval response in the messages grants nothing: the tool reads the decision from the
 // cluster, and claims it for its actual input.
 
+import { type SavedCall, restoreInput } from "./ai-input.js";
 import { AlreadyClaimedError, ApprovalError, errorOfApproval } from "./approval-errors.js";
-import { createGate, type Gate } from "./approval-flows.js";
+import { awaitDecision, createGate, type Gate } from "./approval-flows.js";
 import type { Approval, AwaitApprovalOptions, RequireApprovalOptions } from "./approval-types.js";
 import type { Client } from "./client.js";
 import { DeniedError, InvalidRequestError } from "./errors.js";
@@ -26,12 +27,24 @@ export interface ToolCall {
 
 export interface ApprovalResponses {
   role: "tool";
-  content: { type: "tool-approval-response"; approvalId: string; approved: boolean }[];
+  content: { type: "tool-approval-response"; approvalId: string; approved: boolean; reason?: string }[];
 }
 
 type Args = [input: object, call: ToolCall];
-type Tools = Record<string, { execute?: ((input: never, options: never) => unknown) | undefined }>;
+type Tools = Record<string, { execute?: ((input: never, options: never) => unknown) | undefined; inputSchema?: unknown }>;
 type ApprovalStatus = { type: "user-approval"; reason: string } | "not-applicable";
+
+/** A call at which a generation ended, as the messages have it. */
+interface PausedCall {
+  name: string;
+  approvalId: string;
+  gate: Gate<Args, unknown>;
+  args: Args;
+  saved: SavedCall;
+}
+
+const UNSTABLE_INPUT = "This call was not run: its schema generates a value, which would change after the approval; "
+  + "generate it inside the tool";
 
 /** As for requireApproval. The operation defaults to the tool's name. */
 export type ToolOptions<Input> = Omit<RequireApprovalOptions<[input: Input, call: ToolCall]>, "callId" | "conversation">;
@@ -49,6 +62,10 @@ export class ToolApprovals<T extends Tools> {
   readonly toolApproval: Record<keyof T, (input: unknown, call: ToolCall) => Promise<ApprovalStatus>>;
   readonly #client: Client;
   readonly #gates = new Map<string, Gate<Args, unknown>>();
+  /** The tools with the application's own idempotency key. Other conversations can share their requests. */
+  readonly #ownKeys = new Set<string>();
+  /** The approval IDs of the calls that have no open request left. */
+  readonly #ended = new Set<string>();
   /** What toolApproval found for the calls that the framework runs next, so that each is recorded once. */
   readonly #opened = new Map<string, Approval>();
 
@@ -70,6 +87,7 @@ export class ToolApprovals<T extends Tools> {
         conversation, callId: (_input, call) => call.toolCallId,
       });
       this.#gates.set(name, gate);
+      if (options.tools?.[name]?.idempotencyKey !== undefined) this.#ownKeys.add(name);
       wrapped[name] = { ...tool, execute: (...args: Args) => this.#execute(gate, args) };
       toolApproval[name] = (input, call) => this.#status(gate, [input as object, call]);
     }
@@ -77,48 +95,95 @@ export class ToolApprovals<T extends Tools> {
     this.toolApproval = toolApproval as ToolApprovals<T>["toolApproval"];
   }
 
-  /** Returns the requests of the calls that wait at the end of the messages. */
+  /**
+   * Returns the requests of the calls that wait at the end of the messages. It cancels those of calls
+   * that the conversation has left, or that cannot be resumed.
+   */
   async requests(messages: readonly Message[]): Promise<Approval[]> {
-    const approvals = await Promise.all(this.#waiting(messages).map(({ gate, args }) => this.#open(gate, args)));
+    await this.#cancelAbandoned(messages);
+    const approvals = await Promise.all(this.#waiting(messages).map(async (call) => {
+      await this.#prepare(call);
+      // A call whose void request has no successor still needs the answer from resume.
+      return await this.#open(call.gate, call.args, true) ?? await call.gate.find(call.args).catch(ignoreRefusal);
+    }));
     return approvals.filter((approval) => approval !== undefined);
   }
 
   /**
    * Waits until all those requests are decided, and returns the message to append. The AI SDK cannot
-   * continue with only some. After timeoutMs, it throws an ApprovalPendingError.
+   * continue with only some. After timeoutMs, it throws an ApprovalPendingError. If a policy change
+   * voids a request, this asks again and keeps waiting.
    */
   async resume(messages: readonly Message[], options: AwaitApprovalOptions = {}): Promise<ApprovalResponses> {
     checkOptions(options, AWAIT_OPTIONS);
     const waiting = this.#waiting(messages);
     if (waiting.length === 0) throw new InvalidRequestError("the messages do not end with an approval request of these tools");
-    await Promise.all((await this.requests(messages)).map(async (request) => {
-      const approval = await this.#client.awaitApproval(request, options);
-      if (approval.outcome === "pending") throw errorOfApproval(approval);
+    const content = await Promise.all(waiting.map(async (call): Promise<ApprovalResponses["content"][number]> => {
+      const response = { type: "tool-approval-response", approvalId: call.approvalId } as const;
+      if (!await this.#prepare(call)) return { ...response, approved: false, reason: UNSTABLE_INPUT };
+      await this.#awaitDecision(call, options);
+      return { ...response, approved: true }; // also after a denial, which the tool reports
     }));
-    // Also after a denial, which the tool reports.
-    return { role: "tool", content: waiting.map(({ approvalId }) => ({ type: "tool-approval-response", approvalId, approved: true })) };
+    return { role: "tool", content };
   }
 
-  #waiting(messages: readonly Message[]): { approvalId: string; gate: Gate<Args, unknown>; args: Args }[] {
-    const parts = partsOf(messages.slice(messages.findLastIndex(({ role }) => role === "assistant")));
-    return parts.flatMap(({ type, approvalId = "", toolCallId = "" }) => {
-      const answered = parts.some((part) => part.type === "tool-approval-response" && part.approvalId === approvalId);
-      const call = parts.find((part) => part.type === "tool-call" && part.toolCallId === toolCallId);
-      const gate = this.#gates.get(call?.toolName ?? "");
-      if (type !== "tool-approval-request" || answered || !gate) return [];
-      return [{ approvalId, gate, args: [call?.input as object, { toolCallId, messages }] satisfies Args }];
+  /** Makes a call's saved input resumable, or else cancels its request and returns false. */
+  async #prepare({ name, gate, args, saved }: PausedCall): Promise<boolean> {
+    if (await restoreInput(this.tools[name]?.inputSchema, saved)) return true;
+    await gate.cancel(args);
+    return false;
+  }
+
+  async #awaitDecision({ gate, args }: PausedCall, options: AwaitApprovalOptions): Promise<void> {
+    const request = await this.#open(gate, args, true);
+    if (!request) return;
+    await awaitDecision(this.#client, request, () => gate.open(args, true), options, true).catch((error: unknown) => {
+      if (!(error instanceof DeniedError)) throw error; // the changed policy forbids the call
     });
+  }
+
+  #waiting(messages: readonly Message[]): PausedCall[] {
+    const last = messages.findLastIndex(({ role }) => role === "assistant");
+    const answers = partsOf(messages.slice(last)).filter(({ type }) => type === "tool-approval-response");
+    return this.#pausedAt(messages, last).filter((call) => !answers.some(({ approvalId }) => approvalId === call.approvalId));
+  }
+
+  /** Returns the calls of these tools for which a message asks for approval. */
+  #pausedAt(messages: readonly Message[], index: number): PausedCall[] {
+    const parts = partsOf(messages.slice(index, index + 1));
+    return parts.flatMap((request) => {
+      const { type, approvalId = "", toolCallId = "" } = request;
+      const call = parts.find((part) => part.type === "tool-call" && part.toolCallId === toolCallId);
+      const name = call?.toolName ?? "";
+      const gate = this.#gates.get(name);
+      if (type !== "tool-approval-request" || !call || !gate) return [];
+      const args: Args = [call.input as object, { toolCallId, messages: messages.slice(0, index + 1) }];
+      return [{ name, approvalId, gate, args, saved: { call, request } }];
+    });
+  }
+
+  /**
+   * Cancels the requests of the latest pause that a prompt or another response has followed. Earlier
+   * pauses were handled when that one began.
+   */
+  async #cancelAbandoned(messages: readonly Message[]): Promise<void> {
+    const end = messages.findLastIndex(({ role }) => role === "assistant" || role === "user");
+    const index = messages.findLastIndex((_message, i) => i < end && this.#pausedAt(messages, i).length > 0);
+    if (index < 0) return;
+    for (const { name, approvalId, gate, args } of this.#pausedAt(messages, index)) {
+      if (this.#ownKeys.has(name) || this.#ended.has(approvalId)) continue;
+      await gate.cancel(args).catch(ignoreRefusal); // such as for erased arguments, which nobody can claim
+      this.#ended.add(approvalId);
+    }
   }
 
   /** Returns undefined if the cluster refuses the call. The tool then tells the model why. */
-  async #open(gate: Gate<Args, unknown>, args: Args): Promise<Approval | undefined> {
-    return gate.open(args).catch((error: unknown) => {
-      if (!isRefusal(error)) throw error;
-      return undefined;
-    });
+  async #open(gate: Gate<Args, unknown>, args: Args, paused = false): Promise<Approval | undefined> {
+    return gate.open(args, paused).catch(ignoreRefusal);
   }
 
   async #status(gate: Gate<Args, unknown>, args: Args): Promise<ApprovalStatus> {
+    await this.#cancelAbandoned(args[1].messages); // first, so that they count in no running total
     const approval = await this.#open(gate, args);
     if (approval?.outcome === "pending") return { type: "user-approval", reason: errorOfApproval(approval).message };
     if (approval?.outcome === "allowed") this.#opened.set(position(args[1]), approval);
@@ -168,6 +233,11 @@ async function runTool(execute: (...args: Args) => unknown, args: Args): Promise
 
 function isRefusal(error: unknown): error is Error {
   return error instanceof ApprovalError || error instanceof DeniedError || error instanceof InvalidRequestError;
+}
+
+function ignoreRefusal(error: unknown): undefined {
+  if (!isRefusal(error)) throw error;
+  return undefined;
 }
 
 /** Returns the error that the framework shows to the model. */

@@ -34,6 +34,7 @@ export function errorOfApproval(approval: Approval): ApprovalError {
   const { outcome, response, url } = approval;
   const type = ERRORS[outcome] ?? ApprovalError;
   if (type === AlreadyClaimedError) return new type(approval, `was already used; its state is ${outcome}`, "already_claimed");
+  if (approval.voided) return new type(approval, "was voided by a policy change; request the action again");
   const state = outcome === "responded" ? "was answered with feedback" : `is ${outcome}`;
   return new type(approval, state + (response && `: ${response}`) + (url && outcome === "pending" ? `; see ${url}` : ""));
 }

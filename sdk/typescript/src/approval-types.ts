@@ -45,6 +45,11 @@ interface ApprovalFields {
   notBefore: Date | undefined;
   /** Set if the cluster was restored to this time while the request was open. Earlier approvals are then void. */
   restoredTo?: Date | undefined;
+  /**
+   * Whether a policy change voided the request. Repeat requestApproval with the same idempotency key
+   * to ask again. From feature level 8, the outcome becomes cancelled.
+   */
+  voided?: boolean | undefined;
   /** Identifies the request even if a restore gives its ID to another. */
   requestDigest?: string | undefined;
   /** The edited request that this one follows, or 0. */

@@ -19,6 +19,8 @@ import { toDate, toQuantity, toResetTime, toText } from "./values.js";
 /** Below the idle timeout of common proxies. */
 const POLL_MS = 20_000;
 const RETRY_MS = 1000;
+/** The time in which the leader usually commits a void. */
+const VOID_DELAY_MS = 1000;
 /** How long a claim allows its action to start. */
 const START_WINDOW_MS = 60_000;
 const MAX_TEXT_BYTES = 16 << 10;
@@ -27,6 +29,18 @@ const MAX_TEXT_BYTES = 16 << 10;
 const texts = new WeakMap<Approval, { arguments: string; suggested: string }>();
 /** The server's claims of newly recorded actions, until they are used. */
 const unclaimed = new WeakMap<Approval, Fields>();
+
+/** An option of request for adapters: only find the key's latest request, or throw a NotFoundError. */
+export const FIND_ONLY = Symbol("find only");
+/** Likewise: the call is paused and may run in another process, which then needs the claim. */
+export const PAUSED = Symbol("paused");
+
+/** A request's body, and the fields that nodes have from feature level 4. */
+interface Posting {
+  action: Approval;
+  body: Record<string, unknown>;
+  extension: Record<string, unknown>;
+}
 
 export class Approvals {
   constructor(private readonly api: Transport, private readonly account: (call: Call) => Promise<string>) {}
@@ -66,18 +80,76 @@ export class Approvals {
       repeatable: !record || options.once === false,
       with_call_token: options.callToken || undefined, // older nodes refuse the field
     };
+    const posting = { action: allowed, body: { ...body, idempotency_key: key }, extension };
+    return FIND_ONLY in options ? this.#findLatest(call, posting) : this.#postLatest(call, posting, PAUSED in options);
+  }
+
+  /**
+   * Sends a request, and asks again while it finds a failed allowed action or a void request. Policy
+   * decides again. Every repeat derives the same keys, so the action runs once.
+   */
+  async #postLatest(call: Call, posting: Posting, paused: boolean): Promise<Approval> {
     for (;;) {
-      const response = await this.#post(call, allowed, { ...body, idempotency_key: key }, extension);
-      if (response.flag("allowed")) return response.has("claim") ? toRecorded(allowed, response) : allowed;
+      const response = await this.#post(call, posting);
+      if (response.flag("allowed")) {
+        if (!response.has("claim")) return posting.action;
+        const recorded = toRecorded(posting.action, response);
+        if (!paused) return recorded;
+        await this.#toClaim(recorded, response.object("claim"), Infinity).report("failed");
+        return posting.action;
+      }
       const found = readApproval(response);
-      if (!found.recorded || allowed.supersedes || found.outcome !== "failed") return found;
-      // Policy decides again. Every repeat derives the same key, so one retry runs once.
-      key = `retry/${found.requestDigest || found.id}`;
+      if (found.recorded && found.outcome === "failed" && posting.body.supersedes === "0") {
+        posting = { ...posting, body: { ...posting.body, idempotency_key: `retry/${found.requestDigest || found.id}` } };
+        continue;
+      }
+      if (!found.voided && found.outcome !== "cancelled") return found;
+      posting = toSuccessor(posting, found);
+      if (paused) posting.extension.execution_id = "";
+      if (!found.voided) {
+        // Below feature level 8, only its successor shows that a cancelled request was void.
+        if (!await this.#find(call, posting)) return found;
+      } else if (found.outcome !== "cancelled") {
+        await this.cancel(call, found).catch(ignoreEnded);
+        const current = await this.get(call, found);
+        if (current.outcome !== "cancelled") return current;
+        // The successor must then be recorded, even if it cannot run yet.
+        if (!current.voided) posting.extension.execution_id = randomUUID();
+      }
+    }
+  }
+
+  async #findLatest(call: Call, posting: Posting): Promise<Approval> {
+    let found = await this.#find(call, posting);
+    if (!found) throw new NotFoundError("no request has this idempotency key and action");
+    while (found.outcome === "cancelled") {
+      const successor = await this.#find(call, toSuccessor(posting, found));
+      if (!successor) break;
+      found = successor;
+    }
+    return found;
+  }
+
+  /**
+   * Returns the request with this key and action, without making one. Nodes have no route for this.
+   * They return a repeat before they validate a new request, and never log one that reserves 0 units.
+   * With new_idempotency_key, a node looks in the current state instead of its own.
+   */
+  async #find(call: Call, { action, body, extension }: Posting): Promise<Approval | undefined> {
+    try {
+      return readApproval(await this.#post(call, {
+        action,
+        body: { ...body, reserve: [{ meter: "lookup", amount: "0" }] },
+        extension: { ...extension, new_idempotency_key: body.idempotency_key },
+      }));
+    } catch (error) {
+      if (error instanceof InvalidRequestError && error.message.includes("has an amount outside")) return undefined;
+      throw error;
     }
   }
 
   /** Sends a request. A node that predates feature level 4 gets it without the extension. */
-  async #post(call: Call, action: Approval, body: object, extension: object): Promise<Fields> {
+  async #post(call: Call, { action, body, extension }: Posting): Promise<Fields> {
     const path = this.api.path("/approvals");
     try {
       return await this.api.request(call, path, { ...body, ...extension });
@@ -117,7 +189,12 @@ export class Approvals {
       const route = `detail?wait_ms=${waitMs}&known_comments=${approval?.comments.length ?? 0}`;
       try {
         approval = await this.#read(this.api.begin({ signal }, waitMs), approval ?? request, route);
-        if (approval.outcome !== "pending") return approval;
+        if (approval.outcome === "pending" && approval.voided) {
+          // This also slows a caller that loops while the outcome is pending.
+          await pause(Math.min(VOID_DELAY_MS, deadline - performance.now()), signal);
+          approval = await this.get(this.api.begin({ signal }), approval);
+        }
+        if (!isWaiting(approval)) return approval;
         asked ??= approval.comments.findLast(({ fromAgent }) => fromAgent)?.index ?? 0n;
         for (const comment of approval.comments) {
           if (comment.fromAgent || comment.index <= asked) continue;
@@ -229,6 +306,25 @@ export function hasKind(error: unknown, ...kinds: string[]): boolean {
   return error instanceof CretoError && kinds.includes(error.kind);
 }
 
+/** Whether people can still decide the request. */
+export function isWaiting({ outcome, voided }: Approval): boolean {
+  return outcome === "pending" && !voided;
+}
+
+/** Handles the error of a cancellation that came too late. */
+export function ignoreEnded(error: unknown): void {
+  if (!hasKind(error, "over", "already_claimed")) throw error;
+}
+
+/** Returns the request that replaces a void one. That would have run once, so this does even if it is allowed. */
+function toSuccessor({ action, body, extension }: Posting, voided: Approval): Posting {
+  return {
+    action: { ...action, supersedes: 0n },
+    body: { ...body, idempotency_key: `voided/${voided.requestDigest || voided.id}`, supersedes: "0" },
+    extension: { ...extension, execution_id: randomUUID(), repeatable: false },
+  };
+}
+
 function isApproval(value: unknown): value is Approval {
   return typeof value === "object" && value !== null;
 }
@@ -302,6 +398,7 @@ function readApproval(response: Fields): Approval {
     deadline: toResetTime(request.integer("deadline_ns")),
     notBefore: toResetTime(detail.integer("not_before_ns")),
     restoredTo: toResetTime(request.integer("restored_to_ns")),
+    voided: detail.flag("voided"),
     requestDigest: request.text("request_digest"),
     supersedes: detail.integer("supersedes"),
     checkpoint: (key?: Uint8Array) => openCheckpoint(detail.bytes("checkpoint"), key, operation),

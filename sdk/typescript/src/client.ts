@@ -188,6 +188,8 @@ export class Client {
   /**
    * Evaluates policy for an action, and opens a request if people must approve it. It does not wait.
    * The same idempotency key and action return the same request. A forbidden action is a DeniedError.
+   * If a policy change voided the key's request, this returns the request that replaces it. If policy
+   * now allows the action, it is recorded as with the record option.
    */
   async requestApproval(operation: string, parameters: object = {}, options: RequestApprovalOptions = {}): Promise<Approval> {
     checkOptions(options, {

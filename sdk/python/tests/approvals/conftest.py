@@ -3,7 +3,9 @@
 import json
 import os
 import socket
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import httpx
 import pytest
@@ -21,6 +23,7 @@ HARD = """
   !(context has note)
 };
 """
+CHAINS = "- {name: default, steps: [{eligible: [dev-approver], approve: 1, timeout: 1h}]}"
 
 for name in (
     "AGENT_FRAMEWORK_USER_AGENT_DISABLED",
@@ -39,6 +42,17 @@ for name in ("ANONYMIZED_TELEMETRY", "CREWAI_TRACING_ENABLED", "LANGSMITH_TRACIN
 def cluster(creto_cluster):
     creto_cluster.publish_policy(SOFT, hard=HARD)
     return creto_cluster
+
+
+@pytest.fixture
+def editable_policy(cluster):
+    """Lets a test publish other policies."""
+    yield
+    with tempfile.TemporaryDirectory() as directory:
+        files = {"soft.cedar": SOFT, "hard.cedar": HARD, "chains.yaml": CHAINS, "totals.yaml": "[]"}
+        for name, text in files.items():
+            Path(directory, name).write_text(text)
+        cluster.run("policy", "publish", "--dir", directory)
 
 
 @pytest.fixture

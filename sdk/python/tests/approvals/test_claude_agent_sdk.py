@@ -8,7 +8,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
-from claude_agent_sdk import ClaudeAgentOptions, ClaudeSDKClient, HookMatcher
+from claude_agent_sdk import AgentDefinition, ClaudeAgentOptions, ClaudeSDKClient, HookMatcher
+from situations import Conversation, cases, play
 
 import creto
 from creto.claude_agent_sdk import ApprovalServer, approval_tool
@@ -25,6 +26,7 @@ class Model(BaseHTTPRequestHandler):
         inputs = model.turns.pop(0) if model.turns and request.get("tools") else []
         if request.get("tools"):
             model.told = json.dumps(request["messages"])
+            model.all_told += model.told
         usage = {"input_tokens": 1, "output_tokens": 1}
         message = {"id": f"msg_{uuid.uuid4().hex}", "type": "message", "role": "assistant"}
         self.send_response(200)
@@ -32,7 +34,8 @@ class Model(BaseHTTPRequestHandler):
         self.end_headers()
         self.event("message_start", message=message | {"content": [], "model": "m", "usage": usage})
         for index, input in enumerate(inputs):
-            call = {"id": f"toolu_{uuid.uuid4().hex}", "name": "mcp__bank__pay", "input": {}}
+            name = "Agent" if "subagent_type" in input else "mcp__bank__pay"
+            call = {"id": f"toolu_{uuid.uuid4().hex}", "name": name, "input": {}}
             delta = {"type": "input_json_delta", "partial_json": json.dumps(input)}
             self.block(index, call | {"type": "tool_use"}, delta)
         if not inputs:
@@ -79,12 +82,13 @@ class Session:
     def wait(self, **options):
         return asyncio.run(self.server().wait(self.result, **options))
 
-    async def step(self, prompt, **more):
+    async def step(self, prompt, results=1, **more):
         """Return whether a call is deferred."""
         gateway = Gateway(url=self.model.url, headers={"Creto-Customer": "acme"}).claude_agent()
         gateway["env"]["CLAUDE_CONFIG_DIR"] = str(self.home)
+        more = {"tools": [], **more}
         options = ClaudeAgentOptions(
-            tools=[], setting_sources=[], cwd=self.home, hooks=self.hooks, **gateway, **more
+            setting_sources=[], cwd=self.home, hooks=self.hooks, **gateway, **more
         )
         options = self.server().add_to(options)
         if not self.with_hook:
@@ -92,7 +96,8 @@ class Session:
         async with ClaudeSDKClient(options) as claude, asyncio.timeout(120):
             if prompt:
                 await claude.query(prompt)
-            *_, self.result = [message async for message in claude.receive_response()]
+            for _ in range(results):
+                *_, self.result = [message async for message in claude.receive_response()]
         assert not self.result.is_error, self.result
         return self.result.deferred_tool_use is not None
 
@@ -104,7 +109,7 @@ class Session:
 @pytest.fixture
 def session(bot, tmp_path):
     with ThreadingHTTPServer(("127.0.0.1", 0), Model) as model:
-        model.url = f"http://127.0.0.1:{model.server_port}"
+        model.url, model.all_told = f"http://127.0.0.1:{model.server_port}", ""
         threading.Thread(target=model.serve_forever, args=(0.01,)).start()
         yield Session(model, tmp_path)
         model.shutdown()
@@ -183,6 +188,16 @@ def test_parallel_calls_wait_one_after_another(session, cluster, bot):
     assert session.paid == [5, 600, 700]
 
 
+def test_a_call_after_a_new_prompt_cancels_the_deferred_one(session, cluster, bot, client):
+    assert session.start(900)
+    [first] = cluster.pending(bot)
+    session.model.turns = [[{"amount": 700}]]
+    # The first result defers the old call again.
+    assert asyncio.run(session.step("make it 700", results=2, resume=session.result.session_id))
+    assert client.get_approval(first).outcome == "cancelled"
+    assert len(cluster.pending(bot)) == 1
+
+
 def test_the_tool_runs_nothing_without_its_hook(session):
     session.with_hook = False
     assert not session.start(900)
@@ -210,3 +225,47 @@ def test_unreachable_cluster_runs_nothing(session, unreachable):
 def test_refuses_a_name_that_claude_code_would_change():
     with pytest.raises(creto.ConfigurationError, match="names"):
         ApprovalServer("my bank", [approval_tool()(json.dumps)])
+
+
+class ClaudeRun(Conversation):
+    name = "claude-agent-sdk"
+
+    def __init__(self, tool, session):
+        super().__init__(tool)
+        self.session, session.result = session, None
+        session.server = lambda: ApprovalServer("bank", [approval_tool()(self.function())])
+
+    def step(self, prompt, turns, **options):
+        session = self.session
+        session.model.turns = turns
+        resume = session.result and session.result.session_id
+        self.paused = asyncio.run(session.step(prompt, resume=resume, **options))
+        self.told = session.model.all_told
+
+    def send(self):
+        if self.paused:
+            asyncio.run(self.session.server().cancel(self.session.result))
+            self.step(None, [])
+        self.step("pay", [[arguments for _, arguments in self.take_calls()]])
+
+    def delegate(self):
+        task = {"subagent_type": "payer", "description": "Pay", "prompt": "pay"}
+        payer = AgentDefinition("Pays.", "Pay.", tools=["mcp__bank__pay"], background=False)
+        turns = [[task | {"run_in_background": False}], [args for _, args in self.take_calls()]]
+        self.step("pay", turns, tools=["Agent"], agents={"payer": payer})
+
+    def resume(self, timeout):
+        self.session.wait(timeout=timeout)
+        self.step(None, [])
+
+    def snapshot(self):
+        return self.session.result, self.session.transcript().read_text()
+
+    def restore(self, snapshot):
+        self.session.result, transcript = snapshot
+        self.session.transcript().write_text(transcript)
+
+
+@cases(ClaudeRun)
+def test_situation(driver, situation, session, cluster, bot, editable_policy):
+    play(driver(situation.get("tool", "plain"), session), situation, cluster, bot)

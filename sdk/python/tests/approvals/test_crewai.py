@@ -1,10 +1,14 @@
 import json
+import sqlite3
+import tempfile
+from contextlib import closing
 
 import pytest
 from crewai import Agent, BaseLLM, Crew, Task
-from crewai.flow import Flow, HumanFeedbackPending, human_feedback, listen, start
+from crewai.flow import Flow, HumanFeedbackPending, human_feedback, listen, router, start
 from crewai.flow.persistence import SQLiteFlowPersistence
 from crewai.tools import tool
+from situations import TIMEOUT, Conversation, cases, in_background, play
 
 import creto
 from creto.crewai import ApprovalProvider, require_approval
@@ -120,3 +124,127 @@ def test_flow_runs_only_the_approved_call_and_only_once(cluster, bot, tmp_path):
     with pytest.raises(creto.AlreadyClaimedError):
         replay.resume()
     assert paid == [900]
+
+
+def test_a_timeout_cancels_the_request_of_a_kickoff(cluster, bot):
+    paid, told = kickoff([900], timeout=0)
+    assert paid == [] and "nobody decided" in told
+    assert cluster.pending(bot, count=0) == []
+    kickoff([900], timeout=0, idempotency_key="invoice")
+    assert len(cluster.pending(bot)) == 1
+
+
+class CrewRun(Conversation):
+    """A crew, which runs in the background and waits inside its tool."""
+
+    name = "crewai"
+
+    def agent(self, role, turns, **options):
+        conversation = self
+
+        class Model(BaseLLM):
+            def supports_function_calling(self):
+                return True
+
+            def call(self, messages, *args, **kwargs):
+                conversation.told += str([m["content"] for m in messages if m["role"] == "tool"])
+                return [
+                    {"id": id, "function": {"name": name, "arguments": json.dumps(arguments)}}
+                    for name, id, arguments in (turns.pop() if turns else [])
+                ] or "done"
+
+        return Agent(role=role, goal="g", backstory="b", llm=Model(model="scripted"), **options)
+
+    def payer(self):
+        calls = [("pay", *call) for call in self.take_calls()]
+        turns = [calls] * (2 if self.tool == "retried" else 1)
+        return self.agent("payer", turns, tools=[tool(require_approval()(self.function()))])
+
+    def kickoff(self, *agents):
+        task = Task(description="Pay.", expected_output="Text.", agent=agents[0])
+        self.crew = in_background(Crew(agents=agents, tasks=[task], tracing=False).kickoff)
+
+    def send(self):
+        self.kickoff(self.payer())
+
+    def delegate(self):
+        work = {"task": "Pay.", "context": "", "coworker": "payer"}
+        turns = [[("delegate_work_to_coworker", "call_1", work)]]
+        self.kickoff(self.agent("boss", turns, allow_delegation=True), self.payer())
+
+    def join(self):
+        self.crew.result(TIMEOUT)
+
+
+class FlowRun(Conversation):
+    """A flow that plans again if the feedback is "change"."""
+
+    name = "crewai-flow"
+
+    def __init__(self, tool):
+        super().__init__(tool)
+        self.directory = tempfile.TemporaryDirectory()
+        self.path = f"{self.directory.name}/flows.db"
+
+    def flow(conversation):
+        payment = ApprovalProvider(conversation.function())
+
+        class Payment(Flow):
+            _skip_auto_memory = True
+
+            @start("again")
+            @human_feedback(message="Pay?", provider=payment)
+            def plan(self):
+                return conversation.take_calls()[0][1]
+
+            @router(plan)
+            def route(self, feedback):
+                return "again" if feedback.feedback == "change" else "go"
+
+            @listen("go")
+            def send(self):
+                try:
+                    payment.run(self, self.last_human_feedback.output)
+                except (creto.ApprovalError, creto.DeniedError) as error:
+                    conversation.told = str(error)
+
+        return Payment
+
+    def step(self, result):
+        self.paused = isinstance(result, HumanFeedbackPending)
+        if self.paused:
+            self.saved = result
+
+    def continue_with(self, feedback):
+        store = SQLiteFlowPersistence(self.path)
+        self.step(self.flow().from_pending(self.saved.context.flow_id, store).resume(feedback))
+
+    def send(self):
+        if self.paused:
+            self.continue_with("change")
+        else:
+            self.step(self.flow()(persistence=SQLiteFlowPersistence(self.path)).kickoff())
+
+    def resume(self, timeout):
+        if timeout or not self.paused:
+            return self.continue_with("")
+        # A flow that is resumed too early waits in `run`. This is one that stops while it waits.
+        arguments = self.saved.context.method_output
+        flow = self.flow().from_pending(self.saved.context.flow_id, SQLiteFlowPersistence(self.path))
+        with pytest.raises(creto.ApprovalPendingError):
+            ApprovalProvider(self.function(), timeout=0).run(flow, arguments)
+
+    def snapshot(self):
+        with closing(sqlite3.connect(self.path)) as source:
+            source.backup(copy := sqlite3.connect(":memory:"))
+        return self.saved, copy
+
+    def restore(self, snapshot):
+        self.saved, copy = snapshot
+        with closing(sqlite3.connect(self.path)) as target:
+            copy.backup(target)
+
+
+@cases(CrewRun, FlowRun)
+def test_situation(driver, situation, cluster, bot, editable_policy):
+    play(driver(situation.get("tool", "plain")), situation, cluster, bot)
