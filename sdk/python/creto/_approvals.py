@@ -41,7 +41,7 @@ class Caller:
     owns: Callable[[Approval], bool] = lambda _request: True
     """Whether a request is this call's. Calls can share a key, but not replace another's request."""
     runs_call: bool = True
-    """If False, the call is paused and may run in another process, which then needs the claim."""
+    """If False, the call is paused, so an allowed successor is recorded later, where it runs."""
 
 
 class Deadline:
@@ -178,11 +178,7 @@ class Approvals(Operations):
         while True:
             answer = yield from self._post(action, body, extension)
             if answer["allowed"] is True:
-                allowed = _recorded(action, answer) if answer.get("claim") else action
-                if caller.runs_call or not allowed.recorded:
-                    return allowed
-                yield from self._execution(allowed, answer["claim"]).abandon()
-                return action
+                return _recorded(action, answer) if answer.get("claim") else action
             found = _approval(answer["detail"])
             if found.recorded and found.outcome == "failed" and body["supersedes"] == "0":
                 body = {**body, "idempotency_key": f"retry/{found._digest or found.id}"}
@@ -203,8 +199,6 @@ class Approvals(Operations):
                 yield from self.cancel_if_open(found)
                 if (found := (yield from self._read(found))).outcome != "cancelled":
                     return found
-                if not found.voided:  # so the successor must be recorded, even if it cannot run yet
-                    extension["execution_id"] = uuid.uuid4().hex
 
     def _exists(self, action: Approval, body: JSON, extension: JSON) -> Steps[bool]:
         """Whether this request has been made, without making it. See `is_lookup_miss`."""

@@ -9,13 +9,22 @@ import time
 import typing
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast, overload
 
+import anyio
 import httpx
 
 from . import _parameters, errors
-from ._approvals import Approvals, Caller, Deadline, OnQuestion, is_lookup_miss, successor_key
+from ._approvals import (
+    Approvals,
+    Caller,
+    Deadline,
+    OnQuestion,
+    is_lookup_miss,
+    reference_to,
+    successor_key,
+)
 from ._config import load
 from ._execution import Execution, approval_error
 from ._generated import find_generated
@@ -38,6 +47,7 @@ REFUSALS = (errors.ApprovalError, errors.DeniedError, errors.InvalidRequestError
 SUB_AGENT = "it needs approval, and a sub-agent cannot pause; have the main agent make this call"
 
 _START_WINDOW = 60  # seconds for which an early check stays valid, like a claim
+_CANCEL_TIMEOUT = 2  # seconds by which cancelling a request can delay a cancelled task
 
 
 class Options(TypedDict, total=False):
@@ -214,6 +224,9 @@ class Gate:
                     execution = run(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
+                except BaseException:
+                    run(http, _cancel_interrupted(approvals, call))
+                    raise
                 with Claim(http, execution), self._noting_failure(call):
                     return self.remember(call, self.function(*call.bound.args, **call.bound.kwargs))
 
@@ -226,6 +239,10 @@ class Gate:
                     execution = await run_async(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
+                except BaseException:
+                    with anyio.move_on_after(_CANCEL_TIMEOUT, shield=True):
+                        await run_async(http, _cancel_interrupted(approvals, call))
+                    raise
                 async with AsyncClaim(http, execution):
                     with self._noting_failure(call):
                         result = await self.function(*call.bound.args, **call.bound.kwargs)
@@ -344,7 +361,9 @@ class Gate:
             if found is None or not origin.occurrence or origin.matches(found.checkpoint()):
                 break
         while found is not None and found.outcome == "cancelled":
-            if (successor := (yield from self._find(approvals, call, successor_key(found)))) is None:
+            if (
+                successor := (yield from self._find(approvals, call, successor_key(found)))
+            ) is None:
                 break
             found = successor
         return found
@@ -410,6 +429,7 @@ class Gate:
         edited: Approval | None = None
         while True:
             if approval.outcome == "pending" and not approval.voided:
+                call.awaited = approval
                 approval = yield from self.wait(approvals, approval, call)
             if approval.outcome == "edited" and self.options.get("follow_edits", True):
                 call.edit(edited := approval)
@@ -483,6 +503,13 @@ class Gate:
         }
 
 
+def _cancel_interrupted(approvals: Approvals, call: Call) -> Steps[None]:
+    """Cancel the request of an interrupted wait if its key was random, so nobody can resume it."""
+    if call.awaited is not None and call.origin.key is None:
+        with suppress(errors.CretoError):
+            yield from approvals.cancel_abandoned(reference_to(call.awaited))
+
+
 def _default(parameter: inspect.Parameter) -> Any:
     """Return an argument's default, which tools can declare with pydantic's Field."""
     default = parameter.default
@@ -500,6 +527,8 @@ class Call:
         self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any], paused: bool = False
     ) -> None:
         self._gate, self.paused = gate, paused
+        self.awaited: Approval | None = None
+        """The latest request that the call has waited for."""
         # After an edit: the arguments as they were then, and as the approver wrote them. The next
         # request must equal the suggestion, so it does not get an omitted argument's default.
         self._edited: tuple[dict[str, Any], dict[str, Any]] | None = None

@@ -32,7 +32,7 @@ const unclaimed = new WeakMap<Approval, Fields>();
 
 /** An option of request for adapters: only find the key's latest request, or throw a NotFoundError. */
 export const FIND_ONLY = Symbol("find only");
-/** Likewise: the call is paused and may run in another process, which then needs the claim. */
+/** Likewise: the call is paused, so an allowed successor is recorded later, where it runs. */
 export const PAUSED = Symbol("paused");
 
 /** A request's body, and the fields that nodes have from feature level 4. */
@@ -91,13 +91,7 @@ export class Approvals {
   async #postLatest(call: Call, posting: Posting, paused: boolean): Promise<Approval> {
     for (;;) {
       const response = await this.#post(call, posting);
-      if (response.flag("allowed")) {
-        if (!response.has("claim")) return posting.action;
-        const recorded = toRecorded(posting.action, response);
-        if (!paused) return recorded;
-        await this.#toClaim(recorded, response.object("claim"), Infinity).report("failed");
-        return posting.action;
-      }
+      if (response.flag("allowed")) return response.has("claim") ? toRecorded(posting.action, response) : posting.action;
       const found = readApproval(response);
       if (found.recorded && found.outcome === "failed" && posting.body.supersedes === "0") {
         posting = { ...posting, body: { ...posting.body, idempotency_key: `retry/${found.requestDigest || found.id}` } };
@@ -113,8 +107,6 @@ export class Approvals {
         await this.cancel(call, found).catch(ignoreEnded);
         const current = await this.get(call, found);
         if (current.outcome !== "cancelled") return current;
-        // The successor must then be recorded, even if it cannot run yet.
-        if (!current.voided) posting.extension.execution_id = randomUUID();
       }
     }
   }

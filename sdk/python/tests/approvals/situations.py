@@ -1,5 +1,6 @@
 """Runs sdk/testdata/situations.json, which describes its steps, against an adapter."""
 
+import functools
 import json
 import tempfile
 import threading
@@ -107,7 +108,14 @@ def cases(*drivers):
     )
 
 
+@functools.cache
+def feature_level(cluster):
+    return json.loads(cluster.run("cluster", "status", "-o", "json"))["active_level"]
+
+
 def play(conversation, situation, cluster, bot):
+    if situation.get("level", 0) > feature_level(cluster):
+        pytest.skip(f"this cannot occur below feature level {situation['level']}")
     with bot.client() as client:
         player = _Player(conversation, cluster, bot, client)
         player.publish(500)
@@ -178,10 +186,7 @@ class _Player:
         return sorted(int(r["request_id"]) for r in response.raise_for_status().json()["approvals"])
 
     def outcomes(self):
-        requests = [self.client.get_approval(request) for request in self.ids()]
-        # Below feature level 8, a resume records an allowed successor, and releases it for the tool.
-        below_8 = not any(request.voided for request in requests)
-        return [r.outcome for r in requests if not (below_8 and r.recorded and r.outcome == "failed")]
+        return [self.client.get_approval(request).outcome for request in self.ids()]
 
     def until(self, condition):
         deadline = time.monotonic() + TIMEOUT / 3

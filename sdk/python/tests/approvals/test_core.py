@@ -2,6 +2,7 @@ import asyncio
 import base64
 import json
 import os
+import time
 from dataclasses import dataclass
 from datetime import date, datetime, timezone
 from decimal import Decimal
@@ -183,7 +184,7 @@ def test_any_json_up_to_the_limit(cluster, bot, client, background):
     def pay(amount: int, page: dict):
         return page
 
-    deep = {"text": "é\"" * 250_000}
+    deep = {"text": 'é"' * 250_000}
     for _ in range(40):
         deep = {"child": [deep]}
     page = {"a b": [None, 0.5, 2**60], "": None, "é": deep}
@@ -316,3 +317,78 @@ def test_parameters():
     for value, hint in [*wrong, ("nan", float)]:
         with pytest.raises(ValueError):
             decode(value, hint, None)
+
+
+def edit_rules(cluster):
+    """Void the open requests."""
+    cluster.publish_policy(
+        '@id("other") @oversight("default") forbid (principal, action, resource) '
+        'when { action == Action::"pay" || action == Action::"ask" };'
+    )
+
+
+def successor(cluster, bot, voided):
+    deadline = time.monotonic() + 60
+    while (requests := cluster.pending(bot)) == [voided]:
+        assert time.monotonic() < deadline, "nobody asked again"
+    [request] = requests
+    return request
+
+
+def test_the_low_level_wait_returns_a_void_request(cluster, client, editable_policy):
+    request = client.request_approval("pay", BIG, idempotency_key="invoice")
+    edit_rules(cluster)
+    assert client.await_approval(request).voided
+    with pytest.raises(creto.ApprovalError, match="voided by a policy change"):
+        client.claim_approval(request, BIG)
+    second = client.request_approval("pay", BIG, idempotency_key="invoice")
+    assert (second.outcome, second.voided) == ("pending", False)
+    assert client.request_approval("pay", BIG, idempotency_key="invoice").id == second.id
+    client.cancel_approval(second)
+    assert client.request_approval("pay", BIG, idempotency_key="invoice").outcome == "cancelled"
+
+
+def test_waits_without_a_key_ask_again(cluster, bot, client, background, editable_policy):
+    answer = background(client.ask_human, "Which account?", timeout=60)
+    [first] = cluster.pending(bot)
+    edit_rules(cluster)
+    cluster.respond(successor(cluster, bot, first), "savings")
+    assert answer.result() == "savings"
+
+
+def test_a_rule_edit_just_before_the_claim_asks_again(
+    cluster, bot, background, editable_policy, monkeypatch
+):
+    claim = creto._approvals.Approvals.claim_call
+
+    def claim_after_edit(*args):
+        monkeypatch.setattr(creto._approvals.Approvals, "claim_call", claim)
+        edit_rules(cluster)
+        return claim(*args)
+
+    monkeypatch.setattr(creto._approvals.Approvals, "claim_call", claim_after_edit)
+    call = background(creto.require_approval("pay", timeout=60)(lambda amount: amount), 900)
+    [first] = cluster.pending(bot)
+    cluster.approve(first)
+    cluster.approve(successor(cluster, bot, first))
+    assert call.result() == 900
+
+
+def test_a_cancelled_task_cancels_a_request_without_a_key(cluster, bot, client):
+    async def interrupt():
+        asked = asyncio.Event()
+
+        @creto.require_approval(on_question=lambda *_: asked.set())
+        async def pay(amount: int):
+            pass
+
+        task = asyncio.create_task(pay(900))
+        [request] = await asyncio.to_thread(cluster.pending, bot)
+        await asyncio.to_thread(cluster.comment, request, "Are you waiting?")
+        await asked.wait()
+        task.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await task
+        return request
+
+    assert client.get_approval(asyncio.run(interrupt())).outcome == "cancelled"

@@ -230,7 +230,9 @@ class FlowRun(Conversation):
             return self.continue_with("")
         # A flow that is resumed too early waits in `run`. This is one that stops while it waits.
         arguments = self.saved.context.method_output
-        flow = self.flow().from_pending(self.saved.context.flow_id, SQLiteFlowPersistence(self.path))
+        flow = self.flow().from_pending(
+            self.saved.context.flow_id, SQLiteFlowPersistence(self.path)
+        )
         with pytest.raises(creto.ApprovalPendingError):
             ApprovalProvider(self.function(), timeout=0).run(flow, arguments)
 

@@ -1,15 +1,10 @@
 """Adapters put no digest of prompts or arguments in the log, and resume the release's requests."""
 
 import asyncio
-import importlib
-import importlib.util
 import itertools
 import json
-import subprocess
-import sys
 import time
 import uuid
-from pathlib import Path
 
 import agents
 import pytest
@@ -26,22 +21,13 @@ import creto.langgraph
 import creto.openai_agents
 from creto_verify import cbor, completeness
 
-# The last release whose adapters put digests of the arguments in the log.
-RELEASE = Path(__file__).parents[4] / "test/compat/testdata/bd4fdeac/source.tar.gz"
 THREAD = {"configurable": {"thread_id": "t"}}
 
 
 @pytest.fixture(scope="session")
-def released(tmp_path_factory):
-    """The release's SDK, under another name."""
-    root = tmp_path_factory.mktemp("release")
-    subprocess.run(["tar", "-xzf", RELEASE, "-C", root, "sdk/python/creto"], check=True)
-    spec = importlib.util.spec_from_file_location("released", root / "sdk/python/creto/__init__.py")
-    sdk = sys.modules["released"] = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(sdk)
-    for adapter in ("langgraph", "openai_agents"):
-        importlib.import_module(f"released.{adapter}")
-    return sdk
+def released(load_release):
+    """The last release whose adapters put digests of the arguments in the log."""
+    return load_release("bd4fdeac", "langgraph", "openai_agents")
 
 
 class LangGraph:

@@ -22,11 +22,12 @@ from pydantic_ai.models.function import FunctionModel
 from situations import TABLE, Conversation, cases, play
 
 import creto
-import creto._langgraph_checkpoints
 import creto.agent_framework
 import creto.langgraph
 import creto.openai_agents
 import creto.pydantic_ai
+from creto import _langgraph_checkpoints
+from creto._gate import not_run
 
 
 class Function(Conversation):
@@ -49,7 +50,7 @@ class Function(Conversation):
             self.paused = False
         except (creto.ApprovalError, creto.DeniedError, TimeoutError) as error:
             self.paused = isinstance(error, creto.ApprovalPendingError)
-            self.told = creto._gate.not_run(error)
+            self.told = not_run(error)
 
 
 def retry(request, handler):
@@ -76,10 +77,9 @@ class LangGraph(Conversation):
             return {"messages": [AIMessage("", tool_calls=calls)]}
 
         pay = tool(pay or creto.langgraph.require_approval()(self.function()))
-        if self.tool == "retried":
-            tools = ToolNode([pay], wrap_tool_call=retry)
-        else:
-            tools = ToolNode([pay], handle_tool_errors=TimeoutError)
+        wrapper = retry if self.tool == "retried" else None
+        errors = False if wrapper else TimeoutError
+        tools = ToolNode([pay], wrap_tool_call=wrapper, handle_tool_errors=errors)
         builder = StateGraph(MessagesState).add_node(model).add_node("tools", tools)
         builder.add_edge(START, "model").add_edge("tools", "model")
         builder.add_conditional_edges("model", creto.langgraph.route_tools)
@@ -90,7 +90,7 @@ class LangGraph(Conversation):
 
     def step(self, input, **options):
         creto.langgraph._results._values.clear()
-        creto._langgraph_checkpoints._handled._values.clear()
+        _langgraph_checkpoints._handled._values.clear()
         result = self.graph().invoke(input, self.thread, **options)
         self.saved, self.told = result.get("__interrupt__"), str(result["messages"])
         self.paused = bool(self.saved)
@@ -136,7 +136,9 @@ class OpenAIAgents(Conversation):
     def send(self):
         async def send(agent):
             if self.paused:
-                await creto.openai_agents.cancel(await agents.RunState.from_string(agent, self.saved))
+                await creto.openai_agents.cancel(
+                    await agents.RunState.from_string(agent, self.saved)
+                )
             await self.step(agent, "pay")
 
         asyncio.run(send(self.agent()))
@@ -264,6 +266,23 @@ def test_the_table_names_only_known_adapters():
         assert excused.keys() | changed.keys() <= set(TABLE["adapters"])
         assert all(excused.values())
         assert not excused.keys() & changed.keys()
+
+
+@pytest.fixture(scope="session")
+def release_07(load_release):
+    return load_release("f8df7693", "agent_framework", "langgraph", "openai_agents", "pydantic_ai")
+
+
+@pytest.mark.parametrize("driver", [LangGraph, OpenAIAgents, AgentFramework, PydanticAI])
+def test_resumes_what_release_07_paused(driver, release_07, cluster, bot, monkeypatch):
+    run = driver("plain")
+    run.plan([900])
+    with monkeypatch.context() as patch:
+        patch.setitem(globals(), "creto", release_07)
+        run.send()
+    cluster.approve(*cluster.pending(bot))
+    run.resume(0)
+    assert (run.paused, run.paid) == (False, [900])
 
 
 def outcomes(client, requests):

@@ -137,10 +137,15 @@ class Player {
     return this.chat.resume(0);
   }
 
-  async publish(threshold, total = 2000) {
+  publish(threshold, total) {
+    const rule = `@id("pay") @oversight("default") forbid (principal, action == Action::"pay", resource) when { context.amount > ${threshold} };`;
+    return this.publishRules(rule, total);
+  }
+
+  async publishRules(soft, total = 2000) {
     const directory = await mkdtemp(join(tmpdir(), "policy-"));
     const files = {
-      "soft.cedar": `@id("pay") @oversight("default") forbid (principal, action == Action::"pay", resource) when { context.amount > ${threshold} };`,
+      "soft.cedar": soft,
       "hard.cedar": `@id("all") permit (principal, action, resource);
         @id("daily") forbid (principal, action == Action::"pay", resource) when { context.totals.paid > ${total} };`,
       "chains.yaml": "- {name: default, steps: [{eligible: [dev-approver], approve: 1, timeout: 1h}]}",
@@ -185,10 +190,7 @@ class Player {
   }
 
   async outcomes() {
-    const requests = await this.list();
-    // Below feature level 8, a resume records an allowed successor, and releases it for the tool.
-    const below8 = !requests.some(({ voided }) => voided);
-    return requests.filter(({ recorded, outcome }) => !(below8 && recorded && outcome === "failed")).map(({ outcome }) => outcome);
+    return (await this.list()).map(({ outcome }) => outcome);
   }
 
   async until(condition) {
@@ -214,3 +216,21 @@ for (const { name, tool: kind = "plain", steps, instead, cannot_occur: excused }
 test("an input that every parse changes", () => play("unstable", [
   ["send", [900]], ["requests", ["cancelled"]], ["run"], ["paid", []], ["told", "its schema generates a value"],
 ]));
+
+test("requireApproval and askHuman ask again without a key", async () => {
+  const player = new Player(await createAgent("--scope", "pay,ask"), "plain");
+  const publish = (id) => player.publishRules(`@id("${id}") @oversight("default") forbid (principal, action, resource)
+    when { action == Action::"pay" || action == Action::"ask" };`);
+  await publish("first");
+  const results = Promise.all([
+    player.client.requireApproval((input) => input.amount, { operation: "pay", timeoutMs: TIMEOUT_MS })({ amount: 900 }),
+    player.client.askHuman("Which account?", { timeoutMs: TIMEOUT_MS }),
+  ]);
+  await player.requests(["pending", "pending"]);
+  await publish("second");
+  await player.requests(["cancelled", "cancelled", "pending", "pending"]);
+  assert.equal((await player.client.awaitApproval((await player.list())[0])).voided, true);
+  await player.approve(2);
+  await player.approve(3);
+  assert.deepEqual(await results, [900, "approved"]);
+});
