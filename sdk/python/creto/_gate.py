@@ -458,9 +458,8 @@ class Gate:
             if not (restored or error.approval.voided):
                 raise
             return error.approval
-        except errors.CretoError as error:
-            if error.kind != "policy_changed":
-                raise
+        except (errors.DeniedError, errors.ConflictError):
+            # Until the void is committed, the new policy itself refuses the claim.
             if not (current := (yield from approvals.get_approval(approval))).voided:
                 raise
             return current

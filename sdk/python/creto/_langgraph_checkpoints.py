@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 
 from ._origin import Memo
 from ._steps import Steps, resolve
@@ -57,9 +57,10 @@ class EarlierPause:
         async def collect() -> list[Any]:
             return [saved async for saved in self._saver.alist(thread, **query)]
 
+        found: list[Any]
         try:
             if self._is_async:
-                found = yield from resolve(collect())
+                found = yield from resolve(cast(Any, collect()))
             else:
                 found = list(self._saver.list(thread, **query))
         except NotImplementedError:  # a checkpointer without a history

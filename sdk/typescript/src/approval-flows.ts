@@ -9,7 +9,7 @@ import type {
   Approval, AskHumanOptions, AwaitApprovalOptions, Claim, ClaimApprovalOptions, RequestApprovalOptions, RequireApprovalOptions,
 } from "./approval-types.js";
 import { FIND_ONLY, hasKind, ignoreEnded, isWaiting, PAUSED } from "./approvals.js";
-import { ConfigurationError, InvalidRequestError, NotFoundError } from "./errors.js";
+import { ConfigurationError, ConflictError, DeniedError, InvalidRequestError, NotFoundError } from "./errors.js";
 import { AWAIT_OPTIONS, checkOptions, WRITE_OPTIONS } from "./options.js";
 import { escapeNames, restoreTypes, toArguments } from "./parameters.js";
 import type { CallOptions } from "./types.js";
@@ -112,7 +112,8 @@ export function createGate<Args extends [object, ...unknown[]], Result>(
       return await client.claimApproval(approval, parameters, origin);
     } catch (error) {
       if (error instanceof ApprovalPendingError || (error instanceof ApprovalError && error.approval.voided)) return error.approval;
-      const current = hasKind(error, "policy_changed") ? await client.getApproval(approval) : undefined;
+      // Until the void is committed, the new policy itself refuses the claim.
+      const current = error instanceof DeniedError || error instanceof ConflictError ? await client.getApproval(approval) : undefined;
       if (current?.voided) return current;
       throw error;
     }

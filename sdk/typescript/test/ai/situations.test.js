@@ -194,9 +194,9 @@ class Player {
   }
 
   async until(condition) {
-    const deadline = performance.now() + TIMEOUT_MS;
+    const deadline = Date.now() + TIMEOUT_MS;
     while (!await condition()) {
-      if (performance.now() > deadline) assert.fail(`the requests are ${await this.outcomes()}, and the messages ${this.chat.saved}`);
+      if (Date.now() > deadline) assert.fail(`the requests are ${await this.outcomes()}, and the messages ${this.chat.saved}`);
       await sleep(200);
     }
   }
@@ -233,4 +233,15 @@ test("requireApproval and askHuman ask again without a key", async () => {
   await player.approve(2);
   await player.approve(3);
   assert.deepEqual(await results, [900, "approved"]);
+});
+
+test("a rule edit just before the claim asks again", async (t) => {
+  const player = new Player(await createAgent("--scope", "pay"), "plain");
+  await player.publish(500);
+  const claim = player.client.claimApproval.bind(player.client);
+  t.mock.method(player.client, "claimApproval").mock.mockImplementationOnce((...args) => player.publish(400).then(() => claim(...args)));
+  const paid = player.client.requireApproval((input) => input.amount, { operation: "pay", timeoutMs: TIMEOUT_MS })({ amount: 900 });
+  await player.approve(0);
+  await player.approve(1);
+  assert.equal(await paid, 900);
 });
