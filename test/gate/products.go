@@ -170,6 +170,7 @@ var readers = []struct{ files, tests []string }{
 		guides + "messaging-sdks.md", cli + "witnessed_test.go", "sdk/go/heads_test.go", "internal/evidence/{newer,trustfile}_test.go", "cmd/creto/node/chainapprover_test.go",
 	}},
 	{[]string{"sdk/typescript"}, []string{"test/{compat,sandboxsdk,typescript}"}},
+	{[]string{"sdk/testdata"}, []string{"test/python/approvals_test.go", "test/typescript/ai_test.go"}},
 	{[]string{"internal/console/static", "test/{clients,console}/testdata"}, []string{"test/typescript/typescript_test.go"}},
 	{[]string{"internal/messaging/ratchet/testdata"}, []string{"test/messagepeer"}},
 	{[]string{"cmd/verifypage/{internal,wasm}", "internal/evidence/testdata"}, []string{"cmd/verifypage"}},
