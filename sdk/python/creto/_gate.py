@@ -7,14 +7,24 @@ import inspect
 import itertools
 import time
 import typing
+import uuid
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast, overload
 
+import anyio
 import httpx
 
 from . import _parameters, errors
-from ._approvals import Approvals, OnQuestion
+from ._approvals import (
+    Approvals,
+    Caller,
+    Deadline,
+    OnQuestion,
+    is_lookup_miss,
+    reference_to,
+    successor_key,
+)
 from ._config import load
 from ._execution import Execution, approval_error
 from ._generated import find_generated
@@ -34,7 +44,10 @@ Text = str | Callable[[Mapping[str, Any]], str]
 REFUSALS = (errors.ApprovalError, errors.DeniedError, errors.InvalidRequestError)
 """The errors that a model can act on. Others mean that the program or the cluster needs a fix."""
 
+SUB_AGENT = "it needs approval, and a sub-agent cannot pause; have the main agent make this call"
+
 _START_WINDOW = 60  # seconds for which an early check stays valid, like a claim
+_CANCEL_TIMEOUT = 2  # seconds by which cancelling a request can delay a cancelled task
 
 
 class Options(TypedDict, total=False):
@@ -129,6 +142,14 @@ def already_ran(error: errors.CretoError) -> bool:
     return isinstance(error, errors.AlreadyClaimedError) and error.approval.outcome == "executed"
 
 
+def refuse_pause(approvals: Approvals, approval: Approval, text: str, kind: str) -> Steps[None]:
+    """Cancel the request of a call that could not be resumed, and raise the reason."""
+    yield from approvals.cancel_approval(approval)
+    error = errors.InvalidRequestError(text)
+    error.kind = kind
+    raise error
+
+
 class Gate:
     def __init__(
         self, function: Callable[..., Any], operation: str | None, options: Options
@@ -170,14 +191,24 @@ class Gate:
         """Return the result of a call that ran."""
         return result
 
+    def failed(self, call: Call) -> None:
+        """Note that a call ran and raised."""
+
+    def cancel_abandoned(self, approvals: Approvals, call: Call) -> Steps[None]:
+        """Cancel the requests of earlier calls that the conversation will not resume.
+
+        This runs before policy decides about the call, so that they count in no running total.
+        """
+        yield from ()
+
     def is_injected(self, hint: Any) -> bool:
         """Whether the framework, not the model, supplies arguments with this annotation."""
         return False
 
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
-        """Return the request once it is decided, or raise."""
-        timeout, on_question = self.options.get("timeout"), self.options.get("on_question")
-        return approvals.await_decision(approval, timeout, on_question, call.origin.key is None)
+        """Return the request once it is decided or void, or raise."""
+        on_question, cancel = self.options.get("on_question"), call.origin.key is None
+        return approvals.await_decision(approval, call.deadline, on_question, cancel)
 
     def refuse(self, error: errors.CretoError) -> Any:
         """Return the result of a call that did not run, or raise."""
@@ -193,7 +224,10 @@ class Gate:
                     execution = run(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
-                with Claim(http, execution):
+                except BaseException:
+                    run(http, _cancel_interrupted(approvals, call))
+                    raise
+                with Claim(http, execution), self._noting_failure(call):
                     return self.remember(call, self.function(*call.bound.args, **call.bound.kwargs))
 
         async def awaitable(*args: Any, **kwargs: Any) -> Any:
@@ -205,12 +239,25 @@ class Gate:
                     execution = await run_async(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
+                except BaseException:
+                    with anyio.move_on_after(_CANCEL_TIMEOUT, shield=True):
+                        await run_async(http, _cancel_interrupted(approvals, call))
+                    raise
                 async with AsyncClaim(http, execution):
-                    result = await self.function(*call.bound.args, **call.bound.kwargs)
+                    with self._noting_failure(call):
+                        result = await self.function(*call.bound.args, **call.bound.kwargs)
                     return self.remember(call, result)
 
         wrapper = awaitable if inspect.iscoroutinefunction(self.function) else blocking
         return functools.wraps(self.function)(wrapper)
+
+    @contextmanager
+    def _noting_failure(self, call: Call) -> Iterator[None]:
+        try:
+            yield
+        except Exception:
+            self.failed(call)
+            raise
 
     def check(self, approvals: Approvals, call: Call) -> Steps[Approval]:
         """Make the request of a call that the framework runs later, through the wrapper."""
@@ -241,21 +288,21 @@ class Gate:
         `given` is the model's input, if it is known.
         """
         arguments = {name: call.bound.arguments[name] for name in self.shown.values()}
-        if approval.supersedes or not (path := find_generated(self.signature, arguments, given)):
+        if call.is_edited or not (path := find_generated(self.signature, arguments, given)):
             return
-        yield from approvals.cancel_approval(approval)
-        error = errors.InvalidRequestError(
+        text = (
             f"{path} has a generated default, which would change after the approval; give it a "
             "value, or generate it inside the tool"
         )
-        error.kind = "generated_default"
-        raise error
+        yield from refuse_pause(approvals, approval, text, "generated_default")
 
     def _request(self, approvals: Approvals, call: Call) -> Steps[Approval]:
         """Open or find the request that belongs to this call."""
         origin = call.origin
+        yield from self.cancel_abandoned(approvals, call)
         if not origin.occurrence:
-            return (yield from self._send(approvals, call, origin.key))
+            key = call.random_key if origin.key is None else origin.key
+            return (yield from self._send(approvals, call, key))
         if origin.position:
             approval = yield from self._request_by_position(approvals, call)
             if approval._erasable and approval.checkpoint() != origin.encode():
@@ -283,8 +330,11 @@ class Gate:
         for key in (origin.own_key(), origin.own_key(*origin.marks[:1])):
             if (earlier := (yield from self._find(approvals, call, key))) is None:
                 break
-            if origin.matches(earlier.checkpoint()):
-                return earlier
+            if not origin.matches(earlier.checkpoint()):
+                continue
+            if earlier.voided or earlier.outcome == "cancelled":  # it can have a successor
+                return (yield from self._send(approvals, call, key, None, own))
+            return earlier
         keys = ((origin.position_key(n), "") for n in itertools.count())
         first = [] if unique else [(cast(str, origin.key), origin.position_key(0))]
         attempts = itertools.chain(first, keys)
@@ -294,13 +344,32 @@ class Gate:
             if origin.matches(approval.checkpoint()):
                 return approval
 
-    def _find(self, approvals: Approvals, call: Call, key: str) -> Steps[Approval | None]:
-        """Return the call's request with this key, if there is one, without writing to the log.
+    def cancel_request(self, approvals: Approvals, call: Call) -> Steps[None]:
+        """Cancel the open request of an earlier call, for a framework that cannot save its ID."""
+        if (found := (yield from self.find_latest(approvals, call))) is not None:
+            yield from approvals.cancel_if_open(found)
 
-        Released nodes have no route for this. They return a repeat before they validate a new
-        request, and never log one that reserves 0 units. With new_idempotency_key, a node looks in
-        the current state instead of its own.
-        """
+    def find_latest(self, approvals: Approvals, call: Call) -> Steps[Approval | None]:
+        """Return the call's request, or its last successor, without opening one."""
+        origin = call.origin
+        if origin.key is None:
+            return None
+        # These are the keys of `_request`, for an ID that is unique or has no occurrence.
+        later = map(origin.position_key, itertools.count()) if origin.position else ()
+        for key in itertools.chain([origin.key], later):
+            found = yield from self._find(approvals, call, key)
+            if found is None or not origin.occurrence or origin.matches(found.checkpoint()):
+                break
+        while found is not None and found.outcome == "cancelled":
+            if (
+                successor := (yield from self._find(approvals, call, successor_key(found)))
+            ) is None:
+                break
+            found = successor
+        return found
+
+    def _find(self, approvals: Approvals, call: Call, key: str) -> Steps[Approval | None]:
+        """Return the call's request with this key, if there is one, without writing to the log."""
         try:
             return (
                 yield from approvals.request_approval(
@@ -313,10 +382,11 @@ class Gate:
                     reserve={"lookup": 0},
                     record=True,
                     once=self.options.get("once", True),
+                    _caller=Caller(owns=lambda _: False),
                 )
             )
         except errors.InvalidRequestError as error:
-            if "has an amount outside" not in str(error):
+            if not is_lookup_miss(error):
                 raise
             return None
 
@@ -346,34 +416,63 @@ class Gate:
             conversation=call.origin.conversation,
             once=self.options.get("once", not call.origin.repeatable),
             new_idempotency_key=new_key,
+            _caller=Caller(
+                owns=lambda found: checkpoint is None or call.origin.matches(found.checkpoint()),
+                runs_call=not call.paused,
+            ),
         )
 
     def _authorize(self, approvals: Approvals, call: Call) -> Steps[Execution]:
         approval = yield from self._take_checked(approvals, call)
         if approval is None:
             approval = yield from self._request(approvals, call)
-        origin = {"call_id": call.call_id, "conversation": call.origin.conversation}
+        edited: Approval | None = None
         while True:
-            if approval.outcome == "pending":
+            if approval.outcome == "pending" and not approval.voided:
+                call.awaited = approval
                 approval = yield from self.wait(approvals, approval, call)
-            if approval.outcome != "edited" or not self.options.get("follow_edits", True):
-                try:
-                    actual = _parameters.escape_names(call.arguments())
-                    return (yield from approvals.claim_call(approval, actual, origin))
-                except errors.ApprovalPendingError as error:
-                    if approval.outcome != "approved":
-                        raise
-                    approval = error.approval  # a restore voided the approval
-                    continue
-            call.edit(approval)
-            try:
-                # With the call's own key, an edit back to earlier arguments would find the denial.
-                approval = yield from self._send(approvals, call, f"edit/{approval.id}", approval)
-            except errors.ConflictError as error:
-                if error.kind != "already_claimed":
-                    raise
-                text = "was edited, and an earlier call used the suggested parameters"
-                raise approval_error(errors.AlreadyClaimedError, approval, text) from None
+            if approval.outcome == "edited" and self.options.get("follow_edits", True):
+                call.edit(edited := approval)
+            elif not approval.voided:
+                claimed = yield from self._claim(approvals, approval, call)
+                if isinstance(claimed, Execution):
+                    return claimed
+                approval = claimed
+                continue
+            # After a void, the same key leads to the request's successor.
+            if edited is None:
+                approval = yield from self._request(approvals, call)
+            else:
+                approval = yield from self._request_edit(approvals, call, edited)
+
+    def _claim(
+        self, approvals: Approvals, approval: Approval, call: Call
+    ) -> Steps[Execution | Approval]:
+        """Claim a request, or return it if a restore or a policy change voided its approval."""
+        origin = {"call_id": call.call_id, "conversation": call.origin.conversation}
+        actual = _parameters.escape_names(call.arguments())
+        try:
+            return (yield from approvals.claim_call(approval, actual, origin))
+        except errors.ApprovalError as error:
+            restored = approval.outcome == "approved" and error.approval.outcome == "pending"
+            if not (restored or error.approval.voided):
+                raise
+            return error.approval
+        except (errors.DeniedError, errors.ConflictError):
+            # Until the void is committed, the new policy itself refuses the claim.
+            if not (current := (yield from approvals.get_approval(approval))).voided:
+                raise
+            return current
+
+    def _request_edit(self, approvals: Approvals, call: Call, edited: Approval) -> Steps[Approval]:
+        try:
+            # With the call's own key, an edit back to earlier arguments would find the denial.
+            return (yield from self._send(approvals, call, f"edit/{edited.id}", edited))
+        except errors.ConflictError as error:
+            if error.kind != "already_claimed":
+                raise
+            text = "was edited, and an earlier call used the suggested parameters"
+            raise approval_error(errors.AlreadyClaimedError, edited, text) from None
 
     @functools.cached_property
     def hints(self) -> dict[str, Any]:
@@ -403,6 +502,13 @@ class Gate:
         }
 
 
+def _cancel_interrupted(approvals: Approvals, call: Call) -> Steps[None]:
+    """Cancel the request of an interrupted wait if its key was random, so nobody can resume it."""
+    if call.awaited is not None and call.origin.key is None:
+        with suppress(errors.CretoError):
+            yield from approvals.cancel_abandoned(reference_to(call.awaited))
+
+
 def _default(parameter: inspect.Parameter) -> Any:
     """Return an argument's default, which tools can declare with pydantic's Field."""
     default = parameter.default
@@ -416,8 +522,12 @@ def _default(parameter: inspect.Parameter) -> Any:
 class Call:
     """The arguments of one call."""
 
-    def __init__(self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-        self._gate = gate
+    def __init__(
+        self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any], paused: bool = False
+    ) -> None:
+        self._gate, self.paused = gate, paused
+        self.awaited: Approval | None = None
+        """The latest request that the call has waited for."""
         # After an edit: the arguments as they were then, and as the approver wrote them. The next
         # request must equal the suggestion, so it does not get an omitted argument's default.
         self._edited: tuple[dict[str, Any], dict[str, Any]] | None = None
@@ -430,6 +540,24 @@ class Call:
     @functools.cached_property
     def origin(self) -> Origin:
         return self._gate.origin(self) if self._key is None else Origin(self._key, repeatable=True)
+
+    @functools.cached_property
+    def random_key(self) -> str:
+        return uuid.uuid4().hex
+
+    @functools.cached_property
+    def deadline(self) -> Deadline:
+        """The end of the wait for the current arguments, which starts at its first use."""
+        return Deadline(self._gate.options.get("timeout"))
+
+    @property
+    def has_own_key(self) -> bool:
+        """Whether the application chose the key. Other conversations can then share the request."""
+        return self._key is not None
+
+    @property
+    def is_edited(self) -> bool:
+        return self._edited is not None
 
     def slot(self) -> tuple[str | None, str]:
         return self.origin.key, self.call_id
@@ -457,6 +585,7 @@ class Call:
     def edit(self, approval: Approval) -> None:
         """Replace the arguments with those that an approver suggested."""
         gate, arguments = self._gate, self.bound.arguments
+        vars(self).pop("deadline", None)
         suggested, seen = approval.suggested_parameters, approval.arguments or {}
         if suggested is None:
             text = "was denied with suggested parameters that have been erased"
