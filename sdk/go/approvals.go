@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -170,9 +171,10 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 	}
 }
 
-// successorKey returns the idempotency key of the request that replaces a voided one.
+// successorKey returns the idempotency key of the request that replaces a voided one. The Python and
+// TypeScript SDKs derive the same.
 func successorKey(p *Approval) string {
-	return fmt.Sprintf("voided/%d/%x", p.ID, p.Detail.GetApproval().GetRequestDigest())
+	return "voided/" + base64.StdEncoding.EncodeToString(p.Detail.GetApproval().GetRequestDigest())
 }
 
 // endVoided cancels a voided request that is still open, as below feature level 8. Restoring the

@@ -24,10 +24,9 @@ func (s *Server) newApprovalService() *approvalapi.Service {
 	return approvalapi.New(s.approvalConfig())
 }
 
-// commitVoids has the leader cancel the requests that a policy change has voided.
-func (s *Server) commitVoids(ctx context.Context) error {
-	leader := approvalapi.VoidLeader{Service: s.newApprovalService(), Log: s.ledger, Leading: s.raft.Leading, Logger: s.log}
-	return leader.Run(ctx)
+// newVoidLeader wires to the node what cancels the requests that a policy change has voided.
+func newVoidLeader(s *Server) *approvalapi.VoidLeader {
+	return &approvalapi.VoidLeader{Service: s.newApprovalService(), Log: s.ledger, Leading: s.raft.Leading, Logger: s.log}
 }
 
 func (s *Server) approvalConfig() approvalapi.Config {

@@ -59,7 +59,7 @@ func (s *Server) Run(ctx context.Context) error {
 	task("survey of retention", s.watchRetention)
 	task("cost rollups", s.prepareRollups)
 	task("repricing", s.repriceBudgets)
-	task("void approval requests", s.commitVoids)
+	task("void approval requests", newVoidLeader(s).Run)
 	task("change requests", s.commitChanges)
 	task("certificates", s.renewal)
 	task("log keys", s.logKeys.Run)
