@@ -31,7 +31,7 @@ func (n accountNames) resolve(ctx context.Context, c *call, tenant nhi.ID, metho
 	if customerID, ok := strings.CutPrefix(name, subaccount.Prefix); ok {
 		gateway := &gatewayService{s: n.s}
 		if token, err := gateway.token(ctx, tenant); err == nil && token.HasSubaccounts() {
-			return gateway.ownCustomer(ctx, tenant, token, customerID)
+			return gateway.ownCustomer(ctx, c, tenant, token, customerID)
 		}
 	}
 	access := nameAccess(ctx)

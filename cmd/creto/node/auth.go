@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -54,6 +55,8 @@ type call struct {
 	held   held           // on what the last request is about
 	on     roles.Resource // what that is
 	stream *callStream
+
+	newCustomer *subaccount.Planned // set if a quota or budget read names a customer without an account
 }
 
 // callerOf returns who makes the call; the interceptors have put it there.
@@ -229,7 +232,7 @@ func (g *guard) allow(ctx context.Context, c caller, method string) error {
 	case method == cretov1.ClusterService_Status_FullMethodName && c.system(spiffe.RoleNode) && g.removed(c.principal.ID):
 		return errRemoved // see watchRemoval
 	case c.principal.System && h.own == 0 && !g.serving():
-		return fmt.Errorf("%w: this node does not know yet whether %s is a member", edge.ErrUnavailable, c.principal)
+		return edge.Unavailable(fmt.Sprintf("this node does not know yet whether %s is a member", c.principal), nil)
 	}
 	return g.denied(method, r.action, h)
 }

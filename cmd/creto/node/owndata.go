@@ -123,7 +123,7 @@ func (s *Server) authorizeOwner(ctx context.Context, c *call, tenant nhi.ID, met
 			if err != nil {
 				return err
 			}
-			state := owndata.State{View: v, Snapshot: snap, Now: max(snap.Time(), s.now())}
+			state := owndata.State{View: c.newCustomer.Preview(v), Snapshot: snap, Now: max(snap.Time(), s.now())}
 			for _, viewer := range c.viewersIn(state) {
 				if ok, err := viewer.Authorize(state, method, req); ok || err != nil {
 					allowed = viewer

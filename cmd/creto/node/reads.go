@@ -28,7 +28,7 @@ const callTimeout = 10 * time.Second
 func (s *Server) leader() (nhi.ID, error) {
 	l := s.raft.State().Leader
 	if l.ID == "" {
-		return nhi.ID{}, fmt.Errorf("%w: no leader is known", edge.ErrUnavailable)
+		return nhi.ID{}, edge.Unavailable("no leader is available", nil)
 	}
 	return nhi.ParseID(l.ID)
 }
@@ -41,11 +41,11 @@ func (s *Server) leaderClient() (cretov1.NodeServiceClient, error) {
 	}
 	if id == s.identity.ID {
 		// It has not applied an entry of its own term yet.
-		return nil, fmt.Errorf("%w: leadership begins", edge.ErrUnavailable)
+		return nil, edge.Unavailable("the new leader is not ready", nil)
 	}
 	cc, err := s.conns.to(id)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", edge.ErrUnavailable, err)
+		return nil, edge.Unavailable("this node cannot reach the leader", err)
 	}
 	return cretov1.NewNodeServiceClient(cc), nil
 }
@@ -112,7 +112,7 @@ func busyLeader(err error) error {
 func (s *Server) leaderIndex(ctx context.Context, leader nhi.ID) (uint64, error) {
 	cc, err := s.conns.to(leader)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", edge.ErrUnavailable, err)
+		return 0, edge.Unavailable("this node cannot reach the leader", err)
 	}
 	resp, err := cretov1.NewNodeServiceClient(cc).ReadIndex(ctx, &cretov1.ReadIndexRequest{})
 	if err != nil {
@@ -141,7 +141,7 @@ func (s *Server) indexForPeer(ctx context.Context) (uint64, error) {
 }
 
 // errLagging ends a barrier that timed out, so that callers retry.
-var errLagging = fmt.Errorf("%w: this node did not catch up in time", edge.ErrUnavailable)
+var errLagging = edge.Unavailable("this node did not catch up with the leader in time", nil)
 
 // barrier returns when this node's state reflects every write acknowledged, by any node, before the call.
 func (s *Server) barrier(ctx context.Context) error {
@@ -160,7 +160,7 @@ func (s *Server) barrier(ctx context.Context) error {
 		return lerr
 	}
 	if leader == s.identity.ID {
-		return fmt.Errorf("%w: %w", edge.ErrUnavailable, err)
+		return edge.Unavailable("the new leader is not ready", err)
 	}
 	index, err := s.leaderIndex(withTerm(ctx, s.raft.Term()), leader)
 	if err != nil {
@@ -247,7 +247,13 @@ func (s *Server) View(ctx context.Context, tenant nhi.ID, c cretov1.Consistency,
 	if err != nil {
 		return err
 	}
-	return ledger.Guard(func() error { return fn(v.View, s.info(c, v.NextIndex(), v.of.snap.Time(), q)) })
+	return ledger.Guard(func() error {
+		view := v.View
+		if call, ok := ctx.Value(callKey{}).(*call); ok {
+			view = call.newCustomer.Preview(view)
+		}
+		return fn(view, s.info(c, v.NextIndex(), v.of.snap.Time(), q))
+	})
 }
 
 // Changed returns a channel that is closed when something has been applied after the call.
