@@ -70,7 +70,8 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.De
 		return meter.Refuse(verify.OutcomeLimit, why)
 	}
 	count := ledger.Write{Table: tableCounts, Key: b.Parent[:], Value: binary.BigEndian.AppendUint64(nil, created(v, b.Parent)+1)}
-	// Policies see an account's ancestors, so an earlier verdict is not one about this account.
+	// Policies see an account's ancestors, so an earlier verdict is not one about this account. Sidecars
+	// also cache an unknown account's ancestors until the epoch changes. The edge decides other events again.
 	return ledger.Decision{Writes: append(writes, count), Bump: ledger.BumpEntities}
 }
 

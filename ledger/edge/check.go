@@ -30,6 +30,7 @@ type item struct {
 
 	noReceipt bool
 
+	resume func() // set if the item was decided during a pause, which this ends
 	queued time.Time
 	answer chan answer // capacity 1
 }
@@ -55,7 +56,7 @@ func (e *Edge) evaluate(ctx context.Context, tenant nhi.ID, sub *Submission, it 
 			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("submit: sealed data kept changing during authorization: %w", ErrUnavailable)
+	return nil, fmt.Errorf("submit: %w", Unavailable("sealed data kept changing during authorization", nil))
 }
 
 // check verifies the envelope and asks policy. before is what an earlier check of the same envelope found: then only

@@ -142,7 +142,8 @@ type Edge struct {
 	queues map[nhi.ID]*queue
 	ring   []nhi.ID       // tenants with waiting items, in the order of their turns
 	flying map[nhi.ID]int // commands that are proposed and not yet answered
-	flown  int            // sum of flying
+	paused map[nhi.ID]*pause
+	flown  int // sum of flying
 	closed bool
 }
 
@@ -160,6 +161,7 @@ func New(cfg Config) *Edge {
 		pace:     newPace(),
 		queues:   make(map[nhi.ID]*queue),
 		flying:   make(map[nhi.ID]int),
+		paused:   make(map[nhi.ID]*pause),
 		wake:     make(chan struct{}, 1),
 	}
 }
@@ -190,7 +192,7 @@ func (e *Edge) SubmitHere(ctx context.Context, tenant nhi.ID, subs []Submission)
 		return nil, err
 	}
 	if !e.cfg.Proposer.Leading() {
-		return nil, fmt.Errorf("submit: %w", ErrUnavailable)
+		return nil, fmt.Errorf("submit: %w", errNotLeading)
 	}
 	if err := e.boundSignatures(subs); err != nil {
 		return nil, err
@@ -236,11 +238,14 @@ func (e *Edge) together(subs []Submission, out [][]Result, errs []error) ([]Resu
 func (e *Edge) failed(sub *Submission, err error) []Result {
 	r := Result{Reason: ErrUnavailable.Error()}
 	r.State = ledger.Stale
+	var unavailable *UnavailableError
 	switch {
 	case errors.Is(err, ErrUnauthenticated):
 		r.State, r.Outcome, r.Reason = ledger.Invalid, verify.OutcomeInvalid, ErrUnauthenticated.Error()
 	case errors.Is(err, ErrPushback), errors.Is(err, ledger.ErrArchive):
 		r.Reason = err.Error()
+	case errors.As(err, &unavailable):
+		r.Reason = unavailable.Reason
 	case errors.Is(err, ErrUnavailable), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 	default:
 		e.cfg.Logger.Error("envelope was not answered", "err", err)
@@ -297,7 +302,12 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 	}
 	opened := &opener{edge: e, tenant: tenant}
 	defer opened.close()
-	for range MaxDecisions {
+	resume := func() {}
+	defer func() { resume() }()
+	for decision := range MaxDecisions {
+		if decision > 0 {
+			resume = e.awaitTurn(ctx, tenant)
+		}
 		var err error
 		if checked, err = e.evaluate(ctx, tenant, sub, checked, opened); err != nil {
 			return e.ended(sub, results, err)
@@ -320,6 +330,9 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 		if err != nil {
 			return e.ended(sub, results, err)
 		}
+		if decision > 0 {
+			checked.resume = resume
+		}
 		round, err := e.enqueue(ctx, checked)
 		if err != nil {
 			return e.ended(sub, results, err)
@@ -338,7 +351,7 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 			return results, nil
 		}
 	}
-	return e.ended(sub, results, fmt.Errorf("submit: permissions kept changing during authorization, or ledger time is behind: %w", ErrUnavailable))
+	return e.ended(sub, results, fmt.Errorf("submit: %w", errKeptStale))
 }
 
 // screen calls Config.Screen for each event with addenda, unless Apply will refuse part of the envelope.

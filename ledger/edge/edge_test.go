@@ -24,14 +24,20 @@ type notes struct{}
 
 func (notes) Name() string           { return "note" }
 func (notes) Tables() []ledger.Table { return nil }
-func (notes) Decide(ledger.View, *ledger.Event, ledger.Stamp) ledger.Decision {
+func (notes) Decide(_ ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
+	if ev.Kind == kindNewcomer {
+		return ledger.Decision{Bump: ledger.BumpEntities}
+	}
 	return ledger.Decision{}
 }
 func (notes) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 	return ledger.Decision{}
 }
 
-const kindNote = "message.note"
+const (
+	kindNote     = "message.note"
+	kindNewcomer = "message.newcomer" // raises an epoch, like a new customer
+)
 
 func noteKind() ledger.Kind {
 	return ledger.Kind{Name: kindNote, Handler: notes{}, Cedar: true, Check: func(ev *nhi.Event) error {
@@ -166,7 +172,7 @@ const (
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{Fixture: ledgertest.New(t, noteKind(), factKind()), commands: make(chan command, 1024)}
+	w := &world{Fixture: ledgertest.New(t, noteKind(), factKind(), ledger.Kind{Name: kindNewcomer, Handler: notes{}}), commands: make(chan command, 1024)}
 	w.leading.Store(true)
 	w.now.Store(ledgertest.Start.UnixNano())
 	kek, err := keyring.NewFileKEK(make([]byte, 32), ledgertest.Random("kek"))

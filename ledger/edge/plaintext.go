@@ -82,7 +82,7 @@ func (e *Edge) createSecret(ctx context.Context, ledgerID nhi.Digest, tenant nhi
 		return err
 	}
 	if _, err = e.cfg.Proposer.Propose(data)(ctx); err != nil && !errors.Is(err, ErrPushback) {
-		return fmt.Errorf("submit: %w: %w", ErrUnavailable, err)
+		return fmt.Errorf("submit: %w", unconfirmed(err))
 	}
 	return err
 }

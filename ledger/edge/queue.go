@@ -29,11 +29,14 @@ func (e *Edge) enqueue(ctx context.Context, it *item) ([]Result, error) {
 		e.bytes.Add(-int64(it.size))
 		return nil, err
 	}
+	if it.resume != nil {
+		it.resume()
+	}
 	select {
 	case a := <-it.answer:
 		return a.results, a.err
 	case <-ctx.Done():
-		return nil, fmt.Errorf("submit: %w: %w", ErrUnavailable, context.Cause(ctx))
+		return nil, fmt.Errorf("submit: %w", Unavailable("the request ended before its commit was confirmed", context.Cause(ctx)))
 	}
 }
 
@@ -41,7 +44,7 @@ func (e *Edge) push(it *item) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.closed {
-		return fmt.Errorf("submit: %w", ErrUnavailable)
+		return fmt.Errorf("submit: %w", errStopping)
 	}
 	q := e.queues[it.tenant]
 	if q == nil {
@@ -55,7 +58,13 @@ func (e *Edge) push(it *item) error {
 		}
 	}
 	it.queued = time.Now()
-	q.items = append(q.items, it)
+	at := len(q.items)
+	if it.resume != nil {
+		if first := slices.IndexFunc(q.items, func(other *item) bool { return other.resume == nil }); first >= 0 {
+			at = first
+		}
+	}
+	q.items = slices.Insert(q.items, at, it)
 	q.events += len(it.events)
 	q.bytes += it.size
 	e.poke()
@@ -85,6 +94,9 @@ func (e *Edge) take() []*item {
 	}
 	for i, tenant := range e.ring {
 		q := e.queues[tenant]
+		if e.paused[tenant] != nil {
+			continue
+		}
 		if e.flying[tenant] > 0 && q.events < maxCommandEvents && q.bytes < worthCommandBytes {
 			continue
 		}
@@ -130,6 +142,9 @@ func (e *Edge) landed(tenant nhi.ID) {
 	e.flown--
 	if e.flying[tenant]--; e.flying[tenant] == 0 {
 		delete(e.flying, tenant)
+		if p := e.paused[tenant]; p != nil {
+			close(p.idle)
+		}
 	}
 	e.poke()
 }
@@ -143,7 +158,7 @@ func (e *Edge) poke() {
 }
 
 // Run proposes what waits until ctx ends, then answers whatever is left with ErrUnavailable. Items of one tenant are
-// proposed in the order of their arrival.
+// proposed in the order of their arrival, except that those decided again go first.
 func (e *Edge) Run(ctx context.Context) error {
 	defer e.drain()
 	for {
@@ -169,7 +184,7 @@ func (e *Edge) drain() {
 	for _, q := range e.queues {
 		for _, it := range q.items {
 			e.bytes.Add(-int64(it.size))
-			it.answer <- answer{err: fmt.Errorf("submit: %w", ErrUnavailable)}
+			it.answer <- answer{err: fmt.Errorf("submit: %w", errStopping)}
 		}
 	}
 	clear(e.queues)
@@ -196,7 +211,7 @@ func (e *Edge) propose(ctx context.Context, items []*item) {
 		case errors.Is(err, ErrPushback):
 			e.finish(items, nil, fmt.Errorf("submit: %w", ErrPushback))
 		default:
-			e.finish(items, nil, fmt.Errorf("submit: %w: %w", ErrUnavailable, err))
+			e.finish(items, nil, fmt.Errorf("submit: %w", unconfirmed(err)))
 		}
 	}()
 }
@@ -247,7 +262,7 @@ func (e *Edge) finish(items []*item, results []ledger.EventResult, err error) {
 	}
 	if err != nil && !errors.Is(err, ErrPushback) && !errors.Is(err, ErrUnavailable) {
 		e.cfg.Logger.Error("command was not answered", "err", err)
-		err = fmt.Errorf("submit: %w: %w", ErrUnavailable, err)
+		err = fmt.Errorf("submit: %w", Unavailable("the leader failed to answer; see its log", err))
 	}
 	at := 0
 	for _, it := range items {

@@ -111,7 +111,7 @@ func (s edgeState) View(tenant nhi.ID) (ledger.View, func(), error) {
 	case errors.Is(err, ledger.ErrNotFound):
 		return nil, nil, edge.ErrUnknownTenant
 	case errors.Is(err, ledger.ErrNoLedger):
-		return nil, nil, fmt.Errorf("%w: %w", edge.ErrUnavailable, err)
+		return nil, nil, edge.Unavailable("the ledger has no genesis yet", err)
 	case err != nil:
 		return nil, nil, err
 	}

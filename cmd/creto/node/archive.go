@@ -62,7 +62,7 @@ func (r *archiveService) WriteArchive(ctx context.Context, req *cretov1.WriteArc
 	}
 	conn, err := s.conns.to(leader)
 	if err != nil || leader == s.identity.ID {
-		return nil, fmt.Errorf("%w: the leader is not ready", edge.ErrUnavailable)
+		return nil, edge.Unavailable("the leader is not ready", nil)
 	}
 	resp, err := cretov1.NewArchiveServiceClient(conn).ForwardArchive(ctx, &cretov1.ForwardArchiveRequest{Request: req})
 	return resp.GetResponse(), err
@@ -74,7 +74,7 @@ func (r *archiveService) ForwardArchive(ctx context.Context, req *cretov1.Forwar
 		return nil, errNoArchive
 	}
 	if !r.s.raft.Leading() {
-		return nil, fmt.Errorf("%w: this node is not the leader", edge.ErrUnavailable)
+		return nil, edge.Unavailable("this node is not the leader", nil)
 	}
 	resp, err := r.write(ctx, req.GetRequest())
 	return &cretov1.ForwardArchiveResponse{Response: resp}, err

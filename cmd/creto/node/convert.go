@@ -198,7 +198,7 @@ func fromLeader(err error) error {
 	}
 	switch st.Code() {
 	case codes.Canceled, codes.DeadlineExceeded, codes.Unavailable, codes.PermissionDenied, codes.Internal, codes.Unknown:
-		return fmt.Errorf("%w: %w", edge.ErrUnavailable, err)
+		return edge.Unavailable("this node got no answer from the leader", err)
 	}
 	return st.Err()
 }

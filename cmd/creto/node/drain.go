@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -68,7 +67,7 @@ func (s *Server) elsewhere(ctx context.Context) (string, error) {
 		}
 		if st.Role == "leader" {
 			if err := s.raft.Resign(ctx); err != nil && !errors.Is(err, consensus.ErrNotLeader) {
-				return "", fmt.Errorf("%w: hand over leadership: %w", edge.ErrUnavailable, err)
+				return "", edge.Unavailable("leadership was not handed over", err)
 			}
 		}
 		if id, err := nhi.ParseID(st.Leader.ID); err == nil && st.Leader.ID != own {
@@ -82,7 +81,7 @@ func (s *Server) elsewhere(ctx context.Context) (string, error) {
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return "", fmt.Errorf("%w: no other node has become leader", edge.ErrUnavailable)
+			return "", edge.Unavailable("no other node has become leader", nil)
 		}
 	}
 }

@@ -154,10 +154,28 @@ func classify(err error) *Error {
 		return &Error{Kind: KindUnavailable, Message: publish.ErrNoLogKey.Error(), Cause: err, Hint: "retry, or use another node"}
 	case errors.Is(err, edge.ErrUnavailable), errors.Is(err, consensus.ErrNotLeader), errors.Is(err, consensus.ErrAmbiguous),
 		errors.Is(err, consensus.ErrClosed), errors.Is(err, ledger.ErrNoLedger), errors.Is(err, ledger.ErrClosed):
-		return &Error{Kind: KindUnavailable, Message: "no leader is available", Cause: err,
+		return &Error{Kind: KindUnavailable, Message: whyUnavailable(err), Cause: err,
 			Hint: "retry after the delay with the same event IDs; duplicates are not applied twice"}
 	}
 	return &Error{Kind: KindInternal, Message: "internal error", Cause: err}
+}
+
+// whyUnavailable returns the reason of a temporary failure. Only a node that knows no leader says so.
+func whyUnavailable(err error) string {
+	unavailable, hasReason := errors.AsType[*edge.UnavailableError](err)
+	switch {
+	case errors.Is(err, consensus.ErrClosed), errors.Is(err, ledger.ErrClosed):
+		return "the node is stopping"
+	case hasReason:
+		return unavailable.Reason
+	case errors.Is(err, consensus.ErrNotLeader):
+		return "this node is not the leader"
+	case errors.Is(err, consensus.ErrAmbiguous):
+		return "the commit was not confirmed, which can follow a change of leader"
+	case errors.Is(err, ledger.ErrNoLedger):
+		return "the ledger has no genesis yet"
+	}
+	return edge.ErrUnavailable.Error()
 }
 
 // withReason gives a status that says no reason the one of its code.

@@ -190,7 +190,7 @@ func (c *clusterService) TransferLeadership(ctx context.Context, _ *cretov1.Tran
 		return err == nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", edge.ErrUnavailable, err)
+		return nil, edge.Unavailable("the new leader did not answer in time", err)
 	}
 	return &cretov1.TransferLeadershipResponse{LeaderId: leader}, nil
 }

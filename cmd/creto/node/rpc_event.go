@@ -79,7 +79,7 @@ func (s *Server) submit(ctx context.Context, req *cretov1.SubmitRequest, commit 
 			return nil, err
 		}
 		if !s.raft.Leading() {
-			return nil, edge.ErrUnavailable
+			return nil, edge.Unavailable("this node is no longer the leader", nil)
 		}
 	}
 	if err != nil {

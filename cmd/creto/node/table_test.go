@@ -87,6 +87,21 @@ func TestErrorTable(t *testing.T) {
 			t.Errorf("%v: got info %t, retry %t", c.err, info, retry)
 		}
 	}
+	for want, err := range map[string]error{
+		"permissions kept changing":   edge.Unavailable("permissions kept changing", errors.New(secret)),
+		"temporarily unavailable":     edge.ErrUnavailable,
+		"did not catch up":            errLagging,
+		"the node is stopping":        edge.Unavailable("the commit was not confirmed", consensus.ErrClosed),
+		"this node is not the leader": &consensus.NotLeaderError{},
+		"commit was not confirmed":    consensus.ErrAmbiguous,
+		"no genesis":                  ledger.ErrNoLedger,
+		"no answer from the leader":   fromLeader(status.Error(codes.Unavailable, secret)),
+	} {
+		got := classify(fmt.Errorf("submit: %w", err))
+		if got.Kind != KindUnavailable || !strings.Contains(got.Message, want) || strings.Contains(got.Message, secret) {
+			t.Errorf("%v: got %s, %q; want unavailable, %q", err, got.Kind, got.Message, want)
+		}
+	}
 	var retry *errdetails.RetryInfo
 	for _, d := range status.Convert(toStatus(t.Context(), slog.New(slog.DiscardHandler), "m", &edge.RefusalsError{After: 3 * time.Second})).Details() {
 		if r, ok := d.(*errdetails.RetryInfo); ok {

@@ -406,7 +406,7 @@ func (s *Server) reach(ctx context.Context, index uint64) error {
 		}
 	}
 	if poll(ctx, func() bool { return s.ledger.AppliedIndex() >= index }) != nil {
-		return fmt.Errorf("%w: this node has applied %d, entry %d is wanted", edge.ErrUnavailable, s.ledger.AppliedIndex(), index)
+		return edge.Unavailable(fmt.Sprintf("this node has applied entry %d, but not yet entry %d", s.ledger.AppliedIndex(), index), nil)
 	}
 	return nil
 }

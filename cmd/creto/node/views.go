@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"sync"
 
 	"github.com/creto-systems/creto/ledger"
@@ -36,7 +35,7 @@ type shared struct {
 	free    map[nhi.ID][]ledger.View        // guarded by views.mu
 }
 
-var errViewsClosed = fmt.Errorf("%w: the node is stopping", edge.ErrUnavailable)
+var errViewsClosed = edge.Unavailable("the node is stopping", nil)
 
 // tenantView is a view in use, and the snapshot that it is of.
 type tenantView struct {
