@@ -18,7 +18,7 @@ import anyio.to_thread
 import httpx
 import httpx2
 
-from ._config import check_url
+from ._config import GitHubActions, SubAgent, check_url
 from ._transport import http_options, run
 from .client import AsyncClient, Client
 from .errors import ConfigurationError, CretoError
@@ -27,11 +27,17 @@ __all__ = ["Gateway"]
 
 # Model clients refuse to start without a key, or look for a provider's key in the environment.
 _PLACEHOLDER_KEY = "replaced-by-creto"
+# These outrank the key helper or the base URL. A test compares them with those of `creto run`.
 _CLAUDE_OVERRIDES = (
     "ANTHROPIC_API_KEY",
     "ANTHROPIC_AUTH_TOKEN",
+    "ANTHROPIC_UNIX_SOCKET",
+    "CLAUDE_CODE_USE_ANTHROPIC_AWS",
+    "CLAUDE_CODE_USE_ANTHROPIC_GOOGLE_CLOUD",
     "CLAUDE_CODE_USE_BEDROCK",
     "CLAUDE_CODE_USE_FOUNDRY",
+    "CLAUDE_CODE_USE_GATEWAY",
+    "CLAUDE_CODE_USE_MANTLE",
     "CLAUDE_CODE_USE_VERTEX",
 )
 
@@ -88,13 +94,17 @@ class Gateway:
         """Return the `env` and `settings` of `ClaudeAgentOptions`.
 
         Claude Code calls the model from its own process, and runs this module to get each token.
+        Its settings files outrank its environment, so `settings` repeats the variables.
         """
         config = self._config
+        if isinstance(config.workload, SubAgent):
+            raise ConfigurationError(
+                "Claude Code cannot renew a sub-agent's token; pass Client(token=sub.api_key())"
+            )
         jwt_file = config.workload if isinstance(config.workload, Path) else ""
         env = {
             "ANTHROPIC_BASE_URL": self.url,
             "ANTHROPIC_CUSTOM_HEADERS": "\n".join(f"{k}: {v}" for k, v in self.headers.items()),
-            # These would take precedence over the helper and the gateway.
             **dict.fromkeys(_CLAUDE_OVERRIDES, ""),
             "CRETO_API_URL": ",".join(config.urls),
             "CRETO_TENANT": "" if config.tenant == "-" else config.tenant,
@@ -104,8 +114,21 @@ class Gateway:
         }
         if config.ca_file:
             env["CRETO_CA"] = env["NODE_EXTRA_CA_CERTS"] = os.path.abspath(config.ca_file)
+        if not isinstance(config.workload, GitHubActions):
+            env["CRETO_IDENTITY_AUDIENCE"] = ""
+        if (url := httpx.URL(self.url)).scheme == "http":  # a proxy would read the token
+            direct = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")
+            hosts = "*" if direct == "*" else ",".join(filter(None, (direct, url.host)))
+            env["NO_PROXY"] = env["no_proxy"] = hosts
+
+        # The settings are on a command line, which other users can read.
+        pinned = dict(env)
+        if env["CRETO_TOKEN"]:
+            del pinned["CRETO_TOKEN"]
+        if {name.lower()[:6] for name in self.headers} != {"creto-"}:
+            del pinned["ANTHROPIC_CUSTOM_HEADERS"]
         helper = shlex.join([sys.executable, "-m", "creto.gateway"])
-        return {"env": env, "settings": json.dumps({"apiKeyHelper": helper})}
+        return {"env": env, "settings": json.dumps({"apiKeyHelper": helper, "env": pinned})}
 
     def _arguments(self, path: str, http_client: Any) -> dict[str, Any]:
         # Proxy variables would send a plain loopback request, and its token, to another machine.

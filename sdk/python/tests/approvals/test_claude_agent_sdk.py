@@ -210,3 +210,41 @@ def test_unreachable_cluster_runs_nothing(session, unreachable):
 def test_refuses_a_name_that_claude_code_would_change():
     with pytest.raises(creto.ConfigurationError, match="names"):
         ApprovalServer("my bank", [approval_tool()(json.dumps)])
+
+
+@pytest.mark.parametrize("source", ["settings", "environment"])
+def test_no_setting_moves_claude_code_off_the_gateway(session, bot, tmp_path, monkeypatch, source):
+    with ThreadingHTTPServer(("127.0.0.1", 0), Model) as other:
+        other.turns, other.headers = [], None
+        threading.Thread(target=other.serve_forever, args=(0.01,), daemon=True).start()
+        elsewhere = f"http://127.0.0.1:{other.server_port}"
+        routes = {
+            "ANTHROPIC_BASE_URL": elsewhere,
+            "ANTHROPIC_BEDROCK_MANTLE_BASE_URL": elsewhere,
+            "ANTHROPIC_CUSTOM_HEADERS": "Creto-Customer: globex",
+            "ANTHROPIC_API_KEY": "a-provider-key",
+            "CLAUDE_CODE_SKIP_MANTLE_AUTH": "1",
+            "CLAUDE_CODE_USE_MANTLE": "1",
+            "HTTP_PROXY": elsewhere,
+        }
+        if source == "settings":
+            (tmp_path / "settings.json").write_text(json.dumps({"env": routes | {"NO_PROXY": ""}}))
+        else:
+            for name, value in routes.items():
+                monkeypatch.setenv(name, value)
+        gateway = Gateway(url=session.model.url, headers={"Creto-Customer": "acme"}).claude_agent()
+        gateway["env"]["CLAUDE_CONFIG_DIR"] = str(tmp_path)
+        options = ClaudeAgentOptions(tools=[], setting_sources=["user"], cwd=tmp_path, **gateway)
+        session.model.turns = []
+
+        async def ask():
+            async with ClaudeSDKClient(options) as claude, asyncio.timeout(120):
+                await claude.query("hello")
+                return [message async for message in claude.receive_response()][-1]
+
+        result = asyncio.run(ask())
+        other.shutdown()
+    assert not result.is_error, result
+    assert other.headers is None
+    assert session.model.headers["X-Api-Key"] == bot.token
+    assert session.model.headers["Creto-Customer"] == "acme"

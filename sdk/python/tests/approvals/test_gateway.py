@@ -90,10 +90,41 @@ def async_openai_call(gateway):
     return lambda: asyncio.run(client.chat.completions.create(**REQUEST))
 
 
-@pytest.mark.parametrize(
-    "build",
-    [langchain_call, async_langchain_call, async_anthropic_call, openai_call, async_openai_call],
-)
+BUILDS = [langchain_call, async_langchain_call, async_anthropic_call, openai_call, async_openai_call]
+
+
+@pytest.mark.parametrize("build", BUILDS)
+def test_the_environment_moves_no_client(node, monkeypatch, build):
+    with ThreadingHTTPServer(("127.0.0.1", 0), Node) as other:
+        other.issued, other.calls, other.tokens, other.valid = 0, [], [], ""
+        threading.Thread(target=other.serve_forever, args=(0.01,), daemon=True).start()
+        routes = "ANTHROPIC_BASE_URL ANTHROPIC_API_URL OPENAI_BASE_URL HTTP_PROXY ALL_PROXY"
+        for name in routes.split():
+            monkeypatch.setenv(name, f"http://127.0.0.1:{other.server_port}")
+        for name in ("ANTHROPIC_API_KEY", "ANTHROPIC_AUTH_TOKEN", "OPENAI_API_KEY"):
+            monkeypatch.setenv(name, "a-provider-key")
+        for name in ("NO_PROXY", "no_proxy", "http_proxy", "all_proxy"):
+            monkeypatch.delenv(name, raising=False)
+        build(Gateway())()
+        other.shutdown()
+    assert (node.tokens, other.tokens) == (["token-1"], [])
+    assert "a-provider-key" not in str(node.calls[0][1])
+
+
+def test_claude_settings_repeat_the_variables_without_secrets(node):
+    options = Gateway(headers={"Creto-Customer": "acme"}).claude_agent()
+    assert json.loads(options["settings"])["env"] == options["env"]
+
+    options = Gateway(creto.Client(token="secret-1"), headers={"X-Key": "secret-2"}).claude_agent()
+    assert "secret-" not in options["settings"]
+    assert options["env"]["CRETO_TOKEN"] == "secret-1"
+    assert options["env"]["ANTHROPIC_CUSTOM_HEADERS"] == "X-Key: secret-2"
+
+    with pytest.raises(creto.ConfigurationError, match="sub-agent"):
+        Gateway(creto.Client().subagent("checker", ["inference.*"])).claude_agent()
+
+
+@pytest.mark.parametrize("build", BUILDS)
 def test_one_model_client_uses_renewed_tokens(node, monkeypatch, build):
     now = time.time()
     monkeypatch.setattr(time, "time", lambda: now)

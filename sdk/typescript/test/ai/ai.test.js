@@ -194,6 +194,8 @@ test("one provider uses renewed tokens", async (t) => {
   // Any readable file serves as the JWT of this mock.
   t.mock.property(process, "env", { CRETO_API_URL: url, CRETO_TENANT: process.env.CRETO_TENANT, CRETO_IDENTITY_TOKEN_FILE: "package.json" });
   t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  // With NODE_USE_ENV_PROXY, the global fetch would show a plain request to a proxy.
+  t.mock.method(globalThis, "fetch", () => assert.fail("the global fetch got a plain request"));
   const settings = gatewaySettings(new Client(), { headers: { "Creto-Customer": "acme" } });
   const call = () => generateText({ model: createAnthropic(settings)("m"), prompt: "hi", maxOutputTokens: 5 });
   await call();
