@@ -17,7 +17,7 @@ from ._responses import JSON, state
 from ._transport import Nodes, Steps
 from ._values import Money
 from ._writer import Grant, KeyWriter, TokenWriter, Unit
-from .errors import ConflictError, CretoError, DeniedError, InvalidRequestError
+from .errors import ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError
 from .models import Budget, Cost, CostGroup, Quota, Recorded, UsageRow
 
 _MAX_TTL = 86400
@@ -154,11 +154,17 @@ class Operations:
         ttl: int = 600,
         customer: str | None = None,
         idempotency_key: str | None = None,
+        resume: bool = False,
     ) -> Steps[Hold[int]]:
-        """Reserve all of `amount` for `ttl` seconds, or raise LimitExceededError."""
+        """Reserve all of `amount` for `ttl` seconds, or raise LimitExceededError.
+
+        A repeated `idempotency_key` raises ConflictError once its reservation has expired or is
+        settled. With `resume`, it returns that reservation, so that work which is idempotent under
+        the same key can be finished and settled after a crash.
+        """
         units = values.quantity("amount", amount)
         grant = yield from self._reserve(
-            Unit(values.meter_name(meter)), units, ttl, customer, idempotency_key
+            Unit(values.meter_name(meter)), units, ttl, customer, idempotency_key, resume
         )
         return Hold(self._writer, grant, units, lambda spent: values.quantity("spent", spent))
 
@@ -170,15 +176,29 @@ class Operations:
         ttl: int = 600,
         customer: str | None = None,
         idempotency_key: str | None = None,
+        resume: bool = False,
     ) -> Steps[Hold[Decimal]]:
-        """Reserve an amount of money for `ttl` seconds, or raise BudgetExceededError."""
+        """Reserve an amount of money for `ttl` seconds, or raise BudgetExceededError.
+
+        The other arguments are those of `reserve`.
+        """
         unit, units = Unit(values.money_meter(currency), currency), values.to_units(amount)
-        grant = yield from self._reserve(unit, units, ttl, customer, idempotency_key)
+        grant = yield from self._reserve(unit, units, ttl, customer, idempotency_key, resume)
         return Hold(self._writer, grant, values.from_units(units), values.to_units)
 
     def _reserve(
-        self, unit: Unit, units: int, ttl: int, customer: str | None, given_key: str | None
+        self,
+        unit: Unit,
+        units: int,
+        ttl: int,
+        customer: str | None,
+        given_key: str | None,
+        resume: bool,
     ) -> Steps[Grant]:
+        if resume and given_key is None:
+            raise InvalidRequestError("resume requires an idempotency_key")
+        if resume and self._config.key:  # only a node can tell a repeated settlement from a new one
+            raise ConfigurationError("resume requires a token; use a client without sign=True")
         if units == 0:
             raise InvalidRequestError("the amount to reserve must be positive")
         if not 1 <= values.quantity("ttl", ttl) <= _MAX_TTL:
@@ -186,7 +206,8 @@ class Operations:
         self._check_can_write()
         with _idempotent(given_key) as key:
             grant = yield from self._writer.reserve(unit, units, ttl, key, _customer_id(customer))
-            if grant.duplicate:  # a settled reservation must not authorize spending again
+            # A settled reservation must not authorize spending again.
+            if grant.duplicate and not resume:
                 lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
                 if lease["state"] != "open":
                     error = ConflictError(
@@ -215,7 +236,10 @@ class Operations:
     def quotas(
         self, meter: str | None = None, *, customer: str | None = None
     ) -> Steps[list[Quota]]:
-        """Return every quota that limits the delegation, and the client's or a customer's account."""
+        """Return every quota that limits the delegation, and the client's or a customer's account.
+
+        A customer without usage has the defaults that their first usage would get.
+        """
         yield from self._find_account()
         params = {"meter": _meter_filter(meter), "link_id_text": self._link}
         path = f"{self._tenant}/accounts/{_account_path(customer, self._account)}/quotas"

@@ -326,12 +326,13 @@ export class Client {
     if (!Number.isInteger(ttlSeconds) || ttlSeconds < 1 || ttlSeconds > MAX_TTL_SECONDS) {
       throw new InvalidRequestError(`ttlSeconds must be an integer from 1 to ${MAX_TTL_SECONDS}`);
     }
+    if (options.resume && options.idempotencyKey === undefined) throw new InvalidRequestError("resume requires an idempotencyKey");
     const units = parse(amount);
     if (units === 0n) throw new InvalidRequestError("amount must be more than zero");
     return this.#write(options, async (call, key) => {
       const lease = await this.#writer.reserve(call, { ...unit, key, amount: units, ttlSeconds, customer: this.#customer(options) });
       // With a random key the lease is this call's own, and the caller needs it to settle.
-      if (lease.state !== "open" && options.idempotencyKey !== undefined) {
+      if (lease.state !== "open" && options.idempotencyKey !== undefined && !options.resume) {
         throw new ConflictError(`the idempotency key belongs to reservation ${lease.id}, which is ${lease.state}`, {
           hint: "use a new key",
         });

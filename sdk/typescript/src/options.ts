@@ -42,6 +42,6 @@ export function checkOptions<T extends object>(
 
 export const CALL_OPTIONS = { signal: "signal" } as const;
 export const WRITE_OPTIONS = { idempotencyKey: "string", ...CALL_OPTIONS } as const;
-export const RESERVE_OPTIONS = { ttlSeconds: "number", customer: "string", ...WRITE_OPTIONS } as const;
+export const RESERVE_OPTIONS = { ttlSeconds: "number", resume: "boolean", customer: "string", ...WRITE_OPTIONS } as const;
 export const AWAIT_OPTIONS = { timeoutMs: "number", onQuestion: "function", ...CALL_OPTIONS } as const;
 export const RANGE_OPTIONS = { start: "any", end: "any", ...CALL_OPTIONS } as const;

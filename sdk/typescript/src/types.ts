@@ -65,6 +65,11 @@ export interface RecordOptions extends WriteOptions, CustomerOptions {
 export interface ReserveOptions extends WriteOptions, CustomerOptions {
   /** How long the reservation may be spent, up to 86,400. Default: 600. */
   ttlSeconds?: number | undefined;
+  /**
+   * Also return the idempotency key's reservation if it has expired or is settled, so that work
+   * which is idempotent under the same key can be finished and settled after a crash.
+   */
+  resume?: boolean | undefined;
 }
 
 export interface ReserveBudgetOptions extends ReserveOptions {

@@ -30,6 +30,10 @@ for (const [mode, connect] of modes) {
     await failure(third.settle(0), ConflictError);
     await failure(reservation.run(assert.fail), ConflictError);
     await failure(client.reserve("tokens", 800, { idempotencyKey: "job" }), ConflictError);
+    const resume = () => client.reserve("tokens", 800, { idempotencyKey: "job", resume: true });
+    await (await resume()).settle(300);
+    await failure((await resume()).settle(0), ConflictError);
+    await failure(client.reserve("tokens", 800, { resume: true }), InvalidRequestError);
 
     await (await client.reserve("tokens", 100)).settle(350);
     await client.record({ tokens: 1 }, { idempotencyKey: "job" });

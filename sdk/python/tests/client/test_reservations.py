@@ -86,6 +86,31 @@ def test_key_of_a_settled_reservation_cannot_be_reused(connect):
         client.reserve_budget("1", idempotency_key="job")
 
 
+def test_resume_settles_once(connect):
+    client = connect()
+
+    def reserve(**options):
+        return client.reserve_budget("2", idempotency_key="job", ttl=1, **options)
+
+    if client._config.key:
+        with pytest.raises(creto.ConfigurationError, match="requires a token"):
+            reserve(resume=True)
+        return
+    first = reserve()
+    with pytest.raises(creto.ConflictError, match="expired"):
+        for _ in range(10_000):
+            reserve()
+    for _ in range(2):
+        resumed = reserve(resume=True)
+        assert resumed.id == first.id
+        resumed.settle(1)
+        assert spending(client) == (1, 0)
+    with pytest.raises(creto.ConflictError):
+        reserve(resume=True).settle(0)
+    with pytest.raises(creto.InvalidRequestError, match="idempotency_key"):
+        client.reserve_budget("2", resume=True)
+
+
 def test_failed_settlement_is_repeated_on_exit(connect, proxy):
     client = connect(urls=proxy.url)
     overloaded = (429, {"Retry-After": "3600"}, "{}")
