@@ -25,7 +25,7 @@ func serviceIsSold(t *testing.T, c *company) {
 	admin.loginAs(t, "tenant-admin")
 	finance := c.hireInto(t, "flora", "fin")
 	admin.change(t, "meter define pages --unit page --kind scan --property pages")
-	publishSellingPrices(t, c, finance)
+	publishSellingPrices(t, c, finance, "scanning", sellingPrices)
 
 	today := time.Now().UTC()
 	start := today.Format(time.DateOnly)
@@ -77,7 +77,7 @@ func serviceIsSold(t *testing.T, c *company) {
 
 // publishSellingPrices activates and marks the book. The admin proposes both changes, and finance
 // approves them in the console with the billing role.
-func publishSellingPrices(t *testing.T, c *company, finance *person) {
+func publishSellingPrices(t *testing.T, c *company, finance *person, id, prices string) {
 	admin := c.admin
 	page := c.console("/people/" + finance.id)
 	finance.signIn(t)
@@ -85,13 +85,13 @@ func publishSellingPrices(t *testing.T, c *company, finance *person) {
 	held := admin.browser.Get(t, page).Field(t, "held")
 	admin.browser.Confirm(t, page+"/roles", url.Values{"role": {"member", "billing"}, "held": {held}})
 
-	admin.write(t, "scanning.yaml", sellingPrices)
-	book := admin.change(t, "price publish scanning.yaml -q")
+	admin.write(t, id+".yaml", prices)
+	book := admin.change(t, "price publish "+id+".yaml -q")
 	finance.browser.Confirm(t, c.console("/prices/"+book+"/approve"), url.Values{})
-	admin.change(t, "price mark scanning --sales", "|Sales|yes|")
-	prices := finance.browser.Get(t, c.console("/prices"))
-	mark := find(t, prices.Body, `(?s)(/prices/\w+/mark).*scanning.*draws on no budget.*Approve mark`)
-	finance.browser.Confirm(t, c.console(mark), url.Values{"sales": {prices.Field(t, "sales")}})
+	admin.change(t, "price mark "+id+" --sales", "|Sales|yes|")
+	list := finance.browser.Get(t, c.console("/prices"))
+	mark := find(t, list.Body, `(?s)(/prices/\w+/mark).*`+id+`.*draws on no budget.*Approve mark`)
+	finance.browser.Confirm(t, c.console(mark), url.Values{"sales": {list.Field(t, "sales")}})
 }
 
 // costs has engineering's budget, and the total of the company's cost report.

@@ -3,10 +3,8 @@
 package company
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os/exec"
@@ -64,6 +62,8 @@ func TestServices(t *testing.T) {
 	done.run(t, "a sub-agent", s.startsSubAgent, refunds, edit)
 	done.run(t, "an invoice", s.billsCustomer, refunds)
 	done.run(t, "a service from the console", s.isCreatedInConsole, refunds)
+	done.run(t, "each refund once", s.paysEachRefundOnce)
+	done.run(t, "new customers", s.meetsNewCustomers)
 	done.run(t, "a narrower entry", s.isNarrowed, refunds, edit)
 }
 
@@ -84,9 +84,11 @@ func (s *services) followGuide(t *testing.T) {
 	s.evidence.start(t, s.company, s.invite(t, "auditor", "auditor"))
 
 	s.pod = s.newPod(t, "refunds")
-	example := readFile(t, "../../sdk/python/examples/langgraph_refund.py")
-	tool := regexp.MustCompile(`(?s)@tool\n.*?\n\n\n`)
-	s.pod.write(t, "agent.py", tool.ReplaceAllLiteralString(example, h.fenceOf(t, "python")+"\n\n"))
+	example := readFile(t, "../../sdk/python/examples/support_refund.py")
+	if excerpt := h.fenceOf(t, "python"); !strings.Contains(example, excerpt) {
+		t.Errorf("the example does not have the guide's excerpt:\n%s", excerpt)
+	}
+	s.pod.write(t, "agent.py", example)
 	s.providers["anthropic"].SetPlan(proposeRefund)
 }
 
@@ -103,20 +105,6 @@ func (s *services) newPod(t *testing.T, account string) *shell {
 		"PYTHONPATH="+sdk, devtest.BytecodeEnv(), "MODEL="+provider.Claude)
 	pod.write(t, "jwt", identity)
 	return pod
-}
-
-var refundPrompt = regexp.MustCompile(`Refund (\d+) USD to (\w+)`)
-
-// proposeRefund plays a model that calls the tool once, and then repeats its refusal, if any.
-func proposeRefund(_ string, body []byte) provider.Script {
-	m := refundPrompt.FindSubmatch(body)
-	switch {
-	case strings.Contains(string(body), "QuotaExceededError"):
-		return provider.Script{Text: "Not refunded."}
-	case m == nil || strings.Contains(string(body), "tool_result"):
-		return provider.Script{}
-	}
-	return provider.Script{Tool: "refund", Arguments: fmt.Sprintf(`{"customer": %q, "amount": %s00}`, m[2], m[1])}
 }
 
 func (s *services) pythonIn(ctx context.Context, pod *shell, args ...string) *exec.Cmd {
@@ -138,29 +126,6 @@ func (s *services) run(t *testing.T, pod *shell, program string) string {
 	return r.stdout
 }
 
-// refund runs the agent until it ends or waits. If it waits, refund stops it and returns the request.
-func (s *services) refund(t *testing.T, thread, prompt string) (printed, request string) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	var output, stderr strings.Builder
-	cmd := s.pythonIn(ctx, s.pod.with("THREAD="+thread), "agent.py", prompt)
-	cmd.Stderr = &stderr
-	pipe, err := cmd.StdoutPipe()
-	expect.NoError(t, err)
-	expect.NoError(t, cmd.Start())
-	for lines := bufio.NewScanner(io.TeeReader(pipe, &output)); lines.Scan(); {
-		if rest, ok := strings.CutPrefix(lines.Text(), "waiting for approval "); ok {
-			request = strings.Fields(rest)[0]
-			cancel()
-		}
-	}
-	if err := cmd.Wait(); err != nil && request == "" {
-		t.Fatalf("%s: %v\n%s%s", prompt, err, &output, &stderr)
-	}
-	return output.String(), request
-}
-
 func (s *services) token(t *testing.T, pod *shell) string {
 	t.Helper()
 	return strings.TrimSpace(pod.creto(t, "auth", "token"))
@@ -175,27 +140,26 @@ func (s *services) apply(t *testing.T, from, to string, shown ...string) {
 }
 
 func (s *services) refundsCustomers(t *testing.T) {
-	printed, _ := s.refund(t, "small", "Refund 20 USD to acme.")
+	printed, _ := s.refund(t, "acme", "small", 20)
 	wantText(t, printed, "refunded 2000 cents to acme")
 
-	_, request := s.refund(t, "large", "Refund 600 USD to acme.")
+	_, request := s.refund(t, "acme", "large", 600)
 	wantText(t, s.finance.decide(t, request, "approve"), "wants to refund 600.00 USD")
-	printed, _ = s.refund(t, "large", "Refund 600 USD to acme.")
+	printed, _ = s.refund(t, "acme", "large", 600)
 	wantText(t, printed, "refunded 60000 cents to acme")
 	s.evidence.verifyApproval(t, request, "fay@example.com")
 
 	s.run(t, s.pod, `client.record({"refunds": 1}, customer="acme")`)
-	printed, _ = s.refund(t, "fourth", "Refund 20 USD to acme.")
-	if printed != "agent: Not refunded.\n" {
+	printed, _ = s.refund(t, "acme", "fourth", 20)
+	if printed != "agent: no refunds left\n" {
 		t.Errorf("a fourth refund printed %q, want a refusal", printed)
 	}
-	find(t, s.admin.creto(t, "approval", "list", "--allowed", "--state", "failed"), `(?m)^\d+ .* refund `)
 	wantText(t, s.pod.creto(t, "quota", "get", "customer:acme"), "refunds")
 	shown := s.admin.creto(t, "agent", "show", "refunds") + s.admin.read(t, s.console("/budgets"))
 	if !strings.Contains(shown, "each account below it has 3") || strings.Contains(strings.ReplaceAll(shown, ",", ""), "9223372036") {
 		t.Errorf("want the limit for each customer, and no overall one:\n%s", shown)
 	}
-	printed, _ = s.refund(t, "other", "Refund 20 USD to globex.")
+	printed, _ = s.refund(t, "globex", "other", 20)
 	wantText(t, printed, "refunded 2000 cents to globex")
 }
 
@@ -226,7 +190,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 func (s *services) isEdited(t *testing.T) {
 	agent := s.admin.creto(t, "agent", "list", "-q")
 	running := s.modelsAt(s.hosts[0], s.token(t, s.pod))
-	_, request := s.refund(t, "slow", "Refund 700 USD to initech.")
+	_, request := s.refund(t, "initech", "slow", 700)
 
 	s.apply(t, "scope: [refund]", "scope: [refund, subagent.start]", "change the workload refunds")
 	if after := s.admin.creto(t, "agent", "list", "-q"); after != agent {
@@ -236,7 +200,7 @@ func (s *services) isEdited(t *testing.T) {
 
 	// The restarted worker has a token under the new delegation.
 	s.finance.decide(t, request, "approve")
-	printed, _ := s.refund(t, "slow", "Refund 700 USD to initech.")
+	printed, _ := s.refund(t, "initech", "slow", 700)
 	wantText(t, printed, "refunded 70000 cents to initech")
 	s.evidence.verifyApproval(t, request)
 }
@@ -246,6 +210,9 @@ func (s *services) callsModelsForCustomers(t *testing.T) {
 	wantText(t, s.operator.try(t, "setup", "creto.yaml", "--yes").stderr, "customers.budget", "the prices are in USD")
 	s.apply(t, "1EUR", "1USD", "200.00 USD, 1.00 USD for each customer")
 	models := s.modelsAt(s.hosts[0], s.token(t, s.pod))
+	wantText(t, s.run(t, s.pod, `print(client.budgets(customer="hooli")[0].remaining, "left")`), "1.00 left") // before any usage
+	const used = `print(*[client.budgets(customer=c)[0].used for c in ("hooli", "acme", "globex")])`
+	before := strings.Fields(s.run(t, s.pod, used)) // the agent's own calls
 	as := func(customer string) modelClient {
 		m := models
 		m.header = "Creto-Customer: " + customer
@@ -256,11 +223,11 @@ func (s *services) callsModelsForCustomers(t *testing.T) {
 		as("acme").gpt(t, "Hello.").wantAnswer(t)
 	}
 	expect.Eventually(t, "each customer is charged its own calls", func() error {
-		const used = `print([client.budgets(customer=c)[0].used for c in ("hooli", "acme", "globex")])`
-		printed := s.run(t, s.pod, used)
-		m := regexp.MustCompile(`^\[Decimal\('(0\.0*[1-9]\d*)'\), Decimal\('([\d.]+)'\), Decimal\('0\.00'\)\]`).FindStringSubmatch(printed)
-		if m == nil || m[1] != m[2] {
-			return fmt.Errorf("got %s", printed)
+		printed := s.run(t, s.pod, fmt.Sprintf(`from decimal import Decimal
+hooli, acme, globex = [client.budgets(customer=c)[0].used for c in ("hooli", "acme", "globex")]
+print(0 < hooli == acme - Decimal(%q), globex == Decimal(%q), hooli, acme, globex)`, before[1], before[2]))
+		if !strings.HasPrefix(printed, "True True") {
+			return fmt.Errorf("got %s, after %s", printed, before)
 		}
 		return nil
 	})
@@ -309,6 +276,7 @@ attempt(lambda: other.quotas())
 	post("globex").want(t, http.StatusOK)
 	wantText(t, post("sixth").body, "limit of 5 accounts")
 	wantText(t, s.run(t, s.pod, `print(client.quotas("refunds", customer="globex")[0].used, "used")`), "2 used")
+	s.apply(t, "create: 5", "create: 10000")
 }
 
 func (s *services) startsSubAgent(t *testing.T) {

@@ -152,7 +152,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{guides + "clouds.md"}, []string{"test/docs/clouds_guide_test.go"}},
 	{[]string{"docs/handbook/deploy.md", "docs/reference/setup.md", "docs/operations"}, []string{"test/deploy", "test/docs/airgap_test.go"}},
 	{[]string{guides + "call-tokens.md"}, []string{"test/docs/calltokens_guide_test.go"}},
-	{[]string{guides + "frameworks.md"}, []string{"test/company/services_test.go"}},
+	{[]string{guides + "frameworks.md", "sdk/python/examples/support_refund.py"}, []string{"test/company/services*_test.go"}},
 	{[]string{guides + "grpc-quota.md", "proto", "sdk/python/creto/__init__.py"}, []string{"test/company/grpc_test.go"}},
 	{[]string{"docs/runbooks/second-tenant.md"}, []string{"test/company/secondtenant_test.go"}},
 	{[]string{guides + "guardrails.md"}, []string{"test/docs/guardrails_guide_test.go"}},

@@ -53,7 +53,7 @@ func TestClaudeAgentSDK(t *testing.T) {
 func TestExampleTypes(t *testing.T) {
 	lane.Long(t)
 	typeCheck(t, lane.FrameworkPython(t, "frameworks"), "creto/pydantic_ai.py", "examples/pydantic_ai_refund.py",
-		"examples/langgraph_refund.py", "examples/openai_agents_refund.py", "examples/agent_framework_refund.py")
+		"examples/langgraph_refund.py", "examples/openai_agents_refund.py", "examples/agent_framework_refund.py", "examples/support_refund.py")
 }
 
 // pytestApprovals runs files of sdk/python/tests/approvals in one process, with one cluster.
