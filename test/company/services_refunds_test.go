@@ -98,9 +98,9 @@ func (s *services) paysEachRefundOnce(t *testing.T) {
 	const edit, failure, correction, restart = "a rule's edit", "a failed payment", "a correction", "a restart"
 	done.run(t, edit, d.outlivesRuleEdit)
 	done.run(t, failure, d.retriesFailedPayment, edit)
-	done.run(t, correction, d.isCorrected, failure)
-	done.run(t, restart, d.restartsAfterPayment, correction)
-	done.need(t, restart)
+	done.run(t, correction, d.isCorrected, edit, failure)
+	done.run(t, restart, d.restartsAfterPayment, edit, failure, correction)
+	done.need(t, edit, failure, correction, restart)
 
 	printed, request := d.ask(t, "fifth", "Refund 900 USD for order E5.")
 	if request != "" || !strings.Contains(printed, "no refunds left") {
@@ -151,7 +151,7 @@ func (d *refundDesk) outlivesRuleEdit(t *testing.T) {
 	if _, again := d.ask(t, "edit", message); again != request {
 		t.Fatalf("a restart waits for request %q, want %s", again, request)
 	}
-	wantText(t, d.finance.decide(t, request, "approve"), "refund 900.00 USD to soylent")
+	wantText(t, d.finance.decide(t, request, "approve"), `refund 900.00 USD to <bdi dir="ltr">&#34;soylent`)
 	other := d.startAgent(t, d.pod.with("CUSTOMER=acme"), "edit", message)
 	other.nextRequest()
 	wantText(t, other.stop(), "thread edit belongs to another customer")
