@@ -91,7 +91,7 @@ func (s *services) paysEachRefundOnce(t *testing.T) {
 	admin.change(t, "quota set refunds/customer:soylent refunds 4 --period day")
 	admin.change(t, "budget set customer:soylent 5USD/month")
 	admin.change(t, "customer create customer:soylent --name Soylent --currency USD")
-	earlier := admin.creto(t, "approval", "list", "-q")
+	earlier := admin.creto(t, "approval", "list", "--state", "pending", "-q")
 	from := time.Now().UTC().Format(time.RFC3339Nano)
 
 	done := steps{}
@@ -107,10 +107,10 @@ func (s *services) paysEachRefundOnce(t *testing.T) {
 		t.Errorf("a refund beyond the quota printed %q, want a refusal without a request", printed)
 	}
 	d.wantCounted(t, 0)
-	if pending := admin.creto(t, "approval", "list", "-q"); pending != earlier {
+	if pending := admin.creto(t, "approval", "list", "--state", "pending", "-q"); pending != earlier {
 		t.Errorf("got the pending requests %q, want %q", pending, earlier)
 	}
-	invoice := admin.creto(t, "invoice", "make", "--customer", "Soylent", "--from", from, "--book", "refund-fees", "--leave-unpriced")
+	invoice := admin.creto(t, "invoice", "make", "--customer", "Soylent", "--from", from, "--book", "refund-fees")
 	find(t, invoice, `(?m)^total +2\.00$`)
 	// Only the model's calls draw on the customer's budget.
 	find(t, s.run(t, d.pod, `print(client.budgets(customer="soylent")[0].used)`), `^0\.[0-4]\d*[1-9]\n`)
