@@ -9,13 +9,22 @@ import time
 import typing
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast, overload
 
+import anyio
 import httpx
 
 from . import _parameters, errors
-from ._approvals import Approvals, Deadline, OnQuestion, is_lookup_miss
+from ._approvals import (
+    Approvals,
+    Caller,
+    Deadline,
+    OnQuestion,
+    is_lookup_miss,
+    reference_to,
+    successor_key,
+)
 from ._config import load
 from ._execution import Execution, approval_error
 from ._generated import find_generated
@@ -35,7 +44,10 @@ Text = str | Callable[[Mapping[str, Any]], str]
 REFUSALS = (errors.ApprovalError, errors.DeniedError, errors.InvalidRequestError)
 """The errors that a model can act on. Others mean that the program or the cluster needs a fix."""
 
+SUB_AGENT = "it needs approval, and a sub-agent cannot pause; have the main agent make this call"
+
 _START_WINDOW = 60  # seconds for which an early check stays valid, like a claim
+_CANCEL_TIMEOUT = 2  # seconds by which cancelling a request can delay a cancelled task
 
 
 class Options(TypedDict, total=False):
@@ -130,6 +142,14 @@ def already_ran(error: errors.CretoError) -> bool:
     return isinstance(error, errors.AlreadyClaimedError) and error.approval.outcome == "executed"
 
 
+def refuse_pause(approvals: Approvals, approval: Approval, text: str, kind: str) -> Steps[None]:
+    """Cancel the request of a call that could not be resumed, and raise the reason."""
+    yield from approvals.cancel_approval(approval)
+    error = errors.InvalidRequestError(text)
+    error.kind = kind
+    raise error
+
+
 class Gate:
     def __init__(
         self, function: Callable[..., Any], operation: str | None, options: Options
@@ -204,6 +224,9 @@ class Gate:
                     execution = run(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
+                except BaseException:
+                    run(http, _cancel_interrupted(approvals, call))
+                    raise
                 with Claim(http, execution), self._noting_failure(call):
                     return self.remember(call, self.function(*call.bound.args, **call.bound.kwargs))
 
@@ -216,6 +239,10 @@ class Gate:
                     execution = await run_async(http, self._authorize(approvals, call))
                 except errors.CretoError as error:
                     return self.refuse(error)
+                except BaseException:
+                    with anyio.move_on_after(_CANCEL_TIMEOUT, shield=True):
+                        await run_async(http, _cancel_interrupted(approvals, call))
+                    raise
                 async with AsyncClaim(http, execution):
                     with self._noting_failure(call):
                         result = await self.function(*call.bound.args, **call.bound.kwargs)
@@ -263,13 +290,11 @@ class Gate:
         arguments = {name: call.bound.arguments[name] for name in self.shown.values()}
         if call.is_edited or not (path := find_generated(self.signature, arguments, given)):
             return
-        yield from approvals.cancel_approval(approval)
-        error = errors.InvalidRequestError(
+        text = (
             f"{path} has a generated default, which would change after the approval; give it a "
             "value, or generate it inside the tool"
         )
-        error.kind = "generated_default"
-        raise error
+        yield from refuse_pause(approvals, approval, text, "generated_default")
 
     def _request(self, approvals: Approvals, call: Call) -> Steps[Approval]:
         """Open or find the request that belongs to this call."""
@@ -319,6 +344,30 @@ class Gate:
             if origin.matches(approval.checkpoint()):
                 return approval
 
+    def cancel_request(self, approvals: Approvals, call: Call) -> Steps[None]:
+        """Cancel the open request of an earlier call, for a framework that cannot save its ID."""
+        if (found := (yield from self.find_latest(approvals, call))) is not None:
+            yield from approvals.cancel_if_open(found)
+
+    def find_latest(self, approvals: Approvals, call: Call) -> Steps[Approval | None]:
+        """Return the call's request, or its last successor, without opening one."""
+        origin = call.origin
+        if origin.key is None:
+            return None
+        # These are the keys of `_request`, for an ID that is unique or has no occurrence.
+        later = map(origin.position_key, itertools.count()) if origin.position else ()
+        for key in itertools.chain([origin.key], later):
+            found = yield from self._find(approvals, call, key)
+            if found is None or not origin.occurrence or origin.matches(found.checkpoint()):
+                break
+        while found is not None and found.outcome == "cancelled":
+            if (
+                successor := (yield from self._find(approvals, call, successor_key(found)))
+            ) is None:
+                break
+            found = successor
+        return found
+
     def _find(self, approvals: Approvals, call: Call, key: str) -> Steps[Approval | None]:
         """Return the call's request with this key, if there is one, without writing to the log."""
         try:
@@ -333,7 +382,7 @@ class Gate:
                     reserve={"lookup": 0},
                     record=True,
                     once=self.options.get("once", True),
-                    _is_own=lambda _: False,
+                    _caller=Caller(owns=lambda _: False),
                 )
             )
         except errors.InvalidRequestError as error:
@@ -367,7 +416,10 @@ class Gate:
             conversation=call.origin.conversation,
             once=self.options.get("once", not call.origin.repeatable),
             new_idempotency_key=new_key,
-            _is_own=lambda found: checkpoint is None or call.origin.matches(found.checkpoint()),
+            _caller=Caller(
+                owns=lambda found: checkpoint is None or call.origin.matches(found.checkpoint()),
+                runs_call=not call.paused,
+            ),
         )
 
     def _authorize(self, approvals: Approvals, call: Call) -> Steps[Execution]:
@@ -377,6 +429,7 @@ class Gate:
         edited: Approval | None = None
         while True:
             if approval.outcome == "pending" and not approval.voided:
+                call.awaited = approval
                 approval = yield from self.wait(approvals, approval, call)
             if approval.outcome == "edited" and self.options.get("follow_edits", True):
                 call.edit(edited := approval)
@@ -405,9 +458,8 @@ class Gate:
             if not (restored or error.approval.voided):
                 raise
             return error.approval
-        except errors.CretoError as error:
-            if error.kind != "policy_changed":
-                raise
+        except (errors.DeniedError, errors.ConflictError):
+            # Until the void is committed, the new policy itself refuses the claim.
             if not (current := (yield from approvals.get_approval(approval))).voided:
                 raise
             return current
@@ -450,6 +502,13 @@ class Gate:
         }
 
 
+def _cancel_interrupted(approvals: Approvals, call: Call) -> Steps[None]:
+    """Cancel the request of an interrupted wait if its key was random, so nobody can resume it."""
+    if call.awaited is not None and call.origin.key is None:
+        with suppress(errors.CretoError):
+            yield from approvals.cancel_abandoned(reference_to(call.awaited))
+
+
 def _default(parameter: inspect.Parameter) -> Any:
     """Return an argument's default, which tools can declare with pydantic's Field."""
     default = parameter.default
@@ -463,8 +522,12 @@ def _default(parameter: inspect.Parameter) -> Any:
 class Call:
     """The arguments of one call."""
 
-    def __init__(self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-        self._gate = gate
+    def __init__(
+        self, gate: Gate, args: Sequence[Any], kwargs: Mapping[str, Any], paused: bool = False
+    ) -> None:
+        self._gate, self.paused = gate, paused
+        self.awaited: Approval | None = None
+        """The latest request that the call has waited for."""
         # After an edit: the arguments as they were then, and as the approver wrote them. The next
         # request must equal the suggestion, so it does not get an omitted argument's default.
         self._edited: tuple[dict[str, Any], dict[str, Any]] | None = None
