@@ -159,6 +159,11 @@ builder.add_conditional_edges("model", route)
 builder.add_edge("tools", "model")
 
 
+def was_replaced(request: int) -> bool:
+    approval = client.get_approval(request)
+    return approval.outcome == "cancelled" and not approval.voided
+
+
 def reply(checkpointer: SqliteSaver, session: Session, thread: str, text: str) -> str:
     graph = builder.compile(checkpointer)
     config: RunnableConfig = {"configurable": {"thread_id": thread}}
@@ -183,6 +188,9 @@ def reply(checkpointer: SqliteSaver, session: Session, thread: str, text: str) -
             request = item.value
             print("waiting for approval", request["creto_approval"], request["url"], flush=True)
         step = resume(interrupts, client=client)
+        # The process with a newer message has the thread now. Resuming would overwrite its state.
+        if any(was_replaced(item.value["creto_approval"]) for item in interrupts):
+            return "The refund request was cancelled."
 
 
 if __name__ == "__main__":
