@@ -105,6 +105,10 @@ type Config struct {
 	// the workers, so it may take time.
 	Screen func(ctx context.Context, ev *nhi.Event, addenda []nhi.Addendum) error
 
+	// Prepare is called once for each authorized event before it is proposed; optional. Like Screen, it may take time, and
+	// it may submit other events.
+	Prepare func(ctx context.Context, ev *nhi.Event)
+
 	// Waited is told how long what goes into a command has waited for it since it was verified; optional.
 	Waited func(time.Duration)
 
@@ -319,6 +323,7 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 			taken += more
 		}
 		if results == nil {
+			e.prepare(ctx, checked)
 			err = e.screen(ctx, checked, sub)
 		}
 		if err == nil {
@@ -352,6 +357,15 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 		}
 	}
 	return e.ended(sub, results, fmt.Errorf("submit: %w", errKeptStale))
+}
+
+func (e *Edge) prepare(ctx context.Context, it *item) {
+	if e.cfg.Prepare == nil || it.refused > 0 {
+		return
+	}
+	for _, ev := range it.events {
+		e.cfg.Prepare(ctx, ev)
+	}
 }
 
 // screen calls Config.Screen for each event with addenda, unless Apply will refuse part of the envelope.

@@ -46,6 +46,7 @@ import (
 	"github.com/creto-systems/creto/meter/cost"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	oversightkind "github.com/creto-systems/creto/oversight/kind"
 )
 
 // Times of a server's life.
@@ -373,6 +374,11 @@ func (s *Server) open() error {
 		Pricer: s.domains.Pricer(func(name string) bool { _, ok := s.ledger.Kind(name); return ok }),
 		Random: rand.Reader, Workers: s.pool, Now: s.now, Node: s.identity.ID, NodeKey: s.identity.Key,
 		LedgerID: func() nhi.Digest { return s.identity.LedgerID }, Logger: s.log, Screen: s.invoices.Screen,
+		Prepare: func(ctx context.Context, ev *nhi.Event) {
+			if ev.Kind == oversightkind.Publish {
+				newVoidLeader(s).BeforePublish(ctx, ev.Tenant)
+			}
+		},
 		Waited: func(d time.Duration) { s.metrics.waited.Observe(d.Seconds()) },
 	})
 	s.openStripe()

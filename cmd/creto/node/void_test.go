@@ -65,7 +65,10 @@ func TestVoidRequestStaysVoid(t *testing.T) {
 	}
 
 	a.holdAbove(100)
-	for _, path := range []string{pending, approved, cancelled} {
+	_, restoredAtOnce := a.open(`"idempotency_key": "restored at once"`)
+	a.holdAbove(200)
+	a.holdAbove(100)
+	for _, path := range []string{pending, approved, cancelled, restoredAtOnce} {
 		a.want(a.bot.token, "GET "+path+"/detail", "", 200, "detail.outcome=cancelled", "detail.voided=true")
 	}
 	a.want(a.bot.token, "POST "+approved+"/claim", a.payment("500", `"execution_id": "0123456789abcdef"`), 409, "kind=over")

@@ -56,6 +56,14 @@ func (l *VoidLeader) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// BeforePublish commits the voids of the policy that is about to be replaced, which Run may not have
+// seen yet. A failure does not stop the publication.
+func (l *VoidLeader) BeforePublish(ctx context.Context, tenant nhi.ID) {
+	if err := l.Service.commitVoids(ctx, tenant); err != nil {
+		l.Logger.WarnContext(ctx, "some void approval requests are still open, and the new policy can make them usable again", "err", err)
+	}
+}
+
 // dueTenants returns the tenants whose requests need a search, and notes that search in scans.
 func (l *VoidLeader) dueTenants(scans map[nhi.ID]voidScan) (due []nhi.ID, err error) {
 	snap, err := l.Log.Read()
@@ -87,6 +95,9 @@ func (l *VoidLeader) dueTenants(scans map[nhi.ID]voidScan) (due []nhi.ID, err er
 func (s *Service) commitVoids(ctx context.Context, tenant nhi.ID) error {
 	var void []uint64
 	err := s.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *State) error {
+		if state.Active() < level.Voids {
+			return nil
+		}
 		for _, id := range oversight.RequestsUnderEarlierPolicies(state.View) {
 			if a, ok := oversight.GetApproval(state.View, id); ok && state.Voided(a) {
 				void = append(void, id)

@@ -153,7 +153,7 @@ def check_outcome(request: Request, votes: list[Vote]) -> tuple[str, str]:
     grant, denial = _one(request, "system.approval.granted"), _one(request, "system.approval.denied")
     claim = request.entry if request.allowed else _one(request, "approval.claim")
     report, cancel = _one(request, "approval.report"), _one(request, "approval.cancel")
-    ends = [e for end in ("expired", "lapsed", "unknown", "closed") if (e := _one(request, f"system.approval.{end}"))]
+    ends = [e for end in ("expired", "lapsed", "unknown", "closed", "voided") if (e := _one(request, f"system.approval.{end}"))]
     require(all(e.detail for e in (claim, report, cancel) if e), "a claim, report or cancellation has no detail")
     for e in request.about("approval.comment", "approval.review"):
         e.used = True
