@@ -15,11 +15,11 @@ var errLockout = errors.New("no person could publish again under this policy; " 
 	`add a rule that permits policy.publish, such as @id("permit") permit (principal, action, resource); ` +
 	"to leave publishing to the tenant's authority, forbid policy.publish by name")
 
-// checkLockout refuses a person's policy that no person could replace, such as one that permits
+// CheckLockout refuses a person's policy that no person could replace, such as one that permits
 // nothing. A rule that forbids policy.publish by name shows that this is intended. The authority
 // can always publish, so it cannot lock itself out.
-func checkLockout(v ledger.View, ev *nhi.Event, b *kind.PublishBody) error {
-	signer, ok := human(v, ev.Agent)
+func CheckLockout(v ledger.View, publisher nhi.ID, b *kind.PublishBody) error {
+	signer, ok := human(v, publisher)
 	if !ok {
 		return nil
 	}

@@ -70,7 +70,7 @@ func holdPublish(ctx context.Context, v ledger.View, ev *nhi.Event, key *nhi.Pub
 				"publish it with totals.yaml and a current version of creto, or remove those rules")
 		}
 	}
-	if err := checkLockout(v, ev, b); err != nil {
+	if err := CheckLockout(v, ev.Agent, b); err != nil {
 		return err
 	}
 	return checkLevel(ctx, v, ev, key)

@@ -375,10 +375,7 @@ func (s *services) isNarrowed(t *testing.T) {
 	wantText(t, s.run(t, s.pod, `attempt(lambda: client.record({"refunds": 1}, customer="acme"))`), "ok")
 
 	s.admin.write(t, "empty.cedar", "// permit (principal, action, resource);\n")
-	lockout := s.admin.send(t, "policy", "publish", "--hard", "empty.cedar")
-	wantText(t, s.admin.read(t, lockout.page), "No rule permits anything")
-	s.admin.browser.Post(t, lockout.page+"/reject", nil)
-	lockout.wantEnd(t, 2)
+	s.admin.start(t, "policy", "publish", "--hard", "empty.cedar").wantEnd(t, 2, "no person could publish again")
 
 	child.gpt(t, "Hello.").wantAnswer(t)
 	s.admin.change(t, "workload unbind refunds")

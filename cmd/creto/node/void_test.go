@@ -3,6 +3,9 @@ package node
 import (
 	"context"
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -130,6 +133,23 @@ func TestEvidenceOfVoidRequest(t *testing.T) {
 	for _, id := range []uint64{pending, approved} {
 		eventually(t, "the leader to cancel the request", func() bool { return e.detail(id).GetOutcome() == "cancelled" })
 		e.expect(id, "cancelled", "a policy change voided the request")
+	}
+}
+
+func TestPythonVerifiesAVoidRequest(t *testing.T) {
+	lane.E2E(t)
+	python, e, dir := lane.Python(t), newEvidenceTest(t), t.TempDir()
+	id := e.open("one")
+	e.decide(e.bob, kind.AssuranceSession, kind.Approve, id)
+	e.byAuthority(kind.Publish, &kind.PublishBody{Hard: `@id("none") forbid (principal, action, resource);`})
+	eventually(t, "the leader to cancel the request", func() bool { return e.detail(id).GetOutcome() == "cancelled" })
+	e.check(os.WriteFile(filepath.Join(dir, "void.creto-approval"), e.fetch(id), 0o600))
+	e.check(os.WriteFile(filepath.Join(dir, "trust.txt"), e.keys.Format(), 0o600))
+	cmd := exec.CommandContext(t.Context(), python, "-B", "-m", "creto_verify", "--trust", "trust.txt", "void.creto-approval")
+	cmd.Dir = dir
+	cmd.Env = []string{"PYTHONPATH=" + must(filepath.Abs("../../../sdk/python"))}
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "cancelled") {
+		t.Errorf("got %v, want a pass that says cancelled:\n%s", err, out)
 	}
 }
 

@@ -26,6 +26,8 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -133,6 +135,9 @@ func (s *Service) checkEvents(state *approvalapi.State, body *request.Body, even
 		if err := s.checkEvent(state, body.Sender, e); err != nil {
 			return status.Errorf(codes.InvalidArgument, "event %d (%s): %v", i+1, e.Kind, err)
 		}
+		if err := checkLockout(state, body.Sender, e); err != nil {
+			return status.Error(codes.FailedPrecondition, err.Error())
+		}
 	}
 	if _, err := changereview.Describe(state, events, s.Now()); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
@@ -194,6 +199,18 @@ func (s *Service) read(ctx context.Context, tenant nhi.ID, id uint64, fn func(_ 
 		}
 		return fn(state, r, token.Agent)
 	})
+}
+
+// checkLockout refuses before the passkey prompt a publication that the edge would refuse after it.
+func checkLockout(state *approvalapi.State, sender nhi.ID, e change.Event) error {
+	if e.Kind != oversightkind.Publish {
+		return nil
+	}
+	policy, err := oversightkind.DecodePublishBody(e.Body)
+	if err != nil {
+		return err
+	}
+	return oversight.CheckLockout(state.View, sender, policy)
 }
 
 // obstacle returns why nobody can confirm a waiting request, or "".
