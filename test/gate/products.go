@@ -167,7 +167,7 @@ var readers = []struct{ files, tests []string }{
 	{[]string{"deploy/kubernetes"}, []string{"deploy/kubernetes"}},
 	{[]string{"sdk/python", "ruff.toml"}, []string{
 		"test/{compat,python,sandboxsdk,typescript}", "test/{company/company,company/services,console/firstpath,docs/calltokens_guide,docs/sandbox_guide}_test.go",
-		guides + "messaging-sdks.md", cli + "witnessed_test.go", "sdk/go/heads_test.go", "internal/evidence/{newer,trustfile}_test.go", "cmd/creto/node/chainapprover_test.go",
+		guides + "messaging-sdks.md", cli + "witnessed_test.go", "sdk/go/heads_test.go", "internal/evidence/{newer,trustfile}_test.go", "cmd/creto/node/{chainapprover,void}_test.go",
 	}},
 	{[]string{"sdk/typescript"}, []string{"test/{compat,sandboxsdk,typescript}"}},
 	{[]string{"sdk/testdata"}, []string{"test/python/approvals_test.go", "test/typescript/ai_test.go"}},
