@@ -95,7 +95,7 @@ func TestRecordedControlsV2(t *testing.T) {
 	mediumCommand := "git push origin " + strings.Repeat("é", 5000) // version 1 cuts it
 	enforced.approvedPush()
 	enforced.shell("ls")
-	enforced.shell(longCommand)
+	voided := enforced.shell(longCommand)
 	e.decide(e.bob, kind.AssuranceSession, kind.Deny, enforced.shell(mediumCommand))
 	recorded.shell(pushCommand)
 	recorded.shell(longCommand)
@@ -105,6 +105,7 @@ func TestRecordedControlsV2(t *testing.T) {
 	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: labs, Supervision: callerteam.Off, Groups: []string{"finance"}})
 	recorded.shell("git push origin release")
 	e.askAboutPushes(kind.OwnerChain)
+	eventually(t, "the new policy to cancel the waiting request", func() bool { return e.detail(voided).GetOutcome() == "cancelled" })
 	enforced.promptOwner(enforced.shell("git push --force origin prompted"))
 	admins := e.withAdmins()
 	admins.together("the board asked", twoAdminsStep(true))
@@ -127,7 +128,7 @@ func TestRecordedControlsV2(t *testing.T) {
 		`owner-prompted|billing|ada|ada-coder|git push --force origin prompted|included`)
 	r.want(controls.ApprovalsFile, "team team_id arguments_state outcome",
 		fmt.Sprintf("billing|%s|included|executed", payments),
-		fmt.Sprintf("billing|%s|in long-arguments.txt|pending", payments),
+		fmt.Sprintf("billing|%s|in long-arguments.txt|cancelled", payments),
 		fmt.Sprintf("billing|%s|included|denied", payments))
 	r.want(controls.ExceptionsFile, "type person reason", "joined-identities|bob|", "key|kim|lee lost a passkey", "key||no reason given")
 	r.want(controls.OutsideFile, "agent reason", "bot|unsupervised", "cy-coder|team-records", "dee-coder|no-team", "cy-coder|team-off")
