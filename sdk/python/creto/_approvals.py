@@ -450,7 +450,8 @@ class Approvals(Operations):
         execution = Execution(approval, [])
         try:
             for meter, units in approval._reserve:
-                grant = yield from self._reserve(_unit(meter), units, _ALLOWED_TTL, None, None)
+                unit = _unit(meter)
+                grant = yield from self._reserve(unit, units, _ALLOWED_TTL, None, None, resume=False)
                 execution.holds.append(self._hold(grant))
         except errors.CretoError:
             yield from execution.release()
