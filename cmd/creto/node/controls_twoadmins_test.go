@@ -250,6 +250,13 @@ func TestTakingOverAnIdentityIsMarkedAndMailed(t *testing.T) {
 	contact, digest := approvalapi.NewAddendum([]byte(`{"email":"elsewhere@example.com"}`))
 	a.signed(a.kim, &kind.ApproverBody{Human: noor.id, Contact: digest}, contact)
 	c.closeBatch()
+	closed := a.Clock.Now().UnixNano()
+	eventually(t, "the batch's timer, so that the next change starts another", func() bool {
+		snap := must(a.Servers()[0].ledger.Read())
+		defer snap.Close()
+		due, ok, err := snap.NextTimer()
+		return err == nil && (!ok || due > closed)
+	})
 	redeem(2)
 	c.wantMails(c.relay, "elsewhere noor", "A new way to sign in as you", "with an invitation from kim")
 	c.closeBatch()
