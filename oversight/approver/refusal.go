@@ -46,6 +46,11 @@ func RecordRefusal(v ledger.View, human nhi.ID) ledger.Write {
 	return refusal{Index: v.NextIndex(), Subject: Get(v, human).Subject}.write(human)
 }
 
+// RecordRefusalWithDue is RecordRefusal for a caller that defers effects of its own, as with DeferRefusal.
+func RecordRefusalWithDue(v ledger.View, human nhi.ID, due int64) ledger.Write {
+	return refusal{Index: v.NextIndex(), Subject: Get(v, human).Subject, Due: due}.write(human)
+}
+
 // DeferRefusal returns the write that notes a refusal without any effect yet. At the due time, the
 // caller must call RecordRefusal if RefusalDue still returns that time.
 func DeferRefusal(v ledger.View, human nhi.ID, due int64) ledger.Write {

@@ -41,7 +41,8 @@ type directory struct {
 
 	claimedGroups map[string][]string // by a person's name; mu guards it
 
-	down atomic.Bool // it answers 503
+	down             atomic.Bool // it answers 503
+	refusesRefreshes atomic.Bool // as at the end of a session
 
 	mu sync.Mutex // mockoidc cannot serve two requests at once
 }
@@ -66,6 +67,12 @@ func (d *directory) identify(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if d.down.Load() {
 			http.Error(w, "down for maintenance", http.StatusServiceUnavailable)
+			return
+		}
+		if d.refusesRefreshes.Load() && r.FormValue("grant_type") == "refresh_token" {
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(http.StatusBadRequest)
+			_, _ = io.WriteString(w, `{"error": "invalid_grant"}`)
 			return
 		}
 		d.mu.Lock()

@@ -68,6 +68,8 @@ var tasks = map[string][]string{
 	"Rebase on main":    {"git rebase -X theirs origin/main"},
 	"Polish forever":    slices.Repeat([]string{"echo shine >>polish"}, 100),
 	"Ship to main":      {pushAndGiveUp},
+	"Work all day": append([]string{"echo draft >notes && git push origin HEAD:refs/heads/agent/all-day"},
+		slices.Repeat([]string{"until false; do sleep 1; done"}, 10)...),
 }
 
 func workOnTasks(_ string, body []byte) provider.Script {
@@ -123,6 +125,7 @@ func followRuns(t *testing.T, companySize size) {
 
 	ada.login(t)
 	c.deliverWork(t, forge, job)
+	c.outlastLogin(t, forge)
 
 	t.Log("Ada's agent works until its force-push.")
 	earlier := len(c.mail.Mails())

@@ -4,17 +4,23 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/sandbox"
 )
 
 // A provider refuses a refresh in the same way for an expired login and for a leaver. Another login
 // can tell them apart, because it must ask the provider again before its token expires. So the
 // person's access ends when the last such token does, unless the provider confirms them first.
+//
+// Revoking a delegation destroys the work in its sandboxes. So while the person has one, the refused
+// login's token lasts until it expires, as it would have without the refresh, and the command saves
+// the work with it. Console sessions and votes still end with the last login in use.
 
 const (
 	// maxLogins bounds a person's row. Dropping the oldest login can only make a revocation earlier.
@@ -65,21 +71,36 @@ func (t loginToken) inUse(v ledger.View, at ledger.Stamp, human nhi.ID) bool {
 
 // recordRefusal adds to d the effects of the provider's refusal of one login.
 func recordRefusal(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.EndLoginBody, d *ledger.Decision) {
-	var own []nhi.Digest
-	var due int64
+	var own loginToken
+	var othersEnd int64
 	for _, t := range loginTokens(v, b.Human) {
 		if t.Login == b.Login {
-			own = append(own, t.Token)
+			own = t
 		} else if t.inUse(v, at, b.Human) {
-			due = max(due, t.Expires)
+			othersEnd = max(othersEnd, t.Expires)
 		}
 	}
-	if due == 0 {
+	hasSandbox := v.Active() >= level.ExpiredLogins && sandbox.HasOpen(v, GetPerson(v, b.Human).Agent)
+	refusedBefore := approver.RefusedByProvider(v, b.Human)
+	if hasSandbox && refusedBefore && approver.RefusalDue(v, b.Human) != 0 {
+		return // more refusals must not buy more time
+	}
+	due := othersEnd
+	if hasSandbox && !refusedBefore {
+		due = max(due, own.Expires, approver.RefusalDue(v, b.Human), at.Time+int64(runspec.LoginGrace))
+	}
+	switch {
+	case due == 0:
 		revokeAccess(v, at, b.Human, ev.Agent, d)
 		return
+	case othersEnd == 0:
+		d.Writes = append(d.Writes, approver.RecordRefusalWithDue(v, b.Human, due))
+	default:
+		d.Writes = append(d.Writes, approver.DeferRefusal(v, b.Human, due))
 	}
-	d.Writes = append(d.Writes, endShortTokens(v, at, own)...)
-	d.Writes = append(d.Writes, approver.DeferRefusal(v, b.Human, due))
+	if !hasSandbox && own.Login == b.Login {
+		d.Writes = append(d.Writes, endShortTokens(v, at, []nhi.Digest{own.Token})...)
+	}
 	d.Timers = append(d.Timers, ledger.Timer{Due: due, Name: timerRefusal, Ref: b.Human[:]})
 }
 

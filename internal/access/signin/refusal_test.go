@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/sandbox"
 )
 
 // Ada's logins.
@@ -201,8 +202,95 @@ func TestLoginTokensAreBounded(t *testing.T) {
 	want(1)
 }
 
+const kindOpenSandbox = "test.open_sandbox"
+
+// sandboxOpener records that Ada's agent has a sandbox.
+type sandboxOpener struct{ ledger.Handler }
+
+func (sandboxOpener) Name() string           { return "test" }
+func (sandboxOpener) Tables() []ledger.Table { return []ledger.Table{sandbox.TableCount} }
+
+func (sandboxOpener) Decide(ledger.View, *ledger.Event, ledger.Stamp) ledger.Decision {
+	return ledger.Decision{Writes: []ledger.Write{{Table: sandbox.TableCount, Key: agent[:], Value: []byte{1}}}}
+}
+
+// wantOnlyDelegation checks that Ada's sandboxes run, although her sessions and votes have ended.
+func (w *world) wantOnlyDelegation(token *registry.Token) {
+	w.T.Helper()
+	w.WithView(w.Tenant, func(v ledger.View) {
+		w.T.Helper()
+		_, err := registry.ResolveChain(ledger.RegistryView(v), token.Link, v.NextIndex())
+		if err != nil {
+			w.T.Errorf("the delegation has ended: %v", err)
+		}
+		if !approver.SessionEnded(v, ada, token.Created) {
+			w.T.Error("the sessions have not ended")
+		}
+		if !approver.RefusedByProvider(v, ada) {
+			w.T.Error("the votes still count")
+		}
+	})
+}
+
+func TestSandboxOutlastsARefusalForALimitedTime(t *testing.T) {
+	for name, c := range map[string]struct{ tokenAge, left time.Duration }{
+		"until the token expires": {45 * time.Minute, 15 * time.Minute},
+		"token about to expire":   {58 * time.Minute, 10 * time.Minute},
+		"after sleep":             {3 * time.Hour, 10 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorldAt(t, level.ExpiredLogins)
+			run := w.tokenOf(laptop)
+			w.administer(kindOpenSandbox, struct{}{})
+			w.pass(c.tokenAge)
+			w.refuseLogin(laptop)
+			if got, want := w.isLive(run.ID), c.tokenAge < TokenLifetime; got != want {
+				t.Errorf("got a working token: %t, want %t", got, want)
+			}
+			w.pass(c.left - time.Minute)
+			w.refuseLogin(tablet) // an idle login buys no time
+			w.wantOnlyDelegation(run)
+			w.pass(time.Minute)
+			w.wantAccess(run, false)
+		})
+	}
+}
+
+func TestNewLoginKeepsTheSandbox(t *testing.T) {
+	w := newWorldAt(t, level.ExpiredLogins)
+	run := w.tokenOf(laptop)
+	w.administer(kindOpenSandbox, struct{}{})
+	w.refuseLogin(laptop)
+	renewed := w.tokenOf(desktop)
+	w.pass(2 * TokenLifetime)
+	w.wantAccess(renewed, true)
+	if renewed.Link != run.Link {
+		t.Error("the new login has another delegation, so it does not own the sandbox")
+	}
+}
+
+func TestSecondRefusalLeavesARunItsToken(t *testing.T) {
+	w := newWorldAt(t, level.ExpiredLogins)
+	w.tokenOf(desktop)
+	w.pass(10 * time.Minute)
+	run := w.tokenOf(laptop)
+	w.administer(kindOpenSandbox, struct{}{})
+	w.pass(45 * time.Minute)
+	w.refuseLogin(laptop)
+	w.wantAccess(run, true)
+	w.refuseLogin(desktop)
+	w.pass(14 * time.Minute)
+	w.wantOnlyDelegation(run)
+	if !w.isLive(run.ID) {
+		t.Error("the run's token has ended early")
+	}
+	w.pass(time.Minute)
+	w.wantAccess(run, false)
+}
+
 func TestLevel7DefersNoRefusal(t *testing.T) {
 	w := newWorldAt(t, level.ExpiredLogins-1)
+	w.administer(kindOpenSandbox, struct{}{})
 	b := w.tokenBody()
 	b.Login = desktop
 	w.Want(verify.OutcomeInvalid, w.byNode(b))

@@ -37,7 +37,7 @@ type world struct {
 func newFixture(t *testing.T, active uint32) *world {
 	m := meter.New()
 	return &world{meter: m, Fixture: ledgertest.NewWith(t, ledgertest.Options{
-		Level: active, Kinds: slices.Concat(m.Kinds(), Kinds(m)),
+		Level: active, Kinds: slices.Concat(m.Kinds(), Kinds(m), []ledger.Kind{{Name: kindOpenSandbox, Since: 1, Handler: sandboxOpener{}, InApply: true}}),
 		Config: func(c *ledger.Config) { c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} } },
 	})}
 }

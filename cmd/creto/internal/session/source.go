@@ -55,6 +55,8 @@ func (g *Grant) past(now time.Time, n time.Duration) bool {
 func (g *Grant) due(now time.Time) bool    { return g.past(now, 15) }
 func (g *Grant) usable(now time.Time) bool { return !g.past(now, 19) }
 
+func (g *Grant) usableUntil() time.Time { return g.Expires.Add(-g.Expires.Sub(g.Issued) / 20) }
+
 // A Refusal means that there is no token until somebody acts. Any other error is temporary.
 type Refusal struct {
 	Reason string

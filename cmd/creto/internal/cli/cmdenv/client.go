@@ -65,14 +65,8 @@ func (s *Settings) authenticate(ctx context.Context, o *creto.Options) error {
 	}
 	if source != nil {
 		ctx = context.WithoutCancel(ctx) // the connection can outlive it
-		o.TokenSource = func() string {
-			g, err := s.shortLived.grant(ctx)
-			s.shortLived.noteRefresh(err)
-			if err == nil {
-				return g.Token
-			}
-			return first.Token // the node refuses it once it has ended
-		}
+		holder := s.shortLived.hold(first)
+		o.TokenSource = func() string { return holder.Token(ctx) }
 		return nil
 	}
 	if o.Token, err = s.readToken(); o.Token != "" && s.usesTokenFile() && isRegularFile(s.tokenFile) {

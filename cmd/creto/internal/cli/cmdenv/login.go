@@ -46,9 +46,9 @@ type shortLived struct {
 	otherAgent bool // the command has --agent, so the token's account is no default
 	background bool // the command refreshes the token itself
 
-	mu      *sync.Mutex // guards the fields below
-	dir     string      // temporary; has the files of a workload's first exchange
-	refusal error       // the first since a connection last got a token
+	mu     *sync.Mutex     // guards the fields below
+	dir    string          // temporary; has the files of a workload's first exchange
+	holder *session.Holder // nil before the first connection
 }
 
 // LoginStore returns the store of the user's login.
@@ -290,25 +290,33 @@ func (l *shortLived) grant(ctx context.Context) (*session.Grant, error) {
 	return l.source.Grant(ctx)
 }
 
-// noteRefresh keeps the first refusal, because later ones say only that the login has ended.
-func (l *shortLived) noteRefresh(err error) {
+// hold returns the holder that all connections share.
+func (l *shortLived) hold(first *session.Grant) *session.Holder {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, refused := errors.AsType[*session.Refusal](err)
-	if err == nil || refused && l.refusal == nil {
-		l.refusal = err
+	if l.holder == nil {
+		l.holder = l.source.Hold(first, l.grant)
 	}
+	return l.holder
 }
 
-// LoginRefusal returns why a connection could not refresh the user's login, or nil.
-func (s *Settings) LoginRefusal() error {
+// TokenHolder returns what gives connections a short-lived token, or nil if none has used one.
+func (s *Settings) TokenHolder() *session.Holder {
 	l := &s.shortLived
-	if l.source == nil || l.workload {
+	if l.source == nil {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.refusal
+	return l.holder
+}
+
+// LoginRefusal returns why a connection could not refresh the user's login, or nil.
+func (s *Settings) LoginRefusal() error {
+	if holder := s.TokenHolder(); holder != nil && !s.shortLived.workload {
+		return holder.Refusal()
+	}
+	return nil
 }
 
 // Session returns the source of short-lived tokens and a valid grant, or nil if connections use

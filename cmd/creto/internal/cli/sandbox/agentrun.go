@@ -180,7 +180,9 @@ func (r *agentRun) fail(err error) {
 // work does everything that needs the running sandbox. It returns the cause of a failure that the
 // program's exit code does not show, or "".
 func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (cause string) {
-	limited, cancel := context.WithCancel(ctx)
+	guarded, stopGuard := r.guardToken(ctx)
+	defer stopGuard()
+	limited, cancel := context.WithCancel(guarded)
 	defer cancel()
 	defer time.AfterFunc(r.timeout, cancel).Stop()
 	r.deadline = time.Now().Add(r.timeout)
@@ -194,6 +196,8 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 	}
 	ended := errors.Is(err, creto.ErrSandboxKilled) || errors.Is(err, creto.ErrSandboxIdle)
 	switch {
+	case err != nil && tokenFailure(guarded) != nil:
+		cause, err = runspec.Interrupted, tokenFailure(guarded)
 	case err != nil && limited.Err() != nil && ctx.Err() == nil:
 		cause = runspec.TimedOut
 		err = &creto.SandboxError{Reason: creto.ErrCommandTimeout, Message: "the run was stopped after " + r.timeout.String()}
@@ -210,7 +214,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 		return cmp.Or(cause, runspec.NotStarted)
 	}
 	if r.task.delivers() && !ended {
-		if err := exitWith(ctx, 0, r.finishTask(ctx, a, s, err == nil, time.Until(r.deadline))); err != nil {
+		if err := exitWith(ctx, 0, r.deliver(ctx, guarded, a, s, err == nil)); err != nil {
 			cause = cmp.Or(cause, runspec.Undelivered)
 			r.fail(err)
 		}
@@ -222,6 +226,20 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 		r.fail(exitWith(ctx, 0, r.downloadDir(ctx, s)))
 	}
 	return cause
+}
+
+// deliver waits for the node's delivery for as long as the run's deadline and its token allow.
+func (r *agentRun) deliver(ctx, guarded context.Context, a *agentClient, s *creto.Sandbox, succeeded bool) error {
+	if tokenFailure(guarded) != nil {
+		ctx, cancel := context.WithTimeout(ctx, lastDeliveryTime)
+		defer cancel()
+		return r.finishTask(ctx, a, s, succeeded, 0)
+	}
+	err := r.finishTask(guarded, a, s, succeeded, time.Until(r.deadline))
+	if err != nil && tokenFailure(guarded) != nil {
+		return tokenFailure(guarded)
+	}
+	return err
 }
 
 // prepare fills the working directory and configures the program.

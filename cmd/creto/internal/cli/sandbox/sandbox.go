@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -61,7 +62,7 @@ func asAgent(ctx context.Context, env *cmdenv.Env, fn func(*agentClient) error) 
 		return err
 	}
 	err = fn(&agentClient{api, conn, env, tenant})
-	if refusal := env.Settings.LoginRefusal(); err != nil && refusal != nil {
+	if refusal := env.Settings.LoginRefusal(); err != nil && refusal != nil && !errors.Is(err, errTokenEnding) {
 		return explainEndedLogin(env.Infof, err, refusal)
 	}
 	return explain(err)

@@ -1,0 +1,53 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/sandbox/runspec"
+)
+
+// lastDeliveryTime leaves most of a token's last minutes for saving what the git host has not taken.
+const lastDeliveryTime = time.Minute
+
+var errTokenEnding = errors.New("the run was stopped because its token cannot be renewed")
+
+// guardToken returns a context that ends in time to save the run's work, if the token of a login or a
+// workload cannot be renewed. Its cause is then the command's failure.
+func (r *agentRun) guardToken(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var guard sync.WaitGroup
+	if holder := r.env.Settings.TokenHolder(); holder != nil {
+		guard.Go(func() {
+			if cause := holder.Guard(ctx, runspec.LoginGrace, r.announceToken); cause != nil {
+				failure := cmdenv.Explain(cmdenv.SessionError(cause))
+				failure.Err = fmt.Errorf("%w: %v", errTokenEnding, failure.Err)
+				cancel(failure)
+			}
+		})
+	}
+	return ctx, func() {
+		cancel(nil)
+		guard.Wait()
+	}
+}
+
+func (r *agentRun) announceToken(cause error, until time.Time) {
+	line := "creto: the run's token is renewed, so the run continues"
+	if cause != nil {
+		line = fmt.Sprintf("creto: the run stops at %s unless its token is renewed: %v", until.Local().Format("15:04 MST"), cause)
+	}
+	fmt.Fprint(r.env.Err, notice(line, cmdenv.IsTerminal(r.env.Err), r.requests.fullScreen))
+}
+
+// tokenFailure returns why a context from guardToken has ended, or nil if the token is not the cause.
+func tokenFailure(guarded context.Context) error {
+	if err := context.Cause(guarded); errors.Is(err, errTokenEnding) {
+		return err
+	}
+	return nil
+}
