@@ -21,11 +21,13 @@ class EarlierPause:
     and another branch of the thread can still be resumed, so the search finds neither.
     """
 
-    def __init__(self, settings: Mapping[str, Any], is_async: bool) -> None:
+    def __init__(
+        self, settings: Mapping[str, Any], is_async: bool, limit: int = _MAX_CHECKPOINTS
+    ) -> None:
         self._saver: Any = settings.get("__pregel_checkpointer")
         self._thread = {"thread_id": settings.get("thread_id"), "checkpoint_ns": ""}
         self._current = settings.get("checkpoint_map", {}).get("")
-        self._is_async = is_async
+        self._is_async, self._limit = is_async, limit
         self.has_later_input = False
         """Whether the thread got new input after the pause that `find` returned."""
 
@@ -34,7 +36,7 @@ class EarlierPause:
         if not self._saver or not self._current or _handled.get(self._current):
             return []
         saved = yield from self._previous()
-        for _ in range(_MAX_CHECKPOINTS):
+        for _ in range(self._limit):
             if saved is None:
                 break
             if calls := _paused_calls(saved):
@@ -45,6 +47,14 @@ class EarlierPause:
             read = self._saver.aget_tuple if self._is_async else self._saver.get_tuple
             saved = yield from resolve(read(saved.parent_config))
         return []
+
+    def find_blocking(self) -> list[dict[str, str]]:
+        """Run `find` without a client. A search that is not async has no steps."""
+        try:
+            next(self.find())
+        except StopIteration as done:
+            return cast("list[dict[str, str]]", done.value)
+        raise TypeError("the checkpointer's get_tuple is async")
 
     def mark_handled(self) -> None:
         _handled.put(self._current, True)

@@ -6,10 +6,12 @@ cluster, and claims it for its actual arguments.
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import inspect
 import itertools
 import json
+import logging
 import threading
 import typing
 import weakref
@@ -48,6 +50,12 @@ if TYPE_CHECKING:
 
 __all__ = ["aresume", "require_approval", "resume", "route_tools"]
 
+_log = logging.getLogger("creto")
+
+# route_tools runs in every turn, so it reads only as many checkpoints as can start one.
+_ROUTE_CHECKPOINTS = 10
+# The requests that route_tools has handled. A checked call looks again, with the tool's own client.
+_routed: Memo[bool] = Memo()
 # A resume repeats a whole task. The calls in it that have finished get their results from here.
 _results: Memo[tuple[Any]] = Memo()
 # The numbers that identical calls have taken within one run of a task.
@@ -64,7 +72,8 @@ def require_approval(
     becomes an error message for the model; outside a tool call, it is raised. The interrupt's
     value has the keys creto_approval (the request ID), operation, parameters and url.
 
-    If the thread continues without resuming a paused call, its next call cancels that request.
+    If the thread continues without resuming a paused call, `route_tools` or the next checked call
+    cancels that request.
     """
     if "timeout" in options or "on_question" in options:
         raise TypeError("pass timeout and on_question to creto.langgraph.resume, which waits")
@@ -72,14 +81,48 @@ def require_approval(
     return decorator
 
 
-def route_tools(state: Any) -> list[Send] | Literal["__end__"]:
+def route_tools(state: Any, *, client: AnyClient = None) -> list[Send] | Literal["__end__"]:
     """Like `tools_condition`, but run each tool call as its own task of the node "tools".
 
     Each call then pauses by itself, and the checkpointer keeps the results of those that finish.
+
+    This also cancels the requests of paused calls that the thread has left, as after "never mind".
+    If the tools have a `client`, pass it here too.
     """
     messages = state["messages"] if isinstance(state, Mapping) else state.messages
     calls = getattr(messages[-1], "tool_calls", ())
+    try:
+        _cancel_left_calls(_fingerprints_of(messages) if calls else {}, client)
+    except ConfigurationError as error:  # only the tools have a client
+        _log.debug("cannot cancel the requests of earlier calls: %s", error)
+    except Exception as error:  # also the checkpointer's; the model's answer matters more
+        _log.warning("cannot cancel the requests of earlier calls: %s", error)
     return [Send("tools", [call]) for call in calls] or "__end__"
+
+
+def _cancel_left_calls(current: dict[str, str], client: AnyClient) -> None:
+    """Cancel the requests of the thread's latest pause, except those of the current calls."""
+    try:
+        settings = get_config().get("configurable", {})
+    except RuntimeError:  # outside a graph
+        return
+    # After time travel, the latest pause can belong to another branch.
+    if settings.get("__pregel_replay_state") is not None or _is_on_event_loop():
+        return
+    for item in EarlierPause(settings, False, _ROUTE_CHECKPOINTS).find_blocking():
+        if item["fingerprint"] not in current.values() and not _routed.get(item["request"]):
+            with connect(client) as (http, approvals):
+                run(http, approvals.cancel_abandoned(item["request"]))
+            _routed.put(item["request"], True)
+
+
+def _is_on_event_loop() -> bool:
+    """Whether a blocking read could wait forever for an async checkpointer."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
 
 
 def resume(
@@ -199,6 +242,10 @@ def _fingerprints() -> dict[str, str]:
     if not (messages := _history()):
         call_id = _tool_call_id() or ""
         return {call_id: _digest(call_id)} if looks_unique(call_id) else {}
+    return _fingerprints_of(messages)
+
+
+def _fingerprints_of(messages: list[Any]) -> dict[str, str]:
     position = [_turn_id(messages), _outline(messages)]
     return {
         call["id"]: _digest([call["id"], call["args"], looks_unique(call["id"] or "") or position])

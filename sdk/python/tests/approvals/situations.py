@@ -163,6 +163,9 @@ class _Player:
         self.until(lambda: len(self.ids()) > index)
         self.cluster.approve(self.ids()[index])
 
+    def cancel(self, index):
+        self.client.cancel_approval(self.ids()[index])
+
     def edit(self, amount):
         self.cluster.edit(self.ids()[-1], {"amount": amount})
 

@@ -17,7 +17,7 @@ from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.checkpoint.sqlite.aio import AsyncSqliteSaver
 from langgraph.errors import GraphBubbleUp
 from langgraph.graph import START, MessagesState, StateGraph
-from langgraph.prebuilt import ToolNode
+from langgraph.prebuilt import ToolNode, tools_condition
 from pydantic_ai.models.function import FunctionModel
 from situations import TABLE, Conversation, cases, play
 
@@ -66,6 +66,7 @@ def retry(request, handler):
 class LangGraph(Conversation):
     name = "langgraph"
     nested = False
+    route = staticmethod(creto.langgraph.route_tools)
 
     def __init__(self, tool):
         super().__init__(tool)
@@ -82,7 +83,7 @@ class LangGraph(Conversation):
         tools = ToolNode([pay], wrap_tool_call=wrapper, handle_tool_errors=errors)
         builder = StateGraph(MessagesState).add_node(model).add_node("tools", tools)
         builder.add_edge(START, "model").add_edge("tools", "model")
-        builder.add_conditional_edges("model", creto.langgraph.route_tools)
+        builder.add_conditional_edges("model", self.route)
         if self.nested:
             inner = builder.compile()
             builder = StateGraph(MessagesState).add_node("inner", inner).add_edge(START, "inner")
@@ -296,6 +297,7 @@ def test_langgraph_cancels_a_left_call_with_a_reused_id(
     cluster, bot, client, nested, durability, amount
 ):
     run = LangGraph("plain")
+    run.route = tools_condition  # so that only the next call can cancel
     run.nested, run.calls = nested, [("call_0", {"amount": 900})]
     run.send(durability=durability)
     first = cluster.pending(bot)
@@ -305,8 +307,77 @@ def test_langgraph_cancels_a_left_call_with_a_reused_id(
     assert len(cluster.pending(bot)) == 1
 
 
+@pytest.mark.parametrize("nested", [False, True])
+@pytest.mark.parametrize("durability", ["sync", "async", "exit"])
+def test_langgraph_cancels_a_withdrawn_call(cluster, bot, client, nested, durability):
+    run = LangGraph("plain")
+    run.nested = nested
+    run.plan([600, 700])
+    run.send(durability=durability)
+    requests = cluster.pending(bot, count=2)
+    run.send(durability=durability)
+    assert outcomes(client, requests) == ["cancelled", "cancelled"]
+
+
+@pytest.mark.parametrize("on_loop", [False, True])
+def test_langgraph_routes_with_an_async_checkpointer(cluster, bot, client, on_loop):
+    """On the event loop, route_tools must not wait for the checkpointer, which needs that loop."""
+    run = LangGraph("plain")
+
+    async def route(state):
+        return creto.langgraph.route_tools(state)
+
+    async def converse():
+        async with AsyncSqliteSaver.from_conn_string(":memory:") as run.saver:
+            for amounts in ([900], []):
+                run.plan(amounts)
+                await run.graph().ainvoke({"messages": [("user", "pay")]}, run.thread)
+
+    if on_loop:
+        run.route = route
+    asyncio.run(converse())
+    assert len(cluster.pending(bot, count=0)) == int(on_loop)
+
+
+def test_langgraph_routes_without_a_cluster(cluster, bot, client, unreachable, monkeypatch, caplog):
+    run = LangGraph("plain")
+    pay = creto.langgraph.require_approval(client=client)(run.function())
+    monkeypatch.delenv("CRETO_API_URL")
+    monkeypatch.delenv("CRETO_TOKEN")
+
+    def send(routing_client):
+        run.route = lambda state: creto.langgraph.route_tools(state, client=routing_client)
+        run.saver = copy.deepcopy(paused) if paused else run.saver
+        run.graph(pay).invoke({"messages": [("user", "pay")]}, run.thread)
+
+    paused = None
+    run.plan([900])
+    send(None)
+    paused, requests = run.saver, cluster.pending(bot)
+    send(None)
+    assert "cannot cancel" not in caplog.text
+    send(unreachable)
+    assert "cannot cancel" in caplog.text
+    assert outcomes(client, requests) == ["pending"]
+    send(client)
+    assert outcomes(client, requests) == ["cancelled"]
+
+
+@pytest.mark.parametrize("durability", ["sync", "async", "exit"])
+@pytest.mark.parametrize("input", [None, {"messages": [("user", "hello")]}])
+def test_langgraph_keeps_the_request_of_another_branch(cluster, bot, client, durability, input):
+    run = LangGraph("plain")
+    run.plan([900])
+    run.send(durability="sync")
+    requests = cluster.pending(bot)
+    [start] = [s for s in run.graph().get_state_history(run.thread) if s.next == ("model",)]
+    run.graph().invoke(input, start.config, durability=durability)
+    assert outcomes(client, requests) == ["pending"]
+
+
 def test_langgraph_cancels_a_left_call_with_an_async_checkpointer(cluster, bot, client):
     run = LangGraph("plain")
+    run.route = tools_condition
 
     @creto.langgraph.require_approval()
     async def pay(amount: int) -> str:
@@ -338,7 +409,7 @@ def test_langgraph_keeps_the_requests_of_calls_that_run_again(cluster, bot, clie
 def test_langgraph_keeps_a_request_with_the_applications_key(cluster, bot):
     run = LangGraph("plain")
     pay = creto.langgraph.require_approval(idempotency_key="invoice")(run.function())
-    for amounts in ([900], [5], [900]):
+    for amounts in ([900], [5], [], [900]):
         run.plan(amounts)
         run.graph(pay).invoke({"messages": [("user", "pay")]}, run.thread)
     assert len(cluster.pending(bot)) == 1
