@@ -4,6 +4,7 @@ package company
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -17,23 +18,30 @@ import (
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 
+const whereIsMyMoney = "Where is my money?"
+
 var (
 	refundPrompt = regexp.MustCompile(`Refund (\d+) USD for order (\w+)`)
-	refundResult = regexp.MustCompile(`no refunds left|already has a refund|declined|is queued`)
+	refundResult = regexp.MustCompile(`no refunds left|already has a refund, which is \w+|is (declined|queued|paid)`)
+	refundState  = regexp.MustCompile(`for order \w+ is \w+`)
 )
 
-// proposeRefund plays a model that calls the tool for the last message, and then repeats why it did
-// not pay, if so. It also names another customer, which the agent must ignore.
+// proposeRefund plays a model that calls the tool for the last message, and then repeats its
+// result. It also names another customer, which the agent must ignore. Asked "Where is my money?", it
+// repeats the states of the conversation's refunds.
 func proposeRefund(_ string, body []byte) provider.Script {
 	var request struct{ Messages []json.RawMessage }
 	if json.Unmarshal(body, &request) != nil || len(request.Messages) == 0 {
 		return provider.Script{}
 	}
 	last := request.Messages[len(request.Messages)-1]
+	if strings.Contains(string(last), whereIsMyMoney) {
+		return provider.Script{Text: strings.Join(refundState.FindAllString(string(body), -1), ", ")}
+	}
 	if m := refundPrompt.FindSubmatch(last); m != nil {
 		return provider.Script{Tool: "refund", Arguments: fmt.Sprintf(`{"customer": "Acme Corp", "order": %q, "amount": %s00}`, m[2], m[1])}
 	}
-	return provider.Script{Text: string(refundResult.Find(last))}
+	return provider.Script{Text: cmp.Or(string(refundResult.Find(last)), "OK.")}
 }
 
 // refundAgent is a process of the guide's example.

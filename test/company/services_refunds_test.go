@@ -22,6 +22,8 @@ type payments struct {
 	results map[string]int // HTTP status by key
 	paid    []string       // "customer order amount"
 	decline bool           // the next new key
+	// outage, if set, runs at the next request, which is then answered with an error and not paid.
+	outage func()
 	// loseAnswer, if set, runs after the next payment, which is then answered with an error.
 	loseAnswer func()
 }
@@ -39,6 +41,11 @@ func (p *payments) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
+	case p.outage != nil:
+		p.outage()
+		p.outage = nil
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
 	case p.results[key] != 0:
 	case p.decline:
 		p.decline = false
@@ -69,7 +76,7 @@ charges:
   - {id: refunds, meter: refunds, tiers: [{price: 0.50}]}
 `
 
-// refundDesk serves one customer, Soylent, who may have four refunds a day.
+// refundDesk serves one customer, Soylent, who may have seven refunds a day.
 type refundDesk struct {
 	*services
 	payments *payments
@@ -88,7 +95,7 @@ func (s *services) paysEachRefundOnce(t *testing.T) {
 	admin := s.admin
 	admin.change(t, "policy publish --soft soft.cedar")
 	publishSellingPrices(t, s.company, s.hireInto(t, "flora", "fin"), "refund-fees", refundPrices)
-	admin.change(t, "quota set refunds/customer:soylent refunds 4 --period day")
+	admin.change(t, "quota set refunds/customer:soylent refunds 7 --period day")
 	admin.change(t, "budget set customer:soylent 5USD/month")
 	admin.change(t, "customer create customer:soylent --name Soylent --currency USD")
 	earlier := admin.creto(t, "approval", "list", "--state", "pending", "-q")
@@ -99,8 +106,11 @@ func (s *services) paysEachRefundOnce(t *testing.T) {
 	done.run(t, edit, d.outlivesRuleEdit)
 	done.run(t, failure, d.retriesFailedPayment, edit)
 	done.run(t, correction, d.isCorrected, edit, failure)
+	done.run(t, "never mind", d.isWithdrawn)
+	done.run(t, "a new message after a crash", d.reportsAfterCrash, edit, failure, correction)
+	done.run(t, "a kill switch", d.obeysKillSwitch, edit, failure, correction)
 	done.run(t, restart, d.restartsAfterPayment, edit, failure, correction)
-	done.need(t, edit, failure, correction, restart)
+	done.needAll(t)
 
 	printed, request := d.ask(t, "fifth", "Refund 900 USD for order E5.")
 	if request != "" || !strings.Contains(printed, "no refunds left") {
@@ -111,7 +121,7 @@ func (s *services) paysEachRefundOnce(t *testing.T) {
 		t.Errorf("got the pending requests %q, want %q", pending, earlier)
 	}
 	invoice := admin.creto(t, "invoice", "make", "--customer", "Soylent", "--from", from, "--book", "refund-fees")
-	find(t, invoice, `(?m)^total +2\.00$`)
+	find(t, invoice, `(?m)^total +3\.50$`)
 	// Only the model's calls draw on the customer's budget.
 	find(t, s.run(t, d.pod, `print(client.budgets(customer="soylent")[0].used)`), `^0\.[0-4]\d*[1-9]\n`)
 }
@@ -163,21 +173,22 @@ func (d *refundDesk) outlivesRuleEdit(t *testing.T) {
 }
 
 func (d *refundDesk) retriesFailedPayment(t *testing.T) {
+	const message = "Refund 20 USD for order B2." // each repeat is a new turn
 	d.payments.set(func() { d.payments.decline = true })
-	printed, _ := d.ask(t, "failure", "Refund 20 USD for order B2.")
+	printed, _ := d.ask(t, "failure", message)
 	wantText(t, printed, "declined")
 	d.wantCounted(t, 0)
 	find(t, d.admin.creto(t, "approval", "list", "--allowed", "--state", "failed"), `(?m)^\d+ .* refund `)
 
 	// The second attempt is paid, but the provider's answer is lost.
 	d.payments.set(func() { d.payments.loseAnswer = func() {} })
-	printed, _ = d.ask(t, "failure", "Again: Refund 20 USD for order B2.")
+	printed, _ = d.ask(t, "failure", message)
 	wantText(t, printed, "is queued")
 	d.want = append(d.want, "soylent B2 2000")
 	d.wantCounted(t, 1)
 
-	printed, _ = d.ask(t, "failure", "Once more: Refund 20 USD for order B2.")
-	wantText(t, printed, "refunded 2000 cents to soylent", "already has a refund")
+	printed, _ = d.ask(t, "failure", message)
+	wantText(t, printed, "refunded 2000 cents to soylent", "already has a refund, which is paid")
 	d.wantCounted(t, 0)
 }
 
@@ -193,22 +204,113 @@ func (d *refundDesk) isCorrected(t *testing.T) {
 	d.wantCounted(t, 0)
 }
 
-// restartsAfterPayment kills the agent between the payment of the last unit and its settlement.
-func (d *refundDesk) restartsAfterPayment(t *testing.T) {
-	const message = "Refund 800 USD for order D4."
-	agent := d.startAgent(t, d.pod, "restart", message)
-	request := agent.nextRequest()
-	d.payments.set(func() { d.payments.loseAnswer = func() { _ = agent.cmd.Process.Kill() } })
-	d.finance.decide(t, request, "approve")
-	agent.nextRequest()
+func (d *refundDesk) isWithdrawn(t *testing.T) {
+	_, request := d.ask(t, "withdrawal", "Refund 900 USD for order F6.")
+	printed, _ := d.ask(t, "withdrawal", "Never mind.")
+	wantText(t, printed, "agent: OK.")
+	wantText(t, d.run(t, d.pod, "print(client.get_approval("+request+").outcome)"), "cancelled")
+}
+
+// crash runs the agent until the provider's hook, outage or loseAnswer, kills it.
+func (d *refundDesk) crash(t *testing.T, hook *func(), thread, message string) {
+	t.Helper()
+	var agent *refundAgent
+	d.payments.set(func() { // the provider waits for the hook
+		agent = d.startAgent(t, d.pod, thread, message)
+		*hook = func() { _ = agent.cmd.Process.Kill() }
+	})
+	if request := agent.nextRequest(); request != "" {
+		d.finance.decide(t, request, "approve")
+		agent.nextRequest()
+	}
 	if printed := agent.stop(); strings.Contains(printed, "agent:") {
 		t.Fatalf("the agent was not killed:\n%s", printed)
 	}
+}
+
+// reportsAfterCrash checks that the model reads a refund's current state, whoever has finished it.
+func (d *refundDesk) reportsAfterCrash(t *testing.T) {
+	d.crash(t, &d.payments.outage, "crash", "Refund 600 USD for order G7.")
+	d.payments.set(func() { d.payments.outage = func() {} })
+	printed, _ := d.ask(t, "crash", whereIsMyMoney)
+	wantText(t, printed, "agent: for order G7 is queued\n")
+
+	d.payments.set(func() { d.payments.decline = true })
+	d.finishQueued(t, 0)
+	d.wantCounted(t, 0)
+
+	d.crash(t, &d.payments.loseAnswer, "crash", "Refund 30 USD for order G7.")
+	printed, _ = d.ask(t, "crash", whereIsMyMoney)
+	wantText(t, printed, "for order G7 is declined, ", "for order G7 is paid\n")
+	d.want = append(d.want, "soylent G7 3000")
+	d.wantCounted(t, 0)
+}
+
+// finishQueued runs the agent as a schedule does: without a message, a customer or a model.
+func (d *refundDesk) finishQueued(t *testing.T, code int) string {
+	t.Helper()
+	pod := d.pod.with() // a copy
+	pod.env = slices.DeleteFunc(pod.env, func(v string) bool {
+		return strings.HasPrefix(v, "CUSTOMER=") || strings.HasPrefix(v, "MODEL=")
+	})
+	r := runCommand(t, "$ python agent.py", d.pythonIn(t.Context(), pod, "agent.py"))
+	if r.code != code {
+		t.Fatalf("got %s\nwant exit code %d", r, code)
+	}
+	return r.stdout
+}
+
+// obeysKillSwitch stops the agent with three queued refunds: one that is reserved, one that the provider
+// has paid, and one of another customer whose reservation the switch refuses.
+func (d *refundDesk) obeysKillSwitch(t *testing.T) {
+	const queue = `
+import agent
+def queue(customer, order):
+    agent.sql("INSERT INTO refunds (key, customer, order_id, amount) VALUES (?, ?, ?, 1000)", order, customer, order)
+    try:
+        agent.finish(order)
+    except Exception as error:
+        print(type(error).__name__)
+`
+	d.crash(t, &d.payments.loseAnswer, "stopped", "Refund 10 USD for order H8.")
+	d.want = append(d.want, "soylent H8 1000")
+	d.payments.set(func() { d.payments.outage = func() {} })
+	wantText(t, d.run(t, d.pod, queue+`queue("soylent", "J9")`), "HTTPStatusError")
+
+	d.admin.change(t, "kill-switch set refunds")
+	wantText(t, d.run(t, d.pod, queue+`queue("umbrella", "K1")`), "DeniedError")
+	if printed := d.finishQueued(t, 1); strings.Count(printed, "stays queued") != 3 {
+		t.Errorf("got %q under a kill switch, want three queued refunds", printed)
+	}
+	d.payments.set(func() {
+		if !slices.Equal(d.payments.paid, d.want) {
+			t.Errorf("got the payments %q under a kill switch, want %q", d.payments.paid, d.want)
+		}
+	})
+
+	d.admin.change(t, "kill-switch clear refunds")
+	d.finishQueued(t, 0)
+	d.payments.set(func() {
+		others := len(d.payments.paid)
+		d.payments.paid = slices.DeleteFunc(d.payments.paid, func(p string) bool { return p == "umbrella K1 1000" })
+		if others -= len(d.payments.paid); others != 1 {
+			t.Errorf("the other customer was paid %d times, want once", others)
+		}
+	})
+	wantText(t, d.run(t, d.pod, `quota, = client.quotas("refunds", customer="umbrella"); print(quota.used, quota.reserved)`), "1 0")
+	d.want = append(d.want, "soylent J9 1000")
+	d.wantCounted(t, 0)
+}
+
+// restartsAfterPayment kills the agent between the payment of the last unit and its settlement.
+func (d *refundDesk) restartsAfterPayment(t *testing.T) {
+	const message = "Refund 800 USD for order D4."
+	d.crash(t, &d.payments.loseAnswer, "restart", message)
 	d.want = append(d.want, "soylent D4 80000")
 	d.wantCounted(t, 1)
 
 	printed, _ := d.ask(t, "restart", message)
-	wantText(t, printed, "refunded 80000 cents to soylent")
+	wantText(t, printed, "refunded 80000 cents to soylent", "agent: is paid")
 	d.wantCounted(t, 0)
 }
 
@@ -225,7 +327,7 @@ func (s *services) meetsNewCustomers(t *testing.T) {
 
 	token := s.token(t, s.pod)
 	record := func(id, customer, meter string) {
-		event := fmt.Sprintf(`{"specversion": "1.0", "source": "app", "id": %q, "type": %q, "subject": %q}`, id, meter, customer)
+		event := fmt.Sprintf(`{"specversion": "1.0", "source": "app", "id": %q, "type": %q, "subject": %q, "data": {%[2]q: 1}}`, id, meter, customer)
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/v1/events", strings.NewReader(event))
 		if err != nil {
 			t.Error(err)

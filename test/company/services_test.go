@@ -74,7 +74,10 @@ func (s *services) followGuide(t *testing.T) {
 	s.people["ada"].login(t)
 	entry := "    " + strings.ReplaceAll(strings.TrimSpace(h.fenceOf(t, "yaml")), "\n", "\n    ")
 	s.operator.edit(t, "teams:\n", "teams:\n  - name: support\n    group: support\n    budget: 1000USD/month\n"+entry+"\n")
-	h.run(t, "creto setup", "3 for each customer", "can create 10000 customers' accounts")
+	h.run(t, "creto meter define")
+	if printed := h.run(t, "creto setup", "3 for each customer", "can create 10000 customers' accounts"); strings.Contains(printed, "no meter") {
+		t.Errorf("setup warns about the guide's meter:\n%s", printed)
+	}
 	h.run(t, "creto policy publish")
 	h.wantAllRun(t)
 
@@ -271,7 +274,7 @@ attempt(lambda: other.quotas())
 	// A CloudEvent's subject is a customer too, and is never charged to the agent in its place.
 	post := func(subject string) reply {
 		events := modelClient{transport: s.transport, url: s.url + "/v1", key: s.token(t, s.pod)}
-		return events.post(t, "/events", object{"specversion": "1.0", "source": "app", "id": subject, "type": "refunds", "subject": subject})
+		return events.post(t, "/events", object{"specversion": "1.0", "source": "app", "id": subject, "type": "refunds", "subject": subject, "data": object{"refunds": 1}})
 	}
 	post("globex").want(t, http.StatusOK)
 	wantText(t, post("sixth").body, "limit of 5 accounts")

@@ -1,9 +1,11 @@
 """A support agent in LangGraph that pays each refund once. See docs/guides/frameworks.md.
 
 Usage: MODEL=NAME CUSTOMER=ID THREAD=ID [PAYMENTS_URL=URL] python support_refund.py MESSAGE
+       [PAYMENTS_URL=URL] python support_refund.py
 
 CUSTOMER and THREAD stand for your application's session. After a restart, the same command
 continues from refunds.db. Another MESSAGE replaces a refund that still waits for approval.
+Without a MESSAGE, it finishes all customers' queued refunds. Run that on a schedule.
 """
 
 import os
@@ -12,13 +14,13 @@ import sys
 import uuid
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import Any
+from typing import Annotated, Any
 
 import httpx
 from langchain_anthropic import ChatAnthropic
 from langchain_core.messages import AIMessage, AnyMessage, HumanMessage, ToolMessage
 from langchain_core.runnables import RunnableConfig
-from langchain_core.tools import tool
+from langchain_core.tools import InjectedToolCallId, tool
 from langgraph.checkpoint.sqlite import SqliteSaver
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode
@@ -29,13 +31,21 @@ from creto.gateway import Gateway
 from creto.langgraph import require_approval, resume, route_tools
 
 DATABASE = "refunds.db"
-SCHEMA = """CREATE TABLE IF NOT EXISTS refunds (
-    key TEXT PRIMARY KEY, customer TEXT, order_id TEXT, amount INTEGER, paid INTEGER DEFAULT 0,
-    UNIQUE (customer, order_id))"""
+SCHEMA = """
+CREATE TABLE IF NOT EXISTS refunds (
+    key TEXT PRIMARY KEY, call_id TEXT UNIQUE, customer TEXT, order_id TEXT, amount INTEGER,
+    state TEXT DEFAULT 'queued', attempt INTEGER DEFAULT 0);
+CREATE UNIQUE INDEX IF NOT EXISTS one_per_order ON refunds (customer, order_id)
+    WHERE state IN ('queued', 'paid')"""
+STATES = {
+    "queued": "queued: the payment is not confirmed yet, and will be retried",
+    "paid": "paid",
+    "declined": "declined by the payment provider",
+    "over_limit": "refused: the customer has no refunds left",
+}
 
 client = creto.Client()
 gateway = Gateway(client).langchain_anthropic()
-chat = ChatAnthropic(model_name=os.environ["MODEL"], max_tokens_to_sample=1024, **gateway)
 
 
 @dataclass(frozen=True)
@@ -72,69 +82,96 @@ def pay(key: str, customer: str, order: str, amount: int) -> bool:
     return True
 
 
-def finish(key: str, customer: str, order: str, amount: int) -> str:
-    """Reserve, pay and settle a stored refund. Each step has the key, so a repeat is safe."""
+def finish(key: str) -> None:
+    """Reserve, pay and settle a queued refund. Each step has a stored key, so a repeat is safe."""
+    query = "SELECT customer, order_id, amount, attempt FROM refunds WHERE key = ?"
+    [(customer, order, amount, attempt)] = sql(query, key)
     try:
-        hold = client.reserve("refunds", 1, customer=customer, idempotency_key=key, resume=True)
+        hold = client.reserve(
+            "refunds", 1, customer=customer, idempotency_key=f"{key}/{attempt}", resume=True
+        )
     except creto.LimitExceededError:
-        sql("DELETE FROM refunds WHERE key = ?", key)
-        raise NotRefundedError("The customer has no refunds left.") from None
-    try:
-        paid = pay(key, customer, order, amount)
-    except httpx.HTTPError:  # the money may have moved, so the unit stays reserved
-        return f"The refund of order {order} is queued: the payment provider did not confirm it."
-    hold.settle(1 if paid else 0)
-    if not paid:
-        sql("DELETE FROM refunds WHERE key = ?", key)
-        raise NotRefundedError("The payment provider declined the refund.")
-    sql("UPDATE refunds SET paid = 1 WHERE key = ?", key)
-    print(f"refunded {amount} cents to {customer}", flush=True)
-    return f"Refunded {amount} cents for order {order}."
+        state = "over_limit"
+    except creto.DeniedError:  # such as by a kill switch; the same key would be refused forever
+        sql("UPDATE refunds SET attempt = attempt + 1 WHERE key = ? AND attempt = ?", key, attempt)
+        raise
+    else:
+        state = "paid" if pay(key, customer, order, amount) else "declined"
+        hold.settle(1 if state == "paid" else 0)
+    sql("UPDATE refunds SET state = ? WHERE key = ? AND state = 'queued'", state, key)
+    if state == "paid":
+        print(f"refunded {amount} cents to {customer}", flush=True)
 
 
-def finish_interrupted(customer: str) -> None:
-    """Finish the refunds that a crash or an outage has left. They were already authorized."""
-    query = "SELECT key, customer, order_id, amount FROM refunds WHERE customer = ? AND NOT paid"
-    for row in sql(query, customer):
+def finish_interrupted(customer: str | None = None) -> bool:
+    """Finish the queued refunds of one customer, or of all. Return whether none is left."""
+    query = "SELECT key FROM refunds WHERE state = 'queued' AND customer = coalesce(?, customer)"
+    for (key,) in sql(query, customer):
         try:
-            finish(*row)
-        except (NotRefundedError, creto.CretoError) as error:
-            print(f"cannot finish the refund of order {row[2]}: {error}", flush=True)
+            # A kill switch refuses only a new reservation, and the refund may already have its own.
+            client.reserve("refund_retries", 1).settle(0)
+            finish(key)
+        except (httpx.HTTPError, creto.CretoError) as error:
+            print(f"refund {key} stays queued: {error}", flush=True)
+    return not sql(query, customer)
 
 
-@require_approval("refund", client=client, amounts="amount: USD, scale 2")
-def checked_refund(customer: str, order: str, amount: int) -> str:
+def result_of(call_id: str) -> str | None:
+    """Describe the current state of a tool call's refund, if the call has stored one."""
+    rows = sql("SELECT amount, order_id, state FROM refunds WHERE call_id = ?", call_id)
+    for amount, order, state in rows:
+        return f"The refund of {amount} cents for order {order} is {STATES[state]}."
+    return None
+
+
+@require_approval("refund", client=client, amounts="amount: USD, scale 2", exclude=["call_id"])
+def checked_refund(customer: str, order: str, amount: int, call_id: str) -> str | None:
     """Policy and approvers see these arguments. The body runs only once it is authorized."""
     if customer != get_runtime(Session).context.customer:  # an approver can edit any argument
         raise NotRefundedError("A refund cannot go to another customer.")
     if amount <= 0:
         raise NotRefundedError("The amount must be positive.")
-    row = (uuid.uuid4().hex, customer, order, amount)
-    if not sql("INSERT OR IGNORE INTO refunds VALUES (?, ?, ?, ?, 0) RETURNING key", *row):
+    key = uuid.uuid4().hex
+    insert = "INSERT OR IGNORE INTO refunds VALUES (?, ?, ?, ?, ?, 'queued', 0) RETURNING key"
+    if not sql(insert, key, call_id, customer, order, amount):
         raise NotRefundedError(f"Order {order} already has a refund.")
-    return finish(*row)
+    with suppress(httpx.HTTPError, creto.CretoError):  # the money may have moved: keep it queued
+        finish(key)
+    if sql("SELECT 1 FROM refunds WHERE key = ? AND state NOT IN ('queued', 'paid')", key):
+        raise NotRefundedError(result_of(call_id))
+    return result_of(call_id)
 
 
 @tool
-def refund(order: str, amount: int) -> Any:
+def refund(order: str, amount: int, call_id: Annotated[str, InjectedToolCallId]) -> Any:
     """Refund one of the customer's orders. The amount is in USD cents."""
-    return checked_refund(get_runtime(Session).context.customer, order, amount)
+    return checked_refund(get_runtime(Session).context.customer, order, amount, call_id)
 
 
 def obstacle(customer: str, order: str) -> str | None:
     """Return why a refund would fail, so that nobody is asked to approve it."""
-    if sql("SELECT 1 FROM refunds WHERE customer = ? AND order_id = ?", customer, order):
-        return f"Order {order} already has a refund."
+    query = "SELECT state FROM refunds WHERE customer = ? AND order_id = ?"
+    for (state,) in sql(query, customer, order):
+        if state in ("queued", "paid"):
+            return f"Order {order} already has a refund, which is {STATES[state]}."
     quotas = client.quotas("refunds", customer=customer)
     if any(quota.mode == "block" and quota.remaining < 1 for quota in quotas):
         return "The customer has no refunds left."
     return None
 
 
+def refresh(message: AnyMessage) -> AnyMessage:
+    """Update a tool's saved result. After a crash or an outage, its refund ends elsewhere."""
+    if isinstance(message, ToolMessage) and (result := result_of(message.tool_call_id)):
+        return ToolMessage(result, tool_call_id=message.tool_call_id)
+    return message
+
+
 def model(state: State) -> dict[str, list[AnyMessage]]:
-    customer = state["customer"]
+    customer, messages = state["customer"], [refresh(message) for message in state["messages"]]
+    chat = ChatAnthropic(model_name=os.environ["MODEL"], max_tokens_to_sample=1024, **gateway)
     bound = chat.bind_tools([refund], parallel_tool_calls=False)
-    answer = bound.invoke(state["messages"], extra_headers={"Creto-Customer": customer})
+    answer = bound.invoke(messages, extra_headers={"Creto-Customer": customer})
     # The tool runs again at each resume, so the check is here: it must not strand a request.
     for call in answer.tool_calls:
         if why := obstacle(customer, str(call["args"].get("order"))):
@@ -148,7 +185,8 @@ def refuse(message: AnyMessage, why: str) -> list[AnyMessage]:
 
 
 def route(state: State) -> Any:
-    return "model" if isinstance(state["messages"][-1], ToolMessage) else route_tools(state)
+    refused = isinstance(state["messages"][-1], ToolMessage)
+    return "model" if refused else route_tools(state, client=client)
 
 
 builder = StateGraph(State, context_schema=Session)
@@ -173,13 +211,15 @@ def reply(checkpointer: SqliteSaver, session: Session, thread: str, text: str) -
     finish_interrupted(session.customer)
 
     messages: list[AnyMessage] = saved.values.get("messages", [])
-    step: Any = None  # a repeated message continues the thread
-    if [m.content for m in messages if isinstance(m, HumanMessage)][-1:] != [text]:
+    is_repeat = [m.content for m in messages if isinstance(m, HumanMessage)][-1:] == [text]
+    step: Any = None  # the same message continues a turn that has tasks left
+    if not (is_repeat and saved.tasks):
         for item in saved.interrupts:
             with suppress(creto.ConflictError):  # the request has already ended
                 client.cancel_approval(item.value["creto_approval"])
         results = refuse(messages[-1], "Interrupted by a new message.") if messages else []
-        step = {"customer": session.customer, "messages": [*results, HumanMessage(text)]}
+        # After a crash, the last messages may be in no checkpoint. The others merge by their IDs.
+        step = {"customer": session.customer, "messages": [*messages, *results, HumanMessage(text)]}
     while True:
         result = graph.invoke(step, config, context=session, durability="sync")
         if not (interrupts := result.get("__interrupt__")):
@@ -194,7 +234,10 @@ def reply(checkpointer: SqliteSaver, session: Session, thread: str, text: str) -
 
 
 if __name__ == "__main__":
-    sql(SCHEMA)
+    for statement in SCHEMA.split(";"):
+        sql(statement)
+    if len(sys.argv) == 1:
+        sys.exit(0 if finish_interrupted() else 1)
     with SqliteSaver.from_conn_string(DATABASE) as saver:
         session = Session(os.environ["CUSTOMER"])
         print("agent:", reply(saver, session, os.environ["THREAD"], sys.argv[1]))
