@@ -108,7 +108,7 @@ func (s *services) paysEachRefundOnce(t *testing.T) {
 	done.run(t, correction, d.isCorrected, edit, failure)
 	done.run(t, "never mind", d.isWithdrawn)
 	done.run(t, "a new message after a crash", d.reportsAfterCrash, edit, failure, correction)
-	done.run(t, "a kill switch", d.obeysKillSwitch, edit, failure, correction)
+	done.run(t, "a kill switch", d.obeysKillSwitch)
 	done.run(t, restart, d.restartsAfterPayment, edit, failure, correction)
 	done.needAll(t)
 
@@ -276,6 +276,8 @@ def queue(customer, order):
 	d.want = append(d.want, "soylent H8 1000")
 	d.payments.set(func() { d.payments.outage = func() {} })
 	wantText(t, d.run(t, d.pod, queue+`queue("soylent", "J9")`), "HTTPStatusError")
+	// Without an account, the switch would refuse its creation before the reservation.
+	d.run(t, d.pod, `client.reserve("refunds", 1, customer="umbrella").settle(0)`)
 
 	d.admin.change(t, "kill-switch set refunds")
 	wantText(t, d.run(t, d.pod, queue+`queue("umbrella", "K1")`), "DeniedError")
