@@ -25,6 +25,9 @@ const (
 	// Prefix and a customer's ID are the name of the customer's account. It keeps an application from
 	// taking the name of a team.
 	Prefix = "customer:"
+	// PrefixOrDefault replaces Prefix in a quota or budget read that accepts a customer without an
+	// account, and then gets the limits that the account would have.
+	PrefixOrDefault = "customer-or-default:"
 	// MaxID is the length in bytes of the longest customer ID.
 	MaxID = 200
 )

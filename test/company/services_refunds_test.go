@@ -215,10 +215,12 @@ func (d *refundDesk) restartsAfterPayment(t *testing.T) {
 // meetsNewCustomers sends the first usage of 16 customers at a time, while a known one is served. It
 // uses no SDK, which would hide a failure by retrying.
 func (s *services) meetsNewCustomers(t *testing.T) {
-	const limits = `print([(q.limit, q.used, q.remaining) for q in client.quotas("refunds", customer="new-0-0")])`
+	find(t, s.run(t, s.pod, `attempt(lambda: client.quotas("refunds", customer="new-0-0"))`), `^NotFoundError .*has no account yet`)
+	wantText(t, s.pod.try(t, "quota", "get", "customer:new-0-0").stderr, "has no account yet", "customer-or-default:new-0-0")
+	const limits = `print([(q.limit, q.used, q.remaining) for q in client.quotas("refunds", customer="new-0-0", or_default=True)])`
 	wantText(t, s.run(t, s.pod, limits), "[(3, 0, 3)]")
-	find(t, s.pod.creto(t, "quota", "get", "customer:new-0-0"), `refunds +day +block +3 `)
-	wantText(t, s.pod.creto(t, "budget", "get", "customer:new-0-0"), "200.00")
+	find(t, s.pod.creto(t, "quota", "get", "customer-or-default:new-0-0"), `refunds +day +block +3 `)
+	wantText(t, s.pod.creto(t, "budget", "get", "customer-or-default:new-0-0"), "200.00")
 	if accounts := s.admin.creto(t, "account", "list"); strings.Contains(accounts, "new-0-0") {
 		t.Errorf("a read has created an account:\n%s", accounts)
 	}

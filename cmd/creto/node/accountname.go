@@ -28,10 +28,15 @@ type accountNames struct{ s *Server }
 // read. The guard has allowed the request. An account that the caller may not read does not match,
 // so it gets the same error as a missing one and makes no name ambiguous.
 func (n accountNames) resolve(ctx context.Context, c *call, tenant nhi.ID, method string, req any, name string) (nhi.ID, error) {
-	if customerID, ok := strings.CutPrefix(name, subaccount.Prefix); ok {
+	customerID, orDefault := strings.CutPrefix(name, subaccount.PrefixOrDefault)
+	isCustomer := orDefault
+	if !orDefault {
+		customerID, isCustomer = strings.CutPrefix(name, subaccount.Prefix)
+	}
+	if isCustomer {
 		gateway := &gatewayService{s: n.s}
 		if token, err := gateway.token(ctx, tenant); err == nil && token.HasSubaccounts() {
-			return gateway.ownCustomer(ctx, c, tenant, token, customerID)
+			return gateway.ownCustomer(ctx, c, tenant, token, customerID, orDefault)
 		}
 	}
 	access := nameAccess(ctx)

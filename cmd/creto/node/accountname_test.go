@@ -3,14 +3,17 @@ package node
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -112,5 +115,34 @@ func TestAccountNames(t *testing.T) {
 		if !strings.HasPrefix(got, "< "+tt.status) || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: got %s, want %s and %q", tt.path, got, tt.status, tt.want)
 		}
+	}
+}
+
+func TestCustomerWithoutAnAccount(t *testing.T) {
+	s := startStrictTenant(t)
+	s.byAuthority(meterkind.Set, &meterkind.QuotaBody{
+		Account: s.me.account, Meter: "tickets", Period: meterkind.Total, Limit: 10, Each: new(uint64(3)), Mode: meterkind.Block,
+	})
+	actions := []string{registry.ActionSubaccounts, subaccount.ActionCreate, "usage"}
+	slices.Sort(actions)
+	link := s.registerLink(s.reader, s.humanKey, &registry.Link{
+		Issuer: s.human, Subject: s.me.id, SubjectKey: s.me.key, Expires: time.Now().Add(2 * time.Hour).UnixMilli(),
+		Scopes: []registry.Scope{{Actions: []string{"*"}, Resource: "*"}}, Purpose: registry.Purpose{Label: "test"},
+	})
+	conn := s.dial(0, s.newToken(registry.TokenCreateBody{Agent: s.me.id, Link: link, Account: s.me.account, Actions: actions}), false)
+	quotas, budgets := cretov1.NewMeterServiceClient(conn), cretov1.NewBudgetServiceClient(conn)
+
+	resp, err := quotas.GetQuota(t.Context(), &cretov1.GetQuotaRequest{AccountText: "customer-or-default:acme", Meter: "tickets"})
+	if !slices.ContainsFunc(resp.GetCounters(), func(c *cretov1.Counter) bool { return c.GetRemaining() == 3 }) {
+		t.Errorf("default quotas: got %v, %v, want 3 remaining", resp, err)
+	}
+	if _, err := budgets.GetBudget(t.Context(), &cretov1.GetBudgetRequest{AccountText: "customer-or-default:acme"}); err != nil {
+		t.Errorf("default budgets: %v", err)
+	}
+	if _, err := quotas.GetQuota(t.Context(), &cretov1.GetQuotaRequest{AccountText: "customer:acme"}); status.Code(err) != codes.NotFound {
+		t.Errorf("quotas: got %v, want not found", err)
+	}
+	if _, err := budgets.GetBudget(t.Context(), &cretov1.GetBudgetRequest{AccountText: "customer:acme"}); status.Code(err) != codes.NotFound {
+		t.Errorf("budgets: got %v, want not found", err)
 	}
 }

@@ -56,7 +56,7 @@ type call struct {
 	on     roles.Resource // what that is
 	stream *callStream
 
-	newCustomer *subaccount.Planned // set if a quota or budget read names a customer without an account
+	newCustomer *subaccount.Planned // set if a quota or budget read wants the defaults of a customer without an account
 }
 
 // callerOf returns who makes the call; the interceptors have put it there.

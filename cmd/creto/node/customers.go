@@ -76,16 +76,21 @@ func (g *gatewayService) withCustomerAccount(ctx context.Context, tenant nhi.ID,
 	return u, nil
 }
 
-// ownCustomer returns the account that a read means by a customer's ID. It creates none: if the
-// token could, the rest of the call reads a preview of the account.
-func (g *gatewayService) ownCustomer(ctx context.Context, c *call, tenant nhi.ID, token *registry.Token, customerID string) (account nhi.ID, err error) {
+// ownCustomer returns the account that a read means by a customer's ID. It creates none. With
+// orDefault, if the token could, the rest of the call reads a preview of the account.
+func (g *gatewayService) ownCustomer(ctx context.Context, c *call, tenant nhi.ID, token *registry.Token, customerID string, orDefault bool) (account nhi.ID, err error) {
 	err = g.s.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, _ *cretov1.ReadInfo) error {
 		var refused *subaccount.Error
 		account, refused = subaccount.Resolve(v, token, customerID)
 		switch {
 		case refused == nil:
-		case refused.Creatable:
+		case refused.Creatable && orDefault:
 			c.newCustomer = &subaccount.Planned{ID: account, Parent: token.Account}
+		case refused.Creatable:
+			return &Error{
+				Kind: KindNotFound, Message: refused.Text,
+				Hint: "for the limits that it would get, read " + subaccount.PrefixOrDefault + customerID + ", or use the SDK's option for the defaults",
+			}
 		default:
 			return refuse(KindNotFound, "%s", refused.Text)
 		}

@@ -49,11 +49,12 @@ def _customer_id(customer: str | None) -> str:
     return "" if customer is None else values.text("customer", customer, 1, 512)
 
 
-def _account_path(customer: str | None, own: str) -> str:
+def _account_path(customer: str | None, own: str, or_default: bool = False) -> str:
     """Return what names a customer's account in a URL, or else the client's own."""
     if customer is None:
         return own
-    return "customer:" + urllib.parse.quote(_customer_id(customer), safe="")
+    prefix = "customer-or-default:" if or_default else "customer:"
+    return prefix + urllib.parse.quote(_customer_id(customer), safe="")
 
 
 def _billable_fields(response: Any) -> JSON:
@@ -234,15 +235,17 @@ class Operations:
             self._link, self._account, self._scope_token = own["link_id"], own["account"], token
 
     def quotas(
-        self, meter: str | None = None, *, customer: str | None = None
+        self, meter: str | None = None, *, customer: str | None = None, or_default: bool = False
     ) -> Steps[list[Quota]]:
         """Return every quota that limits the delegation, and the client's or a customer's account.
 
-        A customer without usage has the defaults that their first usage would get.
+        A customer without an account raises NotFoundError. With `or_default`, they have the limits
+        that their first usage would get.
         """
         yield from self._find_account()
         params = {"meter": _meter_filter(meter), "link_id_text": self._link}
-        path = f"{self._tenant}/accounts/{_account_path(customer, self._account)}/quotas"
+        account = _account_path(customer, self._account, or_default)
+        path = f"{self._tenant}/accounts/{account}/quotas"
         answer = yield from self._nodes.call("GET", path, params=params)
         quotas = []
         for counter in answer["counters"]:

@@ -125,7 +125,7 @@ def obstacle(customer: str, order: str) -> str | None:
     """Return why a refund would fail, so that nobody is asked to approve it."""
     if sql("SELECT 1 FROM refunds WHERE customer = ? AND order_id = ?", customer, order):
         return f"Order {order} already has a refund."
-    quotas = client.quotas("refunds", customer=customer)
+    quotas = client.quotas("refunds", customer=customer, or_default=True)
     if any(quota.mode == "block" and quota.remaining < 1 for quota in quotas):
         return "The customer has no refunds left."
     return None

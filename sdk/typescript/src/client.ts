@@ -149,12 +149,12 @@ export class Client {
 
   /** Returns the quotas of the account, its ancestors and the delegation chain. */
   async quotas(query: QuotaQuery = {}): Promise<Quota[]> {
-    checkOptions(query, { meter: "string", customer: "string", ...CALL_OPTIONS });
+    checkOptions(query, { meter: "string", customer: "string", orDefault: "boolean", ...CALL_OPTIONS });
     const call = this.#api.begin(query);
     const parameters = new URLSearchParams(query.meter === undefined ? {} : { meter: toMeter(query.meter) });
     const { account, linkId } = await this.#findScope(call);
     if (linkId) parameters.set("link_id", linkId);
-    const path = this.#api.path(`/accounts/${this.#customerPath(query) ?? account}/quotas?${parameters.toString()}`);
+    const path = this.#api.path(`/accounts/${this.#customerPath(query, query.orDefault) ?? account}/quotas?${parameters.toString()}`);
     const quotas = readQuotas(await this.#api.request(call, path));
     return quotas.filter(({ meter }) => meter === query.meter || currencyOf(meter) === undefined);
   }
@@ -316,9 +316,10 @@ export class Client {
   }
 
   /** Returns what names a customer's account in a URL. */
-  #customerPath(options: CustomerOptions): string | undefined {
+  #customerPath(options: CustomerOptions, orDefault = false): string | undefined {
     const customer = this.#customer(options);
-    return customer === undefined ? undefined : `customer:${encodeURIComponent(customer)}`;
+    const prefix = orDefault ? "customer-or-default" : "customer";
+    return customer === undefined ? undefined : `${prefix}:${encodeURIComponent(customer)}`;
   }
 
   async #reserve<Amount, Actual>(

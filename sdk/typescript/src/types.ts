@@ -80,6 +80,8 @@ export interface ReserveBudgetOptions extends ReserveOptions {
 export interface QuotaQuery extends CustomerOptions {
   /** Default: every meter except money. */
   meter?: string | undefined;
+  /** For a customer without an account, return the limits that their first usage would get instead of a NotFoundError. */
+  orDefault?: boolean | undefined;
 }
 
 export interface TimeRange extends CallOptions {

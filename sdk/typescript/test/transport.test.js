@@ -167,3 +167,12 @@ test("recordResponse sends no generated content", async (t) => {
     output: [{ type: "web_search_call", status: "completed", action: { type: "search" } }],
   });
 });
+
+test("quotas asks for a customer's defaults only with orDefault", async (t) => {
+  const server = await serve(t, (_, response) => response.end(JSON.stringify({ account: "a", link_id: "", read: {}, counters: [] })));
+  const client = new Client({ urls: [server.url], token });
+  await client.quotas({ customer: "a/b" });
+  assert.match(server.requests.at(-1).url, /\/accounts\/customer:a%2Fb\/quotas/);
+  await client.quotas({ customer: "a/b", orDefault: true });
+  assert.match(server.requests.at(-1).url, /\/accounts\/customer-or-default:a%2Fb\/quotas/);
+});

@@ -14,7 +14,7 @@ import (
 // workload's customer, because a workload and finance can read its limits but cannot look up its name.
 func accountToRead(ctx context.Context, env *cmdenv.Env, text string) (id []byte, name string, _ error) {
 	account, err := env.ResolveAccount(ctx, text)
-	if err != nil && strings.HasPrefix(text, subaccount.Prefix) {
+	if err != nil && (strings.HasPrefix(text, subaccount.Prefix) || strings.HasPrefix(text, subaccount.PrefixOrDefault)) {
 		return nil, text, nil
 	}
 	return account[:], "", err
@@ -22,7 +22,7 @@ func accountToRead(ctx context.Context, env *cmdenv.Env, text string) (id []byte
 
 // explainRead adds a hint to the error of a read that sent the name from accountToRead.
 func explainRead(err error, name string) error {
-	if name == "" || !creto.NotFound(err) {
+	if !strings.HasPrefix(name, subaccount.Prefix) || !creto.NotFound(err) {
 		return err
 	}
 	f := cmdenv.Explain(err)
