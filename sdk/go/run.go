@@ -210,10 +210,7 @@ func (a *Approvals) acquire(ctx context.Context, r Request, p *Approval, answer 
 				return executionOf(p, claim)
 			}
 			if ApprovalReason(claimErr) != kind.ReasonRestored {
-				if now, err := a.Get(ctx, p.ID); ApprovalReason(claimErr) != "" && err == nil && now.Voided {
-					return nil, &NotApprovedError{now}
-				}
-				return nil, claimErr
+				return nil, a.explainClaim(ctx, p, claimErr)
 			}
 			if p, err = a.awaitHold(ctx, p); err == nil && p.Outcome == ApprovalApproved {
 				return nil, claimErr // the claim itself is at fault, so repeating it would not end
@@ -246,6 +243,22 @@ func (a *Approvals) execute(ctx context.Context, e *Execution, fn func(context.C
 		return errors.Join(err, report)
 	}
 	return err
+}
+
+// explainClaim replaces the refusal of a claim if a restore has just lost the request, or a policy
+// change has just voided it.
+func (a *Approvals) explainClaim(ctx context.Context, p *Approval, claimErr error) error {
+	if Unavailable(claimErr) || ApprovalReason(claimErr) == "" && !NotFound(claimErr) {
+		return claimErr
+	}
+	resp, err := a.describe(ctx, &cretov1.DescribeApprovalRequest{Tenant: a.tenant[:], RequestId: p.ID}, p)
+	switch {
+	case errors.Is(err, ErrRequestLost):
+		return err
+	case resp.GetDetail().GetVoided():
+		return &NotApprovedError{approvalOf(resp.GetDetail())}
+	}
+	return claimErr
 }
 
 // awaitHold waits until a request's hold period has ended on the ledger's clock, or the request is

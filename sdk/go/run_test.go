@@ -47,10 +47,14 @@ func (s *scripted) DescribeApproval(context.Context, *cretov1.DescribeApprovalRe
 }
 
 func (s *scripted) ClaimApproval(context.Context, *cretov1.ClaimApprovalRequest, ...grpc.CallOption) (*cretov1.ClaimApprovalResponse, error) {
-	if s.next() == "claim" {
+	word := s.next()
+	if word == "missing" {
+		return nil, status.Error(codes.NotFound, "approval request does not exist")
+	}
+	if word == "claim" {
 		return &cretov1.ClaimApprovalResponse{FencingToken: strings.Repeat("00", 16), StartByNs: time.Now().Add(time.Hour).UnixNano()}, nil
 	}
-	refusal, err := status.New(codes.PermissionDenied, "restored").WithDetails(&errdetails.ErrorInfo{Reason: string(kind.ReasonRestored)})
+	refusal, err := status.New(codes.PermissionDenied, word).WithDetails(&errdetails.ErrorInfo{Reason: word})
 	if err != nil {
 		return nil, err
 	}
@@ -148,6 +152,9 @@ func TestRunAcrossRestore(t *testing.T) {
 		"pending missing":         ErrRequestLost,
 		"pending approved/other":  ErrRequestLost,
 		"approved approved/other": ErrRequestLost,
+
+		"approved approved missing missing":                ErrRequestLost,
+		"approved approved digest_mismatch approved/other": ErrRequestLost,
 	} {
 		server, runs := &scripted{script: strings.Fields(script)}, 0
 		a := &Approvals{client: &Client{timeout: time.Second}, rpc: server}

@@ -25,6 +25,10 @@ var (
 		Kind: KindDenied, Message: "the member role can read only its own agents and the requests that ask it",
 		Hint: "check the ID, or ask a tenant admin for another role (creto role set)",
 	}
+	errRequestLost = &Error{
+		Kind: KindNotFound, Message: "the agent has no approval request with this number",
+		Hint: "check the number; if a restore of the cluster lost the request, check whether the action ran, then request it again",
+	}
 	errAccessChanged = &Error{Kind: KindUnavailable, Message: "the caller's roles changed", Hint: "open the stream again"}
 )
 
@@ -128,6 +132,9 @@ func (s *Server) authorizeOwner(ctx context.Context, c *call, tenant nhi.ID, met
 				if ok, err := viewer.Authorize(state, method, req); ok || err != nil {
 					allowed = viewer
 					return err
+				}
+				if owner, ok := viewer.(owndata.Owner); ok && owner.MayHaveLostRequest(state, method) {
+					denied = errRequestLost
 				}
 			}
 			return nil

@@ -281,6 +281,22 @@ func (o Owner) getApproval(s State, r interface{ GetRequestId() uint64 }) bool {
 	}))
 }
 
+// approvalReads are the methods that read one request by its number.
+var approvalReads = []string{
+	cretov1.OversightService_GetApproval_FullMethodName, cretov1.OversightService_AwaitApproval_FullMethodName,
+	cretov1.ApprovalService_DescribeApproval_FullMethodName,
+}
+
+// MayHaveLostRequest reports whether a read that Authorize denied can be of a request that a restore
+// lost. The number may now be another agent's, so the answer does not depend on it.
+func (o Owner) MayHaveLostRequest(s State, method string) bool {
+	if !slices.Contains(approvalReads, method) || o.loginEnded(s) {
+		return false
+	}
+	_, restored := ledger.LastRestore(s.View)
+	return restored
+}
+
 // getApprovalEvidence is only for a login, because the file names people and has the policy.
 func (o Owner) getApprovalEvidence(s State, r *cretov1.GetApprovalEvidenceRequest) bool {
 	a, ok := oversight.GetApproval(s.View, r.GetRequestId())
