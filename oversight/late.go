@@ -35,7 +35,7 @@ func (r *request) ownerMayBeAway(v ledger.View) bool {
 
 // isDecidedLate reports whether such a request has been denied, or has expired, after its agent's wait.
 func (r *request) isDecidedLate(v ledger.View) bool {
-	ended := r.status.State == kind.StateDenied || r.status.State == kind.StateExpired
+	ended := r.status.State == kind.StateDenied || r.status.State == kind.StateExpired && !r.status.Voided
 	return r.ownerMayBeAway(v) && ended && r.status.Since-r.Created >= lateAfter
 }
 

@@ -147,7 +147,8 @@ func (o *Oversight) Kinds() []ledger.Kind {
 		{Name: kind.Withdraw, Class: ledger.Ask, Handler: o, InApply: true, Open: open, Check: eventbody.Check(kind.DecodeRefBody)},
 		forTokens(ledger.Kind{Name: kind.Claim, OtherLink: true, Right: ledger.WorkRight(), Class: ledger.Ask, Handler: o, Cedar: true, Open: open, Check: eventbody.Check(kind.DecodeClaimBody), Hold: holdAll(checkLevel, checkUnrecordedRestore)}),
 		forTokens(ledger.Kind{Name: kind.Report, Class: ledger.Fact, Handler: o, Cites: citesClaim, Open: open, Check: eventbody.Check(kind.DecodeReportBody)}),
-		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Nodes: true, NodesSince: level.Voids, Open: open, Check: eventbody.Check(kind.DecodeRefBody)}),
+		forTokens(ledger.Kind{Name: kind.Cancel, Class: ledger.Ask, Handler: o, Open: open, Check: eventbody.Check(kind.DecodeRefBody)}),
+		{Name: kind.Void, Since: level.Voids, Class: ledger.Ask, Handler: o, InApply: true, Nodes: true, Open: open, Check: eventbody.Check(kind.DecodeRefBody)},
 		forTokens(act(kind.Comment)), decide, act(kind.Review), standing, act(kind.RevokeStanding), act(kind.Stop),
 		{
 			Name: kind.BudgetRequest, Since: level.BudgetRequests, Handler: o, InApply: true, Nodes: true, DiscardRefused: true, Check: approver.CheckBody,
@@ -267,6 +268,8 @@ func (o *Oversight) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) led
 		return o.decideReport(v, ev, at)
 	case kind.Cancel:
 		return o.decideCancel(v, ev, at)
+	case kind.Void:
+		return o.decideVoid(v, ev, at)
 	case kind.BudgetRequest, kind.SetManagers, kind.SetTeam:
 		return o.decideTeamEvent(v, ev, at.Time)
 	}

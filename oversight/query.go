@@ -87,7 +87,7 @@ type Approval struct {
 
 	Causes []kind.Cause // who else had a part in the request
 
-	Voided bool // it is cancelled because a policy change would have refused its claim
+	Voided bool // it expired or lapsed early, because a policy change would have refused its claim
 
 	former []nhi.ID // listed in a step, but they have not voted and have since lost that right; sorted
 }
@@ -100,8 +100,12 @@ func (a *Approval) RestoredTo() int64 {
 	return a.Restores[len(a.Restores)-1].Cutoff
 }
 
-// Outcome is the state's name, except that a denial by an edit or a response is "edited" or "responded".
+// Outcome is the state's name, except that a denial by an edit or a response is "edited" or "responded",
+// and a voided request is "cancelled".
 func (a *Approval) Outcome() string {
+	if a.Voided {
+		return kind.StateCancelled.String()
+	}
 	for i := range a.Votes {
 		switch vote := &a.Votes[i]; {
 		case vote.Index != a.Denial:

@@ -180,7 +180,7 @@ type statusRow struct {
 
 	Notified []nhi.ID `cbor:"27,keyasint,omitempty"` // sorted; only with requestRow.AnyMember
 
-	Voided bool `cbor:"28,keyasint,omitzero"` // a server cancelled it after a policy change; from level.Voids
+	Voided bool `cbor:"28,keyasint,omitzero"` // an approval.void ended it
 }
 
 // stepRow is where one chain of a request stands.

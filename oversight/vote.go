@@ -197,8 +197,7 @@ func (o *Oversight) decideCancel(v ledger.View, ev *ledger.Event, at ledger.Stam
 	if !ok {
 		return noRequest()
 	}
-	void := isVoid(v, ev) && r.Budget == nil
-	if refused := r.checkCanceller(v, ev); refused != nil && !void {
+	if refused := r.checkCanceller(v, ev); refused != nil {
 		return *refused
 	}
 	r.settle(v, at.Time)
@@ -207,16 +206,17 @@ func (o *Oversight) decideCancel(v ledger.View, ev *ledger.Event, at ledger.Stam
 		return r.over()
 	}
 	r.become(kind.StateCancelled, at.Time)
-	if void {
-		r.status.Voided = true
-		r.leaf(kind.Voided, kind.Resolution{State: kind.StateCancelled, Time: at.Time})
-	}
 	return o.accept(v, r, at.Time, kind.Cancelled{Request: r.id, Was: was})
 }
 
 // over refuses what comes after the end of a request, or after its claim.
 func (r *request) over() ledger.Decision {
 	s := &r.status
+	if s.Voided {
+		return refuse(verify.OutcomeClosed, kind.Refusal{
+			Reason: kind.ReasonOver, State: kind.StateCancelled, Time: s.Since, Hint: "a policy change voided the request; request the action again",
+		})
+	}
 	switch s.State {
 	case kind.StateClaimed, kind.StateExecuted, kind.StateFailed, kind.StateUnknown:
 		return refuse(verify.OutcomeClosed, kind.Refusal{Reason: kind.ReasonAlreadyClaimed, State: s.State, Index: s.Claim, Time: s.Since})

@@ -86,6 +86,15 @@ func (e *event) opened() *oversight.Opened {
 	return orNil(oversight.DecodeOpened(e.detail))
 }
 
+// endsVoidRequest reports whether the event is an expiry or a lapse that a policy change caused.
+func (e *event) endsVoidRequest() bool {
+	if e.Kind != oversight.Expired && e.Kind != oversight.Lapsed {
+		return false
+	}
+	b, err := oversight.DecodeResolution(e.body)
+	return err == nil && b.Voided()
+}
+
 // hiddenRequest reports whether the event is a request whose body was withheld or pruned.
 func (e *event) hiddenRequest() bool { return e.Kind == oversight.Request && len(e.body) == 0 }
 
@@ -102,8 +111,8 @@ func (e *event) continues() bool {
 		// Without bodies, a settlement cannot be matched with its reservation. It stands for the call.
 		return e.settle != nil || len(e.Quantities) == 0
 	case oversight.Confirm, // each confirmed event has a row
-		oversight.Claim, oversight.Report, oversight.Cancel,
-		oversight.Granted, oversight.Denied, oversight.Escalated, oversight.Expired, oversight.Lapsed, oversight.Unknown, oversight.Closed, oversight.Voided,
+		oversight.Claim, oversight.Report, oversight.Cancel, oversight.Void,
+		oversight.Granted, oversight.Denied, oversight.Escalated, oversight.Expired, oversight.Lapsed, oversight.Unknown, oversight.Closed,
 		meter.CallProgress, meter.BookStore,
 		message.Prekeys, message.Open, // they prepare a message
 		sandbox.Allocated, sandbox.Bind, sandbox.Sample, sandbox.Token, sandbox.Usage, sandbox.Report:

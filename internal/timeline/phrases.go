@@ -58,13 +58,17 @@ func textOf(kind string, body object) string {
 
 // phrase describes an event by its kind's phrase. Exports name a kind without one as it is.
 func (e *event) phrase() Sentence {
-	k := kinds.Of(e.Kind)
+	name := e.Kind
+	if e.endsVoidRequest() {
+		name = oversight.Void
+	}
+	k := kinds.Of(name)
 	if k.Timeline == "" {
 		verb := e.verb("record", "Recorded") + " "
 		return Sentence{reworded(verb+e.Kind, verb+kinds.Subject(e.Kind))}
 	}
 	body, _ := fields.Decode(e.body, bodyType(e.Kind)).(object)
-	infinitive, past, rest := kinds.CutVerb(textOf(e.Kind, body))
+	infinitive, past, rest := kinds.CutVerb(textOf(name, body))
 	var lead string
 	if infinitive != "" {
 		lead = e.verb(infinitive, past)

@@ -187,7 +187,7 @@ const (
 	SetupOperators = V8 // the control record names the admin who ran setup
 
 	TwoAdmins = V8 // a tenant can require two admins for a protected change
-	Voids     = V8 // the leader cancels an approval request that a policy change has voided
+	Voids     = V8 // the leader ends an approval request that a policy change has voided
 	OneVote   = V8 // the ledger knows who saw an invitation's link, and a workload's new owner cannot approve earlier requests
 
 	KeptRaises = V8 // a new member budget keeps a person's temporary raises

@@ -230,7 +230,7 @@ func (b *ReportBody) Encode() ([]byte, error) { return encode("report", b) }
 // DecodeReportBody parses and checks the body of approval.report.
 func DecodeReportBody(body []byte) (*ReportBody, error) { return decode[ReportBody]("report", body) }
 
-// RefBody is the body of approval.cancel and approval.withdraw: the request they are about.
+// RefBody is the body of approval.cancel, approval.void and approval.withdraw: the request they are about.
 type RefBody struct {
 	Request uint64 `cbor:"1,keyasint"`
 }
@@ -240,7 +240,7 @@ func (b *RefBody) check() error { return checkIndex(b.Request) }
 // Encode returns the canonical body.
 func (b *RefBody) Encode() ([]byte, error) { return encode("reference", b) }
 
-// DecodeRefBody parses and checks the body of approval.cancel and approval.withdraw.
+// DecodeRefBody parses and checks the body of approval.cancel, approval.void and approval.withdraw.
 func DecodeRefBody(body []byte) (*RefBody, error) { return decode[RefBody]("reference", body) }
 
 func checkIndex(n uint64) error {

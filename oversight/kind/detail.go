@@ -240,6 +240,10 @@ type Resolution struct {
 	Time         int64      `cbor:"6,keyasint"`           // ns: the deadline that passed
 }
 
+// Voided reports whether the leaf of an expiry or a lapse follows an approval.void. Its state is then
+// the request's outcome.
+func (r *Resolution) Voided() bool { return r.State == StateCancelled }
+
 // DecodeResolution parses the body of a system leaf about a request.
 func DecodeResolution(body []byte) (*Resolution, error) {
 	return decodeDetail[Resolution]("resolution", body)

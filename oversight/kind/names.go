@@ -11,6 +11,7 @@ const (
 	Claim    = "approval.claim"
 	Report   = "approval.report"
 	Cancel   = "approval.cancel"
+	Void     = "approval.void" // body RefBody: a server ends a request after a policy change; from level 8
 )
 
 // Ungranted returns the kinds of events that policies judge and that no approval can be used for, in order: a claim takes the
@@ -34,7 +35,6 @@ const (
 	Expired   = "system.approval.expired"   // body Resolution: nobody decided in time
 	Lapsed    = "system.approval.lapsed"    // body Resolution: approved and not claimed in time
 	Unknown   = "system.approval.unknown"   // body Resolution: claimed and never reported
-	Voided    = "system.approval.voided"    // body Resolution: a server cancelled it after a policy change; from level 8
 )
 
 // State is where an approval request stands. The numbers stand in rows and leaves and are never reused.

@@ -37,6 +37,7 @@ var features = []func(*site) exports{
 var featuresOfLevel7 = []func(*site) exports{
 	useDelivery,
 	useEscape,
+	useVoid,
 	useControlRecord,
 }
 

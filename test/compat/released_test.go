@@ -29,6 +29,9 @@ func TestReleasedCLI(t *testing.T) {
 	lane.E2E(t)
 	s, released := testReleasedCLI(t, level7, limitsOfLevel7, featuresOfLevel7...)
 	s.wantBothRecordVersions(released)
+	source, err := cluster.ReleaseSource(t.TempDir(), level7)
+	check(t, err)
+	s.wantVoidsReadable(released, lane.Python(t), source)
 }
 
 // wantBothRecordVersions checks that the release has written version 1 of the control record, and that it

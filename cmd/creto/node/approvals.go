@@ -24,7 +24,7 @@ func (s *Server) newApprovalService() *approvalapi.Service {
 	return approvalapi.New(s.approvalConfig())
 }
 
-// newVoidLeader wires to the node what cancels the requests that a policy change has voided.
+// newVoidLeader wires to the node what ends the requests that a policy change has voided.
 func newVoidLeader(s *Server) *approvalapi.VoidLeader {
 	return &approvalapi.VoidLeader{Service: s.newApprovalService(), Log: s.ledger, Leading: s.raft.Leading, Logger: s.log}
 }

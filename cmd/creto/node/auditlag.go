@@ -116,7 +116,7 @@ func (s auditLimit) admit(tenant nhi.ID, subs []edge.Submission) error {
 // endingKinds end or report on earlier work, but are neither facts nor in ledger.Withdraws.
 var endingKinds = []string{
 	"access.disconnect", "access.end_login", "access.rotate_tokens", "access.scim_user", "access.sign_out",
-	"approval.cancel", "approval.standing.revoke", "approval.withdraw",
+	"approval.cancel", "approval.standing.revoke", "approval.void", "approval.withdraw",
 	"message.ack", "message.close", "outbox.sent", "sandbox.kill", "sandbox.node", "sandbox.sample", "sandbox.stop", "workload.unbind",
 }
 

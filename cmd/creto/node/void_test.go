@@ -62,7 +62,7 @@ func TestVoidRequestStaysVoid(t *testing.T) {
 	a.holdAbove(200)
 	a.want(a.bot.token, "POST "+cancelled+"/cancel", "{}", 200)
 	for _, path := range []string{pending, approved} {
-		eventually(t, "the leader to cancel "+path, func() bool {
+		eventually(t, "the leader to void "+path, func() bool {
 			return a.want(a.bot.token, "GET "+path+"/detail", "", 200)["detail.outcome"] == "cancelled"
 		})
 	}
@@ -75,6 +75,9 @@ func TestVoidRequestStaysVoid(t *testing.T) {
 		a.want(a.bot.token, "GET "+path+"/detail", "", 200, "detail.outcome=cancelled", "detail.voided=true")
 	}
 	a.want(a.bot.token, "POST "+approved+"/claim", a.payment("500", `"execution_id": "0123456789abcdef"`), 409, "kind=over")
+	a.want(a.bot.token, "POST "+pending+"/cancel", "{}", 200)
+	a.want(a.bot.token, "GET "+pending+"/detail", "", 200, "detail.approval.state=expired")
+	a.want(a.bot.token, "GET "+approved+"/detail", "", 200, "detail.approval.state=lapsed")
 	a.want(a.bot.token, "POST /approvals", a.payment("500", `"idempotency_key": "pending"`), 200, "detail.outcome=cancelled")
 }
 
@@ -131,7 +134,7 @@ func TestEvidenceOfVoidRequest(t *testing.T) {
 	e.decide(e.bob, kind.AssuranceSession, kind.Approve, approved)
 	e.byAuthority(kind.Publish, &kind.PublishBody{Hard: `@id("all") permit (principal, action, resource); @id("no") forbid (principal, action == Action::"one", resource);`})
 	for _, id := range []uint64{pending, approved} {
-		eventually(t, "the leader to cancel the request", func() bool { return e.detail(id).GetOutcome() == "cancelled" })
+		eventually(t, "the leader to void the request", func() bool { return e.detail(id).GetOutcome() == "cancelled" })
 		e.expect(id, "cancelled", "a policy change voided the request")
 	}
 }
@@ -142,14 +145,14 @@ func TestPythonVerifiesAVoidRequest(t *testing.T) {
 	id := e.open("one")
 	e.decide(e.bob, kind.AssuranceSession, kind.Approve, id)
 	e.byAuthority(kind.Publish, &kind.PublishBody{Hard: `@id("none") forbid (principal, action, resource);`})
-	eventually(t, "the leader to cancel the request", func() bool { return e.detail(id).GetOutcome() == "cancelled" })
+	eventually(t, "the leader to void the request", func() bool { return e.detail(id).GetOutcome() == "cancelled" })
 	e.check(os.WriteFile(filepath.Join(dir, "void.creto-approval"), e.fetch(id), 0o600))
 	e.check(os.WriteFile(filepath.Join(dir, "trust.txt"), e.keys.Format(), 0o600))
 	cmd := exec.CommandContext(t.Context(), python, "-B", "-m", "creto_verify", "--trust", "trust.txt", "void.creto-approval")
 	cmd.Dir = dir
 	cmd.Env = []string{"PYTHONPATH=" + must(filepath.Abs("../../../sdk/python"))}
-	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "cancelled") {
-		t.Errorf("got %v, want a pass that says cancelled:\n%s", err, out)
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "cancelled; a policy change voided the request") {
+		t.Errorf("got %v, want a pass that says voided:\n%s", err, out)
 	}
 }
 

@@ -74,6 +74,7 @@ var table = map[string]Row{
 	"approval.review":          {Exempt: Always},
 	"approval.standing":        {Recorded: 7, Exempt: Always},
 	"approval.standing.revoke": {Recorded: 7, Lost: true, Exempt: Always},
+	"approval.void":            {Exempt: Always},
 	"approval.vote":            {Exempt: Always},
 	"approval.withdraw":        {Exempt: Always},
 	"approver.away":            {Recorded: 7, Mailed: 8, Confirmable: 8, Lost: true, Exempt: ByBody},

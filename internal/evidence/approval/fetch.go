@@ -144,9 +144,7 @@ func (f *fetcher) addOutcome(ctx context.Context, d *cretov1.ApprovalDetail) err
 		kinds = append(kinds, kind.Granted)
 	}
 	state, _ := kind.ParseState(a.GetState())
-	if state == kind.StateCancelled && d.GetVoided() {
-		kinds = append(kinds, kind.Voided)
-	} else if name, ok := endings[state]; ok {
+	if name, ok := endings[state]; ok {
 		kinds = append(kinds, name)
 	}
 	if closed := []kind.State{kind.StateExecuted, kind.StateFailed, kind.StateCancelled}; f.records[f.request].Kind == kind.BudgetRequest && slices.Contains(closed, state) {

@@ -96,7 +96,7 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return kind.DecodeReportBody(raw)
 	case kind.Granted:
 		return kind.DecodeGrant(raw)
-	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown, kind.Closed, kind.Voided:
+	case kind.Denied, kind.Escalated, kind.Expired, kind.Lapsed, kind.Unknown, kind.Closed:
 		return kind.DecodeResolution(raw)
 	case kind.Causes:
 		return unmarshal[kind.CausesBody](raw)

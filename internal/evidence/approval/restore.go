@@ -39,7 +39,7 @@ func (v *verifier) closes(r *record) bool {
 		result, err := ballotResult(r, ballotIndex(b, v.request.Index))
 		return err == nil && result.State == kind.StateWithdrawn
 	}
-	return slices.Contains([]string{kind.Claim, kind.Cancel, kind.Voided, kind.Denied, kind.Expired, kind.Lapsed}, r.Kind)
+	return slices.Contains([]string{kind.Claim, kind.Cancel, kind.Denied, kind.Expired, kind.Lapsed}, r.Kind)
 }
 
 // takeWithRestores is take, with the restores that reopened the request at their places in the log.

@@ -55,7 +55,7 @@ type Summary struct {
 	Votes       []Vote       `json:"votes,omitempty"`
 	Joins       []Join       `json:"joins,omitempty"`
 	Cancelled   *Act         `json:"cancelled,omitempty"`
-	Voided      bool         `json:"voided,omitempty"` // a policy change cancelled it
+	Voided      bool         `json:"voided,omitempty"` // a policy change ended it
 	Claim       *Execution   `json:"claim,omitempty"`
 	Report      *Execution   `json:"report,omitempty"`
 	Review      *Comment     `json:"review,omitempty"`

@@ -68,6 +68,9 @@ func (s *Summary) decisionText() string {
 	if s.Allowed {
 		return "Policy allowed " + action + " without approval. " + s.executionText()
 	}
+	if s.Voided {
+		return "A policy change voided the request for " + action + "."
+	}
 	if s.Owner != nil {
 		return s.ownerText(action)
 	}

@@ -273,7 +273,7 @@ func (v *verifier) checkOutcome() (string, error) {
 			s.Outcome, needsGrant = kind.StateWithdrawn.String(), true
 		}
 	}
-	if r := v.takeOne(kind.Expired); r != nil {
+	if r := v.takeOne(kind.Expired); r != nil && !v.noteVoid(r) {
 		s.Outcome, s.Decided = kind.StateExpired.String(), formatTime(r.body.(*kind.Resolution).Time)
 	}
 	if r := v.takeOne(kind.Cancel); r != nil {
@@ -283,11 +283,10 @@ func (v *verifier) checkOutcome() (string, error) {
 		}
 		s.Outcome, s.Cancelled, needsGrant = kind.StateCancelled.String(), new(v.act(r)), cancelled.Was == kind.StateApproved
 	}
-	if v.takeOne(kind.Voided) != nil {
-		s.Outcome, s.Voided = kind.StateCancelled.String(), true
-	}
-	if v.takeOne(kind.Lapsed) != nil {
-		s.Outcome, needsGrant = kind.StateLapsed.String(), true
+	if r := v.takeOne(kind.Lapsed); r != nil {
+		if needsGrant = true; !v.noteVoid(r) {
+			s.Outcome = kind.StateLapsed.String()
+		}
 	}
 	if err := cmp.Or(v.checkExecution(), v.checkClosed()); err != nil {
 		return "", err
@@ -305,6 +304,15 @@ func (v *verifier) checkOutcome() (string, error) {
 		s.Outcome = kind.StatePending.String()
 	}
 	return "the last state in the file is " + s.Outcome, nil
+}
+
+// noteVoid reports whether a policy change caused an expiry or a lapse, and then sets the outcome.
+func (v *verifier) noteVoid(ending *record) bool {
+	if !ending.body.(*kind.Resolution).Voided() {
+		return false
+	}
+	v.summary.Outcome, v.summary.Voided = kind.StateCancelled.String(), true
+	return true
 }
 
 func (v *verifier) checkExecution() error {

@@ -35,7 +35,7 @@ admin.update.enroll approval.claim approval.request delegation.subagent inferenc
 message.open message.prekeys message.send node.diverged quota.account.customer quota.reserve
 sandbox.claim sandbox.create sandbox.extend system.access.unconfirmed system.approval.causes system.approval.closed
 system.approval.escalated system.approval.expired system.approval.granted system.approval.lapsed
-system.approval.unknown system.approval.voided system.archived system.change.ended system.conflict system.erased
+system.approval.unknown system.archived system.change.ended system.conflict system.erased
 system.genesis system.inference.resolved system.kek.rotated system.lease.expired
 system.message.expired system.pruned system.quota.threshold system.recovered system.restored
 system.sandbox.allocated system.sandbox.expired system.sandbox.gap system.sandbox.node_lost

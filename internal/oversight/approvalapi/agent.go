@@ -124,7 +124,7 @@ func (s *Service) CancelApproval(ctx context.Context, req *cretov1.CancelApprova
 		return err
 	})
 	switch {
-	case err != nil || found.State == kind.StateCancelled:
+	case err != nil || found.State == kind.StateCancelled || found.Voided:
 	case void:
 		err = s.commitVoid(ctx, a.tenant, found.ID)
 	default:

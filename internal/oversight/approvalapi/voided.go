@@ -17,7 +17,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Voided reports whether a request was cancelled as void, or is still open although the policy in
+// Voided reports whether a request has ended as void, or is still open although the policy in
 // force would refuse its claim.
 func (s *State) Voided(a *oversight.Approval) bool {
 	if a.Voided {

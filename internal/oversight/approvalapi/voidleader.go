@@ -118,14 +118,14 @@ func (s *Service) commitVoid(ctx context.Context, tenant nhi.ID, request uint64)
 	if err != nil {
 		return err
 	}
-	r, err := s.cfg.SubmitAsNode(ctx, tenant, kind.Cancel, body, nil)
+	r, err := s.cfg.SubmitAsNode(ctx, tenant, kind.Void, body, nil)
 	if err != nil {
 		return err
 	}
 	return ResultError(r)
 }
 
-// hasEnded reports whether a cancellation was refused because its request was no longer open.
+// hasEnded reports whether a void was refused because its request was no longer open.
 func hasEnded(err error) bool {
 	refusal, ok := errors.AsType[*Refusal](err)
 	return ok && (refusal.Reason == kind.ReasonOver || refusal.Reason == kind.ReasonAlreadyClaimed)

@@ -224,6 +224,8 @@ func (r *request) outcome() string {
 	}
 	by := display.Line(strings.Join(deciders, ", "))
 	switch {
+	case r.Voided:
+		return "A policy change voided the request."
 	case r.Budget != nil && r.State == kind.StateExecuted:
 		return fmt.Sprintf("Approved by %s. The limit is raised until %s.", by, r.budget.date(r.Budget.Until))
 	case r.Budget != nil && r.State == kind.StateFailed:

@@ -186,10 +186,12 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
         for v, vote in zip(votes, cast)
         if v.choice != approval_votes.WITHDRAW
     ]
+    voided = approval_outcome.is_voided(request)
     summary = {
         "request_id": str(entry.index),
         "requested": time_text(entry.time),
         "outcome": outcome,
+        "voided": voided,
         "decided_by": decided_by,
         "action": shown,
         "delegation": [people[who] for who in request.delegation],
@@ -201,7 +203,7 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
         ("parameters", gone if request.parameters is None else request.parameters.decode(errors="replace")),
         ("requester", " > ".join(_name(people[who]) for who in request.delegation)),
         *([("decided by", _DECIDERS[decided_by])] if decided_by else []),
-        ("outcome", outcome),
+        ("outcome", f"{outcome}; a policy change voided the request" if voided else outcome),
         ("request", f"{entry.index}, opened at {time_text(entry.time)}"),
         *(("rule", rule) for rule in request.file.rules),
     ]

@@ -153,7 +153,7 @@ def check_outcome(request: Request, votes: list[Vote]) -> tuple[str, str]:
     grant, denial = _one(request, "system.approval.granted"), _one(request, "system.approval.denied")
     claim = request.entry if request.allowed else _one(request, "approval.claim")
     report, cancel = _one(request, "approval.report"), _one(request, "approval.cancel")
-    ends = [e for end in ("expired", "lapsed", "unknown", "closed", "voided") if (e := _one(request, f"system.approval.{end}"))]
+    ends = [e for end in ("expired", "lapsed", "unknown", "closed") if (e := _one(request, f"system.approval.{end}"))]
     require(all(e.detail for e in (claim, report, cancel) if e), "a claim, report or cancellation has no detail")
     for e in request.about("approval.comment", "approval.review"):
         e.used = True
@@ -161,6 +161,7 @@ def check_outcome(request: Request, votes: list[Vote]) -> tuple[str, str]:
     reopened = max((e.index for e in revisions(request)), default=-1)
     states = [_STATES.get(v.state) for v in votes if v.entry.index > reopened] + [_STATES.get(e.body.state) for e in ends]
     implied = [*states, _STATES.get(cancel.detail.state) if cancel else None]
+    implied += ["lapsed" for e in ends if e.kind == "system.approval.lapsed"]  # a void has another state
     require(grant or not any(s in _NEED_GRANT or (request.budget and s in ("executed", "failed")) for s in implied), "the file lacks the grant")
     require(denial or "denied" not in implied, "the file lacks the denial")
     require(claim or not (report or "unknown" in implied), "the file lacks the claim")
@@ -181,6 +182,12 @@ def check_outcome(request: Request, votes: list[Vote]) -> tuple[str, str]:
         return outcome, "policy" if request.allowed else "owner_prompt" if claim else ""
     always = grant and any(v.entry.kind == "approval.standing" and v.entry.index in grant.body.votes for v in votes)
     return outcome, "approvers" if not request.owner else "owner_always" if always else "owner"
+
+
+def is_voided(request: Request) -> bool:
+    """Report whether a policy change caused the request's expiry or lapse."""
+    ends = request.about("system.approval.expired", "system.approval.lapsed")
+    return any(_STATES.get(e.body.state) == "cancelled" for e in ends)
 
 
 def _check_claim(request: Request, claim: Entry, grant: Entry | None) -> None:

@@ -66,7 +66,7 @@ def _ballots(request: Request, entry: Entry) -> list[tuple[Any, Any]]:
 
 def revisions(request: Request) -> list[Entry]:
     """Return the agent's comments and the restores that reopened the request. Each voids earlier approvals."""
-    resolutions = (f"system.approval.{end}" for end in ("denied", "expired", "lapsed", "closed", "voided"))
+    resolutions = (f"system.approval.{end}" for end in ("denied", "expired", "lapsed", "closed"))
     ends = request.about("approval.claim", "approval.cancel", *resolutions)
     ends += [e for e in request.entries if any(result.state == _WITHDRAWN for _, result in _ballots(request, e))]
     restores = [e for e in request.of("system.tenant.restored") if e.index > request.entry.index and all(e.index < end.index for end in ends)]

@@ -82,7 +82,7 @@ LAYOUTS = {
     "system.approval.granted": """1 request:uint 2 action_digest:digest 3 agent:id 4 key:digest
         5 link:digest 6 epoch:uint 7 policy:digest 8 not_before:int 9 not_after:int 10 uses:uint
         11 request_digest:digest 12 votes:[uint] 13? break_glass:bool""",
-    **{f"system.approval.{name}": _RESOLUTION for name in ("denied", "escalated", "expired", "lapsed", "unknown", "closed", "voided")},
+    **{f"system.approval.{name}": _RESOLUTION for name in ("denied", "escalated", "expired", "lapsed", "unknown", "closed")},
     "system.approval.causes": "1 request:uint 2 causes:[cause]",
     "cause": "1 role:role 2? human:id 3 index:uint 4? barred:bool",
     "workload.job": "1 name:text 2 agent:id 3 token:digest 4 claims:digest 5? starters:[id]",

@@ -109,6 +109,7 @@ var rightsTable = map[string]rightsRow{
 	"approval.report":          {nobody, `{"request":$CLAIMED,"token":$FENCE,"result":1}`},
 	"approval.comment":         {voters, `{"request":$REQUEST,"text":$DIGEST}`},
 	"approval.decide":          {voters, `{"ballots":[{"request":$REQUEST,"action_digest":$ACTION,"request_digest":$SHOWN}],"choice":3}`},
+	"approval.void":            {nobody, `{"request":$REQUEST}`},
 	"approval.vote":            {voters, `{"request":$REQUEST,"choice":3,"action_digest":$ACTION,"request_digest":$SHOWN}`},
 	"approval.withdraw":        {"human:*", `{"request":$REQUEST}`}, // only the signer's own vote
 	"approval.review":          {voters + " human:security", `{"request":$UNKNOWN,"note":$DIGEST}`},
