@@ -68,7 +68,57 @@ func (a *Agent) Action(r Request) (*kind.Action, error) {
 
 // RequestApproval asks for an approval. Who decides, and by when, is said by the tenant's policy. A refusal with reason
 // not_needed means that the action may be done as it is. With a Key, such an action is not refused; Opened.Request is 0 instead.
+// If a policy change has voided the Key's request, policy decides again, as in Approvals.Request.
 func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOption) (*Opened, error) {
+	for {
+		opened, err := a.requestOnce(ctx, r, opts)
+		found, ok := errors.AsType[*voidedError](err)
+		if !ok {
+			return opened, err
+		}
+		if err := a.endVoided(ctx, found.Approval); err != nil {
+			return nil, fmt.Errorf("end request %d, which a policy change voided: %w", found.ID, err)
+		}
+		r.Key, r.Supersedes = successorKey(found.Approval), 0
+	}
+}
+
+// voidedError means that a repeated request has found a void one.
+type voidedError struct{ *Approval }
+
+func (e *voidedError) Error() string { return fmt.Sprintf("a policy change voided request %d", e.ID) }
+
+// leaderVoidWait is how long the leader gets to end a void request. It looks for them every second.
+const leaderVoidWait = 3 * time.Second
+
+// endVoided ends a void request that is still open. The leader goes first, because a request that the
+// agent's key cancels no longer reads as voided, so that repeats would not find its successor.
+func (a *Agent) endVoided(ctx context.Context, p *Approval) error {
+	if p.Outcome == ApprovalCancelled {
+		return nil
+	}
+	_, err := cretov1.NewOversightServiceClient(a.c.Client).AwaitApproval(ctx, &cretov1.AwaitApprovalRequest{
+		Tenant: a.c.Tenant[:], RequestId: p.ID, WhileState: p.Detail.GetApproval().GetState(), TimeoutMs: uint32(leaderVoidWait.Milliseconds()),
+	})
+	if err != nil {
+		return err
+	}
+	if p, err = a.DescribeApproval(ctx, p.ID); err != nil || p.Outcome == ApprovalCancelled {
+		return err
+	}
+	body, err := (&kind.RefBody{Request: p.ID}).Encode()
+	if err != nil {
+		return err
+	}
+	_, err = a.Do(ctx, kind.Cancel, body)
+	if why, ok := ApprovalRefusal(err); ok && why.Reason == kind.ReasonOver {
+		return nil
+	}
+	return err
+}
+
+// requestOnce is RequestApproval, but returns a *voidedError instead of asking again.
+func (a *Agent) requestOnce(ctx context.Context, r Request, opts []EventOption) (*Opened, error) {
 	act, err := a.Action(r)
 	if err != nil || r.Erasable {
 		return a.requestErasable(ctx, r, opts)
@@ -130,10 +180,14 @@ func (a *Agent) submitRequest(ctx context.Context, r Request, body *kind.Request
 // reopen describes the existing request that a repeated one refers to. result is that of the repetition.
 // If act has no parameters, it gets those of the request, or their digest.
 func (a *Agent) reopen(ctx context.Context, request uint64, act *kind.Action, result *Result) (*Opened, error) {
-	p, err := a.GetApproval(ctx, request)
+	found, err := a.DescribeApproval(ctx, request)
 	if err != nil {
 		return nil, err
 	}
+	if found.Voided {
+		return nil, &voidedError{found}
+	}
+	p := found.Detail.GetApproval()
 	if len(act.Parameters) == 0 {
 		if act.Parameters = p.GetParameters(); copy(act.Arguments[:], p.GetArgumentsDigest()) > 0 {
 			act.Parameters = []byte("{}")

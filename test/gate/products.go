@@ -60,7 +60,7 @@ var products = map[string]product{
 	"oversight": {
 		code: []string{"oversight", "internal/oversight", "internal/evidence/approval", cli + "{approval,approver,channel,hook,mcp}"},
 		tests: []string{
-			scripts + "{agent,approval,approvalnames,approver,budget,channel,decisions,inputfiles,message,raise,starters,strict,supervised}.txt",
+			scripts + "{agent,approval,approval_void,approvalnames,approver,budget,channel,decisions,inputfiles,message,raise,starters,strict,supervised}.txt",
 			guides + "{approvals,channels,configuration,console,mcp,policies,sandbox-egress,totals,verify}.md",
 			serverPackage + "/{act,approval*,calltokens,channels*,enforcer,sandboxapprove,signin*}_test.go", cli + "goapprovals_test.go",
 			"test/{cluster/approval,cluster/backlog,docs/calltokens_guide,invariants/quota,python/approvals}_test.go",

@@ -151,7 +151,7 @@ func warnReopened(env *cmdenv.Env, reopened []approvalView) {
 }
 
 // showApproval prints one request whole and returns it.
-func showApproval(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, id uint64) (*cretov1.Approval, error) {
+func showApproval(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, id uint64) (*cretov1.ApprovalDetail, error) {
 	r, err := creto.DescribeApproval(ctx, cl, tenant, id)
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func showApproval(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant
 		return nil, err
 	}
 	v.Read = cmdenv.ReadOf(r.GetRead())
-	return r.GetDetail().GetApproval(), printApproval(env, v)
+	return r.GetDetail(), printApproval(env, v)
 }
 
 func printApproval(env *cmdenv.Env, v approvalView) error {
@@ -224,9 +224,9 @@ func await(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID
 	if _, err := cmdenv.Decision(ctx, env, cl, tenant, id); err != nil {
 		return err
 	}
-	p, err := showApproval(ctx, env, cl, tenant, id)
+	d, err := showApproval(ctx, env, cl, tenant, id)
 	if err != nil {
 		return err
 	}
-	return cmdenv.StateError(p)
+	return cmdenv.DetailError(d)
 }

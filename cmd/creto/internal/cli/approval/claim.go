@@ -50,7 +50,7 @@ for a minute, and needs a request that was made with the agent's API token. Use 
 					if err != nil {
 						return err
 					}
-					if err := cmdenv.StateError(q.Approval); err != nil {
+					if err := cmdenv.DetailError(q.Detail); err != nil {
 						return err
 					}
 					action = q.ActionDigest

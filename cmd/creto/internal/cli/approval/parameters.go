@@ -65,23 +65,39 @@ func listRow(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.
 	// A login cannot look up a colleague's agent, but the request names it.
 	lacksName := isTable && usesLogin(env) && env.Label(names.Identity, v.Agent) == v.Agent
 	canWaitInRun := isTable && v.ArgumentsDigest != "" && p.GetDeadlineNs() != 0
-	if lacksName || canWaitInRun {
-		r, _ := creto.DescribeApproval(ctx, cl, tenant, p.GetRequestId()) // on failure, the row stays as listed
-		v.Deadline = cmdenv.InstantNs(approvalapi.RunDeadline(r.GetDetail().GetRunDeadlineNs()).Limit(p.GetDeadlineNs()))
-		if lacksName {
-			v.Agent = cmp.Or(r.GetDetail().GetNames()[v.Agent], v.Agent)
-		}
-	}
-	if v.ArgumentsDigest == "" || !printsParameters(env) {
+	needsArguments := v.ArgumentsDigest != "" && printsParameters(env)
+	if !lacksName && !canWaitInRun && !needsArguments && (env.Settings.Quiet || !canBeVoid(p)) {
 		return v, nil
 	}
+	// On failure the row stays as listed, unless it lacks its arguments.
 	r, err := creto.DescribeApproval(ctx, cl, tenant, p.GetRequestId())
+	if v.Voided = r.GetDetail().GetVoided(); v.Voided && isTable {
+		v.State = "voided"
+	}
+	if lacksName || canWaitInRun {
+		v.Deadline = cmdenv.InstantNs(approvalapi.RunDeadline(r.GetDetail().GetRunDeadlineNs()).Limit(p.GetDeadlineNs()))
+	}
+	if lacksName {
+		v.Agent = cmp.Or(r.GetDetail().GetNames()[v.Agent], v.Agent)
+	}
+	if !needsArguments {
+		return v, nil
+	}
 	if err != nil {
 		return v, err
 	}
 	r.GetDetail().Approval = p // so that the arguments are checked against the digests that are printed
 	err = v.setArguments(r.GetDetail())
 	return v, err
+}
+
+// canBeVoid reports whether a request is in a state that a void one can have.
+func canBeVoid(p *cretov1.Approval) bool {
+	switch state, _ := kind.ParseState(p.GetState()); state {
+	case kind.StatePending, kind.StateApproved, kind.StateExpired, kind.StateLapsed:
+		return true
+	}
+	return false
 }
 
 // parameterLines returns the lines that show a request's parameters or a suggestion. Long arguments

@@ -58,6 +58,17 @@ func StateError(p *cretov1.Approval) error {
 	return nil
 }
 
+// DetailError is StateError, but says whether a policy change has ended the request.
+func DetailError(d *cretov1.ApprovalDetail) error {
+	err := StateError(d.GetApproval())
+	if err == nil || !d.GetVoided() {
+		return err
+	}
+	return &Failure{
+		Code: exitApproval, Err: fmt.Errorf("a policy change voided request %d", d.GetApproval().GetRequestId()), Hints: []string{"request the action again"},
+	}
+}
+
 // TokenRefusal gives an error of the token-based approvals API the exit code that the same refusal of
 // a signed event has.
 func TokenRefusal(err error) error {
