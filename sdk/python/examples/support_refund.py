@@ -154,7 +154,7 @@ def obstacle(customer: str, order: str) -> str | None:
     for (state,) in sql(query, customer, order):
         if state in ("queued", "paid"):
             return f"Order {order} already has a refund, which is {STATES[state]}."
-    quotas = client.quotas("refunds", customer=customer)
+    quotas = client.quotas("refunds", customer=customer, or_default=True)
     if any(quota.mode == "block" and quota.remaining < 1 for quota in quotas):
         return "The customer has no refunds left."
     return None
