@@ -213,7 +213,7 @@ func (s *services) callsModelsForCustomers(t *testing.T) {
 	wantText(t, s.operator.try(t, "setup", "creto.yaml", "--yes").stderr, "customers.budget", "the prices are in USD")
 	s.apply(t, "1EUR", "1USD", "200.00 USD, 1.00 USD for each customer")
 	models := s.modelsAt(s.hosts[0], s.token(t, s.pod))
-	wantText(t, s.run(t, s.pod, `print(client.budgets(customer="hooli")[0].remaining, "left")`), "1.00 left") // before any usage
+	wantText(t, s.run(t, s.pod, `print(client.budgets(customer="hooli", or_default=True)[0].remaining, "left")`), "1.00 left") // before any usage
 	const used = `print(*[client.budgets(customer=c)[0].used for c in ("hooli", "acme", "globex")])`
 	before := strings.Fields(s.run(t, s.pod, used)) // the agent's own calls
 	as := func(customer string) modelClient {

@@ -265,9 +265,14 @@ class Operations:
             quotas.append(quota)
         return quotas
 
-    def budgets(self, *, customer: str | None = None) -> Steps[list[Budget]]:
-        """Return every budget that limits the delegation, and the client's or a customer's account."""
-        account = _account_path(customer, self._config.account)
+    def budgets(
+        self, *, customer: str | None = None, or_default: bool = False
+    ) -> Steps[list[Budget]]:
+        """Return every budget that limits the delegation, and the client's or a customer's account.
+
+        `or_default` is as in `quotas`.
+        """
+        account = _account_path(customer, self._config.account, or_default)
         scope = f"/accounts/{account}" if account else ""
         params = {"link_id": self._config.link} if self._config.link else None
         answer = yield from self._nodes.call("GET", f"{self._tenant}{scope}/budgets", params=params)

@@ -18,7 +18,7 @@ import { SigningWriter } from "./signing-writer.js";
 import { TokenWriter } from "./token-writer.js";
 import { type Call, Transport } from "./transport.js";
 import type {
-  Budget, CallOptions, ClientOptions, Cost, CostQuery, CustomerOptions, ModelResponse, Money, Quantity, Quota, QuotaQuery,
+  Budget, CallOptions, ClientOptions, Cost, CostQuery, CustomerOptions, LimitQuery, ModelResponse, Money, Quantity, Quota, QuotaQuery,
   Recorded, RecordOptions, ReserveBudgetOptions, ReserveOptions, SubAgentOptions, UsageQuery, UsageRow, WriteOptions,
 } from "./types.js";
 import {
@@ -160,9 +160,9 @@ export class Client {
   }
 
   /** Returns the budgets of the account, its ancestors and the delegation chain. */
-  async budgets(options: CustomerOptions = {}): Promise<Budget[]> {
-    checkOptions(options, { customer: "string", ...CALL_OPTIONS });
-    return readBudgets(await this.#budgets(this.#api.begin(options), this.#customerPath(options)));
+  async budgets(options: LimitQuery = {}): Promise<Budget[]> {
+    checkOptions(options, { customer: "string", orDefault: "boolean", ...CALL_OPTIONS });
+    return readBudgets(await this.#budgets(this.#api.begin(options), this.#customerPath(options, options.orDefault)));
   }
 
   /** Returns sums of usage. An agent sees only its own. */

@@ -77,11 +77,14 @@ export interface ReserveBudgetOptions extends ReserveOptions {
   currency?: string | undefined;
 }
 
-export interface QuotaQuery extends CustomerOptions {
-  /** Default: every meter except money. */
-  meter?: string | undefined;
+export interface LimitQuery extends CustomerOptions {
   /** For a customer without an account, return the limits that their first usage would get instead of a NotFoundError. */
   orDefault?: boolean | undefined;
+}
+
+export interface QuotaQuery extends LimitQuery {
+  /** Default: every meter except money. */
+  meter?: string | undefined;
 }
 
 export interface TimeRange extends CallOptions {
