@@ -272,6 +272,11 @@ class Approvals(Operations):
             raise _lost(known)
         return approval
 
+    def _check_not_lost(self, known: Approval | int) -> Steps[None]:
+        """Keep a call that names only the ID from changing another request."""
+        if isinstance(known, Approval) and known._digest:
+            yield from self._read(known)
+
     def await_approval(
         self,
         approval: Approval | int,
@@ -466,6 +471,7 @@ class Approvals(Operations):
     def cancel_approval(self, approval: Approval | int) -> Steps[None]:
         """End a request that is pending, or approved and not claimed. It is safe to repeat."""
         self._check_can_request()
+        yield from self._check_not_lost(approval)
         yield from self._nodes.call("POST", self._path(approval, "cancel"), body={})
 
     def comment_on_approval(
@@ -475,6 +481,7 @@ class Approvals(Operations):
         self._check_can_request()
         with _idempotent(idempotency_key) as key:
             body = {"text": values.text("text", text, 1, _MAX_TEXT), "idempotency_key": key}
+            yield from self._check_not_lost(approval)
             yield from self._nodes.call("POST", self._path(approval, "comments"), body=body)
 
     def ask_human(

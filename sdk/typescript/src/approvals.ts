@@ -241,12 +241,19 @@ export class Approvals {
   }
 
   async cancel(call: Call, approval: Approval | bigint): Promise<void> {
+    await this.#checkNotLost(call, approval);
     await this.api.request(call, this.#path(approval, "cancel"), {});
   }
 
   async comment(call: Call, key: string, approval: Approval | bigint, text: string): Promise<void> {
     const body = { text: toText(text, "text", 1, MAX_TEXT_BYTES), idempotency_key: key };
+    await this.#checkNotLost(call, approval);
     await this.api.request(call, this.#path(approval, "comments"), body);
+  }
+
+  /** Keeps a call that names only the ID from changing another request. */
+  async #checkNotLost(call: Call, known: Approval | bigint): Promise<void> {
+    if (isApproval(known) && known.requestDigest) await this.#read(call, known, "detail");
   }
 
   async #answer(approval: Approval, question: ApprovalComment, text: string, signal: AbortSignal | undefined): Promise<void> {

@@ -45,4 +45,11 @@ for (const answer of ["missing", "approved/other"]) {
     const pay = client.requireApproval(() => assert.fail("the action ran"), { operation: "pay", resource: "r" });
     assert.equal((await failure(pay({}), NotFoundError)).kind, "request_lost");
   });
+
+  test(`a call with a lost request (${answer}) changes no other request`, async (t) => {
+    const client = await scripted(t, `pending ${answer} ${answer}`);
+    const approval = await client.getApproval(7n);
+    assert.equal((await failure(client.cancelApproval(approval), NotFoundError)).kind, "request_lost");
+    assert.equal((await failure(client.commentOnApproval(approval, "still needed"), NotFoundError)).kind, "request_lost");
+  });
 }

@@ -87,3 +87,13 @@ def test_a_wait_notices_a_lost_request(answer: str) -> None:
         with pytest.raises(creto.NotFoundError, match="request 7 is lost") as error:
             client.await_approval(7)
         assert error.value.kind == "request_lost"
+
+
+@pytest.mark.parametrize("answer", ["missing", "pending/other"])
+def test_a_lost_request_is_neither_cancelled_nor_commented(answer: str) -> None:
+    with scripted(f"pending {answer} {answer}") as client:
+        approval = client.get_approval(7)
+        with pytest.raises(creto.NotFoundError, match="request 7 is lost"):
+            client.cancel_approval(approval)
+        with pytest.raises(creto.NotFoundError, match="request 7 is lost"):
+            client.comment_on_approval(approval, "still needed")
