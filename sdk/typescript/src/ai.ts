@@ -144,8 +144,11 @@ export class ToolApprovals<T extends Tools> {
 
   #waiting(messages: readonly Message[]): PausedCall[] {
     const last = messages.findLastIndex(({ role }) => role === "assistant");
-    const answers = partsOf(messages.slice(last)).filter(({ type }) => type === "tool-approval-response");
-    return this.#pausedAt(messages, last).filter((call) => !answers.some(({ approvalId }) => approvalId === call.approvalId));
+    const parts = partsOf(messages.slice(last));
+    const answered = parts.filter(({ type }) => type === "tool-approval-response").map(({ approvalId }) => approvalId);
+    // A call that the application has given a result stays the last one if the model then says nothing.
+    const ended = parts.filter(({ type }) => type === "tool-result").map(({ toolCallId }) => toolCallId);
+    return this.#pausedAt(messages, last).filter(({ approvalId, args }) => !answered.includes(approvalId) && !ended.includes(args[1].toolCallId));
   }
 
   /** Returns the calls of these tools for which a message asks for approval. */
