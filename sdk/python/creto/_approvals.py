@@ -10,7 +10,7 @@ import time
 import uuid
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from decimal import Decimal
-from typing import Any
+from typing import Any, cast
 
 from . import _checkpoint, _parameters, errors
 from . import _values as values
@@ -468,11 +468,18 @@ class Approvals(Operations):
             return Hold(self._writer, grant, values.from_units(grant.units), values.to_units)
         return Hold(self._writer, grant, grant.units, lambda n: values.quantity("spent", n))
 
-    def cancel_approval(self, approval: Approval | int) -> Steps[None]:
-        """End a request that is pending, or approved and not claimed. It is safe to repeat."""
+    def cancel_approval(self, approval: Approval | int | str) -> Steps[None]:
+        """End a request that is pending, or approved and not claimed. It is safe to repeat.
+
+        After a restore, an ID can name another request, but a paused call's `creto_reference`
+        cannot. With a reference, a request that has ended or is lost is no error.
+        """
         self._check_can_request()
-        yield from self._check_not_lost(approval)
-        yield from self._nodes.call("POST", self._path(approval, "cancel"), body={})
+        if isinstance(approval, str) and "/" in approval:
+            return (yield from self.cancel_abandoned(approval))
+        request = cast("Approval | int", approval)
+        yield from self._check_not_lost(request)
+        yield from self._nodes.call("POST", self._path(request, "cancel"), body={})
 
     def comment_on_approval(
         self, approval: Approval | int, text: str, *, idempotency_key: str | None = None
@@ -576,6 +583,15 @@ def successor_key(approval: Approval) -> str:
 def reference_to(approval: Approval) -> str:
     """Return what an adapter saves with a paused call, for `cancel_abandoned`."""
     return f"{approval.id}/{approval._digest}"
+
+
+def describe_pause(approval: Approval) -> JSON:
+    """Return what every adapter tells the application about a paused call."""
+    return {
+        "creto_approval": approval.id,
+        "creto_reference": reference_to(approval),
+        "url": approval.url,
+    }
 
 
 def is_lookup_miss(error: errors.InvalidRequestError) -> bool:

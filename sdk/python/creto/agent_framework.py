@@ -25,7 +25,7 @@ from agent_framework import (
 from agent_framework.exceptions import ToolExecutionException
 from pydantic_core import to_jsonable_python
 
-from ._approvals import Approvals, OnQuestion, reference_to
+from ._approvals import Approvals, OnQuestion, describe_pause, reference_to
 from ._execution import refusal
 from ._gate import (
     REFUSALS,
@@ -147,7 +147,7 @@ class ApprovalMiddleware(FunctionMiddleware):
         context.result = Content.from_function_approval_request(
             call.id or call_id,
             call,
-            additional_properties={"creto_approval": approval.id, "url": approval.url},
+            additional_properties=describe_pause(approval),
         )
         raise MiddlewareTermination("waiting for approval")
 

@@ -15,7 +15,7 @@ from crewai.flow import Flow, HumanFeedbackPending, PendingFeedbackContext
 from crewai.llms.providers.openai.completion import OpenAICompletion
 from openai import AsyncOpenAI, OpenAI
 
-from ._approvals import Approvals, is_waiting, reference_to
+from ._approvals import Approvals, describe_pause, is_waiting, reference_to
 from ._execution import refusal
 from ._gate import REFUSALS, Call, F, Gate, Options, connect, not_run
 from ._origin import Origin
@@ -130,9 +130,7 @@ class ApprovalProvider:
                     run(http, gate.cancel_request(approvals, earlier))
             approval = run(http, gate.check(approvals, call))
         if approval.outcome == "pending":
-            raise HumanFeedbackPending(
-                context, {"creto_approval": approval.id, "url": approval.url}
-            )
+            raise HumanFeedbackPending(context, describe_pause(approval))
         return "allowed" if approval.recorded else approval.outcome
 
     def run(self, flow: Flow[Any], arguments: Mapping[str, Any]) -> Any:

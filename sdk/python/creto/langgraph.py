@@ -26,7 +26,7 @@ from langgraph.prebuilt import ToolRuntime
 from langgraph.runtime import Runtime, get_runtime
 from langgraph.types import Command, Interrupt, Send, interrupt
 
-from ._approvals import Approvals, OnQuestion, reference_to
+from ._approvals import Approvals, OnQuestion, describe_pause, reference_to
 from ._gate import (
     REFUSALS,
     AnyClient,
@@ -70,7 +70,8 @@ def require_approval(
 
     Put it below `@tool`. The idempotency key defaults to the thread and tool call IDs. A refusal
     becomes an error message for the model; outside a tool call, it is raised. The interrupt's
-    value has the keys creto_approval (the request ID), operation, parameters and url.
+    value has the keys creto_approval (the request ID), creto_reference (for `cancel_approval`),
+    operation, parameters and url.
 
     If the thread continues without resuming a paused call, `route_tools` or the next checked call
     cancels that request.
@@ -344,10 +345,9 @@ class _Gate(Gate):
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
         yield from self.check_resumable(approvals, approval, call, self._model_input())
         value: dict[str, Any] = {
-            "creto_approval": approval.id,
+            **describe_pause(approval),
             "operation": approval.operation,
             "parameters": approval.parameters,
-            "url": approval.url,
         }
         if not call.has_own_key:
             fingerprint = _fingerprints().get(call.call_id, "")

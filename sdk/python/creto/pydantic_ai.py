@@ -24,7 +24,7 @@ from pydantic_ai import (
 from pydantic_ai._run_context import get_current_run_context
 from pydantic_ai.capabilities import AbstractCapability
 
-from ._approvals import Approvals, OnQuestion, reference_to
+from ._approvals import Approvals, OnQuestion, describe_pause, reference_to
 from ._gate import (
     REFUSALS,
     AnyClient,
@@ -192,7 +192,7 @@ class _Gate(Gate):
                 with _metadata_lock:
                     response.metadata = metadata = response.metadata or {_DEFERRED: {}}
                     metadata.setdefault(_DEFERRED, {})[call.call_id] = reference_to(approval)
-        raise ApprovalRequired({"creto_approval": approval.id, "url": approval.url})
+        raise ApprovalRequired(describe_pause(approval))
 
     def refuse(self, error: CretoError) -> str:
         if not isinstance(error, REFUSALS):

@@ -215,9 +215,8 @@ def reply(checkpointer: SqliteSaver, session: Session, thread: str, text: str) -
     step: Any = None  # the same message continues a turn that has tasks left
     if not (is_repeat and saved.tasks):
         for item in saved.interrupts:
-            with suppress(creto.ConflictError):  # the request has already ended
-                client.cancel_approval(item.value["creto_approval"])
-        results = refuse(messages[-1], "Interrupted by a new message.") if messages else []
+            client.cancel_approval(item.value["creto_reference"])
+        results = refuse(messages[-1], "Cancelled by a new message.") if messages else []
         # After a crash, the last messages may be in no checkpoint. The others merge by their IDs.
         step = {"customer": session.customer, "messages": [*messages, *results, HumanMessage(text)]}
     while True:

@@ -97,3 +97,9 @@ def test_a_lost_request_is_neither_cancelled_nor_commented(answer: str) -> None:
             client.cancel_approval(approval)
         with pytest.raises(creto.NotFoundError, match="request 7 is lost"):
             client.comment_on_approval(approval, "still needed")
+
+
+@pytest.mark.parametrize("script", ["missing", "pending/other", "denied", "pending pending report"])
+def test_a_reference_cancels_only_its_own_open_request(script: str) -> None:
+    with scripted(script) as client:
+        client.cancel_approval("7/a")
