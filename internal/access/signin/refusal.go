@@ -2,9 +2,9 @@ package signin
 
 import (
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -23,6 +23,9 @@ import (
 // the work with it. Console sessions and votes still end with the last login in use.
 
 const (
+	// SandboxGrace is the least time that a refused person has to sign in again, and so keep their sandboxes.
+	SandboxGrace = 10 * time.Minute
+
 	// maxLogins bounds a person's row. Dropping the oldest login can only make a revocation earlier.
 	maxLogins = 32
 
@@ -87,7 +90,7 @@ func recordRefusal(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.End
 	}
 	due := othersEnd
 	if hasSandbox && !refusedBefore {
-		due = max(due, own.Expires, approver.RefusalDue(v, b.Human), at.Time+int64(runspec.LoginGrace))
+		due = max(due, own.Expires, approver.RefusalDue(v, b.Human), at.Time+int64(SandboxGrace))
 	}
 	switch {
 	case due == 0:

@@ -11,10 +11,6 @@ import (
 // Grace is how much longer than its --timeout the sandbox of `creto run` lives, to deliver and save its work.
 const Grace = 5 * time.Minute
 
-// LoginGrace is the least time that a person has to sign in again, and so keep their sandboxes, after
-// their identity provider has refused a login.
-const LoginGrace = 10 * time.Minute
-
 // HookHost is the name at which a run's programs reach the tool hook, on port 80.
 const HookHost = "hook.creto.internal"
 

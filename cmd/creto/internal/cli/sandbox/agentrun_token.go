@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/sandbox/runspec"
+	"github.com/creto-systems/creto/internal/access/signin"
 )
 
 // lastDeliveryTime leaves most of a token's last minutes for saving what the git host has not taken.
@@ -23,7 +23,7 @@ func (r *agentRun) guardToken(ctx context.Context) (_ context.Context, stop func
 	var guard sync.WaitGroup
 	if holder := r.env.Settings.TokenHolder(); holder != nil {
 		guard.Go(func() {
-			if cause := holder.Guard(ctx, runspec.LoginGrace, r.announceToken); cause != nil {
+			if cause := holder.Guard(ctx, signin.SandboxGrace, r.announceToken); cause != nil {
 				failure := cmdenv.Explain(cmdenv.SessionError(cause))
 				failure.Err = fmt.Errorf("%w: %v", errTokenEnding, failure.Err)
 				cancel(failure)
