@@ -214,7 +214,7 @@ func (s *services) callsModelsForCustomers(t *testing.T) {
 	s.apply(t, "1EUR", "1USD", "200.00 USD, 1.00 USD for each customer")
 	models := s.modelsAt(s.hosts[0], s.token(t, s.pod))
 	wantText(t, s.run(t, s.pod, `print(client.budgets(customer="hooli", or_default=True)[0].remaining, "left")`), "1.00 left") // before any usage
-	const used = `print(*[client.budgets(customer=c)[0].used for c in ("hooli", "acme", "globex")])`
+	const used = `print(*[client.budgets(customer=c, or_default=True)[0].used for c in ("hooli", "acme", "globex")])`
 	before := strings.Fields(s.run(t, s.pod, used)) // the agent's own calls
 	as := func(customer string) modelClient {
 		m := models
@@ -227,7 +227,7 @@ func (s *services) callsModelsForCustomers(t *testing.T) {
 	}
 	expect.Eventually(t, "each customer is charged its own calls", func() error {
 		printed := s.run(t, s.pod, fmt.Sprintf(`from decimal import Decimal
-hooli, acme, globex = [client.budgets(customer=c)[0].used for c in ("hooli", "acme", "globex")]
+hooli, acme, globex = [client.budgets(customer=c, or_default=True)[0].used for c in ("hooli", "acme", "globex")]
 print(0 < hooli == acme - Decimal(%q), globex == Decimal(%q), hooli, acme, globex)`, before[1], before[2]))
 		if !strings.HasPrefix(printed, "True True") {
 			return fmt.Errorf("got %s, after %s", printed, before)
