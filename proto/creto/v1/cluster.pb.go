@@ -326,6 +326,8 @@ type StatusResponse struct {
 	Audit      *AuditStatus `protobuf:"bytes,52,opt,name=audit,proto3" json:"audit,omitempty"`
 	// The machine's clock, in Unix nanoseconds.
 	SystemTimeNs int64 `protobuf:"varint,70,opt,name=system_time_ns,json=systemTimeNs,proto3" json:"system_time_ns,omitempty"`
+	// When the node's process started. Binaries without feature level 8 report 0.
+	StartedNs int64 `protobuf:"varint,69,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
 	// Free space below which this node rejects events while it leads.
 	DiskReserveBytes uint64 `protobuf:"varint,71,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"`
 	// Unset if the node has no backup schedule.
@@ -638,6 +640,13 @@ func (x *StatusResponse) GetSystemTimeNs() int64 {
 	return 0
 }
 
+func (x *StatusResponse) GetStartedNs() int64 {
+	if x != nil {
+		return x.StartedNs
+	}
+	return 0
+}
+
 func (x *StatusResponse) GetDiskReserveBytes() uint64 {
 	if x != nil {
 		return x.DiskReserveBytes
@@ -760,6 +769,10 @@ type IdentityProviderStatus struct {
 	ClientRejected bool `protobuf:"varint,3,opt,name=client_rejected,json=clientRejected,proto3" json:"client_rejected,omitempty"`
 	// How long a login outlasts its last refresh while the provider is unreachable. 0 if it does not.
 	OutageGraceNs int64 `protobuf:"varint,4,opt,name=outage_grace_ns,json=outageGraceNs,proto3" json:"outage_grace_ns,omitempty"`
+	// When a refresh or a sign-in last showed whether the provider works, on any node. 0 if none has.
+	GrantNs int64 `protobuf:"varint,5,opt,name=grant_ns,json=grantNs,proto3" json:"grant_ns,omitempty"`
+	// Why that one failed. Empty if it succeeded.
+	GrantError    string `protobuf:"bytes,6,opt,name=grant_error,json=grantError,proto3" json:"grant_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -820,6 +833,20 @@ func (x *IdentityProviderStatus) GetOutageGraceNs() int64 {
 		return x.OutageGraceNs
 	}
 	return 0
+}
+
+func (x *IdentityProviderStatus) GetGrantNs() int64 {
+	if x != nil {
+		return x.GrantNs
+	}
+	return 0
+}
+
+func (x *IdentityProviderStatus) GetGrantError() string {
+	if x != nil {
+		return x.GrantError
+	}
+	return ""
 }
 
 // ReloadStatus is the result of the node's last SIGHUP.
@@ -3693,7 +3720,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"done_bytes\x18\x03 \x01(\x04R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
 	"totalBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xdf\x0f\n" +
+	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xfe\x0f\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -3735,7 +3762,9 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\vheld_states\x18A \x01(\rR\n" +
 	"heldStates\x12+\n" +
 	"\x05audit\x184 \x01(\v2\x15.creto.v1.AuditStatusR\x05audit\x12$\n" +
-	"\x0esystem_time_ns\x18F \x01(\x03R\fsystemTimeNs\x12,\n" +
+	"\x0esystem_time_ns\x18F \x01(\x03R\fsystemTimeNs\x12\x1d\n" +
+	"\n" +
+	"started_ns\x18E \x01(\x03R\tstartedNs\x12,\n" +
 	"\x12disk_reserve_bytes\x18G \x01(\x04R\x10diskReserveBytes\x12.\n" +
 	"\x06backup\x18H \x01(\v2\x16.creto.v1.BackupStatusR\x06backup\x122\n" +
 	"\x15certificate_issued_ns\x18I \x01(\x03R\x13certificateIssuedNs\x12\"\n" +
@@ -3751,12 +3780,15 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x12identity_providers\x18S \x03(\v2 .creto.v1.IdentityProviderStatusR\x11identityProviders\x12!\n" +
 	"\frecovered_ns\x18T \x01(\x03R\vrecoveredNs\x12*\n" +
 	"\x11disk_growth_bytes\x18U \x01(\x04R\x0fdiskGrowthBytes\x12$\n" +
-	"\x0edisk_days_left\x18V \x01(\x04R\fdiskDaysLeft\"\x97\x01\n" +
+	"\x0edisk_days_left\x18V \x01(\x04R\fdiskDaysLeft\"\xd3\x01\n" +
 	"\x16IdentityProviderStatus\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
 	"\x0fclient_rejected\x18\x03 \x01(\bR\x0eclientRejected\x12&\n" +
-	"\x0foutage_grace_ns\x18\x04 \x01(\x03R\routageGraceNs\"_\n" +
+	"\x0foutage_grace_ns\x18\x04 \x01(\x03R\routageGraceNs\x12\x19\n" +
+	"\bgrant_ns\x18\x05 \x01(\x03R\agrantNs\x12\x1f\n" +
+	"\vgrant_error\x18\x06 \x01(\tR\n" +
+	"grantError\"_\n" +
 	"\fReloadStatus\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12#\n" +
