@@ -23,7 +23,8 @@ const (
 	emergencyPath   = Prefix + "emergency"
 )
 
-var errUseSSO = failure(http.StatusForbidden, "Your account is linked to your organization's identity provider. Sign in with single sign-on.")
+var errUseSSO = failure(http.StatusForbidden, "Your account is linked to your organization's identity provider. Sign in with single sign-on. "+
+	"If that fails and you must stop agents, ask an operator to run creto kill-switch set with the authority's key.")
 
 // emergencyPages serves that page.
 type emergencyPages struct{ *Console }

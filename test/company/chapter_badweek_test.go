@@ -103,7 +103,7 @@ func providerIsDown(t *testing.T, c *company) {
 	agent := find(t, readFile(t, engineer.loginFile(t)), `"agent": *"(\w{26})"`)
 
 	c.wantOneAlert(t, "sign_in", "8 hours", func() {
-		c.directory.down.Store(true)
+		c.directory.failsRefreshes.Store(true) // only one host sees the refresh
 		before := engineer.token
 		engineer.expireToken(t)
 		if engineer.token = strings.TrimSpace(engineer.creto(t, "auth", "token")); engineer.token == before {
@@ -117,12 +117,14 @@ func providerIsDown(t *testing.T, c *company) {
 				return strings.Contains(c.getAt(h, "/console/signin"), "Single sign-on is down")
 			})
 		}
+		c.directory.down.Store(true)
 		wantText(t, signIn().Request.URL.Path, "/console/emergency")
 		wantText(t, admin.browser.Confirm(t, c.url+"/console/emergency", url.Values{"agent": {agent}, "clear": {""}}).Body, "Stopped by a kill switch")
 		wantText(t, admin.browser.Get(t, c.console("/controls")).URL, "/console/signin")
 		expect.Until(t, "the stop", func() bool { return models.claude(t, "Hello.").status == http.StatusForbidden })
 	}, func() {
 		c.directory.down.Store(false)
+		c.directory.failsRefreshes.Store(false)
 		admin.signIn(t)
 	})
 	c.admin.browser.Post(t, c.console("/controls/kill-switch"), url.Values{"agent": {agent}, "clear": {""}})

@@ -42,6 +42,7 @@ type directory struct {
 	claimedGroups map[string][]string // by a person's name; mu guards it
 
 	down             atomic.Bool // it answers 503
+	failsRefreshes   atomic.Bool // with 503, while the nodes' checks pass
 	refusesRefreshes atomic.Bool // as at the end of a session
 
 	mu sync.Mutex // mockoidc cannot serve two requests at once
@@ -65,7 +66,7 @@ const secondAccount = "-adm"
 // identify makes mockoidc sign in the person whose browser asks.
 func (d *directory) identify(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if d.down.Load() {
+		if d.down.Load() || d.failsRefreshes.Load() && r.FormValue("grant_type") == "refresh_token" {
 			http.Error(w, "down for maintenance", http.StatusServiceUnavailable)
 			return
 		}

@@ -49,3 +49,37 @@ func TestOwnRateLimitIsNoOutage(t *testing.T) {
 		t.Error("a caller can cause an outage")
 	}
 }
+
+func TestPersonWithoutGroupsIsNotExtendedWhileUserInfoIsDown(t *testing.T) {
+	for _, cloud := range []string{"", "microsoftonline.com"} {
+		f := newFixture(t)
+		f.logins = map[nhi.Digest]bool{}
+		f.server.cfg.Providers[tenant].OutageGrace = openid.MaxOutageGrace
+		f.set(func() { f.discovery["cloud_instance_name"] = cloud })
+		token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
+		f.set(func() { f.claims, f.userInfo = object{"sub": "ada"}, nil })
+		if cloud == "" { // the groups may be in UserInfo
+			f.want(f.renew(token), 503, "temporarily_unavailable", "identity provider")
+			continue
+		}
+		f.ledgerErr = &accessapi.Refusal{Message: "no rule"}
+		f.want(f.renew(token), 400, "access_denied", "no rule")
+		if got := f.signIns; len(got) != 2 || len(got[1].Groups) != 0 {
+			t.Errorf("got the sign-ins %+v, want a second one without groups", got)
+		}
+	}
+}
+
+func TestLoginOutlastsAnOutageOfTheOnlySourceOfGroups(t *testing.T) {
+	f := newFixture(t)
+	f.logins = map[nhi.Digest]bool{}
+	p := f.server.cfg.Providers[tenant]
+	p.OutageGrace = openid.MaxOutageGrace
+	f.set(func() { f.claims, f.userInfo = object{"sub": "ada"}, object{"sub": "ada", "groups": "eng"} })
+	token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
+	f.set(func() { f.userInfo = nil })
+	f.want(f.renew(token), 200, "", "extended")
+	if health, _ := p.Health(); health.Err == nil {
+		t.Error("the provider counts as healthy")
+	}
+}

@@ -75,7 +75,7 @@ func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, e
 			return nil, err
 		}
 	}
-	if err == nil && openid.IsOutage(who.GroupsErr) {
+	if err == nil && openid.IsOutage(who.GroupsErr) && p.NeedsUserInfo() {
 		err = who.GroupsErr
 	}
 	switch {

@@ -56,6 +56,9 @@ func (p *Provider) Redeem(ctx context.Context, code string, a Attempt) (*Identit
 // signIn redeems an authorization code or a device code.
 func (p *Provider) signIn(ctx context.Context, limit *rate.Limiter, form url.Values, device bool, want expected) (*Identity, Session, error) {
 	m, t, err := p.requestTokens(ctx, limit, form, device)
+	if IsOutage(err) {
+		p.health.suspectOutage() // anybody can start a sign-in and choose its code, so this proves nothing
+	}
 	if m == nil {
 		return nil, Session{}, err
 	}
@@ -63,6 +66,7 @@ func (p *Provider) signIn(ctx context.Context, limit *rate.Limiter, form url.Val
 		return nil, Session{}, withScopes(err, p.scopes(m, want.cli))
 	}
 	who, err := p.identify(ctx, m, t, want)
+	p.health.noteGrant(who, err)
 	if err != nil {
 		return nil, Session{}, err
 	}
@@ -144,10 +148,12 @@ func (p *Provider) Refresh(ctx context.Context, s Session) (*Identity, Session, 
 	m, t, err := p.requestTokens(ctx, p.refreshes, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {s.RefreshToken}}, s.Device)
 	p.noteRefresh(err)
 	if err != nil {
+		p.health.noteGrant(nil, err)
 		return nil, s, err
 	}
 	s.RefreshToken = cmp.Or(t.Refresh, s.RefreshToken)
 	who, err := p.identify(ctx, m, t, expected{subject: s.Subject})
+	p.health.noteGrant(who, err)
 	return who, s, err
 }
 

@@ -47,13 +47,22 @@ func IsOutage(err error) bool {
 type Health struct {
 	Err            error // why sign-ins fail; nil if they do not
 	ClientRejected bool  // the provider answers, but refuses the client's ID or secret
+	LastGrant      Grant
+}
+
+// Grant is the result of a request for the tokens of a person who has an account. It shows an
+// outage that the checks miss, because providers refuse a made-up code early.
+type Grant struct {
+	At      time.Time // zero if there has been none
+	Failure string    // empty if it succeeded
 }
 
 type health struct {
 	mu      sync.Mutex
 	checked bool
 	probed  Health // by the last check
-	// suspect means that a refresh has failed, so the next check must include the token endpoint.
+	grant   Grant  // the latest, on any node
+	// suspect means that a request has failed, so the next check must include the token endpoint.
 	suspect bool
 	// rejected is the answer to a refresh with the secret whose digest is in secret. It outlasts a check,
 	// because some providers refuse a made-up code before they look at the secret.
@@ -66,13 +75,63 @@ func (p *Provider) Health() (_ Health, known bool) {
 	h := &p.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.rejected != nil && h.probed.Err == nil {
-		return Health{h.rejected, true}, true
+	result := h.probed
+	result.LastGrant = h.grant
+	switch {
+	case result.Err != nil:
+	case h.rejected != nil:
+		result.Err = h.rejected
+		result.ClientRejected = true
+	case h.grant.Failure != "":
+		result.Err = errors.New(h.grant.Failure)
 	}
-	return h.probed, h.checked
+	return result, h.checked || result.Err != nil
 }
 
-// noteRefresh records the result of a person's refresh.
+// LearnGrant takes over another node's last grant, if that is later than this node's.
+func (p *Provider) LearnGrant(g Grant) {
+	h := &p.health
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if g.At.After(h.grant.At) {
+		h.grant = g
+	}
+}
+
+// noteGrant records a success or an outage. A refusal shows neither.
+func (h *health) noteGrant(who *Identity, err error) {
+	if err == nil && IsOutage(who.GroupsErr) {
+		err = who.GroupsErr
+	}
+	if err != nil && !IsOutage(err) {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	g := Grant{At: time.Now().Round(0)}
+	if !g.At.After(h.grant.At) { // another node's clock is ahead
+		g.At = h.grant.At.Add(1)
+	}
+	if err != nil {
+		g.Failure = firstLine(err)
+		h.suspect = true
+	}
+	h.grant = g
+}
+
+func (h *health) suspectOutage() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.suspect = true
+}
+
+// firstLine leaves out the error page that can follow an error's text.
+func firstLine(err error) string {
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return strings.ToValidUTF8(line[:min(len(line), 200)], "?")
+}
+
+// noteRefresh records what a person's refresh shows about the client secret.
 func (p *Provider) noteRefresh(err error) {
 	secret, h := p.secretDigest(), &p.health
 	h.mu.Lock()
@@ -83,7 +142,6 @@ func (p *Provider) noteRefresh(err error) {
 	} else if err == nil {
 		h.rejected = nil
 	}
-	h.suspect = h.suspect || IsOutage(err)
 }
 
 func (p *Provider) secretDigest() (digest [sha256.Size]byte) {
@@ -127,8 +185,7 @@ func (p *Provider) Watch(ctx context.Context, interval time.Duration) error {
 func (p *Provider) check(ctx context.Context, full bool) Health {
 	d, err := oidc.NewProvider(oidc.ClientContext(ctx, p.client), p.Issuer)
 	if err != nil {
-		line, _, _ := strings.Cut(err.Error(), "\n") // an error page can follow
-		return Health{Err: errors.New(strings.ToValidUTF8(line[:min(len(line), 200)], "?"))}
+		return Health{Err: errors.New(firstLine(err))}
 	}
 	if !full {
 		return Health{}
@@ -137,7 +194,7 @@ func (p *Provider) check(ctx context.Context, full bool) Health {
 	err = p.post(ctx, d.Endpoint().TokenURL, form, false, nil)
 	switch answer, answered := errors.AsType[*Error](err); {
 	case answered && answer.clientRejected():
-		return Health{err, true}
+		return Health{Err: err, ClientRejected: true}
 	case answered && !IsOutage(err):
 		return Health{}
 	}

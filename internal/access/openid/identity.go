@@ -68,13 +68,20 @@ func (p *Provider) identify(ctx context.Context, m *metadata, t *tokens, want ex
 	if groups == nil {
 		groups, who.GroupsErr = p.accessTokenRoles(ctx, m, t.Access, who.Subject)
 	}
+	if groups != nil {
+		p.groupsInToken.Store(true)
+	}
 
-	if m.UserInfoEndpoint() != "" && (groups == nil && !overage || want.cli && who.Name == "") {
+	// Entra ID leaves the claim out for a person without groups, and its UserInfo never has any.
+	lacksGroups := groups == nil && (m.EntraCloud == "" || claims == nil)
+	if m.UserInfoEndpoint() != "" && (lacksGroups && !overage || want.cli && who.Name == "") {
 		info, err := p.userInfo(ctx, m, t.Access, who.Subject)
 		switch {
-		case err != nil && claims == nil:
+		case err == nil:
+			p.userInfoAnswered.Store(true)
+		case claims == nil:
 			return nil, err
-		case err != nil && groups == nil:
+		case lacksGroups:
 			who.GroupsErr = err
 		}
 		if groups == nil {
@@ -93,6 +100,10 @@ func (p *Provider) identify(ctx context.Context, m *metadata, t *tokens, want ex
 	}
 	return who, nil
 }
+
+// NeedsUserInfo reports whether the provider is known to send no groups in its tokens. Otherwise a
+// token without groups can mean that the person has left the last one.
+func (p *Provider) NeedsUserInfo() bool { return p.userInfoAnswered.Load() && !p.groupsInToken.Load() }
 
 func (p *Provider) verifyIDToken(ctx context.Context, m *metadata, raw string, want expected) (subject string, claims map[string]any, err error) {
 	if raw == "" {

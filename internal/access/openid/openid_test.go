@@ -261,3 +261,45 @@ func TestWatch(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyPeopleWithAnAccountShowAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeProvider(testIssuer)
+		status := http.StatusServiceUnavailable
+		f.answer = func(r *http.Request) (int, object) {
+			if r.PostForm.Get("code") == "creto-health-check" || status == http.StatusBadRequest {
+				return http.StatusBadRequest, object{"error": "invalid_grant"}
+			}
+			return status, object{"id_token": f.sign(t, `"groups": "eng"`)}
+		}
+		want := func(after string, outage bool) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour+time.Second)
+			defer cancel()
+			_ = f.Watch(ctx, time.Minute)
+			if got, _ := f.Health(); (got.Err != nil) != outage {
+				t.Fatalf("after %s: got %+v, want an outage: %t", after, got, outage)
+			}
+		}
+		session := Session{Subject: "ada", RefreshToken: "refresh-token"}
+
+		_, _, _ = f.Redeem(t.Context(), "anybody's code", Attempt{})
+		_, _, _ = f.PollDevice(t.Context(), "anybody's code")
+		_ = f.CallbackError(t.Context(), url.Values{"error": {"server_error"}}, Attempt{})
+		want("anonymous requests", false)
+		_, _, _ = f.Refresh(t.Context(), session)
+		want("a failed refresh", true)
+		status = http.StatusBadRequest
+		_, _, _ = f.Refresh(t.Context(), session)
+		want("a refusal", true)
+		f.LearnGrant(Grant{At: time.Now().Add(-24 * time.Hour)})
+		want("another node's earlier success", true)
+		f.LearnGrant(Grant{At: time.Now()})
+		want("another node's later success", false)
+		f.LearnGrant(Grant{At: time.Now().Add(24 * time.Hour), Failure: "503"})
+		want("a failure on a node whose clock is ahead", true)
+		status = http.StatusOK
+		_, _, _ = f.Redeem(t.Context(), "code", Attempt{})
+		want("a sign-in", false)
+	})
+}

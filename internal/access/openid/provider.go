@@ -40,6 +40,8 @@ type Provider struct {
 	client     *http.Client
 	discovered atomic.Pointer[metadata]
 	health     health
+	// What this process has seen of the provider; see [Provider.NeedsUserInfo].
+	groupsInToken, userInfoAnswered atomic.Bool
 
 	// The client authentication that last worked. Device grants can need a different one.
 	browserAuth, deviceAuth atomic.Int32
