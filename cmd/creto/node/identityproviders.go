@@ -10,6 +10,8 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/internal/console"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -45,20 +47,39 @@ func newIdentityProviders(cfg *datadir.Config, consoleOrigin string) identityPro
 }
 
 // watch checks the providers until ctx ends. alertsAfter is the setting, which can be 0.
-func (all identityProviders) watch(ctx context.Context, alertsAfter time.Duration) error {
+// Clients refresh at any node, so the nodes also tell each other of their last grants.
+func (all identityProviders) watch(ctx context.Context, alertsAfter time.Duration, survey func(context.Context) []doctor.Node) error {
 	interval := min(providerInterval, max(time.Second, cmp.Or(alertsAfter, time.Minute)/4))
 	var wg sync.WaitGroup
 	for _, p := range all {
 		wg.Go(func() { _ = p.Watch(ctx, interval) }) // it fails only when ctx ends
 	}
+	for len(all) > 0 && ctxtime.Sleep(ctx, interval) == nil {
+		for _, n := range survey(ctx) {
+			all.learnGrants(n.Status.GetIdentityProviders())
+		}
+	}
 	wg.Wait()
 	return nil
+}
+
+func (all identityProviders) learnGrants(list []*cretov1.IdentityProviderStatus) {
+	for _, st := range list {
+		for _, p := range all {
+			if p.Issuer == st.GetIssuer() && st.GetGrantNs() != 0 {
+				p.LearnGrant(openid.Grant{At: time.Unix(0, st.GetGrantNs()), Failure: st.GetGrantError()})
+			}
+		}
+	}
 }
 
 func (all identityProviders) status() (list []*cretov1.IdentityProviderStatus) {
 	for _, p := range all {
 		if h, known := p.Health(); known {
-			st := &cretov1.IdentityProviderStatus{Issuer: p.Issuer, ClientRejected: h.ClientRejected, OutageGraceNs: int64(p.OutageGrace)}
+			st := &cretov1.IdentityProviderStatus{
+				Issuer: p.Issuer, ClientRejected: h.ClientRejected, OutageGraceNs: int64(p.OutageGrace),
+				GrantNs: nanosOrZero(h.LastGrant.At), GrantError: h.LastGrant.Failure,
+			}
 			if h.Err != nil {
 				st.Error = validText(h.Err)
 			}

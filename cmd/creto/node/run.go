@@ -91,7 +91,9 @@ func (s *Server) Run(ctx context.Context) error {
 		task("billing through stripe", b.courier.Run)
 	}
 	if s.api != nil {
-		task("identity providers", func(ctx context.Context) error { return s.api.providers.watch(ctx, s.cfg.Alerts.After) })
+		task("identity providers", func(ctx context.Context) error {
+			return s.api.providers.watch(ctx, s.cfg.Alerts.After, alertHost{s}.survey)
+		})
 	}
 	task("disk growth", func(ctx context.Context) error {
 		return s.disk.growth.Run(ctx, func() uint64 { return s.raft.State().DiskFree }, s.log)

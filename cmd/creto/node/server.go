@@ -81,6 +81,8 @@ type Options struct {
 	dev *Dev
 	// drains is kept across Restart, so that a drained node stays drained.
 	drains *admission.Drain
+	// started is set by each New.
+	started time.Time
 	// loaded is set by the first New.
 	loaded *loadedConfig
 	// transferStage is told as each stage of a transfer of state ends, and an error of it ends the process there, as far as a test can.
@@ -220,6 +222,7 @@ func New(cfg datadir.Config, opt Options) (_ *Server, err error) {
 	if opt.Level == 0 {
 		opt.Level = ledger.SupportedLevel
 	}
+	opt.started = time.Now()
 	s := &Server{
 		cfg: cfg, opt: opt, log: opt.Logger, clock: opt.Clock, listeners: opt.Listeners,
 		ready: make(chan struct{}), stopping: make(chan struct{}), wake: make(chan struct{}, 1), fatal: make(chan *ExitError, 1),

@@ -10,6 +10,7 @@ import (
 // addHostStatus adds the facts about this machine that `creto doctor` checks.
 func (s *Server) addHostStatus(resp *cretov1.StatusResponse, st consensus.Status) {
 	resp.SystemTimeNs, resp.DiskReserveBytes, resp.Backup = time.Now().UnixNano(), st.DiskReserve, s.backupStatus()
+	resp.StartedNs = s.opt.started.UnixNano()
 	resp.DiskGrowthBytes, resp.DiskDaysLeft = s.disk.growth.Forecast(st.DiskFree, st.DiskReserve)
 	resp.Archive, resp.Gateways = archiveStatus(s), gatewayHost{s}.status()
 	resp.RemoteBackup, resp.Alerts = s.remoteBackups.status(), s.alerts.Status()
