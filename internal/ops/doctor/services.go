@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -52,10 +51,12 @@ func (r *Report) checkIdentityProviders(up []Node) {
 	worst, failingOn := map[string]*cretov1.IdentityProviderStatus{}, map[string][]string{}
 	for _, n := range up {
 		for _, p := range n.Status.GetIdentityProviders() {
-			worst[p.GetIssuer()] = cmp.Or(worst[p.GetIssuer()], p)
-			if p.GetError() != "" {
-				worst[p.GetIssuer()] = p
-				failingOn[p.GetIssuer()] = append(failingOn[p.GetIssuer()], n.Addr)
+			switch issuer := p.GetIssuer(); {
+			case p.GetError() != "" && p.GetError() != p.GetGrantError():
+				worst[issuer] = p
+				failingOn[issuer] = append(failingOn[issuer], n.Addr)
+			case worst[issuer] == nil, failingOn[issuer] == nil && p.GetGrantNs() > worst[issuer].GetGrantNs():
+				worst[issuer] = p
 			}
 		}
 	}
@@ -70,6 +71,10 @@ func (r *Report) checkIdentityProviders(up []Node) {
 		case p.GetClientRejected():
 			c.warn("create a new client secret at the provider, put it in `client_secret_file` and run `creto setup`",
 				"the identity provider %s rejects Creto's client secret on %s, so nobody can sign in, and logins end within an hour: %s", issuer, nodes, p.GetError())
+		case p.GetError() != "" && failingOn[issuer] == nil:
+			c.warn("check the provider's status page, and the nodes' route to it; a successful sign-in or refresh ends this warning",
+				"the last refresh or sign-in at the identity provider %s failed on %s; while that lasts, %s: %s",
+				issuer, date(time.Unix(0, p.GetGrantNs())), effect, p.GetError())
 		case p.GetError() != "":
 			c.warn("check the provider's status page, and the nodes' route to it",
 				"the identity provider %s is unreachable from %s, so nobody can sign in there, and %s: %s", issuer, nodes, effect, p.GetError())
