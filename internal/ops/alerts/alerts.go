@@ -54,7 +54,7 @@ type Config struct {
 
 // change is a difference between what the admins were told and what this node sees.
 type change struct {
-	ended bool
+	news  news
 	since time.Time
 }
 
@@ -72,7 +72,8 @@ type Watcher struct {
 	status atomic.Pointer[cretov1.AlertStatus]
 
 	sent       record
-	changes    map[string]change // by key
+	changes    map[string]change    // by key
+	seen       map[string]*sighting // by key
 	partials   []*partial
 	rounds     int
 	recipients int
@@ -128,7 +129,7 @@ func (w *Watcher) round(ctx context.Context, clock func() time.Time) {
 		w.remember(n.Status.GetAlerts().GetAlerts(), now)
 	}
 	if w.Gaps != nil {
-		if w.rounds%surveysPerDelay == 1 { // it reads a day's events
+		if w.rounds%surveysPerDelay == 1 || w.seen == nil { // it reads a day's events
 			w.gaps, w.gapsErr = w.Gaps(ctx)
 		}
 		s.addGaps(w.gaps, w.gapsErr)
@@ -139,8 +140,9 @@ func (w *Watcher) round(ctx context.Context, clock func() time.Time) {
 		w.err = nil // another node has sent it, or it is out of date
 	}
 	if w.recipients > 0 && s.sends(now, w.After) {
-		w.announce(ctx, s, false, now)
-		w.announce(ctx, s, true, now)
+		for _, n := range []news{began, resolved, unconfirmed} {
+			w.announce(ctx, s, n, now)
+		}
 	}
 }
 
@@ -185,33 +187,39 @@ func (w *Watcher) remember(alerts []*cretov1.Alert, now time.Time) {
 
 // observe updates the changes. One that a survey does not confirm starts its wait again.
 func (w *Watcher) observe(s *survey, now time.Time) {
-	changes := make(map[string]change)
-	note := func(key string, ended bool) {
-		changes[key] = change{ended, now}
-		if old, ok := w.changes[key]; ok && old.ended == ended {
+	changes, seen := make(map[string]change), make(map[string]*sighting)
+	note := func(key string, n news) {
+		changes[key] = change{n, now}
+		if old := w.changes[key]; old.news == n {
 			changes[key] = old
 		}
 	}
 	for key := range s.failing {
+		generation := s.generation(key)
+		seen[key] = &sighting{failed: now, failedIn: generation, generation: generation, quiet: now}
 		if !w.sent.open(key) {
-			note(key, false)
+			note(key, began)
 		}
 	}
-	for key := range w.sent {
-		if w.sent.open(key) && s.ended(key) {
-			note(key, true)
+	for key, a := range w.sent {
+		if a.GetEnded() || seen[key] != nil {
+			continue
+		}
+		seen[key] = cmp.Or(w.seen[key], &sighting{failed: time.Unix(0, a.GetSentNs())})
+		if n := seen[key].judge(s, key, now); n != noNews {
+			note(key, n)
 		}
 	}
-	w.changes = changes
+	w.changes, w.seen = changes, seen
 }
 
 // due returns the keys of the failures that have begun, or ended, long enough ago. They wait for
 // younger ones, for at most After more, so that those with one cause share a message.
-func (w *Watcher) due(ended bool, now time.Time) (keys []string) {
+func (w *Watcher) due(n news, now time.Time) (keys []string) {
 	younger, overdue := false, false
 	for _, key := range slices.Sorted(maps.Keys(w.changes)) {
 		switch age := now.Sub(w.changes[key].since); {
-		case w.changes[key].ended != ended:
+		case w.changes[key].news != n:
 		case age < w.After:
 			younger = true
 		default:
@@ -224,13 +232,13 @@ func (w *Watcher) due(ended bool, now time.Time) (keys []string) {
 	return keys
 }
 
-// announce sends one message about the failures that have begun, or about those that have ended.
-func (w *Watcher) announce(ctx context.Context, s *survey, ended bool, now time.Time) {
+// announce sends one message about the failures that have the same news.
+func (w *Watcher) announce(ctx context.Context, s *survey, n news, now time.Time) {
 	var alerts []*cretov1.Alert
-	for _, key := range w.due(ended, now) {
+	for _, key := range w.due(n, now) {
 		// The time must advance even if the last sender's clock was ahead.
-		a := &cretov1.Alert{Key: key, Ended: ended, Summary: w.sent[key].GetSummary(), SentNs: max(now.UnixNano(), w.sent[key].GetSentNs()+1)}
-		if !ended {
+		a := &cretov1.Alert{Key: key, Ended: n != began, Summary: w.sent[key].GetSummary(), SentNs: max(now.UnixNano(), w.sent[key].GetSentNs()+1)}
+		if n == began {
 			a.Summary = summaryOf(s.failing[key][0])
 		}
 		alerts = append(alerts, a)
@@ -240,8 +248,11 @@ func (w *Watcher) announce(ctx context.Context, s *survey, ended bool, now time.
 	}
 	slices.SortFunc(alerts, func(a, b *cretov1.Alert) int { return strings.Compare(a.GetSummary(), b.GetSummary()) })
 	describe, mail := s.describeFailures, new(notify.AdminMail)
-	if ended {
+	switch n {
+	case resolved:
 		describe = s.describeEnds
+	case unconfirmed:
+		describe = s.describeUnconfirmed
 	}
 	mail.Subject, mail.Text = describe(alerts, now)
 	rand.Read(mail.ID[:])

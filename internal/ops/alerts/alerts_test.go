@@ -24,7 +24,8 @@ type world struct {
 	now      time.Time
 	members  []string
 	watchers map[string]*Watcher // of the running nodes
-	cutOff   string              // a node that reaches no other
+	started  map[string]int64
+	cutOff   string // a node that reaches no other
 	edit     func(*cretov1.StatusResponse)
 	refuse   func(node string, admin int) bool
 	inboxes  [2][]string // subjects
@@ -32,7 +33,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, dir: t.TempDir(), now: time.Now(), members: []string{"a", "b", "c"}, watchers: map[string]*Watcher{}}
+	w := &world{t: t, dir: t.TempDir(), now: time.Now(), members: []string{"a", "b", "c"}, watchers: map[string]*Watcher{}, started: map[string]int64{}}
 	w.start(w.members...)
 	w.pass(5 * time.Minute)
 	return w
@@ -40,6 +41,7 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) start(ids ...string) {
 	for _, id := range ids {
+		w.started[id]++
 		w.watchers[id] = New(Config{
 			Self: id, File: filepath.Join(w.dir, id), Admins: mailer{w, id}, Logger: slog.New(slog.DiscardHandler),
 			Survey: func(context.Context) []doctor.Node { return w.survey(id) },
@@ -70,7 +72,7 @@ func (w *world) survey(self string) (nodes []doctor.Node) {
 		if slices.Contains(up, id) {
 			n.Err, n.Status = nil, &cretov1.StatusResponse{
 				NodeId: id, LeaderId: leader, Members: members, ActiveLevel: level.V6, SupportedLevel: level.V6, Alerts: w.watchers[id].Status(),
-				Gateways: []*cretov1.GatewayStatus{{Name: "inference"}},
+				Gateways: []*cretov1.GatewayStatus{{Name: "inference"}}, StartedNs: w.started[id],
 			}
 			if w.edit != nil {
 				w.edit(n.Status)

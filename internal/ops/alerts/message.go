@@ -71,14 +71,23 @@ func (s *survey) describeEnds(alerts []*cretov1.Alert, now time.Time) (subject, 
 	b.WriteString("These failures have ended. They were reported as follows.\n\n")
 	for _, a := range alerts {
 		b.WriteString(a.GetSummary() + "\n")
-		if _, node, _ := strings.Cut(a.GetKey(), "/"); node != "" && !s.isMember(node) {
+		if _, node := splitKey(a.GetKey()); node != "" && !s.isMember(node) {
 			b.WriteString("That node was removed from the cluster.\n")
-		} else if strings.HasPrefix(a.GetKey(), "deployment ") {
-			b.WriteString("Since then a call has succeeded, or none has been made in the hour after a restart or a new key.\n")
 		}
 		b.WriteString("\n")
 	}
 	return subjectOf("Resolved", alerts), b.String() + s.footer(now)
+}
+
+// describeUnconfirmed returns the message about failures that are no longer seen, but may last.
+func (s *survey) describeUnconfirmed(alerts []*cretov1.Alert, now time.Time) (subject, text string) {
+	var b strings.Builder
+	b.WriteString("These failures have not been seen since a restart, an election or a new key, but nothing shows that they have ended. " +
+		"Check their causes. You get a new alert if one is seen again.\n\n")
+	for _, a := range alerts {
+		b.WriteString(a.GetSummary() + "\n\n")
+	}
+	return subjectOf("Unconfirmed", alerts), b.String() + s.footer(now)
 }
 
 func (s *survey) footer(now time.Time) string {

@@ -68,3 +68,10 @@ func keyOf(f doctor.Finding) string {
 	}
 	return f.Check + "/" + f.Node
 }
+
+// splitKey returns the check of a key, and its node or "".
+func splitKey(key string) (check, node string) {
+	name, node, _ := strings.Cut(key, "/")
+	check, _, _ = strings.Cut(name, " ")
+	return strings.TrimSuffix(check, failureMark), node
+}

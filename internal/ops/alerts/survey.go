@@ -17,11 +17,12 @@ type survey struct {
 	up      []doctor.Node           // the nodes that responded
 	leader  *cretov1.StatusResponse // nil if none responded
 	failing map[string][]doctor.Finding
-	skipped map[string]bool
+	skipped map[string]bool // keys whose check did not run; one without a subject stands for all
+	untried map[string]bool // keys of the deployments that a node has not called since a restart or a new key
 }
 
 func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
-	s := &survey{failing: make(map[string][]doctor.Finding), skipped: make(map[string]bool)}
+	s := &survey{failing: make(map[string][]doctor.Finding), skipped: make(map[string]bool), untried: make(map[string]bool)}
 	for _, n := range nodes {
 		if n.Status == nil {
 			continue
@@ -51,17 +52,26 @@ func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
 			delete(s.failing, warning)
 		}
 	}
-	// A restart or a new key does not show that a deployment works.
 	for _, n := range s.up {
 		for _, g := range n.Status.GetGateways() {
 			for name := range g.GetFailingDeployments() {
-				s.skipped[keyOf(doctor.Finding{Check: "deployment", Subject: name})] = true
+				s.untried[keyOf(doctor.Finding{Check: "deployment", Subject: name})] = true
+			}
+			if g.GetError() != "" && g.GetName() == "inference" { // it may not have loaded its deployments
+				s.skipped["deployment/"] = true
 			}
 		}
 	}
 	// A new leader knows nothing of the remote backups until it has listed them.
 	if b := s.leader.GetRemoteBackup(); b != nil && b.GetListedNs() == 0 {
-		s.skipped["backup/"], s.skipped["backup interval/"], s.skipped["keyring/"] = true, true, true
+		s.skipped["backup/"], s.skipped["keyring/"] = true, true
+	}
+	// Nor has it checked the clocks, and with them the nodes' keys, while it carries the time over.
+	if strings.HasPrefix(s.leader.GetTimeQuality(), "CARRIED") {
+		s.skipped["clock/"] = true
+		for _, n := range s.up {
+			s.skipped["key/"+n.ID] = true
+		}
 	}
 	return s
 }
@@ -78,16 +88,6 @@ func (s *survey) addGaps(gaps []*cretov1.SupervisionGap, err error) {
 			s.skipped[key] = true
 		}
 	}
-}
-
-// ended reports whether the survey shows that a failure is over. A check that could not run shows
-// nothing. A node's failures also end when it is removed.
-func (s *survey) ended(key string) bool {
-	if s.leader == nil || s.failing[key] != nil || s.skipped[key] {
-		return false
-	}
-	_, node, _ := strings.Cut(key, "/")
-	return node == "" || !s.isMember(node) || slices.ContainsFunc(s.up, func(n doctor.Node) bool { return n.ID == node })
 }
 
 func (s *survey) isMember(node string) bool {
