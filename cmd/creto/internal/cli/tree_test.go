@@ -199,7 +199,7 @@ func TestStoppedCluster(t *testing.T) {
 	}
 	asks = append(asks, updateCommands(t)...)
 	offline := []string{
-		"agent env", "agent renew", "channel manifest", "completion", "config check", "config print", "debug bundle", "demo", "dev", "dev stop", "doctor", "env", "init", "kek create", "policy check", "policy init", "policy test", "role show", "server", "setup", "cluster update-node", "sandbox doctor", "sandbox-node", "verify", "version",
+		"agent env", "agent renew", "channel manifest", "completion", "config check", "config print", "debug bundle", "demo", "dev", "dev stop", "doctor", "env", "init", "kek create", "policy check", "policy init", "policy test", "role show", "server", "setup", "cluster update-node", "cluster check-bucket", "sandbox doctor", "sandbox-node", "verify", "version",
 		"update keygen", "update create", "update verify", "audit sample", "key convert",
 		"cluster ca create", "cluster ca add", "cluster ca activate", "cluster ca retire",
 		"cluster renew", "identity svid", "recover prepare", "recover sign", "recover finish", "recover retake", "recover skip prepare", "recover skip sign", "recover skip finish", "restore prepare", "restore finish",

@@ -173,7 +173,7 @@ add, creto server (on the new machine) and creto cluster promote.`,
 		newClusterMemberCmd(env, "promote NODE", ledger.MemberPromote, "Promote a member to a voter", "  creto cluster promote NODE"),
 		newClusterMemberCmd(env, "remove NODE", ledger.MemberRemove, "Remove a member and revoke its identity", "  creto cluster remove NODE"),
 		newClusterTransferCmd(env), newClusterDrainCmd(env), newClusterRenewCmd(env), newClusterFinalizeCmd(env), newClusterBackupCmd(env), newClusterUntaintCmd(env),
-		newClusterCACmd(env), newLogKeyCmd(env), newUpdateNodeCmd(env))
+		newClusterCACmd(env), newLogKeyCmd(env), newUpdateNodeCmd(env), newCheckBucketCmd(env))
 }
 
 // leaderCall is call with a connection to the leader: what changes the cluster itself is not forwarded, and not repeated.
