@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/internal/lib/bucket/buckettest"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -38,4 +39,27 @@ func TestSetupReportsBuckets(t *testing.T) {
 	start()
 	s.edit("50USD", "70USD")
 	s.run("archive: writes, conditional writes and reads worked", succeeds)
+}
+
+func TestHostsTryTheBucketBeforeTheInstallation(t *testing.T) {
+	lane.E2E(t)
+	binary := newSite(t).binary
+	t.Setenv("CRETO_BIN", binary) // the namespace cannot build it
+	if !lane.Offline(t) {
+		return
+	}
+	store := httptest.NewServer(&buckettest.Store{Overwrites: true}) // which is only a warning
+	t.Cleanup(store.Close)
+	s := newOfflineSite(t, `case "$*" in
+		*check-bucket*) echo creto-output; env -i AWS_EC2_METADATA_DISABLED=true $HOST_ENV "$HOST_CRETO" cluster check-bucket 2>&1 || true ;;
+		*"tar -x"*) echo 'Installing' >&2; exit 2 ;;
+		esac`)
+	t.Setenv("HOST_CRETO", binary)
+	s.edit("admins:", "backups: s3://backups?endpoint="+store.URL+"\nadmins:")
+	s.do(overSSH, "backups is .* 127.0.0.1.* cannot use this bucket: .*no AWS credentials", "/etc/creto/bucket.env")
+	if hosts.Exists(s.path("creto.recovery")) {
+		t.Error("setup has made keys")
+	}
+	t.Setenv("HOST_ENV", "AWS_ACCESS_KEY_ID=node AWS_SECRET_ACCESS_KEY=secret")
+	s.do(overSSH, "error: 127.0.0.1: Installing")
 }

@@ -94,6 +94,7 @@ func TestPackageIsVerified(t *testing.T) {
 func TestUnsynchronizedClocksStopTheInstallation(t *testing.T) {
 	s := newOfflineSite(t, `case "$*" in *timedatectl*) echo creto-output; echo no ;; esac`)
 	s.edit("  time: {max_error: 100ms}\n", "")
+	s.do(overSSH, "error: the clock is not synchronized on 127.0.0.1")
 	s.edit("hosts: [", `hosts: ["127.0.0.2:17000", "127.0.0.3:17000", `)
 	s.do(overSSH, "error: the clock is not synchronized on 127.0.0.2.*127.0.0.1")
 	if hosts.Exists(s.path("cluster")) {

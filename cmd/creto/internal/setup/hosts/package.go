@@ -25,9 +25,10 @@ const (
 type packageFormat struct {
 	extension, magic string
 	check            []string
-	// installed succeeds if the host has this version, with its own program.
+	// installed succeeds if the host has this build of this version, with its own program.
 	installed string
 	install   string
+	extract   string // into the directory $t
 }
 
 var packageFormats = []packageFormat{{
@@ -40,12 +41,14 @@ var packageFormats = []packageFormat{{
 		`new=$(dpkg-deb -f $p Version) old=$(dpkg-query -W creto 2>/dev/null | cut -f 2)`,
 		`dpkg --compare-versions "$new" ge "$old" || fail "the package has version $new, which is older than the installed $old"`,
 	},
-	installed: `test "$new" = "$old" && test -z "$(dpkg --verify creto | grep /usr/bin/)"`,
+	installed: `test "$new" = "$old" && test "$(dpkg-deb -I $p md5sums 2>/dev/null | grep usr/bin/)" = "$(dpkg-query --control-show creto md5sums | grep usr/bin/)" && ` +
+		`test -z "$(dpkg --verify creto | grep /usr/bin/)"`,
 	// Unattended upgrades hold dpkg's lock for minutes.
 	install: `n=0; until out=$(LC_ALL=C dpkg -i --force-confold $p 2>&1); do ` +
 		`echo "$out" | grep -q "lock.* by another process" || { echo "$out" >&2; exit 1; }; ` +
 		`test $n -gt 0 || echo "Waiting for another process to release the lock of dpkg." >&2; ` +
 		`n=$((n + 1)); test $n -le 120 || fail "another process has held the lock of dpkg for ten minutes"; sleep 5; done`,
+	extract: `dpkg-deb -x $p $t`,
 }, {
 	extension: "rpm", magic: "\xed\xab\xee\xdb",
 	check: []string{
@@ -54,8 +57,9 @@ var packageFormats = []packageFormat{{
 		`test "$(rpm -qp --qf "%{NAME}" $p)" = creto || fail "the package is not Creto"`,
 		`rpm -U --test --replacepkgs $p`, // refuses another architecture and an older version
 	},
-	installed: `test "$(rpm -qp $p)" = "$(rpm -q creto)" && test -z "$(rpm -V creto | grep /usr/bin/)"`,
+	installed: `test "$(rpm -qp --qf "%{NVRA} [%{FILEDIGESTS}]" $p)" = "$(rpm -q --qf "%{NVRA} [%{FILEDIGESTS}]" creto)" && test -z "$(rpm -V creto | grep /usr/bin/)"`,
 	install:   `rpm -U --replacepkgs $p >/dev/null`,
+	extract:   `rpm2archive - <$p | tar -xz -C $t`,
 }}
 
 // hostPackage is the file in Config.Package.

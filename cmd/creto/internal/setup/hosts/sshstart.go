@@ -47,12 +47,12 @@ func (d *sshDriver) CheckEmpty(ctx context.Context, hosts []int) (err error) {
 	if err != nil {
 		return err
 	}
-	return d.checkClocks(ctx, hosts)
+	return errors.Join(d.checkClocks(ctx, hosts), d.checkBuckets(ctx, hosts))
 }
 
 // checkClocks refuses new hosts with which the cluster could not certify time, and warns of fewer.
 func (d *sshDriver) checkClocks(ctx context.Context, hosts []int) error {
-	if d.File.Node.Time.MaxError != 0 || len(d.File.Hosts) == 1 { // the nodes do not need the kernel's word
+	if d.File.Node.Time.MaxError != 0 { // the nodes do not need the kernel's word
 		return nil
 	}
 	var unsure []string
