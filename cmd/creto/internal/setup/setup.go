@@ -143,10 +143,10 @@ func (s *Setup) start(ctx context.Context, isNew bool) error {
 		if err := s.hosts.CheckUnlistedDirs(); err != nil {
 			return err
 		}
+		s.hosts.PrintRedirectURI() // first, so that it can be registered before anything is installed
 		if err := s.confirm(plan.Changes...); err != nil {
 			return err
 		}
-		s.hosts.PrintRedirectURI()
 		if err := plan.Apply(ctx); err != nil {
 			return err
 		}
