@@ -13,11 +13,13 @@ import (
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/change/adminkinds"
+	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -140,8 +142,15 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 	if active < workload.ClaimListsLevel && selector.HasList() {
 		return nil, t.File.ErrorAt(key+".claims", "a list of values needs feature level %d; upgrade every node and run setup with --finalize", workload.ClaimListsLevel)
 	}
-	// An upgrade must not widen an existing workload, so only a new one gets MCP servers by default.
 	last := t.state.Applied[item.name]
+	if last.Cluster != "" && last.Cluster != item.cluster && !last.Started {
+		// Release 0.6 replaces an agent whose entry it does not understand, and records no run.
+		if last.Started, err = t.revokedBySetup(ctx, last.Cluster); err != nil {
+			return nil, fmt.Errorf("read the %s: %w", item.name, err)
+		}
+		t.state.Applied[item.name] = last
+	}
+	// An upgrade must not widen an existing workload, so only a new one gets MCP servers by default.
 	teamMCP := active >= level.WorkloadEdits && (last.File == "" || strings.HasSuffix(last.File, withTeamMCP))
 	p := &workloadPlan{item: item, binding: binding, rights: t.File.Delegation(&team, &w, teamMCP)}
 	// A run that was interrupted while it created the agent has not recorded its ID.
@@ -193,6 +202,20 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 			"create the %s in team %s, owned by %s, %s", item.name, team.Name, owner.name, describeRights(p.rights))
 	}
 	return p, nil
+}
+
+// revokedBySetup reports whether a run of setup has revoked an agent.
+func (t *workloadPlanner) revokedBySetup(ctx context.Context, agent string) (bool, error) {
+	for e, err := range modelcall.AcceptedEvents(ctx, t.conn, t.id, &cretov1.EventFilter{Kind: registry.KindRevoke}, true) {
+		if err != nil {
+			return false, err
+		}
+		var body registry.StatusBody
+		if event, err := nhi.DecodeEvent(e.Payload); err == nil && canon.Unmarshal(event.Body, &body) == nil && body.ID.String() == agent {
+			return body.Reason == reason, nil
+		}
+	}
+	return false, nil
 }
 
 func describeRights(d agents.Delegation) string {

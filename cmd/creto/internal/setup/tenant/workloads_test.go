@@ -1,14 +1,18 @@
 package tenant
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestTemplatesAndWorkloadsConverge(t *testing.T) {
@@ -88,4 +92,38 @@ func TestUpgradeGivesNoWorkloadMCPServers(t *testing.T) {
 
 	r.cfg.File.MCPServers = make([]spec.MCPServer, 1) // the tenant's plan asks only whether there are any
 	r.apply("change sign-in rule eng", "change the workload new")
+}
+
+func TestWorkloadThatAnUnrecordedRunReplacedIsRestored(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	const team = "{name: eng, group: eng, budget: 5USD/day, workloads: [{name: ci, owner: ada, %sclaims: {repository_id: 1, event_name: push}}]}"
+	const customers = "customers: {budget: 1USD/day}, "
+	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day}")
+	r.apply("create the tenant")
+	r.describe("ada", fmt.Sprintf(team, customers))
+	orPanic(0, r.run(t.Context()))
+	recorded := orPanic(LoadState(r.cfg.File, r.cfg.Recovery.Tenant))
+
+	// Like release 0.6, these runs replace the agent, and the next one does not know of them.
+	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day}")
+	r.apply("revoke the agent ci", "unbind the workload ci")
+	r.describe("ada", fmt.Sprintf(team, ""))
+	orPanic(0, r.run(t.Context()))
+	state := orPanic(LoadState(r.cfg.File, r.cfg.Recovery.Tenant))
+	state.Applied["workload ci"] = recorded.Applied["workload ci"]
+	orPanic(0, state.Write())
+
+	r.describe("ada", fmt.Sprintf(team, customers))
+	orPanic(0, r.run(t.Context()))
+	if plan := strings.Join(r.planned, "\n"); !regexp.MustCompile(`change the workload ci: .* subaccount.charge`).MatchString(plan) {
+		t.Fatalf("got the plan %q and %q, want the workload's customers back", plan, r.printed)
+	}
+	r.apply()
+
+	read := r.reader()
+	agent := orPanic(read.matchIdentities(t.Context(), "ci"))[0].ID
+	orPanic(0, read.submit(t.Context(), registry.KindRevoke, &registry.StatusBody{ID: agent, Reason: "leaked"}))
+	r.apply()
+	r.wantPrinted("kept: workload ci")
 }
