@@ -75,7 +75,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	c.Flags().BoolVar(&cfg.Overwrite, "overwrite", false, "apply these files although they lack changes from another workstation, or conflict with one from the console or CLI")
 	c.Flags().BoolVar(&cfg.Unlock, "unlock", false, "continue although a run on another workstation has not ended, as after its crash")
 	c.Flags().StringVar(&cfg.Emergency, "emergency", "", "sign the changes that need two admins with the authority's key, and record this reason")
-	c.Flags().StringVar(&cfg.Invite, "invite", "", "print a new invitation for this entry of admins, who has lost their link or passkey")
+	c.Flags().StringVar(&cfg.Invite, "invite", "", "invite this person of the file: one who is in no group, or an admin who has lost their link or passkey")
 	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup file, or from the newest in backups")
 	c.Flags().BoolVar(&testRestore, "test-restore", false, "restore the newest backup, or the one in --restore, into a temporary directory, and delete it")
 	c.Flags().StringVar(&cfg.Replace, "replace", "", "give this host, which has lost its disk, a new node at the same address")

@@ -30,9 +30,6 @@ type adminPlanner struct {
 }
 
 func (t *adminPlanner) planAdmins(ctx context.Context) (items []*planItem, _ error) {
-	if t.Invite != "" && !slices.Contains(t.File.Admins, t.Invite) {
-		return nil, fmt.Errorf("--invite: admins in %s has no entry %q; write it as the file does", t.File.Path, t.Invite)
-	}
 	editor, listed := approvers.SignedBy(t.conn, t.authority), map[string]bool{}
 	for i, name := range t.File.Admins {
 		more, err := t.planAdmin(ctx, editor, fmt.Sprintf("admins[%d]", i), name)
@@ -146,11 +143,7 @@ func (t *adminPlanner) planAdmin(ctx context.Context, editor approvers.Editor, k
 	item := &planItem{name: adminItem + name, key: key}
 	invited := func(inv approvers.Invitation, err error) error {
 		if err == nil {
-			t.printf("Send %s this invitation, which is valid once and for %.0f hours: %s", name, approvers.DefaultTTL.Hours(), inv.Link)
-		}
-		if err == nil && t.gate.draft != nil {
-			t.printf("That link works only after two admins have confirmed the change request. Whoever sees it cannot be the second admin for %s, "+
-				"unless it is redeemed through an account that is already linked to %[1]s.", name)
+			t.printInvitation(name, inv)
 		}
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -28,6 +29,8 @@ type peoplePlanner struct {
 	*session
 	*merger
 	people map[string]string // the value of each personItem that the plan changes
+	// invitee is the place in the file that names Config.Invite, apart from admins. It can be empty.
+	invitee string
 }
 
 // peopleLookup is peoplePlanner.findPeople, for the other planners.
@@ -37,6 +40,9 @@ type peopleLookup func(ctx context.Context, key string, list []string) (ids []nh
 // company writes the file before anybody has signed in.
 func (t *peoplePlanner) findPeople(ctx context.Context, key string, list []string) (ids []nhi.ID, found []string, _ error) {
 	for _, name := range list {
+		if name == t.Invite {
+			t.invitee = key
+		}
 		matches, err := t.matchIdentities(ctx, name)
 		if err != nil {
 			return nil, nil, err
@@ -103,20 +109,78 @@ func (t *peoplePlanner) namedByAdmin(ctx context.Context, match names.Entry) (bo
 }
 
 // planPeople records the names that the file is waiting for, and whom they turned out to mean.
-func (t *peoplePlanner) planPeople(context.Context) (items []*planItem, _ error) {
+func (t *peoplePlanner) planPeople(ctx context.Context) (items []*planItem, _ error) {
+	if t.Invite != "" && !slices.Contains(t.File.Admins, t.Invite) {
+		invitation, err := t.planInvitation(ctx, t.Invite)
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, invitation)
+	}
 	for _, name := range slices.Sorted(maps.Keys(t.people)) {
 		items = append(items, &planItem{name: personItem + name, file: t.people[name]})
 	}
 	return items, nil
 }
 
+// planInvitation lets a person in whom the file names, but whom no group admits. Setup does not do that
+// by itself, because an invitation for somebody who is going to sign in with a group makes two people.
+func (t *peoplePlanner) planInvitation(ctx context.Context, name string) (*planItem, error) {
+	if t.invitee == "" {
+		return nil, fmt.Errorf("--invite: %s names no person %q; write the name as the file does", t.File.Path, name)
+	}
+	matches, err := t.matchIdentities(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	editor := approvers.SignedBy(t.conn, t.authority)
+	invite := func(ctx context.Context) (approvers.Invitation, error) {
+		return editor.Add(ctx, approvers.Newcomer{Name: name, Roles: []roles.Role{roles.Member}}, approvers.DefaultTTL)
+	}
+	if len(matches) > 0 && !matches[0].Revoked() {
+		person, err := approvers.Get(ctx, t.conn, t.id, matches[0].ID)
+		if err != nil {
+			return nil, fmt.Errorf("read the person %s: %w", name, err)
+		}
+		if person.GetSso() || len(person.GetPasskeys()) > 0 {
+			return nil, fmt.Errorf("--invite: %s has signed in; if they have lost their passkey, invite them on the console's People page", name)
+		}
+		invite = func(ctx context.Context) (approvers.Invitation, error) {
+			return editor.Invite(ctx, matches[0].ID.String(), approvers.Change{}, approvers.DefaultTTL)
+		}
+	} else if err := (approvers.Newcomer{Name: name}).Check(); err != nil {
+		return nil, t.File.ErrorAt(t.invitee, "%v", err)
+	}
+	item := &planItem{name: "invitation of " + name, key: t.invitee, always: true}
+	item.add(func(ctx context.Context) error {
+		inv, err := invite(ctx)
+		if err == nil {
+			t.printInvitation(name, inv)
+		}
+		return err
+	}, "invite %s; this ends any earlier invitation", name)
+	return item, nil
+}
+
+func (t *session) printInvitation(name string, inv approvers.Invitation) {
+	t.printf("Send %s this invitation, which is valid once and for %.0f hours: %s", name, approvers.DefaultTTL.Hours(), inv.Link)
+	if t.gate.draft != nil {
+		t.printf("That link works only after two admins have confirmed the change request. Whoever sees it cannot be the second admin for %s, "+
+			"unless it is redeemed through an account that is already linked to %[1]s.", name)
+	}
+}
+
 // adviceForName suggests the user name in an e-mail address. Setup does not choose that person itself,
 // because an address at another domain could be somebody else's.
 func (t *peoplePlanner) adviceForName(ctx context.Context, name string) string {
+	if name == t.Invite {
+		return "run setup again once the invitation is made; they need not have accepted it"
+	}
 	if user, _, isAddress := strings.Cut(name, "@"); isAddress {
 		if matches, err := t.matchIdentities(ctx, user); err == nil && len(matches) == 1 && matches[0].Type == registry.Human.String() {
 			return fmt.Sprintf("if you mean %q, write that name, as the console's People page shows it", matches[0].Name)
 		}
 	}
-	return "write the name that the console's People page shows, or run setup again after they have signed in"
+	return "write the name that the console's People page shows, or run setup again after they have signed in; " +
+		"if no group in this file lets them sign in, run setup with --invite " + name
 }

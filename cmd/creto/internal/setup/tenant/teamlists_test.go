@@ -221,3 +221,23 @@ func TestGatewayNamesClaudeModelsOfTheList(t *testing.T) {
 		}
 	}
 }
+
+func TestManagerWithoutAGroupIsInvited(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	r.describe("ada", "{name: eng, group: e, budget: 5USD/day, managers: [mia], workloads: [{name: ci, owner: mia, claims: {repository_id: 1, event_name: push}}]}")
+	r.apply("create the tenant")
+	r.wantPrinted("--invite mia")
+	r.cfg.Invite = "mya"
+	r.wantRefusal(`names no person "mya"`)
+	r.cfg.Invite = "mia"
+	r.apply("invite mia")
+	r.apply("set the managers of eng: mia", "set the starter of the workload ci", "create the workload ci", "invite mia") // the link was lost
+	mia := r.person("mia", "other")
+	mia.accept()
+	mia.signIn()
+	mia.visit(200, "~/spend", nil)
+	r.wantRefusal("mia has signed in")
+	r.cfg.Invite = ""
+	r.apply()
+}

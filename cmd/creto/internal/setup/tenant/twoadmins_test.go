@@ -463,6 +463,19 @@ func TestFileWinsAfterRestoreUnderTwoAdmins(t *testing.T) {
 	}
 }
 
+func TestManagerIsInvitedUnderTheRule(t *testing.T) {
+	lane.Integration(t)
+	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "").turnOn()
+	r.edit("name: eng,", "name: eng, managers: [mia],")
+	r.cfg.Invite = "mia"
+	r.apply("invite mia")
+	r.wantPrinted("only after two admins have confirmed")
+	r.confirmSecond()
+	r.person("mia", "other").accept()
+	r.cfg.Invite = ""
+	r.apply("set the managers of eng: mia")
+}
+
 func TestEmergency(t *testing.T) {
 	lane.Integration(t)
 	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "").turnOn()
@@ -476,7 +489,7 @@ func TestEmergency(t *testing.T) {
 	}
 
 	r.cfg.Invite = "nobody"
-	r.wantRefusal(`has no entry "nobody"`)
+	r.wantRefusal(`names no person "nobody"`)
 	r.cfg.Invite = "bob"
 	r.apply()
 	r.wantPrinted("incomplete:   invite bob to add another passkey")
