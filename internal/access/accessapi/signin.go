@@ -137,14 +137,14 @@ func retryConflict[T any](step func() (T, error)) (T, error) {
 
 func noRule(p Person) error {
 	if len(p.Groups) == 0 {
-		return &Refusal{"the identity provider sent no groups for you, so no sign-in rule matches; ask a tenant admin to check the groups claim, or your groups in SCIM"}
+		return &Refusal{"the identity provider sent no groups for you, so no sign-in rule matches; ask a tenant admin to check the groups claim, or your groups in SCIM, or to invite you"}
 	}
 	const shown = 6 // the CLI prints 500 characters
 	groups := fmt.Sprintf("%.48q", p.Groups[:min(len(p.Groups), shown)])
 	if more := len(p.Groups) - shown; more > 0 {
 		groups += fmt.Sprintf(" and %d more", more)
 	}
-	return &Refusal{"none of your groups has a sign-in rule: the identity provider sent " + groups + "; ask a tenant admin to add one"}
+	return &Refusal{"none of your groups has a sign-in rule: the identity provider sent " + groups + "; ask a tenant admin to add one, or to invite you"}
 }
 
 // recordPerson commits the provider's claims, unless the ledger has them already. It refuses without
