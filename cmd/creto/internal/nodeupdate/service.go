@@ -43,26 +43,28 @@ func startFailure(ctx context.Context, err error) string {
 	return strings.TrimSuffix(err.Error(), ".")
 }
 
-// openReplacedProgram returns the program that the node runs, if a package has put this one in its
-// place. Otherwise it returns nil. The open file outlasts the node.
-func openReplacedProgram(ctx context.Context) *os.File {
+// executable is a variable for tests.
+var executable = os.Executable
+
+// replacedProgram returns a path to the program that the node runs, if a package has put this one in
+// its place. Otherwise it returns "". Both can have the same version.
+func replacedProgram(ctx context.Context) string {
 	pid, _ := systemctl(ctx, "show", "--property=MainPID", "--value")
 	link := "/proc/" + pid + "/exe"
 	running, _ := os.Readlink(link)
 	// dpkg renames a file before it deletes it.
-	if own, err := os.Executable(); err != nil || !strings.HasPrefix(running, own) || !strings.HasSuffix(running, " (deleted)") {
-		return nil
+	if own, err := executable(); err != nil || !strings.HasPrefix(running, own) || !strings.HasSuffix(running, " (deleted)") {
+		return ""
 	}
-	f, _ := os.Open(link)
-	return f
+	return link
 }
 
-// restoreProgram puts the result of openReplacedProgram back. Hosts do not keep the previous package.
+// restoreProgram puts the replaced program back. Hosts do not keep the previous package.
 func (u *update) restoreProgram(previous *os.File) error {
 	if previous == nil {
 		return nil
 	}
-	path, err := os.Executable()
+	path, err := executable()
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -27,7 +28,7 @@ const (
 type Config struct {
 	Dir     string // of the node
 	Files   Files
-	Version string // of this program; a node that runs another is restarted
+	Version string // of this program; a node that runs another, or a replaced file, is restarted
 	// Wait is how long running calls get before a restart. Delay is how long load balancers get to
 	// see that the node is not ready.
 	Wait, Delay time.Duration
@@ -98,7 +99,7 @@ func (u *update) install(ctx context.Context) (restart bool, err error) {
 	if err := u.AsOwner(u.Dir, u.checkGateways); err != nil {
 		return false, err
 	}
-	if st := u.before.status; st.GetReload() != nil && st.GetVersion() == u.Version && !st.GetDraining() {
+	if st := u.before.status; st.GetReload() != nil && st.GetVersion() == u.Version && !st.GetDraining() && replacedProgram(ctx) == "" {
 		if restart, err = u.reload(ctx); err != nil {
 			return false, err
 		}
@@ -165,7 +166,7 @@ func (u *update) restart(ctx context.Context, undrain func()) error {
 		u.Log("The node keeps its vote, but can stay drained until the next update restarts it.")
 		return u.undoInstall(ctx, err)
 	}
-	program := openReplacedProgram(ctx)
+	program, _ := os.Open(replacedProgram(ctx)) // nil if there is none; the open file outlasts the node
 	defer program.Close()
 	u.Log("Restarting the node.")
 	cause := u.startWith(ctx, u.next)

@@ -21,7 +21,7 @@ func newUpdateNodeCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Give the node in creto.service the settings in the tar archive on standard input. "creto setup" prints
 this command, and runs it with --ssh. It needs root.
 
-The node reloads the settings if it can. Otherwise, or if it runs another version than this program,
+The node reloads the settings if it can. Otherwise, or if it runs another build than this program,
 it is drained and restarted. The command returns when the node is healthy. If it is not within a
 minute, the command restores the previous settings and program, and fails. It refuses a restart that
 would cost the cluster its quorum, and it continues if your connection breaks.`,
