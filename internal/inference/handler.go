@@ -60,7 +60,7 @@ type exchange struct {
 	promptDigest func() nhi.Digest
 	// unchecked has a supervised agent's tool results until the ledger has confirmed their decisions.
 	unchecked []wire.ToolResult
-	hasHook   bool // the client is one that `creto run` supervises
+	client    toolClient // of a supervised agent; `creto run` gives all but otherClient a hook
 }
 
 // failure is why an attempt gave the caller no response.

@@ -59,7 +59,7 @@ func (x *exchange) findToolResults() *wire.Error {
 	} else if x.api.Family() == wire.Messages && isClaudeCode(x.r.UserAgent()) {
 		client = claudeCodeClient
 	}
-	x.hasHook = client != otherClient
+	x.client = client
 	gateway := gatewayTools(strings.SplitN(x.r.Header.Get("Creto-Gateway-Tools"), ",", maxGatewayServers))
 	x.unchecked = slices.DeleteFunc(x.request.ToolResults(), func(r wire.ToolResult) bool { return !needsDecision(r, client, gateway) })
 	if n := len(x.unchecked); n > maxToolResults {
@@ -116,7 +116,7 @@ func (x *exchange) reportUnchecked(ctx context.Context, g *Gateway) (allowed boo
 		return false
 	}
 	product, _, _ := strings.Cut(strings.ToValidUTF8(x.r.UserAgent(), "?"), " ")
-	req := &cretov1.ReportUncheckedToolRequest{Tenant: g.tenant[:], Token: x.caller.Token[:], Client: fmt.Sprintf("%.64s", product), HasHook: x.hasHook}
+	req := &cretov1.ReportUncheckedToolRequest{Tenant: g.tenant[:], Token: x.caller.Token[:], Client: fmt.Sprintf("%.64s", product), HasHook: x.client != otherClient}
 	var resp *cretov1.ReportUncheckedToolResponse
 	if err := retry(ctx, func() (err error) {
 		resp, err = cretov1.NewSupervisionServiceClient(g.client).ReportUncheckedTool(ctx, req)
@@ -132,7 +132,10 @@ func uncheckedToolCall(x *exchange, id string) *wire.Error {
 	if x.api.Routed() { // no client that `creto run` supervises uses these APIs
 		advice = ". Record each tool call as an action, with its ID as call_id, before the tool runs."
 	}
-	if !x.hasHook {
+	switch x.client {
+	case claudeCodeClient:
+		advice += " If the session began without supervision, you can keep it: resume it with `creto run`, and use /rewind to go back to before that call."
+	case otherClient:
 		advice += " To run a program of your own without a hook, ask an admin to set other_programs for your team."
 	}
 	return permanent(http.StatusForbidden, "tool_call_unchecked", "This agent is supervised, but the ledger has no decision on tool call %.128q%s", id, advice)

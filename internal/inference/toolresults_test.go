@@ -108,6 +108,8 @@ func TestClaudeCodeIsRecognizedByItsUserAgent(t *testing.T) {
 	for agent, want := range map[string]bool{"claude-cli/2.1.358 (external, cli)": true, "Anthropic/Python 0.70.0": false} {
 		if w := h.call("/v1/messages", body, "User-Agent", agent); strings.Contains(w.Body.String(), "tool_call_unchecked") != want {
 			t.Errorf("%s: got %d %s, want a refusal: %t", agent, w.Code, w.Body, want)
+		} else if want && !strings.Contains(w.Body.String(), "/rewind") {
+			t.Errorf("got %s, want the way to keep an earlier session", w.Body)
 		}
 	}
 }
