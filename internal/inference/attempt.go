@@ -319,7 +319,7 @@ func (a *attempt) rejected(resp *http.Response, cred cloudauth.Credential) *fail
 		status == http.StatusBadRequest && platform.RejectsKey(text)
 	noSuchPath := status == http.StatusNotFound && !json.Valid(text)
 	// Callers see these errors, which say when a limit ends.
-	limited := status == http.StatusBadRequest && platform.AccountFault(text)
+	limited := (status == http.StatusBadRequest || status == http.StatusTooManyRequests) && platform.AccountFault(text)
 	f.final = !misconfigured && !limited && status < 500 && status != http.StatusNotFound && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests &&
 		!(a.target.host().Wraps(a.api) && platform.DeploymentFault(resp))
 	switch {

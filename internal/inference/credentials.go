@@ -46,11 +46,13 @@ func (g *Gateway) credential(ctx context.Context, d *deployment) (cloudauth.Cred
 		"The gateway has no credentials for deployment %q: %s. The gateway's log has the details.", d.Name, cloudauth.Cause(err))
 }
 
-// credentialHealth is the state of all deployments' cloud credentials.
+// credentialHealth is the state of all deployments' keys and cloud credentials.
 type credentialHealth struct {
-	failing int      // deployments whose last attempt to get credentials failed
-	causes  []string // of those failures
-	none    bool     // no deployment can be used
+	refused    int // deployments whose provider refuses the key or the account
+	allRefused bool
+	failing    int      // deployments whose last attempt to get credentials failed
+	causes     []string // of those failures
+	none       bool     // no deployment can be used
 }
 
 // checkCloudCredentials starts the refreshes that are due, and records the results of earlier ones.
@@ -58,6 +60,9 @@ func (g *Gateway) checkCloudCredentials(ctx context.Context) {
 	all, unusable := g.router.Load().all, 0
 	var h credentialHealth
 	for _, d := range all {
+		if f := d.currentFault(); f != nil && f.lasting {
+			h.refused++
+		}
 		cloud, ok := d.source.(*cloudauth.Refresher)
 		if !ok {
 			continue
@@ -73,6 +78,7 @@ func (g *Gateway) checkCloudCredentials(ctx context.Context) {
 	}
 	slices.Sort(h.causes)
 	h.causes, h.none = slices.Compact(h.causes), unusable > 0 && unusable == len(all)
+	h.allRefused = h.refused > 0 && h.refused == len(all)
 	g.health.credentials.Store(&h)
 }
 

@@ -35,6 +35,8 @@ type fault struct {
 	cause string
 	key   [sha256.Size]byte // digest of the key that failed
 	since time.Time
+	// lasting means that the provider refuses the key or the account.
+	lasting bool
 }
 
 // deployment is a provider endpoint.
@@ -151,7 +153,7 @@ func (d *deployment) reportSuccess() {
 func (d *deployment) reportFailure(cause string, lasting bool) {
 	d.lastFailure.Store(time.Now().UnixNano())
 	if d.failures.Add(1) >= breakerFailures || lasting {
-		d.fault.Store(&fault{cause, d.keyDigest(), time.Now()})
+		d.fault.Store(&fault{cause, d.keyDigest(), time.Now(), lasting})
 	}
 }
 

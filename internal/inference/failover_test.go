@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +36,11 @@ func TestAliasFallsBackUnlessTheRequestIsAtFault(t *testing.T) {
 		"spending limit":      {respondWithStatus(400, refusal("invalid_request_error", "You have reached your specified API usage limits.")), true, true},
 		"no credit":           {respondWithStatus(400, refusal("invalid_request_error", "Your credit balance is too low to access the API.")), true, true},
 		"billing limit":       {respondWithStatus(400, `{"error":{"code":"billing_hard_limit_reached","message":"No."}}`), true, true},
+		"empty account":       {respondWithStatus(429, `{"error":{"code":"credit_balance_exhausted","message":"No."}}`), true, true},
+		"usage limit":         {respondWithStatus(429, `{"error":{"code":"organization_usage_limit_exceeded","message":"No."}}`), true, true},
+		"unknown quota":       {respondWithStatus(429, `{"error":{"type":"insufficient_quota","code":"new","message":"No."}}`), true, true},
+		"rate limit":          {respondWithStatus(429, `{"error":{"code":"rate_limit_exceeded","message":"No."}}`), true, false},
+		"limit in stream":     {stream(`{"type":"error","error":{"code":"project_spend_limit_exceeded","message":"No."}}`), true, true},
 		"invalid request":     {respondWithStatus(400, refusal("invalid_request_error", "Unknown field: your credit balance is too low")), false, false},
 		"not verified":        {respondWithStatus(400, refusal("invalid_request_error", "Your organization must be verified to stream this model.")), true, true},
 		"restricted":          {respondWithStatus(400, `{"error":{"code":"organization_restricted","message":"No."}}`), true, true},
@@ -116,4 +122,22 @@ func TestNewKeyMakesAFailureObsolete(t *testing.T) {
 	if f := d.currentFault(); f != nil {
 		t.Errorf("got %+v after the trial period", f)
 	}
+}
+
+func TestReadinessNamesARefusedKey(t *testing.T) {
+	answer := respondWithStatus(http.StatusUnauthorized, "{}")
+	h := newHarness(t, twoAccounts, []string{"m"}, func(w http.ResponseWriter, r *http.Request) { answer(w, r) })
+	callAndWant := func(want string) {
+		t.Helper()
+		h.call("/v1/messages", `{"model":"ordered","max_tokens":9,"messages":[{"role":"user","content":"Hi"}]}`)
+		h.checkCloudCredentials(t.Context())
+		w := httptest.NewRecorder()
+		h.health.ServeHTTP(w, nil)
+		if w.Code != http.StatusOK || !strings.HasPrefix(w.Body.String(), want) {
+			t.Errorf("got %d %q, want 200 and %q", w.Code, w.Body, want)
+		}
+	}
+	callAndWant("provider_refused: ")
+	answer = serveClaude(false)
+	callAndWant("ready\nwarning: a provider refuses")
 }

@@ -102,12 +102,12 @@ func RejectsKey(body []byte) bool {
 		strings.HasPrefix(errorMessage(o), "API key not valid") || strings.HasPrefix(o.text("error"), "Incorrect API key provided")
 }
 
-// AccountFault reports whether an error with status 400 refuses the deployment's account, as at a
-// spending limit.
+// AccountFault reports whether an error with status 400 or 429 refuses the deployment's account, as at
+// a spending limit.
 func AccountFault(body []byte) bool {
 	o, _ := parseObject(bytes.Trim(body, "[] \t\r\n"))
 	e := o.child("error")
-	if code := e.text("code"); strings.HasPrefix(code, "billing_") || code == "insufficient_quota" || code == "organization_restricted" { // OpenAI, Groq
+	if wire.IsAccountCode(e.text("code")) || wire.IsAccountCode(e.text("type")) {
 		return true
 	}
 	return e.text("status") == "FAILED_PRECONDITION" || // Google, for billing, the region or an organization's policy

@@ -61,7 +61,7 @@ func containsAny(text string, words ...string) bool {
 func (o *observer) fail(e value) {
 	if !e.empty() {
 		o.failed, o.doubtful = true, o.doubtful || !ownError(e)
-		if RefusesAccount(e.get("message").text()) {
+		if RefusesAccount(e.get("message").text()) || IsAccountCode(e.get("code").text()) || IsAccountCode(e.get("type").text()) {
 			o.providerFault = FaultAccount
 		}
 		o.providerFault = cmp.Or(o.providerFault, providerFault(e))
@@ -108,6 +108,13 @@ var accountErrors = []string{
 func RefusesAccount(message string) bool {
 	message = strings.ToLower(message)
 	return slices.ContainsFunc(accountErrors, func(start string) bool { return strings.HasPrefix(message, start) })
+}
+
+// IsAccountCode reports whether an error's code or type means that the account has no credit, is at
+// a spending limit or is restricted. The codes are OpenAI's and Groq's.
+func IsAccountCode(code string) bool {
+	return strings.HasPrefix(code, "billing_") || strings.HasSuffix(code, "_spend_limit_exceeded") ||
+		slices.Contains([]string{"credit_balance_exhausted", "insufficient_quota", "organization_restricted", "organization_usage_limit_exceeded"}, code)
 }
 
 // describeFailure fills in what is known about a call without final usage.
