@@ -97,7 +97,8 @@ func (f Fleet) claudeNotes() []string {
 
 func (f Fleet) codexNotes() []string {
 	if f.GatewayURL != "" {
-		return []string{f.hooksNote(), "The file turns off web search and people's other model providers. `creto run` can continue those providers' sessions."}
+		return []string{f.hooksNote(), "The file turns off web search and people's other model providers. " +
+			"Codex then cannot resume their sessions, or earlier ones of `creto run`. Continue one with `creto run -- codex resume ID`."}
 	}
 	return []string{f.hooksNote()}
 }
