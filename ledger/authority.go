@@ -42,6 +42,8 @@ type Authority struct {
 	Chain  *registry.Chain // nil when the event names no link, or when Refused is set
 	// Confirmation is set if a node signed for a person who confirmed the event with a passkey.
 	Confirmation *Confirmation
+	// Lost is set if a node signed usage that a restore had lost.
+	Lost *LostUsage
 
 	// Refused says why the authority does not hold: a code of nhi/registry, OK if it does.
 	Refused registry.Code
@@ -74,6 +76,8 @@ func (au *authority) behind(a *Authority, v View, k *Kind, ev *nhi.Event, key nh
 	}
 	if index, ok := confirmedBy(v, ev); ok {
 		err = a.throughConfirmation(v, k, ev, index, at)
+	} else if isLostUsage(v, ev) {
+		err = a.throughLostUsage(v, k, ev, at)
 	} else if ev.Gateway != nil {
 		err = a.throughGateway(v, k, ev, at)
 	}
@@ -103,6 +107,12 @@ func (au *authority) signer(v View, key nhi.KeyID) (s *registry.Signer, system b
 // check holds the signer and the chain of an event against a stamp. It fills in a.
 func (au *authority) check(a *Authority, v View, k *Kind, ev *nhi.Event, at int64, least nhi.Suite, tree registry.Tree) {
 	if a.Signer == nil {
+		return
+	}
+	if a.Lost != nil {
+		if !ev.Link.IsZero() { // a chain that has been revoked has no budgets left to charge
+			a.Chain, _ = au.chains.Resolve(RegistryView(v), position(v), ev.Link)
+		}
 		return
 	}
 	refuse := func(err error) {
@@ -186,7 +196,7 @@ func refusalDetail(err error) []byte {
 
 // Authorize says who stands behind an event that a key has signed, by the same rules as Apply, for a decision at the edge
 // before the event is proposed. at is a stamp the event might get. An error is one of ErrUnknownKey, ErrWrongSigner,
-// ErrUnknownKind, ErrWrongLog, ErrTenantClosed, ErrUnknownToken, ErrNotConfirmed and ErrNotItself; the state may have moved on by the time the event is applied, which checks again.
+// ErrUnknownKind, ErrWrongLog, ErrTenantClosed, ErrUnknownToken, ErrNotConfirmed, ErrNotQueued and ErrNotItself; the state may have moved on by the time the event is applied, which checks again.
 func (l *Log) Authorize(v View, ev *nhi.Event, key nhi.KeyID, at int64) (Authority, error) {
 	k := l.kinds[ev.Kind]
 	if k == nil || k.Since > v.Active() {

@@ -238,6 +238,10 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 		return invalid(ErrBadSignature)
 	}
 
+	lost := in.auth.Lost != nil
+	if lost { // also if its sender has replayed it since it was queued
+		a.x.Del(store.RowKey(nil, byte(TableLostUsage), ts.Slot, ev.Gateway.Token[:]))
+	}
 	digest := in.env.digests[in.k]
 	intent := ev.Intent(digest)
 	a.request = store.RequestKey(a.request[:0], ts.Slot, ev.Agent, ev.ID)
@@ -249,7 +253,7 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 		return invalid(ErrTenantClosed)
 	}
 	at := a.now()
-	if !a.genesis.Test { // where the clock can be moved, no client's is near it
+	if !a.genesis.Test && !lost { // where the clock can be moved, no client's is near it
 		switch {
 		case tooOld(v, ev, at.Time):
 			return invalid(ErrReplay)
@@ -261,7 +265,7 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 	}
 	in.ev = Event{
 		Event: ev, Payload: payload, PayloadDigest: digest, Key: in.env.KeyID, SignerSystem: in.auth.System, Verdict: noVerdict,
-		Relay: in.auth.Relay, Token: in.auth.Token, Confirmed: in.auth.Confirmation != nil,
+		Relay: in.auth.Relay, Token: in.auth.Token, Confirmed: in.auth.Confirmation != nil, Lost: lost,
 	}
 	if in.auth.Signer != nil {
 		in.ev.Signer = in.auth.Signer.Identity
@@ -287,8 +291,10 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 	if withheld || !keep {
 		in.sealed = nil
 	}
-	// What an ask brings about, such as a comment, is incomplete without its addenda.
-	if in.auth.stopped != nil && in.kind.Class == Ask && d.Outcome == verify.OutcomeAccepted {
+	// What an ask brings about, such as a comment, is incomplete without its addenda. Usage is not,
+	// and its refusal would use up the ID with which its sender replays it after a restore.
+	isUsage := ev.Kind == "usage.external" && a.meta.Active >= level.StoppedUsage
+	if in.auth.stopped != nil && in.kind.Class == Ask && !isUsage && d.Outcome == verify.OutcomeAccepted {
 		d = *in.auth.stopped
 	}
 	return a.sequence(ts, in, rkey, d, at)
@@ -357,6 +363,12 @@ func (a *apply) setRequest(key []byte, r *request) {
 // decide says what becomes of an event of a known signer; stale means that it must be decided again.
 func (a *apply) decide(ts *tenantState, in *incoming, at Stamp) (d Decision, stale bool) {
 	k, v := in.kind, ts.view
+	if lost := in.auth.Lost; lost != nil {
+		if lost.Refusal != nil {
+			return Decision{Outcome: verify.OutcomeClosed, Detail: lost.Refusal}, false
+		}
+		return k.Handler.Decide(v, &in.ev, at), false
+	}
 	// Most events need no exemption, and finding what a fact cites decodes its body and a row.
 	var asked, cited bool
 	cites := func() bool {

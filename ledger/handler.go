@@ -149,6 +149,7 @@ type Event struct {
 	Relay         nhi.ID             // the service that signed for a token, or zero
 	Confirmed     bool               // Signer confirmed it with a passkey, and Key is a node's; see Confirmation
 	Second        nhi.ID             // the admin who confirmed it after Signer, or zero; see ByTwoAdmins
+	Lost          bool               // it was accepted before a restore, and Key is a node's; see LostUsage
 	// Token is the token for whose holder a node or a relay signed, or nil. Do not modify it.
 	Token *registry.Token
 }

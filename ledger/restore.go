@@ -18,7 +18,7 @@ import (
 // Restore.
 const KindTenantRestored = "system.tenant.restored"
 
-// tableRestore has one row per log, with an empty key: its last Restore.
+// tableRestore has a log's last Restore under the empty key. See also TableLostUsage.
 const tableRestore Table = 0x98
 
 // Restore is a restore from a backup or a recovery from quorum loss, as one log records it. What

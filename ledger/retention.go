@@ -61,7 +61,8 @@ func ParseRetentionClass(name string) (RetentionClass, bool) {
 // ClassOf returns the class of a kind. A kind that stands in no class is permanent: what nobody has thought about is kept.
 func ClassOf(kind string) RetentionClass {
 	switch kind {
-	case "usage", "usage.external", "usage.import", "quota.reserve", "quota.settle", "quota.close", "quota.writeoff", "stripe.batch", "stripe.sent":
+	case "usage", "usage.external", "usage.import", "quota.reserve", "quota.settle", "quota.close", "quota.writeoff", "stripe.batch", "stripe.sent",
+		"restore.usage":
 		return RetainUsage
 	}
 	for _, p := range [...]struct {

@@ -88,7 +88,7 @@ func AdmitAddenda(v View, k *Kind, ev *nhi.Event, by *Authority, payload, addend
 // dailyBytes returns the agent that an event of a size counts against, and that agent's total for
 // the day with the event. It reads no row if the event does not count.
 func dailyBytes(v View, by *Authority, size int, at int64) (agent nhi.ID, total int64, counted bool) {
-	if size <= uncountedBytes || by.Signer == nil || by.Signer.Identity.Type != registry.Agent {
+	if size <= uncountedBytes || by.Lost != nil || by.Signer == nil || by.Signer.Identity.Type != registry.Agent {
 		return agent, 0, false
 	}
 	for _, agent = range by.members() {

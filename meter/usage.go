@@ -174,7 +174,7 @@ func (c *charges) wouldDeny(list []int, n uint64, how manner) {
 // checkCaps holds what one request uses against the caps of the chain's scopes (delegation rule 7). The ledger has checked
 // the chain without amounts, which only the meter knows.
 func (c *charges) checkCaps(ev *ledger.Event, qs []verify.Quantity) *Refusal {
-	if !hasCaps(ev.Chain) {
+	if ev.Lost || !hasCaps(ev.Chain) {
 		return nil
 	}
 	req := registry.RequestOf(ev.Event, ev.Signer.ID, c.at, registry.Path(c.path))

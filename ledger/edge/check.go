@@ -202,7 +202,8 @@ func (e *Edge) decide(v ledger.View, it *item, sub *Submission, opened *opener) 
 		case errors.Is(err, ledger.ErrUnknownKey):
 			return nil, 0, ErrUnauthenticated
 		case errors.Is(err, ledger.ErrWrongSigner), errors.Is(err, ledger.ErrWrongLog), errors.Is(err, ledger.ErrUnknownKind), errors.Is(err, ledger.ErrNotItself),
-			errors.Is(err, ledger.ErrTenantClosed), errors.Is(err, ledger.ErrUnknownToken), errors.Is(err, ledger.ErrNotConfirmed):
+			errors.Is(err, ledger.ErrTenantClosed), errors.Is(err, ledger.ErrUnknownToken), errors.Is(err, ledger.ErrNotConfirmed),
+			errors.Is(err, ledger.ErrNotQueued):
 			return nil, 0, &InvalidError{i, err}
 		case err != nil:
 			return nil, 0, err
@@ -223,7 +224,7 @@ func (e *Edge) decide(v ledger.View, it *item, sub *Submission, opened *opener) 
 			verdicts[i].Quotes = quotes
 		}
 		// What has no authority now is refused by Apply, on the record; policy has no say in it.
-		if authority.Refused != registry.OK || authority.Signer == nil ||
+		if authority.Refused != registry.OK || authority.Signer == nil || authority.Lost != nil ||
 			!ledger.NeedsVerdict(&it.kinds[i], authority.Signer.Identity.Type) {
 			if refusedAsk(v, &it.kinds[i], ev, it.key, &authority, new(ledger.Verdict)) {
 				refused++

@@ -178,6 +178,9 @@ const (
 	SalesBooks  = V8 // a price book can be marked as selling prices
 	Repricing   = V8 // budgets follow a price that is approved after the usage
 
+	LostUsage    = V8 // a restore's lost usage can be recorded again, and its lost invoice numbers voided
+	StoppedUsage = V8 // a kill switch discards the addenda of usage with an external ID, instead of refusing it
+
 	Escapes  = V8 // the ledger counts dangerous calls without a second person, and who is outside the rule
 	APICalls = V8 // tool calls are classified by the API routes and the inline code that they contain
 

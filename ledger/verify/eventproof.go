@@ -448,12 +448,16 @@ func registeredKey(e *nhi.Event) (key keyGrant, err error) {
 func (r *run) conclude(p *parsedEvent) {
 	l := p.leaf
 	confirmation, confirmed := nhi.ConfirmationIndex(l.Token)
+	queued, lost := nhi.LostUsageIndex(l.Token)
 	switch {
 	case p.Evidence == nil:
 	case p.Payload != nil && confirmed:
 		r.proves("signed by: node key %s over the event (kind %s), in the name of person %s", p.Evidence.KeyID, l.Kind, l.Agent)
 		r.doesNotProve(fmt.Sprintf("that the person's passkey confirmed it: the node quorum vouches for that, and the assertion is in event %d, which lists digest %x",
 			confirmation, p.event.Gateway.Intent))
+	case p.Payload != nil && lost:
+		r.proves("signed by: node key %s over the event (kind %s), in the name of %s", p.Evidence.KeyID, l.Kind, l.Agent)
+		r.doesNotProve(fmt.Sprintf("that its sender sent it: a tenant admin stated in event %d that a restore had lost it", queued))
 	case p.Payload != nil && byInferenceGateway(l):
 		r.proves("signed by: gateway key %s over the event (kind %s), for a token of agent %s", p.Evidence.KeyID, l.Kind, l.Agent)
 	case p.Payload != nil:

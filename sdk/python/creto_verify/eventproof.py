@@ -452,6 +452,9 @@ def _conclude(report: Report, proof: EventProof, trust: Trust) -> None:
                 "that the person's passkey confirmed it: the node quorum vouches for that, and the assertion is in event "
                 f"{confirmation}, which lists digest {events.confirmation_digest(event).hex()}"
             )
+        elif (queued := events.lost_usage_index(event.token)) is not None:
+            report.statement.append(f"signed by: node key {key} over the event (kind {leaf.kind}), in the name of {who}")
+            report.not_proved.append(f"that its sender sent it: a tenant admin stated in event {queued} that a restore had lost it")
         elif _by_inference_gateway(leaf):
             report.statement.append(
                 f"signed by: gateway key {key} over the event (kind {leaf.kind}), for a token of agent {who}"

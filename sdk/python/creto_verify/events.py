@@ -23,6 +23,7 @@ PAYLOAD_TYPE = b"application/vnd.creto.event.v1+cbor"
 ZERO_ID = bytes(16)
 ZERO_DIGEST = bytes(32)
 _CONFIRMATION = b"creto/confirmation/v1\0\0\0"
+_LOST_USAGE = b"creto/lost-usage/v1\0\0\0"
 
 
 @dataclass(frozen=True)
@@ -50,6 +51,13 @@ def confirmation_index(token: bytes | None) -> int | None:
     if token is None or not token.startswith(_CONFIRMATION):
         return None
     return int.from_bytes(token[len(_CONFIRMATION) :], "big")
+
+
+def lost_usage_index(token: bytes | None) -> int | None:
+    """Return the index of the restore.usage event that a token names, or None for any other token."""
+    if token is None or not token.startswith(_LOST_USAGE):
+        return None
+    return int.from_bytes(token[len(_LOST_USAGE) : -2], "big")
 
 
 def confirmation_digest(event: Event) -> bytes:

@@ -25,6 +25,10 @@ class ConfirmedEvents(unittest.TestCase):
     def test_token_names_the_confirmation(self) -> None:
         self.assertEqual([events.confirmation_index(t) for t in (TOKEN, b"t" * 32, None)], [4, None, None])
 
+    def test_token_names_the_lost_usage(self) -> None:
+        lost = b"creto/lost-usage/v1\0\0\0" + (4).to_bytes(8, "big") + (9).to_bytes(2, "big")
+        self.assertEqual([events.lost_usage_index(t) for t in (lost, TOKEN, None)], [4, None, None])
+
     def test_event_must_match_its_digest(self) -> None:
         check({1: 2})
         with self.assertRaisesRegex(StepError, "confirmed"):

@@ -1,0 +1,82 @@
+package ledger
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// TableLostUsage maps a [nhi.LostUsageToken] to a [LostUsage]. A handler creates the rows, and the
+// ledger deletes each when it applies the event. The row with the empty key is the last [Restore].
+const TableLostUsage = tableRestore
+
+// ErrNotQueued says that a node signed lost usage that is not, or no longer, waiting to be recorded.
+var ErrNotQueued = errors.New("event is not lost usage that waits to be recorded again")
+
+// LostUsage is an event that a restore has lost, and that a node can sign once in its sender's name.
+// It had authority when it was first accepted, so neither authority nor policy is checked again.
+type LostUsage struct {
+	Payload []byte `cbor:"1,keyasint"`
+	// Refusal is the detail with which the event is refused as closed. That uses up its ID, so that a
+	// replay does not count usage that had been reversed.
+	Refusal []byte `cbor:"2,keyasint,omitempty"`
+}
+
+// Write returns the row of an event with a token.
+func (u *LostUsage) Write(token nhi.Digest) Write {
+	return Write{Table: TableLostUsage, Key: token[:], Value: canon.MustMarshal(u)}
+}
+
+// QueuedLostUsage returns the payloads of the first events that wait to be signed, in their order.
+func QueuedLostUsage(v View, limit int) (payloads [][]byte) {
+	v.Scan(TableLostUsage, nil, nil, false, func(key, value []byte) bool {
+		if len(key) > 0 {
+			var u LostUsage
+			if err := canon.Unmarshal(bytes.Clone(value), &u); err != nil {
+				store.Must(store.Corrupt("lost usage: %v", err))
+			}
+			payloads = append(payloads, u.Payload)
+		}
+		return len(payloads) < limit
+	})
+	return payloads
+}
+
+// UsagePrunedBefore returns the commit time before which retention may have deleted usage, and with it
+// the request IDs that show a repeat. It is 0 if retention has deleted none.
+func UsagePrunedBefore(v View) int64 {
+	if row, ok := getRow[pruneRow](v, store.TableRetention, classKey(RetainUsage)); ok {
+		return row.Before
+	}
+	return 0
+}
+
+func isLostUsage(v View, ev *nhi.Event) bool {
+	if ev.Gateway == nil || v.Active() < level.LostUsage {
+		return false
+	}
+	_, ok := nhi.LostUsageIndex(ev.Gateway.Token)
+	return ok
+}
+
+// throughLostUsage makes the original sender the signer of a queued event that a node signed.
+func (a *Authority) throughLostUsage(v View, k *Kind, ev *nhi.Event, at int64) error {
+	if !a.System || !a.maySignForTokens(v, k) || a.Signer.Live(at) != nil {
+		return ErrWrongSigner
+	}
+	u, ok := getRow[LostUsage](v, TableLostUsage, ev.Gateway.Token[:])
+	if payload, err := ev.Encode(); err != nil || !ok || !bytes.Equal(payload, u.Payload) {
+		return ErrNotQueued
+	}
+	sender, err := registry.ResolveIdentity(RegistryView(v), ev.Agent, v.NextIndex())
+	if err != nil {
+		return ErrWrongSigner
+	}
+	a.Signer, a.System, a.Lost = &registry.Signer{Key: a.Signer.Key, Identity: sender}, false, u
+	return nil
+}
