@@ -52,12 +52,18 @@ type seriesRow struct {
 // next gives the next number of a series. It is taken only if the event is accepted, because only then the write is made: a series has
 // no gaps.
 func next(v ledger.View, series string) (number string, w ledger.Write) {
-	key, n := []byte(series), uint64(1)
-	if last, ok := rows.Get[seriesRow](v, TableSeries, key); ok {
-		n = last.N + 1
-	}
-	return fmt.Sprintf("%s-%06d", series, n), rows.Put(TableSeries, key, &seriesRow{n})
+	n := lastNumber(v, series) + 1
+	return formatNumber(series, n), rows.Put(TableSeries, []byte(series), &seriesRow{n})
 }
+
+func lastNumber(v ledger.View, series string) uint64 {
+	if last, ok := rows.Get[seriesRow](v, TableSeries, []byte(series)); ok {
+		return last.N
+	}
+	return 0
+}
+
+func formatNumber(series string, n uint64) string { return fmt.Sprintf("%s-%06d", series, n) }
 
 func billedKey(customer nhi.ID, from int64) []byte {
 	return binary.BigEndian.AppendUint64(customer[:len(customer):len(customer)], uint64(from))

@@ -199,6 +199,10 @@ func (t *Tally) add(leaf *verify.Leaf) (err error) {
 
 // used counts a leaf for the meters that are made of it.
 func (t *Tally) used(leaf *verify.Leaf) error {
+	// The cluster that first accepted lost usage has sent it, under an identifier that is lost too.
+	if _, lost := nhi.LostUsageIndex(leaf.Token); lost {
+		return nil
+	}
 	amounts, err := t.measure(leaf, leaf.Index)
 	if err != nil || len(amounts) == 0 {
 		return err

@@ -208,7 +208,7 @@ func (c *client) EachAccepted(_ context.Context, _ nhi.ID, kind string, from, to
 		c.accepted[kind] = leaves
 	}
 	for _, leaf := range leaves {
-		if from <= leaf.Index && leaf.Index < to {
+		if from <= leaf.Index && (to == 0 || leaf.Index < to) {
 			if err := fn(leaf, nil); err != nil {
 				return err
 			}

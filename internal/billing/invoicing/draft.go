@@ -115,6 +115,11 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 	}
 	inv.Details = req.Details
 	inv.Details.Salt = rand.Text()
+	if req.Customer != nil {
+		if err := s.noteRestores(ctx, req.Log.Header(), inv); err != nil {
+			return nil, err
+		}
+	}
 	if err := req.TaxHook.Apply(ctx, inv, req.Book); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,159 @@
+// Package lost repairs billing after a restore. It records lost usage again under its original sender,
+// ID and time, and voids the numbers of lost invoices and credit notes.
+//
+// A restore writes a [File]. A [Plan] compares it with the log, and has an admin sign the events of this
+// package. KindUsage only queues usage. The [Leader] then signs each queued event as ordinary usage, so
+// every reader counts it, and its request ID makes a sender's replay a duplicate.
+package lost
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/billing"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+)
+
+// The kinds of events. The authority or a tenant admin signs them.
+const (
+	KindUsage    = "restore.usage"    // body UsageBody
+	KindNumber   = "restore.number"   // body billing.Lost
+	KindCoverage = "restore.coverage" // body Coverage
+)
+
+// Limits of a UsageBody.
+const (
+	maxBatchEvents = 256
+	maxBatchBytes  = 56 << 10
+)
+
+// Usage is one lost event.
+type Usage struct {
+	// Event is an encoded nhi.Event of usage that has happened. Its Gateway has the original intent.
+	Event     []byte `cbor:"1,keyasint" json:"event"`
+	Committed int64  `cbor:"2,keyasint" json:"committed_ns,string"` // in the lost log
+	// Unbilled means that it must not count, such as after a reversal. Only its ID is used up.
+	Unbilled bool `cbor:"3,keyasint,omitzero" json:"unbilled,omitzero"`
+}
+
+// UsageBody queues lost usage.
+type UsageBody struct {
+	Events []Usage `cbor:"1,keyasint"`
+}
+
+// Coverage says for which time lost usage has been recorded again. Invoices state the rest as unknown.
+type Coverage struct {
+	From    int64 `cbor:"1,keyasint" json:"from_ns,string"`    // the restored state's last commit time
+	Through int64 `cbor:"2,keyasint" json:"through_ns,string"` // the last event in the archive
+	// Complete means that no customer's usage of that time is missing.
+	Complete bool   `cbor:"3,keyasint,omitzero" json:"complete"`
+	Events   uint64 `cbor:"4,keyasint,omitzero" json:"-"` // of usage
+}
+
+// decode returns the event, and its external ID if it has one.
+func (u *Usage) decode() (ev *nhi.Event, external nhi.Digest, err error) {
+	if ev, err = nhi.DecodeEvent(u.Event); err != nil {
+		return nil, external, err
+	}
+	var happened bool
+	switch ev.Kind {
+	case kind.Usage:
+		b, err := kind.DecodeUsageBody(ev.Body)
+		if err != nil {
+			return nil, external, err
+		}
+		happened = b.Happened && b.Lease == 0
+	case kind.ExternalUsage:
+		b, err := kind.DecodeExternalUsageBody(ev.Body)
+		if err != nil {
+			return nil, external, err
+		}
+		happened, external = b.Happened, b.External
+	}
+	if !happened || ev.Gateway == nil || len(ev.Addenda) > 0 || len(u.Event) > maxBatchBytes/2 {
+		return nil, external, errors.New("the event is not completed usage with an intent, and without a lease and addenda")
+	}
+	return ev, external, nil
+}
+
+// DecodeUsageBody parses and checks the body of KindUsage.
+func DecodeUsageBody(body []byte) (*UsageBody, error) {
+	b := new(UsageBody)
+	if err := canon.Unmarshal(body, b); err != nil {
+		return nil, err
+	}
+	if n := len(b.Events); n == 0 || n > maxBatchEvents {
+		return nil, fmt.Errorf("the body has %d events, want 1 to %d", n, maxBatchEvents)
+	}
+	for i := range b.Events {
+		if _, _, err := b.Events[i].decode(); err != nil {
+			return nil, fmt.Errorf("event %d: %w", i+1, err)
+		}
+	}
+	return b, nil
+}
+
+// DecodeNumber parses and checks the body of KindNumber.
+func DecodeNumber(body []byte) (*billing.Lost, error) {
+	b := new(billing.Lost)
+	if err := canon.Unmarshal(body, b); err != nil {
+		return nil, err
+	}
+	return b, CheckNumber(b)
+}
+
+// CheckNumber checks the body of KindNumber.
+func CheckNumber(b *billing.Lost) error {
+	_, _, ok := billing.SplitNumber(b.Number)
+	switch {
+	case !ok:
+		return fmt.Errorf("%q is not a number such as INV-000007", b.Number)
+	case b.Issued < 0 || b.Invoice != nil && b.Credit != nil:
+		return fmt.Errorf("%s has an invalid date, or is both an invoice and a credit note", b.Number)
+	case b.Invoice != nil:
+		return b.Invoice.Check()
+	case b.Credit != nil:
+		return b.Credit.Check()
+	}
+	return nil
+}
+
+// DecodeCoverage parses and checks the body of KindCoverage.
+func DecodeCoverage(body []byte) (*Coverage, error) {
+	b := new(Coverage)
+	if err := canon.Unmarshal(body, b); err != nil {
+		return nil, err
+	}
+	return b, b.check()
+}
+
+func (c *Coverage) check() error {
+	if c.From <= 0 || c.Through < c.From {
+		return errors.New("the lost time is missing, or ends before it begins")
+	}
+	return nil
+}
+
+// Totals returns the amounts that a valid body records, by meter.
+func (b *UsageBody) Totals() map[string]uint64 {
+	totals := make(map[string]uint64)
+	for _, u := range b.Events {
+		ev, err := nhi.DecodeEvent(u.Event)
+		if err != nil || u.Unbilled {
+			continue
+		}
+		var amounts []verify.Quantity
+		if external, err := kind.DecodeExternalUsageBody(ev.Body); err == nil {
+			amounts = external.Sorted()
+		} else if usage, err := kind.DecodeUsageBody(ev.Body); err == nil {
+			amounts = usage.Quantities
+		}
+		for _, q := range amounts {
+			totals[q.Meter] = min(totals[q.Meter]+q.N, kind.MaxAmount)
+		}
+	}
+	return totals
+}
