@@ -98,6 +98,10 @@ func (a *action) describe() Row {
 		r.Events = []uint64{index}
 		r.note(Part{Text: "Confirmed with a passkey", Link: LinkEvent, Index: index})
 	}
+	if index, ok := nhi.LostUsageIndex(a.Token); ok {
+		r.Events = []uint64{index}
+		r.note(Part{Text: "Recorded again after a restore", Link: LinkEvent, Index: index})
+	}
 	if a.Outcome.Code == verify.OutcomeAcceptedFlagged {
 		r.Status = "flagged"
 		r.note(words("Recorded although its key or delegation was no longer valid"))

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/consensus"
+	"github.com/creto-systems/creto/internal/billing/lost"
 	"github.com/creto-systems/creto/ledger"
 )
 
@@ -60,6 +61,7 @@ func (s *Server) Run(ctx context.Context) error {
 	task("cost rollups", s.prepareRollups)
 	task("repricing", s.repriceBudgets)
 	task("void approval requests", newVoidLeader(s).Run)
+	task("lost usage", (&lost.Leader{Log: s.ledger, Leading: s.raft.Leading, Submit: (&gatewayService{s: s}).submitLost, Logger: s.log}).Run)
 	task("change requests", s.commitChanges)
 	task("certificates", s.renewal)
 	task("log keys", s.logKeys.Run)

@@ -128,7 +128,7 @@ var table = map[string]Row{
 	"usage.import":         {Confirmable: 7, Exempt: Always},
 	"usage.reverse":        {Confirmable: 7, Lost: true, Exempt: Always},
 
-	// Billing. The checklist of a restore has its own advice about invoices and payments.
+	// Billing. The checklist of a restore has its own lists of usage, invoices and credit notes.
 	"book.activate":       {Confirmable: 7, Lost: true, Exempt: Always},
 	"book.mark":           {Confirmable: 8, Lost: true, Exempt: Always},
 	"book.propose":        {Confirmable: 7, Exempt: Always},
@@ -140,11 +140,14 @@ var table = map[string]Row{
 	"fund.topup":          {Confirmable: 7, Exempt: Always},
 	"invoice.collect":     {Confirmable: 7, Exempt: Always},
 	"invoice.credit":      {Confirmable: 7, Exempt: Always},
-	"invoice.dispute":     {Confirmable: 7, Exempt: Always},
+	"invoice.dispute":     {Confirmable: 7, Lost: true, Exempt: Always},
 	"invoice.issue":       {Confirmable: 7, Exempt: Always},
-	"invoice.pay":         {Confirmable: 7, Exempt: Always},
-	"invoice.void":        {Confirmable: 7, Exempt: Always},
+	"invoice.pay":         {Confirmable: 7, Lost: true, Exempt: Always},
+	"invoice.void":        {Confirmable: 7, Lost: true, Exempt: Always},
 	"plan.set":            {Confirmable: 7, Exempt: Always},
+	"restore.coverage":    {Confirmable: 8, Exempt: Always},
+	"restore.number":      {Confirmable: 8, Exempt: Always},
+	"restore.usage":       {Confirmable: 8, Exempt: Always},
 	"stripe.batch":        {Exempt: Always},
 	"stripe.cancel":       {Confirmable: 7, Exempt: Always},
 	"stripe.customer":     {Confirmable: 7, Lost: true, Exempt: Always},

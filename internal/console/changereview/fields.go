@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/creto-systems/creto/internal/billing/lost"
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -43,6 +44,11 @@ type removedLimit struct {
 	Reason  string
 }
 
+type lostUsage struct {
+	Events     int
+	Quantities map[string]uint64
+}
+
 // fields lists an event's body, its addenda and the account that it names.
 func (d *describer) fields(e *event) ([]field, error) {
 	w := &walker{describer: d, event: e}
@@ -54,6 +60,8 @@ func (d *describer) fields(e *event) ([]field, error) {
 		} else {
 			w.walk("", reflect.ValueOf(b), unit{})
 		}
+	case *lost.UsageBody: // its events are encoded
+		w.walk("", reflect.ValueOf(lostUsage{len(b.Events), b.Totals()}), unit{})
 	case *registry.AssignLinkBody:
 		link, err := registry.DecodeLink(b.Body)
 		if err != nil {

@@ -92,6 +92,9 @@ var descriptions = map[string]description{
 	"meter.retire":         {"retire the meter", "meter", by("Name"), 0},
 	"usage.import":         {action: "import the usage"},
 	"usage.reverse":        {action: "reverse the usage"},
+	"restore.coverage":     {action: "state which lost time is recorded again"},
+	"restore.number":       {action: "void the lost number"},
+	"restore.usage":        {action: "record the lost usage again"},
 	"inference.reconcile":  {action: "record the reconciliation"},
 	"inference.resolve":    {action: "resolve the call"},
 

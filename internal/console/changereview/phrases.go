@@ -50,6 +50,8 @@ var objects = map[string]string{
 	"quota.grant":             "[ of {Amount}] for {Account}",
 	"quota.share":             " of {Account} with {For}: {Amount:none}",
 	"quota.writeoff":          " {Lease}",
+	"restore.coverage":        ": from {From} to {Through}",
+	"restore.number":          " {Number}",
 	"sandbox.template":        " {Name}",
 	"sandbox.template.budget": " {Name}",
 	"sandbox.template.remove": " {Name}",
@@ -86,6 +88,7 @@ var plurals = map[string]string{
 	"move the account":                       "move %s accounts",
 	"propose the price book":                 "propose %s price books",
 	"raise the limit":                        "raise %s limits",
+	"record the lost usage again":            "record %s batches of lost usage again",
 	"register the identity":                  "register %s identities",
 	"remove the limit":                       "remove %s limits",
 	"reopen the account":                     "reopen %s accounts",
@@ -102,4 +105,5 @@ var plurals = map[string]string{
 	"set the subscription":                   "set %s subscriptions",
 	"suspend the identity":                   "suspend %s identities",
 	"unbind the workload":                    "unbind %s workloads",
+	"void the lost number":                   "void %s lost numbers",
 }

@@ -8,6 +8,7 @@ import (
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/billing/lost"
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/internal/oversight/control"
@@ -21,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/ledger/update"
 	"github.com/creto-systems/creto/ledger/verify"
 	message "github.com/creto-systems/creto/messaging/kind"
+	"github.com/creto-systems/creto/meter/billing"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -285,6 +287,13 @@ var table = map[string]Kind{
 	ledger.KindVersion:   {Body: ledger.VersionBody{}},
 	ledger.KindVoid:      {Body: ledger.VoidBody{}},
 	timecert.KindTime:    {Body: timecert.Certificate{}},
+
+	lost.KindCoverage: {Body: lost.Coverage{},
+		Timeline: "state/Stated which lost usage is recorded again"},
+	lost.KindNumber: {Body: billing.Lost{},
+		Timeline: "void/Voided the lost number {number}", Fallback: "a lost number"},
+	lost.KindUsage: {Body: lost.UsageBody{},
+		Timeline: "record/Recorded lost usage again"},
 
 	meter.Account: {Body: meter.AccountBody{},
 		Timeline: "create/Created the account {id:account}", Fallback: "an account"},

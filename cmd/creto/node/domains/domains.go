@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/sandboxtoken"
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/access/workload"
+	"github.com/creto-systems/creto/internal/billing/lost"
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/oversight/control/counter"
 	"github.com/creto-systems/creto/internal/oversight/escape"
@@ -98,7 +99,7 @@ func killSwitched(v ledger.View, members []nhi.ID) bool {
 func (d *Domains) Kinds() []ledger.Kind {
 	kinds := slices.Concat(d.endingRequests(d.Meter.Kinds()), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), withKillSwitch(notify.MailInvitations(d.Oversight.Kinds())), d.Sandbox.Kinds(), d.Messaging.Kinds())
 	people := d.endingRequests(slices.Concat(signin.Kinds(d.Meter), provision.Kinds(d.Meter)))
-	return slices.Concat(d.Outbox.Wrap(withRuns(withTopics(kinds))), d.Outbox.Wrap(expiry.EventKinds()), d.Outbox.Kinds(), update.Kinds(), d.Outbox.Wrap(people), consent.Kinds(), workload.Kinds(), subaccount.Kinds(), gap.Kinds(), d.Outbox.Wrap(notify.AnnounceWaiting(notify.AnnounceChanges(counter.Kinds()))), setuprun.Kinds(), d.Outbox.Wrap(withTwoAdmins(request.Kinds(notify.AnnounceRequest))), sandboxtoken.Kinds(d.Sandbox))
+	return slices.Concat(d.Outbox.Wrap(withRuns(withTopics(kinds))), d.Outbox.Wrap(expiry.EventKinds()), d.Outbox.Kinds(), update.Kinds(), d.Outbox.Wrap(people), consent.Kinds(), workload.Kinds(), subaccount.Kinds(), gap.Kinds(), d.Outbox.Wrap(notify.AnnounceWaiting(notify.AnnounceChanges(counter.Kinds()))), setuprun.Kinds(), d.Outbox.Wrap(withTwoAdmins(request.Kinds(notify.AnnounceRequest))), sandboxtoken.Kinds(d.Sandbox), lost.Kinds())
 }
 
 // withTwoAdmins makes the rule of two admins apply to events of every kind.
