@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/billing/lost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -27,6 +28,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/meter/scan"
+	"github.com/creto-systems/creto/meter/stripe"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -60,7 +62,7 @@ func newWorld(t *testing.T) *world { return newWorldAt(t, level.Supported) }
 func newWorldAt(t *testing.T, active uint32) *world {
 	m := meter.New()
 	w := &world{Fixture: ledgertest.NewWith(t, ledgertest.Options{
-		Level: active, Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds()),
+		Level: active, Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds()),
 	})}
 	w.kek = must(keyring.NewFileKEK(ledgertest.Seed("kek")[:32], ledgertest.Random("kek")))(t)
 	w.service = New(Config{
@@ -153,18 +155,20 @@ func (w *world) activate(text string) *price.Book {
 func (w *world) issueEvent(_ context.Context, body, document []byte) (*cretov1.Result, error) {
 	event, addendum := w.Event(w.Authority, kind.InvoiceIssue, body), nhi.Addendum{Data: document}
 	event.Event.Addenda = []nhi.Digest{nhi.AddendumDigest(addendum)}
-	sealed, err := keyring.SealAddendum(w.kek, ledgertest.Random("seal"), w.LedgerID, w.Tenant, addendum)
-	if err != nil {
-		return nil, err
-	}
-	r := w.SubmitCommand(&ledger.Command{
-		Tenant: w.Tenant, Envelopes: [][]byte{w.Sign(event)}, Verdicts: w.Verdicts(w.Tenant, 1), Addenda: []ledger.SealedAddenda{{Sealed: []keyring.SealedAddendum{sealed}}},
-	})[0]
+	r := w.submitWith(event, addendum)
 	if !r.Outcome.Accepted() {
 		why, _ := kind.DecodeRefusal(r.Detail)
 		return nil, errors.New(why.Hint)
 	}
 	return &cretov1.Result{Index: r.Index, TimeNs: r.Time, Detail: r.Detail}, nil
+}
+
+// submitWith submits an event that names one addendum.
+func (w *world) submitWith(event ledgertest.Signed, addendum nhi.Addendum) ledger.EventResult {
+	sealed := must(keyring.SealAddendum(w.kek, ledgertest.Random("seal"), w.LedgerID, w.Tenant, addendum))(w.T)
+	return w.SubmitCommand(&ledger.Command{
+		Tenant: w.Tenant, Envelopes: [][]byte{w.Sign(event)}, Verdicts: w.Verdicts(w.Tenant, 1), Addenda: []ledger.SealedAddenda{{Sealed: []keyring.SealedAddendum{sealed}}},
+	})[0]
 }
 
 // addCustomer creates a customer whose ID is also that of its account, and whose name is its external ID.

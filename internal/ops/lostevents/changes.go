@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/internal/timeline/fields"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -41,6 +42,7 @@ type changes struct {
 	view   ledger.View // of the backup
 	cutoff int64
 	names  *Names
+	inFile func(index uint64) bool // see usages.inFile
 
 	list       []Change
 	counts     map[string]int  // by kind, including those above maxChanges
@@ -49,7 +51,7 @@ type changes struct {
 
 func newChanges(view ledger.View, cutoff int64, names *Names) *changes {
 	return &changes{
-		view: view, cutoff: cutoff, names: names,
+		view: view, cutoff: cutoff, names: names, inFile: func(uint64) bool { return false },
 		counts: make(map[string]int), restricted: make(map[string]bool),
 	}
 }
@@ -144,6 +146,9 @@ func (c *changes) format(value any, format string) (text string, known bool) {
 	case "account":
 		name, ok := c.names.Account(id)
 		return Label(name, text), ok
+	case "invoice":
+		_, _, ok := billing.LookupInvoice(c.view, text)
+		return quote(text), ok
 	case "index":
 		index, _ := value.(uint64)
 		return text, index < size

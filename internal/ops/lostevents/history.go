@@ -48,6 +48,8 @@ type history struct {
 	tenant nhi.ID
 	names  []string // of all the tenant's segments
 	cutoff int64    // the backup's last commit time
+	// stray receives the verified events after the cutoff that follow does not reach.
+	stray func(*segment.Event)
 
 	size     uint64 // of the log that has been read
 	root     nhi.Digest
@@ -145,7 +147,27 @@ func (s *step) isBetterThan(other *step) bool {
 
 // read returns a verified segment's events after h.size, up to the first restore.
 func (h *history) read(ctx context.Context, m *segment.Manifest) (*step, error) {
-	s := &step{Manifest: m, end: m.To}
+	events, err := h.events(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	s := &step{Manifest: m, events: events, end: m.To}
+	for _, e := range s.events {
+		if e.Leaf.Kind != ledger.KindTenantRestored || e.Leaf.Index < h.size {
+			continue
+		}
+		if r, err := ledger.DecodeRestore(e.Payload); err != nil || r.How == ledger.Restored {
+			s.end = min(s.end, e.Leaf.Index)
+		}
+	}
+	s.events = slices.DeleteFunc(s.events, func(e segment.Event) bool {
+		return e.Leaf.Index < h.size || e.Leaf.Index >= s.end
+	})
+	return s, nil
+}
+
+// events returns the events of a verified segment in order, as far as its objects are intact.
+func (h *history) events(ctx context.Context, m *segment.Manifest) (all []segment.Event, _ error) {
 	for _, part := range m.Parts {
 		name := m.PartName(part.Class)
 		object, ok, err := h.get(ctx, name, segment.MaxObjectBytes)
@@ -159,21 +181,24 @@ func (h *history) read(ctx context.Context, m *segment.Manifest) (*step, error) 
 		if err != nil {
 			h.problem("object %s is damaged: %v", name, err)
 		}
-		s.events = append(s.events, events...)
+		all = append(all, events...)
 	}
-	for _, e := range s.events {
-		if e.Leaf.Kind != ledger.KindTenantRestored || e.Leaf.Index < h.size {
-			continue
-		}
-		if r, err := ledger.DecodeRestore(e.Payload); err != nil || r.How == ledger.Restored {
-			s.end = min(s.end, e.Leaf.Index)
+	slices.SortFunc(all, func(a, b segment.Event) int { return cmp.Compare(a.Leaf.Index, b.Leaf.Index) })
+	return all, nil
+}
+
+// readStrays passes on the events of a segment that follow did not reach, if the trust file verifies it.
+func (h *history) readStrays(ctx context.Context, m *segment.Manifest) error {
+	if _, err := verify.VerifyEventProof(m.Proof, h.trust, verify.Options{}); err != nil {
+		return nil // explain counts it
+	}
+	events, err := h.events(ctx, m)
+	for i := range events {
+		if events[i].Leaf.Time > h.cutoff {
+			h.stray(&events[i])
 		}
 	}
-	s.events = slices.DeleteFunc(s.events, func(e segment.Event) bool {
-		return e.Leaf.Index < h.size || e.Leaf.Index >= s.end
-	})
-	slices.SortFunc(s.events, func(a, b segment.Event) int { return cmp.Compare(a.Leaf.Index, b.Leaf.Index) })
-	return s, nil
+	return err
 }
 
 // explain reports the segments with events after the backup that follow did not reach.
@@ -190,6 +215,9 @@ func (h *history) explain(ctx context.Context, unread []string) error {
 		}
 		if m.From > h.size && !slices.Contains(h.names, m.Previous) {
 			h.problem("segment %s is missing", m.Previous)
+		}
+		if err := h.readStrays(ctx, m); err != nil {
+			return err
 		}
 		count, last = count+1, max(last, m.Last)
 	}

@@ -1,5 +1,6 @@
 // Package lostevents reads the events after a backup from the archive, and lists what a restore of
-// that backup undoes: the changes that restricted something, and the spend. It never writes.
+// that backup undoes: the changes that restricted something, the spend, the usage and the invoices.
+// It never writes.
 package lostevents
 
 import (
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/billing/lost"
 	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
@@ -30,8 +32,9 @@ type Config struct {
 
 // Report is what the archive shows about the time after a backup. Its JSON form is stable.
 type Report struct {
-	Problem string   `json:"problem,omitempty"` // why the archive was not read
-	Tenants []Tenant `json:"tenants,omitempty"`
+	Cutoff  time.Time `json:"-"`                 // the backup's last commit time
+	Problem string    `json:"problem,omitempty"` // why the archive was not read
+	Tenants []Tenant  `json:"tenants,omitempty"`
 }
 
 // Tenant is one tenant's part of a Report.
@@ -44,16 +47,23 @@ type Tenant struct {
 	Spend     []Spend      `json:"spend,omitempty"`
 	OpenCalls []Settlement `json:"open_calls,omitempty"`
 	Problems  []string     `json:"problems,omitempty"` // why the lists may be incomplete
+
+	Usage    []Usage   `json:"usage,omitempty"`
+	Invoices []Invoice `json:"invoices,omitempty"` // and credit notes
+	// FileName is where the caller must save File, beside the checklist. It is empty if File is nil.
+	FileName string     `json:"file,omitempty"`
+	File     *lost.File `json:"-"`
 }
 
 // Read returns the report. It cannot fail, because a restore must not depend on the archive: the
 // report says what could not be read.
 func Read(ctx context.Context, c Config) *Report {
 	tenants, err := c.read(ctx)
+	r := &Report{Cutoff: time.Unix(0, c.Backup.Time()).UTC(), Tenants: tenants}
 	if err != nil {
-		return &Report{Problem: err.Error()}
+		r.Problem = err.Error()
 	}
-	return &Report{Tenants: tenants}
+	return r
 }
 
 func (c *Config) read(ctx context.Context) ([]Tenant, error) {
@@ -84,7 +94,9 @@ func (c *Config) read(ctx context.Context) ([]Tenant, error) {
 		if err := ledger.Guard(func() error { return c.readTenant(ctx, tenant, h, &t) }); err != nil {
 			h.problem("%v", err)
 		}
-		t.Problems = append(t.Problems, h.problems...)
+		if t.Problems = append(t.Problems, h.problems...); t.File != nil && len(h.problems) > 0 {
+			t.File.Coverage.Complete = false
+		}
 		reports = append(reports, t)
 		delete(segments, tenant.ID)
 	}
@@ -107,23 +119,50 @@ func (c *Config) readTenant(ctx context.Context, tenant ledger.Tenant, h *histor
 	}
 	names := NewNames(c.Backup, view, c.Keys)
 	changes, spend := newChanges(view, c.Backup.Time(), names), newSpending(view, names)
-	h.size, h.root, h.cutoff = head.Size, head.Root, c.Backup.Time()
-	err = h.follow(ctx, func(e *segment.Event) {
-		t.Events, t.Through = t.Events+1, time.Unix(0, e.Leaf.Time).UTC()
+	usage, documents := newUsages(view, names), newInvoices(view, names)
+	changes.inFile, spend.inFile = usage.inFile, usage.inFile
+	read := func(e *segment.Event, collectors ...func(*segment.Event, []byte) error) {
 		if !e.Leaf.Outcome.Code.Accepted() {
 			return
 		}
 		body, err := bodyOf(e)
 		if err == nil {
-			err = errors.Join(changes.add(e, body), spend.add(e, body))
+			for _, add := range collectors {
+				err = errors.Join(err, add(e, body))
+			}
 		}
 		if err != nil {
 			h.problem("cannot read event %d (%s): %v", e.Leaf.Index, e.Leaf.Kind, err)
 		}
+	}
+	h.size, h.root, h.cutoff = head.Size, head.Root, c.Backup.Time()
+	// A number must not be given twice, on whichever branch of the log it was given.
+	h.stray = func(e *segment.Event) { read(e, documents.add) }
+	err = h.follow(ctx, func(e *segment.Event) {
+		t.Events, t.Through = t.Events+1, time.Unix(0, e.Leaf.Time).UTC()
+		usage.addRefused(e)
+		read(e, usage.add, documents.add, changes.add, spend.add)
 	})
+	t.setBilling(tenant.ID, h.cutoff, usage, documents)
 	t.Changes, t.Problems = changes.list, changes.omitted()
 	t.Spend, t.OpenCalls = spend.byAccount(), spend.settlements
 	return err
+}
+
+// setBilling lists the usage and the invoices, and makes the file if the archive has anything.
+func (t *Tenant) setBilling(tenant nhi.ID, cutoff int64, usage *usages, documents *invoices) {
+	f := &lost.File{Version: lost.FileVersion, Tenant: tenant, Numbers: documents.numbers(), Usage: usage.events}
+	f.Coverage.From, f.Coverage.Through = cutoff, cutoff
+	if t.Events > 0 {
+		f.Coverage.Through = t.Through.UnixNano()
+	}
+	t.Usage, f.Coverage.Complete = usage.byCustomer()
+	for i := range f.Numbers {
+		t.Invoices = append(t.Invoices, documents.describe(&f.Numbers[i]))
+	}
+	if t.Events > 0 || len(f.Numbers) > 0 {
+		t.FileName, t.File = lost.FileName(tenant), f
+	}
 }
 
 func bodyOf(e *segment.Event) ([]byte, error) {

@@ -8,6 +8,8 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -44,6 +46,14 @@ func (n *Names) Account(id nhi.ID) (name string, ok bool) {
 		return "", false
 	}
 	return n.at(meter.NameIndex(n.view, account)), true
+}
+
+// Customer returns a customer's name, or "" if the backup has none.
+func (n *Names) Customer(id nhi.ID) string {
+	if _, since, ok := customer.LookupCustomer(n.view, id, versions.Latest); ok {
+		return n.at(since)
+	}
+	return ""
 }
 
 // at returns the name in an event's addenda, or "" if it cannot be decrypted.

@@ -179,11 +179,20 @@ var rules = map[string]func(*event) rule{
 		return say("Moved the account {account:account} to {parent:account}", "creto account move {account} --to {parent}")
 	},
 	meter.Reverse: func(e *event) rule {
-		if index, _ := e.body["index"].(uint64); index >= e.changes.view.NextIndex() {
+		index, _ := e.body["index"].(uint64)
+		if e.changes.inFile(index) {
+			return rule{lifts: true} // the file keeps it reversed
+		}
+		if index >= e.changes.view.NextIndex() {
 			return say("Reversed the usage of lost event {index}", "subtract it from the lost spend, if it had a cost")
 		}
 		return say("Reversed the usage of event {index}", "creto usage reverse {index}")
 	},
+	// The list of lost invoices has their states.
+	meter.InvoicePay:     ifKnown("Marked the invoice {number:invoice} as paid", "creto invoice pay {number}[ --reason {reason}]"),
+	meter.InvoiceDispute: ifKnown("Marked the invoice {number:invoice} as disputed", "creto invoice dispute {number}[ --reason {reason}]"),
+	meter.InvoiceVoid:    ifKnown("Voided the invoice {number:invoice}", "creto invoice void {number}[ --reason {reason}]"),
+
 	meter.BookActivate: always("Approved a price book", "run creto setup, or creto price publish and approve"),
 	meter.BookMark:     always("Marked the price book {id}", "creto price mark {id} --sales={sales}"),
 	meter.StripeEntitled: always("Stripe updated the entitlements of the customer {customer}",

@@ -32,6 +32,9 @@ type Spend struct {
 	Unsettled    uint64 `json:"unsettled_calls,omitempty"`
 	UnsettledMax string `json:"unsettled_max,omitempty"`
 	Record       string `json:"record,omitempty"` // the command that records Amount
+	// InFile is the part of Amount that the tenant's file has. With that file, RecordRest replaces Record.
+	InFile     string `json:"in_file,omitempty"`
+	RecordRest string `json:"record_rest,omitempty"`
 }
 
 // Settlement is the lost settlement of a call that was open at the backup.
@@ -46,7 +49,7 @@ type accountCurrency struct {
 	currency string
 }
 
-type total struct{ amount, calls, unsettled, unsettledMax uint64 }
+type total struct{ amount, inFile, calls, unsettled, unsettledMax uint64 }
 
 type openCall struct {
 	accountCurrency
@@ -57,8 +60,9 @@ type openCall struct {
 // spending sums a tenant's spend. Its size depends on the accounts and the open calls, and not on
 // the number of events.
 type spending struct {
-	view  ledger.View // of the backup
-	names *Names
+	view   ledger.View // of the backup
+	names  *Names
+	inFile func(index uint64) bool // see usages.inFile
 
 	totals      map[accountCurrency]*total
 	open        map[uint64]*openCall // reserved after the backup
@@ -69,7 +73,7 @@ type spending struct {
 func newSpending(view ledger.View, names *Names) *spending {
 	return &spending{
 		view: view, names: names, totals: make(map[accountCurrency]*total),
-		open: make(map[uint64]*openCall), parents: make(map[nhi.ID]nhi.ID),
+		open: make(map[uint64]*openCall), parents: make(map[nhi.ID]nhi.ID), inFile: func(uint64) bool { return false },
 	}
 }
 
@@ -135,7 +139,7 @@ func (s *spending) settle(leaf *verify.Leaf, b *kind.CallSettleBody) {
 		if c != nil && (kind.CallState{End: b}).IsCall() {
 			s.total(c.accountCurrency).calls++
 		}
-		s.charge(leaf.Account, leaf.Quantities)
+		s.charge(leaf.Index, leaf.Account, leaf.Quantities)
 	}
 }
 
@@ -178,18 +182,20 @@ func (s *spending) addUsage(e *segment.Event) error {
 	if err != nil {
 		return err
 	}
-	s.charge(account, leaf.Quantities)
+	s.charge(leaf.Index, account, leaf.Quantities)
 	for _, draw := range kind.ReadUsageDetail(leaf.Kind, e.Detail).Draws {
-		s.charge(account, []verify.Quantity{{Meter: draw.Meter, N: draw.Amount}})
+		s.charge(leaf.Index, account, []verify.Quantity{{Meter: draw.Meter, N: draw.Amount}})
 	}
 	return nil
 }
 
-func (s *spending) charge(account nhi.ID, quantities []verify.Quantity) {
+func (s *spending) charge(index uint64, account nhi.ID, quantities []verify.Quantity) {
 	for _, q := range quantities {
 		if currency, ok := money.Currency(q.Meter); ok {
 			t := s.total(accountCurrency{account, currency})
-			t.amount = plus(t.amount, q.N)
+			if t.amount = plus(t.amount, q.N); s.inFile(index) {
+				t.inFile = plus(t.inFile, q.N)
+			}
 		}
 	}
 }
@@ -216,13 +222,20 @@ func (s *spending) byAccount() (list []Spend) {
 		if t.unsettled > 0 {
 			row.UnsettledMax = money.Number(t.unsettledMax, key.currency)
 		}
-		if t.amount > 0 {
-			row.Record = fmt.Sprintf("creto usage add %s=%s%s --account %s",
-				kind.MoneyMeter(key.currency), row.Amount, key.currency, s.knownAncestor(account))
+		if row.Record = s.command(account, t.amount, key.currency); t.inFile > 0 {
+			row.InFile, row.RecordRest = money.Number(t.inFile, key.currency), s.command(account, t.amount-t.inFile, key.currency)
 		}
 		list = append(list, row)
 	}
 	return list
+}
+
+// command returns the command that charges an amount to an account's budgets, or "" for zero.
+func (s *spending) command(account nhi.ID, amount uint64, currency string) string {
+	if amount == 0 {
+		return ""
+	}
+	return fmt.Sprintf("creto usage add %s=%s%s --account %s", kind.MoneyMeter(currency), money.Number(amount, currency), currency, s.knownAncestor(account))
 }
 
 // knownAncestor returns the nearest account that the backup has, starting with the account itself.

@@ -1,11 +1,14 @@
 package offline
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/ops/lostevents"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -87,6 +90,23 @@ type CallCheck struct {
 	ID         uint64 `json:"call_id"`
 	Agent      string `json:"agent"`
 	Deployment string `json:"deployment"`
+}
+
+// save writes ChecklistFile, and each tenant's file of lost usage and invoices.
+func (c *Checklist) save(dir string, stopped bool) error {
+	for _, t := range c.Lost.Tenants {
+		if t.File == nil {
+			continue
+		}
+		data, err := json.Marshal(t.File)
+		if err == nil {
+			err = datadir.CreateFile(filepath.Join(dir, t.FileName), data, 0o600)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return datadir.CreateFile(filepath.Join(dir, ChecklistFile), []byte(c.Text(stopped)), 0o600)
 }
 
 // readChecklist reads the checklist of a restored state.

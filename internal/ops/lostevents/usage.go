@@ -1,0 +1,300 @@
+package lostevents
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"maps"
+	"math"
+	"math/big"
+	"slices"
+
+	"github.com/creto-systems/creto/internal/billing/lost"
+	"github.com/creto-systems/creto/internal/lib/segment"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/meter/versions"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// Why usage cannot be recorded again. Each would risk a wrong amount.
+const (
+	whySender  = "its sender is newer than the backup"
+	whyAccount = "its account is newer than the backup"
+	whyPayer   = "another customer paid for it at the backup"
+	whyScale   = "its meter had another scale at the backup"
+	whyOpen    = "its model call was open at the backup"
+	whyKind    = "a lease, a sandbox, a message or a model call reported it"
+	whyTooMany = "the file is full"
+)
+
+// Usage is what a customer used of a meter after the backup, without what was reversed.
+type Usage struct {
+	Customer string `json:"customer,omitempty"` // empty if nobody is known to pay
+	Name     string `json:"name,omitempty"`
+	Meter    string `json:"meter"`
+	Quantity string `json:"quantity"` // at the meter's scale
+	Events   uint64 `json:"events"`
+	// NotRecordable says why the tenant's file lacks this usage. It is empty if the file has it.
+	NotRecordable string `json:"not_recordable,omitempty"`
+}
+
+// report is an accepted event with quantities.
+type report struct {
+	customer   nhi.ID
+	quantities []verify.Quantity
+	why        string
+	billable   bool // a customer pays for it, or will once its external ID is assigned
+	takenBack  bool
+	place      int // in usages.events, if why is empty
+}
+
+// usages collects a tenant's lost usage.
+type usages struct {
+	view   ledger.View // of the backup
+	names  *Names
+	payers *payers
+	rules  []aggregate.Rule // of the backup's meters
+
+	scales  map[string]uint8   // of the meters that were defined after the backup
+	reports map[uint64]*report // by index
+	events  []lost.FileUsage
+}
+
+func newUsages(view ledger.View, names *Names) *usages {
+	u := &usages{view: view, names: names, payers: newPayers(view), scales: make(map[string]uint8), reports: make(map[uint64]*report)}
+	definitions, _ := catalog.List(view, "", math.MaxInt)
+	for i := range definitions {
+		u.rules = append(u.rules, aggregate.NewRule(&definitions[i].MeterBody, false))
+	}
+	return u
+}
+
+// inFile reports whether the file records the usage at an index again, or keeps it reversed.
+func (u *usages) inFile(index uint64) bool {
+	r := u.reports[index]
+	return r != nil && r.why == ""
+}
+
+// add notes an accepted event.
+func (u *usages) add(e *segment.Event, body []byte) error {
+	if index, ok := invoice.TakenBack(e.Leaf); ok {
+		if r := u.reports[index]; r != nil {
+			if r.takenBack = true; r.why == "" {
+				u.events[r.place].Unbilled = true
+			}
+		}
+		return nil
+	}
+	if e.Leaf.Kind == kind.MeterDefine {
+		b, err := kind.DecodeMeterBody(body)
+		if err == nil {
+			u.scales[b.Name] = b.Scale
+		}
+		return err
+	}
+	if err := u.payers.add(e.Leaf, body); err != nil {
+		return err
+	}
+	if leaf := aggregate.Billable(e.Leaf); len(leaf.Quantities) > 0 {
+		return u.addReport(e, leaf, body)
+	}
+	return nil
+}
+
+// addRefused keeps the ID of reversed usage used up, if the lost log had done that after an earlier restore.
+func (u *usages) addRefused(e *segment.Event) {
+	if _, again := nhi.LostUsageIndex(e.Leaf.Token); !again || e.Leaf.Outcome.Code != verify.OutcomeClosed {
+		return
+	}
+	if ev, err := nhi.DecodeEvent(e.Payload); err == nil && u.obstacle(ev, nil) == "" {
+		u.events = append(u.events, lost.FileUsage{Usage: lost.Usage{Event: e.Payload, Committed: e.Leaf.Time, Unbilled: true}})
+	}
+}
+
+func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) (err error) {
+	r := &report{quantities: leaf.Quantities, why: whyKind}
+	account := u.payers.accountOf(leaf)
+	r.customer = u.payers.of(account)
+	before, _ := customer.PayerOf(u.view, account, versions.Latest)
+
+	var ev *nhi.Event
+	switch {
+	case leaf.Kind == kind.ExternalUsage:
+		charged, err := kind.DecodeCharged(e.Detail)
+		if err != nil {
+			return err
+		}
+		b, err := kind.DecodeExternalUsageBody(body)
+		if err != nil {
+			return err
+		}
+		before, _ = customer.Resolve(u.view, b.External, versions.Latest)
+		r.customer, r.billable, b.Happened = charged.Customer, true, true
+		if ev, err = again(e, b); err != nil {
+			return err
+		}
+	case leaf.Kind == kind.Usage && leaf.Lease == nil:
+		b, err := kind.DecodeUsageBody(body)
+		if err != nil {
+			return err
+		}
+		b.Happened = true
+		if ev, err = again(e, b); err != nil {
+			return err
+		}
+	case kind.IsCallUsage(leaf.Kind) && !r.customer.IsZero():
+		b, err := kind.DecodeCallSettleBody(body)
+		if err != nil {
+			return err
+		}
+		if b.Call < u.view.NextIndex() {
+			r.why = whyOpen
+		} else {
+			ev = u.callAsUsage(leaf, b)
+		}
+	}
+	u.reports[leaf.Index], r.billable = r, r.billable || !r.customer.IsZero()
+	if ev == nil {
+		return nil
+	}
+	// Usage without a payer goes to the first later one, so a customer can be created again afterward.
+	if r.why = u.obstacle(ev, leaf.Quantities); r.why == "" && !before.Customer.IsZero() && before.Customer != r.customer {
+		r.why = whyPayer
+	}
+	if r.why != "" {
+		return nil
+	}
+	payload, err := ev.Encode()
+	if err != nil {
+		r.why = whyKind
+		return err
+	}
+	r.place = len(u.events)
+	u.events = append(u.events, lost.FileUsage{Usage: lost.Usage{Event: payload, Committed: leaf.Time}, Customer: before.Customer})
+	return nil
+}
+
+// obstacle returns why the restored state cannot take an event, or "".
+func (u *usages) obstacle(ev *nhi.Event, quantities []verify.Quantity) string {
+	rescaled := func(q verify.Quantity) bool {
+		before, _ := catalog.Lookup(u.view, q.Meter, versions.Latest)
+		return u.scaleOf(q.Meter) != before.Scale
+	}
+	// A sender that is created again has another ID, so its replay would not be a duplicate.
+	if _, ok := u.names.Identity(ev.Agent); !ok {
+		return whySender
+	}
+	if _, ok := meter.LookupAccount(u.view, ev.Account); !ok {
+		return whyAccount
+	}
+	if slices.ContainsFunc(quantities, rescaled) {
+		return whyScale
+	}
+	if len(u.events) >= lost.MaxFileEvents {
+		return whyTooMany
+	}
+	return ""
+}
+
+// again returns a lost event with a new body. Its intent stays, so that a replay is a duplicate.
+func again(e *segment.Event, body interface{ Encode() ([]byte, error) }) (*nhi.Event, error) {
+	ev, err := nhi.DecodeEvent(e.Payload)
+	if err != nil {
+		return nil, err
+	}
+	ev.Gateway, ev.Addenda = &nhi.Gateway{Intent: ev.Intent(e.Leaf.Payload)}, nil
+	ev.Body, err = body.Encode()
+	return ev, err
+}
+
+// callAsUsage returns usage that bills as a settled model call does, or nil if there is none. The
+// restored state lacks the call, so no gateway can settle it again.
+func (u *usages) callAsUsage(leaf *verify.Leaf, b *kind.CallSettleBody) *nhi.Event {
+	differs := func(rule aggregate.Rule) bool {
+		_, counted := rule.Sample(leaf)
+		return counted && rule.Takes(leaf.Kind) != rule.Takes(kind.Usage)
+	}
+	if len(b.Items) > 0 || slices.ContainsFunc(u.rules, differs) {
+		return nil
+	}
+	usage := kind.UsageBody{Quantities: leaf.Quantities, Happened: true}
+	for name, value := range b.Dims { // Encode sorts
+		usage.Dims = append(usage.Dims, kind.Dim{Name: name, Value: value})
+	}
+	body, err := usage.Encode()
+	if err != nil {
+		return nil
+	}
+	// The refusal of a replayed settlement can have used up its own ID. No two leaves have the same time.
+	id := sha256.Sum256(binary.BigEndian.AppendUint64([]byte("creto/lost-call/v1\x00"), uint64(leaf.Time)))
+	return &nhi.Event{
+		V: 1, LedgerID: u.view.LedgerID(), Tenant: u.view.Tenant().ID, ID: [16]byte(id[:16]), Kind: kind.Usage, Agent: leaf.Agent, Link: leaf.Link,
+		Account: leaf.Account, ClientTime: leaf.Time, Nonce: [16]byte(leaf.Payload[:16]), Body: body, Gateway: &nhi.Gateway{Intent: leaf.Payload},
+	}
+}
+
+func (u *usages) scaleOf(name string) uint8 {
+	if scale, ok := u.scales[name]; ok {
+		return scale
+	}
+	definition, _ := catalog.Lookup(u.view, name, versions.Latest)
+	return definition.Scale
+}
+
+// byCustomer returns the totals, and whether the file has all usage that customers pay for.
+func (u *usages) byCustomer() (list []Usage, complete bool) {
+	type key struct {
+		customer   nhi.ID
+		meter, why string
+	}
+	type total struct {
+		sum    big.Int
+		events uint64
+	}
+	totals, complete := make(map[key]*total), true
+	for _, r := range u.reports {
+		if r.takenBack {
+			continue
+		}
+		complete = complete && (r.why == "" || !r.billable)
+		for _, q := range r.quantities {
+			k := key{r.customer, q.Meter, r.why}
+			if totals[k] == nil {
+				totals[k] = new(total)
+			}
+			totals[k].sum.Add(&totals[k].sum, new(big.Int).SetUint64(q.N))
+			totals[k].events++
+		}
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(totals), func(a, b key) int {
+		return cmp.Or(compareIDs(a.customer, b.customer), cmp.Compare(a.meter, b.meter), cmp.Compare(a.why, b.why))
+	}) {
+		row := Usage{Meter: k.meter, Quantity: u.format(k.meter, &totals[k].sum), Events: totals[k].events, NotRecordable: k.why}
+		if !k.customer.IsZero() {
+			row.Customer, row.Name = k.customer.String(), u.names.Customer(k.customer)
+		}
+		list = append(list, row)
+	}
+	return list, complete
+}
+
+func (u *usages) format(name string, n *big.Int) string {
+	scale := int(u.scaleOf(name))
+	if _, money := kind.MoneyCurrency(name); money {
+		scale = kind.MoneyScale
+	}
+	unit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
+	text := new(big.Rat).SetFrac(n, unit).FloatString(scale)
+	if short, err := price.Parse(text); err == nil {
+		return short.String()
+	}
+	return text
+}
