@@ -165,7 +165,7 @@ func (c *RestoreConfig) write(made *datadir.Again, keys *restoreKeys) (*RestoreR
 	if err := c.checkRestored(r, made, keys); err != nil {
 		return nil, err
 	}
-	if err := datadir.CreateFile(filepath.Join(c.Dir, ChecklistFile), []byte(r.Checklist.Text(c.StopAgents)), 0o600); err != nil {
+	if err := r.Checklist.save(c.Dir, c.StopAgents); err != nil {
 		return nil, err
 	}
 	return r, c.state(r, made)
