@@ -140,6 +140,9 @@ func TestStoppedCluster(t *testing.T) {
 	if err := os.WriteFile("history.csv", []byte("id,time,type,subject,value\n1,2026-01-01,tokens,acme,1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.WriteFile("lost.json", []byte(`{"version":1,"coverage":{"from_ns":"1","through_ns":"1"}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if err := os.WriteFile("bill.csv", []byte("request_id,time,model,input_tokens,output_tokens\nr,2026-01-01T00:00:00Z,m,1,1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +184,7 @@ func TestStoppedCluster(t *testing.T) {
 		"sandbox template set x --image host", "sandbox template list", "sandbox template delete x", "sandbox kill 1", "sandbox runs", "sandbox log 1", "sandbox evidence 1",
 		"dev clock advance 1h", "dev clock freeze", "dev clock show", "dev clock thaw",
 		"price publish book.yaml", "price approve " + link, "price mark list --sales", "price books", "invoice make --book book.yaml", "invoice issue invoice.json", "invoice list",
-		"price show a", "price add-model a --like b", "invoice run --period 2026-01 --out invoices", "invoice download INV-1 --out invoices", "usage import history.csv", "tenant add-zone Europe/Berlin",
+		"price show a", "price add-model a --like b", "invoice run --period 2026-01 --out invoices", "invoice download INV-1 --out invoices", "usage import history.csv", "usage restore lost.json", "tenant add-zone Europe/Berlin",
 		"invoice collect INV-1", "invoice pay INV-1", "invoice dispute INV-1", "invoice void INV-1 --reason x", "invoice credit INV-1 --amount 1 --reason x",
 		"wallet create " + id + " 1", "wallet top-up " + id + " 1", "wallet list", "wallet show " + id, "wallet close " + id + " --reason x", "wallet cancel " + id + " --reason x",
 		"contract create " + id + " 1", "contract list", "contract show " + id, "contract close " + id + " --reason x", "contract cancel " + id + " --reason x",

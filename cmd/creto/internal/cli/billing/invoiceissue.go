@@ -9,8 +9,11 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/internal/billing/lost"
+	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -180,12 +183,16 @@ func newInvoiceListCmd(env *cmdenv.Env) *cobra.Command {
 
 // newInvoiceMoveCmd is a command that says what happened to an invoice.
 func newInvoiceMoveCmd(env *cmdenv.Env, name, verb, short, long string) *cobra.Command {
-	b := kind.MoveBody{}
+	b, isLost := kind.MoveBody{}, false
 	c := &cobra.Command{
 		Use: verb + " NUMBER", Short: short, Long: long, Example: "  creto invoice " + verb + " INV-000007 --reason 'ticket 4711' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Number = args[0]
 			body, err := b.Encode()
+			if isLost {
+				number := &billing.Lost{Number: b.Number}
+				name, body, err = lost.KindNumber, canon.MustMarshal(number), lost.CheckNumber(number)
+			}
 			if err != nil {
 				return cmdenv.UsageError(err)
 			}
@@ -199,6 +206,10 @@ func newInvoiceMoveCmd(env *cmdenv.Env, name, verb, short, long string) *cobra.C
 		},
 	}
 	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
+	if name == kind.InvoiceVoid {
+		c.Flags().BoolVar(&isLost, "lost", false, "as a tenant admin, void a number that a restore has lost, and the unused ones before it")
+		c.MarkFlagsMutuallyExclusive("lost", "reason")
+	}
 	return c
 }
 
