@@ -66,6 +66,7 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		Login:      s.Login,
 		Emergency:  s.Emergency,
 		Invite:     invite,
+		ClusterDir: s.dir,
 	})
 }
 

@@ -22,6 +22,7 @@ type planners struct {
 	requests  *requestPlanner
 	people    *peoplePlanner
 	twoAdmins *twoAdminsPlanner
+	restore   *restorePlanner
 
 	merger *merger
 }
@@ -49,6 +50,7 @@ func newPlanners(ctx context.Context, s *session, m *merger) (*planners, error) 
 		requests:  &requestPlanner{session: s, merger: m, findPeople: people.findPeople, newWorkloads: newWorkloads},
 		people:    people,
 		twoAdmins: &twoAdminsPlanner{s, m},
+		restore:   &restorePlanner{s, m},
 		merger:    m,
 	}, nil
 }
@@ -56,6 +58,7 @@ func newPlanners(ctx context.Context, s *session, m *merger) (*planners, error) 
 // plan returns all items, in the order in which they are applied.
 func (p *planners) plan(ctx context.Context) (items []*planItem, _ error) {
 	for _, plan := range []func(context.Context) ([]*planItem, error){
+		p.restore.planLostNumbers, // first, because somebody can be about to issue an invoice
 		p.settings.planSettings,
 		p.retention.planRetention,
 		p.settings.planGateway,

@@ -48,6 +48,8 @@ type Config struct {
 	Emergency string
 	// Invite is an entry of File.Admins who gets a new invitation, even if they have a passkey.
 	Invite string
+	// ClusterDir has the files that a restore has written.
+	ClusterDir string
 }
 
 func (c *Config) printf(format string, args ...any) { c.Print(fmt.Sprintf(format, args...)) }
