@@ -10,13 +10,16 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // restoreIsTested: the operator tests the newest backup while everybody works. That changes no file
@@ -149,4 +152,92 @@ func everyHostIsLost(t *testing.T, c *company) {
 	eve.login(t)
 	mia.signIn(t)
 	mia.decide(t, eve.runClaude(t).wantWaits(t, forcePush), "deny")
+}
+
+// TestLostBilling: a customer's usage, a customer's model calls and an invoice come after the last
+// backup. After the restore, the admin's login brings both bills back to their amounts.
+func TestLostBilling(t *testing.T) {
+	lane.E2E(t)
+	c := startWithDeputy(t)
+	o, ada := c.operator, c.people["ada"]
+	c.deputy.approvePrices(t)
+	c.deputy.loginAs(t, "tenant-admin")
+	const book = "id: scans\ncurrency: USD\neffective: 2026-01-01\ncharges:\n  - {id: pages, meter: pages, tiers: [{price: 4}]}\n"
+	c.admin.write(t, "scans.yaml", book)
+	c.deputy.write(t, "scans.yaml", book)
+	for _, command := range []string{
+		"meter define pages --unit page --kind scan --property pages", "price publish scans.yaml",
+		"customer create --name Initech --currency USD --external-id cus_7", "customer create " + ada.team + " --name Hooli --currency USD",
+		"identity create --type service --name scanner --out scanner.key --plain", "token create --agent scanner --out scanner-token",
+	} {
+		c.admin.change(t, command)
+	}
+	c.deputy.change(t, "price approve scans.yaml")
+	scanner := modelClient{transport: c.transport, url: c.url + "/v1", key: strings.TrimSpace(readFile(t, c.admin.path("scanner-token")))}
+	scan := func(answer string, ids ...string) {
+		t.Helper()
+		for _, id := range ids {
+			event := object{"specversion": "1.0", "source": "scanner", "id": id, "type": "scan", "subject": "cus_7", "data": object{"pages": 1}}
+			scanner.post(t, "/events", event).want(t, http.StatusOK, answer)
+		}
+	}
+	from := time.Now().UTC().Format(time.RFC3339Nano)
+	draft := func(customer, book string, more ...string) string {
+		return c.admin.creto(t, append([]string{"invoice", "make", "--customer", customer, "--book", book, "--from", from, "--one-period"}, more...)...)
+	}
+	issue := func(file string) string {
+		draft("Initech", "scans", "--to", time.Now().UTC().Format(time.RFC3339Nano), "--out", file)
+		return c.admin.change(t, "invoice issue "+file)
+	}
+	modelTokens := func() string { return c.admin.creto(t, "meter", "query", "llm_tokens_output", "--from", "24h", "-q") }
+
+	scan(`"accepted"`, "1", "2", "3", "4")
+	backup := c.keepBackup(t, o.creto(t, "setup", "creto.yaml", "--yes", "--invite", address("deputy")))
+	scan(`"accepted"`, "5", "6", "7", "8")
+	for range 3 {
+		c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").wantAnswer(t)
+	}
+	checkBills(t, c.company, fault{})
+	tokens, models := modelTokens(), find(t, draft("Hooli", "models"), `(?m)^total +(\S+)$`)
+	wantText(t, issue("first.json"), "INV-000001")
+	o.authority.creto(t, "ledger", "archive")
+
+	wantText(t, c.restore(t, backup), "void the numbers of the lost invoices and credit notes: 1", "creto usage restore")
+	checklist := readFile(t, o.path("cluster/checklist.txt"))
+	find(t, checklist, `customer Initech \(\w+\): 4 pages, events: 4`)
+	find(t, checklist, `customer Hooli \(\w+\): \d+ llm_tokens_output, events: 3`)
+	find(t, checklist, `invoice INV-000001 of \S+: 32.00 USD, issued, for customer Initech`)
+	find(t, draft("Initech", "scans"), `(?s)\ntotal +16\.00\n.*is unknown`)
+
+	name := find(t, checklist, `creto usage restore (\S+)`)
+	c.admin.write(t, name, readFile(t, o.path("cluster/"+name)))
+	scan(`"accepted"`, "5") // while the restore's kill switch is still set
+	find(t, c.admin.change(t, "usage restore "+name, "Record the lost usage again", "pages"), `(?s)recorded +6\n.*duplicates +1`)
+	find(t, c.admin.creto(t, "usage", "restore", name), `(?s)recorded +0\n.*duplicates +7`)
+	scan(`"duplicate"`, "5", "6", "7", "8")
+	if got := modelTokens(); got != tokens {
+		t.Errorf("got %s output tokens, want the %s from before the restore", got, tokens)
+	}
+	if got := find(t, draft("Hooli", "models"), `(?m)^total +(\S+)$`); got != models {
+		t.Errorf("got %s USD for the model calls, want the %s from before the restore", got, models)
+	}
+
+	c.admin.change(t, "invoice void INV-000002 --lost", "Void the lost number INV-000002")
+	wantText(t, issue("second.json"), "INV-000003")
+	find(t, c.admin.creto(t, "invoice", "list"), `(?s)INV-000003.*INV-000002[^\n]*void.*INV-000001[^\n]*void|INV-000001[^\n]*void.*INV-000002[^\n]*void.*INV-000003`)
+	wantText(t, c.admin.read(t, c.console("/invoices")), "INV-000001", "INV-000002")
+	customer := c.newShell("initech")
+	c.admin.creto(t, "invoice", "download", "second.json", "--out", customer.home)
+	customer.write(t, "trust.txt", readFile(t, o.path("cluster/trust.txt")))
+	find(t, customer.creto(t, "invoice", "verify", "INV-000003.json", "--trust", "trust.txt"), `(?s)\ntotal +32\.00\n.*\nverdict +pass\n`)
+	wantText(t, readFile(t, customer.path("INV-000003.json")), "is unknown after a failure of the ledger")
+
+	// The proof of an event that was recorded again says who vouches for it.
+	latest := 0
+	for index := range strings.FieldsSeq(c.admin.creto(t, "event", "list", "--kind", "usage.external", "-q")) {
+		n, _ := strconv.Atoi(index)
+		latest = max(latest, n)
+	}
+	c.admin.creto(t, "ledger", "proof", strconv.Itoa(latest), "--out", customer.path("event.creto-proof"))
+	wantText(t, customer.creto(t, "verify", "event.creto-proof", "--trust", "trust.txt"), "that a restore had lost it")
 }
