@@ -222,6 +222,7 @@ runbooks:
     - cmd/creto/node.TestAddressOfAMemberIsRefused
   restore.md:
     - test/company.TestCompany
+    - test/company.TestLostBilling
     - test/deploy.TestRecoveryRunbooks
     - test/cluster.TestRaft33
     - test/cluster.TestRestoreDoesNotRepeatAPayment
