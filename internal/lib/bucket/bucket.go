@@ -64,6 +64,7 @@ const EventHold = math.MaxInt32
 type Object struct {
 	Name string
 	Size int64
+	Cold bool // its storage class needs a restore before a read; only List sets it
 }
 
 // store is one kind of bucket. It gets valid names, and its errors give only the cause.

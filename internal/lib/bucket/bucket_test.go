@@ -98,9 +98,9 @@ func TestList(t *testing.T) {
 		t.Fatal(err)
 	}
 	for dir, want := range map[string][]Object{
-		"":     {{"a.b", 3}, {"a/1", 3}, {"a/2", 3}, {"a/b/3", 5}, {"ab/4", 4}},
-		"a":    {{"a/1", 3}, {"a/2", 3}, {"a/b/3", 5}},
-		"a/b":  {{"a/b/3", 5}},
+		"":     {{"a.b", 3, false}, {"a/1", 3, false}, {"a/2", 3, false}, {"a/b/3", 5, false}, {"ab/4", 4, false}},
+		"a":    {{"a/1", 3, false}, {"a/2", 3, false}, {"a/b/3", 5, false}},
+		"a/b":  {{"a/b/3", 5, false}},
 		"none": nil,
 	} {
 		if got, err := b.List(t.Context(), dir); err != nil || !slices.Equal(got, want) {

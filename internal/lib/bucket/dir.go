@@ -133,7 +133,7 @@ func (d dirStore) list(_ context.Context, prefix, _ string) (objects []Object, _
 		} else if err != nil {
 			return err
 		}
-		objects = append(objects, Object{name, info.Size()})
+		objects = append(objects, Object{Name: name, Size: info.Size()})
 		return nil
 	})
 	if err = d.explain(err); err == errMissing && len(objects) == 0 { // nothing has this prefix

@@ -139,7 +139,8 @@ func (s *s3Store) list(ctx context.Context, prefix, page string) (objects []Obje
 		return nil, "", s.explain(err, "s3:ListBucket")
 	}
 	for _, o := range out.Contents {
-		objects = append(objects, Object{strings.TrimPrefix(aws.ToString(o.Key), s.prefix), aws.ToInt64(o.Size)})
+		cold := o.StorageClass == types.ObjectStorageClassGlacier || o.StorageClass == types.ObjectStorageClassDeepArchive
+		objects = append(objects, Object{Name: strings.TrimPrefix(aws.ToString(o.Key), s.prefix), Size: aws.ToInt64(o.Size), Cold: cold})
 	}
 	if !aws.ToBool(out.IsTruncated) {
 		return objects, "", nil
@@ -165,7 +166,7 @@ func (s *s3Store) listVersions(ctx context.Context, prefix string) (objects []Ob
 			return nil, s.explain(err, "s3:ListBucketVersions")
 		}
 		for _, v := range page.Versions {
-			objects = append(objects, Object{strings.TrimPrefix(aws.ToString(v.Key), s.prefix), aws.ToInt64(v.Size)})
+			objects = append(objects, Object{Name: strings.TrimPrefix(aws.ToString(v.Key), s.prefix), Size: aws.ToInt64(v.Size)})
 		}
 	}
 	return objects, nil

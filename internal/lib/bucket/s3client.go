@@ -89,6 +89,8 @@ func (s *s3Store) explain(err error, permission string) error {
 	}
 	cause := "the store refused the request"
 	switch code {
+	case "InvalidObjectState":
+		cause = "its storage class needs a restore before a read; restore the object, and copy it to a class such as STANDARD"
 	case "NoSuchBucket":
 		cause = "no such bucket; create it, or correct the URL"
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken", "TokenRefreshRequired":

@@ -18,6 +18,7 @@ type Store struct {
 	EveryStep  bool              // require them in each step of a multipart upload, as MinIO does
 	Retention  string            // content of DefaultRetention
 	Overwrites bool              // ignore If-None-Match, as Garage and Google do
+	Class      string            // storage class of every object in a list
 
 	mu      sync.Mutex
 	objects map[string][]byte
@@ -82,7 +83,8 @@ func (s *Store) list(w io.Writer, prefix string) {
 	fmt.Fprint(w, "<Result>")
 	for key := range s.objects {
 		if strings.HasPrefix(key, prefix) {
-			fmt.Fprintf(w, "<Contents><Key>%s</Key></Contents><Version><Key>%[1]s</Key><VersionId>7</VersionId></Version>", key)
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><StorageClass>%s</StorageClass></Contents>", key, s.Class)
+			fmt.Fprintf(w, "<Version><Key>%s</Key><VersionId>7</VersionId></Version>", key)
 		}
 	}
 	fmt.Fprint(w, "</Result>")
