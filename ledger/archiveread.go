@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sync"
 	"time"
@@ -20,7 +21,7 @@ import (
 
 // Archive is the bucket from which snapshots read the events that have left the nodes.
 type Archive interface {
-	// Read returns an object. It must not block for long.
+	// Read returns an object. It must not block for long. The error of a missing one matches fs.ErrNotExist.
 	Read(name string) ([]byte, error)
 	// LockDays returns the period of the bucket's Object Lock, or 0.
 	LockDays(ctx context.Context) (uint64, error)
@@ -74,8 +75,8 @@ func (c *partCache) put(p cachedPart) {
 }
 
 // part returns the events of one class in a segment. It trusts no byte that the state's digest does
-// not cover. The error matches ErrArchive and no other sentinel, so a missing object never reads as a
-// missing event.
+// not cover. The error matches ErrArchive and no other sentinel but ErrLost, so a missing object never
+// reads as a missing event.
 func (s *Snapshot) part(slot uint32, seg *segment.Segment, class RetentionClass) ([]segment.Event, error) {
 	p, cache := seg.Part(uint8(class)), &s.log.parts
 	if p == nil {
@@ -107,6 +108,11 @@ func (s *Snapshot) part(slot uint32, seg *segment.Segment, class RetentionClass)
 		cache.put(cachedPart{p.SHA256, events, size + len(events)*decodedEventBytes})
 		return events, nil
 	})
+	if errors.Is(err, fs.ErrNotExist) {
+		if lost := s.lostError(slot, seg, class); lost != nil {
+			return nil, lost
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", ErrArchive, err)
 	}

@@ -151,6 +151,12 @@ func (e *eviction) candidates(row *pruneRow, to uint64) (leaves []*verify.Leaf, 
 func (e *eviction) take(leaves []*verify.Leaf) error {
 	// A leaf that was open when retention passed it stays, because its part may have expired.
 	leaves = slices.DeleteFunc(slices.Clone(leaves), func(leaf *verify.Leaf) bool { return leaf.Index < e.points[ClassOf(leaf.Kind)] })
+	// So does a leaf whose part is lost, because the nodes now have its only copy.
+	if losses := archiveLosses(e.x, e.ts.Slot); len(losses) > 0 {
+		leaves = slices.DeleteFunc(leaves, func(leaf *verify.Leaf) bool {
+			return losses.Has(uint8(ClassOf(leaf.Kind)), segmentAt(e.x, e.ts.Slot, leaf.Index).Segment.From)
+		})
+	}
 	if e.class == retainFinished {
 		var err error
 		if leaves, err = e.finish(leaves); err != nil {

@@ -234,6 +234,7 @@ const (
 	retainArchive = 'r' // tenant → ArchiveState
 	retainSegment = 's' // tenant: first index → ArchivedSegment
 	retainFilter  = 'f' // tenant: first index → termFilter of the segment
+	retainLoss    = 'm' // tenant: index of the act → segment.Loss
 	retainEvicted = 'l' // tenant → pruneRow of retainLocal
 
 	retainUnsigned = 'g' // tenant → pruneRow of retainSignatures
@@ -324,7 +325,7 @@ func (l *Log) retentionKinds() []Kind {
 	set.Hold = l.holdRetention
 	return []Kind{
 		rotate, set, terms, hold, release, kind(KindEraseSubject, bodyCheck[EraseSubjectBody]),
-		kind(KindEraseTenant, bodyCheck[EraseTenantBody]),
+		kind(KindEraseTenant, bodyCheck[EraseTenantBody]), archiveLossKind(h),
 	}
 }
 
@@ -335,6 +336,8 @@ func (h *retentionHandler) Decide(v View, ev *Event, at Stamp) Decision {
 	switch {
 	case ev.Signer == nil || ev.SignerSystem:
 		return refusal(verify.OutcomeUnauthorized)
+	case !system && ev.Kind == KindArchiveLoss:
+		return acceptArchiveLoss(v, ev)
 	case system && ev.Signer.Type != registry.Admin:
 		return refusal(verify.OutcomeUnauthorized)
 	case !system && (ev.Signer.Type != registry.Authority || ev.Signer.ID != t.AuthorityID) && !adminsManageData(v, ev):

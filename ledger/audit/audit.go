@@ -317,8 +317,8 @@ func (a *Auditor) chunk(st *state, slot uint32, lo, hi uint64, last *checked, ga
 		if err == nil {
 			err = snap.LoadSignature(e) // it can have left the nodes since the step began
 		}
-		if errors.Is(err, ledger.ErrNotFound) || errors.Is(err, ledger.ErrPruned) {
-			*gap = true // pruned since
+		if errors.Is(err, ledger.ErrNotFound) || errors.Is(err, ledger.ErrPruned) || errors.Is(err, ledger.ErrLost) {
+			*gap = true // pruned since, or lost
 			continue
 		}
 		if err != nil {

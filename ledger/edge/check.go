@@ -181,9 +181,9 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 	return it, nil
 }
 
-// invalidEvent blames an event for a failed check, unless the check could not read the archive.
+// invalidEvent blames an event for a failed check, unless the check could not read the archive for now.
 func invalidEvent(i int, err error) error {
-	if errors.Is(err, ledger.ErrArchive) {
+	if errors.Is(err, ledger.ErrArchive) && !errors.Is(err, ledger.ErrLost) {
 		return err
 	}
 	return &InvalidError{i, err}

@@ -193,6 +193,8 @@ const (
 	Voids     = V8 // the leader ends an approval request that a policy change has voided
 	OneVote   = V8 // the ledger knows who saw an invitation's link, and a workload's new owner cannot approve earlier requests
 
+	ArchiveLosses = V8 // an admin can accept that objects of the archive are lost
+
 	KeptRaises = V8 // a new member budget keeps a person's temporary raises
 
 	ExpiredLogins = V8 // after a refused refresh, a person's other logins have time to confirm them

@@ -84,6 +84,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	case errors.Is(err, ledger.ErrLost):
+		w.Header().Set("Cache-Control", "no-store")
+		http.Error(w, ledger.ErrLost.Error(), http.StatusGone)
 	case errors.Is(err, ledger.ErrArchive):
 		w.Header().Set("Cache-Control", "no-store")
 		http.Error(w, ledger.ErrArchive.Error()+"; retry later", http.StatusServiceUnavailable)

@@ -87,7 +87,7 @@ func (p *Preparer) nextTenant(after uint32) (t *ledger.Tenant, books []string, n
 }
 
 // prepareReport continues from the day that it last reached. It skips a day that is too large to
-// save, and the days before an error other than the archive's.
+// save or has lost events, and the days before an error other than the archive's.
 func (p *Preparer) prepareReport(ctx context.Context, t ledger.Tenant, r report, now time.Time) error {
 	if p.next == nil {
 		p.next = make(map[report]time.Time)
@@ -103,10 +103,10 @@ func (p *Preparer) prepareReport(ctx context.Context, t ledger.Tenant, r report,
 		switch from = reached.Truncate(day); {
 		case ctx.Err() != nil:
 			return ctx.Err()
+		case errors.Is(err, errNotSaved), errors.Is(err, ledger.ErrLost):
+			from = from.Add(day)
 		case errors.Is(err, ledger.ErrArchive): // the next call continues here
 			return err
-		case errors.Is(err, errNotSaved):
-			from = from.Add(day)
 		case !errors.Is(err, context.DeadlineExceeded):
 			from = now.Truncate(day)
 			return err

@@ -37,3 +37,19 @@ func FuzzDecodeFrames(f *testing.F) {
 		}
 	})
 }
+
+func FuzzDecodeLoss(f *testing.F) {
+	for _, class := range []uint8{1, 4, ManifestClass} {
+		body, _ := (&Loss{Ranges: []LossRange{{Class: class, From: 3, To: 9}}}).Encode()
+		f.Add(body)
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		loss, err := DecodeLoss(body)
+		if err != nil {
+			return
+		}
+		if r := loss.Ranges[0]; !(Losses{{Loss: loss}}).Has(r.Class, r.From) || r.Class == 4 {
+			t.Errorf("accepted %+v", loss)
+		}
+	})
+}

@@ -1353,8 +1353,17 @@ type ArchiveStatus struct {
 	CheckError *string `protobuf:"bytes,9,opt,name=check_error,json=checkError,proto3,oneof" json:"check_error,omitempty"`
 	// Time that nodes keep signatures. 0 means as long as their events.
 	KeepSignaturesNs int64 `protobuf:"varint,10,opt,name=keep_signatures_ns,json=keepSignaturesNs,proto3" json:"keep_signatures_ns,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// True if events or signatures have left the nodes. A node that has no archive then sets only
+	// this field and read_error.
+	HasOnlyCopy bool `protobuf:"varint,11,opt,name=has_only_copy,json=hasOnlyCopy,proto3" json:"has_only_copy,omitempty"`
+	// Number of absent objects whose loss an admin has accepted. They do not count as missing.
+	LostObjects uint64 `protobuf:"varint,12,opt,name=lost_objects,json=lostObjects,proto3" json:"lost_objects,omitempty"`
+	// Number of objects in a storage class that needs a restore before a read.
+	ColdObjects uint64 `protobuf:"varint,13,opt,name=cold_objects,json=coldObjects,proto3" json:"cold_objects,omitempty"`
+	// Name of the first of them.
+	FirstCold     string `protobuf:"bytes,14,opt,name=first_cold,json=firstCold,proto3" json:"first_cold,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ArchiveStatus) Reset() {
@@ -1455,6 +1464,34 @@ func (x *ArchiveStatus) GetKeepSignaturesNs() int64 {
 		return x.KeepSignaturesNs
 	}
 	return 0
+}
+
+func (x *ArchiveStatus) GetHasOnlyCopy() bool {
+	if x != nil {
+		return x.HasOnlyCopy
+	}
+	return false
+}
+
+func (x *ArchiveStatus) GetLostObjects() uint64 {
+	if x != nil {
+		return x.LostObjects
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetColdObjects() uint64 {
+	if x != nil {
+		return x.ColdObjects
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetFirstCold() string {
+	if x != nil {
+		return x.FirstCold
+	}
+	return ""
 }
 
 // VaultTokenStatus is the result of a node's last attempt to renew a Vault token.
@@ -3837,7 +3874,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\asummary\x18\x02 \x01(\tR\asummary\x12\x17\n" +
 	"\asent_ns\x18\x03 \x01(\x03R\x06sentNs\x12\x14\n" +
-	"\x05ended\x18\x04 \x01(\bR\x05ended\"\xe2\x02\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\"\xeb\x03\n" +
 	"\rArchiveStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\"\n" +
 	"\rkeep_local_ns\x18\x02 \x01(\x03R\vkeepLocalNs\x12\x15\n" +
@@ -3852,7 +3889,12 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\vcheck_error\x18\t \x01(\tH\x00R\n" +
 	"checkError\x88\x01\x01\x12,\n" +
 	"\x12keep_signatures_ns\x18\n" +
-	" \x01(\x03R\x10keepSignaturesNsB\x0e\n" +
+	" \x01(\x03R\x10keepSignaturesNs\x12\"\n" +
+	"\rhas_only_copy\x18\v \x01(\bR\vhasOnlyCopy\x12!\n" +
+	"\flost_objects\x18\f \x01(\x04R\vlostObjects\x12!\n" +
+	"\fcold_objects\x18\r \x01(\x04R\vcoldObjects\x12\x1d\n" +
+	"\n" +
+	"first_cold\x18\x0e \x01(\tR\tfirstColdB\x0e\n" +
 	"\f_check_error\"\x8a\x01\n" +
 	"\x10VaultTokenStatus\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x1d\n" +

@@ -26,7 +26,9 @@ type WriteArchiveRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Archive the events before this index. 0 means the log's current size.
-	Size          uint64 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Size uint64 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	// Write nothing, and describe the missing objects in loss.
+	FindMissing   bool `protobuf:"varint,3,opt,name=find_missing,json=findMissing,proto3" json:"find_missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -75,6 +77,13 @@ func (x *WriteArchiveRequest) GetSize() uint64 {
 	return 0
 }
 
+func (x *WriteArchiveRequest) GetFindMissing() bool {
+	if x != nil {
+		return x.FindMissing
+	}
+	return false
+}
+
 type WriteArchiveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// True if the archive has all events before size, except the records of its own newest segments.
@@ -82,9 +91,14 @@ type WriteArchiveResponse struct {
 	Size    uint64         `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
 	Archive *TenantArchive `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"`
 	// Why the earlier objects were not checked, if the events are archived but the bucket cannot be listed.
-	Unchecked     string `protobuf:"bytes,4,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unchecked string `protobuf:"bytes,4,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	// With find_missing, the body of the admin.archive.loss event that accepts the loss of the missing
+	// objects, or of the oldest ones if they do not fit. Empty if none is missing.
+	Loss []byte `protobuf:"bytes,5,opt,name=loss,proto3" json:"loss,omitempty"`
+	// With find_missing, the number of missing objects.
+	MissingObjects uint64 `protobuf:"varint,6,opt,name=missing_objects,json=missingObjects,proto3" json:"missing_objects,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WriteArchiveResponse) Reset() {
@@ -143,6 +157,20 @@ func (x *WriteArchiveResponse) GetUnchecked() string {
 		return x.Unchecked
 	}
 	return ""
+}
+
+func (x *WriteArchiveResponse) GetLoss() []byte {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
+}
+
+func (x *WriteArchiveResponse) GetMissingObjects() uint64 {
+	if x != nil {
+		return x.MissingObjects
+	}
+	return 0
 }
 
 type ForwardArchiveRequest struct {
@@ -1207,15 +1235,18 @@ var File_creto_v1_retention_proto protoreflect.FileDescriptor
 
 const file_creto_v1_retention_proto_rawDesc = "" +
 	"\n" +
-	"\x18creto/v1/retention.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"J\n" +
+	"\x18creto/v1/retention.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"m\n" +
 	"\x13WriteArchiveRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x04R\x04size\"\x8f\x01\n" +
+	"\x04size\x18\x02 \x01(\x04R\x04size\x12!\n" +
+	"\ffind_missing\x18\x03 \x01(\bR\vfindMissing\"\xcc\x01\n" +
 	"\x14WriteArchiveResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x121\n" +
 	"\aarchive\x18\x03 \x01(\v2\x17.creto.v1.TenantArchiveR\aarchive\x12\x1c\n" +
-	"\tunchecked\x18\x04 \x01(\tR\tunchecked\"X\n" +
+	"\tunchecked\x18\x04 \x01(\tR\tunchecked\x12\x12\n" +
+	"\x04loss\x18\x05 \x01(\fR\x04loss\x12'\n" +
+	"\x0fmissing_objects\x18\x06 \x01(\x04R\x0emissingObjects\"X\n" +
 	"\x15ForwardArchiveRequest\x12?\n" +
 	"\arequest\x18\x01 \x01(\v2\x1d.creto.v1.WriteArchiveRequestB\x06\xbaH\x03\xc8\x01\x01R\arequest\"T\n" +
 	"\x16ForwardArchiveResponse\x12:\n" +
