@@ -2,6 +2,7 @@ package adminkinds
 
 var table = map[string]Row{
 	// The tenant, its roles and its data
+	"admin.archive.loss":          {Confirmable: 8, Lost: true, Exempt: Always},
 	"admin.erase.subject":         {Confirmable: 8, Lost: true},
 	"admin.erase.tenant":          {Lost: true},
 	"admin.hold.release":          {Confirmable: 8, Lost: true},

@@ -32,6 +32,7 @@ var systemKinds = []string{
 var hiddenKinds = []string{"attestation.sandbox", "sandbox.bind", "sandbox.budget", "sandbox.extend", "sandbox.kill", "sandbox.sample", "sandbox.token", "sandbox.usage"}
 
 var rightsTable = map[string]rightsRow{
+	"admin.archive.loss":      {optedIn, `{"ranges":[{"class":1,"from":0,"to":1}]}`},
 	"admin.erase.subject":     {nobody, `{"subject":$OWNER}`},
 	"admin.erase.tenant":      {nobody, `{"tenant":$TENANT}`},
 	"admin.hold.release":      {nobody, `{"id":$NEW}`},

@@ -41,7 +41,7 @@ func deputyHint(w *Actor) string {
 		return "sign as the tenant's authority"
 	case kind == ledger.KindRoleSet, kind == ledger.KindTenantStrict, kind == ledger.KindTenantMemberDefault:
 		return "sign as the tenant's authority or as a tenant admin"
-	case kind == registry.KindConfirm, kind == ledger.KindReadTokenAdd, kind == ledger.KindReadTokenRemove:
+	case kind == registry.KindConfirm, kind == ledger.KindReadTokenAdd, kind == ledger.KindReadTokenRemove, kind == ledger.KindArchiveLoss:
 		return "sign as the tenant's authority or as " + tenantAdmin
 	case strings.HasPrefix(kind, "identity."), strings.HasPrefix(kind, "token."), kind == registry.KindAssignLink:
 		return "sign as the tenant's authority, a registrar, or " + tenantAdmin
