@@ -39,6 +39,7 @@ var (
 	errUnavailable = failure(http.StatusServiceUnavailable, "The cluster did not answer. You are still signed in; try again in a moment.")
 	errArchive     = failure(http.StatusServiceUnavailable,
 		"This needs older events from the archive, which cannot be read now. The cluster is working. Ask an operator to run creto doctor.")
+	errLost     = failure(http.StatusGone, "This needs older events that the archive has lost. An admin has accepted the loss. Other periods are not affected.")
 	errInternal = failure(http.StatusInternalServerError, "The console could not complete the request. The node's log has the details.")
 	// errPanicked is errInternal for a fault that is already logged.
 	errPanicked = failure(errInternal.Status, "%s", errInternal.Message)
@@ -59,6 +60,9 @@ var errorTitles = map[int]string{
 func explain(err error) *pageError {
 	if e, ok := errors.AsType[*pageError](err); ok {
 		return e
+	}
+	if errors.Is(err, ledger.ErrLost) || status.Code(err) == codes.DataLoss {
+		return errLost
 	}
 	if isArchiveError(err) {
 		return errArchive
@@ -92,7 +96,8 @@ func explain(err error) *pageError {
 
 // isArchiveError reports whether the ledger, or a call to the API, could not read the archive.
 func isArchiveError(err error) bool {
-	return errors.Is(err, ledger.ErrArchive) || status.Code(err) == codes.Unavailable && strings.Contains(err.Error(), ledger.ErrArchive.Error())
+	code := status.Code(err)
+	return errors.Is(err, ledger.ErrArchive) || (code == codes.Unavailable || code == codes.DataLoss) && strings.Contains(err.Error(), ledger.ErrArchive.Error())
 }
 
 // datedLists are the pages that need no archive for a recent "from".
@@ -154,6 +159,8 @@ func (c *Console) fail(r *request, err error) {
 	data := struct{ Message, Recent string }{Message: e.Message}
 	if e == errArchive {
 		title, data.Recent = "Archive unavailable", r.recentURL()
+	} else if e == errLost {
+		title, data.Recent = "Events lost", r.recentURL()
 	}
 	if r.scripted() {
 		http.Error(r.w, e.Message, e.Status)

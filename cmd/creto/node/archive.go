@@ -100,6 +100,9 @@ func (r *archiveService) write(ctx context.Context, req *cretov1.WriteArchiveReq
 	if tenant.Slot == ledger.SystemSlot {
 		return nil, &Error{Kind: KindInvalid, Message: "the system log is not archived", Hint: "name a tenant"}
 	}
+	if req.GetFindMissing() {
+		return resp, r.findMissing(ctx, tenant, resp)
+	}
 	var err error
 	switch resp.Done, err = r.s.archiver.Flush(ctx, tenant, resp.Size); {
 	case errors.Is(err, archive.ErrLevel), errors.Is(err, ledger.ErrLockTooLong):
@@ -115,15 +118,31 @@ func (r *archiveService) write(ctx context.Context, req *cretov1.WriteArchiveReq
 	return resp, read(cretov1.Consistency_CONSISTENCY_STALE)
 }
 
-// confirm fails if the bucket has lost some of the tenant's earlier objects.
+func (r *archiveService) findMissing(ctx context.Context, tenant ledger.Tenant, resp *cretov1.WriteArchiveResponse) error {
+	found, err := r.s.archiver.Check(ctx, tenant)
+	if err != nil {
+		return &Error{Kind: KindUnavailable, Message: "cannot list the archive: " + validText(err), Cause: err, Hint: "if its bucket is gone, set `archive` to an empty one"}
+	}
+	if resp.MissingObjects = found.Missing.Count; resp.MissingObjects > 0 {
+		resp.Loss, err = found.Loss.Encode()
+	}
+	return err
+}
+
+// confirm fails if some of the tenant's earlier objects are missing or cannot be read at once.
 func (r *archiveService) confirm(ctx context.Context, tenant ledger.Tenant, resp *cretov1.WriteArchiveResponse) error {
-	switch missing, err := r.s.archiver.Check(ctx, tenant); {
+	switch found, err := r.s.archiver.Check(ctx, tenant); {
 	case err != nil:
 		resp.Unchecked = validText(err)
-	case missing.Count > 0:
+	case found.Missing.Count > 0:
 		return &Error{
-			Kind: KindConflict, Hint: "restore them from a replica or an earlier version; see docs/runbooks/archive.md",
-			Message: fmt.Sprintf("the events are archived, but earlier objects are missing: %d, including %s", missing.Count, missing.First),
+			Kind: KindConflict, Hint: "restore them from a replica or an earlier version; " + archive.AcceptLossHint + "; see docs/runbooks/archive.md",
+			Message: fmt.Sprintf("the events are archived, but earlier objects are missing: %d, including %s", found.Missing.Count, found.Missing.First),
+		}
+	case found.Cold.Count > 0:
+		return &Error{
+			Kind: KindConflict, Hint: "restore them, and copy them to a class such as STANDARD; see docs/runbooks/archive.md",
+			Message: fmt.Sprintf("the events are archived, but earlier objects need a restore before a read: %d, including %s", found.Cold.Count, found.Cold.First),
 		}
 	}
 	return nil
@@ -138,13 +157,28 @@ func tenantArchive(snap *ledger.Snapshot, t ledger.Tenant) (*cretov1.TenantArchi
 	}, err
 }
 
-// archiveStatus returns nil if the node has no archive.
+// needsArchive is false while the node has no ledger.
+func needsArchive(log *ledger.Log) bool {
+	snap, err := log.Read()
+	if err != nil {
+		return false
+	}
+	defer snap.Close()
+	needed, _ := snap.NeedsArchive() // the scrub reports a corrupt row
+	return needed
+}
+
+// archiveStatus returns nil if the node has no archive and the ledger needs none.
 func archiveStatus(s *Server) *cretov1.ArchiveStatus {
-	if s.archiver == nil {
+	needed := needsArchive(s.ledger)
+	switch {
+	case s.archiver == nil && needed:
+		return &cretov1.ArchiveStatus{HasOnlyCopy: true, ReadError: "events or signatures have left the nodes, but this node has no `archive` setting"}
+	case s.archiver == nil:
 		return nil
 	}
 	st := s.archiver.Status()
-	out := &cretov1.ArchiveStatus{Url: s.archiver.Bucket.String(), KeepLocalNs: int64(s.cfg.KeepLocal)}
+	out := &cretov1.ArchiveStatus{Url: s.archiver.Bucket.String(), KeepLocalNs: int64(s.cfg.KeepLocal), HasOnlyCopy: needed}
 	if keep, err := s.archiver.SignaturesKept(); err == nil { // the node may have no ledger yet
 		out.KeepSignaturesNs = int64(keep)
 	}
@@ -162,6 +196,7 @@ func archiveStatus(s *Server) *cretov1.ArchiveStatus {
 	}
 	out.CheckError = s.archiver.Bucket.LastCheck()
 	out.MissingObjects, out.FirstMissing = st.Missing.Count, st.Missing.First
+	out.ColdObjects, out.FirstCold, out.LostObjects = st.Cold.Count, st.Cold.First, st.Lost.Count
 	return out
 }
 
@@ -173,7 +208,7 @@ func archiveMetrics(s *Server) []prometheus.Collector {
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "creto_archive_failing", Help: "1 if this node cannot read an archive object, or leads and misses one or cannot write, verify or delete one.",
 		}, func() float64 {
-			if s.archiver != nil && s.archiver.Status().Failing() {
+			if s.archiver == nil && needsArchive(s.ledger) || s.archiver != nil && s.archiver.Status().Failing() {
 				return 1
 			}
 			return 0

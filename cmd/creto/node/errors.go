@@ -38,6 +38,7 @@ const (
 	KindExhausted       Kind = "exhausted"   // back off: a bound of this node or tenant is reached
 	KindUnavailable     Kind = "unavailable" // try again: no leader, or not applied yet
 	KindPruned          Kind = "pruned"      // the tenant's retention has let it go; the metadata say from where on the log is whole
+	KindLost            Kind = "lost"        // an admin has accepted the loss of the archive's object
 	KindInternal        Kind = "internal"
 )
 
@@ -51,6 +52,7 @@ var grpcCodes = map[Kind]codes.Code{
 	KindExhausted:       codes.ResourceExhausted,
 	KindUnavailable:     codes.Unavailable,
 	KindPruned:          codes.OutOfRange,
+	KindLost:            codes.DataLoss,
 	KindInternal:        codes.Internal,
 }
 
@@ -118,6 +120,9 @@ func classify(err error) *Error {
 			e.Hint = "the earliest available start time is " + time.Unix(0, pruned.Time).UTC().Format(time.RFC3339Nano)
 		}
 		return e
+	case errors.Is(err, ledger.ErrLost):
+		return &Error{Kind: KindLost, Message: validText(err), Cause: err,
+			Hint: "ask for another period, or use evidence that was downloaded earlier"}
 	case errors.Is(err, ledger.ErrArchive):
 		return &Error{Kind: KindUnavailable, Message: validText(err), Cause: err,
 			Hint: "retry later, or ask an operator to check the archive with creto doctor"}

@@ -23,7 +23,7 @@ import (
 
 // Every kind has a code, every error that rooms export has a kind, and no cause reaches the caller.
 func TestErrorTable(t *testing.T) {
-	for _, k := range []Kind{KindInvalid, KindUnauthenticated, KindDenied, KindNotFound, KindConflict, KindExhausted, KindUnavailable, KindPruned, KindInternal} {
+	for _, k := range []Kind{KindInvalid, KindUnauthenticated, KindDenied, KindNotFound, KindConflict, KindExhausted, KindUnavailable, KindPruned, KindLost, KindInternal} {
 		if grpcCodes[k] == codes.OK {
 			t.Errorf("kind %q has no code", k)
 		}
@@ -40,6 +40,7 @@ func TestErrorTable(t *testing.T) {
 		{&edge.RefusalsError{After: 3 * time.Second}, codes.ResourceExhausted},
 		{edge.ErrUnavailable, codes.Unavailable},
 		{ledger.ErrNotFound, codes.NotFound},
+		{errors.Join(ledger.ErrArchive, ledger.ErrLost), codes.DataLoss},
 		{ledger.ErrRange, codes.InvalidArgument},
 		{ledger.ErrCursor, codes.InvalidArgument},
 		{ledger.ErrNoLedger, codes.Unavailable},

@@ -17,6 +17,15 @@ type history struct {
 	expired   int // parts that retention deleted
 	abandoned []string
 	problems  []problem
+	losses    segment.Losses // in the segments so far
+}
+
+// explain adds to errMissing whether an admin has accepted the loss of that object of a segment.
+func (h *history) explain(err error, class uint8, from uint64) error {
+	if leaf, ok := h.losses.Find(class, from); ok && errors.Is(err, errMissing) {
+		return lostError(leaf)
+	}
+	return err
 }
 
 // newestBefore returns the most recently recorded proved segment that ends at or before an index.
@@ -50,7 +59,7 @@ func (c *tenantCopy) follow() *history {
 		}
 		if err != nil { // go on behind the gap, to name every problem
 			linked[name] = true
-			h.problems = append(h.problems, problem{name + segment.ManifestSuffix, err})
+			h.problems = append(h.problems, problem{name + segment.ManifestSuffix, h.explain(err, segment.ManifestClass, firstIndex(name))})
 			previous = c.newestBefore(min(firstIndex(name), s.From))
 		}
 		s = previous
@@ -58,6 +67,8 @@ func (c *tenantCopy) follow() *history {
 	for _, name := range slices.Sorted(maps.Keys(c.segments)) {
 		switch s := c.segments[name]; {
 		case linked[name]:
+		case isLost(h.explain(s.manifestErr, segment.ManifestClass, firstIndex(name))):
+			h.problems = append(h.problems, problem{name + segment.ManifestSuffix, h.explain(s.manifestErr, segment.ManifestClass, firstIndex(name))})
 		case h.newest != nil && (s.Segment == nil || s.tenant == h.newest.tenant) &&
 			(firstIndex(name) < h.newest.To || s.Segment != nil && s.recorded < h.newest.recorded):
 			h.abandoned = append(h.abandoned, name)
@@ -77,11 +88,12 @@ func (h *history) add(s *scanned, cutoffs *[len(segment.Classes)]int64) {
 	h.segments++
 	h.events += s.events
 	h.problems = append(h.problems, s.problems...)
+	h.losses = append(h.losses, s.losses...)
 	for _, class := range s.absent {
 		if s.Last < cutoffs[class] {
 			h.expired++
 		} else {
-			h.problems = append(h.problems, problem{s.PartName(class), errMissing})
+			h.problems = append(h.problems, problem{s.PartName(class), h.explain(errMissing, class, s.From)})
 		}
 	}
 	for class, cutoff := range s.cutoffs {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -54,6 +53,20 @@ type problem struct {
 	err    error
 }
 
+// lostError is errMissing for an object whose loss the leaf at an index accepts.
+type lostError uint64
+
+func (leaf lostError) Error() string {
+	return fmt.Sprintf("it is lost; an admin accepted that in event %d", uint64(leaf))
+}
+
+func (lostError) Unwrap() error { return errMissing }
+
+func isLost(err error) bool {
+	_, lost := errors.AsType[lostError](err)
+	return lost
+}
+
 var errMissing = errors.New("it is missing")
 
 // scanned is the result of checking one segment's objects.
@@ -67,6 +80,7 @@ type scanned struct {
 	problems []problem
 	absent   []uint8                     // classes whose part is missing
 	cutoffs  [len(segment.Classes)]int64 // the latest that its records of pruning state
+	losses   segment.Losses
 }
 
 // tenantCopy is one tenant's directory.
@@ -134,12 +148,28 @@ func (c *tenantCopy) scan(ctx context.Context, name string) *scanned {
 			s.problems = append(s.problems, problem{m.PartName(part.Class), err})
 		}
 		s.events += uint64(len(events))
-		for _, e := range slices.DeleteFunc(events, func(e segment.Event) bool { return e.Leaf.Kind != ledgerbody.KindPruned }) {
-			var b ledgerbody.PrunedBody
-			if canon.Unmarshal(e.Payload, &b) == nil && int(b.Class) < len(s.cutoffs) {
-				s.cutoffs[b.Class] = max(s.cutoffs[b.Class], b.Before)
-			}
+		for i := range events {
+			s.noteRemoval(&events[i])
 		}
 	}
 	return s
+}
+
+// noteRemoval keeps what an event says about the absence of earlier objects.
+func (s *scanned) noteRemoval(e *segment.Event) {
+	switch {
+	case e.Leaf.Kind == ledgerbody.KindPruned:
+		var b ledgerbody.PrunedBody
+		if canon.Unmarshal(e.Payload, &b) == nil && int(b.Class) < len(s.cutoffs) {
+			s.cutoffs[b.Class] = max(s.cutoffs[b.Class], b.Before)
+		}
+	case e.Leaf.Kind == segment.LossKind && e.Leaf.Outcome.Code.Accepted():
+		ev, err := nhi.DecodeEvent(e.Payload)
+		if err != nil {
+			return
+		}
+		if loss, err := segment.DecodeLoss(ev.Body); err == nil {
+			s.losses = append(s.losses, segment.AcceptedLoss{Loss: loss, Leaf: e.Leaf.Index})
+		}
+	}
 }

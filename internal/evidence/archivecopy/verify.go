@@ -130,6 +130,10 @@ func mismatch(detail string) *verify.Failure {
 
 // listProblems adds a failed step for each problem, and returns the failure of the first.
 func listProblems(r *verify.Report, problems []problem) *verify.Failure {
+	// Accepted losses come last, so that they never hide a new problem.
+	problems = slices.Concat(
+		slices.DeleteFunc(slices.Clone(problems), func(p problem) bool { return isLost(p.err) }),
+		slices.DeleteFunc(slices.Clone(problems), func(p problem) bool { return !isLost(p.err) }))
 	describe := func(p problem) string {
 		if f, ok := errors.AsType[*verify.Failure](p.err); ok {
 			return fmt.Sprintf("object %s: %s", p.object, f.Detail)
@@ -146,6 +150,9 @@ func listProblems(r *verify.Report, problems []problem) *verify.Failure {
 	}
 	if errors.Is(first.err, errMissing) {
 		f.Class = evidence.ClassMissingObject
+	}
+	if isLost(first.err) {
+		f.Advice = "this copy cannot prove the lost objects' events; the verifier found no other problem"
 	}
 	if proof, ok := errors.AsType[*verify.Failure](first.err); ok {
 		*f = *proof

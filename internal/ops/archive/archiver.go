@@ -64,12 +64,14 @@ type Status struct {
 	Waiting int64     // commit time of the oldest event that is not archived, or 0
 	Err     error     // why the last round or check failed
 	Checked time.Time // when the last complete check for missing objects ended, or zero
-	Missing Missing
+	Inventory
 	ReadErr error // why this node cannot read an object that a query needed
 }
 
 // Failing reports whether the archive needs an operator.
-func (s Status) Failing() bool { return s.Err != nil || s.Missing.Count > 0 || s.ReadErr != nil }
+func (s Status) Failing() bool {
+	return s.Err != nil || s.Missing.Count > 0 || s.Cold.Count > 0 || s.ReadErr != nil
+}
 
 // Archiver maintains the archive.
 type Archiver struct {
@@ -80,7 +82,7 @@ type Archiver struct {
 
 	mu        sync.Mutex
 	status    Status
-	inventory inventory
+	inventory inventories
 	probed    time.Time // when the bucket last passed probe
 }
 
@@ -94,7 +96,7 @@ func (a *Archiver) Status() Status {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	st := a.status
-	st.Err, st.Checked, st.Missing = cmp.Or(st.Err, a.inventory.err), a.inventory.checked, a.inventory.total()
+	st.Err, st.Checked, st.Inventory = cmp.Or(st.Err, a.inventory.err), a.inventory.checked, a.inventory.total()
 	_, st.ReadErr = a.Reader.log.firstFailure()
 	return st
 }
@@ -289,6 +291,14 @@ func (a *Archiver) statusOf(t ledger.Tenant) (st ledger.ArchiveStatus, err error
 		return err
 	})
 	return st, err
+}
+
+func (a *Archiver) lossesOf(t ledger.Tenant) (losses segment.Losses, err error) {
+	err = a.read(func(snap *ledger.Snapshot) error {
+		losses, err = snap.ArchiveLosses(t.Slot)
+		return err
+	})
+	return losses, err
 }
 
 func (a *Archiver) objectError(t ledger.Tenant, name string, err error) error {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -108,7 +109,8 @@ func (a *Archiver) ReviewReads(ctx context.Context) error {
 	}
 }
 
-// checkRead returns nil if a read gave the recorded part, or if retention has expired that part.
+// checkRead returns nil if a read gave the recorded part, if retention has expired that part, or if
+// an admin has accepted its loss.
 func (a *Archiver) checkRead(name string, r read) error {
 	dir, rest, _ := strings.Cut(name, "/")
 	tenant, err := nhi.ParseID(dir)
@@ -132,9 +134,14 @@ func (a *Archiver) checkRead(name string, r read) error {
 		if err != nil {
 			return err
 		}
+		losses, err := snap.ArchiveLosses(t.Slot)
+		if err != nil {
+			return err
+		}
 		for _, part := range s.Segment.Parts {
 			switch {
 			case s.Segment.PartName(part.Class) != rest, from < st.Expired[part.Class]:
+			case errors.Is(r.err, fs.ErrNotExist) && losses.Has(part.Class, from):
 			case r.err != nil:
 				return r.err
 			case r.digest != part.SHA256:

@@ -14,7 +14,7 @@ import (
 
 func (w *world) nameOf(path string) string { return filepath.ToSlash(must(filepath.Rel(w.dir, path))) }
 
-func (w *world) wantMissing(when string, want archive.Missing) {
+func (w *world) wantMissing(when string, want archive.Objects) {
 	w.t.Helper()
 	w.archiver.CheckDue(w.t.Context())
 	if st := w.archiver.Status(); st.Missing != want || st.Checked.IsZero() || st.Failing() != (want.Count > 0) {
@@ -34,7 +34,7 @@ func TestMissingObjectsAreFound(t *testing.T) {
 		t.Errorf("got %+v, want the listing's error and no completed check", st)
 	}
 	w.bucket.fail = nil
-	w.wantMissing("complete", archive.Missing{})
+	w.wantMissing("complete", archive.Objects{})
 
 	manifest, part := w.objects(".manifest")[0], w.objects(".usage.zst")[0]
 	contents := map[string][]byte{}
@@ -42,13 +42,13 @@ func TestMissingObjectsAreFound(t *testing.T) {
 		contents[path] = must(os.ReadFile(path))
 		_ = os.Remove(path)
 	}
-	w.wantMissing("before the next check is due", archive.Missing{})
+	w.wantMissing("before the next check is due", archive.Objects{})
 	w.newLeader()
-	w.wantMissing("under a new leader", archive.Missing{Count: 2, First: w.nameOf(manifest)})
+	w.wantMissing("under a new leader", archive.Objects{Count: 2, First: w.nameOf(manifest)})
 	overwrite(manifest, contents[manifest])
-	w.wantMissing("with one put back", archive.Missing{Count: 1, First: w.nameOf(part)})
+	w.wantMissing("with one put back", archive.Objects{Count: 1, First: w.nameOf(part)})
 	overwrite(part, contents[part])
-	w.wantMissing("with both put back", archive.Missing{})
+	w.wantMissing("with both put back", archive.Objects{})
 
 	w.keep(ledger.RetainUsage, 20)
 	w.pass(30 * day)
@@ -57,7 +57,7 @@ func TestMissingObjectsAreFound(t *testing.T) {
 		t.Fatalf("got %v, want retention to delete %s", err, part)
 	}
 	w.newLeader()
-	w.wantMissing("after retention", archive.Missing{})
+	w.wantMissing("after retention", archive.Objects{})
 }
 
 func TestFailedReadIsReportedUntilItWorks(t *testing.T) {
@@ -80,5 +80,19 @@ func TestFailedReadIsReportedUntilItWorks(t *testing.T) {
 		if err := w.archiver.ReviewReads(t.Context()); err != nil || w.archiver.Status().Failing() {
 			t.Errorf("got %v and %+v, want no error once the object is back", err, w.archiver.Status())
 		}
+	}
+}
+
+func TestColdObjectsAreFound(t *testing.T) {
+	w := newWorld(t)
+	w.work(1)
+	w.mustSettle()
+	w.bucket.cold = w.nameOf(w.objects(".usage.zst")[0])
+	got := must(w.archiver.Check(t.Context(), w.tenant))
+	if want := (archive.Inventory{Cold: archive.Objects{Count: 1, First: w.bucket.cold}}); got.Inventory != want || got.Loss.Ranges != nil {
+		t.Errorf("got %+v, want %+v and nothing to accept as lost", got, want)
+	}
+	if st := w.archiver.Status(); !st.Failing() {
+		t.Errorf("got %+v, want a failure", st)
 	}
 }

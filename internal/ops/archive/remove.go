@@ -13,9 +13,19 @@ import (
 // maxDeletes limits the segments of one class that a step deletes parts of.
 const maxDeletes = 64
 
-// verify reads back all objects of a segment that retention has not expired. It uploads missing ones again.
+// AcceptLossHint ends the advice about a missing object.
+const AcceptLossHint = "if no copy exists, a tenant admin runs `creto ledger archive --accept-loss`"
+
+var errCannotRebuild = errors.New("it is missing, and this node cannot rebuild it; restore it from a copy; " + AcceptLossHint)
+
+// verify reads back all objects of a segment that retention has not expired. It uploads missing ones
+// again. It passes over an accepted loss, because eviction then leaves that part's events alone.
 func (a *Archiver) verify(ctx context.Context, t ledger.Tenant, s *ledger.ArchivedSegment) error {
 	st, err := a.statusOf(t)
+	if err != nil {
+		return err
+	}
+	losses, err := a.lossesOf(t)
 	if err != nil {
 		return err
 	}
@@ -31,6 +41,9 @@ func (a *Archiver) verify(ctx context.Context, t ledger.Tenant, s *ledger.Archiv
 		object, err := a.get(ctx, t, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			object, err = a.replacePart(ctx, t, m.Segment, &part)
+		}
+		if errors.Is(err, errCannotRebuild) && losses.Has(part.Class, m.From) {
+			continue
 		}
 		if err != nil {
 			return err
@@ -54,7 +67,7 @@ func (a *Archiver) replacePart(ctx context.Context, t ledger.Tenant, s *segment.
 		object, err = draft.Parts[part.Class].Encode()
 	}
 	if err != nil || part.Check(object) != nil {
-		return nil, a.objectError(t, name, errors.New("it is missing, and this node cannot rebuild it; restore it from a copy"))
+		return nil, a.objectError(t, name, errCannotRebuild)
 	}
 	a.Logger.WarnContext(ctx, "uploading a missing archive object again", "object", segment.Object(t.ID, name))
 	return a.store(ctx, t, s, name, object)

@@ -46,6 +46,7 @@ type faults struct {
 	damage func(name string, object []byte) []byte
 	lock   uint64
 	gets   int
+	cold   string // the name of an object
 }
 
 func (f *faults) check(op, name string) error {
@@ -77,7 +78,11 @@ func (f *faults) List(ctx context.Context, dir string) ([]bucket.Object, error) 
 	if err := f.check("list", dir); err != nil {
 		return nil, err
 	}
-	return f.Bucket.List(ctx, dir)
+	objects, err := f.Bucket.List(ctx, dir)
+	for i := range objects {
+		objects[i].Cold = objects[i].Name == f.cold
+	}
+	return objects, err
 }
 
 func (f *faults) LockDays(context.Context) (uint64, error) { return f.lock, f.check("lock", "") }

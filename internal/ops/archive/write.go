@@ -156,13 +156,20 @@ func (a *Archiver) manifest(ctx context.Context, t ledger.Tenant, s *ledger.Arch
 }
 
 // writeManifest requires the previous manifest, so that a wrong or unshared bucket is an error
-// instead of the start of an archive without its history.
+// instead of the start of an archive without its history. An accepted loss lifts that.
 func (a *Archiver) writeManifest(ctx context.Context, t ledger.Tenant, s *ledger.ArchivedSegment) (object []byte, err error) {
+	losses, err := a.lossesOf(t)
+	if err != nil {
+		return nil, err
+	}
 	if s.Segment.Previous != "" {
+		from, _ := segment.RangeOf(s.Segment.Previous)
 		name := s.Segment.Previous + segment.ManifestSuffix
-		if _, err := a.get(ctx, t, name); errors.Is(err, fs.ErrNotExist) {
-			return nil, a.objectError(t, name, errors.New("it is missing; check that all nodes use the same archive, or copy the earlier objects there"))
-		} else if err != nil {
+		switch _, err := a.get(ctx, t, name); {
+		case errors.Is(err, fs.ErrNotExist) && losses.Has(segment.ManifestClass, from):
+		case errors.Is(err, fs.ErrNotExist):
+			return nil, a.objectError(t, name, errors.New("it is missing; check that all nodes use the same archive, or copy the earlier objects there; "+AcceptLossHint))
+		case err != nil:
 			return nil, err
 		}
 	}

@@ -20,13 +20,15 @@ const archiveSample = 32
 type ArchiveReport struct {
 	Objects int      // that the backup refers to
 	Read    int      // of these, downloaded and checked against the backup's digests
-	Bad     []string // a description of each missing or changed object
+	Lost    int      // of these, absent ones whose loss an admin has accepted
+	Bad     []string // a description of each missing, changed or unreadable object
 }
 
 // archivedObject is a part, or a manifest if part is nil.
 type archivedObject struct {
 	name string
 	part *segment.Part
+	lost bool // an admin has accepted its loss
 }
 
 // CheckArchive looks up every object that a restored backup refers to, and reads a random sample.
@@ -48,17 +50,21 @@ func CheckArchive(ctx context.Context, snap *ledger.Snapshot, url string) (r Arc
 	if dir := bucket.Dir(url); dir != "" && len(listed) == 0 && len(needed) > 0 {
 		return r, fmt.Errorf("%s is empty on this machine; mount it", dir)
 	}
-	sizes := make(map[string]int64, len(listed))
+	byName := make(map[string]bucket.Object, len(listed))
 	for _, o := range listed {
-		sizes[o.Name] = o.Size
+		byName[o.Name] = o
 	}
 	rand.Shuffle(len(needed), func(i, j int) { needed[i], needed[j] = needed[j], needed[i] })
 	for _, o := range needed {
-		switch size, ok := sizes[o.name]; {
+		switch stored, ok := byName[o.name]; {
+		case !ok && o.lost:
+			r.Lost++
 		case !ok:
 			r.Bad = append(r.Bad, o.name+" is missing")
+		case stored.Cold:
+			r.Bad = append(r.Bad, o.name+" is in a storage class that needs a restore before a read")
 		case o.part == nil:
-		case uint64(size) != o.part.Size:
+		case uint64(stored.Size) != o.part.Size:
 			r.Bad = append(r.Bad, o.name+" has the wrong size")
 		case r.Read < archiveSample:
 			object, err := store.Get(ctx, o.name, segment.MaxObjectBytes)
@@ -83,7 +89,8 @@ func archivedObjects(snap *ledger.Snapshot, now time.Time) (objects []archivedOb
 	for _, t := range tenants {
 		st, err1 := snap.ArchiveStatus(t.Slot)
 		classes, err2 := snap.Retention(t)
-		if err := errors.Join(err1, err2); err != nil {
+		losses, err3 := snap.ArchiveLosses(t.Slot)
+		if err := errors.Join(err1, err2, err3); err != nil {
 			return nil, err
 		}
 		cutoffs := map[uint8]int64{}
@@ -99,11 +106,11 @@ func archivedObjects(snap *ledger.Snapshot, now time.Time) (objects []archivedOb
 			}
 			s := &archived.Segment
 			if from = s.To; s.To < st.To {
-				objects = append(objects, archivedObject{name: segment.Object(t.ID, s.ManifestName())})
+				objects = append(objects, archivedObject{segment.Object(t.ID, s.ManifestName()), nil, losses.Has(segment.ManifestClass, s.From)})
 			}
 			for _, part := range s.Parts {
 				if s.From >= st.Expired[part.Class] && s.Last >= cutoffs[part.Class] {
-					objects = append(objects, archivedObject{segment.Object(t.ID, s.PartName(part.Class)), &part})
+					objects = append(objects, archivedObject{segment.Object(t.ID, s.PartName(part.Class)), &part, losses.Has(part.Class, s.From)})
 				}
 			}
 		}

@@ -7,11 +7,29 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // maxArchiveLag is the threshold of the alert CretoArchiveBehind.
 const maxArchiveLag = 3 * time.Hour
+
+// FixNoArchive is for a ledger that refers to an archive which its settings lack.
+const FixNoArchive = "set `archive` to its former URL again; if its objects are gone, set an empty location, and run `creto ledger archive --accept-loss`"
+
+// checkArchiveReads reports whether a node can read the events that have left it.
+func (r *Report) checkArchiveReads(n Node) (readable bool) {
+	st := n.Status.GetArchive()
+	if st.GetReadError() == "" {
+		return true
+	}
+	fix := "give this node access to the `archive`, or restore the object from a replica or an earlier version"
+	if st.GetUrl() == "" {
+		fix = FixNoArchive
+	}
+	r.check("archive", "archive", n).fail(fix, "cannot read archived events: %s", st.GetReadError())
+	return false
+}
 
 // checkArchive checks that the nodes have the same archive settings and can read it, that no object
 // is missing, and that the leader keeps up.
@@ -19,11 +37,7 @@ func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
 	c, addrs := r.check("archive", "archive", Node{}), map[string][]string{}
 	readable := true
 	for _, n := range up {
-		if cause := n.Status.GetArchive().GetReadError(); cause != "" {
-			readable = false
-			r.check("archive", "archive", n).fail("give this node access to the `archive`, or restore the object from a replica or an earlier version",
-				"cannot read archived events: %s", cause)
-		}
+		readable = r.checkArchiveReads(n) && readable
 		settings := archiveSettings(n.Status.GetArchive())
 		addrs[settings] = append(addrs[settings], n.Addr)
 	}
@@ -39,14 +53,21 @@ func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
 	st := view.GetArchive()
 	complete := false
 	switch {
-	case st == nil:
+	case st == nil, st.GetUrl() == "" && !readable:
 		return
 	case view.GetLeaderId() != view.GetNodeId():
 		c.skip("only the leader knows the archive's progress, and it did not respond")
 		return
 	case st.GetMissingObjects() > 0:
-		c.fail("restore them from a replica or an earlier version; `creto verify DIR` on a copy of the archive names them all",
+		c.fail("restore them from a replica or an earlier version; `creto verify DIR` on a copy of the archive names them all; "+
+			"if no copy exists, a tenant admin runs `creto ledger archive --accept-loss`",
 			"objects missing from %s: %d, including %s", st.GetUrl(), st.GetMissingObjects(), st.GetFirstMissing())
+	case st.GetColdObjects() > 0:
+		c.fail("remove the lifecycle rule, restore the objects, copy them to a class such as STANDARD, and run `creto ledger archive`",
+			"objects in %s that need a restore before a read: %d, including %s", st.GetUrl(), st.GetColdObjects(), st.GetFirstCold())
+	case st.GetLostObjects() > 0:
+		c.addedIn(level.V8).warn("if a copy turns up, put the objects back and run `creto ledger archive`",
+			"objects lost from %s, as an admin has accepted: %d; their events or signatures cannot be read", st.GetUrl(), st.GetLostObjects())
 	case st.GetCheckedNs() == 0:
 		c.skip("the leader has not confirmed yet that the archived objects exist, or is too old to do so")
 	default:
@@ -66,7 +87,7 @@ func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
 
 func archiveSettings(st *cretov1.ArchiveStatus) string {
 	switch {
-	case st == nil:
+	case st.GetUrl() == "":
 		return "no archive"
 	case st.GetKeepLocalNs() == 0:
 		return st.GetUrl() + " without keep_local"

@@ -16,12 +16,17 @@ func TestArchive(t *testing.T) {
 	}
 	idle, unchecked, missing, unreadable := status(0, ""), status(0, ""), status(0, ""), status(0, "")
 	unchecked.CheckedNs, missing.MissingObjects, missing.FirstMissing, unreadable.ReadError = 0, 2, "t/o", "denied"
+	cold, lost, removed := status(0, ""), status(0, ""), &settings{HasOnlyCopy: true, ReadError: "no setting"}
+	cold.ColdObjects, cold.FirstCold, lost.LostObjects = 3, "t/o", 4
 	for _, c := range []struct {
 		follower, leader *settings
 		leaderDown       bool
 		want             []string
 	}{
 		{},
+		{follower: idle, leader: cold, want: []string{"failure: objects in s3://b that need a restore before a read: 3, including t/o"}},
+		{follower: idle, leader: lost, want: []string{"warning: objects lost from s3://b, as an admin has accepted: 4"}},
+		{follower: removed, leader: removed, want: []string{"failure: cannot read archived events", "failure: cannot read archived events"}},
 		{follower: idle, leader: status(time.Hour, ""), want: []string{"ok: up to date: s3://b with keep_local 30d"}},
 		{follower: idle, leader: unchecked, want: []string{"ok: not checked: the leader has not confirmed"}},
 		{follower: idle, leader: missing, want: []string{"failure: objects missing from s3://b: 2, including t/o"}},

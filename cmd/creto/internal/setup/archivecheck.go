@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,8 +11,31 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/internal/lib/bucket"
 	remote "github.com/creto-systems/creto/internal/ops/backups"
+	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 )
+
+// checkArchiveRemoval refuses a file that takes from a running node the only copy of some data.
+func (c *cluster) checkArchiveRemoval() error {
+	if c.File.Archive != "" {
+		return nil
+	}
+	removed := ""
+	for _, p := range c.hosts.Probes {
+		st := p.Status.GetArchive()
+		mayHaveEvicted := p.Status.GetSupportedLevel() < level.V8 && st.GetKeepLocalNs() != 0 // such a node does not say
+		if st.GetUrl() != "" && (st.GetHasOnlyCopy() || mayHaveEvicted) {
+			return fmt.Errorf("%s has no `archive`, but %s can have the only copy of events or signatures; put that line back; "+
+				"to stop more from leaving the nodes, remove only `keep_local` and `keep_signatures`", c.File.Path, st.GetUrl())
+		}
+		removed = cmp.Or(removed, st.GetUrl())
+	}
+	if removed != "" {
+		c.Log("note: without `archive`, retention no longer deletes the objects in %s. Delete them yourself when they expire.", removed)
+	}
+	return nil
+}
 
 // testArchive checks the archive against the state of a restored node. An archive that this machine
 // cannot read is no error, because only the nodes need access to it, unless a node runs here.
@@ -26,6 +50,12 @@ func (s restorer) testArchive(ctx context.Context, nodeDir string) error {
 		return err
 	}
 	defer snap.Close()
+	if s.File.Archive == "" {
+		if needed, err := snap.NeedsArchive(); !needed {
+			return err
+		}
+		return fmt.Errorf("the backup lacks events or signatures that only the archive has, and %s names no archive; %s", s.File.Path, doctor.FixNoArchive)
+	}
 	switch r, err := remote.CheckArchive(ctx, snap, s.File.Archive); {
 	case len(r.Bad) > 0:
 		return fmt.Errorf("the archive lacks what the backup refers to: %s; copy such objects back from a replica (%d found)", slices.Min(r.Bad), len(r.Bad))
@@ -33,6 +63,9 @@ func (s restorer) testArchive(ctx context.Context, nodeDir string) error {
 		return fmt.Errorf("the backup refers to %d objects of the archive: %w", r.Objects, err)
 	case err != nil:
 		s.Print("The archive was not checked: %v. `creto doctor` reports its missing objects.", err)
+	case r.Lost > 0:
+		s.Print("The archive has lost %d of the %d objects that the backup refers to, as an admin has accepted. Read %d of the others, and verified their digests.",
+			r.Lost, r.Objects, r.Read)
 	case r.Objects == 0:
 		s.Print("The archive can be listed. The backup refers to none of its objects yet.")
 	default:

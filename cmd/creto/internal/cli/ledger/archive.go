@@ -2,10 +2,14 @@ package ledger
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/lib/segment"
+	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -46,13 +50,21 @@ func archiveViewOf(a *cretov1.TenantArchive) *archiveView {
 }
 
 func newLedgerArchiveCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
+	var acceptLoss bool
+	c := &cobra.Command{
 		Use: "archive", Short: "Write the tenant's events to the archive now", Args: cmdenv.NoArgs,
 		Long: `Write all events so far to the cluster's archive, and wait until they were read back. Without this
 command, the cluster archives an event within about an hour. The command fails if an earlier object is
-missing, and warns if it cannot list them. Check a copy of the archive with creto verify DIR.`,
-		Example: "  creto ledger archive",
+missing, and warns if it cannot list them. Check a copy of the archive with creto verify DIR.
+
+A missing object can stop archiving and eviction. If no copy of it exists, a tenant admin or the
+tenant's authority passes --accept-loss. That records the loss of the objects that are missing now,
+and deletes nothing. Queries and creto verify then report their events as lost.`,
+		Example: "  creto ledger archive\n  creto ledger archive --accept-loss",
 		RunE: func(c *cobra.Command, _ []string) error {
+			if acceptLoss {
+				return acceptArchiveLoss(c.Context(), env)
+			}
 			var r *cretov1.WriteArchiveResponse
 			for !r.GetDone() {
 				size := r.GetSize()
@@ -70,4 +82,36 @@ missing, and warns if it cannot list them. Check a copy of the archive with cret
 			return env.PrintObject(archiveViewOf(r.GetArchive()))
 		},
 	}
+	c.Flags().BoolVar(&acceptLoss, "accept-loss", false, "write nothing, and record that the missing objects are lost for good")
+	return c
+}
+
+func acceptArchiveLoss(ctx context.Context, env *cmdenv.Env) error {
+	var found *cretov1.WriteArchiveResponse
+	err := env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
+		info, err := cretov1.NewIdentityServiceClient(cl).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant})
+		if err != nil {
+			return err
+		}
+		if info.GetActiveLevel() < level.ArchiveLosses {
+			return fmt.Errorf("--accept-loss requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.ArchiveLosses)
+		}
+		found, err = cretov1.NewArchiveServiceClient(cl).WriteArchive(ctx, &cretov1.WriteArchiveRequest{Tenant: tenant, FindMissing: true})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if len(found.GetLoss()) == 0 {
+		return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("the archive has no missing object whose loss is not accepted yet")}
+	}
+	loss, err := segment.DecodeLoss(found.GetLoss())
+	if err != nil {
+		return err
+	}
+	env.Infof("missing objects: %d", found.GetMissingObjects())
+	if len(loss.Ranges) == segment.MaxLossRanges {
+		env.Infof("one event may not cover them all; run this command again afterward")
+	}
+	return env.DoBody(ctx, cmdenv.ByAuthority, segment.LossKind, func(*cmdenv.Actor) (interface{ Encode() ([]byte, error) }, error) { return loss, nil })
 }
