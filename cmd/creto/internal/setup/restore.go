@@ -143,10 +143,7 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 	}
 	s.Print("The backup %s can be restored. It is %s.", b.name, describeAge(made))
 	s.Print("Verified its signatures, %d events and its keyring. Nothing was changed.", made.Events)
-	if s.File.Archive != "" {
-		return r.testArchive(ctx, made.NodeDirs[0])
-	}
-	return nil
+	return r.testArchive(ctx, made.NodeDirs[0])
 }
 
 // restoreInto writes nodes that are ready to start. c names their directory and addresses.
