@@ -49,9 +49,16 @@ func (s *Setup) checkBuckets(ctx context.Context) (findings []finding) {
 }
 
 func (s *Setup) checkArchive(st *cretov1.ArchiveStatus) []finding {
+	if n := st.GetLostObjects(); n > 0 {
+		s.Log("note: objects lost from the archive, as an admin has accepted: %d", n)
+	}
 	switch {
 	case st.GetMissingObjects() > 0:
 		s.Print("Objects missing from the archive: %d. See `creto doctor`.", st.GetMissingObjects())
+	case st.GetColdObjects() > 0:
+		s.Print("Objects of the archive that need a restore before a read: %d. See `creto doctor`.", st.GetColdObjects())
+	case st.GetReadError() != "":
+		s.Print("The leader cannot read archived events: %s. See `creto doctor`.", st.GetReadError())
 	case st.GetError() != "":
 		s.Print("The archive fails: %s", st.GetError())
 	default:
