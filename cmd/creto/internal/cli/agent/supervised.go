@@ -150,8 +150,11 @@ func (o *runOptions) servedHook(ctx context.Context, env *cmdenv.Env, command *l
 }
 
 // lookUpSupervision consults the stored profile, the gateway, which may be all that this machine can
-// reach, and then the cluster. It fails only if ctx ends.
+// reach, and then the cluster. It fails only if ctx ends or the cluster was rolled back.
 func (o *runOptions) lookUpSupervision(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (supervision, error) {
+	if err := refuseRollback(ctx, env); err != nil {
+		return supervisionUnknown, err
+	}
 	state, stated := o.askGateway(ctx, env, gateway)
 	if !stated {
 		state = cmp.Or(o.askCluster(ctx, env), state)

@@ -42,7 +42,8 @@ func NewDoctorCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check clocks, disks, certificates and backups", Args: cmdenv.NoArgs,
 		Long: `Check the quorum, gateways, versions, clocks, disks, certificates, backups and the archive, and print
-the fix for each problem. A check that could not run is shown as SKIP. The command changes nothing.
+the fix for each problem. A check that could not run is shown as SKIP. The command changes nothing
+in the cluster. It fails if the cluster contradicts the head that this machine has saved.
 
 By default, it checks your certificate, the nodes in --addr and every other member that they name.
 This requires an admin or monitoring certificate. With --dir, it checks one node on this machine,
@@ -67,6 +68,8 @@ that created the cluster. --strict-all makes no exception.`,
 				switch status.Code(checkTenant(c.Context(), env, report, s.Addrs, true)) {
 				case codes.Unavailable, codes.DeadlineExceeded:
 					code = cmdenv.ExitUnavailable
+				default:
+					checkHistory(c.Context(), env, report, s.Addrs)
 				}
 			case dir != "":
 				d, err := readNodeDirectory(c, env, dir)
@@ -83,7 +86,9 @@ that created the cluster. --strict-all makes no exception.`,
 				report.CAStatus = askCAStatus(c.Context(), env, nodes)
 				report.Now = time.Now()
 				report.CheckCluster(nodes, report.CheckCaller(env.Settings.CA, env.Settings.Cert))
-				if addrs := tenantAddrs(nodes); len(addrs) > 0 && !s.Tenant.IsZero() {
+				addrs := tenantAddrs(nodes)
+				checkHistory(c.Context(), env, report, addrs)
+				if len(addrs) > 0 && !s.Tenant.IsZero() {
 					_ = checkTenant(c.Context(), env, report, addrs, false) // the report has the cause
 				} else if s.Tenant.IsZero() {
 					env.Infof("note: no tenant was checked; for that, run creto doctor --tenant-only with the tenant's credentials")
@@ -163,6 +168,26 @@ func tenantAddrs(nodes []doctor.Node) (addrs []string) {
 		}
 	}
 	return addrs
+}
+
+// checkHistory compares the head of some nodes with the one that this machine has saved.
+func checkHistory(ctx context.Context, env *cmdenv.Env, report *doctor.Report, addrs []string) {
+	if len(addrs) == 0 || !env.Settings.SavesHeads() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(env.Settings.Timeout, doctorTimeout))
+	defer cancel()
+	var h doctor.History
+	cl, err := env.DialNodes(ctx, addrs, 2*len(addrs))
+	if err == nil {
+		defer cl.Close()
+		h.Restored, err = env.Settings.CompareHead(ctx, cl)
+	}
+	if rollback, ok := errors.AsType[*cmdenv.RollbackError](err); ok {
+		h.Accept = rollback.Accept()
+	}
+	h.Err = err
+	report.CheckHistory(h)
 }
 
 // checkTenant runs the checks of the tenant in --tenant. It returns why the tenant could not be read.

@@ -30,12 +30,16 @@ const headsWait = 2 * time.Second
 // headless are commands with which operators look at a cluster, or fetch what shows its state, whatever that is.
 var headless = []string{"creto cluster", "creto debug", "creto dev", "creto ledger checkpoint", "creto ledger consistency", "creto ledger trust", "creto ledger audit"}
 
+// SavesHeads reports whether commands compare and save the cluster's head. A development cluster is
+// not there to stay.
+func (s *Settings) SavesHeads() bool { return s.heads != headsOff && (s.heads != "" || s.Ready == nil) }
+
 // checkHead holds the cluster's newest head against the one that the last command of this user was shown, once for each command: what
 // a cluster says that has been rolled back or forked since is not to be shown or acted upon. That the cluster does not answer
 // refuses nothing. Every other error does, or whoever serves the cluster could choose it: the spine is shown to everybody.
 func (env *Env) checkHead(ctx context.Context, c *creto.Client) error {
 	dir := env.Settings.heads
-	if env.headChecked || dir == headsOff || dir == "" && env.Settings.Ready != nil { // a development cluster is not there to stay
+	if env.headChecked || !env.Settings.SavesHeads() {
 		return nil
 	}
 	env.headChecked = true
@@ -69,7 +73,7 @@ func (env *Env) checkHead(ctx context.Context, c *creto.Client) error {
 	}
 	if e, ok := errors.AsType[*creto.HeadError](err); ok {
 		return &Failure{Code: ExitConsistency, Err: e, Hints: []string{
-			"verify the evidence: creto verify " + ShellQuote(e.File) + " --trust " + ShellQuote(pin.path), e.Hint(),
+			"verify the evidence: creto verify " + ShellQuote(e.File) + " --trust " + ShellQuote(pin.path), e.Hint(), rollbackHint,
 			"to inspect the cluster anyway, run `creto cluster status` or set CRETO_HEADS=off",
 			pin.resetHint(),
 		}}

@@ -1,0 +1,88 @@
+package cmdenv
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger/verify"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+const rollbackHint = "if a host has returned to a snapshot, later kill switches, revocations and used approvals are undone; " +
+	"its operator follows docs/runbooks/restore.md#after-a-rollback"
+
+// A RollbackError means that the cluster contradicts the head that this machine has saved.
+type RollbackError struct {
+	Err  error
+	Head string // the file of the saved head
+}
+
+func (e *RollbackError) Error() string { return e.Err.Error() }
+
+// Accept says how to go on with the cluster as it is.
+func (e *RollbackError) Accept() string {
+	return "only if the operator keeps the cluster as it is, keep a copy of this file and run: rm -f " + ShellQuote(e.Head)
+}
+
+// Failure returns the error with its exit code and hints.
+func (e *RollbackError) Failure() error {
+	return &Failure{Code: ExitConsistency, Err: e, Hints: []string{rollbackHint, e.Accept()}}
+}
+
+// CompareHead compares the cluster's head with the saved one, and saves it. It returns a *RollbackError
+// for a contradiction. Any other error means that nothing was compared.
+//
+// It is for commands that must keep working after a restore. Unlike checkHead, it pins no key and
+// believes a cluster that declares a restore. It keeps the head of the abandoned history as evidence,
+// and continues in a subdirectory. restored is true the first time that it does so.
+func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored bool, _ error) {
+	r, err := cretov1.NewLedgerServiceClient(c).GetTrust(ctx, &cretov1.GetTrustRequest{})
+	if err != nil {
+		return false, err
+	}
+	trust, err := verify.ParseTrust([]byte(r.GetTrust()))
+	if err != nil {
+		return false, err
+	}
+	trust.Quorum = verify.QuorumNone // the nodes can have changed since the saved head
+	for dir, depth := s.heads, 0; ; depth++ {
+		store, err := creto.OpenHeads(dir)
+		if err != nil {
+			return false, err
+		}
+		saved, err := store.Head(trust.LedgerID)
+		if err != nil {
+			return false, err
+		}
+		if predatesRestore(saved, trust) {
+			dir = filepath.Join(store.Dir(), "restored")
+			continue
+		}
+		file := filepath.Join(store.Dir(), hex.EncodeToString(trust.LedgerID[:])+".checkpoint")
+		_, err = c.CheckHead(ctx, store, trust)
+		if _, contradicts := errors.AsType[*creto.HeadError](err); contradicts || errors.Is(err, creto.ErrHeadUnsigned) {
+			return false, &RollbackError{Err: err, Head: file}
+		}
+		if errors.Is(err, creto.ErrHeadDamaged) {
+			err = fmt.Errorf("%w; delete that file", err)
+		}
+		return depth > 0 && saved == nil, err
+	}
+}
+
+// predatesRestore reports whether a checkpoint is signed by a log key that a restore has ended.
+func predatesRestore(checkpoint []byte, trust *verify.Trust) bool {
+	note, err := verify.ParseNote(checkpoint)
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc(trust.Logs, func(l verify.TrustLog) bool {
+		ended := slices.ContainsFunc(trust.Until, func(u verify.TrustUntil) bool { return u.Log == l.Key.String() })
+		return ended && slices.ContainsFunc(note.Signatures, l.Key.Matches)
+	})
+}
