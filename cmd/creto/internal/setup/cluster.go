@@ -122,6 +122,19 @@ func (c *cluster) awaitLeader(ctx context.Context) (leader hosts.Probe, err erro
 	return leader, err
 }
 
+// compareHead fails if the cluster was rolled back. Otherwise it saves the head for the next run.
+func (c *cluster) compareHead(ctx context.Context, leader hosts.Probe) error {
+	if c.CompareHead == nil {
+		return nil
+	}
+	client, err := creto.Dial(ctx, c.hosts.ClientOptions(leader.Addr))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return c.CompareHead(ctx, client)
+}
+
 func (c *cluster) bundleFile() string { return filepath.Join(c.dir, "bundle.pem") }
 
 // saveBundle writes the CA certificates that clients of the nodes' own ports need, if they have changed.

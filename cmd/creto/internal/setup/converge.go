@@ -18,6 +18,9 @@ func (s *Setup) converge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.compareHead(ctx, leader); err != nil {
+		return err
+	}
 	members, err := planMembers(s.cluster, leader)
 	if err != nil {
 		return err
@@ -188,7 +191,7 @@ func (s *Setup) finish(ctx context.Context, members *membership) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(s.saveTrust(ctx, leader), s.saveBundle()); err != nil {
+	if err := errors.Join(s.saveTrust(ctx, leader), s.saveBundle(), s.compareHead(ctx, leader)); err != nil {
 		return err
 	}
 	s.findings = slices.Concat(s.findings, s.tenantFindings, s.checkBuckets(ctx), s.checkArchive(leader.Status.GetArchive()))

@@ -3,6 +3,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +50,8 @@ type Config struct {
 	Log, Print func(format string, args ...any)
 	// Read returns the content of a file or a URL.
 	Read func(ctx context.Context, source string, limit int64) ([]byte, error)
+	// CompareHead, if set, fails if the cluster contradicts the head that this machine has saved.
+	CompareHead func(context.Context, *creto.Client) error
 	// Quote quotes a word for the shell.
 	Quote func(string) string
 }
@@ -157,6 +160,9 @@ func (s *Setup) start(ctx context.Context, isNew bool) error {
 	if err := s.reach(ctx); err != nil {
 		return err
 	}
+	if err := s.checkArchiveRemoval(); err != nil {
+		return err
+	}
 	err := s.withTurn(ctx, s.converge)
 	// A run that ends early, as when nobody confirms, has no report that would name these hosts.
 	if drained := s.hosts.Drained(); len(drained) > 0 && err != nil && !errors.Is(err, hosts.ErrDown) && ctx.Err() == nil {
@@ -191,13 +197,19 @@ func (s *Setup) reach(ctx context.Context) error {
 	if _, runs := s.hosts.FindLeader(ctx, s.hosts.Probes); runs { // every host is new
 		return nil
 	}
-	if err := s.hosts.CheckUnlistedDirs(); err != nil {
+	if err := cmp.Or(s.hosts.CheckMoved(), s.hosts.CheckUnlistedDirs()); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(s.hosts.Probes, hosts.Probe.HasOtherCA) && len(s.hosts.Unstarted()) == 0 {
 		return fmt.Errorf("%w; the hosts use another CA than %s, so use the file from the last rotation or restore", hosts.ErrNotRunning, s.recovery.Path)
 	}
 	s.hosts.ExplainSilence()
+	if len(s.File.Hosts) == 1 && s.Replace == s.File.Hosts[0] {
+		return fmt.Errorf("%w; --replace copies the data from another host; with one host, %s", hosts.ErrNotRunning, hosts.RestoreHint)
+	}
+	if len(s.File.Hosts) == 1 && hosts.Exists(s.hosts.TrustFile()) {
+		s.Log("If the host or its data is lost, %s.", hosts.RestoreHint)
+	}
 	if err := s.updateHosts(ctx); err != nil {
 		return err
 	}

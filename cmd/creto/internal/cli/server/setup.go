@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // NewSetupCmd returns the "creto setup" command.
@@ -150,6 +151,18 @@ func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes b
 	cfg.Offer = func(question string) bool { return !yes && confirmSetup(ctx, env, false, question) == nil }
 	cfg.Login = func(ctx context.Context, tenant nhi.ID) (string, error) {
 		return env.Settings.AdminToken(ctx, env.Getenv, tenant)
+	}
+	if env.Settings.SavesHeads() {
+		cfg.CompareHead = func(ctx context.Context, c *creto.Client) error {
+			_, err := env.Settings.CompareHead(ctx, c)
+			if rollback, ok := errors.AsType[*cmdenv.RollbackError](err); ok {
+				return rollback.Failure()
+			}
+			if err != nil && ctx.Err() == nil {
+				env.Infof("warning: cannot check whether the cluster was rolled back: %v", err)
+			}
+			return nil
+		}
 	}
 	cfg.Read = func(ctx context.Context, source string, limit int64) ([]byte, error) {
 		return cmdenv.ReadSource(ctx, env, source, limit)
