@@ -28,7 +28,7 @@ func (e *LogKeyError) Error() string {
 
 // Hint says what to do about it.
 func (e *LogKeyError) Hint() string {
-	return "all voters have the same log key: copy " + datadir.LogSeedFile + " from another voter of this ledger, then start the node again"
+	return "all voters have the same log key: copy " + datadir.LogSeedFile + " from another voter of this ledger, then start the node again; if this is the only node, follow docs/runbooks/restore.md"
 }
 
 // checkLogKey holds the seed against the log key in force in the state. Without state, the genesis says it to its founders. Others

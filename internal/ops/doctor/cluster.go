@@ -177,6 +177,8 @@ func (r *Report) checkUnreachable(n Node, view *cretov1.StatusResponse) {
 			"accepts connections but does not complete a TLS handshake; its certificate may have expired, or the process hangs")
 	case view != nil && view.GetLeaderId() == "": // setup cannot replace a host without a quorum
 		c.fail(fixStart+"; if most hosts are lost, follow docs/runbooks/lost-quorum.md", "does not respond: %s", cause.Message())
+	case view == nil:
+		c.fail(fixStart+"; if every host is lost, or the only host's address has changed, follow docs/runbooks/restore.md", "does not respond: %s", cause.Message())
 	default:
 		c.fail(fixNodeDown, "does not respond: %s", cause.Message())
 	}

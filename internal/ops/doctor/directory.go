@@ -12,6 +12,9 @@ import (
 // ErrStopped means that no process serves a node's directory.
 var ErrStopped = errors.New("is not running")
 
+// orRestore ends a fix that needs another node.
+const orRestore = "; if this is the only node, follow docs/runbooks/restore.md instead"
+
 // Directory is what was read from a node's directory. Each error is nil if that part is usable.
 type Directory struct {
 	// Node has the status from the admin socket, or the reason why there is none.
@@ -38,7 +41,7 @@ func (r *Report) CheckDirectory(d Directory) {
 		fix   string
 	}{
 		{"config", d.Config, fmt.Sprintf("copy the node's settings from `creto setup` again, or correct the file; then run `creto config check %s`", filepath.Join(n.Dir, "node.yaml"))},
-		{"keys", d.Keys, "run this command as the node's user; key files need mode 0600 (`chmod 600`); if a key is lost, wipe the host and run `creto setup FILE --replace HOST` (without setup: `creto cluster join`)"},
+		{"keys", d.Keys, "run this command as the node's user; key files need mode 0600 (`chmod 600`); if a key is lost, wipe the host and run `creto setup FILE --replace HOST` (without setup: `creto cluster join`)" + orRestore},
 		{"certificate", d.SVID, fmt.Sprintf("check the owner and mode of the files, then run `creto cluster renew %s --ca-dir CA`", n.Dir)},
 		{"ca", d.CA, "point `ca_dir` in node.yaml at a readable copy of the cluster's CA"},
 		{"api_tls", d.APITLS, "set `api_tls.cert` and `api_tls.key` to a PEM certificate and its key"},
@@ -49,8 +52,11 @@ func (r *Report) CheckDirectory(d Directory) {
 		}
 	}
 	if d.Quarantine != "" {
-		r.check("disk", "retake-state", n).fail(fmt.Sprintf("check the disk, then run `creto recover retake --dir %s` or replace the node", n.Dir),
+		r.check("disk", "retake-state", n).fail(fmt.Sprintf("check the disk, then run `creto recover retake --dir %s` or replace the node"+orRestore, n.Dir),
 			"the node found corrupt data and cannot start; see %s", d.Quarantine)
+	} else {
+		// Opening the store would lock it, and keep the node from starting.
+		r.check("data", "", n).skip("this command does not read the stored data; the node reads it all a minute after each start and then daily, and stops if it is corrupt")
 	}
 	if d.Stored == nil {
 		return
@@ -61,6 +67,7 @@ func (r *Report) CheckDirectory(d Directory) {
 			r.checkQuorum(n.Status)
 		}
 		r.checkRunning(n, n.Status)
+		r.checkArchiveReads(n)
 	case errors.Is(n.Err, ErrStopped):
 		c.warn("start it with `systemctl start creto`; `journalctl -u creto` shows why it stopped", "%v", n.Err)
 	default:

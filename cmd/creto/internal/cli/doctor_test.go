@@ -100,7 +100,7 @@ func TestDoctor(t *testing.T) {
 
 	must(d.StopNode(2))
 	want(cmdenv.ExitLocal, nil, "failure node "+addrs[2]+" does not respond", "warning quorum")
-	want(cmdenv.ExitOK, dir("3"), "warning node is not running", "ok certificate", "ok disk")
+	want(cmdenv.ExitOK, dir("3"), "warning node is not running", "ok certificate", "ok disk", "ok data not checked: this command does not read")
 
 	// Every fault in a directory is reported at once.
 	third := dir("3")[1]
@@ -110,7 +110,7 @@ func TestDoctor(t *testing.T) {
 	must(err)
 	must(os.WriteFile(filepath.Join(third, datadir.ConfigFile), append(config, "backup: {dir: missing}\napi_tls: {cert: svid/cert.pem, key: svid/key.pem}\n"...), 0o600))
 	want(cmdenv.ExitLocal, dir("3"), "failure certificate the node certificate expired", "creto cluster renew "+third,
-		"failure disk the node found corrupt data", "missing does not exist", "failure api_tls the API certificate expired")
+		"failure disk the node found corrupt data", "if this is the only node", "missing does not exist", "failure api_tls the API certificate expired")
 	must(os.WriteFile(filepath.Join(third, datadir.ConfigFile), []byte("lisen: {}"), 0o600))
 	want(cmdenv.ExitLocal, dir("3"), "failure config", "lisen")
 
@@ -123,5 +123,5 @@ func TestDoctor(t *testing.T) {
 	want(cmdenv.ExitLocal, dir("1"), "failure quorum no leader")
 
 	must(d.StopNode(0))
-	want(cmdenv.ExitUnavailable, nil, "failure node "+addrs[0])
+	want(cmdenv.ExitUnavailable, nil, "failure node "+addrs[0], "follow docs/runbooks/restore.md")
 }
