@@ -67,7 +67,7 @@ func Run(ctx context.Context, c Config) error {
 // prepare checks that the files are for this node, and keeps those that they replace.
 func (u *update) prepare() (err error) {
 	if u.old, err = datadir.LoadConfig(filepath.Join(u.Dir, datadir.ConfigFile)); err != nil {
-		return fmt.Errorf("%w; if this host has lost its node, run setup with --replace HOST", err)
+		return fmt.Errorf("%w; if this host has lost its node, run setup with --replace HOST, or with --restore if it is the only host", err)
 	}
 	if u.next, err = datadir.ParseConfig(u.Files[datadir.ConfigFile]); err != nil {
 		return fmt.Errorf("version %s refuses the new node.yaml: %w", u.Version, err)
