@@ -184,16 +184,8 @@ func (r *run) checkAuditKey(p *AuditFile, s *AuditStatement) error {
 	if err != nil {
 		return r.failNodeKey(&p.Key, err)
 	}
-	trusted := false
-	for _, k := range r.trust.Receipts {
-		trusted = trusted || k.Node == s.Node && k.Key == pk.ID()
-	}
-	if !trusted {
-		class := ClassTrust
-		if r.damaged {
-			class = ClassDamaged
-		}
-		return r.fail(StepReceipt, class, ExitUntrusted, fmt.Errorf("the trust file has no receipt_key line for node %s with this key", s.Node))
+	if err := r.requireReceiptKey(s.Node, pk.ID()); err != nil {
+		return err
 	}
 	if err := pk.Verify(nhi.CtxAudit, p.Statement, p.Signature); err != nil {
 		return r.fail(StepReceipt, ClassTampering, ExitSignature, fmt.Errorf("%w: statement of node %s", ErrSignature, s.Node))

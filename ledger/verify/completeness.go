@@ -430,11 +430,15 @@ func (c *completeness) checkKeys() error {
 	case c.keyErr != nil:
 		return c.fail(StepKeys, ClassMalformed, ExitMalformed, levelError{c.keyErr})
 	}
-	if err := c.keys.Check(c.trust); err != nil {
+	later, err := c.keys.checkAt(c.trust, c.end.spine.leaf.Time)
+	if err != nil {
 		return c.fail(StepKeys, ClassTrust, ExitUntrusted, fmt.Errorf("as of epoch %d: %w", c.end.spine.leaf.Epoch, err))
 	}
 	c.ok(StepKeys, "the trust file's log and node keys are those of the genesis and of the %d voters after it", len(c.keys.Nodes))
 	c.proves("keys: the trust file matches the keys in the log from the genesis (whose hash is the ledger ID) to epoch %d", c.end.spine.leaf.Epoch)
+	if later > 0 {
+		c.doesNotProve(fmt.Sprintf("that the trust file's %d keys from after this file's end are genuine: check them with a newer export", later))
+	}
 	return nil
 }
 

@@ -432,10 +432,12 @@ func (n *NodeKeys) interval() (from, to int64) {
 	return s.interval()
 }
 
+// slack is added at both ends of a key's interval, in seconds.
+const slack = 60
+
 // interval is a span in POSIX seconds. Cosignatures have whole seconds, and nodes' clocks differ: a minute is added at both ends. A
 // founder's, and the first log key's, begins with time.
 func (s Span) interval() (from, to int64) {
-	const slack = 60
 	to = math.MaxInt64
 	if s.From != 0 {
 		from = max(0, s.From/int64(time.Second)-slack)
@@ -449,6 +451,25 @@ func (s Span) interval() (from, to int64) {
 // Check holds a trust file against the log: the same log key, no node key that the log does not know, every voter of now, and
 // no interval that goes beyond a node's vote. Witnesses from outside the cluster are its reader's own choice.
 func (h *KeyHistory) Check(t *Trust) error {
+	return h.check(t, func(string) bool { return false })
+}
+
+// checkAt is Check for a log that was read up to a time in ns. It cannot know the keys that a restore, a
+// rotation or a new node added afterwards, so it counts those and leaves them unchecked.
+func (h *KeyHistory) checkAt(t *Trust, end int64) (later int, err error) {
+	err = h.check(t, func(name string) bool {
+		from, _ := t.interval(name)
+		if from == 0 || from < end/int64(time.Second)-slack {
+			return false
+		}
+		later++
+		return true
+	})
+	return later, err
+}
+
+// check asks allowUnknown about each key of the trust file that the log does not name.
+func (h *KeyHistory) check(t *Trust, allowUnknown func(name string) bool) error {
 	if h.Cluster == "" {
 		return errors.New("the log has no genesis")
 	}
@@ -460,6 +481,9 @@ func (h *KeyHistory) Check(t *Trust) error {
 			continue
 		}
 		i := slices.IndexFunc(h.Logs, func(s LogSpan) bool { return s.Key.String() == l.Key.String() })
+		if i < 0 && allowUnknown(l.Key.String()) {
+			continue
+		}
 		if i < 0 {
 			return fmt.Errorf("the log names another log key than %s", l.Key)
 		}
@@ -495,7 +519,9 @@ func (h *KeyHistory) Check(t *Trust) error {
 		}
 	}
 	for _, w := range named {
-		return fmt.Errorf("key %s of the trust file is not in the log", w.Key.Name)
+		if !allowUnknown(w.Name) {
+			return fmt.Errorf("key %s of the trust file is not in the log", w.Key.Name)
+		}
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -166,6 +167,30 @@ func TestKeyHistory(t *testing.T) {
 		err := l.h.Check(c.trust)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+func TestLaterKeysDoNotContradictAnExport(t *testing.T) {
+	l := newKeyLog(t)
+	exported := *l.h
+	exported.Nodes = slices.Clone(l.h.Nodes)
+	l.join(newKeyNode(t, 4), 1000*second) // it votes from 1002
+	if later, err := exported.checkAt(l.h.Trust(), 1002*second); err != nil || later != 2 {
+		t.Errorf("got %d and %v, want the new node's two keys left unchecked", later, err)
+	}
+	if _, err := exported.checkAt(l.h.Trust(), 1003*second); err == nil {
+		t.Error("accepted a key that the export should have known")
+	}
+}
+
+func TestFormerNodeGetsItsOwnAdvice(t *testing.T) {
+	l := newKeyLog(t)
+	l.must(l.event(kindMember, &keyMember{Op: memberRemove, Node: nhi.ID{1}}, 2000*second))
+	for node, want := range map[nhi.ID]string{{1}: formerNodeAdvice, {2}: hints[ClassTrust], {9}: hints[ClassTrust]} {
+		err := newRun(KindAudit, l.h.Trust(), Options{}).requireReceiptKey(node, nhi.KeyID{})
+		if f, ok := errors.AsType[*Failure](err); !ok || f.Advice != want {
+			t.Errorf("node %s: got %+v, want the advice %q", node, f, want)
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -207,17 +209,26 @@ func (r *run) receipt(file []byte) error {
 	return nil
 }
 
-func (r *run) checkReceiptKey(p *ReceiptFile) error {
-	trusted := false
-	for _, k := range r.trust.Receipts {
-		trusted = trusted || k.Node == p.Receipt.Node && k.Key == p.Receipt.Key
+// formerNodeAdvice is for a file that only its node has signed. Nothing dates such a signature, so a
+// trust file drops the node's key with its vote.
+const formerNodeAdvice = "a restore or a replacement has ended this node's vote; use a trust file from the node's time, or get a new proof or audit from the cluster"
+
+// requireReceiptKey fails unless the trust file lists a key for a node's receipts.
+func (r *run) requireReceiptKey(node nhi.ID, key nhi.KeyID) error {
+	if slices.Contains(r.trust.Receipts, TrustReceiptKey{Node: node, Key: key}) {
+		return nil
 	}
-	if !trusted {
-		class := ClassTrust
-		if r.damaged {
-			class = ClassDamaged
-		}
-		return r.fail(StepReceipt, class, ExitUntrusted, fmt.Errorf("the trust file has no receipt_key line for node %s with this key", p.Receipt.Node))
+	err := r.fail(StepReceipt, ClassTrust, ExitUntrusted, fmt.Errorf("the trust file has no receipt_key line for node %s with this key", node))
+	_, end := r.trust.interval(node.String() + "-ed")
+	if f, ok := errors.AsType[*Failure](err); ok && f.Class == ClassTrust && end != math.MaxInt64 {
+		f.Advice = formerNodeAdvice
+	}
+	return err
+}
+
+func (r *run) checkReceiptKey(p *ReceiptFile) error {
+	if err := r.requireReceiptKey(p.Receipt.Node, p.Receipt.Key); err != nil {
+		return err
 	}
 	pk, err := nhi.ParsePublicKey(nhi.Suite(p.Key.Suite), p.Key.Public)
 	if err != nil {

@@ -108,7 +108,7 @@ def check(report: Report, audit: Audit, intact: bool, trust: Trust, asked) -> No
     except KeyFormatError as err:
         raise StepError("receipt", EXIT_SIGNATURE, TAMPERING, str(err), newer=composite.is_newer_suite(*audit.key)) from None
     if (audit.node, key.id) not in trust.receipt_keys:
-        raise StepError("receipt", EXIT_UNTRUSTED, OUT_OF_DATE, f"the trust file does not know this receipt key of node {node}")
+        raise StepError("receipt", EXIT_UNTRUSTED, OUT_OF_DATE, f"the trust file does not know this receipt key of node {node}", trust.advice_on(node))
     if not key.verify(audit.data, audit.signature, composite.CTX_AUDIT):
         raise tampered("receipt", "the signature is invalid", EXIT_SIGNATURE)
     report.keys.append(Key("node", node, key.id.hex()))

@@ -6,6 +6,7 @@ KeyHistory(ledger_id).add(leaf, payload) takes the leaves of a whole system log 
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from . import cbor, composite, events
@@ -229,14 +230,24 @@ class KeyHistory:
         elif op == _REMOVE and node.votes_now:
             node.votes[-1][1] = leaf.time
 
-    def check(self, report: Report, trust: Trust) -> None:
-        """Step keys. Raises StepError."""
+    def check(self, report: Report, trust: Trust, end: int) -> None:
+        """Step keys, for a file that ends at a time in ns. Raises StepError."""
         if self._problem is not None:
             raise StepError("keys", EXIT_MALFORMED, MALFORMED, self._problem, newer=self._unknown)
         if self._incomplete:
             report.skipped("keys", "the file has no event payloads, which are needed to check the keys")
             return
-        problem = self._against(trust)
+        later: list[str] = []
+
+        def allow_unknown(name: str) -> bool:
+            """The file cannot know a key that a restore, a rotation or a new node added after its end."""
+            begin = trust.interval(name).begin
+            if begin == 0 or begin < _interval(end, 0).begin:
+                return False
+            later.append(name)
+            return True
+
+        problem = self._against(trust, allow_unknown)
         if problem is not None:
             raise StepError("keys", EXIT_UNTRUSTED, OUT_OF_DATE, f"as of epoch {report.epoch}: {problem}")
         voters = sum(bool(n.votes) for n in self._nodes.values())
@@ -245,8 +256,12 @@ class KeyHistory:
             0,
             f"keys: the trust file matches the keys in the log from the genesis (whose hash is the ledger ID) to epoch {report.epoch}",
         )
+        if later:
+            report.not_proved.insert(
+                0, f"that the trust file's {len(later)} keys from after this file's end are genuine: check them with a newer export"
+            )
 
-    def _against(self, trust: Trust) -> str | None:
+    def _against(self, trust: Trust, allow_unknown: Callable[[str], bool]) -> str | None:
         """What of the trust file the log contradicts."""
         if not self._logs:
             return "the log has no genesis"
@@ -254,6 +269,8 @@ class KeyHistory:
             if log.name != self._logs[-1][0].name:
                 continue
             span = next((span for key, span in self._logs if key.text == log.text), None)
+            if span is None and allow_unknown(log.text):
+                continue
             if span is None:
                 return f"the log names another log key than {log.text}"
             have, most = trust.interval(log.text), _interval(*span)
@@ -275,7 +292,8 @@ class KeyHistory:
                 if have.begin < most.begin or have.end > most.end:
                     return f"the trust file accepts signatures of {name} from when its node was not a voter"
         for name in named.values():
-            return f"key {trust.witnesses[name].name} of the trust file is not in the log"
+            if not allow_unknown(name):
+                return f"key {trust.witnesses[name].name} of the trust file is not in the log"
         return None
 
 

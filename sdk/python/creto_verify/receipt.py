@@ -128,7 +128,7 @@ def check(report: Report, receipt: Receipt, trust: Trust, asked) -> None:
 def _check_signature(report: Report, receipt: Receipt, trust: Trust) -> None:
     node = id_text(receipt.node)
     if (receipt.node, receipt.key_id) not in trust.receipt_keys:
-        raise StepError("receipt", EXIT_UNTRUSTED, OUT_OF_DATE, f"the trust file does not know this receipt key of node {node}")
+        raise StepError("receipt", EXIT_UNTRUSTED, OUT_OF_DATE, f"the trust file does not know this receipt key of node {node}", trust.advice_on(node))
 
     def bad(detail: str) -> StepError:
         return tampered("receipt", detail, EXIT_SIGNATURE)

@@ -128,6 +128,15 @@ class Trust:
         """The interval of a witness (by name) or log key (by vkey)."""
         return self.intervals.get(name, Interval())
 
+    def advice_on(self, node: str) -> str:
+        """The advice about a node's unknown receipt key, or "" for the usual one."""
+        if self.interval(f"{node}-ed").end == NO_END:
+            return ""
+        return (
+            "a restore or a replacement has ended this node's vote; "
+            "use a trust file from the node's time, or get a new proof or audit from the cluster"
+        )
+
     def left(self, keys: list[VerifierKey], size: int) -> bool:
         """Whether a head of this size that these keys have signed is of a branch that the ledger has left: no log key among them may sign it."""
         logs = [k for k in keys if k.kind == TYPE_ED25519]

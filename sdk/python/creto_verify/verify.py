@@ -181,7 +181,7 @@ class _Checker:
         self._integrity()
         if history is not None:
             try:
-                history.check(report, self.trust)
+                history.check(report, self.trust, header.last.spine.time)
             except StepError as err:
                 err.newer |= err.failure_class == MALFORMED and header.last.spine.active_version > MAX_FEATURE_LEVEL
                 raise

@@ -91,6 +91,12 @@ class Keys(Case):
         self.keys("removed and back", events=[remove, back])
         self.keys("removed, back and removed", events=[remove, back, ("admin.member", 200, {1: 3, 2: C.id})], lines=interval(C, "-", START + 260))
 
+    def test_keys_from_after_the_end(self):
+        four, log = (A, B, C, D), vkey("forged/spine", 1, D.ed)
+        for begin, code in ((START + 939, 13), (START + 940, 0)):
+            self.keys(f"a node from {begin}", code, trusted=four, lines=interval(D, begin, "-"))
+            self.keys(f"a log key from {begin}", code, lines=[f"log {log}", f"valid {log} {begin} -"])
+
     def test_goes_on(self):
         """After a restore another cluster's nodes vote, under another log key; after a recovery some of the old ones are left."""
         old, new = vkey("forged/spine", 1, E.ed), [n.genesis() for n in (D,)]
