@@ -63,6 +63,7 @@ runbooks:
   archive.md:
     - cmd/creto/node.TestFailingArchiveIsReported
     - internal/ops/archive.TestEventsStayUntilTheArchiveIsVerified
+    - test/company.TestDataLoss
   audit-behind.md:
     - cmd/creto/node.TestAuditLagLimit
   backup-old.md:
