@@ -21,6 +21,14 @@ import (
 	"github.com/creto-systems/creto/meter/watch"
 )
 
+func TestLostEventsAreNotRetried(t *testing.T) {
+	err := fmt.Errorf("%w: %w: class usage", ledger.ErrArchive, ledger.ErrLost)
+	got := status.Convert(toStatus(t.Context(), slog.New(slog.DiscardHandler), "m", err))
+	if got.Code() != codes.DataLoss || got.Message() != err.Error() {
+		t.Errorf("got %v, want DataLoss with %q", got, err)
+	}
+}
+
 // Every kind has a code, every error that rooms export has a kind, and no cause reaches the caller.
 func TestErrorTable(t *testing.T) {
 	for _, k := range []Kind{KindInvalid, KindUnauthenticated, KindDenied, KindNotFound, KindConflict, KindExhausted, KindUnavailable, KindPruned, KindLost, KindInternal} {
@@ -40,7 +48,6 @@ func TestErrorTable(t *testing.T) {
 		{&edge.RefusalsError{After: 3 * time.Second}, codes.ResourceExhausted},
 		{edge.ErrUnavailable, codes.Unavailable},
 		{ledger.ErrNotFound, codes.NotFound},
-		{errors.Join(ledger.ErrArchive, ledger.ErrLost), codes.DataLoss},
 		{ledger.ErrRange, codes.InvalidArgument},
 		{ledger.ErrCursor, codes.InvalidArgument},
 		{ledger.ErrNoLedger, codes.Unavailable},

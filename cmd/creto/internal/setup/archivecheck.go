@@ -37,6 +37,17 @@ func (c *cluster) checkArchiveRemoval() error {
 	return nil
 }
 
+// noteBackupsRemoval says that the erasure deadline's check ends with the location that it guards. The
+// ledger does not record that location, so no later run can say it.
+func (c *cluster) noteBackupsRemoval() {
+	for _, p := range c.hosts.Probes {
+		if url := p.Status.GetRemoteBackup().GetUrl(); url != "" && url != c.File.Backups {
+			c.Log("note: the nodes will no longer delete or check the keyrings in %s. They can decrypt erased data, so delete them by the erasure deadline.", url)
+			return
+		}
+	}
+}
+
 // testArchive checks the archive against the state of a restored node. An archive that this machine
 // cannot read is no error, because only the nodes need access to it, unless a node runs here.
 func (s restorer) testArchive(ctx context.Context, nodeDir string) error {

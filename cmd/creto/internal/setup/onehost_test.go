@@ -13,7 +13,8 @@ import (
 func TestOnlyHostGetsAnotherAddress(t *testing.T) {
 	lane.E2E(t)
 	s := newSite(t)
-	s.edit("admins:", "backups: file://"+t.TempDir()+"\nadmins:")
+	backups := "backups: file://" + t.TempDir()
+	s.edit("admins:", backups+"\nadmins:")
 	s.run(succeeds)
 	stop := s.start("node1", 0)
 	s.run("Wrote the backup", succeeds)
@@ -33,4 +34,7 @@ func TestOnlyHostGetsAnotherAddress(t *testing.T) {
 	s.do(func(setup *Setup, ctx context.Context) error { return setup.Restore(ctx, Newest) }, "Restored ", succeeds)
 	s.start("node1", 1)
 	s.run(succeeds)
+
+	s.edit(backups, "")
+	s.run("no longer delete or check the keyrings in file://")
 }
