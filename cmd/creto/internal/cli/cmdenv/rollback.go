@@ -75,14 +75,16 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 	}
 }
 
-// predatesRestore reports whether a checkpoint is signed by a log key that a restore has ended.
+// predatesRestore reports whether a restored cluster's trust file lacks a checkpoint's log key, or says
+// that a restore has ended it. A key from after the restore's backup is not in the file, so this also
+// takes a key that a rollback has lost for one of those.
 func predatesRestore(checkpoint []byte, trust *verify.Trust) bool {
 	note, err := verify.ParseNote(checkpoint)
-	if err != nil {
+	if err != nil || len(trust.Until) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(trust.Logs, func(l verify.TrustLog) bool {
+	return !slices.ContainsFunc(trust.Logs, func(l verify.TrustLog) bool {
 		ended := slices.ContainsFunc(trust.Until, func(u verify.TrustUntil) bool { return u.Log == l.Key.String() })
-		return ended && slices.ContainsFunc(note.Signatures, l.Key.Matches)
+		return !ended && slices.ContainsFunc(note.Signatures, l.Key.Matches)
 	})
 }
