@@ -66,38 +66,59 @@ func (m *maintenanceService) Backup(req *cretov1.BackupRequest, stream grpc.Serv
 // openBackup streams a backup of the applied state. The snapshot is released when the stream ends
 // or is closed, when ctx ends, or after backupTimeLimit, so a reader that hangs cannot hold it.
 func (s *Server) openBackup(ctx context.Context, content backup.Content, progress func(done, total uint64)) (io.ReadCloser, error) {
+	_, stream, err := backupSource{s}.stream(ctx, progress, content)
+	if err != nil {
+		return nil, err
+	}
+	return stream, nil
+}
+
+// stream is openBackup for several contents of one snapshot, which must be read in order. It returns
+// the snapshot's index.
+func (s backupSource) stream(ctx context.Context, progress func(done, total uint64), contents ...backup.Content) (uint64, *backupStream, error) {
 	if s.unproven.Load() {
-		return nil, errUnproven
+		return 0, nil, errUnproven
 	}
 	stats, err1 := s.ledger.StoreStats()
-	lifetime, err2 := backupSource{s}.KeyringLifetime()
+	lifetime, err2 := s.KeyringLifetime()
 	if err := cmp.Or(err1, err2); err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	head, note := s.publisher.Checkpoint() // read first, so that the snapshot normally covers it
 	snap, err := s.ledger.Read()
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
-	o := backup.Options{Content: content, Node: s.identity.ID, Signer: s.identity.Key, Created: s.now(), Progress: progress}
+	o := backup.Options{Node: s.identity.ID, Signer: s.identity.Key, Created: s.now(), Progress: progress}
 	if head.Size > 0 && head.Size <= snap.Epoch() {
 		o.Checkpoint = note
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, backupTimeLimit(stats.Size, lifetime), errSlowBackup)
-	r, w := io.Pipe()
-	context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
-	released := make(chan struct{})
+	out, index := &backupStream{cancel: cancel, released: make(chan struct{})}, snap.Index()
+	var writers []*io.PipeWriter
+	for range contents {
+		r, w := io.Pipe()
+		context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
+		out.files, writers = append(out.files, r), append(writers, w)
+	}
 	go func() {
-		defer close(released)
+		defer close(out.released)
 		defer cancel()
-		b := bufio.NewWriterSize(w, backupChunk)
-		_, err := backup.Write(snap, b, o)
-		if err == nil {
-			err = b.Flush()
+		for i, w := range writers {
+			b := bufio.NewWriterSize(w, backupChunk)
+			o.Content = contents[i]
+			_, err := backup.Write(snap, b, o)
+			if err == nil {
+				err = b.Flush()
+			}
+			if err != nil || i == len(writers)-1 {
+				w.CloseWithError(errors.Join(err, snap.Close()))
+				return
+			}
+			w.Close()
 		}
-		w.CloseWithError(errors.Join(err, snap.Close()))
 	}()
-	return backupStream{r, released}, nil
+	return index, out, nil
 }
 
 // backupTimeLimit grows with the state. It stays within half of a keyring's lifetime, because the
@@ -107,13 +128,17 @@ func backupTimeLimit(stateBytes uint64, keyringLifetime time.Duration) time.Dura
 }
 
 type backupStream struct {
-	*io.PipeReader
-	released <-chan struct{}
+	files    []io.Reader
+	cancel   context.CancelFunc
+	released chan struct{}
 }
 
+// Read reads the first file.
+func (b *backupStream) Read(p []byte) (int, error) { return b.files[0].Read(p) }
+
 // Close returns when the snapshot has been released.
-func (b backupStream) Close() error {
-	err := b.PipeReader.Close()
+func (b *backupStream) Close() error {
+	b.cancel()
 	<-b.released
-	return err
+	return nil
 }

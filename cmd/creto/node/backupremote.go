@@ -35,6 +35,9 @@ func newRemoteBackups(source backupSource) (*remoteBackups, error) {
 		return nil, fmt.Errorf("backups: %w", err)
 	}
 	cfg := backups.RemoteConfig{Bucket: objects, Cluster: source, Logger: source.log}
+	if source.cfg.ContinuousBackups {
+		cfg.Log = source
+	}
 	if dir := bucket.Dir(r.url); dir != "" {
 		cfg.CheckSpace = func() error { return CheckBackupSpace(&source.cfg, dir) }
 		cfg.OnDataDisk = func() bool { return backups.SameFileSystem(dir, source.cfg.DataDir) }
@@ -62,7 +65,7 @@ func (s backupSource) Ledger(ctx context.Context) (out backups.Ledger, err error
 		return out, err
 	}
 	defer snap.Close()
-	out.ID, out.HasTenant = snap.LedgerID(), snap.Slots() > ledger.SystemSlot+1
+	out.ID, out.Level, out.HasTenant = snap.LedgerID(), snap.Active(), snap.Slots() > ledger.SystemSlot+1
 	system, err := snap.View(ledger.Tenant{Slot: ledger.SystemSlot})
 	if err != nil {
 		return out, err
@@ -97,7 +100,7 @@ func (r *remoteBackups) WriteRemoteBackup(ctx context.Context, _ *cretov1.WriteR
 		return nil, ctx.Err()
 	case errors.Is(err, backups.ErrNotLeader):
 		return nil, &Error{Kind: KindUnavailable, Message: err.Error(), Cause: err, Hint: "call the leader, which creto cluster status shows"}
-	case errors.Is(err, backups.ErrNoTenant), errors.Is(err, backups.ErrLocked):
+	case errors.Is(err, backups.ErrNoTenant), errors.Is(err, backups.ErrLocked), errors.Is(err, backups.ErrRolledBack):
 		return nil, &Error{Kind: KindConflict, Message: validText(err), Cause: err}
 	default:
 		return nil, &Error{Kind: KindUnavailable, Message: "cannot write the backup: " + validText(err), Cause: err, Hint: "the leader keeps retrying"}

@@ -45,9 +45,11 @@ func TestRemoteBackupRestores(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if s.backup, s.keyring, err = backups.FetchNewest(t.Context(), url, nhi.Digest(status.GetLedgerId()), t.TempDir(), func(warning string) { t.Error(warning) }); err != nil {
+	newest, err := backups.FetchNewest(t.Context(), url, backups.FetchConfig{Ledger: nhi.Digest(status.GetLedgerId()), Dir: t.TempDir(), Warn: func(warning string) { t.Error(warning) }})
+	if err != nil {
 		t.Fatal(err)
 	}
+	s.backup, s.keyring = newest.State, newest.Keyring
 	to := filepath.Join(dir, "new")
 	cfg := s.config(to)
 	cfg.KEKs = listOf(t, filepath.Join(s.dir, "node1"), []datadir.KEKConfig{{File: datadir.KEKFile}})

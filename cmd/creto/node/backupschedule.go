@@ -94,16 +94,21 @@ func (s backupSource) catchUp(ctx context.Context) error {
 	return nil
 }
 
-func (s backupSource) Open(ctx context.Context, content backup.Content) (io.ReadCloser, error) {
+// checkVote catches up, and fails if no trust file could verify this node's backups.
+func (s backupSource) checkVote(ctx context.Context) error {
 	if err := s.catchUp(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	trust, err := s.Trust()
-	if err != nil {
-		return nil, err
+	if err == nil && !slices.ContainsFunc(trust.Receipts, func(key verify.TrustReceiptKey) bool { return key.Node == s.identity.ID }) {
+		err = backups.ErrNoVote
 	}
-	if !slices.ContainsFunc(trust.Receipts, func(key verify.TrustReceiptKey) bool { return key.Node == s.identity.ID }) {
-		return nil, backups.ErrNoVote
+	return err
+}
+
+func (s backupSource) Open(ctx context.Context, content backup.Content) (io.ReadCloser, error) {
+	if err := s.checkVote(ctx); err != nil {
+		return nil, err
 	}
 	return s.openBackup(ctx, content, nil)
 }

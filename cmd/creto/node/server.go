@@ -373,9 +373,10 @@ func (s *Server) open() error {
 	s.pool = nhi.NewVerifyPool(0)
 	s.invoices = s.newInvoiceService()
 	s.edge = edge.New(edge.Config{
-		State: edgeState{s.ledger, s.views}, Proposer: timedProposer{proposer{s.raft}, s.time}, Authorizer: s.domains.Authorizer(), Forwarder: s, KEK: s.keys,
-		Pricer: s.domains.Pricer(func(name string) bool { _, ok := s.ledger.Kind(name); return ok }),
-		Random: rand.Reader, Workers: s.pool, Now: s.now, Node: s.identity.ID, NodeKey: s.identity.Key,
+		State: edgeState{s.ledger, s.views}, Proposer: timedProposer{proposer{s.raft}, s.time}, Forwarder: s, KEK: s.keys,
+		Authorizer: s.domains.AuthorizerWith(func() error { return s.remoteBackups.refusal() }),
+		Pricer:     s.domains.Pricer(func(name string) bool { _, ok := s.ledger.Kind(name); return ok }),
+		Random:     rand.Reader, Workers: s.pool, Now: s.now, Node: s.identity.ID, NodeKey: s.identity.Key,
 		LedgerID: func() nhi.Digest { return s.identity.LedgerID }, Logger: s.log, Screen: s.invoices.Screen,
 		Prepare: func(ctx context.Context, ev *nhi.Event) {
 			if ev.Kind == oversightkind.Publish {

@@ -24,10 +24,14 @@ import (
 //
 // The last one is empty. It says that the others were read back and verified, and how long the
 // backup took. STEM is NUMBER-TIME-DAYSd, and ends with -restored-ID after a restore.
+//
+// A backup is a base of the log if the empty object state/STEM.log-after-INDEX exists too. Its state
+// and its keyring are then of one snapshot, at that Raft index.
 const (
 	stateDir     = "/state"
 	keyringDir   = "/keyrings"
 	markerSuffix = ".verified-in-"
+	baseSuffix   = ".log-after-"
 	day          = 24 * time.Hour
 )
 
@@ -41,6 +45,7 @@ type entry struct {
 	lifetime time.Duration // of a keyring, by the retention terms at that time
 	restore  string        // see Ledger.Restore
 
+	index                        uint64 // of a base; 0 for a backup that the log cannot continue
 	bytes                        int64
 	took                         time.Duration
 	hasState, hasKeyring, marked bool
@@ -60,15 +65,29 @@ func (e entry) marker() string {
 	return fmt.Sprintf("%s%s/%s%s%ds", e.dir, stateDir, e.stem(), markerSuffix, e.took/time.Second)
 }
 
+func (e entry) baseMarker() string {
+	return fmt.Sprintf("%s%s/%s%s%d", e.dir, stateDir, e.stem(), baseSuffix, e.index)
+}
+
+func (e entry) isBase() bool { return e.index > 0 }
+
 // complete reports whether the backup can be restored. Its keyring may have expired since.
 func (e entry) complete() bool { return e.marked && e.hasState }
 
 func ledgerDir(ledger nhi.Digest) string { return fmt.Sprintf("ledger-%x", ledger[:16]) }
 
-// list returns a ledger's backups, newest first.
-func list(ctx context.Context, b bucket.Bucket, ledger nhi.Digest) ([]entry, error) {
+// list returns a ledger's backups, newest first, and its log objects, by their last index.
+func list(ctx context.Context, b bucket.Bucket, ledger nhi.Digest) ([]entry, logRanges, error) {
 	objects, err := b.List(ctx, ledgerDir(ledger))
-	return catalog(ledgerDir(ledger), objects), err
+	return catalog(ledgerDir(ledger), objects), logCatalog(ledgerDir(ledger), objects), err
+}
+
+// newestOf returns the newest complete backup since a restore, or the zero entry.
+func newestOf(all []entry, restore string) entry {
+	if i := slices.IndexFunc(all, func(e entry) bool { return e.complete() && e.restore == restore }); i >= 0 {
+		return all[i]
+	}
+	return entry{}
 }
 
 // catalog groups objects into backups, newest first. It ignores every object that does not have
@@ -86,7 +105,11 @@ func catalog(dir string, objects []bucket.Object) []entry {
 		if _, took, ok := strings.Cut(o.Name, markerSuffix); ok {
 			e.took, _ = time.ParseDuration(took) // the name is compared below
 		}
+		if _, index, ok := strings.Cut(o.Name, baseSuffix); ok {
+			e.index, _ = strconv.ParseUint(index, 10, 64)
+		}
 		switch o.Name {
+		case e.baseMarker():
 		case e.state():
 			e.hasState, e.bytes = true, o.Size
 		case e.keyring():

@@ -1,16 +1,21 @@
 package backups
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/internal/lib/bucket"
+	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -43,44 +48,121 @@ func checkLock(ctx context.Context, b bucket.Bucket) error {
 	return err
 }
 
-// FetchNewest downloads a ledger's newest complete backup and its keyring into dir, which must
-// exist. keyringPath is "" if all keyrings have expired. It changes nothing at the URL, and the
-// caller must verify the files. warn is told if a newer backup is left out; see newestOfLastRestore.
-func FetchNewest(ctx context.Context, url string, ledger nhi.Digest, dir string, warn func(string)) (backupPath, keyringPath string, err error) {
+// FetchConfig selects a backup.
+type FetchConfig struct {
+	Ledger nhi.Digest
+	Dir    string       // exists, and gets the files
+	Until  time.Time    // if it is set, the restore has nothing that was committed later
+	Warn   func(string) // is told if a newer backup is left out
+}
+
+// Download is a backup on this machine. The caller must verify its files, and then call [Download.Replay].
+type Download struct {
+	State   string // path
+	Keyring string // path; "" if all keyrings have expired
+
+	cfg     FetchConfig
+	bucket  bucket.Bucket
+	entry   entry
+	all     []entry // the complete backups
+	logs    logRanges
+	damaged entry // the newest base that was left out because it cannot be read
+}
+
+// FetchNewest downloads a ledger's newest complete backup and its keyring. It changes nothing at the URL.
+func FetchNewest(ctx context.Context, url string, cfg FetchConfig) (*Download, error) {
 	b, err := bucket.Open(url)
 	if err != nil {
-		return "", "", err
+		return nil, err
 	}
-	all, err := list(ctx, b, ledger)
+	return fetchNewest(ctx, b, cfg)
+}
+
+func fetchNewest(ctx context.Context, b bucket.Bucket, cfg FetchConfig) (*Download, error) {
+	all, logs, err := list(ctx, b, cfg.Ledger)
 	if err != nil {
-		return "", "", err
+		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(e entry) bool { return !e.complete() })
-	if len(all) == 0 {
-		return "", "", fmt.Errorf("bucket %s %w in %s; check the URL, and that `creto doctor` reports a backup", b, ErrNoBackup, ledgerDir(ledger))
+	d := &Download{cfg: cfg, bucket: b, all: slices.DeleteFunc(all, func(e entry) bool { return !e.complete() }), logs: logs}
+	if len(d.all) == 0 {
+		return nil, fmt.Errorf("bucket %s %w in %s; check the URL, and that `creto doctor` reports a backup", b, ErrNoBackup, ledgerDir(cfg.Ledger))
 	}
-	latest := all[0]
-	all = all[newestOfLastRestore(all):]
-	newest := all[0]
-	if latest != newest {
-		warn(fmt.Sprintf("%s is newer, but comes from a cluster that a restore or a recovery has replaced. "+
-			"If that cluster is the one in use, download that backup and its keyring, and restore those", latest.state()))
+	var damage error // of d.damaged
+	left := slices.DeleteFunc(slices.Clone(d.all), func(e entry) bool { return d.tooLate(e.at.UnixNano()) })
+	for len(left) > 0 {
+		i := newestOfLastRestore(left)
+		if d.entry = left[i]; damage != nil && (!d.entry.isBase() || d.entry.restore != d.damaged.restore || !d.entry.hasKeyring) {
+			break
+		}
+		switch err := d.fetchEntry(ctx, left[i:]); {
+		case err == nil:
+			if i > 0 {
+				cfg.Warn(fmt.Sprintf("%s is newer, but comes from a cluster that a restore or a recovery has replaced. "+
+					"If that cluster is the one in use, download that backup and its keyring, and restore those", left[0].state()))
+			}
+			if damage != nil {
+				cfg.Warn(fmt.Sprintf("%s cannot be used, so the log is replayed from an earlier backup: %v", d.damaged.state(), damage))
+			}
+			return d, nil
+		case errors.Is(err, errTooLate):
+		case !d.entry.isBase() || !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, backup.ErrDamaged):
+			return nil, err
+		case damage == nil:
+			d.damaged, damage = d.entry, err
+		}
+		left = slices.Delete(left, i, i+1)
 	}
+	return nil, cmp.Or(damage, fmt.Errorf("bucket %s %w from before %s; its oldest is from %s", b, ErrNoBackup, formatTime(cfg.Until), formatTime(d.all[len(d.all)-1].at)))
+}
+
+var errTooLate = errors.New("the backup is from after the requested time")
+
+func (d *Download) tooLate(ns int64) bool {
+	return !d.cfg.Until.IsZero() && time.Unix(0, ns).After(d.cfg.Until)
+}
+
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+
+// missingKeyringError matches fs.ErrNotExist.
+type missingKeyringError struct{ error }
+
+func (missingKeyringError) Is(target error) bool { return target == fs.ErrNotExist }
+
+// fetchEntry downloads the first backup of a list that is sorted newest first. It leaves no file after an error.
+func (d *Download) fetchEntry(ctx context.Context, all []entry) (err error) {
+	e := all[0]
 	// Keyrings expire oldest first, so this one was lost. An older one lacks the latest keys.
 	if i := slices.IndexFunc(all, func(e entry) bool { return e.hasKeyring }); i > 0 {
-		return "", "", fmt.Errorf("bucket %s: the newest backup's keyring %s is missing; put it back, or download %s and its keyring and restore those",
-			b, newest.keyring(), all[i].state())
+		return missingKeyringError{fmt.Errorf("bucket %s: the newest backup's keyring %s is missing; put it back, or download %s and its keyring and restore those",
+			d.bucket, e.keyring(), all[i].state())}
 	}
-	if backupPath, err = download(ctx, b, newest.state(), dir); err != nil {
-		return "", "", err
+	d.Keyring = ""
+	if d.State, err = download(ctx, d.bucket, e.state(), d.cfg.Dir); err == nil && e.hasKeyring {
+		d.Keyring, err = download(ctx, d.bucket, e.keyring(), d.cfg.Dir)
 	}
-	if !newest.hasKeyring {
-		return backupPath, "", nil
+	for _, file := range []string{d.Keyring, d.State} {
+		if err != nil || file == "" || !e.isBase() && d.cfg.Until.IsZero() {
+			continue
+		}
+		var b *backup.Backup
+		if b, err = readBackup(file); err == nil && file == d.State && d.tooLate(max(b.Time, b.Created)) {
+			err = errTooLate
+		}
 	}
-	if keyringPath, err = download(ctx, b, newest.keyring(), dir); err != nil {
-		return "", "", errors.Join(err, remove(backupPath))
+	if err != nil {
+		return errors.Join(err, remove(d.State), remove(d.Keyring))
 	}
-	return backupPath, keyringPath, nil
+	return nil
+}
+
+// readBackup checks that a file is intact, but not who has signed it.
+func readBackup(path string) (*backup.Backup, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return backup.Read(bufio.NewReaderSize(f, chunkSize), nil)
 }
 
 // newestOfLastRestore returns the index of the newest backup of the cluster that began last. The hosts that

@@ -35,8 +35,11 @@ func TestFetchNewest(t *testing.T) {
 	b, ledger, now := tempBucket(t), nhi.Digest{1}, time.Now()
 	var warned string
 	fetch := func() (contents [2]string, err error) {
-		state, keyring, err := FetchNewest(t.Context(), b.String(), ledger, t.TempDir(), func(text string) { warned = text })
-		for i, file := range []string{state, keyring} {
+		d, err := FetchNewest(t.Context(), b.String(), FetchConfig{Ledger: ledger, Dir: t.TempDir(), Warn: func(text string) { warned = text }})
+		if err != nil {
+			return contents, err
+		}
+		for i, file := range []string{d.State, d.Keyring} {
 			data, _ := os.ReadFile(file)
 			contents[i] = string(data)
 		}

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,7 @@ type Ledger struct {
 	// Restore identifies the last restore or recovery, in hexadecimal. It is empty before the first.
 	Restore         string
 	HasTenant       bool
+	Level           uint32
 	KeyringLifetime time.Duration
 	StateBytes      int64 // on this node's disk
 }
@@ -56,6 +58,7 @@ type Ledger struct {
 type RemoteConfig struct {
 	Bucket  bucket.Bucket
 	Cluster Cluster
+	Log     LogSource // nil without continuous backups
 	Logger  *slog.Logger
 	// These two are set for a directory. CheckSpace returns an error if nothing more may be written
 	// to it, and OnDataDisk reports whether it shares a file system with the node's data.
@@ -64,7 +67,8 @@ type RemoteConfig struct {
 }
 
 // RemoteStatus describes the backups since the last restore. File is an object's name. On a
-// follower, only Failures is set.
+// follower, only Failures is set. With continuous backups, File is the newest base, and Last is the
+// time through which a restore would have everything.
 type RemoteStatus struct {
 	Status
 	Every  time.Duration
@@ -77,10 +81,12 @@ type RemoteStatus struct {
 type Remote struct {
 	cfg  RemoteConfig
 	wake chan struct{}
+	log  *logWriter // nil without continuous backups
 
 	mu        sync.Mutex
 	status    RemoteStatus // guarded by mu
 	expiryErr error        // guarded by mu
+	hasBase   bool         // guarded by mu; the newest backup is one that the log continues
 	pending   *request     // guarded by mu
 }
 
@@ -100,15 +106,37 @@ func (q *request) finish(written entry, err error) {
 }
 
 // NewRemote does not touch the bucket before Run.
-func NewRemote(cfg RemoteConfig) *Remote { return &Remote{cfg: cfg, wake: make(chan struct{}, 1)} }
+func NewRemote(cfg RemoteConfig) *Remote {
+	r := &Remote{cfg: cfg, wake: make(chan struct{}, 1)}
+	if cfg.Log != nil {
+		r.log = newLogWriter(cfg, r.wakeSchedule)
+	}
+	return r
+}
+
+// RolledBack returns an error that matches [ErrRolledBack] if the node has found, as the leader, that
+// its state lacks what the cluster had committed. It does no I/O.
+func (r *Remote) RolledBack() error { return r.log.current().rolledBack }
+
+func (r *Remote) wakeSchedule() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
 
 // Status returns the current status. It does no I/O.
 func (r *Remote) Status() RemoteStatus {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	st := r.status
-	if st.Err == nil {
-		st.Err = r.expiryErr
+	st, log := r.status, r.log.current()
+	st.Failures += log.failures
+	if st.Every == 0 { // a follower
+		return st
+	}
+	st.Err = cmp.Or(log.rolledBack, log.err, st.Err, r.expiryErr)
+	if r.log != nil && r.hasBase {
+		st.Last, st.Listed, st.Every, st.Slow = log.covered, log.listed, LogInterval, false
 	}
 	return st
 }
@@ -128,10 +156,7 @@ func (r *Remote) Write(ctx context.Context) (name string, size int64, err error)
 	}
 	q := r.pending
 	r.mu.Unlock()
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	r.wakeSchedule()
 	select {
 	case <-ctx.Done():
 		return "", 0, ctx.Err()
@@ -185,12 +210,18 @@ func (r *Remote) lead(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { r.schedule(ctx) })
 	loops.Go(func() { r.expireKeyrings(ctx) })
+	if r.log != nil {
+		loops.Go(func() { r.log.run(ctx) })
+	}
 	for ctx.Err() == nil && r.cfg.Cluster.Leading() {
 		_ = ctxtime.Sleep(ctx, leaderPoll)
 	}
 	cancel()
 	loops.Wait()
-	r.update(func(st *RemoteStatus) { *st, r.expiryErr = RemoteStatus{Status: Status{Failures: st.Failures}}, nil })
+	r.log.reset()
+	r.update(func(st *RemoteStatus) {
+		*st, r.expiryErr, r.hasBase = RemoteStatus{Status: Status{Failures: st.Failures}}, nil, false
+	})
 }
 
 func (r *Remote) schedule(ctx context.Context) {
@@ -199,12 +230,12 @@ func (r *Remote) schedule(ctx context.Context) {
 	for retry := firstRetry; ctx.Err() == nil; {
 		q, start := r.takeRequest(), time.Now()
 		requested = requested || q != nil
-		all, err := r.attempt(ctx, requested, elected)
+		all, logs, err := r.attempt(ctx, requested, elected)
 		switch {
 		case err == nil:
 			requested, elected = false, false
 			q.finish(all[0], nil)
-			err = r.prune(ctx, all)
+			err = r.prune(ctx, all, logs)
 		case ctx.Err() != nil:
 			q.finish(entry{}, ErrNotLeader)
 		default:
@@ -227,56 +258,66 @@ func (r *Remote) schedule(ctx context.Context) {
 }
 
 // attempt takes a backup if one is due or requested. It returns all backups, newest first, and
-// there is at least one.
-func (r *Remote) attempt(ctx context.Context, requested, elected bool) ([]entry, error) {
+// there is at least one, and the log objects.
+func (r *Remote) attempt(ctx context.Context, requested, elected bool) ([]entry, logRanges, error) {
 	ledger, err := r.cfg.Cluster.Ledger(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	all, err := list(ctx, r.cfg.Bucket, ledger.ID)
+	all, logs, err := list(ctx, r.cfg.Bucket, ledger.ID)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var last entry
-	if i := slices.IndexFunc(all, func(e entry) bool { return e.complete() && e.restore == ledger.Restore }); i >= 0 {
-		last = all[i]
-	}
+	last, continuous := newestOf(all, ledger.Restore), r.log != nil && ledger.Level >= logLevel
 	r.observe(last)
-	if err := checkLock(ctx, r.cfg.Bucket); err != nil {
-		return nil, err
+	if err := cmp.Or(r.RolledBack(), checkLock(ctx, r.cfg.Bucket)); err != nil {
+		return nil, nil, err
 	}
 	if !ledger.HasTenant {
-		return nil, ErrNoTenant
+		return nil, nil, ErrNoTenant
 	}
 	takeover := elected && time.Since(last.at) >= takeoverAge && last.took <= slowBackup
-	if !requested && !takeover && !due(last, ledger) {
+	isDue := takeover || due(last, ledger)
+	if continuous {
+		isDue = r.log.current().broken == last.number || baseDue(last, ledger.KeyringLifetime, time.Now(), logs.of(last.restore).bytesAfter(last.index))
+	}
+	if !requested && !isDue {
 		if all[slices.IndexFunc(all, entry.complete)].restore != ledger.Restore {
-			return nil, errOtherCluster
+			return nil, nil, errOtherCluster
 		}
-		return all, nil
+		return all, logs, nil
+	}
+	// This finds a rollback first. It also starts a log that cannot continue, which must precede its base.
+	if err := r.log.flush(ctx, nil); err != nil {
+		return nil, nil, err
 	}
 	next := entry{dir: ledgerDir(ledger.ID), number: 1, at: time.Now(), lifetime: ledger.KeyringLifetime, restore: ledger.Restore}
 	if len(all) > 0 {
 		next.number = all[0].number + 1
 	}
 	// A crash can leave parts of a keyring. They must go even if no backup succeeds.
-	_ = r.cfg.Bucket.AbortUploads(ctx, next.dir) // prune reports a failure
+	_ = r.abortUploads(ctx, next.dir) // prune reports a failure
+	write := r.write
+	if continuous {
+		write = r.writeBase
+	}
 	// The store is compressed and a backup is not, so its size is only known roughly.
-	if err := r.write(ctx, &next, max(3*ledger.StateBytes, 2*last.bytes)); err != nil {
+	if err := write(ctx, &next, max(3*ledger.StateBytes, 2*last.bytes)); err != nil {
 		if cleanup := r.delete(ctx, next); cleanup != nil {
 			err = fmt.Errorf("%w; its objects may remain", err) // until prune deletes them
 		}
-		return nil, err
+		return nil, nil, err
 	}
 	r.cfg.Logger.InfoContext(ctx, "remote backup written and verified", "name", next.state(), "bytes", next.bytes)
 	r.observe(next)
-	return slices.Insert(all, 0, next), nil
+	return slices.Insert(all, 0, next), logs, nil
 }
 
 // observe records the newest backup, which is the zero entry if there is none.
 func (r *Remote) observe(last entry) {
 	onDataDisk := r.cfg.OnDataDisk != nil && r.cfg.OnDataDisk()
 	r.update(func(st *RemoteStatus) {
+		r.hasBase = last.isBase()
 		st.Listed, st.Every, st.OnDataDisk = time.Now(), interval(last), onDataDisk
 		// Two thresholds, so that durations near one of them do not send mail every hour.
 		st.Slow = st.Every > remoteInterval*3/2 || st.Slow && st.Every > remoteInterval
@@ -301,4 +342,12 @@ func interval(last entry) time.Duration {
 func due(last entry, ledger Ledger) bool {
 	age := time.Since(last.at) // negative if the last leader's clock was ahead
 	return !last.hasKeyring || last.lifetime != ledger.KeyringLifetime || age >= interval(last) || age < -checkInterval
+}
+
+// baseDue reports whether a base should follow last at a time, after so many bytes of log. A restore
+// then replays no more than it loads.
+func baseDue(last entry, lifetime time.Duration, now time.Time, logBytes int64) bool {
+	age := now.Sub(last.at)
+	return !last.isBase() || !last.hasKeyring || last.lifetime != lifetime || age < -checkInterval ||
+		age >= min(restoreWindow, lifetime/2) || age >= interval(last) && logBytes >= last.bytes
 }

@@ -72,7 +72,7 @@ func (c *fakeCluster) run(t *testing.T) *Remote {
 // want requires the numbers of the backups that have a state file, and of those with a keyring.
 func (c *fakeCluster) want(t *testing.T, states, keyrings []uint64) {
 	t.Helper()
-	all, err := list(t.Context(), c, c.trust.LedgerID)
+	all, _, err := list(t.Context(), c, c.trust.LedgerID)
 	var gotStates, gotKeyrings []uint64
 	for _, e := range slices.Backward(all) {
 		if e.hasState {

@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
@@ -14,6 +15,11 @@ const (
 	// RemoteKeep is the number of remote backups that are kept: the newest ones, and before them
 	// the last one of each day. A restore ends a day, so the last backup before it stays as long.
 	RemoteKeep = keepRecent + keepDaily
+
+	// restoreWindow is how far back continuous backups reach, if keyrings may live that long.
+	restoreWindow = 7 * day
+	// maxLogDeletes bounds a pass, so that a week of log objects does not delay a requested backup.
+	maxLogDeletes = 100
 )
 
 // surplus returns the backups to delete. all is sorted newest first.
@@ -39,19 +45,80 @@ func surplus(all []entry) (out []entry) {
 	return out
 }
 
+// surplusBases is surplus for continuous backups. It keeps the backups of the window and the last
+// one before it, except for bases that the log reaches cheaply from an earlier one. The newest stays.
+func surplusBases(all []entry, logs logRanges, now time.Time) []entry {
+	out := slices.DeleteFunc(surplus(all), entry.complete)
+	all = slices.DeleteFunc(slices.Clone(all), func(e entry) bool { return !e.complete() })
+	if i := slices.IndexFunc(all, func(e entry) bool { return now.Sub(e.at) > restoreWindow }); i >= 0 {
+		all, out = all[:i+1], append(out, all[i+1:]...)
+	}
+	var kept entry
+	for i, e := range slices.Backward(all) {
+		own := logs.of(e.restore)
+		reached := e.isBase() && kept.restore == e.restore && own.reach(kept.index).to >= e.index
+		if i > 0 && reached && !baseDue(kept, e.lifetime, e.at, own.bytesAfter(kept.index)-own.bytesAfter(e.index)) {
+			out = append(out, e)
+		} else {
+			kept = e
+		}
+	}
+	return out
+}
+
+// surplusLogs returns the log objects that no backup in kept, which is sorted newest first, can use.
+func surplusLogs(kept []entry, logs logRanges, now time.Time) (out logRanges) {
+	oldest := map[string]uint64{}
+	for _, e := range kept {
+		if e.complete() && e.isBase() {
+			oldest[e.restore] = e.index
+		}
+	}
+	for _, s := range logs {
+		// Without a base, the log may be waiting for one.
+		if index, ok := oldest[s.restore]; s.to < index || !ok && now.Sub(s.end) > restoreWindow {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
 // prune deletes old backups and what interrupted attempts have left. all must not be empty.
-func (r *Remote) prune(ctx context.Context, all []entry) error {
-	for _, e := range surplus(all) {
+func (r *Remote) prune(ctx context.Context, all []entry, logs logRanges) error {
+	old, now := surplus(all), expiryTime(r.cfg.Cluster)
+	if all[slices.IndexFunc(all, entry.complete)].isBase() {
+		old = surplusBases(all, logs, now)
+	}
+	for _, e := range old {
 		if err := r.delete(ctx, e); err != nil {
 			return fmt.Errorf("delete old backups: %w", err)
 		}
 	}
-	return r.cfg.Bucket.AbortUploads(ctx, all[0].dir)
+	unused := surplusLogs(slices.DeleteFunc(slices.Clone(all), func(e entry) bool { return slices.Contains(old, e) }), logs, now)
+	for _, s := range unused[:min(len(unused), maxLogDeletes)] {
+		if err := r.cfg.Bucket.Delete(ctx, s.name()); err != nil {
+			return fmt.Errorf("delete old log objects: %w", err)
+		}
+	}
+	return r.abortUploads(ctx, all[0].dir)
+}
+
+// abortUploads spares a log object that this node is uploading.
+func (r *Remote) abortUploads(ctx context.Context, dir string) error {
+	abort := func() error { return r.cfg.Bucket.AbortUploads(ctx, dir) }
+	if r.log == nil {
+		return abort()
+	}
+	return r.log.exclusively(ctx, abort)
 }
 
 // delete removes the marker first, so that no reader takes half of a backup.
 func (r *Remote) delete(ctx context.Context, e entry) error {
-	for _, name := range []string{e.marker(), e.keyring(), e.state()} {
+	names := []string{e.marker(), e.keyring(), e.state()}
+	if e.isBase() {
+		names = append(names, e.baseMarker())
+	}
+	for _, name := range names {
 		if err := r.cfg.Bucket.Delete(ctx, name); err != nil {
 			return err
 		}
@@ -59,7 +126,7 @@ func (r *Remote) delete(ctx context.Context, e entry) error {
 	return nil
 }
 
-// expireKeyrings deletes the ledger's keyrings by the erasure deadline, including other nodes', even if
+// expireKeyrings deletes the ledger's keyrings and log objects by the erasure deadline, including other nodes', even if
 // no newer backup has succeeded. It runs apart from the schedule, so that a slow backup cannot
 // delay it.
 func (r *Remote) expireKeyrings(ctx context.Context) {
@@ -83,17 +150,37 @@ func (r *Remote) deleteExpired(ctx context.Context) (failed error) {
 	if err != nil {
 		return err
 	}
-	// An erasure keeps the deadline of the terms at its time, so a keyring lives no longer than the
-	// shortest terms since it was written.
-	lifetime, overdue := ledger.KeyringLifetime, 0
+	// Commands have record keys too. Their age counts from before the first command of an object.
+	type keys struct {
+		name     string
+		at       time.Time
+		lifetime time.Duration
+	}
+	var keyrings, commands []keys
 	for _, e := range catalog(dir, versions) {
+		keyrings = append(keyrings, keys{e.keyring(), e.at, e.lifetime})
+	}
+	for _, s := range logCatalog(dir, versions) {
+		commands = append(commands, keys{s.name(), s.start, s.lifetime})
+	}
+	slices.SortStableFunc(commands, func(a, b keys) int { return b.at.Compare(a.at) })
+	// An erasure keeps the deadline of the terms at its time, so keys live no longer than the
+	// shortest terms since they were written.
+	lifetime, overdue, now := ledger.KeyringLifetime, 0, expiryTime(r.cfg.Cluster)
+	for len(keyrings)+len(commands) > 0 {
+		var e keys
+		if len(commands) == 0 || len(keyrings) > 0 && keyrings[0].at.After(commands[0].at) {
+			e, keyrings = keyrings[0], keyrings[1:]
+		} else {
+			e, commands = commands[0], commands[1:]
+		}
 		lifetime = min(lifetime, e.lifetime)
-		// The age of a keyring that is dated in the future is unknown.
+		// The age of an object that is dated in the future is unknown.
 		age := time.Since(e.at)
-		if expiryTime(r.cfg.Cluster).Sub(e.at) < lifetime-expiryMargin && age > -expiryMargin {
+		if now.Sub(e.at) < lifetime-expiryMargin && age > -expiryMargin {
 			continue
 		}
-		if err := r.cfg.Bucket.Delete(ctx, e.keyring()); err != nil {
+		if err := r.cfg.Bucket.Delete(ctx, e.name); err != nil {
 			failed = err
 			if age > lifetime {
 				overdue++

@@ -40,6 +40,7 @@ type authorizer struct {
 	// bundle returns the tenant's published policy; false = none, and the built-in one counts.
 	bundle         func(v ledger.View) (authz.Bundle, bool)
 	evaluateAction actionEvaluator
+	refusal        func() error // optional; see Domains.AuthorizerWith
 
 	mu      sync.Mutex
 	engines map[engineKey]*authz.Engine // guarded by mu
@@ -81,6 +82,11 @@ func (a *authorizer) Authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 
 // AuthorizeWith decides about one event. An error refuses the event before it is proposed.
 func (a *authorizer) AuthorizeWith(v ledger.View, ev *nhi.Event, by ledger.Authority, p ledger.Plaintext) (verdict ledger.Verdict, err error) {
+	if a.refusal != nil && by.Signer.Identity.Type != registry.Human && (startsWork(ev.Kind) || oversight.Judges(ev.Kind)) {
+		if err := a.refusal(); err != nil {
+			return verdict, err
+		}
+	}
 	err = ledger.Guard(func() error {
 		verdict, err = a.remember(v, ev, by, p)
 		return err
@@ -175,9 +181,7 @@ func seesRoles(v ledger.View, ev *nhi.Event) bool {
 // stopped reports whether a kill switch forbids an agent or service to start spending. Oversight checks
 // requests and claims itself, and refuseStopped checks the other kinds.
 func stopped(v ledger.View, ev *nhi.Event, by ledger.Authority) bool {
-	starts := ev.Kind == meterkind.Reserve || ev.Kind == meterkind.CallReserve || ev.Kind == sandboxkind.Claim || ev.Kind == sandboxkind.Create ||
-		ev.Kind == messagekind.Open || ev.Kind == messagekind.Send
-	if !starts || by.Signer.Identity.Type == registry.Human {
+	if !startsWork(ev.Kind) || by.Signer.Identity.Type == registry.Human {
 		return false
 	}
 	members := []nhi.ID{ev.Agent}
@@ -186,6 +190,11 @@ func stopped(v ledger.View, ev *nhi.Event, by ledger.Authority) bool {
 	}
 	_, ok := oversight.Stopped(v, members)
 	return ok
+}
+
+func startsWork(kind string) bool {
+	return kind == meterkind.Reserve || kind == meterkind.CallReserve || kind == sandboxkind.Claim || kind == sandboxkind.Create ||
+		kind == messagekind.Open || kind == messagekind.Send
 }
 
 // tooManyPoliciesError refuses to ask for an approval that more policies want than one verdict can name.

@@ -111,6 +111,14 @@ func withTwoAdmins(kinds []ledger.Kind) []ledger.Kind {
 // Authorizer returns what asks a tenant's published policy about an event.
 func (d *Domains) Authorizer() edge.Authorizer { return newAuthorizer(bundle, d.Oversight.Evaluate) }
 
+// AuthorizerWith is Authorizer for a node that can have a reason of its own to stop agents. While
+// refusal returns an error, agents and services can start nothing, and claim no approval.
+func (d *Domains) AuthorizerWith(refusal func() error) edge.Authorizer {
+	a := newAuthorizer(bundle, d.Oversight.Evaluate)
+	a.refusal = refusal
+	return a
+}
+
 // Tree gives the identity registry a tenant's accounts.
 func Tree(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 

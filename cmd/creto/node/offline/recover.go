@@ -66,6 +66,9 @@ func StateConfig(c *datadir.Config) ledger.Config {
 	return ledger.Config{Dir: c.Path(datadir.StateDir), Kinds: domains.New().Kinds(), Logger: slog.New(slog.DiscardHandler), Tree: domains.Tree, Stopped: domains.Stopped}
 }
 
+// ReplayConfig is StateConfig for a temporary store below a directory.
+func ReplayConfig(dir string) ledger.Config { return StateConfig(&datadir.Config{DataDir: dir}) }
+
 func (o *offline) close() error {
 	var errs []error
 	if o.state != nil {

@@ -1,0 +1,52 @@
+package backups
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// ErrRolledBack means that the bucket has a signed object of this cluster that the leader's state
+// does not include. The messages of errors that match it start with its own.
+var ErrRolledBack = errors.New("the ledger was rolled back")
+
+// checkRollback compares the head of the log with a state that is at least as new as anything that
+// was committed when the head was listed. Only a signed contradiction raises the alarm, and it lasts
+// while the head does, because the Raft entry that shows it may be truncated.
+func (w *logWriter) checkRollback(snap *ledger.Snapshot) error {
+	if st := w.current(); w.head != nil && w.head.name() == st.evidence {
+		return st.rolledBack
+	}
+	var rolledBack error
+	var evidence string
+	if w.head != nil {
+		included, err := w.includesHead(snap)
+		if err != nil {
+			return err
+		}
+		if !included {
+			evidence, rolledBack = w.head.name(), fmt.Errorf("%w: its backups have events until %s that this state lacks, as after a return to a disk snapshot",
+				ErrRolledBack, formatTime(time.Unix(0, w.head.Created)))
+		}
+	}
+	w.update(func(st *logStatus) { st.rolledBack, st.evidence = rolledBack, evidence })
+	return rolledBack
+}
+
+func (w *logWriter) includesHead(snap *ledger.Snapshot) (bool, error) {
+	head := w.head.File
+	if snap.Index() <= head.To || snap.Epoch() < head.Epoch {
+		return snap.StateHash() == head.StateHash, nil
+	}
+	// A node that was rolled back commits other commands, and so reaches the same indexes again.
+	if head.Epoch > 0 {
+		if root, err := snap.RootAt(ledger.SpineSlot, head.Epoch); err != nil || root != head.SpineRoot {
+			return false, err
+		}
+	}
+	command, retained, err := w.commandAt(head.To)
+	return !retained || head.Command == nhi.Digest{} || command == head.Command, err
+}
