@@ -48,10 +48,4 @@ func (s backupSource) Signer() (nhi.ID, nhi.Signer) { return s.identity.ID, s.id
 
 func (s backupSource) Skips() ([][]byte, error) { return datadir.Skips(s.cfg.DataDir) }
 
-// refusal returns why agents may start nothing, or nil.
-func (r *remoteBackups) refusal() error {
-	if r.writer == nil || r.writer.RolledBack() == nil {
-		return nil
-	}
-	return fmt.Errorf("%w, so agents are refused; an admin finds the next step with `creto doctor`", backups.ErrRolledBack)
-}
+func (r *remoteBackups) rolledBack() bool { return r.writer != nil && r.writer.RolledBack() != nil }

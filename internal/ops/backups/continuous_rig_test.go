@@ -14,8 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
@@ -47,7 +45,7 @@ type liveCluster struct {
 func live(t *testing.T, test func(t *testing.T, c *liveCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(ledgertest.Start))
-		f := ledgertest.NewWith(t, ledgertest.Options{Level: level.Supported, Voters: 2, Config: func(c *ledger.Config) { *c = smallStore(c.Dir) }})
+		f := ledgertest.NewWith(t, ledgertest.Options{Level: level.Supported, Voters: 2, Config: func(c *ledger.Config) { c.CacheBytes, c.MemTableSize = 1<<20, 1<<20 }})
 		f.Seal()
 		c := &liveCluster{Bucket: tempBucket(t), t: t, f: f, trust: f.Trust(), signer: f.Node, stop: func() {}}
 		c.trust.Receipts = nil
@@ -61,13 +59,7 @@ func live(t *testing.T, test func(t *testing.T, c *liveCluster)) {
 }
 
 func smallStore(dir string) ledger.Config {
-	return ledger.Config{Dir: dir, FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableSize: 1 << 20}
-}
-
-func diskStore(dir string) ledger.Config {
-	cfg := smallStore(dir)
-	cfg.FS = nil
-	return cfg
+	return ledger.Config{Dir: dir, CacheBytes: 1 << 20, MemTableSize: 1 << 20}
 }
 
 func orPanic[T any](v T, err error) T {
@@ -134,7 +126,7 @@ func (c *liveCluster) minute(name string) uint64 {
 // rollBack returns the ledger to an index.
 func (c *liveCluster) rollBack(index uint64) {
 	c.change(func() {
-		c.f.Entries, c.f.Log = c.f.Entries[:index], c.f.Open(smallStore("state"))
+		c.f.Entries, c.f.Log = c.f.Entries[:index], c.f.Open(smallStore(c.t.TempDir()))
 		orPanic(c.f.Log.Apply(c.f.Entries))
 	})
 }
@@ -176,10 +168,10 @@ func (c *liveCluster) tryRestore(until time.Time) (out restored, _ error) {
 	if err != nil {
 		return out, err
 	}
-	if out.Replayed, err = d.Replay(c.t.Context(), diskStore, c.trust); err != nil {
+	if out.Replayed, err = d.Replay(c.t.Context(), smallStore, c.trust); err != nil {
 		return out, err
 	}
-	cfg := smallStore("restored")
+	cfg := smallStore(c.t.TempDir())
 	b := orPanic(backup.Restore(cfg, bytes.NewReader(orPanic(os.ReadFile(out.State))), bytes.NewReader(orPanic(os.ReadFile(out.Keyring)))))
 	out.index, out.Snapshot = b.Index, orPanic(c.f.Open(cfg).Read())
 	c.t.Cleanup(func() { _ = out.Close() })
@@ -193,7 +185,7 @@ func (c *liveCluster) wantRestore(until time.Time, index uint64, loss string) re
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cfg := smallStore("reference")
+	cfg := smallStore(c.t.TempDir())
 	cfg.Skips = c.skips
 	reference := c.f.Open(cfg)
 	orPanic(reference.Apply(c.f.Entries[:index]))

@@ -98,7 +98,7 @@ func TestUnreachableBucketIsNoLoss(t *testing.T) {
 		d := orPanic(fetchNewest(t.Context(), c, FetchConfig{Ledger: c.f.LedgerID, Dir: t.TempDir()}))
 		c.lose(file)
 		orPanic(0, os.Mkdir(file, 0o700)) // it exists, and cannot be read
-		if got, err := d.Replay(t.Context(), diskStore, c.trust); err == nil {
+		if got, err := d.Replay(t.Context(), smallStore, c.trust); err == nil {
 			t.Errorf("got %+v, want an error", got)
 		}
 	})
@@ -124,6 +124,11 @@ func TestRestoreUntil(t *testing.T) {
 		if want := "erased after " + formatTime(time.Now()); !strings.Contains(got.Erasures, want) {
 			t.Errorf("got %q, want %q", got.Erasures, want)
 		}
+		all, logs := c.objects()
+		for _, s := range logs {
+			c.lose(c.file(s.name()))
+		}
+		c.wantRestore(until, all[1].index, "is missing")
 		if _, err := c.tryRestore(ledgertest.Start); !errors.Is(err, ErrNoBackup) {
 			t.Errorf("got %v, want ErrNoBackup", err)
 		}
@@ -165,7 +170,7 @@ func TestReplayOfRotationErasureAndSkip(t *testing.T) {
 			orPanic(0, snap.Close())
 			signature := orPanic(ledger.SignSkip(f.Admin.Key, f.Admin.ID, order))
 			c.skips = [][]byte{f.Encode(&ledger.SignedSkip{Statement: order, Signatures: []ledger.AdminSignature{signature}})}
-			cfg := smallStore("state")
+			cfg := smallStore(t.TempDir())
 			cfg.Skips = c.skips
 			f.Log = f.Open(cfg)
 			orPanic(f.Log.Apply(f.Entries))
@@ -365,6 +370,30 @@ func TestNoFalseRollback(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A leader whose state has diverged can upload before the quorum stops it.
+func TestDivergedLeaderIsNoRollback(t *testing.T) {
+	live(t, func(t *testing.T, c *liveCluster) {
+		c.start()
+		c.minute("ada")
+		c.register("bob")
+		c.register("cleo")
+		sound := c.f.Log
+		c.change(func() {
+			c.f.Log = c.f.Open(smallStore(t.TempDir()))
+			orPanic(c.f.Log.Apply(slices.Delete(slices.Clone(c.f.Entries), len(c.f.Entries)-2, len(c.f.Entries)-1)))
+		})
+		advance(LogInterval)
+		c.stop()
+		c.f.Log = sound
+		r := c.start()
+		last := c.minute("dan")
+		if err := r.RolledBack(); err != nil {
+			t.Errorf("got %v, want no alarm", err)
+		}
+		c.wantRestore(newest, last, "")
+	})
 }
 
 // TestRetention follows a month with a change, and so a requested base, twice a day.

@@ -61,12 +61,11 @@ type Download struct {
 	State   string // path
 	Keyring string // path; "" if all keyrings have expired
 
-	cfg     FetchConfig
-	bucket  bucket.Bucket
-	entry   entry
-	all     []entry // the complete backups
-	logs    logRanges
-	damaged entry // the newest base that was left out because it cannot be read
+	cfg    FetchConfig
+	bucket bucket.Bucket
+	entry  entry
+	all    []entry // the complete backups
+	logs   logRanges
 }
 
 // FetchNewest downloads a ledger's newest complete backup and its keyring. It changes nothing at the URL.
@@ -87,11 +86,12 @@ func fetchNewest(ctx context.Context, b bucket.Bucket, cfg FetchConfig) (*Downlo
 	if len(d.all) == 0 {
 		return nil, fmt.Errorf("bucket %s %w in %s; check the URL, and that `creto doctor` reports a backup", b, ErrNoBackup, ledgerDir(cfg.Ledger))
 	}
-	var damage error // of d.damaged
+	var damaged entry // the newest base that was left out because it cannot be read
+	var damage error
 	left := slices.DeleteFunc(slices.Clone(d.all), func(e entry) bool { return d.tooLate(e.at.UnixNano()) })
 	for len(left) > 0 {
 		i := newestOfLastRestore(left)
-		if d.entry = left[i]; damage != nil && (!d.entry.isBase() || d.entry.restore != d.damaged.restore || !d.entry.hasKeyring) {
+		if d.entry = left[i]; damage != nil && (!d.entry.isBase() || d.entry.restore != damaged.restore || !d.entry.hasKeyring) {
 			break
 		}
 		switch err := d.fetchEntry(ctx, left[i:]); {
@@ -101,14 +101,14 @@ func fetchNewest(ctx context.Context, b bucket.Bucket, cfg FetchConfig) (*Downlo
 					"If that cluster is the one in use, download that backup and its keyring, and restore those", left[0].state()))
 			}
 			if damage != nil {
-				cfg.Warn(fmt.Sprintf("%s cannot be used, so the log is replayed from an earlier backup: %v", d.damaged.state(), damage))
+				cfg.Warn(fmt.Sprintf("%s cannot be used, so the log is replayed from an earlier backup: %v", damaged.state(), damage))
 			}
 			return d, nil
 		case errors.Is(err, errTooLate):
 		case !d.entry.isBase() || !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, backup.ErrDamaged):
 			return nil, err
 		case damage == nil:
-			d.damaged, damage = d.entry, err
+			damaged, damage = d.entry, err
 		}
 		left = slices.Delete(left, i, i+1)
 	}

@@ -239,8 +239,10 @@ func (r *replayer) describeLoss() string {
 		}
 		until = o.end
 	}
-	if r.damaged.index > r.end.To && r.damaged.at.After(until) {
-		until = r.damaged.at
+	for _, e := range r.all {
+		if e.restore == r.entry.restore && e.number > r.entry.number && r.entry.isBase() && e.index > r.end.To && e.at.After(until) {
+			until = e.at
+		}
 	}
 	if !r.entry.isBase() || r.Keyring == "" {
 		cause = "the log has no usable base"

@@ -36,17 +36,36 @@ func (w *logWriter) checkRollback(snap *ledger.Snapshot) error {
 	return rolledBack
 }
 
+// includesHead cannot rely on the index, because a cluster that was rolled back reaches the same
+// indexes again with other commands.
 func (w *logWriter) includesHead(snap *ledger.Snapshot) (bool, error) {
-	head := w.head.File
-	if snap.Index() <= head.To || snap.Epoch() < head.Epoch {
-		return snap.StateHash() == head.StateHash, nil
+	head := w.head
+	if snap.Index() < head.To {
+		return false, nil
 	}
-	// A node that was rolled back commits other commands, and so reaches the same indexes again.
-	if head.Epoch > 0 {
-		if root, err := snap.RootAt(ledger.SpineSlot, head.Epoch); err != nil || root != head.SpineRoot {
-			return false, err
-		}
+	agrees, err := agreesWith(snap, head)
+	if err != nil {
+		return false, err
 	}
 	command, retained, err := w.commandAt(head.To)
-	return !retained || head.Command == nhi.Digest{} || command == head.Command, err
+	switch {
+	case err != nil || !retained || head.Command == nhi.Digest{}:
+		return agrees, err
+	case command == head.Command && !agrees: // the history is the same, so no replay would get past the object
+		w.unusable[head.name()], w.head = true, nil
+		return false, fmt.Errorf("%s is ignored, because node %s computed another state from the same commands", head.name(), head.Node)
+	}
+	return command == head.Command, nil
+}
+
+// agreesWith compares what a later state still knows of an earlier one.
+func agreesWith(snap *ledger.Snapshot, head *logHead) (bool, error) {
+	if snap.Index() == head.To || snap.Epoch() < head.Epoch {
+		return snap.StateHash() == head.StateHash, nil
+	}
+	if head.Epoch == 0 {
+		return true, nil
+	}
+	root, err := snap.RootAt(ledger.SpineSlot, head.Epoch)
+	return root == head.SpineRoot, err
 }

@@ -125,7 +125,7 @@ type Config struct {
 	Disk DiskConfig `yaml:"disk,omitempty"`
 	// Scheduled backups. The node verifies each backup before it deletes an older one.
 	Backup BackupConfig `yaml:"backup,omitempty"`
-	// Where the leader writes an hourly backup, of which it keeps 31: `s3://BUCKET/PREFIX` without
+	// Where the leader writes backups, hourly without `continuous_backups`: `s3://BUCKET/PREFIX` without
 	// Object Lock, or `file:///DIR` for an existing directory on storage that all nodes share. S3 is
 	// configured as for `archive`. Use the same URL on every node. Independent of `backup`.
 	Backups string `yaml:"backups,omitempty"`

@@ -2,6 +2,7 @@ package domains
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -31,6 +32,11 @@ const (
 	maxMemo    = 16384 // decisions
 )
 
+// rollbackPolicy is the policy that a denial names after a rollback.
+const rollbackPolicy = "ledger-rolled-back"
+
+var errRolledBack = errors.New("the ledger was rolled back, so agents are refused; an admin finds the next step with `creto doctor`")
+
 // actionEvaluator evaluates policy for the action that an approval request or a claim names.
 type actionEvaluator func(v ledger.View, ev *nhi.Event, chain *registry.Chain, e oversight.Evaluator) (d authz.Decision, findings string, err error)
 
@@ -40,7 +46,7 @@ type authorizer struct {
 	// bundle returns the tenant's published policy; false = none, and the built-in one counts.
 	bundle         func(v ledger.View) (authz.Bundle, bool)
 	evaluateAction actionEvaluator
-	refusal        func() error // optional; see Domains.AuthorizerWith
+	rolledBack     func() bool // optional; see Domains.AuthorizerWith
 
 	mu      sync.Mutex
 	engines map[engineKey]*authz.Engine // guarded by mu
@@ -82,9 +88,12 @@ func (a *authorizer) Authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 
 // AuthorizeWith decides about one event. An error refuses the event before it is proposed.
 func (a *authorizer) AuthorizeWith(v ledger.View, ev *nhi.Event, by ledger.Authority, p ledger.Plaintext) (verdict ledger.Verdict, err error) {
-	if a.refusal != nil && by.Signer.Identity.Type != registry.Human && (startsWork(ev.Kind) || oversight.Judges(ev.Kind)) {
-		if err := a.refusal(); err != nil {
-			return verdict, err
+	if a.rolledBack != nil && a.rolledBack() && by.Signer.Identity.Type != registry.Human {
+		switch {
+		case startsWork(ev.Kind): // a gateway would take an error for an outage, and might serve the call
+			return ledger.Verdict{Outcome: ledger.VerdictDeny, Policies: []string{rollbackPolicy}, Epochs: v.Epochs()}, nil
+		case oversight.Judges(ev.Kind): // a denial would be final for a request that may still be wanted
+			return verdict, errRolledBack
 		}
 	}
 	err = ledger.Guard(func() error {

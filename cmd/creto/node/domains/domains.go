@@ -111,11 +111,11 @@ func withTwoAdmins(kinds []ledger.Kind) []ledger.Kind {
 // Authorizer returns what asks a tenant's published policy about an event.
 func (d *Domains) Authorizer() edge.Authorizer { return newAuthorizer(bundle, d.Oversight.Evaluate) }
 
-// AuthorizerWith is Authorizer for a node that can have a reason of its own to stop agents. While
-// refusal returns an error, agents and services can start nothing, and claim no approval.
-func (d *Domains) AuthorizerWith(refusal func() error) edge.Authorizer {
+// AuthorizerWith is Authorizer for a node that can find its state rolled back. While rolledBack
+// returns true, agents and services can start nothing, and claim no approval.
+func (d *Domains) AuthorizerWith(rolledBack func() bool) edge.Authorizer {
 	a := newAuthorizer(bundle, d.Oversight.Evaluate)
-	a.refusal = refusal
+	a.rolledBack = rolledBack
 	return a
 }
 
