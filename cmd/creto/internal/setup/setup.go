@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
@@ -32,6 +33,8 @@ type Config struct {
 	Package string
 	// Finalize raises the feature level, and Rotate replaces the recovery file's keys.
 	Finalize, Rotate bool
+	// Until, if it is set, is the time after which a restore leaves everything out.
+	Until time.Time
 	// Overwrite and Unlock are as in [tenant.Turn].
 	Overwrite, Unlock bool
 	// TrustNames, Emergency, Invite and Login are as in [tenant.Config].

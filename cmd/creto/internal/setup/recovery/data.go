@@ -41,6 +41,8 @@ type Data struct {
 	NewDefaults bool `json:"new_defaults,omitempty"`
 	// OutageGrace is set if the cluster was created after release 0.6, so that sign_in.outage_grace is on by default.
 	OutageGrace bool `json:"outage_grace,omitempty"`
+	// ContinuousBackups is set if the cluster was created after release 0.7, so that continuous_backups is on by default.
+	ContinuousBackups bool `json:"continuous_backups,omitempty"`
 
 	Retired []RetiredKeys `json:"retired,omitempty"` // oldest first
 	// Rotation is set until the cluster has the keys above, and refuses the retired ones.
@@ -83,7 +85,9 @@ func NewData(random io.Reader) (*Data, error) {
 	tenant, err1 := nhi.NewID(random)
 	authority, err2 := newKey(random, "authority", tenant)
 	gateway, err3 := newKey(random, "service", tenant)
-	return &Data{Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true, OutageGrace: true}, errors.Join(err1, err2, err3)
+	return &Data{
+		Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true, OutageGrace: true, ContinuousBackups: true,
+	}, errors.Join(err1, err2, err3)
 }
 
 func newKey(random io.Reader, role string, tenant nhi.ID) (keyfile.Key, error) {
