@@ -2,12 +2,14 @@ package doctor
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -19,6 +21,7 @@ const (
 	fixNoSchedule  = "set `backup.dir` and `backup.keyring_dir`, or `backups`, in node.yaml and restart the node"
 	fixBackupDir   = "make sure that `backup.dir` and `backup.keyring_dir` exist, have free space and are writable by the node (`ReadWritePaths` under systemd)"
 	fixOffHost     = "set `backups` to `s3://BUCKET/PREFIX` or to a directory on shared storage, in creto.yaml or in every node.yaml"
+	fixRolledBack  = "stop the nodes, and restore the newest backup, as with `creto setup FILE --restore newest`; the runbook also says how to keep this state"
 	fixRemoteError = "fix the cause in the message, or correct `backups`; the leader keeps retrying"
 )
 
@@ -93,20 +96,29 @@ func (r *Report) checkRemoteBackup(n Node) {
 	if b.GetListedNs() == 0 {
 		newest = "the leader has not listed the backups yet"
 	}
+	kept, due := fmt.Sprintf("up to %d are kept", b.GetKeep()), "one"
+	if every == backups.LogInterval {
+		kept, due = "backups are continuous", "an upload"
+		if b.GetLastNs() != 0 {
+			newest = "a restore would lose the last " + span(max(0, r.Now.Sub(time.Unix(0, b.GetLastNs()))+n.ClockOffset))
+		}
+	}
 	switch url := b.GetUrl(); {
+	case strings.HasPrefix(b.GetError(), backups.ErrRolledBack.Error()):
+		r.check("backup", "restore", Node{}).about("rollback").fail(fixRolledBack, "%s: %s; agents are refused, and no backup is written", url, b.GetError())
 	case b.GetError() != "" && (overdue || b.GetLastNs() == 0):
 		c.fail(fixRemoteError, "%s: %s; the last attempt failed: %s", url, newest, b.GetError())
 	case b.GetError() != "":
 		c.failing().warn(fixRemoteError, "%s: %s, but the last attempt failed: %s", url, newest, b.GetError())
 	case overdue:
 		c.fail("wait if a backup is running; otherwise check the leader's connection to the `backups` URL",
-			"%s: %s, but one is due every %s", url, newest, span(every))
+			"%s: %s, but %s is due every %s", url, newest, due, span(every))
 	case b.GetLastNs() == 0:
 		c.warn("run `creto doctor` again in a minute; the leader writes the first backup once there is a tenant", "%s: %s", url, newest)
 	case b.GetOnDataDisk():
-		c.ok("%s, on the leader's data disk: %s; up to %d are kept", url, newest, b.GetKeep())
+		c.ok("%s, on the leader's data disk: %s; %s", url, newest, kept)
 	default:
-		c.ok("%s: %s; up to %d are kept", url, newest, b.GetKeep())
+		c.ok("%s: %s; %s", url, newest, kept)
 	}
 	if b.GetSlow() {
 		c.about("interval").failing().addedIn(level.V7).warn(fixGrowth+"; or give the nodes a faster connection to the `backups` URL",

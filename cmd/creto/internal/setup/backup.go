@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,9 +22,16 @@ import (
 // backups makes sure that each change is in a backup.
 type backups struct{ *cluster }
 
-// checkNewBucket refuses a bucket that the nodes would refuse only after their restart.
+// checkNewBucket refuses a bucket that the nodes would refuse only after their restart. It stops
+// at a cluster that was rolled back, unless the file ends the comparison with that bucket.
 func (s backups) checkNewBucket(ctx context.Context, current *cretov1.RemoteBackupStatus) error {
-	if s.File.Backups == "" || current != nil && strings.HasPrefix(s.File.Backups, current.GetUrl()) {
+	if s.File.Backups == "" {
+		return nil
+	}
+	if current != nil && strings.HasPrefix(s.File.Backups, current.GetUrl()) {
+		if strings.HasPrefix(current.GetError(), remote.ErrRolledBack.Error()) && *cmp.Or(s.File.ContinuousBackups, new(true)) {
+			return fmt.Errorf("%s; agents are refused. Stop the nodes, and run setup with --restore %s; see docs/runbooks/restore.md#after-a-rollback", current.GetError(), Newest)
+		}
 		return nil
 	}
 	err := remote.CheckRemote(ctx, s.File.Backups, func(note string) { s.Log("note: backups: %s.", note) })

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/recovery"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/internal/evidence"
 	remote "github.com/creto-systems/creto/internal/ops/backups"
@@ -39,22 +39,24 @@ type verifiedBackup struct {
 	trust *verify.Trust
 	// retiredKEKs are the retired key-encryption keys that the keyring needs.
 	retiredKEKs [][]byte
+
+	download *remote.Download // nil for a file
+	replayed remote.Replayed
 }
 
-// openBackup finds or downloads a backup and its keyring, and verifies both.
-func (s restorer) openBackup(ctx context.Context, source, scratch string) (*verifiedBackup, error) {
+// openBackup finds or downloads a backup and its keyring, and verifies both. It applies the log to a download.
+func (s restorer) openBackup(ctx context.Context, source string, until time.Time, scratch string) (*verifiedBackup, error) {
 	saved, err := verify.ParseTrust([]byte(s.recovery.Trust))
 	if err != nil {
 		return nil, err
 	}
-	b, err := s.locateBackup(ctx, source, saved.LedgerID, scratch)
+	b, err := s.locateBackup(ctx, source, remote.FetchConfig{Ledger: saved.LedgerID, Dir: scratch, Until: until})
 	if err != nil {
 		return nil, err
 	}
 	err = verifyWithAny(ctx, b.state, saved)
 	if f, ok := errors.AsType[*verify.Failure](err); ok && f.Class == verify.ClassTrust && f.Step != "ledger" {
-		b.doubt = fmt.Sprintf("The nodes that signed %s are not those in %s, so one of the two is older. The backup's own log leads to "+
-			"their keys from the ledger's first keys. Only somebody with the key of a former node or admin could forge that.", b.name, s.recovery.Path)
+		b.doubt = s.describeDoubt(b.name)
 	} else if err != nil {
 		return nil, fmt.Errorf("verify %s with %s: %w", b.name, s.recovery.Path, err)
 	}
@@ -71,6 +73,9 @@ func (s restorer) openBackup(ctx context.Context, source, scratch string) (*veri
 	if err := verifyWithAny(ctx, b.keyring, saved, b.trust); err != nil {
 		return nil, fmt.Errorf("verify the keyring %s with %s: %w", filepath.Base(b.keyring), s.recovery.Path, err)
 	}
+	if err := s.replayLog(ctx, b, saved); err != nil {
+		return nil, err
+	}
 	if extends(saved, b.trust) {
 		b.trust = saved
 	}
@@ -78,6 +83,30 @@ func (s restorer) openBackup(ctx context.Context, source, scratch string) (*veri
 		b.retiredKEKs, err = s.retiredKEKsOf(b.keyring)
 	}
 	return b, err
+}
+
+// replayLog brings a verified download up to the end of the continuous backup.
+func (s restorer) replayLog(ctx context.Context, b *verifiedBackup, saved *verify.Trust) error {
+	if b.download == nil {
+		return nil
+	}
+	r, err := b.download.Replay(ctx, offline.ReplayConfig, saved)
+	if err != nil {
+		return err
+	}
+	b.replayed, b.state, b.keyring, b.trust = *r, r.State, r.Keyring, cmp.Or(r.Trust, b.trust)
+	if r.Unconfirmed && b.doubt == "" {
+		b.doubt = s.describeDoubt("the log after " + b.name)
+	}
+	if r.Commands > 0 {
+		s.Log("Replayed %d commands after %s, and checked the state hash.", r.Commands, b.name)
+	}
+	return nil
+}
+
+func (s restorer) describeDoubt(what string) string {
+	return fmt.Sprintf("The nodes that signed %s are not those in %s, so one of the two is older. The backup's own log leads to "+
+		"their keys from the ledger's first keys. Only somebody with the key of a former node or admin could forge that.", what, s.recovery.Path)
 }
 
 func (s restorer) retiredKEKsOf(keyringFile string) (keks [][]byte, _ error) {
@@ -102,8 +131,11 @@ func (s restorer) retiredKEKsOf(keyringFile string) (keks [][]byte, _ error) {
 	return keks, nil
 }
 
-func (s restorer) locateBackup(ctx context.Context, source string, id nhi.Digest, scratch string) (*verifiedBackup, error) {
+func (s restorer) locateBackup(ctx context.Context, source string, cfg remote.FetchConfig) (*verifiedBackup, error) {
 	if source != Newest || hosts.Exists(source) {
+		if !cfg.Until.IsZero() {
+			return nil, fmt.Errorf("--until needs the log in `backups`, but %s is a file; use --restore %s", source, Newest)
+		}
 		dir, name := filepath.Dir(source), strings.TrimSuffix(filepath.Base(source), ".creto-backup")+".creto-keyring"
 		places := []string{filepath.Join(dir, name), filepath.Join(dir, "..", "keyrings", name)}
 		at := slices.IndexFunc(places, hosts.Exists)
@@ -115,14 +147,15 @@ func (s restorer) locateBackup(ctx context.Context, source string, id nhi.Digest
 	if s.File.Backups == "" {
 		return nil, fmt.Errorf("%s has no `backups`, so setup cannot find the newest backup; name a file with --restore FILE", s.File.Path)
 	}
-	state, keyring, err := remote.FetchNewest(ctx, s.File.Backups, id, scratch, func(text string) { s.Log("warning: %s.", text) })
+	cfg.Warn = func(text string) { s.Log("warning: %s.", text) }
+	d, err := remote.FetchNewest(ctx, s.File.Backups, cfg)
 	if err != nil {
 		return nil, err
 	}
-	if keyring == "" {
-		return nil, fmt.Errorf("the backup %s has no keyring any more; `creto restore prepare` can restore it without names and other addenda", filepath.Base(state))
+	if d.Keyring == "" {
+		return nil, fmt.Errorf("the backup %s has no keyring any more; `creto restore prepare` can restore it without names and other addenda", filepath.Base(d.State))
 	}
-	return &verifiedBackup{name: filepath.Base(state), state: state, keyring: keyring}, nil
+	return &verifiedBackup{name: filepath.Base(d.State), state: d.State, keyring: d.Keyring, download: d}, nil
 }
 
 // verifyWithAny returns the last failure if none of the trust files verifies a file.
@@ -151,7 +184,7 @@ func trustInBackup(path string, id nhi.Digest, dir string) (*verify.Trust, error
 		return nil, err
 	}
 	defer f.Close()
-	store := offline.StateConfig(&datadir.Config{DataDir: dir})
+	store := offline.ReplayConfig(dir)
 	if _, err := backup.Restore(store, bufio.NewReaderSize(f, 1<<20), nil); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
@@ -30,7 +31,7 @@ func (s *Setup) Restore(ctx context.Context, source string) error {
 		}
 		resumed, err := staging{s.cluster}.publish()
 		if err == nil && !resumed {
-			err = restorer{s.cluster}.write(ctx, source)
+			err = restorer{s.cluster}.write(ctx, source, s.Until)
 		}
 		if err != nil {
 			return err
@@ -42,7 +43,7 @@ func (s *Setup) Restore(ctx context.Context, source string) error {
 // restorer turns a backup into the directories of new nodes.
 type restorer struct{ *cluster }
 
-func (s restorer) write(ctx context.Context, source string) error {
+func (s restorer) write(ctx context.Context, source string, until time.Time) error {
 	staged := staging(s)
 	if entries, _ := os.ReadDir(s.dir); len(entries) > 0 {
 		return fmt.Errorf("%s has the old cluster's files; stop its nodes, and move it away; to continue a restore that has written it, run setup without --restore", s.dir)
@@ -55,12 +56,15 @@ func (s restorer) write(ctx context.Context, source string) error {
 		return err
 	}
 	defer os.RemoveAll(scratch)
-	b, err := s.openBackup(ctx, source, scratch)
+	b, err := s.openBackup(ctx, source, until, scratch)
 	if err != nil {
 		return err
 	}
-	if b.doubt != "" {
-		s.Log("%s", b.doubt)
+	if b.replayed.Erasures != "" {
+		s.Log("warning: %s", b.replayed.Erasures)
+	}
+	if concern := strings.TrimSpace(b.replayed.Loss + " " + b.doubt); concern != "" {
+		s.Log("%s", concern)
 		id := consent.ID{Verb: consent.Restore, Object: b.name}
 		if err := s.confirm(id.Describe("restore %s", b.name)); err != nil {
 			return err
@@ -127,7 +131,7 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 	}
 	defer os.RemoveAll(scratch)
 	r := restorer{s.cluster}
-	b, err := r.openBackup(ctx, source, scratch)
+	b, err := r.openBackup(ctx, source, s.Until, scratch)
 	if err != nil {
 		return err
 	}
@@ -140,6 +144,10 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 	}
 	if err := checkHasTenant(made); err != nil {
 		return err
+	}
+	if b.replayed.Loss != "" {
+		return fmt.Errorf("the continuous backup is incomplete. %s If the cluster runs, delete an object that cannot be used; "+
+			"within two minutes of a gap, the leader starts a new base", b.replayed.Loss)
 	}
 	s.Print("The backup %s can be restored. It is %s.", b.name, describeAge(made))
 	s.Print("Verified its signatures, %d events and its keyring. Nothing was changed.", made.Events)

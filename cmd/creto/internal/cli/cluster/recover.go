@@ -363,6 +363,7 @@ it. Writes committed after the backup are lost, so approvals from before it must
 func newRestorePrepareCmd(env *cmdenv.Env) *cobra.Command {
 	var cfg offline.RestoreConfig
 	var nodes []string
+	var until string
 	c := &cobra.Command{
 		Use: "prepare BACKUP", Short: "Create node directories and a restore statement from a backup", Args: cmdenv.ExactArgs("BACKUP"),
 		Long: `Create the new cluster's node directories in --dir, and a statement for the admins to sign. Every
@@ -374,6 +375,9 @@ supports Vault and PKCS#11. The new nodes inherit the list, and files that it na
 path are copied to them. The keys are tested before anything is written.
 
 With --trust, the files are first verified as by creto verify.
+
+BACKUP can be the nodes' backups URL, with --trust. The command then downloads the newest backup
+and its keyring, and replays the log of continuous backups, optionally up to --until.
 
 The command prints a checklist of each tenant's open approvals, standing grants, budgets, open model
 calls and kill switches, and saves it as checklist.txt in --dir. With --stop-agents, agents stay
@@ -403,11 +407,11 @@ reads the archive. If it cannot, the checklist says so, and the restore continue
 			if err := datadir.CheckArchive(cfg.Archive); err != nil {
 				return cmdenv.UsageError(fmt.Errorf("--archive: %w", err))
 			}
-			trust, err := verifyRestoreFiles(c.Context(), env, args[0], cfg.Keyring)
+			cleanup, err := openRestoreSource(c.Context(), env, &cfg, args[0], until)
+			defer cleanup()
 			if err != nil {
 				return err
 			}
-			cfg.Backup, cfg.Trust = args[0], trust
 			bar := env.Progress("restoring", "MB")
 			cfg.Progress = func(done, total uint64) { bar.Set(done>>20, total>>20) }
 			r, err := offline.PrepareRestore(cfg)
@@ -447,6 +451,7 @@ reads the archive. If it cannot, the checklist says so, and the restore continue
 	f := c.Flags()
 	f.StringVar(&cfg.Dir, "dir", "", "output directory (must be empty)")
 	f.StringVar(&cfg.Keyring, "keyring", "", "keyring file written with the backup")
+	f.StringVar(&until, "until", "", "with a URL, leave out what was committed after this time, such as 2026-03-02T14:05:00Z")
 	f.StringVar(&cfg.KEK, "kek", "", "key-encryption key file (keys/kek of an old node)")
 	f.StringVar(&cfg.KEKs, "keks", "", "file with a list of key-encryption keys (node.yaml of an old node)")
 	f.BoolVar(&cfg.PartialKeys, "partial-keys", false, "continue even if these keys cannot decrypt some addenda")

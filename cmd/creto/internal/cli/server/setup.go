@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -23,7 +24,7 @@ import (
 // NewSetupCmd returns the "creto setup" command.
 func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
 	var yes, strict, strictNames, testRestore bool
-	var backup, export, monitor, newPassphraseFile string
+	var backup, until, export, monitor, newPassphraseFile string
 	var cfg setup.Config
 	c := &cobra.Command{
 		Use: "setup FILE", Short: "Set up or change a production cluster from one file",
@@ -66,6 +67,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
   creto setup creto.yaml --monitor monitoring
   creto setup creto.yaml --test-restore
   creto setup creto.yaml --restore newest
+  creto setup creto.yaml --restore newest --until 2026-03-02T14:05:00Z
   creto setup creto.yaml --restore monday.creto-backup`,
 		Args:        cmdenv.ExactArgs("FILE"),
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
@@ -79,6 +81,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	c.Flags().StringVar(&cfg.Invite, "invite", "", "invite this person of the file: one who is in no group, or an admin who has lost their link or passkey")
 	c.Flags().StringVar(&backup, "restore", "", "write node directories for the file's hosts from this backup file, or from the newest in backups")
 	c.Flags().BoolVar(&testRestore, "test-restore", false, "restore the newest backup, or the one in --restore, into a temporary directory, and delete it")
+	c.Flags().StringVar(&until, "until", "", "with --restore newest or --test-restore, leave out what was committed after this time, such as 2026-03-02T14:05:00Z")
 	c.Flags().StringVar(&cfg.Replace, "replace", "", "give this host, which has lost its disk, a new node at the same address")
 	c.Flags().StringVar(&monitor, "monitor", "", "write a certificate for 400 days that only reads metrics and runs doctor, to this new directory")
 	c.Flags().StringVar(&export, "export", "", "write the admins' and the authority's keys, with certificates for one day, to this new directory")
@@ -98,6 +101,15 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		ctx := c.Context()
 		if newPassphraseFile != "" && !cfg.Rotate {
 			return cmdenv.UsageError(errors.New("--new-passphrase-file needs --rotate"))
+		}
+		if c.Flags().Changed("until") {
+			if backup == "" && !testRestore {
+				return cmdenv.UsageError(errors.New("--until needs --restore newest or --test-restore"))
+			}
+			var err error
+			if cfg.Until, err = cmdenv.ParseTime("--until", until, time.Now()); err != nil {
+				return err
+			}
 		}
 		if c.Flags().Changed("emergency") && !isReason(cfg.Emergency) {
 			return cmdenv.UsageError(fmt.Errorf("--emergency needs a reason: one line of at most %d characters", maxReasonLength))

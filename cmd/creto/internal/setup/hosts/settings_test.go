@@ -211,6 +211,30 @@ func TestLocalBackupsByDefault(t *testing.T) {
 	}
 }
 
+func TestContinuousBackupsByDefault(t *testing.T) {
+	const remote = "backups: s3://b?region=r\n"
+	for _, c := range []struct {
+		lines          string
+		released, want bool
+	}{
+		{remote, false, true},
+		{remote, true, false},
+		{remote + "continuous_backups: true\n", true, true},
+		{remote + "continuous_backups: false\n", false, false},
+		{"", false, false},
+	} {
+		f := orPanic(load(t, c.lines+`providers: [{name: p, url: "https://models.example.org/v1"}]`))
+		keys := orPanic(recovery.NewData(rand.Reader))
+		keys.ContinuousBackups = !c.released
+		if got := strings.Contains(string(orPanic(settingsOf(f, keys, 0))[datadir.ConfigFile]), "continuous_backups"); got != c.want {
+			t.Errorf("%q, released %t: got %t, want %t", c.lines, c.released, got, c.want)
+		}
+	}
+	if _, err := load(t, "continuous_backups: true\n"); err == nil || !strings.Contains(err.Error(), "it needs `backups`") {
+		t.Errorf("got %v, want the missing key", err)
+	}
+}
+
 func TestSandboxNodeReadsItsSettings(t *testing.T) {
 	f := orPanic(load(t, `providers: [{name: p, url: "https://models.example.org/v1"}]
 sandboxes:

@@ -60,6 +60,8 @@ type File struct {
 
 	KeepSignatures time.Duration `yaml:"keep_signatures"`
 
+	ContinuousBackups *bool `yaml:"continuous_backups"` // nil: on if the cluster is newer than release 0.7
+
 	LabelRepositories bool `yaml:"label_repositories"`
 
 	// OtherTenants has the identity providers of tenants that setup does not manage.
@@ -299,7 +301,7 @@ func (f *File) validateBackups() error {
 	if u, _ := url.Parse(f.Backups); u.Scheme == "s3" && !u.Query().Has("region") && !u.Query().Has("endpoint") { // it is valid
 		f.warnAt("backups", "the nodes write no backup unless their service has AWS_REGION; add ?region=REGION to the URL")
 	}
-	return nil
+	return f.Require(f.Backups != "" || f.ContinuousBackups == nil || !*f.ContinuousBackups, "continuous_backups", "it needs `backups`; add that key")
 }
 
 func (f *File) validateDrain() error {
@@ -323,6 +325,7 @@ func (f *File) validateNode() error {
 		f.Require(n.Archive == "" && n.KeepLocal == 0, "node", "move archive and keep_local to the top level of the file"),
 		f.Require(n.KeepSignatures == 0, "node", "move keep_signatures to the top level of the file"),
 		f.Require(n.Backups == "", "node.backups", "move it to the top level of the file"),
+		f.Require(!n.ContinuousBackups, "node.continuous_backups", "move it to the top level of the file"),
 		f.Require(n.SPIFFE == datadir.SPIFFEConfig{}, "node.spiffe", "setup uses the cluster's own CA; use `creto init` with a Workload API"),
 	)
 }
