@@ -55,6 +55,10 @@ func hashFiles(t *testing.T, dirs ...string) map[string]string {
 	sums := map[string]string{}
 	for _, dir := range dirs {
 		expect.NoError(t, filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+			// The leader adds a log object every minute, from a temporary file.
+			if strings.HasSuffix(path, ".creto-log") || strings.Contains(path, "/.upload-") {
+				return nil
+			}
 			if err == nil && !e.IsDir() {
 				sums[path] = fmt.Sprintf("%.8x", sha256.Sum256([]byte(readFile(t, path))))
 			}
