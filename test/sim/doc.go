@@ -10,6 +10,8 @@
 // within ten seconds (I10), and what clients saw of quotas, approvals and reads must be linearizable (I2, by porcupine).
 // At the very end the power of all nodes fails at once, and everything is checked again on what the disks have kept.
 //
+// TestBackupChain adds continuous backups to a bucket that fails and loses objects, and restores them after each fault.
+//
 // The order in which goroutines run is not drawn from the seed, so a seed that fails need not fail again: the trace is kept,
 // and the seed is run several times.
 package sim

@@ -47,6 +47,8 @@ type machine struct {
 	proc    *process // guarded by mu; nil while the node is down
 	starts  int
 	highest atomic.Uint64 // applied index its state reached in earlier processes
+	// truncated is the index before which continuous backups are told that the Raft log is gone.
+	truncated atomic.Uint64
 }
 
 // clock is a node's clock: the bubble's, at another rate and with an offset.
@@ -190,6 +192,9 @@ func (m *machine) start() (err error) {
 	tasks := []func(context.Context) error{p.raft.Run, pool.Run, p.edge.Run, p.publish, p.duties, p.probeTokens}
 	if p.time != nil {
 		tasks = append(tasks, func(ctx context.Context) error { return p.time.Run(ctx, p.raft) })
+	}
+	if w.opt.service != nil {
+		p.tasks.Go(func() { w.opt.service(ctx, p) })
 	}
 	for _, task := range tasks {
 		p.tasks.Go(func() { _ = task(ctx) }) // what stops a node for good comes through fatal

@@ -43,6 +43,8 @@ type Options struct {
 	Time bool
 	// Calls adds a gateway that reserves and settles model calls and spares.
 	Calls bool
+	// service, when not nil, runs in every process until that ends.
+	service func(context.Context, *process)
 	// Break plants a bug, to see whether it is found.
 	Break Break
 	// Trace receives the trace line by line; nil: it is only kept.
