@@ -224,6 +224,8 @@ runbooks:
   restore.md:
     - test/company.TestCompany
     - test/company.TestLostBilling
+    - test/company.TestDisasterUnderLoad
+    - test/company.TestHostReturnsToASnapshot
     - test/deploy.TestRecoveryRunbooks
     - test/cluster.TestRaft33
     - test/cluster.TestRestoreDoesNotRepeatAPayment

@@ -1,0 +1,201 @@
+//go:build linux
+
+package company
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/internal/seaweed"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// promisedLoss is the most work that a restore may lose.
+const promisedLoss = 2 * time.Minute
+
+// TestDisasterUnderLoad keeps the backups of a cluster from setup in SeaweedFS. People call models,
+// the leader changes, somebody is erased, and then every host is lost.
+func TestDisasterUnderLoad(t *testing.T) {
+	lane.Long(t)
+	store := seaweed.Start(t)
+	store.CreateBucket(t, "backups", 0)
+	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
+		c.operator.edit(t, "backups: file://"+c.backups, "backups: "+store.URL("backups/creto")+"&region=us-east-1")
+		c.operator.edit(t, "member_budget: 5USD/7d", "member_budget: 1000USD/7d")
+		c.operator.env = append(c.operator.env, store.Env()...)
+		for _, h := range c.hosts {
+			h.env = append(h.env, store.Env()...)
+		}
+	})
+	o, ada, leaver := c.operator, c.people["ada"], c.people["ivy"]
+	ada.login(t)
+	leaver.login(t)
+
+	answered := map[string]time.Time{} // by the provider's request ID
+	work := func(d time.Duration) {
+		for end := time.Now().Add(d); time.Now().Before(end); {
+			for _, h := range c.runningHosts() {
+				c.modelsAt(h, ada.token).claude(t, "Hello.").wantAnswer(t)
+			}
+			for id := range c.bills() {
+				if answered[id].IsZero() {
+					answered[id] = time.Now()
+				}
+			}
+		}
+	}
+	work(70 * time.Second)
+	beforeErasure := time.Now()
+	wantText(t, o.authority.creto(t, "identity", "list"), address(leaver.name))
+	c.directory.deactivate(t, leaver)
+	o.authority.creto(t, "erase", "subject", leaver.id, "--as", "keys/authority/authority.key")
+	for _, h := range c.hosts { // one of them leads
+		h.stop(t)
+		h.start(t)
+		h.awaitListener(t)
+		h.awaitGateway(t, c)
+		work(5 * time.Second)
+	}
+	work(promisedLoss)
+	wantText(t, o.clusterAdmin.try(t, "doctor").stdout, "a restore would lose the last ", "backups are continuous")
+	wantText(t, o.creto(t, "setup", "creto.yaml", "--test-restore"), "Replayed ", "can be restored")
+	work(5 * time.Second)
+	for _, h := range c.hosts {
+		h.kill()
+	}
+	disaster := time.Now()
+
+	// wantRestored requires the calls that were answered before one time, and none from after another.
+	wantRestored := func(through, notAfter time.Time) {
+		t.Helper()
+		var calls []ledgerCall
+		o.authority.cretoJSON(t, &calls, "inference", "calls", "--all", "--limit", "0")
+		restored := map[string]bool{}
+		for _, call := range calls {
+			restored[call.RequestID] = true
+		}
+		t.Logf("the restore has %d of %d calls", len(calls), len(answered))
+		for id, at := range answered {
+			if at.Before(through) && !restored[id] || at.After(notAfter) && restored[id] {
+				t.Errorf("got restored %t for the call %s, which ended %v before the disaster", restored[id], id, disaster.Sub(at))
+			}
+		}
+		if people := o.authority.creto(t, "identity", "list"); strings.Contains(people, address(leaver.name)) || !strings.Contains(people, address(ada.name)) {
+			t.Errorf("want Ada's name, and not the erased one:\n%s", people)
+		}
+	}
+	wantText(t, c.restoreOnNewHosts(t, store.Env(), "newest"), "Replayed ")
+	wantRestored(disaster.Add(-promisedLoss), disaster)
+
+	printed := c.restoreOnNewHosts(t, store.Env(), "newest", "--until", beforeErasure.UTC().Format(time.RFC3339))
+	wantText(t, printed, "Later erasures were repeated", "A cluster that was restored later")
+	wantRestored(beforeErasure.Add(-65*time.Second), beforeErasure.Add(5*time.Second))
+}
+
+// restoreOnNewHosts replaces the cluster with a restored one, and returns the output of the restore.
+func (c *company) restoreOnNewHosts(t *testing.T, env []string, args ...string) string {
+	t.Helper()
+	o := c.operator
+	var hosts []*host
+	for _, old := range c.hosts {
+		old.kill()
+		h := c.nextHost()
+		h.env, hosts = append(h.env, env...), append(hosts, h)
+		o.edit(t, old.addr, h.addr)
+	}
+	expect.NoError(t, os.RemoveAll(o.path("cluster")))
+	printed := o.creto(t, append([]string{"setup", "creto.yaml", "--yes", "--restore"}, args...)...)
+	o.cheapenRecoveryFile(t)
+	c.startHosts(t, hosts...)
+	o.env = append(o.env, "CRETO_HEADS=off") // the CLI has seen the lost history
+	o.creto(t, "setup", "creto.yaml", "--yes")
+	o.cheapenRecoveryFile(t)
+	o.exportKeys(t)
+	return printed
+}
+
+// TestHostReturnsToASnapshot rolls the only host back to before a kill switch.
+func TestHostReturnsToASnapshot(t *testing.T) {
+	lane.E2E(t)
+	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
+		c.operator.edit(t, fmt.Sprintf(", %q, %q", c.hosts[1].addr, c.hosts[2].addr), "")
+		c.setHosts(c.hosts[0])
+	})
+	o, h, ada := c.operator, c.hosts[0], c.people["ada"]
+	ada.login(t)
+	session := ada.runClaude(t)
+	restart := func(whileStopped func()) {
+		h.stop(t)
+		whileStopped()
+		h.start(t)
+		h.awaitListener(t)
+		h.awaitGateway(t, c)
+	}
+	restart(func() {
+		expect.NoError(t, exec.CommandContext(t.Context(), "cp", "-a", h.path("data"), h.path("snapshot")).Run())
+	})
+	c.modelsAt(h, ada.token).claude(t, "Hello.").wantAnswer(t)
+	o.authority.creto(t, "kill-switch", "set", "--all", "--as", "keys/authority/authority.key")
+	stopped := time.Now()
+	restart(func() {}) // a new leader uploads at once
+	c.awaitBackupOf(t, stopped)
+
+	restart(func() {
+		expect.NoError(t, os.RemoveAll(h.path("data")))
+		expect.NoError(t, os.Rename(h.path("snapshot"), h.path("data")))
+	})
+	before := hashFiles(t, c.backups)
+	c.admin.awaitMail(t, "the ledger was rolled back")
+	problems, err := doctor(t, o.clusterAdmin.with("CRETO_HEADS=off"))
+	expect.NoError(t, err)
+	wantText(t, strings.Join(problems, "\n"), "the ledger was rolled back", "agents are refused")
+	expect.Eventually(t, "a refused call", func() error { // the gateway may have reserved some
+		if r := c.modelsAt(h, ada.token).postOnce(t, "/messages", request(provider.Claude, "Hello.", nil)); r.status != http.StatusForbidden || !strings.Contains(r.body, "ledger-rolled-back") {
+			return errors.New(r.String())
+		}
+		return nil
+	})
+	wantText(t, session.hook(t, "PreToolUse", object{"id": "toolu_1", "name": "Bash", "input": object{"command": forcePush}}), "rolled back")
+	c.admin.signIn(t)
+	if r := o.with("CRETO_HEADS=off").try(t, "setup", "creto.yaml", "--yes"); r.code == 0 || !strings.Contains(r.stderr, "restore.md#after-a-rollback") {
+		t.Errorf("want the rollback reported:\n%s", r)
+	}
+	if after := hashFiles(t, c.backups); len(after) != len(before) {
+		t.Errorf("got the backups %v, want %v", after, before)
+	}
+
+	// Without setup, the same backups restore with a URL.
+	o.write(t, "kek", readFile(t, h.path("data/keys/kek")))
+	wantText(t, o.creto(t, "restore", "prepare", "file://"+c.backups, "--trust", "cluster/trust.txt", "--kek", "kek", "--dir", "manual", "--node", "127.0.0.1"),
+		"and replayed ", "kill switch: all")
+
+	c.restoreOnNewHosts(t, nil, "newest")
+	wantText(t, readFile(t, o.path("cluster/checklist.txt")), "kill switch: all")
+	c.admin.signIn(t)
+	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"all": {""}, "clear": {""}})
+	c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").wantAnswer(t)
+}
+
+// awaitBackupOf waits for a log object that was written after a time.
+func (c *company) awaitBackupOf(t *testing.T, at time.Time) {
+	t.Helper()
+	expect.Until(t, "a log object", func() bool {
+		paths, _ := filepath.Glob(filepath.Join(c.backups, "*", "keyrings", "log", "*.creto-log"))
+		for _, path := range paths {
+			if end, err := time.Parse("20060102T150405Z", strings.Split(filepath.Base(path), "-")[3]); err == nil && end.After(at) {
+				return true
+			}
+		}
+		return false
+	})
+}
