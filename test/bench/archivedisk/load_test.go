@@ -61,6 +61,8 @@ type agent struct {
 type world struct {
 	*ledgertest.Fixture
 	load
+	keepEntries bool // makeTurns leaves its commands in Entries
+
 	bucket    bucket.Bucket
 	bucketDir string
 	kek       keyring.KEK

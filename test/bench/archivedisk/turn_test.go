@@ -111,7 +111,9 @@ func (w *world) makeTurns(duration time.Duration) (turns int) {
 			w.submit([]ledgertest.Signed{w.byNode(t.agent, w.report(t.agent, opened))}, nil)
 			turns++
 		}
-		w.Entries = nil
+		if !w.keepEntries {
+			w.Entries = nil
+		}
 	}
 	w.submit(w.settlements(ended), nil)
 	w.wait(w.Now + int64(time.Second+sealInterval))
