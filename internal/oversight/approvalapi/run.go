@@ -94,7 +94,7 @@ func (s *State) RunTask(run *sandbox.Info) (task *cretov1.RunTask) {
 			}
 			task = &cretov1.RunTask{Command: cutCommand(recorded.Command), Repository: recorded.Repository}
 			for _, source := range recorded.Sources {
-				task.Sources = append(task.Sources, &cretov1.RunSource{Url: source.URL, Title: source.Title, Authors: source.Authors})
+				task.Sources = append(task.Sources, &cretov1.RunSource{Url: source.URL, Title: source.Title, Authors: source.MarkedAuthors()})
 			}
 			return task
 		case sandboxkind.ActionCommand:

@@ -1,5 +1,7 @@
 package runspec
 
+import "slices"
+
 // Task is the erasable arguments of a run.task action. The node records one before the program
 // starts, if the run has --issue, --branch, --pull-request or --wait.
 type Task struct {
@@ -48,6 +50,17 @@ type Source struct {
 	// Unverified are the people whose text or label was accepted although the token could not tell
 	// whether they have write access.
 	Unverified []string `json:"unverified,omitempty"`
+}
+
+// MarkedAuthors returns the authors for display, with a caveat for those who are unverified.
+func (s *Source) MarkedAuthors() []string {
+	authors := slices.Clone(s.Authors)
+	for i, name := range authors {
+		if slices.Contains(s.Unverified, name) {
+			authors[i] += " (write access not verified)"
+		}
+	}
+	return authors
 }
 
 // PullRequest is the erasable arguments of a git.pull_request action, which opens a draft, or adds to

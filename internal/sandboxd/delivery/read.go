@@ -162,7 +162,7 @@ func (r *taskReader) readIssue(ctx context.Context) (err error) {
 			"leave out --pull-request and --review to have the work saved on your machine, or move the issue to a private project", r.issueNumber)
 	} else if r.isConfidential() {
 		r.note("warning: issue %d is confidential, so Creto pushes and posts nothing, and the agent's own pushes need approval; "+
-			"its work is saved on your machine", r.issueNumber)
+			"`creto run` saves its work on your machine, unless it is of release 0.7; do not push that work to this project", r.issueNumber)
 	}
 	if !r.pullRequest || r.pull != nil {
 		return nil

@@ -141,6 +141,9 @@ func threadNotices(t *forge.Thread) (notices []string) {
 // describe returns a thread as Markdown. Each text is quoted, so that it cannot pass for another's.
 func describe(t *forge.Thread) (string, runspec.Source) {
 	source := runspec.Source{URL: t.URL, Title: t.Title, Omitted: t.Omitted, Unverified: t.Unverified}
+	if t.Confidential { // approvers and teammates see the title, although they may not read the issue
+		source.Title = "Confidential issue; a push would publish the work on it"
+	}
 	var text strings.Builder
 	fmt.Fprintf(&text, "\n# %s\n\n%s\n", t.Title, t.URL)
 	for _, post := range t.Posts {
