@@ -58,6 +58,7 @@ type session struct {
 	delivery    *delivery.Run           // likewise
 	program     atomic.Pointer[process] // a run's last command before FinishRun
 	transfers   transfers
+	abandoned   sync.Once // ends a run whose person is about to lose their access
 
 	variables variables
 	processes processTable
@@ -112,7 +113,9 @@ func (s *session) ending() *ending {
 
 // update applies the ledger's latest state. Calls are serialized by the node's mutex.
 func (s *session) update(policy *egress.Policy, facts *cretov1.SandboxAssignment) {
-	if stop := kind.End(facts.GetStop()); stop != "" {
+	if stop := kind.End(facts.GetStop()); stop == kind.EndIdle {
+		s.abandoned.Do(func() { go s.endIdle() })
+	} else if stop != "" {
 		if !stop.Valid() { // from a newer server
 			stop = kind.EndKilled
 		}

@@ -314,7 +314,7 @@ type backgroundRun struct {
 func startRun(t *testing.T, s *shell, args []string) *backgroundRun {
 	r := &backgroundRun{log: s.path("run.log"), ended: make(chan result, 1)}
 	s.write(t, "run.log", "")
-	cmd := exec.CommandContext(t.Context(), "sh", slices.Concat([]string{"-c", `exec "$0" "$@" 2>run.log`, s.bin}, args)...)
+	cmd := exec.CommandContext(t.Context(), "sh", slices.Concat([]string{"-c", `echo $$ >run.pid; exec "$0" "$@" 2>run.log`, s.bin}, args)...)
 	cmd.Dir, cmd.Env = s.home, s.env
 	go func() {
 		ended := runCommand(t, s.owner+"$ creto "+strings.Join(args, " "), cmd)

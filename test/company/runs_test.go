@@ -99,7 +99,16 @@ func TestRunsInLargeCompany(t *testing.T) {
 	followRuns(t, size{people: 3000, teams: 195})
 }
 
-func followRuns(t *testing.T, companySize size) {
+// A runCompany has a sandbox host, two git hosts and a CI job.
+type runCompany struct {
+	*company
+	git   *githost.Server
+	forge *shop
+	box   *host
+	job   *shell
+}
+
+func startRunCompany(t *testing.T, companySize size) runCompany {
 	lane.Program(t, "curl")
 	t.Setenv("CRETO_BIN", sandboxtest.Binary(t))
 	image, git := installClaude(t), githost.Start(t)
@@ -110,11 +119,16 @@ func followRuns(t *testing.T, companySize size) {
 		runner = c.describeSandboxes(t, git, forge)
 	})
 	c.providers["anthropic"].SetPlan(workOnTasks)
-	ada, ben, eve := c.people["ada"], c.people["ben"], c.people["eve"]
-	ada.signIn(t)
-	ben.signIn(t)
+	c.people["ada"].signIn(t)
+	c.people["ben"].signIn(t)
 	box, variables := c.startSandboxes(t, image)
-	job := c.newShell("job", variables...).with(runner...)
+	return runCompany{c, git, forge, box, c.newShell("job", variables...).with(runner...)}
+}
+
+func followRuns(t *testing.T, companySize size) {
+	c := startRunCompany(t, companySize)
+	git, forge, box, job := c.git, c.forge, c.box, c.job
+	ada, ben, eve := c.people["ada"], c.people["ben"], c.people["eve"]
 	url := git.Create(repository, map[string]string{"Makefile": makefile, "merge.sh": openAndMerge, "status": "broken\n"})
 	claude := func(prompt, file string) []string {
 		return []string{

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
@@ -12,7 +13,7 @@ import (
 func (s *Server) newSandboxService() *sandboxapi.Service {
 	return sandboxapi.New(sandboxapi.Config{
 		Sandbox: s.domains.Sandbox, Approvals: s.approvalConfig(), Submit: (&eventService{s: s}).Submit,
-		Peer: sandboxPeer, Payloads: mayReadPayloads, Now: s.now,
+		Peer: sandboxPeer, Payloads: mayReadPayloads, RevocationIsNear: signin.RevocationIsNear, Now: s.now,
 	})
 }
 

@@ -23,8 +23,12 @@ import (
 // the work with it. Console sessions and votes still end with the last login in use.
 
 const (
-	// SandboxGrace is the least time that a refused person has to sign in again, and so keep their sandboxes.
-	SandboxGrace = 10 * time.Minute
+	// sandboxGrace is the least time for which a refused person keeps their sandboxes.
+	sandboxGrace = 10 * time.Minute
+	// lastPushTime is the end of that time, in which a node pushes the work of a run without its command.
+	lastPushTime = time.Minute
+	// RunPatience is the least time that a refused person has to sign in again, and so keep their runs.
+	RunPatience = sandboxGrace - lastPushTime
 
 	// maxLogins bounds a person's row. Dropping the oldest login can only make a revocation earlier.
 	maxLogins = 32
@@ -90,7 +94,10 @@ func recordRefusal(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.End
 	}
 	due := othersEnd
 	if hasSandbox && !refusedBefore {
-		due = max(due, own.Expires, approver.RefusalDue(v, b.Human), at.Time+int64(SandboxGrace))
+		due = max(due, approver.RefusalDue(v, b.Human), at.Time+int64(sandboxGrace))
+		if own.inUse(v, at, b.Human) {
+			due = max(due, own.Expires)
+		}
 	}
 	switch {
 	case due == 0:
@@ -105,6 +112,16 @@ func recordRefusal(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.End
 		d.Writes = append(d.Writes, endShortTokens(v, at, []nhi.Digest{own.Token})...)
 	}
 	d.Timers = append(d.Timers, ledger.Timer{Due: due, Name: timerRefusal, Ref: b.Human[:]})
+}
+
+// RevocationIsNear reports whether a deferred refusal is about to revoke a chain, so that its runs
+// must deliver their work now.
+func RevocationIsNear(v ledger.View, chain *registry.Chain, now int64) bool {
+	due := approver.RefusalDue(v, chain.Root)
+	if due == 0 || now < due-int64(lastPushTime) {
+		return false
+	}
+	return slices.Contains(chain.Members(), GetPerson(v, chain.Root).Agent)
 }
 
 // expireRefusal revokes the access of a person whom the provider has not confirmed in time.

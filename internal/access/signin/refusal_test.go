@@ -232,6 +232,20 @@ func (w *world) wantOnlyDelegation(token *registry.Token) {
 	})
 }
 
+func (w *world) wantRevocationNear(token *registry.Token, want bool) {
+	w.T.Helper()
+	w.WithView(w.Tenant, func(v ledger.View) {
+		w.T.Helper()
+		chain, err := registry.ResolveChain(ledger.RegistryView(v), token.Link, v.NextIndex())
+		if err != nil {
+			w.T.Fatal(err)
+		}
+		if got := RevocationIsNear(v, chain, w.Now); got != want {
+			w.T.Errorf("RevocationIsNear: got %t, want %t", got, want)
+		}
+	})
+}
+
 func TestSandboxOutlastsARefusalForALimitedTime(t *testing.T) {
 	for name, c := range map[string]struct{ tokenAge, left time.Duration }{
 		"until the token expires": {45 * time.Minute, 15 * time.Minute},
@@ -247,7 +261,10 @@ func TestSandboxOutlastsARefusalForALimitedTime(t *testing.T) {
 			if got, want := w.isLive(run.ID), c.tokenAge < TokenLifetime; got != want {
 				t.Errorf("got a working token: %t, want %t", got, want)
 			}
-			w.pass(c.left - time.Minute)
+			w.pass(c.left - time.Minute - time.Second)
+			w.wantRevocationNear(run, false)
+			w.pass(time.Second)
+			w.wantRevocationNear(run, true)
 			w.refuseLogin(tablet) // an idle login buys no time
 			w.wantOnlyDelegation(run)
 			w.pass(time.Minute)

@@ -163,6 +163,9 @@ func (s *Service) nodeState(st *state, node nhi.ID) (*cretov1.NodeState, error) 
 			if err := addPolicyFacts(st, i, a); err != nil {
 				return nil, err
 			}
+			if i.Session.Run && s.losesLogin(st, i) {
+				a.Stop = string(kind.EndIdle) // the node first pushes the run's work, for which it needs the facts
+			}
 		}
 		out.Sandboxes = append(out.Sandboxes, a)
 	}
@@ -175,6 +178,16 @@ func (s *Service) nodeState(st *state, node nhi.ID) (*cretov1.NodeState, error) 
 		out.PolicyEpoch, out.HardPolicies, out.SoftPolicies = policy.Epoch, slices.Clone(policy.Bundle.Hard), slices.Clone(policy.Bundle.Soft)
 	}
 	return out, nil
+}
+
+// losesLogin reports whether a run is about to end with its person's login. If its command were
+// there, it would have ended the run by now.
+func (s *Service) losesLogin(st *state, i *sandbox.Info) bool {
+	if i.Link.IsZero() {
+		return false
+	}
+	chain, err := registry.ResolveChain(ledger.RegistryView(st), i.Link, st.NextIndex())
+	return err == nil && s.cfg.RevocationIsNear(st, chain, s.cfg.Now())
 }
 
 func addPolicyFacts(st *state, i *sandbox.Info, a *cretov1.SandboxAssignment) error {

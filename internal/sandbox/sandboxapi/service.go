@@ -36,6 +36,8 @@ type Config struct {
 	Peer func(context.Context) (nhi.ID, bool)
 	// Payloads reports whether the caller may read event payloads.
 	Payloads func(context.Context) bool
+	// RevocationIsNear reports whether a chain is about to end with its person's login.
+	RevocationIsNear func(v ledger.View, chain *registry.Chain, now int64) bool
 	// Now returns Unix nanoseconds.
 	Now func() int64
 }

@@ -8,8 +8,8 @@ import (
 
 // errOtherDelegation is for a new login that cannot reach the sandboxes of the old one.
 var errOtherDelegation = &Refusal{
-	"your new login has another delegation than the one that started this run",
-	"sign in as you did then, with or without --device",
+	"your new login has another delegation, so it cannot reach this run",
+	"if you have added or left out --device, sign in as before; otherwise the run has ended",
 }
 
 // A Holder gives connections their token. If a refresh fails, it keeps the last token, which the

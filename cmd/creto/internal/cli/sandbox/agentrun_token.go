@@ -23,9 +23,12 @@ func (r *agentRun) guardToken(ctx context.Context) (_ context.Context, stop func
 	var guard sync.WaitGroup
 	if holder := r.env.Settings.TokenHolder(); holder != nil {
 		guard.Go(func() {
-			if cause := holder.Guard(ctx, signin.SandboxGrace, r.announceToken); cause != nil {
+			if cause := holder.Guard(ctx, signin.RunPatience, r.announceToken); cause != nil {
 				failure := cmdenv.Explain(cmdenv.SessionError(cause))
 				failure.Err = fmt.Errorf("%w: %v", errTokenEnding, failure.Err)
+				if r.task.delivers() {
+					failure.Hints = append(failure.Hints, "after `creto login`, `creto sandbox runs` shows the branch with the run's work")
+				}
 				cancel(failure)
 			}
 		})
