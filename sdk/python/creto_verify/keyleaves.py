@@ -230,8 +230,8 @@ class KeyHistory:
         elif op == _REMOVE and node.votes_now:
             node.votes[-1][1] = leaf.time
 
-    def check(self, report: Report, trust: Trust, end: int) -> None:
-        """Step keys, for a file that ends at a time in ns. Raises StepError."""
+    def check(self, report: Report, trust: Trust, end: int | None = None) -> None:
+        """Step keys. With the end of the file in ns, it allows later keys. Raises StepError."""
         if self._problem is not None:
             raise StepError("keys", EXIT_MALFORMED, MALFORMED, self._problem, newer=self._unknown)
         if self._incomplete:
@@ -242,7 +242,7 @@ class KeyHistory:
         def allow_unknown(name: str) -> bool:
             """The file cannot know a key that a restore, a rotation or a new node added after its end."""
             begin = trust.interval(name).begin
-            if begin == 0 or begin < _interval(end, 0).begin:
+            if end is None or begin == 0 or begin < _interval(end, 0).begin:
                 return False
             later.append(name)
             return True
