@@ -15,12 +15,12 @@ import (
 // The request expires or lapses, as it would have at its deadline. Released clients look for the
 // approval.cancel of a cancelled request and for its signer's registration, which a server lacks.
 func (o *Oversight) decideVoid(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	if !ev.SignerSystem || ev.Signer.Role != registry.RoleVoter {
-		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "only a server can void a request"})
-	}
 	b, err := kind.DecodeRefBody(ev.Body)
 	if err != nil {
 		return refuseInvalid(err)
+	}
+	if !ev.SignerSystem || ev.Signer.Role != registry.RoleVoter {
+		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "only a server can void a request"})
 	}
 	r, ok := load(v, b.Request)
 	if !ok || r.Budget != nil { // no policy routes a budget request
