@@ -184,7 +184,7 @@ func checkHistory(ctx context.Context, env *cmdenv.Env, report *doctor.Report, a
 		h.Restored, err = env.Settings.CompareHead(ctx, cl)
 	}
 	if rollback, ok := errors.AsType[*cmdenv.RollbackError](err); ok {
-		h.Accept = rollback.Accept()
+		h.Accept = rollback.KeepHint()
 	}
 	h.Err = err
 	report.CheckHistory(h)

@@ -24,14 +24,14 @@ type RollbackError struct {
 
 func (e *RollbackError) Error() string { return e.Err.Error() }
 
-// Accept says how to go on with the cluster as it is.
-func (e *RollbackError) Accept() string {
+// KeepHint says how to go on with the cluster as it is.
+func (e *RollbackError) KeepHint() string {
 	return "only if the operator keeps the cluster as it is, keep a copy of this file and run: rm -f " + ShellQuote(e.Head)
 }
 
 // Failure returns the error with its exit code and hints.
 func (e *RollbackError) Failure() error {
-	return &Failure{Code: ExitConsistency, Err: e, Hints: []string{rollbackHint, e.Accept()}}
+	return &Failure{Code: ExitConsistency, Err: e, Hints: []string{rollbackHint, e.KeepHint()}}
 }
 
 // CompareHead compares the cluster's head with the saved one, and saves it. It returns a *RollbackError
