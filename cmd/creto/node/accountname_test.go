@@ -119,6 +119,7 @@ func TestAccountNames(t *testing.T) {
 }
 
 func TestCustomerWithoutAnAccount(t *testing.T) {
+	lane.Integration(t)
 	s := startStrictTenant(t)
 	s.byAuthority(meterkind.Set, &meterkind.QuotaBody{
 		Account: s.me.account, Meter: "tickets", Period: meterkind.Total, Limit: 10, Each: new(uint64(3)), Mode: meterkind.Block,

@@ -255,6 +255,7 @@ func TestEveryAdminKindIsHeldAgainstItsSigner(t *testing.T) {
 		ledger.KindTenantCreate:   "ledger: TestTenantCreation", ledger.KindNodeAdd: "ledger: TestNodeJoinsWithAToken", ledger.KindJoinTokenRedeem: "ledger: TestNodeJoinsWithAToken",
 		ledger.KindFinalize: "ledger: TestFinalize", "admin.min_suite": "nhi/registry", "admin.tz": "meter",
 		"admin.update.accept": "ledger/update: TestOneAdminCannotVoteTwice", "admin.update.enroll": "ledger/update: TestEnroll",
+		ledger.KindArchiveLoss:         "internal/ops/archive: TestWhoCanAcceptALoss",
 		ledger.KindTenantMemberDefault: "ledger: TestMemberDefault",
 		ledger.KindTenantTwoAdmins:     "domains: TestTwoAdminsTurnTheRuleOnAndOff",
 	}
