@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/oversight/hook"
 	"github.com/creto-systems/creto/internal/sandboxd/delivery"
@@ -113,7 +115,10 @@ func (s *session) ending() *ending {
 
 // update applies the ledger's latest state. Calls are serialized by the node's mutex.
 func (s *session) update(policy *egress.Policy, facts *cretov1.SandboxAssignment) {
-	if stop := kind.End(facts.GetStop()); stop == kind.EndIdle {
+	if stop := kind.End(facts.GetStop()); stop == kind.EndIdle && facts.GetPrincipalType() != "" {
+		// A stop that comes with the facts for policy lets the run push first, so its egress stays open.
+		facts = proto.CloneOf(facts)
+		facts.Stop = ""
 		s.abandoned.Do(func() { go s.endIdle() })
 	} else if stop != "" {
 		if !stop.Valid() { // from a newer server
