@@ -194,6 +194,11 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 			return nil
 		})
 	}
+	if errors.Is(err, errExitCode) { // the node kills the program before it ends an abandoned run
+		if _, gone := s.Dir(limited); errors.Is(gone, creto.ErrSandboxIdle) {
+			err = gone
+		}
+	}
 	ended := errors.Is(err, creto.ErrSandboxKilled) || errors.Is(err, creto.ErrSandboxIdle)
 	switch {
 	case err != nil && tokenFailure(guarded) != nil:
@@ -204,7 +209,10 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 	case errors.Is(err, creto.ErrSandboxKilled):
 		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("somebody has stopped the run: %v", err)}
 	case errors.Is(err, creto.ErrSandboxIdle):
-		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the node ended the run, because this command did not reach it in time")}
+		err = &cmdenv.Failure{
+			Code: cmdenv.ExitRefused, Err: errors.New("the node ended the run, because this command did not reach it in time"),
+			Hints: []string{"`creto sandbox runs` shows the run's branch, if the node has pushed its work"},
+		}
 	}
 	r.fail(err)
 	if err != nil && ctx.Err() != nil {
