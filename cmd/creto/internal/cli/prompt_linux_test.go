@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/term"
 
@@ -70,6 +71,33 @@ func TestAskInterrupted(t *testing.T) {
 		if _, err := person.WriteString("end it\n"); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestInterruptedQuestionTakesNoLaterInput(t *testing.T) {
+	for range 200 { // the read must start after the first terminal is closed
+		person, program := clitest.NewTerminal(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		env := &cmdenv.Env{Err: &prompted{want: "say: ", asked: cancel}}
+		if _, err := env.Ask(ctx, program, "say: ", true); !errors.Is(err, context.Canceled) {
+			t.Fatalf("got %v, want canceled", err)
+		}
+		program.Close()
+		person.Close()
+
+		person, program = clitest.NewTerminal(t)
+		if _, err := person.WriteString("horse\n"); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+		env.Err = new(bytes.Buffer)
+		got, err := env.Ask(ctx, program, "say: ", true)
+		cancel()
+		if got != "horse" {
+			t.Fatalf("got %q, %v, want the whole line", got, err)
+		}
+		program.Close()
+		person.Close()
 	}
 }
 

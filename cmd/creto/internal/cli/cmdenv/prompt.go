@@ -30,8 +30,8 @@ func (env *Env) Ask(ctx context.Context, in *os.File, prompt string, hidden bool
 	answer := make(chan typed, 1)
 	go func() {
 		if hidden {
-			b, err := term.ReadPassword(fd)
-			answer <- typed{string(b), err}
+			line, err := readHidden(in)
+			answer <- typed{line, err}
 			return
 		}
 		line, err := bufio.NewReader(in).ReadString('\n')
@@ -50,4 +50,18 @@ func (env *Env) Ask(ctx context.Context, in *os.File, prompt string, hidden bool
 		}
 		return "", ctx.Err()
 	}
+}
+
+// readHidden keeps the file's descriptor open while it reads. The read can outlast its caller, and must
+// not take the input of another file that has got the same number.
+func readHidden(in *os.File) (string, error) {
+	conn, err := in.SyscallConn()
+	if err != nil {
+		return "", err
+	}
+	var line []byte
+	if closed := conn.Control(func(fd uintptr) { line, err = term.ReadPassword(int(fd)) }); closed != nil {
+		return "", closed
+	}
+	return string(line), err
 }
