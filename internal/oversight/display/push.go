@@ -41,6 +41,10 @@ func (s *Summary) pushUpdates(d declarations, rest object, inRun bool) {
 	} else {
 		reviews = nil
 	}
+	if inRun && string(rest["confidential"]) == "true" {
+		delete(rest, "confidential")
+		s.warn("%s", runspec.ConfidentialWarning)
+	}
 	unreviewed := false
 	for _, u := range updates {
 		ref, _ := amount.StringOf(u["ref"])

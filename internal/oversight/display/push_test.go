@@ -55,6 +55,16 @@ func TestPushReviews(t *testing.T) {
 	}
 }
 
+func TestConfidentialPushHasAWarning(t *testing.T) {
+	for _, inRun := range []bool{true, false} { // outside a run, the agent wrote the arguments
+		parameters := `{"updates":[{"ref":"a","old":"00","new":"20"}],"confidential":true}`
+		s := Summarize(Request{Operation: "git.push", Parameters: []byte(parameters), InRun: inRun})
+		if got := strings.Contains(strings.Join(s.Warnings, ""), "would publish"); got != inRun {
+			t.Errorf("in a run %t: got the warnings %q", inRun, s.Warnings)
+		}
+	}
+}
+
 func TestLink(t *testing.T) {
 	for link, want := range map[string]bool{
 		"https://git.test:8443/a/compare/x...y?z=1": true,

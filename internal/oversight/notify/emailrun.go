@@ -34,8 +34,8 @@ func (r *request) runFacts() (facts []fact) {
 		add("Task", title)
 	}
 	var push runspec.Push
-	if r.Action.Operation == sandboxkind.ActionPush && json.Unmarshal(r.parameters(), &push) == nil && push.DiscardWarning() != "" {
-		facts = append(facts, fact{"Warning", push.DiscardWarning()})
+	if r.Action.Operation == sandboxkind.ActionPush && json.Unmarshal(r.parameters(), &push) == nil && push.Warning() != "" {
+		facts = append(facts, fact{"Warning", push.Warning()})
 	}
 	for i, ref := range r.refs() {
 		if i == maxMailedRefs {

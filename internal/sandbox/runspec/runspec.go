@@ -55,13 +55,23 @@ type Push struct {
 	// Continues is true if the push only adds commits to the branch of --branch, which an earlier run
 	// of the same agent has made. OwnBranches is then true as well.
 	Continues bool `json:"continues,omitempty"`
+	// Confidential is true if the run's issue is confidential, or if its host did not say. OwnBranches is
+	// then false.
+	Confidential bool `json:"confidential,omitempty"`
 	// Reviews describe the updates for an approver. Only a run that delivers its work has them.
 	Reviews []Review `json:"reviews,omitempty"`
 }
 
-// DiscardWarning says that a push discards commits. It returns "" if the push discards none, and if the node
-// has not compared them. The text has nothing from the sandbox or the host but a number.
-func (p *Push) DiscardWarning() string {
+// ConfidentialWarning tells an approver why a Confidential push needs approval.
+const ConfidentialWarning = "The run's issue is confidential, or its host did not say. This push would publish the work on it, " +
+	"so no branch counts as the run's own."
+
+// Warning says that a push is Confidential, or that the node has found it to discard commits. Otherwise it
+// returns "". The text has nothing from the sandbox or the host but a number.
+func (p *Push) Warning() string {
+	if p.Confidential { // the node has not compared its commits
+		return ConfidentialWarning
+	}
 	var discarded int
 	var unknown bool
 	for _, r := range p.Reviews {

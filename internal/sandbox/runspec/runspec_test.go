@@ -2,7 +2,10 @@ package runspec
 
 import "testing"
 
-func TestDiscardWarning(t *testing.T) {
+func TestPushWarning(t *testing.T) {
+	if got := (&Push{Confidential: true}).Warning(); got != ConfidentialWarning {
+		t.Errorf("got %q, want the warning about a confidential issue", got)
+	}
 	updates := []Update{{Ref: "main", Old: "a1"}, {Ref: "next", Old: "b2"}, {Ref: "new", Old: "00"}}
 	for want, reviews := range map[string][]Review{
 		"":                              {{Ref: "main", Added: 2}, {Ref: "new", Unknown: "no API"}},
@@ -13,7 +16,7 @@ func TestDiscardWarning(t *testing.T) {
 		"It is unknown whether this push discards commits.": {{Ref: "main", Discarded: 1, Unknown: "no API"}},
 	} {
 		push := Push{Updates: updates, Reviews: reviews}
-		if got := push.DiscardWarning(); got != want {
+		if got := push.Warning(); got != want {
 			t.Errorf("%+v: got %q, want %q", reviews, got, want)
 		}
 	}

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,7 +55,13 @@ func (f *finisher) postAnswer(ctx context.Context, answer string, finished bool)
 	} else if a.Number == 0 && f.pullRequest {
 		a.Number, a.OnIssue = int64(f.issueNumber), true
 	}
-	if answer = strings.TrimSpace(answer); a.Number == 0 || f.checkMayPublish() != nil || answer == "" && f.pull == nil {
+	if answer = strings.TrimSpace(answer); a.Number == 0 || f.isDenied() || answer == "" && f.pull == nil {
+		return
+	}
+	if err := f.checkIssue(ctx); errors.Is(err, errConfidential) { // the user has had a warning
+		return
+	} else if err != nil {
+		f.notify("warning: the run's comment on #%d was not posted: %v", a.Number, err)
 		return
 	}
 	a.Text = f.introduction()

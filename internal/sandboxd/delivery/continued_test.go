@@ -51,10 +51,14 @@ type round struct {
 }
 
 // begin does what the command does before it starts the program.
-func (w *reviewWorld) begin(claim uint64, req *cretov1.BeginRunRequest) (r round, err error) {
+func (w *reviewWorld) begin(claim uint64, req *cretov1.BeginRunRequest) (round, error) {
+	return w.beginIn(w, claim, req)
+}
+
+func (w *reviewWorld) beginIn(sandbox Sandbox, claim uint64, req *cretov1.BeginRunRequest) (r round, err error) {
 	r.dir = filepath.Join(w.home, fmt.Sprint("work", claim))
 	w.sh(w.home, "git clone -q $URL/app.git "+r.dir)
-	r.Run = New(w.ctx, Config{Claim: claim, Sandbox: w, Actions: w})
+	r.Run = New(w.ctx, Config{Claim: claim, Sandbox: sandbox, Actions: w})
 	r.Cloned(Clone{URL: w.host.URL + "/app.git", Dir: r.dir})
 	w.host.watch(r.Run)
 	for !r.GetDone() {

@@ -14,8 +14,8 @@ import (
 
 // openPullRequest opens a draft for the result's branch, or adds this run to its open pull request.
 func (f *finisher) openPullRequest(ctx context.Context) error {
-	if f.isDenied() {
-		return errDenied
+	if err := f.checkMayPublish(ctx); err != nil {
+		return err
 	}
 	pull, err := f.forge.FindPullRequest(ctx, f.result.Branch)
 	if err != nil {
@@ -31,6 +31,9 @@ func (f *finisher) openPullRequest(ctx context.Context) error {
 	a.Text = f.description()
 	deadline, _ := f.waiting.Deadline()
 	return f.act(ctx, kind.ActionPullRequest, a, time.Until(deadline), func() error {
+		if err := f.checkMayPublish(ctx); err != nil { // an approval can have taken long
+			return err
+		}
 		if pull != nil {
 			f.opened = a.Number
 			return f.forge.Append(ctx, pull, a.Text)

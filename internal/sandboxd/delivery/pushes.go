@@ -54,13 +54,14 @@ func (p *push) equals(a runspec.Push) bool {
 // Prepare implements egress.PushWatcher. It puts the commits of a push that can need approval on a
 // branch of the run, where the approver can read them. That goes on if the agent's git gives up.
 func (r *Run) Prepare(a runspec.Push) (_ runspec.Push, advice string) {
-	r.mu.Lock()
-	t, denied := r.task, r.denied
-	if t.isConfidential() {
-		r.mu.Unlock()
-		a.OwnBranches = false // a person decides whether to publish it
+	ctx, cancel := context.WithTimeout(r.alive, stallTime/2) // git waits for it
+	defer cancel()
+	if r.checkIssue(ctx) != nil {
+		a.OwnBranches, a.Confidential = false, true // a person decides whether to publish it
 		return a, ""
 	}
+	r.mu.Lock()
+	t, denied := r.task, r.denied
 	if !t.delivers() {
 		r.mu.Unlock()
 		return a, ""

@@ -84,6 +84,12 @@ type Run struct {
 
 	beginning job[*cretov1.BeginRunResponse]
 	finishing job[runspec.Result]
+	// issueCheck is the last result of checkIssue. Lock it before mu.
+	issueCheck struct {
+		sync.Mutex
+		at  time.Time
+		err error
+	}
 
 	mu          sync.Mutex
 	clone       Clone

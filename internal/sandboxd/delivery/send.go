@@ -57,7 +57,7 @@ func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
 	if r.has(branch, commit) {
 		return nil
 	}
-	if err := r.checkMayPublish(); err != nil {
+	if err := r.checkMayPublish(ctx); err != nil {
 		return err
 	}
 	if exists, err := r.Sandbox.Exists(ctx, r.clone.Dir+"/.git/lfs/objects"); exists || err != nil { // --no-verify skips the hook that sends them
@@ -159,26 +159,18 @@ func (r *Run) checkWriteAccess(ctx context.Context) error {
 	return nil
 }
 
-var (
-	errDenied       = errors.New("an approver denied a push of this run, so Creto sends no more")
-	errConfidential = errors.New("the issue is confidential, so Creto pushes nothing; restore the saved work, and push it to a private project")
-)
+var errDenied = errors.New("an approver denied a push of this run, so Creto sends no more")
 
 // checkMayPublish returns why Creto must not send anything of the run to the host, or nil.
-func (r *Run) checkMayPublish() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch {
-	case r.denied:
+func (r *Run) checkMayPublish(ctx context.Context) error {
+	if r.isDenied() {
 		return errDenied
-	case r.task.isConfidential():
-		return errConfidential
 	}
-	return nil
+	return r.checkIssue(ctx)
 }
 
 func (r *Run) gitPush(ctx context.Context, flags []string, url string, refspecs ...string) error {
-	if err := r.checkMayPublish(); err != nil {
+	if err := r.checkMayPublish(ctx); err != nil {
 		return err
 	}
 	// The agent's configuration must not add tags or submodules to the push.

@@ -53,8 +53,8 @@ func (t *task) delivers() bool {
 	return t != nil && (t.wait || t.pullRequest || t.continues != "")
 }
 
-// isConfidential reports whether the run's work would reveal its issue to the repository's readers.
-func (t *task) isConfidential() bool { return t != nil && t.issue != nil && t.issue.Confidential }
+// isConfidential reports whether the issue was confidential when the run began. See [Run.checkIssue].
+func (t *task) isConfidential() bool { return t.issue != nil && t.issue.Confidential }
 
 // Begin reads and records the task. Repeat it until the response says done.
 func (r *Run) Begin(req *cretov1.BeginRunRequest) (*cretov1.BeginRunResponse, error) {

@@ -140,7 +140,7 @@ func wantError(t *testing.T, err error, text string) {
 
 func TestIssueHasOnlyTextThatWritersWroteOrLabeled(t *testing.T) {
 	forEachHost(t, func(t *testing.T, c *Client, _ *mockHost) {
-		got, err := c.Issue(t.Context(), new(Repository), 1)
+		got, err := c.Issue(t.Context(), &Repository{Visibility: "private"}, 1)
 		wantEqual(t, got, &Thread{URL: "https://page", Title: "Bug", Omitted: 1, Posts: []Post{{"eve", "Fix it", ""}, {"ben", "Soon", ""}}}, err)
 		for number, want := range map[int64]string{2: "has no write access", 3: "has no write access", 4: "has no issue 4"} {
 			_, err := c.Issue(t.Context(), new(Repository), number)

@@ -23,6 +23,8 @@ type Thread struct {
 	Unverified []string
 	// Confidential is set for an issue that fewer people can read than the repository.
 	Confidential bool
+
+	hideable int64 // the number of an issue that can become Confidential, or 0
 }
 
 // A Post is a description or a comment.
@@ -105,6 +107,19 @@ func (c *Client) IssueOf(ctx context.Context, r *Repository, p *PullRequest) (*T
 	return c.issue(ctx, r, p.Issue(), p)
 }
 
+// IsConfidential reads again whether an issue is confidential. It sends no request if that cannot change.
+func (c *Client) IsConfidential(ctx context.Context, t *Thread) (bool, error) {
+	if t.Confidential || t.hideable == 0 {
+		return t.Confidential, nil
+	}
+	var issue item
+	err := c.get(ctx, fmt.Sprintf("/issues/%d", t.hideable), &issue)
+	if isNotFound(err) { // a token without the right to read confidential issues gets that answer
+		return true, nil
+	}
+	return issue.Confidential, err
+}
+
 // Mark returns a hidden line for the description of an issue's pull request.
 func (t *Thread) Mark() string {
 	return fmt.Sprintf("<!-- issue %x -->", sha256.Sum256(fmt.Appendf(nil, "%q %q", t.Title, t.Posts[0].Text)))
@@ -132,6 +147,9 @@ func (c *Client) issue(ctx context.Context, r *Repository, number int64, p *Pull
 	t := &Thread{URL: issue.url(), Title: title, Posts: []Post{{Author: issue.author().name(), Text: text}}}
 	t.Trimmed = text != issue.text()
 	t.Confidential = issue.Confidential && r.Visibility != "private"
+	if c.kind == GitLab && r.Visibility != "private" {
+		t.hideable = number
+	}
 	trusted := !byOutsider
 	if err == nil && !trusted && p != nil && strings.Contains(p.text(), t.Mark()) {
 		trusted, err = writers.has(ctx, p.author())
