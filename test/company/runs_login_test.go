@@ -54,9 +54,9 @@ func (c *company) outlastLogin(t *testing.T, s *shop) {
 
 	t.Log("Dan's login expires while his laptop sleeps. He signs in again, and his run continues.")
 	dan.ageToken(t, -time.Minute)
-	run.await(t, "unless its token is renewed")
+	run.await(t, "token has expired, and the run may have ended")
 	dan.login(t)
-	run.await(t, "so the run continues")
+	run.await(t, "the run's token is renewed")
 
 	t.Log("It expires again while he is away. The run stops in time, and loses no work.")
 	dan.ageToken(t, 2*time.Minute)

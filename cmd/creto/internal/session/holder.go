@@ -53,6 +53,13 @@ func (h *Holder) Refusal() error {
 	return h.refusal
 }
 
+// Expired reports whether the last token has expired.
+func (h *Holder) Expired() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return !h.source.now().Before(h.last.Expires)
+}
+
 // renew returns a fresh grant, or else the last one and why it has no successor.
 func (h *Holder) renew(ctx context.Context) (*Grant, error) {
 	g, err := h.get(ctx)

@@ -211,7 +211,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 	case errors.Is(err, creto.ErrSandboxIdle):
 		err = &cmdenv.Failure{
 			Code: cmdenv.ExitRefused, Err: errors.New("the node ended the run, because this command did not reach it in time"),
-			Hints: []string{"`creto sandbox runs` shows the run's branch, if the node has pushed its work"},
+			Hints: []string{r.abandonedHint()},
 		}
 	}
 	r.fail(err)
@@ -234,6 +234,14 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 		r.fail(exitWith(ctx, 0, r.downloadDir(ctx, s)))
 	}
 	return cause
+}
+
+// abandonedHint says where the work of a run is that has ended without this command.
+func (r *agentRun) abandonedHint() string {
+	if r.task.delivers() {
+		return "`creto sandbox runs` shows the run's branch, if the node has pushed its work"
+	}
+	return "only what the agent has pushed is kept; with --repo and --wait, the node also pushes the rest"
 }
 
 // deliver waits for the node's delivery for as long as the run's deadline and its token allow.

@@ -121,7 +121,7 @@ func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
 			reasons := cmdenv.Map(d.GetRules(), func(r *cretov1.PolicyRule) string { return cmp.Or(r.GetReason(), r.GetId()) })
 			var push runspec.Push
 			if d.GetApproval().GetOperation() == kind.ActionPush && json.Unmarshal([]byte(d.GetAction().GetParameters()), &push) == nil {
-				reasons = append(reasons, push.DiscardWarning())
+				reasons = append(reasons, push.Warning())
 			}
 			line := fmt.Sprintf("creto: request %d (%s) waits for approval: %s %s",
 				w.last, d.GetApproval().GetOperation(), strings.Join(reasons, " "), d.GetShortUrl())

@@ -40,9 +40,13 @@ func (r *agentRun) guardToken(ctx context.Context) (_ context.Context, stop func
 }
 
 func (r *agentRun) announceToken(cause error, until time.Time) {
-	line := "creto: the run's token is renewed, so the run continues"
-	if cause != nil {
-		line = fmt.Sprintf("creto: the run stops at %s unless its token is renewed: %v", until.Local().Format("15:04 MST"), cause)
+	line := "creto: the run's token is renewed"
+	switch at := until.Local().Format("15:04 MST"); {
+	case cause == nil:
+	case r.env.Settings.TokenHolder().Expired():
+		line = fmt.Sprintf("creto: the run's token has expired, and the run may have ended; this command waits until %s for a new token: %v", at, cause)
+	default:
+		line = fmt.Sprintf("creto: the run stops at %s unless its token is renewed: %v", at, cause)
 	}
 	fmt.Fprint(r.env.Err, notice(line, cmdenv.IsTerminal(r.env.Err), r.requests.fullScreen))
 }
