@@ -60,21 +60,23 @@ func (s restorer) openBackup(ctx context.Context, source string, until time.Time
 	} else if err != nil {
 		return nil, fmt.Errorf("verify %s with %s: %w", b.name, s.recovery.Path, err)
 	}
-	b.trust, err = trustInBackup(b.state, saved.LedgerID, filepath.Join(scratch, "lineage"))
-	if err == nil && b.doubt != "" {
-		err = verifyWithAny(ctx, b.state, b.trust)
-	}
-	if err != nil && b.doubt != "" {
-		return nil, fmt.Errorf("verify %s with the keys in its own log: %w", b.name, err)
-	} else if err != nil { // the recovery file has verified it
-		s.Log("note: cannot follow the keys in the backup's own log: %v", err)
-		b.trust = saved
-	}
-	if err := verifyWithAny(ctx, b.keyring, saved, b.trust); err != nil {
-		return nil, fmt.Errorf("verify the keyring %s with %s: %w", filepath.Base(b.keyring), s.recovery.Path, err)
+	// Following the keys loads the whole backup. A replay does both, so leave it to that if possible.
+	lineageDir := filepath.Join(scratch, "lineage")
+	if b.doubt != "" || verifyWithAny(ctx, b.keyring, saved) != nil {
+		if err := s.followKeys(ctx, b, saved, lineageDir); err != nil {
+			return nil, err
+		}
+		if err := verifyWithAny(ctx, b.keyring, saved, b.trust); err != nil {
+			return nil, fmt.Errorf("verify the keyring %s with %s: %w", filepath.Base(b.keyring), s.recovery.Path, err)
+		}
 	}
 	if err := s.replayLog(ctx, b, saved); err != nil {
 		return nil, err
+	}
+	if b.trust == nil {
+		if err := s.followKeys(ctx, b, saved, lineageDir); err != nil {
+			return nil, err
+		}
 	}
 	if extends(saved, b.trust) {
 		b.trust = saved
@@ -83,6 +85,21 @@ func (s restorer) openBackup(ctx context.Context, source string, until time.Time
 		b.retiredKEKs, err = s.retiredKEKsOf(b.keyring)
 	}
 	return b, err
+}
+
+// followKeys sets b.trust from the backup's own log. Those keys must verify a backup that saved does not.
+func (s restorer) followKeys(ctx context.Context, b *verifiedBackup, saved *verify.Trust, dir string) (err error) {
+	b.trust, err = trustInBackup(b.state, saved.LedgerID, dir)
+	if err == nil && b.doubt != "" {
+		err = verifyWithAny(ctx, b.state, b.trust)
+	}
+	if err != nil && b.doubt != "" {
+		return fmt.Errorf("verify %s with the keys in its own log: %w", b.name, err)
+	} else if err != nil { // the recovery file has verified it
+		s.Log("note: cannot follow the keys in the backup's own log: %v", err)
+		b.trust = saved
+	}
+	return nil
 }
 
 // replayLog brings a verified download up to the end of the continuous backup.
