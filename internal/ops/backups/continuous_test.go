@@ -191,6 +191,12 @@ func TestGapStartsABase(t *testing.T) {
 			c.minute("bob")
 			c.lose(c.logTo(first))
 		},
+		"damaged object": func(c *liveCluster) {
+			first := c.f.Log.AppliedIndex()
+			c.minute("bob")
+			c.damage(c.logTo(first))
+		},
+		"damaged newest object": func(c *liveCluster) { c.damage(c.logTo(c.f.Log.AppliedIndex())) },
 	} {
 		live(t, func(t *testing.T, c *liveCluster) {
 			r := c.start()

@@ -133,8 +133,12 @@ func (d *Download) fetchEntry(ctx context.Context, all []entry) (err error) {
 	e := all[0]
 	// Keyrings expire oldest first, so this one was lost. An older one lacks the latest keys.
 	if i := slices.IndexFunc(all, func(e entry) bool { return e.hasKeyring }); i > 0 {
-		return missingKeyringError{fmt.Errorf("bucket %s: the newest backup's keyring %s is missing; put it back, or download %s and its keyring and restore those",
-			d.bucket, e.keyring(), all[i].state())}
+		err := fmt.Errorf("bucket %s: the newest backup's keyring %s is missing; put it back, or download %s and its keyring and restore those",
+			d.bucket, e.keyring(), all[i].state())
+		if all[i].restore != e.restore {
+			err = fmt.Errorf("%w, which lack everything since the last restore", err)
+		}
+		return missingKeyringError{err}
 	}
 	d.Keyring = ""
 	if d.State, err = download(ctx, d.bucket, e.state(), d.cfg.Dir); err == nil && e.hasKeyring {

@@ -74,9 +74,10 @@ type logWriter struct {
 	RemoteConfig
 	needBase func()
 
-	turn     chan struct{}   // full while a flush runs; it guards the next two fields
+	turn     chan struct{}   // full while a flush runs; it guards the next three fields
 	head     *logHead        // the newest object that was verified
 	unusable map[string]bool // names of objects that are damaged or have an unknown signer
+	scrubbed uint64          // the last index of the object that scrub read last
 
 	mu     sync.Mutex                // serializes changes of status
 	status atomic.Pointer[logStatus] // every event of an agent reads it
@@ -207,7 +208,10 @@ func (w *logWriter) extend(ctx context.Context) (base entry, logs logRanges, at 
 			logs = append(logs, w.head.logRange)
 		}
 	}
-	return newestOf(all, l.Restore), slices.DeleteFunc(logs, func(s logRange) bool { return w.unusable[s.name()] }), at, err
+	if base = newestOf(all, l.Restore); err == nil && base.isBase() {
+		w.scrub(ctx, logs, base.index)
+	}
+	return base, slices.DeleteFunc(logs, func(s logRange) bool { return w.unusable[s.name()] }), at, err
 }
 
 func (w *logWriter) isHead(s logRange) bool { return w.head != nil && s.name() == w.head.name() }
