@@ -31,7 +31,7 @@ const withoutRule = `
 admin.act admin.finalize admin.join_token.add admin.join_token.redeem admin.kek.rotate
 admin.log_key.add admin.log_key.retire admin.member admin.min_suite admin.node.add admin.node.remove
 admin.retention.terms admin.tenant.create admin.tenant.limits admin.tz admin.update.accept
-admin.update.enroll approval.claim approval.request delegation.subagent inference.reserve
+admin.update.enroll approval.request delegation.subagent inference.reserve
 message.open message.prekeys message.send node.diverged quota.account.customer quota.reserve
 sandbox.claim sandbox.create sandbox.extend system.access.unconfirmed system.approval.causes system.approval.closed
 system.approval.escalated system.approval.expired system.approval.granted system.approval.lapsed
@@ -145,6 +145,8 @@ func TestChanges(t *testing.T) {
 			{registry.KindErase, &registry.EraseBody{Index: 1}, nil, "Erased the personal data of event 1: creto erase leaf 1"},
 			{registry.KindErase, &registry.EraseBody{Index: 999}, nil, ""},
 			{oversight.Denied, &oversight.Resolution{Request: 999}, nil, "Denied request 999: NOTHING"},
+			{oversight.Claim, &oversight.ClaimBody{Request: 1}, nil, "Claimed request 1, so its action may have run; do not approve it again: creto approval cancel 1"},
+			{oversight.Claim, &oversight.ClaimBody{Request: 999}, nil, ""},
 			{access.SCIMUser, &access.SCIMUserBody{Human: w.ada.ID, Active: true}, nil, ""},
 			{access.SCIMUser, &access.SCIMUserBody{Human: w.ada.ID}, nil, "SCIM deactivated ADA: " + resend},
 			{workload.KindUnbind, &workload.UnbindBody{Name: "a'; b"}, nil, `Unbound the workload 'a'\''; b': creto workload unbind 'a'\''; b'`},

@@ -214,6 +214,8 @@ var rules = map[string]func(*event) rule{
 		"run creto setup or creto policy publish with the current files"),
 	oversight.Denied: always("Denied request {request:index}", "creto approval cancel {request}"),
 	oversight.Cancel: ifKnown("Cancelled request {request:index}", "creto approval cancel {request}"),
+	oversight.Claim: ifKnown("Claimed request {request:index}, so its action may have run; do not approve it again",
+		"creto approval cancel {request}"),
 	oversight.RevokeStanding: ifKnown("Revoked standing grant {grant:index}",
 		"creto approval standing revoke {grant}"),
 	oversight.RevokePasskey: ifKnown("Removed passkey {passkey:index} of {human:identity}",
