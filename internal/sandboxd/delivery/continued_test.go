@@ -228,9 +228,9 @@ func TestConfidentialIssueIsNotPublished(t *testing.T) {
 	}{
 		{&cretov1.BeginRunRequest{Issue: 2}, "touch new", ""},
 		{&cretov1.BeginRunRequest{Issue: 2, Deliver: true}, "", ""},
-		{&cretov1.BeginRunRequest{Issue: 2, Deliver: true}, "touch new", "restore the saved work"},
+		{&cretov1.BeginRunRequest{Issue: 2, Deliver: true}, "touch new", "only to a private project"},
 		{&cretov1.BeginRunRequest{Issue: 2, Branch: "fix", PublicAnswer: true}, "", ""},
-		{&cretov1.BeginRunRequest{Issue: 2, Branch: "fix"}, "touch new; git add new; git stash", "restore the saved work"},
+		{&cretov1.BeginRunRequest{Issue: 2, Branch: "fix"}, "touch new; git add new; git stash", "only to a private project"},
 	} {
 		r := must(w.begin(uint64(10+i), c.request))
 		wantText(t, r.GetTask(), "Login bypass")

@@ -162,7 +162,10 @@ func (r *taskReader) readIssue(ctx context.Context) (err error) {
 			"leave out --pull-request and --review to have the work saved on your machine, or move the issue to a private project", r.issueNumber)
 	} else if r.isConfidential() {
 		r.note("warning: issue %d is confidential, so Creto pushes and posts nothing, and the agent's own pushes need approval; "+
-			"`creto run` saves its work on your machine, unless it is of release 0.7; do not push that work to this project", r.issueNumber)
+			"do not push its work to this project", r.issueNumber)
+	}
+	if r.issue.CanBeConfidential() && !r.savesWork {
+		r.note("warning: this command cannot save the run's work, which Creto does not push while its issue is confidential; upgrade it, or add --download")
 	}
 	if !r.pullRequest || r.pull != nil {
 		return nil

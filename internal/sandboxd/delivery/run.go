@@ -103,6 +103,7 @@ type Run struct {
 	created     []string          // those of the refs that the run has created
 	kept        []string          // the branches that this package has pushed
 	finishAsked bool              // the command has called Finish
+	abandoned   bool              // the command is gone
 	denied      bool              // a person has denied a push, so Creto sends no more
 	retryUntil  time.Time         // when the run stops repeating failed pushes; zero while they succeed
 	missingLFS  []string          // one sentence for each branch whose Git LFS objects did not arrive

@@ -34,6 +34,7 @@ type task struct {
 	issueNumber uint32
 	pullRequest bool
 	wait        bool
+	savesWork   bool     // the command saves what does not reach the host
 	continues   string   // the branch of --branch, or that of the pull request of --review
 	continued   string   // its commit when the run began
 	removed     []string // commits that the branch had in earlier rounds, and has lost
@@ -73,7 +74,8 @@ func (r *Run) Begin(req *cretov1.BeginRunRequest) (*cretov1.BeginRunResponse, er
 func (r *Run) begin(ctx context.Context, req *cretov1.BeginRunRequest) (*cretov1.BeginRunResponse, error) {
 	t := &task{
 		command: req.GetCommand(), issueNumber: req.GetIssue(), continues: req.GetBranch(), base: req.GetBase(),
-		pullRequest: req.GetPullRequest(), wait: req.GetDeliver(), start: cmp.Or(req.GetBranch(), req.GetBase()),
+		pullRequest: req.GetPullRequest(), wait: req.GetDeliver(), savesWork: req.GetSavesWork(),
+		start: cmp.Or(req.GetBranch(), req.GetBase()),
 	}
 	reader := &taskReader{Run: r, task: t, request: req}
 	threads, err := reader.read(ctx)

@@ -107,6 +107,9 @@ func (c *Client) IssueOf(ctx context.Context, r *Repository, p *PullRequest) (*T
 	return c.issue(ctx, r, p.Issue(), p)
 }
 
+// CanBeConfidential reports whether an issue is confidential, or can become so.
+func (t *Thread) CanBeConfidential() bool { return t.Confidential || t.hideable != 0 }
+
 // IsConfidential reads again whether an issue is confidential. It sends no request if that cannot change.
 func (c *Client) IsConfidential(ctx context.Context, t *Thread) (bool, error) {
 	if t.Confidential || t.hideable == 0 {

@@ -110,7 +110,9 @@ type BeginRunRequest struct {
 	// The branch from which a new pull request starts, and into which it goes. Empty means the default branch.
 	Base string `protobuf:"bytes,11,opt,name=base,proto3" json:"base,omitempty"`
 	// Posts the agent's answer also in a public repository.
-	PublicAnswer  bool `protobuf:"varint,12,opt,name=public_answer,json=publicAnswer,proto3" json:"public_answer,omitempty"`
+	PublicAnswer bool `protobuf:"varint,12,opt,name=public_answer,json=publicAnswer,proto3" json:"public_answer,omitempty"`
+	// True if the caller saves the work that does not reach the git host. Release 0.7 does not.
+	SavesWork     bool `protobuf:"varint,13,opt,name=saves_work,json=savesWork,proto3" json:"saves_work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -225,6 +227,13 @@ func (x *BeginRunRequest) GetBase() string {
 func (x *BeginRunRequest) GetPublicAnswer() bool {
 	if x != nil {
 		return x.PublicAnswer
+	}
+	return false
+}
+
+func (x *BeginRunRequest) GetSavesWork() bool {
+	if x != nil {
+		return x.SavesWork
 	}
 	return false
 }
@@ -608,7 +617,7 @@ const file_creto_v1_sandbox_delivery_proto_rawDesc = "" +
 	"\bRunFacts\x12\x16\n" +
 	"\x06person\x18\x01 \x01(\tR\x06person\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x12\n" +
-	"\x04cost\x18\x03 \x01(\tR\x04cost\"\x9a\x03\n" +
+	"\x04cost\x18\x03 \x01(\tR\x04cost\"\xb9\x03\n" +
 	"\x0fBeginRunRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\"\n" +
@@ -622,7 +631,9 @@ const file_creto_v1_sandbox_delivery_proto_rawDesc = "" +
 	"\x06review\x18\n" +
 	" \x01(\rR\x06review\x12\x1c\n" +
 	"\x04base\x18\v \x01(\tB\b\xbaH\x05r\x03(\xff\x01R\x04base\x12#\n" +
-	"\rpublic_answer\x18\f \x01(\bR\fpublicAnswer\"\xc4\x01\n" +
+	"\rpublic_answer\x18\f \x01(\bR\fpublicAnswer\x12\x1d\n" +
+	"\n" +
+	"saves_work\x18\r \x01(\bR\tsavesWork\"\xc4\x01\n" +
 	"\x10BeginRunResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x16\n" +
 	"\x06branch\x18\x02 \x01(\tR\x06branch\x12\x12\n" +

@@ -143,7 +143,7 @@ func describeSaved(w io.Writer, saved savedwork.Saved, id uint64) {
 		fmt.Fprintf(w, "creto: to get their files in Git LFS, also run:\n  cp -R %s \"$(git rev-parse --git-common-dir)\"\n", cmdenv.ShellQuote(filepath.Join(saved.Dir, "lfs")))
 	}
 	if len(saved.Bundles) > 0 {
-		fmt.Fprintln(w, "creto: then check out one of those names, review it, and push it as your own branch")
+		fmt.Fprintln(w, "creto: then check out one of those names, and review it before you decide where to push it")
 	}
 	if saved.LFSObjects > 0 {
 		fmt.Fprintln(w, "creto: if the host already has the commits, send their files with: git lfs push --all origin HEAD")

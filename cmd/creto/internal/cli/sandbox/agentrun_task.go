@@ -93,7 +93,7 @@ func (r *agentRun) beginTask(ctx context.Context, a *agentClient, s *creto.Sandb
 	}
 	req := &cretov1.BeginRunRequest{
 		Tenant: tenant[:], Claim: s.ID(), Command: t.command, Issue: t.issue, Branch: t.branch, PullRequest: t.pullRequest, Deliver: t.delivers(),
-		Review: t.review, Base: t.base, PublicAnswer: t.publicAnswer,
+		Review: t.review, Base: t.base, PublicAnswer: t.publicAnswer, SavesWork: true,
 		FinishWithinSeconds: uint32((max(time.Until(r.deadline), 0) + finishGrace).Seconds()),
 	}
 	resp, err := pollNode(ctx, func() (*cretov1.BeginRunResponse, error) {
