@@ -67,7 +67,7 @@ func (c *company) outlastLogin(t *testing.T, s *shop) {
 	wantText(t, dan.try(t, "sandbox", "runs").String(), "(exit code 2)", "creto login")
 }
 
-// TestSleepingRunOutlastsItsLogin waits the nine minutes that a person has to sign in again.
+// TestSleepingRunOutlastsItsLogin waits the ten minutes until a refused person's access ends.
 func TestSleepingRunOutlastsItsLogin(t *testing.T) {
 	lane.Long(t)
 	c := startRunCompany(t, size{people: len(cast), teams: 2})
@@ -102,10 +102,15 @@ func TestSleepingRunOutlastsItsLogin(t *testing.T) {
 		t.Errorf("the run ended after %s, want at least %s", waited, signin.RunPatience)
 	}
 	wantText(t, c.forge.file(t, branch[1], "notes"), "draft")
+	time.Sleep(time.Until(refused.Add(signin.RunPatience + time.Minute + 5*time.Second))) // his access has then ended
 	dan.login(t)
 	expect.Until(t, "the list of runs to name the branch", func() bool { return strings.Contains(dan.creto(t, "sandbox", "runs"), branch[1]) })
 
 	t.Log("His command wakes, and says that the run has ended.")
 	expect.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
-	wantText(t, (<-run.ended).String(), "(exit code 2)", "the node ended the run")
+	ended := (<-run.ended).String()
+	wantText(t, ended, "(exit code 2)", "the run ended while", "its work is on", branch[1])
+	if text := regexp.MustCompile(`not found|may run until|stops at`).FindString(ended); text != "" {
+		t.Errorf("the command says %q:\n%s", text, ended)
+	}
 }

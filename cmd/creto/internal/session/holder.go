@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// errOtherDelegation is for a new login that cannot reach the sandboxes of the old one.
-var errOtherDelegation = &Refusal{
+// ErrOtherDelegation is for a new login that cannot reach the sandboxes of the old one.
+var ErrOtherDelegation = &Refusal{
 	"your new login has another delegation, so it cannot reach this run",
 	"if you have added or left out --device, sign in as before; otherwise the run has ended",
 }
@@ -46,6 +46,16 @@ func (h *Holder) Token(ctx context.Context) string {
 	}
 }
 
+// Newest returns the stored login's token without waiting, whichever delegation it has.
+func (h *Holder) Newest(ctx context.Context) string {
+	if g, err := h.get(ctx); err == nil {
+		return g.Token
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.last.Token
+}
+
 // Refusal returns why the token could not be refreshed, or nil.
 func (h *Holder) Refusal() error {
 	h.mu.Lock()
@@ -71,14 +81,14 @@ func (h *Holder) renew(ctx context.Context) (*Grant, error) {
 	switch {
 	case g == nil:
 	case h.guarded != nil && g.Details.Link != h.last.Details.Link:
-		err = errOtherDelegation
+		err = ErrOtherDelegation
 	default:
 		h.last = g
 	}
 	if err == nil || isRefusal(err) && h.refusal == nil {
 		h.refusal = err
 	}
-	if isRefusal(err) && err != errOtherDelegation {
+	if isRefusal(err) && err != ErrOtherDelegation {
 		err = h.refusal
 	}
 	return h.last, err

@@ -61,6 +61,7 @@ type agentRun struct {
 
 	result    *resultView                // the program's, with -o json
 	delivered *cretov1.FinishRunResponse // nil unless the node has delivered the work
+	gone      *goneRun                   // nil while this command can reach the sandbox
 	failure   error                      // the first one, which sets the exit code
 }
 
@@ -93,7 +94,12 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	if cause != "" && ctx.Err() != nil {
 		r.saveAfterInterrupt(ctx, s)
 	}
-	info, err := endRun(ctx, s, cause)
+	var info *cretov1.Sandbox
+	if r.gone != nil {
+		info = r.gone.GetSandbox()
+	} else {
+		info, err = endRun(ctx, s, cause)
+	}
 	stop()
 	watcher.Wait()
 	r.fail(r.summarize(info.GetSession().GetRun()))
@@ -180,7 +186,7 @@ func (r *agentRun) fail(err error) {
 // work does everything that needs the running sandbox. It returns the cause of a failure that the
 // program's exit code does not show, or "".
 func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (cause string) {
-	guarded, stopGuard := r.guardToken(ctx)
+	guarded, stopGuard := r.guardToken(ctx, a, s)
 	defer stopGuard()
 	limited, cancel := context.WithCancel(guarded)
 	defer cancel()
@@ -199,7 +205,13 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 			err = gone
 		}
 	}
-	ended := errors.Is(err, creto.ErrSandboxKilled) || errors.Is(err, creto.ErrSandboxIdle)
+	if err != nil && ctx.Err() == nil && (errors.Is(err, creto.ErrSandboxIdle) || r.hasLostToken(guarded)) {
+		if r.gone = r.findGone(ctx, a, s); r.gone != nil {
+			r.fail(r.explainGone(tokenFailure(guarded)))
+			return ""
+		}
+	}
+	ended := errors.Is(err, creto.ErrSandboxKilled)
 	switch {
 	case err != nil && tokenFailure(guarded) != nil:
 		cause, err = runspec.Interrupted, tokenFailure(guarded)
@@ -208,11 +220,6 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 		err = &creto.SandboxError{Reason: creto.ErrCommandTimeout, Message: "the run was stopped after " + r.timeout.String()}
 	case errors.Is(err, creto.ErrSandboxKilled):
 		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("somebody has stopped the run: %v", err)}
-	case errors.Is(err, creto.ErrSandboxIdle):
-		err = &cmdenv.Failure{
-			Code: cmdenv.ExitRefused, Err: errors.New("the node ended the run, because this command did not reach it in time"),
-			Hints: []string{r.abandonedHint()},
-		}
 	}
 	r.fail(err)
 	if err != nil && ctx.Err() != nil {
@@ -234,14 +241,6 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 		r.fail(exitWith(ctx, 0, r.downloadDir(ctx, s)))
 	}
 	return cause
-}
-
-// abandonedHint says where the work of a run is that has ended without this command.
-func (r *agentRun) abandonedHint() string {
-	if r.task.delivers() {
-		return "`creto sandbox runs` shows the run's branch, if the node has pushed its work"
-	}
-	return "only what the agent has pushed is kept; with --repo and --wait, the node also pushes the rest"
 }
 
 // deliver waits for the node's delivery for as long as the run's deadline and its token allow.

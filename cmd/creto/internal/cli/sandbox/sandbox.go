@@ -62,7 +62,7 @@ func asAgent(ctx context.Context, env *cmdenv.Env, fn func(*agentClient) error) 
 		return err
 	}
 	err = fn(&agentClient{api, conn, env, tenant})
-	if refusal := env.Settings.LoginRefusal(); err != nil && refusal != nil && !errors.Is(err, errTokenEnding) {
+	if refusal := env.Settings.LoginRefusal(); err != nil && refusal != nil && !errors.Is(err, errTokenEnding) && !errors.Is(err, errRunEnded) {
 		return explainEndedLogin(env.Infof, err, refusal)
 	}
 	return explain(err)
