@@ -48,11 +48,10 @@ func (g *Gateway) credential(ctx context.Context, d *deployment) (cloudauth.Cred
 
 // credentialHealth is the state of all deployments' keys and cloud credentials.
 type credentialHealth struct {
-	refused    int // deployments whose provider refuses the key or the account
-	allRefused bool
-	failing    int      // deployments whose last attempt to get credentials failed
-	causes     []string // of those failures
-	none       bool     // no deployment can be used
+	refused int      // deployments whose provider refuses the key or the account
+	failing int      // deployments whose last attempt to get credentials failed
+	causes  []string // of those failures
+	none    bool     // no deployment can be used
 }
 
 // checkCloudCredentials starts the refreshes that are due, and records the results of earlier ones.
@@ -78,7 +77,6 @@ func (g *Gateway) checkCloudCredentials(ctx context.Context) {
 	}
 	slices.Sort(h.causes)
 	h.causes, h.none = slices.Compact(h.causes), unusable > 0 && unusable == len(all)
-	h.allRefused = h.refused > 0 && h.refused == len(all)
 	g.health.credentials.Store(&h)
 }
 

@@ -124,20 +124,22 @@ func TestNewKeyMakesAFailureObsolete(t *testing.T) {
 	}
 }
 
+// Probes compare the whole body, so the cause is in a header.
 func TestReadinessNamesARefusedKey(t *testing.T) {
-	answer := respondWithStatus(http.StatusUnauthorized, "{}")
-	h := newHarness(t, twoAccounts, []string{"m"}, func(w http.ResponseWriter, r *http.Request) { answer(w, r) })
-	callAndWant := func(want string) {
+	h := newHarness(t, twoAccounts, []string{"m"}, respondWithStatus(http.StatusUnauthorized, "{}"))
+	want := func(warning string) {
 		t.Helper()
-		h.call("/v1/messages", `{"model":"ordered","max_tokens":9,"messages":[{"role":"user","content":"Hi"}]}`)
 		h.checkCloudCredentials(t.Context())
 		w := httptest.NewRecorder()
 		h.health.ServeHTTP(w, nil)
-		if w.Code != http.StatusOK || !strings.HasPrefix(w.Body.String(), want) {
-			t.Errorf("got %d %q, want 200 and %q", w.Code, w.Body, want)
+		if w.Code != http.StatusOK || w.Body.String() != "ready\n" {
+			t.Errorf("got %d %q, want 200 and only ready", w.Code, w.Body)
+		}
+		if got, _, _ := strings.Cut(w.Header().Get("Creto-Warning"), ":"); got != warning {
+			t.Errorf("got the warning %q, want %q", got, warning)
 		}
 	}
-	callAndWant("provider_refused: ")
-	answer = serveClaude(false)
-	callAndWant("ready\nwarning: a provider refuses")
+	want("")
+	h.call("/v1/messages", `{"model":"ordered","max_tokens":9,"messages":[{"role":"user","content":"Hi"}]}`)
+	want("provider_refused")
 }

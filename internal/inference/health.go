@@ -101,14 +101,10 @@ func (h *health) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	c := cmp.Or(h.credentials.Load(), new(credentialHealth))
-	if c.allRefused { // with status 200, because only a call can show that this has ended
-		fmt.Fprintln(w, "provider_refused: The providers refuse the key or the account of every deployment. An admin finds the cause with `creto doctor`.")
-		return
+	if c.refused > 0 { // the gateway stays ready, because only a call can show that this has ended
+		w.Header().Set("Creto-Warning", "provider_refused: A provider refuses a deployment's key or account. An admin finds the cause with `creto doctor`.")
 	}
 	fmt.Fprintln(w, "ready")
-	if c.refused > 0 {
-		fmt.Fprintln(w, "warning: a provider refuses a deployment's key or account")
-	}
 	if c.failing > 0 {
 		fmt.Fprintln(w, "warning: cannot refresh a deployment's credentials:", strings.Join(c.causes, "; "))
 	}
@@ -277,7 +273,7 @@ func (g *Gateway) monitor(ctx context.Context) {
 		every(unresolvedInterval, g.checkUnresolved)
 	}
 	g.telemetry.Gauge("creto_inference_ready", "1 if the gateway is ready to serve calls.", func() float64 {
-		if g.health.cause() != nil || g.health.credentials.Load().allRefused {
+		if g.health.cause() != nil {
 			return 0
 		}
 		return 1
