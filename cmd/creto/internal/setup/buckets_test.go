@@ -3,10 +3,12 @@
 package setup
 
 import (
+	"errors"
 	"net/http/httptest"
+	"os"
+	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/internal/lib/bucket/buckettest"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -56,10 +58,18 @@ func TestHostsTryTheBucketBeforeTheInstallation(t *testing.T) {
 		esac`)
 	t.Setenv("HOST_CRETO", binary)
 	s.edit("admins:", "backups: s3://backups?endpoint="+store.URL+"\nadmins:")
-	s.do(overSSH, "backups is .* 127.0.0.1.* cannot use this bucket: .*no AWS credentials", "/etc/creto/bucket.env")
-	if hosts.Exists(s.path("creto.recovery")) {
-		t.Error("setup has made keys")
+	const installs = "error: 127.0.0.1: Installing"
+	// firstRun continues in each case, because the node can have access that the check lacks.
+	firstRun := func(want ...string) string {
+		t.Helper()
+		s.must(errors.Join(os.RemoveAll(s.path("creto.recovery")), os.RemoveAll(s.path("cluster"))))
+		return s.do(overSSH, append(want, installs)...)
 	}
+	firstRun("warning: .*backups is .* 127.0.0.1.* cannot use this bucket: .*no AWS credentials", "(?s)/etc/creto/bucket.env.*copy node1")
 	t.Setenv("HOST_ENV", "AWS_ACCESS_KEY_ID=node AWS_SECRET_ACCESS_KEY=secret")
-	s.do(overSSH, "error: 127.0.0.1: Installing")
+	if out := firstRun(); strings.Contains(out, "cannot use this bucket") || strings.Contains(out, "`backups` was not checked") {
+		t.Error("setup warns of a bucket that works")
+	}
+	t.Setenv("HOST_CRETO", "/bin/false") // as a release without the command
+	firstRun("warning: the access of 127.0.0.1.* to `backups` was not checked")
 }

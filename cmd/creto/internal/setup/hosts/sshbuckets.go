@@ -2,8 +2,6 @@ package hosts
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"strings"
 )
 
@@ -15,10 +13,10 @@ const (
 	bucketWorks   = "The bucket works."
 )
 
-// checkBuckets has new hosts try the S3 buckets. A failure stops only the first run, because a
-// restore or a host's replacement must not depend on a bucket that is down.
-func (d *sshDriver) checkBuckets(ctx context.Context, hosts []int) error {
-	var problems []error
+// checkBuckets has new hosts try the S3 buckets. It only warns, because a node can still get access
+// that the check lacks, as from a unit of the operator's own or a role that is attached later.
+func (d *sshDriver) checkBuckets(ctx context.Context, hosts []int) {
+	failed := false
 	for _, bucket := range []struct{ key, url string }{{"archive", d.File.Archive}, {"backups", d.File.Backups}} {
 		if !strings.HasPrefix(bucket.url, "s3:") {
 			continue
@@ -26,25 +24,21 @@ func (d *sshDriver) checkBuckets(ctx context.Context, hosts []int) error {
 		for _, i := range hosts {
 			out, err := d.ssh(ctx, i, d.checkBucketCommand(), strings.NewReader(bucket.url))
 			if err != nil {
-				return err
+				out = err.Error()
 			}
 			if _, problem, fails := strings.Cut(out, bucketProblem); fails {
 				problem, _, _ = strings.Cut(problem, "\n")
-				problems = append(problems, d.File.ErrorAt(bucket.key, "%s cannot use this bucket: %s", d.File.Hosts[i], problem))
+				d.Log("warning: %v", d.File.ErrorAt(bucket.key, "%s cannot use this bucket: %s", d.File.Hosts[i], problem))
+				failed = true
 			} else if !strings.Contains(out, bucketWorks) {
-				d.Log("note: the access of %s to `%s` is checked only once its node runs, because the check did not run there: %.200q", d.File.Hosts[i], bucket.key, out)
+				d.Log("warning: the access of %s to `%s` was not checked, because the check did not run there: %.200q", d.File.Hosts[i], bucket.key, out)
 			}
 		}
 	}
-	if len(problems) == 0 {
-		return nil
+	if failed {
+		d.Log("warning: unless the nodes get access in another way, they cannot write there. "+
+			"A host needs an instance role, or credentials in %s; see docs/operations/buckets.md.", bucketEnvFile)
 	}
-	err := fmt.Errorf("%w\na host needs an instance role, or credentials in %s; see docs/operations/buckets.md", errors.Join(problems...), bucketEnvFile)
-	if Exists(d.Recovery.Path) {
-		d.Log("warning: %v", err)
-		return nil
-	}
-	return err
 }
 
 // checkBucketCommand runs the package's program, without installing it, in the environment that the

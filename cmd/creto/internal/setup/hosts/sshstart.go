@@ -47,7 +47,8 @@ func (d *sshDriver) CheckEmpty(ctx context.Context, hosts []int) (err error) {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.checkClocks(ctx, hosts), d.checkBuckets(ctx, hosts))
+	d.checkBuckets(ctx, hosts)
+	return d.checkClocks(ctx, hosts)
 }
 
 // checkClocks refuses new hosts with which the cluster could not certify time, and warns of fewer.
