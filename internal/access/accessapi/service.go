@@ -78,7 +78,7 @@ type Grant struct {
 	// Roles is set for a role token, which has no agent, account or delegation.
 	Roles roles.Set
 
-	level uint32 // the feature level before the token was issued
+	Level uint32 // the feature level before the token was issued
 }
 
 // SubAgent is a workload's request for a sub-agent.

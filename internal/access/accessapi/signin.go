@@ -108,7 +108,7 @@ func (s *Service) issueToken(ctx context.Context, tenant, human nhi.ID, p Person
 	if g.Token, err = registry.NewToken(rand.Reader, tenant); err != nil {
 		return nil, err
 	}
-	if p.Server == "" && g.level < level.ExpiredLogins {
+	if p.Server == "" && g.Level < level.ExpiredLogins {
 		p.Login = nhi.Digest{}
 	}
 	detail, err := s.submit(ctx, tenant, &kind.TokenBody{
@@ -274,7 +274,7 @@ func (s *Service) ensureAgent(ctx context.Context, tenant, human nhi.ID, p Perso
 			notices = append(notices, state.Limits(rule.Account)...)
 		}
 		g.Notice = strings.Join(notices, "; ")
-		g.level = state.Active()
+		g.Level = state.Active()
 		if !p.Agent.IsZero() && (create || p.Agent != person.Agent) {
 			return &Refusal{"the personal agent of this sign-in is revoked; run `creto login` again"}
 		}

@@ -1,12 +1,14 @@
 package oauth
 
 import (
+	"cmp"
 	"context"
 	"testing"
 	"time"
 
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/openid"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -81,5 +83,62 @@ func TestLoginOutlastsAnOutageOfTheOnlySourceOfGroups(t *testing.T) {
 	f.want(f.renew(token), 200, "", "extended")
 	if health, _ := p.Health(); health.Err == nil {
 		t.Error("the provider counts as healthy")
+	}
+}
+
+// restartNode forgets what the process has seen of the provider.
+func (f *fixture) restartNode() {
+	config := f.server.cfg.Providers[tenant].Config
+	config.OutageGrace = openid.MaxOutageGrace
+	f.server.cfg.Providers[tenant] = openid.New(config)
+}
+
+func TestLoginKnowsWhereItsGroupsAreAfterARestart(t *testing.T) {
+	for name, c := range map[string]struct {
+		claims object
+		status int
+		code   string
+	}{
+		"only in UserInfo":            {object{"sub": "ada"}, 200, ""},
+		"in the token, until leaving": {object{"sub": "ada", "groups": "eng"}, 503, "temporarily_unavailable"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.logins, f.level = map[nhi.Digest]bool{}, level.V8
+			f.set(func() { f.claims, f.userInfo = c.claims, object{"sub": "ada", "groups": "eng"} })
+			token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
+			f.set(func() { f.claims, f.userInfo = object{"sub": "ada"}, nil })
+			for range 2 {
+				f.restartNode()
+				token = cmp.Or(f.want(f.renew(token), c.status, c.code, "").RefreshToken, token)
+			}
+		})
+	}
+}
+
+// The node has seen only this person's tokens, which no longer have groups.
+func TestRefusedLeaverIsNotExtendedOnceUserInfoIsDown(t *testing.T) {
+	f := newFixture(t)
+	f.logins, f.level = map[nhi.Digest]bool{}, level.V8
+	token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
+	f.restartNode()
+	f.set(func() { f.claims, f.userInfo, f.refresh = object{"sub": "ada"}, object{"sub": "ada"}, "SECRET-2" })
+	f.ledgerErr = &accessapi.Refusal{Message: "no rule"}
+	token = f.want(f.renew(token), 400, "access_denied", "no rule").RefreshToken
+	f.ledgerErr = nil
+	f.set(func() { f.userInfo = nil })
+	f.want(f.renew(token), 503, "temporarily_unavailable", "identity provider")
+}
+
+func TestOlderNodesCanReadACredentialBelowLevel8(t *testing.T) {
+	f := newFixture(t)
+	f.level = level.V7
+	token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
+	type released struct {
+		Session openid.Session `cbor:"1,keyasint"`
+		Agent   nhi.ID         `cbor:"2,keyasint"`
+	}
+	if _, err := newSealer[released](f.server, &request{tenant: tenant}, f.server.cfg.Providers[tenant], purposeRefresh).open(token); err != nil {
+		t.Error(err)
 	}
 }

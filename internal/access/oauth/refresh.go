@@ -35,6 +35,29 @@ type credential struct {
 	Login nhi.Digest `cbor:"3,keyasint,omitzero"`
 	// Server is the only MCP server for which the credential gets tokens, or empty for `creto login`.
 	Server string `cbor:"4,keyasint,omitempty"`
+	// Groups is from the last sign-in or refresh that gave access. Older nodes cannot read it either.
+	Groups groupsPlace `cbor:"5,keyasint,omitzero"`
+}
+
+// groupsPlace says whether the provider's tokens had a person's groups. It is zero if that is unknown.
+type groupsPlace uint8
+
+const (
+	groupsInToken groupsPlace = iota + 1
+	groupsNotInToken
+)
+
+func placeOfGroups(who *openid.Identity) groupsPlace {
+	if who.GroupsInToken {
+		return groupsInToken
+	}
+	return groupsNotInToken
+}
+
+// needsUserInfo reports whether a token without groups is normal for the login. Otherwise it can
+// mean that the person has left their last group.
+func (c credential) needsUserInfo(p *openid.Provider) bool {
+	return c.Groups == groupsNotInToken || c.Groups == 0 && p.NeedsUserInfo()
 }
 
 func (c credential) login(p *openid.Provider) accessapi.Login {
@@ -75,7 +98,7 @@ func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, e
 			return nil, err
 		}
 	}
-	if err == nil && openid.IsOutage(who.GroupsErr) && p.NeedsUserInfo() {
+	if err == nil && openid.IsOutage(who.GroupsErr) && old.needsUserInfo(p) {
 		err = who.GroupsErr
 	}
 	switch {

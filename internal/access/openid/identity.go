@@ -31,6 +31,8 @@ type Identity struct {
 	Groups          []string // sorted and unique, otherwise as the provider sent them
 	// GroupsErr says why the groups are unknown, which differs from a person without groups.
 	GroupsErr error
+	// GroupsInToken means that a token had the groups claim, so UserInfo was not asked for it.
+	GroupsInToken bool
 
 	groupsSource string // the groups claim and the scopes of the sign-in
 }
@@ -68,7 +70,7 @@ func (p *Provider) identify(ctx context.Context, m *metadata, t *tokens, want ex
 	if groups == nil {
 		groups, who.GroupsErr = p.accessTokenRoles(ctx, m, t.Access, who.Subject)
 	}
-	if groups != nil {
+	if who.GroupsInToken = groups != nil; who.GroupsInToken {
 		p.groupsInToken.Store(true)
 	}
 
@@ -101,8 +103,8 @@ func (p *Provider) identify(ctx context.Context, m *metadata, t *tokens, want ex
 	return who, nil
 }
 
-// NeedsUserInfo reports whether the provider is known to send no groups in its tokens. Otherwise a
-// token without groups can mean that the person has left the last one.
+// NeedsUserInfo reports whether the provider has sent this process no groups in its tokens.
+// Otherwise a token without groups can mean that the person has left the last one.
 func (p *Provider) NeedsUserInfo() bool { return p.userInfoAnswered.Load() && !p.groupsInToken.Load() }
 
 func (p *Provider) verifyIDToken(ctx context.Context, m *metadata, raw string, want expected) (subject string, claims map[string]any, err error) {
