@@ -2,6 +2,8 @@ package cmdenv
 
 import (
 	"context"
+	"crypto/ed25519"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -38,8 +40,8 @@ func (e *RollbackError) Failure() error {
 // for a contradiction. Any other error means that nothing was compared.
 //
 // It is for commands that must keep working after a restore. Unlike checkHead, it pins no key and
-// believes a cluster that declares a restore. It keeps the head of the abandoned history as evidence,
-// and continues in a subdirectory. restored is true the first time that it does so.
+// believes a cluster that declares a restore after that head. It keeps the head of the abandoned history
+// as evidence, and continues in a subdirectory. restored is true the first time that it does so.
 func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored bool, _ error) {
 	r, err := cretov1.NewLedgerServiceClient(c).GetTrust(ctx, &cretov1.GetTrustRequest{})
 	if err != nil {
@@ -75,16 +77,34 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 	}
 }
 
-// predatesRestore reports whether a restored cluster's trust file lacks a checkpoint's log key, or says
-// that a restore has ended it. A key from after the restore's backup is not in the file, so this also
-// takes a key that a rollback has lost for one of those.
+// predatesRestore reports whether a restore has ended a checkpoint's log key. A key from after the
+// restore's backup is not in the trust file, and neither is one that a rollback has lost. Only the
+// checkpoint's time tells them apart.
 func predatesRestore(checkpoint []byte, trust *verify.Trust) bool {
 	note, err := verify.ParseNote(checkpoint)
-	if err != nil || len(trust.Until) == 0 {
+	if err != nil {
 		return false
 	}
-	return !slices.ContainsFunc(trust.Logs, func(l verify.TrustLog) bool {
-		ended := slices.ContainsFunc(trust.Until, func(u verify.TrustUntil) bool { return u.Log == l.Key.String() })
-		return !ended && slices.ContainsFunc(note.Signatures, l.Key.Matches)
+	ended := func(key string) bool {
+		return slices.ContainsFunc(trust.Until, func(u verify.TrustUntil) bool { return u.Log == key })
+	}
+	known := false
+	for _, l := range trust.Logs {
+		if slices.ContainsFunc(note.Signatures, l.Key.Matches) {
+			if known = true; !ended(l.Key.String()) {
+				return false
+			}
+		}
+	}
+	// The interval of a key ends a minute after its restore, which allows for the hosts' clocks.
+	return known || slices.ContainsFunc(trust.Valid, func(v verify.TrustInterval) bool { return ended(v.Name) && cosignedBefore(note, v.To) })
+}
+
+// cosignedBefore reports whether a checkpoint has a cosignature from before a time in POSIX seconds.
+// It verifies none, because this machine did so when it saved the checkpoint.
+func cosignedBefore(note *verify.Note, limit int64) bool {
+	return slices.ContainsFunc(note.Signatures, func(s verify.NoteSignature) bool {
+		// A log key's signature is the shortest. A cosignature starts with its time.
+		return len(s.Blob) > ed25519.SignatureSize && binary.BigEndian.Uint64(s.Blob) < uint64(limit)
 	})
 }
