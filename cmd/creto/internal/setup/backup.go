@@ -28,7 +28,7 @@ func (s backups) checkNewBucket(ctx context.Context, current *cretov1.RemoteBack
 	if s.File.Backups == "" {
 		return nil
 	}
-	if current != nil && strings.HasPrefix(s.File.Backups, current.GetUrl()) {
+	if current != nil && s.File.Backups == current.GetUrl() {
 		if strings.HasPrefix(current.GetError(), remote.ErrRolledBack.Error()) && *cmp.Or(s.File.ContinuousBackups, new(true)) {
 			return fmt.Errorf("%s; agents are refused. Stop the nodes, and run setup with --restore %s; see docs/runbooks/restore.md#after-a-rollback", current.GetError(), Newest)
 		}
@@ -55,6 +55,10 @@ func (s backups) write(ctx context.Context, st *cretov1.RemoteBackupStatus) erro
 	}
 	if err := s.owe(); err != nil {
 		return err
+	}
+	if st.GetUrl() != s.File.Backups && strings.HasPrefix(st.GetError(), remote.ErrRolledBack.Error()) {
+		s.Log("No backup is written, and agents are refused, until the nodes run with the file's `backups`.")
+		return nil
 	}
 	limited, cancel := context.WithTimeout(ctx, hosts.WaitTimeout)
 	defer cancel()
