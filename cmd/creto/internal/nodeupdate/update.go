@@ -96,7 +96,7 @@ func (u *update) install(ctx context.Context) (restart bool, err error) {
 	if err := u.write(u.Files); err != nil {
 		return false, err
 	}
-	if err := u.AsOwner(u.Dir, u.checkGateways); err != nil {
+	if err := errors.Join(u.AsOwner(u.Dir, u.checkGateways), u.checkKEKs(ctx)); err != nil {
 		return false, err
 	}
 	if st := u.before.status; st.GetReload() != nil && st.GetVersion() == u.Version && !st.GetDraining() && replacedProgram(ctx) == "" {

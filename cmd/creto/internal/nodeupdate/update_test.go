@@ -4,6 +4,7 @@ package nodeupdate
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net"
 	"os"
@@ -15,8 +16,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -25,6 +28,8 @@ import (
 // that a fake systemctl has logged.
 type fakeNode struct {
 	cretov1.UnimplementedClusterServiceServer
+	cretov1.UnimplementedRetentionServiceServer
+	keks                           *cretov1.GetKeyEncryptionResponse
 	needsRestart, peerDown, breaks bool
 	peerFailsInDrain               bool
 	drained                        atomic.Bool
@@ -55,6 +60,10 @@ func (n *fakeNode) Drain(_ context.Context, req *cretov1.DrainRequest) (*cretov1
 	return new(cretov1.DrainResponse), nil
 }
 
+func (n *fakeNode) GetKeyEncryption(context.Context, *cretov1.GetKeyEncryptionRequest) (*cretov1.GetKeyEncryptionResponse, error) {
+	return proto.CloneOf(n.keks), nil
+}
+
 func (n *fakeNode) start(t *testing.T, files Files) {
 	dir := t.TempDir()
 	t.Chdir(dir)
@@ -68,6 +77,7 @@ func (n *fakeNode) start(t *testing.T, files Files) {
 	}
 	server := grpc.NewServer()
 	cretov1.RegisterClusterServiceServer(server, n)
+	cretov1.RegisterRetentionServiceServer(server, n)
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
 }
@@ -122,6 +132,44 @@ func TestRun(t *testing.T) {
 			got, err := want.current(".")
 			if diff := cmp.Diff(want, got); diff != "" || err != nil {
 				t.Errorf("files (-want +got, error %v):\n%s", err, diff)
+			}
+		})
+	}
+}
+
+func TestNeededKeyStays(t *testing.T) {
+	defer func(d time.Duration) { healthTimeout = d }(healthTimeout)
+	healthTimeout = 0
+	secret := []byte(strings.Repeat("k", 32))
+	kek, err := keyring.NewFileKEK(secret, rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const removed = "old"
+	kept := kek.ID().String()
+	for name, c := range map[string]struct {
+		current       string
+		rotated, done bool
+		err           string
+	}{
+		"the current key":   {current: removed, err: "which the ledger needs"},
+		"during a rotation": {current: kept, rotated: true, err: "the rotation has not finished"},
+		"after a rotation":  {current: kept, rotated: true, done: true},
+		"an unused key":     {current: kept},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := &fakeNode{needsRestart: true, keks: &cretov1.GetKeyEncryptionResponse{
+				Held: []string{removed, kept}, Current: c.current, Rotated: c.rotated, Done: c.done,
+			}}
+			node.start(t, settingsWith("old"))
+			files := settingsWith("new")
+			files[datadir.KEKFile] = secret
+			err := Run(t.Context(), Config{Dir: ".", Files: files, Wait: time.Minute, Log: t.Logf, AsOwner: func(_ string, do func() error) error { return do() }})
+			if (err == nil) != (c.err == "") || !strings.Contains(fmt.Sprint(err), c.err) {
+				t.Fatalf("got %v, want %q", err, c.err)
+			}
+			if restarted := strings.Contains(commands(), "restart"); restarted != (err == nil) {
+				t.Errorf("got restarted=%t with the error %v", restarted, err)
 			}
 		})
 	}
