@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -58,6 +59,18 @@ func countKEK(uses *[]KEKUse, wrapped []byte) (int, error) {
 	}
 	(*uses)[i].Keys++
 	return i, nil
+}
+
+// CountKEKs returns which key-encryption keys wrap the record keys of a state. It opens none.
+func CountKEKs(ctx context.Context, s *ledger.Snapshot) (uses []KEKUse, err error) {
+	prefix := []byte{store.TableKeyring}
+	err = s.Rows().Each(prefix, store.PrefixEnd(prefix), func(_, value []byte) error {
+		if _, err := countKEK(&uses, value); err != nil {
+			return err
+		}
+		return ctx.Err()
+	})
+	return uses, err
 }
 
 // CheckKeyring opens an addendum for every key-encryption key that has wrapped record keys, and returns how many keys each has. The

@@ -81,7 +81,7 @@ func (s *Server) retentionSteps() (steps []*ledger.Command, err error) {
 	}
 	defer func() { err = errors.Join(err, snap.Close()) }()
 	var rotation error
-	c, err := snap.RewrapStep(s.keys)
+	c, err := snap.RewrapStep(s.keys.Ring)
 	if err != nil {
 		rotation = err // a key that cannot be reached holds up nothing else
 	} else if c != nil {

@@ -67,6 +67,7 @@ func (s *Server) Run(ctx context.Context) error {
 	task("log keys", s.logKeys.Run)
 	task("node key", s.watchNodeKey)
 	task("vault tokens", func(ctx context.Context) error { return renewVaultTokens(ctx, s.identity.KEKs, s.log) })
+	task("key-encryption keys", func(ctx context.Context) error { return s.keys.Watch(ctx, s.ledger, s.log) })
 	task("api certificate", s.watchAPICertificate)
 	task("reload", gatewayHost{s}.runReloads)
 	task("anchors", s.anchors.Run)

@@ -33,6 +33,7 @@ import (
 	"github.com/creto-systems/creto/internal/ops/alerts"
 	"github.com/creto-systems/creto/internal/ops/archive"
 	"github.com/creto-systems/creto/internal/ops/certs"
+	"github.com/creto-systems/creto/internal/ops/keks"
 	"github.com/creto-systems/creto/internal/oversight/notify"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxapi"
 	"github.com/creto-systems/creto/ledger"
@@ -126,7 +127,7 @@ type Server struct {
 	standing     *standing
 
 	ledger    *ledger.Log
-	keys      *keyring.Ring
+	keys      *keks.Ring
 	views     *views
 	machine   *stateMachine
 	raft      *consensus.Node
@@ -324,7 +325,8 @@ func (s *Server) open() error {
 	if err := s.openLogKeys(); err != nil {
 		return err
 	}
-	if s.keys, err = keyring.New(s.ledger.CurrentKEK, s.identity.KEKs...); err != nil {
+	s.keys = new(keks.Ring)
+	if s.keys.Ring, err = keyring.New(s.ledger.CurrentKEK, s.identity.KEKs...); err != nil {
 		return err
 	}
 	s.views = &views{log: s.ledger}

@@ -17,7 +17,7 @@ func (s *Server) addHostStatus(resp *cretov1.StatusResponse, st consensus.Status
 	if s.api != nil {
 		resp.IdentityProviders = s.api.providers.status()
 	}
-	resp.VaultTokens = vaultTokens(s.identity.KEKs)
+	resp.VaultTokens, resp.KeyEncryption = vaultTokens(s.identity.KEKs), s.keys.Status()
 	cert := s.source.SVID().Certificate()
 	resp.CertificateIssuedNs, resp.HasCa = cert.NotBefore.UnixNano(), s.certs.CA() != nil
 	if s.apiCert != nil {

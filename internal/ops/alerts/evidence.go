@@ -37,7 +37,7 @@ const (
 // check needs proof after a restart or an election; see survey.provesRecovery.
 var measured = map[string]bool{
 	"api_tls": true, "ca": true, "calls": true, "capacity": true, "certificate": true, "clock": true, "deployment": true,
-	"disk": true, "gateway": true, "hooks": true, "key": true, "node": true, "quorum": true, "renewal": true,
+	"disk": true, "gateway": true, "hooks": true, "kek": true, "key": true, "node": true, "quorum": true, "renewal": true,
 }
 
 // sighting is a node's own knowledge of an open alert.

@@ -66,6 +66,21 @@ func TestResolvedBackupNamesTheFailureThatEnded(t *testing.T) {
 	w.wantText("the directory does not exist")
 }
 
+func TestMissingKeyLastsThroughARestart(t *testing.T) {
+	w := newWorld(t)
+	keys := &cretov1.KeyEncryptionStatus{Counted: true, Missing: map[string]uint64{"old": 3}}
+	w.edit = func(st *cretov1.StatusResponse) {
+		if st.GetNodeId() == "a" {
+			st.KeyEncryption = keys
+		}
+	}
+	w.want("Alert: kek a")
+	keys = new(cretov1.KeyEncryptionStatus)
+	w.want()
+	keys = &cretov1.KeyEncryptionStatus{Counted: true}
+	w.want("Resolved: kek a")
+}
+
 func TestDocsGiveEachReason(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/operations/alerts.md")
 	if err != nil {

@@ -4,11 +4,12 @@ import "github.com/creto-systems/creto/ledger/level"
 
 // checkAlerts checks that the nodes can mail their failures, if they are set up to.
 func (r *Report) checkAlerts(up []Node) {
-	var configured, failing bool
+	var configured, failing, fromSetup bool
 	var recipients uint32
 	for _, n := range up {
 		st := n.Status.GetAlerts()
 		configured, recipients = configured || st != nil, max(recipients, st.GetRecipients())
+		fromSetup = fromSetup || n.FromSetup
 		if st.GetError() != "" {
 			failing = true
 			r.check("alerts", "", n).warn("check `mail` in creto.yaml and this node's route to the mail server; the nodes retry",
@@ -16,6 +17,8 @@ func (r *Report) checkAlerts(up []Node) {
 		}
 	}
 	switch c := r.check("alerts", "", Node{}); {
+	case !configured && fromSetup: // a cluster can be monitored in other ways
+		c.ok("no node mails its failures; that needs `mail` in creto.yaml, and alerts that are not disabled")
 	case !configured:
 	case recipients == 0:
 		c.addedIn(level.V6).warn("list an e-mail address under `admins` in creto.yaml and run `creto setup`, or give an admin one with `creto approver set`",

@@ -96,6 +96,12 @@ func TestCheckCluster(t *testing.T) {
 		{"mail", all(func(s *cretov1.StatusResponse) { s.Alerts = &cretov1.AlertStatus{Recipients: 1} }), ""},
 		{"mail for nobody", all(func(s *cretov1.StatusResponse) { s.Alerts = new(cretov1.AlertStatus) }), "warning alerts"},
 		{"failed mail", func(n nodes) { n[1].Status.Alerts = &cretov1.AlertStatus{Recipients: 1, Error: "refused"} }, "warning alerts b"},
+		{"missing old key", func(n nodes) {
+			n[1].Status.KeyEncryption = &cretov1.KeyEncryptionStatus{Counted: true, Missing: map[string]uint64{"old": 3}}
+		}, "warning kek b"},
+		{"missing current key", func(n nodes) {
+			n[1].Status.KeyEncryption = &cretov1.KeyEncryptionStatus{Counted: true, Missing: map[string]uint64{"new": 3}, MissingCurrent: "new"}
+		}, "failure kek b"},
 		{"version skew", func(n nodes) { n[1].Status.Version = "v2" }, "warning version"},
 		{"not finalized", all(func(s *cretov1.StatusResponse) { s.ActiveLevel = 2 }), "warning version"},
 		{"older binaries", all(func(s *cretov1.StatusResponse) {
@@ -137,6 +143,16 @@ func TestCheckCluster(t *testing.T) {
 				t.Errorf("got %q, want %q: %+v", got, tt.want, r.Findings)
 			}
 		})
+	}
+}
+
+func TestClusterFromSetupSaysThatItMailsNobody(t *testing.T) {
+	nodes := healthy()
+	nodes[0].FromSetup = true
+	r := &Report{Now: now}
+	r.checkAlerts(nodes)
+	if len(r.Findings) != 1 || r.Findings[0].Level != OK || !strings.Contains(r.Findings[0].Message, "no node mails") {
+		t.Errorf("got %+v, want one finding that says so and changes no exit code", r.Findings)
 	}
 }
 

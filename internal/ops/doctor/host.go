@@ -21,6 +21,7 @@ func (r *Report) checkHost(n Node, view *cretov1.StatusResponse) {
 	r.checkCapacity(n)
 	r.checkCertificates(n)
 	r.checkVaultTokens(n)
+	r.CheckKEKs(n)
 	r.checkBackup(n)
 	r.learnFoundingLevel(n.FoundingLevel)
 	r.CheckBuckets(n)

@@ -360,7 +360,9 @@ type StatusResponse struct {
 	// during the node's first three days.
 	DiskGrowthBytes uint64 `protobuf:"varint,85,opt,name=disk_growth_bytes,json=diskGrowthBytes,proto3" json:"disk_growth_bytes,omitempty"`
 	// Days until the free space reaches the reserve at that rate. Valid if disk_growth_bytes is not 0.
-	DiskDaysLeft  uint64 `protobuf:"varint,86,opt,name=disk_days_left,json=diskDaysLeft,proto3" json:"disk_days_left,omitempty"`
+	DiskDaysLeft uint64 `protobuf:"varint,86,opt,name=disk_days_left,json=diskDaysLeft,proto3" json:"disk_days_left,omitempty"`
+	// Unset in binaries without feature level 8.
+	KeyEncryption *KeyEncryptionStatus `protobuf:"bytes,87,opt,name=key_encryption,json=keyEncryption,proto3" json:"key_encryption,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,6 +761,77 @@ func (x *StatusResponse) GetDiskDaysLeft() uint64 {
 	return 0
 }
 
+func (x *StatusResponse) GetKeyEncryption() *KeyEncryptionStatus {
+	if x != nil {
+		return x.KeyEncryption
+	}
+	return nil
+}
+
+// KeyEncryptionStatus lists the key-encryption keys that the ledger needs and a node lacks.
+type KeyEncryptionStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False until the node has read the record keys. It does so at its start, and then daily.
+	Counted bool `protobuf:"varint,1,opt,name=counted,proto3" json:"counted,omitempty"`
+	// The number of record keys that each missing key wraps, by its ID.
+	Missing map[string]uint64 `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// ID of the key that the ledger has rotated to, if the node lacks it.
+	MissingCurrent string `protobuf:"bytes,3,opt,name=missing_current,json=missingCurrent,proto3" json:"missing_current,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *KeyEncryptionStatus) Reset() {
+	*x = KeyEncryptionStatus{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyEncryptionStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyEncryptionStatus) ProtoMessage() {}
+
+func (x *KeyEncryptionStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyEncryptionStatus.ProtoReflect.Descriptor instead.
+func (*KeyEncryptionStatus) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *KeyEncryptionStatus) GetCounted() bool {
+	if x != nil {
+		return x.Counted
+	}
+	return false
+}
+
+func (x *KeyEncryptionStatus) GetMissing() map[string]uint64 {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *KeyEncryptionStatus) GetMissingCurrent() string {
+	if x != nil {
+		return x.MissingCurrent
+	}
+	return ""
+}
+
 // IdentityProviderStatus is the result of a node's last check of an OpenID Connect provider.
 type IdentityProviderStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -779,7 +852,7 @@ type IdentityProviderStatus struct {
 
 func (x *IdentityProviderStatus) Reset() {
 	*x = IdentityProviderStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +864,7 @@ func (x *IdentityProviderStatus) String() string {
 func (*IdentityProviderStatus) ProtoMessage() {}
 
 func (x *IdentityProviderStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[4]
+	mi := &file_creto_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +877,7 @@ func (x *IdentityProviderStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityProviderStatus.ProtoReflect.Descriptor instead.
 func (*IdentityProviderStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *IdentityProviderStatus) GetIssuer() string {
@@ -864,7 +937,7 @@ type ReloadStatus struct {
 
 func (x *ReloadStatus) Reset() {
 	*x = ReloadStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +949,7 @@ func (x *ReloadStatus) String() string {
 func (*ReloadStatus) ProtoMessage() {}
 
 func (x *ReloadStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[5]
+	mi := &file_creto_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +962,7 @@ func (x *ReloadStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadStatus.ProtoReflect.Descriptor instead.
 func (*ReloadStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReloadStatus) GetCount() uint64 {
@@ -932,7 +1005,7 @@ type GatewayStatus struct {
 
 func (x *GatewayStatus) Reset() {
 	*x = GatewayStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -944,7 +1017,7 @@ func (x *GatewayStatus) String() string {
 func (*GatewayStatus) ProtoMessage() {}
 
 func (x *GatewayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[6]
+	mi := &file_creto_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -957,7 +1030,7 @@ func (x *GatewayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayStatus.ProtoReflect.Descriptor instead.
 func (*GatewayStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GatewayStatus) GetName() string {
@@ -1009,7 +1082,7 @@ type UnresolvedCalls struct {
 
 func (x *UnresolvedCalls) Reset() {
 	*x = UnresolvedCalls{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1094,7 @@ func (x *UnresolvedCalls) String() string {
 func (*UnresolvedCalls) ProtoMessage() {}
 
 func (x *UnresolvedCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[7]
+	mi := &file_creto_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1107,7 @@ func (x *UnresolvedCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnresolvedCalls.ProtoReflect.Descriptor instead.
 func (*UnresolvedCalls) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UnresolvedCalls) GetCount() uint64 {
@@ -1089,7 +1162,7 @@ type RemoteBackupStatus struct {
 
 func (x *RemoteBackupStatus) Reset() {
 	*x = RemoteBackupStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1174,7 @@ func (x *RemoteBackupStatus) String() string {
 func (*RemoteBackupStatus) ProtoMessage() {}
 
 func (x *RemoteBackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[8]
+	mi := &file_creto_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1187,7 @@ func (x *RemoteBackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoteBackupStatus.ProtoReflect.Descriptor instead.
 func (*RemoteBackupStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RemoteBackupStatus) GetUrl() string {
@@ -1209,7 +1282,7 @@ type AlertStatus struct {
 
 func (x *AlertStatus) Reset() {
 	*x = AlertStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1294,7 @@ func (x *AlertStatus) String() string {
 func (*AlertStatus) ProtoMessage() {}
 
 func (x *AlertStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[9]
+	mi := &file_creto_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1307,7 @@ func (x *AlertStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlertStatus.ProtoReflect.Descriptor instead.
 func (*AlertStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AlertStatus) GetRecipients() uint32 {
@@ -1274,7 +1347,7 @@ type Alert struct {
 
 func (x *Alert) Reset() {
 	*x = Alert{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1359,7 @@ func (x *Alert) String() string {
 func (*Alert) ProtoMessage() {}
 
 func (x *Alert) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[10]
+	mi := &file_creto_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1372,7 @@ func (x *Alert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alert.ProtoReflect.Descriptor instead.
 func (*Alert) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Alert) GetKey() string {
@@ -1368,7 +1441,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1453,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[11]
+	mi := &file_creto_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1466,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ArchiveStatus) GetUrl() string {
@@ -1513,7 +1586,7 @@ type VaultTokenStatus struct {
 
 func (x *VaultTokenStatus) Reset() {
 	*x = VaultTokenStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1598,7 @@ func (x *VaultTokenStatus) String() string {
 func (*VaultTokenStatus) ProtoMessage() {}
 
 func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[12]
+	mi := &file_creto_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1611,7 @@ func (x *VaultTokenStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VaultTokenStatus.ProtoReflect.Descriptor instead.
 func (*VaultTokenStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *VaultTokenStatus) GetFile() string {
@@ -1601,7 +1674,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1686,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[13]
+	mi := &file_creto_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1699,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BackupStatus) GetEveryNs() int64 {
@@ -1716,7 +1789,7 @@ type TimeStatus struct {
 
 func (x *TimeStatus) Reset() {
 	*x = TimeStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1801,7 @@ func (x *TimeStatus) String() string {
 func (*TimeStatus) ProtoMessage() {}
 
 func (x *TimeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[14]
+	mi := &file_creto_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1814,7 @@ func (x *TimeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeStatus.ProtoReflect.Descriptor instead.
 func (*TimeStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TimeStatus) GetQuality() string {
@@ -1848,7 +1921,7 @@ type Taint struct {
 
 func (x *Taint) Reset() {
 	*x = Taint{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1933,7 @@ func (x *Taint) String() string {
 func (*Taint) ProtoMessage() {}
 
 func (x *Taint) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[15]
+	mi := &file_creto_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +1946,7 @@ func (x *Taint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taint.ProtoReflect.Descriptor instead.
 func (*Taint) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Taint) GetIndex() uint64 {
@@ -1939,7 +2012,7 @@ type ClockState struct {
 
 func (x *ClockState) Reset() {
 	*x = ClockState{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2024,7 @@ func (x *ClockState) String() string {
 func (*ClockState) ProtoMessage() {}
 
 func (x *ClockState) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[16]
+	mi := &file_creto_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2037,7 @@ func (x *ClockState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockState.ProtoReflect.Descriptor instead.
 func (*ClockState) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ClockState) GetNodeId() string {
@@ -2003,7 +2076,7 @@ type AuditStatus struct {
 
 func (x *AuditStatus) Reset() {
 	*x = AuditStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2088,7 @@ func (x *AuditStatus) String() string {
 func (*AuditStatus) ProtoMessage() {}
 
 func (x *AuditStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[17]
+	mi := &file_creto_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2101,7 @@ func (x *AuditStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditStatus.ProtoReflect.Descriptor instead.
 func (*AuditStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AuditStatus) GetFromEpoch() uint64 {
@@ -2074,7 +2147,7 @@ type WitnessStatus struct {
 
 func (x *WitnessStatus) Reset() {
 	*x = WitnessStatus{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2159,7 @@ func (x *WitnessStatus) String() string {
 func (*WitnessStatus) ProtoMessage() {}
 
 func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[18]
+	mi := &file_creto_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2172,7 @@ func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
 func (*WitnessStatus) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WitnessStatus) GetName() string {
@@ -2150,7 +2223,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2235,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[19]
+	mi := &file_creto_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2248,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JoinRequest) GetToken() string {
@@ -2269,7 +2342,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2354,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[20]
+	mi := &file_creto_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2367,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JoinResponse) GetSvidChain() []byte {
@@ -2370,7 +2443,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2455,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[21]
+	mi := &file_creto_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2468,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -2415,7 +2488,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2500,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[22]
+	mi := &file_creto_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2513,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewResponse) GetSvidChain() []byte {
@@ -2468,7 +2541,7 @@ type PeerAddress struct {
 
 func (x *PeerAddress) Reset() {
 	*x = PeerAddress{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2553,7 @@ func (x *PeerAddress) String() string {
 func (*PeerAddress) ProtoMessage() {}
 
 func (x *PeerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[23]
+	mi := &file_creto_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2566,7 @@ func (x *PeerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerAddress.ProtoReflect.Descriptor instead.
 func (*PeerAddress) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PeerAddress) GetNodeId() string {
@@ -2528,7 +2601,7 @@ type ChangeMemberRequest struct {
 
 func (x *ChangeMemberRequest) Reset() {
 	*x = ChangeMemberRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2613,7 @@ func (x *ChangeMemberRequest) String() string {
 func (*ChangeMemberRequest) ProtoMessage() {}
 
 func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[24]
+	mi := &file_creto_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2626,7 @@ func (x *ChangeMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMemberRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeMemberRequest) GetEnvelope() *Envelope {
@@ -2580,7 +2653,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2665,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[25]
+	mi := &file_creto_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2678,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChangeMemberResponse) GetResult() *Result {
@@ -2630,7 +2703,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2715,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[26]
+	mi := &file_creto_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2728,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 type TransferLeadershipResponse struct {
@@ -2667,7 +2740,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2752,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[27]
+	mi := &file_creto_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2765,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -2715,7 +2788,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2800,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[28]
+	mi := &file_creto_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2813,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DrainRequest) GetWaitNs() int64 {
@@ -2769,7 +2842,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2854,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[29]
+	mi := &file_creto_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2867,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DrainResponse) GetLeaderId() string {
@@ -2826,7 +2899,7 @@ type SetClockRequest struct {
 
 func (x *SetClockRequest) Reset() {
 	*x = SetClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2838,7 +2911,7 @@ func (x *SetClockRequest) String() string {
 func (*SetClockRequest) ProtoMessage() {}
 
 func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[30]
+	mi := &file_creto_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2851,7 +2924,7 @@ func (x *SetClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockRequest.ProtoReflect.Descriptor instead.
 func (*SetClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetClockRequest) GetAdvanceNs() int64 {
@@ -2892,7 +2965,7 @@ type SetClockResponse struct {
 
 func (x *SetClockResponse) Reset() {
 	*x = SetClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2904,7 +2977,7 @@ func (x *SetClockResponse) String() string {
 func (*SetClockResponse) ProtoMessage() {}
 
 func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[31]
+	mi := &file_creto_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2917,7 +2990,7 @@ func (x *SetClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockResponse.ProtoReflect.Descriptor instead.
 func (*SetClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetClockResponse) GetTimeNs() int64 {
@@ -2942,7 +3015,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3027,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[32]
+	mi := &file_creto_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3040,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type ReadIndexResponse struct {
@@ -2979,7 +3052,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2991,7 +3064,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[33]
+	mi := &file_creto_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3004,7 +3077,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadIndexResponse) GetRaftIndex() uint64 {
@@ -3028,7 +3101,7 @@ type CosignRequest struct {
 
 func (x *CosignRequest) Reset() {
 	*x = CosignRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3113,7 @@ func (x *CosignRequest) String() string {
 func (*CosignRequest) ProtoMessage() {}
 
 func (x *CosignRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[34]
+	mi := &file_creto_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3126,7 @@ func (x *CosignRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignRequest.ProtoReflect.Descriptor instead.
 func (*CosignRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CosignRequest) GetNodeId() string {
@@ -3104,7 +3177,7 @@ type CosignResponse struct {
 
 func (x *CosignResponse) Reset() {
 	*x = CosignResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3116,7 +3189,7 @@ func (x *CosignResponse) String() string {
 func (*CosignResponse) ProtoMessage() {}
 
 func (x *CosignResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[35]
+	mi := &file_creto_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3129,7 +3202,7 @@ func (x *CosignResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CosignResponse.ProtoReflect.Descriptor instead.
 func (*CosignResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CosignResponse) GetEpoch() uint64 {
@@ -3171,7 +3244,7 @@ type ObserveClockRequest struct {
 
 func (x *ObserveClockRequest) Reset() {
 	*x = ObserveClockRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3183,7 +3256,7 @@ func (x *ObserveClockRequest) String() string {
 func (*ObserveClockRequest) ProtoMessage() {}
 
 func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[36]
+	mi := &file_creto_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3196,7 +3269,7 @@ func (x *ObserveClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockRequest.ProtoReflect.Descriptor instead.
 func (*ObserveClockRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ObserveClockRequest) GetNonce() []byte {
@@ -3224,7 +3297,7 @@ type ObserveClockResponse struct {
 
 func (x *ObserveClockResponse) Reset() {
 	*x = ObserveClockResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3309,7 @@ func (x *ObserveClockResponse) String() string {
 func (*ObserveClockResponse) ProtoMessage() {}
 
 func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[37]
+	mi := &file_creto_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3322,7 @@ func (x *ObserveClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveClockResponse.ProtoReflect.Descriptor instead.
 func (*ObserveClockResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ObserveClockResponse) GetStatement() []byte {
@@ -3276,7 +3349,7 @@ type WitnessedRequest struct {
 
 func (x *WitnessedRequest) Reset() {
 	*x = WitnessedRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3361,7 @@ func (x *WitnessedRequest) String() string {
 func (*WitnessedRequest) ProtoMessage() {}
 
 func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[38]
+	mi := &file_creto_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3374,7 @@ func (x *WitnessedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedRequest.ProtoReflect.Descriptor instead.
 func (*WitnessedRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WitnessedRequest) GetNote() []byte {
@@ -3319,7 +3392,7 @@ type WitnessedResponse struct {
 
 func (x *WitnessedResponse) Reset() {
 	*x = WitnessedResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3404,7 @@ func (x *WitnessedResponse) String() string {
 func (*WitnessedResponse) ProtoMessage() {}
 
 func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[39]
+	mi := &file_creto_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3417,7 @@ func (x *WitnessedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedResponse.ProtoReflect.Descriptor instead.
 func (*WitnessedResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 type PinStateRequest struct {
@@ -3357,7 +3430,7 @@ type PinStateRequest struct {
 
 func (x *PinStateRequest) Reset() {
 	*x = PinStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[40]
+	mi := &file_creto_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3442,7 @@ func (x *PinStateRequest) String() string {
 func (*PinStateRequest) ProtoMessage() {}
 
 func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[40]
+	mi := &file_creto_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3455,7 @@ func (x *PinStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateRequest.ProtoReflect.Descriptor instead.
 func (*PinStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PinStateRequest) GetMinIndex() uint64 {
@@ -3401,7 +3474,7 @@ type PinStateResponse struct {
 
 func (x *PinStateResponse) Reset() {
 	*x = PinStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[41]
+	mi := &file_creto_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3486,7 @@ func (x *PinStateResponse) String() string {
 func (*PinStateResponse) ProtoMessage() {}
 
 func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[41]
+	mi := &file_creto_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3499,7 @@ func (x *PinStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinStateResponse.ProtoReflect.Descriptor instead.
 func (*PinStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PinStateResponse) GetManifest() []byte {
@@ -3448,7 +3521,7 @@ type StateChunkRequest struct {
 
 func (x *StateChunkRequest) Reset() {
 	*x = StateChunkRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[42]
+	mi := &file_creto_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3533,7 @@ func (x *StateChunkRequest) String() string {
 func (*StateChunkRequest) ProtoMessage() {}
 
 func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[42]
+	mi := &file_creto_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3546,7 @@ func (x *StateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkRequest.ProtoReflect.Descriptor instead.
 func (*StateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StateChunkRequest) GetPin() []byte {
@@ -3506,7 +3579,7 @@ type StateChunkResponse struct {
 
 func (x *StateChunkResponse) Reset() {
 	*x = StateChunkResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[43]
+	mi := &file_creto_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3518,7 +3591,7 @@ func (x *StateChunkResponse) String() string {
 func (*StateChunkResponse) ProtoMessage() {}
 
 func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[43]
+	mi := &file_creto_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3531,7 +3604,7 @@ func (x *StateChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateChunkResponse.ProtoReflect.Descriptor instead.
 func (*StateChunkResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StateChunkResponse) GetData() []byte {
@@ -3550,7 +3623,7 @@ type ReleaseStateRequest struct {
 
 func (x *ReleaseStateRequest) Reset() {
 	*x = ReleaseStateRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[44]
+	mi := &file_creto_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3635,7 @@ func (x *ReleaseStateRequest) String() string {
 func (*ReleaseStateRequest) ProtoMessage() {}
 
 func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[44]
+	mi := &file_creto_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3648,7 @@ func (x *ReleaseStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseStateRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReleaseStateRequest) GetPin() []byte {
@@ -3593,7 +3666,7 @@ type ReleaseStateResponse struct {
 
 func (x *ReleaseStateResponse) Reset() {
 	*x = ReleaseStateResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[45]
+	mi := &file_creto_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3678,7 @@ func (x *ReleaseStateResponse) String() string {
 func (*ReleaseStateResponse) ProtoMessage() {}
 
 func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[45]
+	mi := &file_creto_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3691,7 @@ func (x *ReleaseStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStateResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseStateResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 type DisputeRequest struct {
@@ -3632,7 +3705,7 @@ type DisputeRequest struct {
 
 func (x *DisputeRequest) Reset() {
 	*x = DisputeRequest{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[46]
+	mi := &file_creto_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3644,7 +3717,7 @@ func (x *DisputeRequest) String() string {
 func (*DisputeRequest) ProtoMessage() {}
 
 func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[46]
+	mi := &file_creto_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3657,7 +3730,7 @@ func (x *DisputeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeRequest.ProtoReflect.Descriptor instead.
 func (*DisputeRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DisputeRequest) GetTenant() []byte {
@@ -3685,7 +3758,7 @@ type DisputeResponse struct {
 
 func (x *DisputeResponse) Reset() {
 	*x = DisputeResponse{}
-	mi := &file_creto_v1_cluster_proto_msgTypes[47]
+	mi := &file_creto_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3697,7 +3770,7 @@ func (x *DisputeResponse) String() string {
 func (*DisputeResponse) ProtoMessage() {}
 
 func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_cluster_proto_msgTypes[47]
+	mi := &file_creto_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3710,7 +3783,7 @@ func (x *DisputeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeResponse.ProtoReflect.Descriptor instead.
 func (*DisputeResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DisputeResponse) GetVoid() bool {
@@ -3757,7 +3830,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"done_bytes\x18\x03 \x01(\x04R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
 	"totalBytes\x12%\n" +
-	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xfe\x0f\n" +
+	"\x0ereceived_bytes\x18\x05 \x01(\x04R\rreceivedBytes\"\xc4\x10\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -3817,7 +3890,15 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x12identity_providers\x18S \x03(\v2 .creto.v1.IdentityProviderStatusR\x11identityProviders\x12!\n" +
 	"\frecovered_ns\x18T \x01(\x03R\vrecoveredNs\x12*\n" +
 	"\x11disk_growth_bytes\x18U \x01(\x04R\x0fdiskGrowthBytes\x12$\n" +
-	"\x0edisk_days_left\x18V \x01(\x04R\fdiskDaysLeft\"\xd3\x01\n" +
+	"\x0edisk_days_left\x18V \x01(\x04R\fdiskDaysLeft\x12D\n" +
+	"\x0ekey_encryption\x18W \x01(\v2\x1d.creto.v1.KeyEncryptionStatusR\rkeyEncryption\"\xda\x01\n" +
+	"\x13KeyEncryptionStatus\x12\x18\n" +
+	"\acounted\x18\x01 \x01(\bR\acounted\x12D\n" +
+	"\amissing\x18\x02 \x03(\v2*.creto.v1.KeyEncryptionStatus.MissingEntryR\amissing\x12'\n" +
+	"\x0fmissing_current\x18\x03 \x01(\tR\x0emissingCurrent\x1a:\n" +
+	"\fMissingEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd3\x01\n" +
 	"\x16IdentityProviderStatus\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
@@ -4094,125 +4175,129 @@ func file_creto_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_creto_v1_cluster_proto_rawDescData
 }
 
-var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_creto_v1_cluster_proto_goTypes = []any{
 	(*StatusRequest)(nil),              // 0: creto.v1.StatusRequest
 	(*Member)(nil),                     // 1: creto.v1.Member
 	(*StateTransfer)(nil),              // 2: creto.v1.StateTransfer
 	(*StatusResponse)(nil),             // 3: creto.v1.StatusResponse
-	(*IdentityProviderStatus)(nil),     // 4: creto.v1.IdentityProviderStatus
-	(*ReloadStatus)(nil),               // 5: creto.v1.ReloadStatus
-	(*GatewayStatus)(nil),              // 6: creto.v1.GatewayStatus
-	(*UnresolvedCalls)(nil),            // 7: creto.v1.UnresolvedCalls
-	(*RemoteBackupStatus)(nil),         // 8: creto.v1.RemoteBackupStatus
-	(*AlertStatus)(nil),                // 9: creto.v1.AlertStatus
-	(*Alert)(nil),                      // 10: creto.v1.Alert
-	(*ArchiveStatus)(nil),              // 11: creto.v1.ArchiveStatus
-	(*VaultTokenStatus)(nil),           // 12: creto.v1.VaultTokenStatus
-	(*BackupStatus)(nil),               // 13: creto.v1.BackupStatus
-	(*TimeStatus)(nil),                 // 14: creto.v1.TimeStatus
-	(*Taint)(nil),                      // 15: creto.v1.Taint
-	(*ClockState)(nil),                 // 16: creto.v1.ClockState
-	(*AuditStatus)(nil),                // 17: creto.v1.AuditStatus
-	(*WitnessStatus)(nil),              // 18: creto.v1.WitnessStatus
-	(*JoinRequest)(nil),                // 19: creto.v1.JoinRequest
-	(*JoinResponse)(nil),               // 20: creto.v1.JoinResponse
-	(*RenewRequest)(nil),               // 21: creto.v1.RenewRequest
-	(*RenewResponse)(nil),              // 22: creto.v1.RenewResponse
-	(*PeerAddress)(nil),                // 23: creto.v1.PeerAddress
-	(*ChangeMemberRequest)(nil),        // 24: creto.v1.ChangeMemberRequest
-	(*ChangeMemberResponse)(nil),       // 25: creto.v1.ChangeMemberResponse
-	(*TransferLeadershipRequest)(nil),  // 26: creto.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 27: creto.v1.TransferLeadershipResponse
-	(*DrainRequest)(nil),               // 28: creto.v1.DrainRequest
-	(*DrainResponse)(nil),              // 29: creto.v1.DrainResponse
-	(*SetClockRequest)(nil),            // 30: creto.v1.SetClockRequest
-	(*SetClockResponse)(nil),           // 31: creto.v1.SetClockResponse
-	(*ReadIndexRequest)(nil),           // 32: creto.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),          // 33: creto.v1.ReadIndexResponse
-	(*CosignRequest)(nil),              // 34: creto.v1.CosignRequest
-	(*CosignResponse)(nil),             // 35: creto.v1.CosignResponse
-	(*ObserveClockRequest)(nil),        // 36: creto.v1.ObserveClockRequest
-	(*ObserveClockResponse)(nil),       // 37: creto.v1.ObserveClockResponse
-	(*WitnessedRequest)(nil),           // 38: creto.v1.WitnessedRequest
-	(*WitnessedResponse)(nil),          // 39: creto.v1.WitnessedResponse
-	(*PinStateRequest)(nil),            // 40: creto.v1.PinStateRequest
-	(*PinStateResponse)(nil),           // 41: creto.v1.PinStateResponse
-	(*StateChunkRequest)(nil),          // 42: creto.v1.StateChunkRequest
-	(*StateChunkResponse)(nil),         // 43: creto.v1.StateChunkResponse
-	(*ReleaseStateRequest)(nil),        // 44: creto.v1.ReleaseStateRequest
-	(*ReleaseStateResponse)(nil),       // 45: creto.v1.ReleaseStateResponse
-	(*DisputeRequest)(nil),             // 46: creto.v1.DisputeRequest
-	(*DisputeResponse)(nil),            // 47: creto.v1.DisputeResponse
-	nil,                                // 48: creto.v1.GatewayStatus.FailingDeploymentsEntry
-	nil,                                // 49: creto.v1.UnresolvedCalls.HeldEntry
-	(*ReadInfo)(nil),                   // 50: creto.v1.ReadInfo
-	(*Envelope)(nil),                   // 51: creto.v1.Envelope
-	(*Result)(nil),                     // 52: creto.v1.Result
-	(*SubmitRequest)(nil),              // 53: creto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 54: creto.v1.SubmitResponse
+	(*KeyEncryptionStatus)(nil),        // 4: creto.v1.KeyEncryptionStatus
+	(*IdentityProviderStatus)(nil),     // 5: creto.v1.IdentityProviderStatus
+	(*ReloadStatus)(nil),               // 6: creto.v1.ReloadStatus
+	(*GatewayStatus)(nil),              // 7: creto.v1.GatewayStatus
+	(*UnresolvedCalls)(nil),            // 8: creto.v1.UnresolvedCalls
+	(*RemoteBackupStatus)(nil),         // 9: creto.v1.RemoteBackupStatus
+	(*AlertStatus)(nil),                // 10: creto.v1.AlertStatus
+	(*Alert)(nil),                      // 11: creto.v1.Alert
+	(*ArchiveStatus)(nil),              // 12: creto.v1.ArchiveStatus
+	(*VaultTokenStatus)(nil),           // 13: creto.v1.VaultTokenStatus
+	(*BackupStatus)(nil),               // 14: creto.v1.BackupStatus
+	(*TimeStatus)(nil),                 // 15: creto.v1.TimeStatus
+	(*Taint)(nil),                      // 16: creto.v1.Taint
+	(*ClockState)(nil),                 // 17: creto.v1.ClockState
+	(*AuditStatus)(nil),                // 18: creto.v1.AuditStatus
+	(*WitnessStatus)(nil),              // 19: creto.v1.WitnessStatus
+	(*JoinRequest)(nil),                // 20: creto.v1.JoinRequest
+	(*JoinResponse)(nil),               // 21: creto.v1.JoinResponse
+	(*RenewRequest)(nil),               // 22: creto.v1.RenewRequest
+	(*RenewResponse)(nil),              // 23: creto.v1.RenewResponse
+	(*PeerAddress)(nil),                // 24: creto.v1.PeerAddress
+	(*ChangeMemberRequest)(nil),        // 25: creto.v1.ChangeMemberRequest
+	(*ChangeMemberResponse)(nil),       // 26: creto.v1.ChangeMemberResponse
+	(*TransferLeadershipRequest)(nil),  // 27: creto.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 28: creto.v1.TransferLeadershipResponse
+	(*DrainRequest)(nil),               // 29: creto.v1.DrainRequest
+	(*DrainResponse)(nil),              // 30: creto.v1.DrainResponse
+	(*SetClockRequest)(nil),            // 31: creto.v1.SetClockRequest
+	(*SetClockResponse)(nil),           // 32: creto.v1.SetClockResponse
+	(*ReadIndexRequest)(nil),           // 33: creto.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),          // 34: creto.v1.ReadIndexResponse
+	(*CosignRequest)(nil),              // 35: creto.v1.CosignRequest
+	(*CosignResponse)(nil),             // 36: creto.v1.CosignResponse
+	(*ObserveClockRequest)(nil),        // 37: creto.v1.ObserveClockRequest
+	(*ObserveClockResponse)(nil),       // 38: creto.v1.ObserveClockResponse
+	(*WitnessedRequest)(nil),           // 39: creto.v1.WitnessedRequest
+	(*WitnessedResponse)(nil),          // 40: creto.v1.WitnessedResponse
+	(*PinStateRequest)(nil),            // 41: creto.v1.PinStateRequest
+	(*PinStateResponse)(nil),           // 42: creto.v1.PinStateResponse
+	(*StateChunkRequest)(nil),          // 43: creto.v1.StateChunkRequest
+	(*StateChunkResponse)(nil),         // 44: creto.v1.StateChunkResponse
+	(*ReleaseStateRequest)(nil),        // 45: creto.v1.ReleaseStateRequest
+	(*ReleaseStateResponse)(nil),       // 46: creto.v1.ReleaseStateResponse
+	(*DisputeRequest)(nil),             // 47: creto.v1.DisputeRequest
+	(*DisputeResponse)(nil),            // 48: creto.v1.DisputeResponse
+	nil,                                // 49: creto.v1.KeyEncryptionStatus.MissingEntry
+	nil,                                // 50: creto.v1.GatewayStatus.FailingDeploymentsEntry
+	nil,                                // 51: creto.v1.UnresolvedCalls.HeldEntry
+	(*ReadInfo)(nil),                   // 52: creto.v1.ReadInfo
+	(*Envelope)(nil),                   // 53: creto.v1.Envelope
+	(*Result)(nil),                     // 54: creto.v1.Result
+	(*SubmitRequest)(nil),              // 55: creto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 56: creto.v1.SubmitResponse
 }
 var file_creto_v1_cluster_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.StatusResponse.members:type_name -> creto.v1.Member
-	50, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
-	14, // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
-	18, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
+	52, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
+	15, // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
+	19, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
 	2,  // 4: creto.v1.StatusResponse.transfer:type_name -> creto.v1.StateTransfer
-	17, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
-	13, // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
-	12, // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
-	11, // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
-	6,  // 9: creto.v1.StatusResponse.gateways:type_name -> creto.v1.GatewayStatus
-	8,  // 10: creto.v1.StatusResponse.remote_backup:type_name -> creto.v1.RemoteBackupStatus
-	9,  // 11: creto.v1.StatusResponse.alerts:type_name -> creto.v1.AlertStatus
-	5,  // 12: creto.v1.StatusResponse.reload:type_name -> creto.v1.ReloadStatus
-	4,  // 13: creto.v1.StatusResponse.identity_providers:type_name -> creto.v1.IdentityProviderStatus
-	48, // 14: creto.v1.GatewayStatus.failing_deployments:type_name -> creto.v1.GatewayStatus.FailingDeploymentsEntry
-	7,  // 15: creto.v1.GatewayStatus.unresolved:type_name -> creto.v1.UnresolvedCalls
-	49, // 16: creto.v1.UnresolvedCalls.held:type_name -> creto.v1.UnresolvedCalls.HeldEntry
-	10, // 17: creto.v1.AlertStatus.alerts:type_name -> creto.v1.Alert
-	16, // 18: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
-	15, // 19: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
-	23, // 20: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
-	51, // 21: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
-	52, // 22: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
-	0,  // 23: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
-	19, // 24: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
-	21, // 25: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
-	24, // 26: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
-	26, // 27: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
-	28, // 28: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
-	30, // 29: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
-	53, // 30: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
-	32, // 31: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
-	34, // 32: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
-	36, // 33: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
-	38, // 34: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
-	40, // 35: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
-	42, // 36: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
-	44, // 37: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
-	46, // 38: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
-	3,  // 39: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
-	20, // 40: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
-	22, // 41: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
-	25, // 42: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
-	27, // 43: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
-	29, // 44: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
-	31, // 45: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
-	54, // 46: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
-	33, // 47: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
-	35, // 48: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
-	37, // 49: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
-	39, // 50: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
-	41, // 51: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
-	43, // 52: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
-	45, // 53: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
-	47, // 54: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
-	39, // [39:55] is the sub-list for method output_type
-	23, // [23:39] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	18, // 5: creto.v1.StatusResponse.audit:type_name -> creto.v1.AuditStatus
+	14, // 6: creto.v1.StatusResponse.backup:type_name -> creto.v1.BackupStatus
+	13, // 7: creto.v1.StatusResponse.vault_tokens:type_name -> creto.v1.VaultTokenStatus
+	12, // 8: creto.v1.StatusResponse.archive:type_name -> creto.v1.ArchiveStatus
+	7,  // 9: creto.v1.StatusResponse.gateways:type_name -> creto.v1.GatewayStatus
+	9,  // 10: creto.v1.StatusResponse.remote_backup:type_name -> creto.v1.RemoteBackupStatus
+	10, // 11: creto.v1.StatusResponse.alerts:type_name -> creto.v1.AlertStatus
+	6,  // 12: creto.v1.StatusResponse.reload:type_name -> creto.v1.ReloadStatus
+	5,  // 13: creto.v1.StatusResponse.identity_providers:type_name -> creto.v1.IdentityProviderStatus
+	4,  // 14: creto.v1.StatusResponse.key_encryption:type_name -> creto.v1.KeyEncryptionStatus
+	49, // 15: creto.v1.KeyEncryptionStatus.missing:type_name -> creto.v1.KeyEncryptionStatus.MissingEntry
+	50, // 16: creto.v1.GatewayStatus.failing_deployments:type_name -> creto.v1.GatewayStatus.FailingDeploymentsEntry
+	8,  // 17: creto.v1.GatewayStatus.unresolved:type_name -> creto.v1.UnresolvedCalls
+	51, // 18: creto.v1.UnresolvedCalls.held:type_name -> creto.v1.UnresolvedCalls.HeldEntry
+	11, // 19: creto.v1.AlertStatus.alerts:type_name -> creto.v1.Alert
+	17, // 20: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
+	16, // 21: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
+	24, // 22: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
+	53, // 23: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
+	54, // 24: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
+	0,  // 25: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
+	20, // 26: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
+	22, // 27: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
+	25, // 28: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
+	27, // 29: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
+	29, // 30: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
+	31, // 31: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
+	55, // 32: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
+	33, // 33: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
+	35, // 34: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
+	37, // 35: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
+	39, // 36: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
+	41, // 37: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
+	43, // 38: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
+	45, // 39: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
+	47, // 40: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
+	3,  // 41: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
+	21, // 42: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
+	23, // 43: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
+	26, // 44: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
+	28, // 45: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
+	30, // 46: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
+	32, // 47: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
+	56, // 48: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
+	34, // 49: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
+	36, // 50: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
+	38, // 51: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
+	40, // 52: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
+	42, // 53: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
+	44, // 54: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
+	46, // 55: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
+	48, // 56: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
+	41, // [41:57] is the sub-list for method output_type
+	25, // [25:41] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cluster_proto_init() }
@@ -4222,15 +4307,15 @@ func file_creto_v1_cluster_proto_init() {
 	}
 	file_creto_v1_common_proto_init()
 	file_creto_v1_event_proto_init()
-	file_creto_v1_cluster_proto_msgTypes[8].OneofWrappers = []any{}
-	file_creto_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
+	file_creto_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
+	file_creto_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_cluster_proto_rawDesc), len(file_creto_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
@@ -45,6 +46,13 @@ func (c *cluster) noteBackupsRemoval() {
 			c.Log("note: the nodes will no longer delete or check the keyrings in %s. They can decrypt erased data, so delete them by the erasure deadline.", url)
 			return
 		}
+	}
+}
+
+// warnOfMailRemoval says that the nodes' alerts end with `mail`. No mail can say so afterward.
+func (c *cluster) warnOfMailRemoval() {
+	if c.File.Mail == nil && slices.ContainsFunc(c.hosts.Probes, func(p hosts.Probe) bool { return p.Status.GetAlerts() != nil }) {
+		c.Log("warning: without `mail`, the nodes will no longer tell the admins of failures, such as a lost node or a failing backup.")
 	}
 }
 

@@ -167,6 +167,7 @@ func (s *Setup) start(ctx context.Context, isNew bool) error {
 		return err
 	}
 	s.noteBackupsRemoval()
+	s.warnOfMailRemoval()
 	err := s.withTurn(ctx, s.converge)
 	// A run that ends early, as when nobody confirms, has no report that would name these hosts.
 	if drained := s.hosts.Drained(); len(drained) > 0 && err != nil && !errors.Is(err, hosts.ErrDown) && ctx.Err() == nil {
