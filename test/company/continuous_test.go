@@ -124,38 +124,73 @@ func (c *company) restoreOnNewHosts(t *testing.T, env []string, args ...string) 
 	return printed
 }
 
-// TestHostReturnsToASnapshot rolls the only host back to before a kill switch.
-func TestHostReturnsToASnapshot(t *testing.T) {
-	lane.E2E(t)
+// startWithOneHost starts a company with one host, and logs Ada in.
+func startWithOneHost(t *testing.T) *company {
 	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {
 		c.operator.edit(t, fmt.Sprintf(", %q, %q", c.hosts[1].addr, c.hosts[2].addr), "")
 		c.setHosts(c.hosts[0])
 	})
-	o, h, ada := c.operator, c.hosts[0], c.people["ada"]
-	ada.login(t)
-	session := ada.runClaude(t)
-	restart := func(whileStopped func()) {
-		h.stop(t)
-		whileStopped()
-		h.start(t)
-		h.awaitListener(t)
-		h.awaitGateway(t, c)
-	}
-	restart(func() {
+	c.people["ada"].login(t)
+	return c
+}
+
+// restartOnlyHost changes the host's files while its node is stopped.
+func (c *company) restartOnlyHost(t *testing.T, whileStopped func(*host)) {
+	t.Helper()
+	h := c.hosts[0]
+	h.stop(t)
+	whileStopped(h)
+	h.start(t)
+	h.awaitListener(t)
+	h.awaitGateway(t, c)
+}
+
+// updateOnlyHost runs setup, gives the host its new settings, and returns the output of both runs.
+func (c *company) updateOnlyHost(t *testing.T) (before, after string) {
+	t.Helper()
+	o := c.operator
+	before = o.wantFailure(t, 0, "setup creto.yaml --yes", "update-node")
+	c.installUpdate(t)
+	return before, o.wantFailure(t, 0, "setup creto.yaml --yes")
+}
+
+// installUpdate restarts the only host with the settings that setup has written.
+func (c *company) installUpdate(t *testing.T) {
+	t.Helper()
+	c.restartOnlyHost(t, func(h *host) {
+		expect.NoError(t, exec.CommandContext(t.Context(), "cp", "-r", c.operator.path("cluster/update/node1")+"/.", h.path("data")).Run())
+	})
+}
+
+// rollBackOnlyHost returns the host to a snapshot from before a kill switch, which the backups have.
+// authority sets that switch. It returns the digests of the backups at the rollback.
+func (c *company) rollBackOnlyHost(t *testing.T, authority *shell) map[string]string {
+	t.Helper()
+	c.restartOnlyHost(t, func(h *host) {
 		expect.NoError(t, exec.CommandContext(t.Context(), "cp", "-a", h.path("data"), h.path("snapshot")).Run())
 	})
-	c.modelsAt(h, ada.token).claude(t, "Hello.").wantAnswer(t)
-	o.authority.creto(t, "kill-switch", "set", "--all", "--as", "keys/authority/authority.key")
+	c.modelsAt(c.hosts[0], c.people["ada"].token).claude(t, "Hello.").wantAnswer(t)
+	authority.creto(t, "kill-switch", "set", "--all", "--as", "keys/authority/authority.key")
 	stopped := time.Now()
-	restart(func() {}) // a new leader uploads at once
+	c.restartOnlyHost(t, func(*host) {}) // a new leader uploads at once
 	c.awaitBackupOf(t, stopped)
 
-	restart(func() {
+	c.restartOnlyHost(t, func(h *host) {
 		expect.NoError(t, os.RemoveAll(h.path("data")))
 		expect.NoError(t, os.Rename(h.path("snapshot"), h.path("data")))
 	})
-	before := hashFiles(t, c.backups)
+	backups := hashFiles(t, c.backups)
 	c.admin.awaitMail(t, "the ledger was rolled back")
+	return backups
+}
+
+// TestHostReturnsToASnapshot rolls the only host back to before a kill switch.
+func TestHostReturnsToASnapshot(t *testing.T) {
+	lane.E2E(t)
+	c := startWithOneHost(t)
+	o, h, ada := c.operator, c.hosts[0], c.people["ada"]
+	session := ada.runClaude(t)
+	before := c.rollBackOnlyHost(t, o.authority)
 	problems, err := doctor(t, o.clusterAdmin.with("CRETO_HEADS=off"))
 	expect.NoError(t, err)
 	wantText(t, strings.Join(problems, "\n"), "the ledger was rolled back", "agents are refused")
@@ -184,6 +219,61 @@ func TestHostReturnsToASnapshot(t *testing.T) {
 	c.admin.signIn(t)
 	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"all": {""}, "clear": {""}})
 	c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").wantAnswer(t)
+}
+
+// TestRolledBackStateIsKept restores a manual backup of the rolled-back host, with a later change.
+func TestRolledBackStateIsKept(t *testing.T) {
+	lane.E2E(t)
+	c := startWithOneHost(t)
+	o := c.operator
+	c.rollBackOnlyHost(t, o.authority)
+	c.admin.signIn(t)
+	agent := find(t, readFile(t, c.people["ada"].loginFile(t)), `"agent": *"(\w{26})"`)
+	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"agent": {agent}})
+	expect.Until(t, "an audit", func() bool { return o.clusterAdmin.try(t, "ledger", "audit", "--out", "audit.creto-proof").code == 0 })
+	o.write(t, "old-trust.txt", readFile(t, o.path("cluster/trust.txt")))
+	o.clusterAdmin.creto(t, "cluster", "backup", "--out", "kept.creto-backup", "--keyring", "kept.creto-keyring")
+
+	c.restoreOnNewHosts(t, nil, "kept.creto-backup")
+	if checklist := readFile(t, o.path("cluster/checklist.txt")); strings.Contains(checklist, "kill switch: all") || !strings.Contains(checklist, agent) {
+		t.Errorf("want only the kill switch from after the rollback in:\n%s", checklist)
+	}
+	c.admin.signIn(t)
+	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"all": {""}, "clear": {""}})
+	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"agent": {agent}, "clear": {""}})
+	c.wantRecoveredFromRollback(t)
+
+	// Nothing dates an old node's signature, so only the old trust file accepts its audit.
+	o.wantFailure(t, 13, "verify audit.creto-proof --trust cluster/trust.txt", "use a trust file from the node's time")
+	o.creto(t, "verify", "audit.creto-proof", "--trust", "old-trust.txt")
+}
+
+// TestClusterOutlivesItsCopy keeps a cluster whose copy has written to its backups.
+func TestClusterOutlivesItsCopy(t *testing.T) {
+	lane.E2E(t)
+	c := startWithOneHost(t)
+	o := c.operator
+	c.rollBackOnlyHost(t, o.authority.with("CRETO_HEADS=off")) // the operator's CLI has not seen the copy
+	expect.NoError(t, os.Mkdir(c.backups+"/second", 0o700))
+	o.edit(t, "backups: file://"+c.backups, "backups: file://"+c.backups+"/second")
+	before, after := c.updateOnlyHost(t)
+	wantText(t, before, "delete them by the erasure deadline")
+	wantText(t, after, "Wrote the backup")
+	c.wantRecoveredFromRollback(t)
+}
+
+// wantRecoveredFromRollback requires that agents work, and that the cluster's backups restore.
+func (c *company) wantRecoveredFromRollback(t *testing.T) {
+	t.Helper()
+	c.hosts[0].awaitGateway(t, c)
+	c.modelsAt(c.hosts[0], c.people["ada"].token).claude(t, "Hello.").wantAnswer(t)
+	wantText(t, c.operator.creto(t, "setup", "creto.yaml", "--test-restore"), "can be restored")
+	expect.Eventually(t, "doctor's report", func() error {
+		if r := c.operator.clusterAdmin.try(t, "doctor"); r.code != 0 || !strings.Contains(r.stdout, "backups are continuous") {
+			return errors.New(r.String())
+		}
+		return nil
+	})
 }
 
 // awaitBackupOf waits for a log object that was written after a time.

@@ -3,6 +3,7 @@
 package company
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,6 +22,40 @@ func TestDataLoss(t *testing.T) {
 	c.admin.loginAs(t, "tenant-admin")
 	t.Run("the archive is emptied", func(t *testing.T) { archiveIsEmptied(t, c) })
 	t.Run("the hosts return to a snapshot", func(t *testing.T) { hostsReturnToSnapshot(t, c) })
+}
+
+// TestFileLosesAKeyAndMail: edits of the file take a key-encryption key from the nodes, and then their alerts.
+func TestFileLosesAKeyAndMail(t *testing.T) {
+	lane.E2E(t)
+	c := startWithOneHost(t)
+	o, h := c.operator, c.hosts[0]
+	h.creto(t, "kek", "create", "data/keys/own")
+	const missing = "lacks the key-encryption key"
+	o.edit(t, "\nnode:\n", "\nnode:\n  keks: [{file: keys/own}]\n")
+	o.creto(t, "setup", "creto.yaml", "--yes")
+	settings, err := exec.CommandContext(t.Context(), "tar", "-c", "-C", o.path("cluster/update/node1"), ".").Output()
+	expect.NoError(t, err)
+	before := readFile(t, h.path("data/node.yaml"))
+	update := h.with("PATH=").command(t.Context(), "cluster", "update-node", "--dir", "data") // it finds no systemctl
+	update.Stdin = bytes.NewReader(settings)
+	refusal, _ := update.CombinedOutput()
+	wantText(t, string(refusal), "which the ledger needs")
+	wantText(t, readFile(t, h.path("data/node.yaml")), before)
+
+	c.installUpdate(t) // by hand, or in Kubernetes
+	o.wantFailure(t, 1, "setup creto.yaml --yes", missing, "do not destroy that key")
+	o.clusterAdmin.wantFailure(t, 1, "doctor --strict", missing)
+	o.edit(t, "[{file: keys/own}]", "[{file: keys/own}, {file: keys/kek}]")
+	o.wantFailure(t, 1, "setup creto.yaml --yes", "update-node")
+	c.installUpdate(t)
+	if printed := o.creto(t, "setup", "creto.yaml", "--yes"); strings.Contains(printed, missing) {
+		t.Errorf("want no missing key:\n%s", printed)
+	}
+
+	o.edit(t, "\nmail:", "\n# mail:")
+	printed, _ := c.updateOnlyHost(t)
+	wantText(t, printed, "will no longer tell the admins of failures")
+	wantText(t, o.clusterAdmin.try(t, "doctor").stdout, "no node mails its failures")
 }
 
 // wantFailure runs a command that must fail with some texts, and returns its output.

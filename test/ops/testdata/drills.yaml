@@ -226,6 +226,8 @@ runbooks:
     - test/company.TestLostBilling
     - test/company.TestDisasterUnderLoad
     - test/company.TestHostReturnsToASnapshot
+    - test/company.TestRolledBackStateIsKept
+    - test/company.TestClusterOutlivesItsCopy
     - test/deploy.TestRecoveryRunbooks
     - test/cluster.TestRaft33
     - test/cluster.TestRestoreDoesNotRepeatAPayment
