@@ -36,6 +36,7 @@ func TestUnitUnderSystemd(t *testing.T) {
 var notRun = map[string]string{
 	"systemctl status systemd-journald": "of the machine's own journal, not of a node",
 	"creto key rotate":                  "TestAirGap runs it on nodes",
+	"creto ledger archive":              "the drill's cluster has no archive; TestDataLoss runs it",
 	"creto cluster finalize":            "the drill's cluster is at the highest level; TestFault16 runs it",
 }
 
