@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -52,7 +53,7 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 		return false, err
 	}
 	trust.Quorum = verify.QuorumNone // the nodes can have changed since the saved head
-	for dir, depth := s.heads, 0; ; depth++ {
+	for dir, skipped := s.heads, false; ; dir = filepath.Join(dir, "restored") {
 		store, err := creto.OpenHeads(dir)
 		if err != nil {
 			return false, err
@@ -61,8 +62,8 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 		if err != nil {
 			return false, err
 		}
-		if predatesRestore(saved, trust) {
-			dir = filepath.Join(store.Dir(), "restored")
+		if dir = store.Dir(); predatesRestore(saved, trust) {
+			skipped = true
 			continue
 		}
 		file := filepath.Join(store.Dir(), hex.EncodeToString(trust.LedgerID[:])+".checkpoint")
@@ -73,7 +74,11 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 		if errors.Is(err, creto.ErrHeadDamaged) {
 			err = fmt.Errorf("%w; delete that file", err)
 		}
-		return depth > 0 && saved == nil, err
+		restored, skipped = restored || skipped && saved == nil, false
+		// A later head can be below this one, if the user has deleted the abandoned one since.
+		if _, missing := os.Stat(filepath.Join(dir, "restored")); err != nil || missing != nil {
+			return restored, err
+		}
 	}
 }
 
