@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"math"
 	"time"
 
@@ -65,6 +67,23 @@ func (s *Snapshot) ArchiveLosses(slot uint32) (_ segment.Losses, err error) {
 	defer store.Recover(&err)
 	return archiveLosses(s.rows, slot), nil
 }
+
+// LostPart is an object whose loss an admin has accepted, and that a snapshot has not found.
+type LostPart struct {
+	Class       RetentionClass
+	First, Last int64 // commit times of its segment
+
+	err error
+}
+
+// SkipLost makes Leaves, Walk and IndexAt pass over the events in lost objects. The caller must
+// report the LostParts. The snapshot is then no longer safe for concurrent use.
+func (s *Snapshot) SkipLost() { s.lost = make(map[nhi.Digest]LostPart) }
+
+// LostParts returns the objects that were missed since SkipLost, in no order.
+func (s *Snapshot) LostParts() iter.Seq[LostPart] { return maps.Values(s.lost) }
+
+func (s *Snapshot) skips(err error) bool { return s.lost != nil && errors.Is(err, ErrLost) }
 
 // lostError describes a missing part. It returns nil unless an admin has accepted its loss.
 func (s *Snapshot) lostError(slot uint32, seg *segment.Segment, class RetentionClass) error {

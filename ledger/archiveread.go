@@ -82,6 +82,9 @@ func (s *Snapshot) part(slot uint32, seg *segment.Segment, class RetentionClass)
 	if p == nil {
 		return nil, nil
 	}
+	if known, ok := s.lost[p.SHA256]; ok {
+		return nil, known.err
+	}
 	if events, ok := cache.get(p.SHA256); ok {
 		return events, nil
 	}
@@ -110,6 +113,9 @@ func (s *Snapshot) part(slot uint32, seg *segment.Segment, class RetentionClass)
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		if lost := s.lostError(slot, seg, class); lost != nil {
+			if s.skips(lost) {
+				s.lost[p.SHA256] = LostPart{class, seg.First, seg.Last, lost}
+			}
 			return nil, lost
 		}
 	}
@@ -190,7 +196,9 @@ func (s *Snapshot) evicted(slot uint32, index uint64) (_ *segment.Event, err err
 		if e != nil {
 			return e, nil
 		}
-		failed = cmp.Or(failed, err)
+		if failed == nil || err != nil && errors.Is(failed, ErrLost) { // the event may be in a part that is not lost
+			failed = err
+		}
 	}
 	return nil, failed
 }
@@ -234,7 +242,7 @@ func (s *Snapshot) evictedIndexAt(slot uint32, index uint64, t int64, kinds []st
 		}
 		for _, class := range o.classesOf(kinds) {
 			events, err := s.part(slot, &o.Segment, class)
-			if err != nil {
+			if err != nil && !s.skips(err) {
 				return 0, err
 			}
 			if n, _ := slices.BinarySearchFunc(events, t, func(e segment.Event, t int64) int { return cmp.Compare(e.Leaf.Time, t) }); n > 0 {

@@ -24,6 +24,7 @@ type Snapshot struct {
 	ident *identity // nil before genesis
 
 	segment atomic.Pointer[openSegment] // of the archive, read last
+	lost    map[nhi.Digest]LostPart     // nil without SkipLost
 }
 
 // Read opens a snapshot at the last applied command. The error is ErrNoLedger before genesis, and ErrClosed once the log is closed.
@@ -338,6 +339,9 @@ func (s *Snapshot) Leaves(slot uint32, from, to uint64, fn func(index uint64, le
 	fillGap := func(end uint64) error {
 		for ; next < end; next++ {
 			leaf, err := s.evictedLeaf(slot, next)
+			if s.skips(err) {
+				continue
+			}
 			if errors.Is(err, ErrNotFound) {
 				return fmt.Errorf("leaf %d of slot %d: %w", next, slot, ErrRange)
 			}
