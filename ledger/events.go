@@ -367,6 +367,9 @@ func (a *apply) decide(ts *tenantState, in *incoming, at Stamp) (d Decision, sta
 		if lost.Refusal != nil {
 			return Decision{Outcome: verify.OutcomeClosed, Detail: lost.Refusal}, false
 		}
+		if len(lost.Quotes) > 0 {
+			in.ev.Verdict.Quotes = string(lost.Quotes)
+		}
 		return k.Handler.Decide(v, &in.ev, at), false
 	}
 	// Most events need no exemption, and finding what a fact cites decodes its body and a row.

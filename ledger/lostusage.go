@@ -25,6 +25,8 @@ type LostUsage struct {
 	// Refusal is the detail with which the event is refused as closed. That uses up its ID, so that a
 	// replay does not count usage that had been reversed.
 	Refusal []byte `cbor:"2,keyasint,omitempty"`
+	// Quotes replaces Verdict.Quotes, so that budgets are charged what they were the first time.
+	Quotes []byte `cbor:"3,keyasint,omitempty"`
 }
 
 // Write returns the row of an event with a token.
@@ -56,6 +58,16 @@ func UsagePrunedBefore(v View) int64 {
 	return 0
 }
 
+// LostUsageSender returns the identity of the tenant, or the sandbox node, that has an ID.
+func LostUsageSender(v View, id nhi.ID) (*registry.Identity, bool) {
+	if sender, err := registry.ResolveIdentity(RegistryView(v), id, v.NextIndex()); err == nil {
+		return sender, true
+	}
+	system := v.System()
+	node, err := registry.ResolveIdentity(RegistryView(system), id, system.NextIndex())
+	return node, err == nil && node.Type == registry.Node && node.Role == registry.RoleSandbox
+}
+
 func isLostUsage(v View, ev *nhi.Event) bool {
 	if ev.Gateway == nil || v.Active() < level.LostUsage {
 		return false
@@ -73,8 +85,8 @@ func (a *Authority) throughLostUsage(v View, k *Kind, ev *nhi.Event, at int64) e
 	if payload, err := ev.Encode(); err != nil || !ok || !bytes.Equal(payload, u.Payload) {
 		return ErrNotQueued
 	}
-	sender, err := registry.ResolveIdentity(RegistryView(v), ev.Agent, v.NextIndex())
-	if err != nil {
+	sender, ok := LostUsageSender(v, ev.Agent)
+	if !ok {
 		return ErrWrongSigner
 	}
 	a.Signer, a.System, a.Lost = &registry.Signer{Key: a.Signer.Key, Identity: sender}, false, u

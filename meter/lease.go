@@ -412,7 +412,9 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 		return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
 	case l.Holder != ev.Agent:
 		return nil, refusal(verify.OutcomeUnauthorized, "the lease is held by somebody else")
-	case ev.Gateway != nil && !l.ByToken:
+	case ev.Lost && !l.State.holdsUnits(): // the close has stated the total
+		return nil, refusal(verify.OutcomeClosed, "the lease was closed after the restore")
+	case ev.Gateway != nil && !ev.Lost && !l.ByToken:
 		return nil, refusal(verify.OutcomeUnauthorized, "a lease that was reserved with a key cannot be closed with a token")
 	case !ev.Account.IsZero() && ev.Account != l.Account:
 		return nil, refusal(verify.OutcomeInvalid, "the lease is of another account")
@@ -516,7 +518,7 @@ func (m *Meter) decideClose(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 		if l, ok = LookupLease(v, b.Lease); !ok {
 			return refuse(verify.OutcomeNotFound, "the lease does not exist")
 		}
-		if !mayWriteOff(v, ev, l) {
+		if !ev.Lost && !mayWriteOff(v, ev, l) {
 			return refuse(verify.OutcomeUnauthorized, "only the authority, or who set every quota of the lease, writes it off")
 		}
 	} else {

@@ -27,8 +27,13 @@ func (m *Meter) decideUsage(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 	if err := b.First(); err != nil && v.Active() < level.ReportedUsage {
 		return refuseBody(err)
 	}
+	if ev.Lost && b.Lease == kind.LostLease {
+		d := m.Use(v, ev, at, ev.Account, b.Quantities, true)
+		d.Lease = &verify.LeaseRef{ID: b.Lease, From: b.From, To: b.To}
+		return d
+	}
 	if b.Lease != 0 {
-		if ev.Gateway != nil {
+		if ev.Gateway != nil && !ev.Lost {
 			return refuse(verify.OutcomeUnauthorized, "a lease is settled with its holder's own key, not through a token")
 		}
 		q := b.Quantities[0]

@@ -66,6 +66,9 @@ type UsageBody struct {
 	Happened bool
 }
 
+// LostLease stands for a lease that a restore has lost, in usage that is recorded again. No lease has this ID.
+const LostLease = 1<<53 - 1
+
 // Dim is one dimension of a usage event.
 type Dim struct{ Name, Value string }
 

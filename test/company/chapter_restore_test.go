@@ -158,8 +158,8 @@ func everyHostIsLost(t *testing.T, c *company) {
 	mia.decide(t, eve.runClaude(t).wantWaits(t, forcePush), "deny")
 }
 
-// TestLostBilling: a customer's usage, a customer's model calls and an invoice come after the last
-// backup. After the restore, the admin's login brings both bills back to their amounts.
+// TestLostBilling: a customer's usage, a customer's model calls, refunds under a quota and an invoice
+// come after the last backup. After the restore, the admin's login brings the bills and the quota back.
 func TestLostBilling(t *testing.T) {
 	lane.E2E(t)
 	c := startWithDeputy(t)
@@ -173,6 +173,8 @@ func TestLostBilling(t *testing.T) {
 		"meter define pages --unit page --kind scan --property pages", "price publish scans.yaml",
 		"customer create --name Initech --currency USD --external-id cus_7", "customer create " + ada.team + " --name Hooli --currency USD",
 		"identity create --type service --name scanner --out scanner.key --plain", "token create --agent scanner --out scanner-token",
+		"quota set " + ada.team + " refunds 100", "identity create --type service --name refunder --out refunder.key --plain",
+		"token create --agent refunder --account " + ada.team + " --kind quota.reserve,quota.close --out refunder-token",
 	} {
 		c.admin.change(t, command)
 	}
@@ -183,6 +185,19 @@ func TestLostBilling(t *testing.T) {
 		for _, id := range ids {
 			event := object{"specversion": "1.0", "source": "scanner", "id": id, "type": "scan", "subject": "cus_7", "data": object{"pages": 1}}
 			scanner.post(t, "/events", event).want(t, http.StatusOK, answer)
+		}
+	}
+	refunder := modelClient{transport: c.transport, url: c.url + "/v1/tenants/-", key: strings.TrimSpace(readFile(t, c.admin.path("refunder-token")))}
+	reserve := func(key string) (settle func()) {
+		r := refunder.post(t, "/reservations", object{"idempotency_key": key, "meter": "refunds", "amount": "5"})
+		r.want(t, http.StatusOK)
+		path := "/reservations/" + find(t, r.body, `"reservation_id": *"(\d+)"`) + "/settle"
+		return func() { refunder.post(t, path, object{"amount": "1"}).want(t, http.StatusOK) }
+	}
+	wantRefundsLeft := func(want string) {
+		t.Helper()
+		if got := find(t, c.admin.creto(t, "quota", "get", ada.team, "--meter", "refunds", "-o", "json"), `"remaining": *"?(\d+)`); got != want {
+			t.Errorf("got %s refunds left, want %s", got, want)
 		}
 	}
 	from := time.Now().UTC().Format(time.RFC3339Nano)
@@ -196,8 +211,14 @@ func TestLostBilling(t *testing.T) {
 	modelTokens := func() string { return c.admin.creto(t, "meter", "query", "llm_tokens_output", "--from", "24h", "-q") }
 
 	scan(`"accepted"`, "1", "2", "3", "4")
+	settleFirst := reserve("first")
+	o.authority.creto(t, "ledger", "archive") // so the restored cluster gives no number before setup has run
 	backup := c.keepBackup(t, o.creto(t, "setup", "creto.yaml", "--yes", "--invite", address("deputy")))
 	scan(`"accepted"`, "5", "6", "7", "8")
+	settleFirst()
+	reserve("second")()
+	reserve("third")()
+	wantRefundsLeft("97")
 	for range 3 {
 		c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").wantAnswer(t)
 	}
@@ -210,14 +231,21 @@ func TestLostBilling(t *testing.T) {
 	checklist := readFile(t, o.path("cluster/checklist.txt"))
 	find(t, checklist, `customer Initech \(\w+\): 4 pages, events: 4`)
 	find(t, checklist, `customer Hooli \(\w+\): \d+ llm_tokens_output, events: 3`)
+	find(t, checklist, `customer Hooli \(\w+\): 3 refunds, events: 3`)
+	if strings.Contains(checklist, "NOT in the file") {
+		t.Errorf("want all usage in the file:\n%s", checklist)
+	}
+	wantRefundsLeft("95")
+	find(t, c.admin.creto(t, "usage", "restore", "--no-file"), `recorded +0\n`) // setup has allowed invoices already
 	find(t, checklist, `invoice INV-000001 of \S+: 32.00 USD, issued, for customer Initech`)
 	find(t, draft("Initech", "scans"), `(?s)\ntotal +16\.00\n.*is unknown`)
 
 	name := find(t, checklist, `creto usage restore (\S+)`)
 	c.admin.write(t, name, readFile(t, o.path("cluster/"+name)))
 	scan(`"accepted"`, "5") // while the restore's kill switch is still set
-	find(t, c.admin.change(t, "usage restore "+name, "Record the lost usage again", "pages"), `(?s)recorded +6\n.*duplicates +1`)
-	find(t, c.admin.creto(t, "usage", "restore", name), `(?s)recorded +0\n.*duplicates +7`)
+	find(t, c.admin.change(t, "usage restore "+name, "Record the lost usage again", "pages"), `(?s)recorded +9\n.*duplicates +1`)
+	find(t, c.admin.creto(t, "usage", "restore", name), `(?s)recorded +0\n.*duplicates +10`)
+	wantRefundsLeft("97")
 	scan(`"duplicate"`, "5", "6", "7", "8")
 	if got := modelTokens(); got != tokens {
 		t.Errorf("got %s output tokens, want the %s from before the restore", got, tokens)

@@ -61,9 +61,15 @@ func newWorld(t *testing.T) *world { return newWorldAt(t, level.Supported) }
 
 func newWorldAt(t *testing.T, active uint32) *world {
 	m := meter.New()
-	w := &world{Fixture: ledgertest.NewWith(t, ledgertest.Options{
-		Level: active, Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds()),
-	})}
+	return newWorldWith(t, m, ledgertest.Options{Level: active, Kinds: billingKinds(m)})
+}
+
+func billingKinds(m *meter.Meter) []ledger.Kind {
+	return slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds())
+}
+
+func newWorldWith(t *testing.T, m *meter.Meter, o ledgertest.Options) *world {
+	w := &world{Fixture: ledgertest.NewWith(t, o)}
 	w.kek = must(keyring.NewFileKEK(ledgertest.Seed("kek")[:32], ledgertest.Random("kek")))(t)
 	w.service = New(Config{
 		Logs: w, Meter: m, Scans: scan.NewQueue(1), Now: func() int64 { return w.Now },

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
@@ -191,13 +192,27 @@ func TestRestoreAtTheMonthsEnd(t *testing.T) {
 	file := d.restore(backup)
 	d.record(file)
 	d.Submit(events...)
-	wantPhrases(t, d.bill(d.acme, january, "16.00").Details.Note, "is unknown", "A later invoice bills it.")
-	wantPhrases(t, d.bill(d.acme, february, "16.00").Details.Note, "is unknown", "This invoice includes it.")
+	wantPhrases(t, d.bill(d.acme, january, "16.00").Details.Note, "is unknown", "A later invoice bills what was recorded after this period", "the total can differ")
+	wantPhrases(t, d.bill(d.acme, february, "16.00").Details.Note, "is unknown", "This invoice bills what was recorded in this period", "the total can differ")
 	d.Now = day(time.March, 2)
 	d.send(d.event(d.shop, "march", d.acme, 1))
 	if note := d.bill(d.acme, "2026-03", "4.00").Details.Note; note != "" {
 		t.Errorf("got the note %q a month later, want none", note)
 	}
+}
+
+func TestUsageThatIsRecordedInTwoMonths(t *testing.T) {
+	d := newDisaster(t)
+	backup, _ := d.loseFour()
+	file := d.restore(backup)
+	part := *file
+	part.Usage = file.Usage[:1]
+	d.record(&part)
+	d.Now = day(time.February, 3)
+	d.Tick()
+	d.record(file)
+	wantPhrases(t, d.bill(d.acme, january, "20.00").Details.Note, "A later invoice bills")
+	wantPhrases(t, d.bill(d.acme, february, "12.00").Details.Note, "This invoice bills")
 }
 
 func TestInvoicesStateTheUnknownTime(t *testing.T) {
@@ -227,6 +242,7 @@ func TestStateThatIsNewerThanTheArchive(t *testing.T) {
 		t.Errorf("got %+v, want no file", file)
 	}
 	wantPhrases(t, d.report.Text(), "from "+d.report.Cutoff.Format(time.RFC3339)+" until the restore are UNKNOWN")
+	d.release(nil)
 	wantPhrases(t, d.bill(d.acme, january, "36.00").Details.Note, "from "+clock(d.report.Cutoff.UnixNano()))
 }
 
@@ -286,6 +302,25 @@ func TestErasedDataDoesNotReturn(t *testing.T) {
 		t.Errorf("got %s with %d addenda, want a duplicate of an event without any", replay.State, len(addenda))
 	}
 	d.bill(d.acme, january, "4.00")
+}
+
+// A restore sets the kill switch. A refusal would use up the ID of each early replay with properties.
+func TestKillSwitchDiscardsOnlyTheAddendaOfUsage(t *testing.T) {
+	for active, want := range map[uint32]verify.OutcomeCode{level.V7: verify.OutcomeDenied, level.V8: verify.OutcomeAccepted} {
+		m := meter.New()
+		d := newDisasterIn(t, newWorldWith(t, m, ledgertest.Options{Level: active, Kinds: billingKinds(m), Config: func(c *ledger.Config) {
+			c.Stopped = func(ledger.View, []nhi.ID) *ledger.Decision { return &ledger.Decision{Outcome: verify.OutcomeDenied} }
+		}}))
+		d.send(d.external(d.shop, "plain", "acme", 1))
+		e, properties := d.external(d.shop, "with properties", "acme", 1), nhi.Addendum{Data: []byte("{}")}
+		e.Event.Addenda = []nhi.Digest{nhi.AddendumDigest(properties)}
+		index := d.Want(want, d.submitWith(e, properties)).Index
+		snap := d.Read()
+		if stored := must(snap.Addenda(d.Slot, index))(t); len(stored) > 0 {
+			t.Errorf("level %d: got %d addenda, want none", active, len(stored))
+		}
+		snap.Close()
+	}
 }
 
 func (d *disaster) credit(number string) string {
@@ -350,6 +385,39 @@ func TestLostNumbersAreNotUsedAgain(t *testing.T) {
 	}
 }
 
+func TestNoNumberIsGivenUntilTheLostOnesAreVoid(t *testing.T) {
+	for way, want := range map[string]string{"usage restore": "INV-000003", "setup": "INV-000003", "no file": "INV-000002"} {
+		t.Run(way, func(t *testing.T) {
+			d := newDisaster(t)
+			globex := d.addCustomer("globex")
+			d.send(d.event(d.shop, "a", d.acme, 1), d.event(d.shop, "b", globex, 1))
+			kept := d.bill(globex, january, "4.00").Details.Number
+			d.archive()
+			backup := d.Backup()
+			d.bill(d.acme, january, "4.00")
+			d.archive()
+			file := d.restore(backup)
+
+			d.do(lost.KindCoverage, lost.Coverage{From: 1, Through: 2, Complete: true}) // of an earlier restore
+			_, err := d.service.IssueInvoice(t.Context(), d.request(d.acme, january))
+			wantPhrases(t, fmt.Sprint(err), "creto usage restore lost-TENANT.json", "--no-file")
+			d.Want(verify.OutcomeConflict, d.Submit(d.Event(d.Authority, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: kept, Amount: 1, Reason: "goodwill"}))...)
+
+			map[string]func(){
+				"usage restore": func() { d.record(file) }, "setup": func() { d.release(file) }, "no file": func() { d.release(nil) },
+			}[way]()
+			if steps := d.release(nil).Steps; len(steps) > 0 {
+				t.Errorf("got %d more steps, want none", len(steps))
+			}
+			if got := d.bill(d.acme, january, "4.00").Details.Number; got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+			d.credit(kept)
+		})
+	}
+}
+
+// Without an archive at the backup, nothing holds the numbers back.
 func TestReusedNumberIsReported(t *testing.T) {
 	d := newDisaster(t)
 	d.send(d.event(d.shop, "a", d.acme, 1))

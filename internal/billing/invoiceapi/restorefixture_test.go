@@ -36,10 +36,14 @@ type disaster struct {
 	shop, till *ledgertest.Identity
 	report     *lostevents.Report // of the last restore
 	trust      *verify.Trust      // of the clusters that were lost
+
+	price func(*nhi.Event) string // the leader's quotes; nil if there are none
 }
 
-func newDisaster(t *testing.T) *disaster {
-	d := &disaster{world: newWorld(t), t: t, dir: t.TempDir()}
+func newDisaster(t *testing.T) *disaster { return newDisasterIn(t, newWorld(t)) }
+
+func newDisasterIn(t *testing.T, w *world) *disaster {
+	d := &disaster{world: w, t: t, dir: t.TempDir()}
 	d.book = d.activate("id: standard\ncurrency: EUR\neffective: 2026-01-01\ncharges:\n" +
 		"  - {id: units, meter: units, where: {model: [small]}, tiers: [{price: 4}]}\n")
 	d.acme, d.shop, d.till = d.addCustomer("acme"), d.Register("shop", registry.Service), d.Register("till", registry.Service)
@@ -157,11 +161,32 @@ func (d *disaster) listEvents(ctx context.Context, request proto.Message) (any, 
 	})
 }
 
-func (d *disaster) plan(f *lost.File) *lost.Plan {
-	d.t.Helper()
+func (d *disaster) log() *lost.Log {
 	conn, m := invoicing.Direct{cretov1.EventService_ListEvents_FullMethodName: d.listEvents}, meter.New()
 	billing.New(m).RegisterService(conn, m, d)
-	return must(lost.NewPlan(d.t.Context(), &lost.Log{Conn: conn, Tenant: d.Tenant, Timeout: time.Minute}, f))(d.t)
+	return &lost.Log{Conn: conn, Tenant: d.Tenant, Timeout: time.Minute}
+}
+
+func (d *disaster) plan(f *lost.File) *lost.Plan {
+	d.t.Helper()
+	return must(lost.NewPlan(d.t.Context(), d.log(), f))(d.t)
+}
+
+// release does what setup does. Without a file, `creto usage restore --no-file` does the same.
+func (d *disaster) release(f *lost.File) *lost.Plan {
+	d.t.Helper()
+	p := must(lost.ReleaseSteps(d.t.Context(), d.log(), f))(d.t)
+	d.sign(p)
+	return p
+}
+
+// submit submits an event with the leader's quotes.
+func (d *disaster) submit(e ledgertest.Signed) ledger.EventResult {
+	if d.price != nil {
+		d.Verdict.Quotes = d.price(must(nhi.DecodeEvent(d.Payload(e)))(d.t))
+		defer func() { d.Verdict.Quotes = "" }()
+	}
+	return d.Submit(e)[0]
 }
 
 // sign commits a plan's steps as the authority.
@@ -182,8 +207,8 @@ func (d *disaster) drain() {
 		for _, payload := range payloads {
 			events = append(events, ledgertest.Signed{Event: must(nhi.DecodeEvent(payload))(d.t), By: d.Node})
 		}
-		for _, r := range d.SubmitBatch(events...) {
-			if r.Err != nil {
+		for _, e := range events {
+			if r := d.submit(e); r.Err != nil {
 				return r.Err
 			}
 		}
@@ -206,6 +231,9 @@ func (d *disaster) record(f *lost.File) *lost.Plan {
 	d.drain()
 	if err := d.await(p); err != nil {
 		d.t.Fatal(err)
+	}
+	if p.Unfinished {
+		d.record(f)
 	}
 	return p
 }

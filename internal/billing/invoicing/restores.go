@@ -18,7 +18,7 @@ import (
 type gap struct {
 	*ledger.Restore
 	coverage *lost.Coverage // the last one; nil if there is none
-	recorded int64          // commit time of the first coverage with usage, or 0
+	recorded int64          // commit time of the last coverage that added usage, or 0
 }
 
 // noteRestores adds to an invoice's note what restores mean for its period, and warns of the same.
@@ -54,12 +54,14 @@ func (g *gap) notes(from, to int64) (notes []string) {
 	if g.recorded == 0 {
 		return notes
 	}
-	again := fmt.Sprintf("Usage from %s to %s was lost, and recorded again at %s.", text(g.Cutoff), text(c.Through), text(g.recorded))
-	switch {
-	case g.Cutoff < to && from <= c.Through && to <= g.recorded:
-		notes = append(notes, again+" A later invoice bills it.")
-	case g.Cutoff < from && from <= g.recorded && g.recorded < to:
-		notes = append(notes, again+" This invoice includes it.")
+	// Senders can replay from the restore on, and the command can run more than once.
+	again := fmt.Sprintf("Usage from %s to %s was lost, and recorded again by %s.", text(g.Cutoff), text(c.Through), text(g.recorded))
+	const effect = "so the total can differ from what it would have been."
+	if g.Cutoff < to && from <= c.Through && to <= g.recorded {
+		notes = append(notes, again+" A later invoice bills what was recorded after this period, with its own prices, tiers and included units, "+effect)
+	}
+	if g.Cutoff < from && from <= g.recorded && g.Resumed < to {
+		notes = append(notes, again+" This invoice bills what was recorded in this period, with this period's prices, tiers and included units, "+effect)
 	}
 	return notes
 }
@@ -90,10 +92,11 @@ func fetchGaps(ctx context.Context, cl Client, tenant nhi.ID) (gaps []gap, _ err
 			}
 			c, err := lost.DecodeCoverage(ev.Body)
 			for i := range gaps {
-				if g := &gaps[i]; err == nil && c.From <= g.Cutoff && g.Cutoff <= c.Through && g.Index < leaf.Index {
-					if g.coverage = c; g.recorded == 0 && c.Events > 0 {
+				if g := &gaps[i]; err == nil && !c.IsEmpty() && c.From <= g.Cutoff && g.Cutoff <= c.Through && g.Index < leaf.Index {
+					if c.Events > 0 && (g.coverage == nil || c.Events != g.coverage.Events) {
 						g.recorded = leaf.Time
 					}
+					g.coverage = c
 				}
 			}
 			return err

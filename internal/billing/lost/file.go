@@ -52,7 +52,7 @@ func ReadFile(r io.Reader) (*File, error) {
 		}
 	}
 	for i := range f.Usage {
-		if _, _, err := f.Usage[i].decode(); err != nil {
+		if _, err := f.Usage[i].decode(); err != nil {
 			return nil, fmt.Errorf("event %d: %w", i+1, err)
 		}
 	}

@@ -36,6 +36,14 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 	return ledger.Decision{}
 }
 
+// Restored implements ledger.Restorer. Only an archive can show that a number was lost.
+func (handler) Restored(v ledger.View, r ledger.Restore) ledger.Decision {
+	if v.Active() < level.LostUsage || r.How != ledger.Restored || !ledger.HasArchive(v) {
+		return ledger.Decision{}
+	}
+	return ledger.Decision{Writes: []ledger.Write{billing.HoldNumbers(r)}}
+}
+
 func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	if !ledger.ByTenantAdmin(v, ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin or the tenant's authority can record what a restore has lost")
@@ -52,10 +60,11 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 		}
 		return billing.VoidLost(v, b, at)
 	case KindCoverage:
-		if _, err := DecodeCoverage(ev.Body); err != nil {
+		b, err := DecodeCoverage(ev.Body)
+		if err != nil {
 			return meter.RefuseBody(err)
 		}
-		return ledger.Decision{}
+		return ledger.Decision{Writes: billing.ReleaseNumbers(v, b.From, b.Through)}
 	}
 	b, err := DecodeUsageBody(ev.Body)
 	if err != nil {
@@ -75,9 +84,9 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 // queue returns the row of a valid event, or why the ledger would not accept the event. A refusal
 // would use up its ID.
 func queue(v ledger.View, u *Usage, token nhi.Digest, restore ledger.Restore) (_ ledger.Write, why string) {
-	ev, _, _ := u.decode()
+	ev, _ := u.decode()
 	identities, tenant := ledger.RegistryView(v), v.Tenant().ID
-	_, unknownSender := registry.ResolveIdentity(identities, ev.Agent, v.NextIndex())
+	_, hasSender := ledger.LostUsageSender(v, ev.Agent)
 	_, hasAccount := meter.LookupAccount(v, ev.Account)
 	switch {
 	case ev.LedgerID != v.LedgerID() || ev.Tenant != tenant:
@@ -86,7 +95,7 @@ func queue(v ledger.View, u *Usage, token nhi.Digest, restore ledger.Restore) (_
 		return ledger.Write{}, "is from after the last restore"
 	case u.Committed <= ledger.UsagePrunedBefore(v):
 		return ledger.Write{}, "is older than the retention of usage, so it could count twice"
-	case unknownSender != nil:
+	case !hasSender:
 		return ledger.Write{}, "has an unknown sender; use the file of the last restore"
 	case !hasAccount || ev.Kind == kind.ExternalUsage && ev.Account != tenant:
 		return ledger.Write{}, "has an unknown account; use the file of the last restore"
@@ -95,9 +104,9 @@ func queue(v ledger.View, u *Usage, token nhi.Digest, restore ledger.Restore) (_
 		ev.Link = nhi.LinkID{} // the delegation is lost too
 	}
 	ev.Gateway.Token = token
-	var row ledger.LostUsage
+	row := ledger.LostUsage{Quotes: ev.quotes}
 	row.Payload, _ = ev.Encode() // it was decoded, and has kept its size
-	if u.Unbilled {
+	if u.Unbilled && ev.lease == 0 {
 		row.Refusal = meter.Refuse(verify.OutcomeClosed, "this usage was reversed or free before a restore; do not send it again").Detail
 	}
 	return row.Write(token), ""

@@ -9,6 +9,8 @@ package lost
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/billing"
@@ -32,11 +34,15 @@ const (
 
 // Usage is one lost event.
 type Usage struct {
-	// Event is an encoded nhi.Event of usage that has happened. Its Gateway has the original intent.
+	// Event is an encoded nhi.Event of usage that has happened, or one that settles or closes a lease
+	// of the restored state. Its Gateway has the original intent.
 	Event     []byte `cbor:"1,keyasint" json:"event"`
 	Committed int64  `cbor:"2,keyasint" json:"committed_ns,string"` // in the lost log
-	// Unbilled means that it must not count, such as after a reversal. Only its ID is used up.
+	// Unbilled means that it must not count, such as after a reversal. Only its ID is used up. A
+	// lease has no gaps, so its events are recorded and then reversed.
 	Unbilled bool `cbor:"3,keyasint,omitzero" json:"unbilled,omitzero"`
+	// Cost is what budgets were charged, by money meter. Without it, the event is priced again.
+	Cost map[string]uint64 `cbor:"4,keyasint,omitempty" json:"cost,omitempty"`
 }
 
 // UsageBody queues lost usage.
@@ -45,6 +51,7 @@ type UsageBody struct {
 }
 
 // Coverage says for which time lost usage has been recorded again. Invoices state the rest as unknown.
+// After the restore of a tenant with an archive, no number is given until a Coverage includes its cutoff.
 type Coverage struct {
 	From    int64 `cbor:"1,keyasint" json:"from_ns,string"`    // the restored state's last commit time
 	Through int64 `cbor:"2,keyasint" json:"through_ns,string"` // the last event in the archive
@@ -53,30 +60,73 @@ type Coverage struct {
 	Events   uint64 `cbor:"4,keyasint,omitzero" json:"-"` // of usage
 }
 
-// decode returns the event, and its external ID if it has one.
-func (u *Usage) decode() (ev *nhi.Event, external nhi.Digest, err error) {
-	if ev, err = nhi.DecodeEvent(u.Event); err != nil {
-		return nil, external, err
+// event is a decoded Usage.
+type event struct {
+	*nhi.Event
+	external nhi.Digest // zero unless it names an external ID
+	amounts  []verify.Quantity
+	quotes   []byte
+
+	lease uint64 // of the restored state, or 0
+	to    uint64 // end of the lease's sequence numbers that it settles; 0 if it closes the lease
+}
+
+// leaseUnits stands for the meter of a lease, which its settlements do not name.
+const leaseUnits = "units of open leases, at most"
+
+func (u *Usage) decode() (ev event, err error) {
+	if ev.Event, err = nhi.DecodeEvent(u.Event); err != nil {
+		return ev, err
 	}
-	var happened bool
+	happened, err := ev.readBody()
+	if err != nil {
+		return ev, err
+	}
+	if !happened || ev.Gateway == nil || len(ev.Addenda) > 0 || len(u.Event) > maxBatchBytes/2 {
+		return ev, errors.New("the event is not completed usage with an intent and without addenda")
+	}
+	var quotes []kind.Quote
+	for _, name := range slices.Sorted(maps.Keys(u.Cost)) {
+		quotes = append(quotes, kind.Quote{Meter: name, Cost: u.Cost[name]})
+	}
+	ev.quotes = []byte(kind.EncodeQuotes(quotes))
+	_, err = kind.DecodeQuotes(string(ev.quotes))
+	return ev, err
+}
+
+// readBody reports whether the body is one that no quota can refuse.
+func (ev *event) readBody() (happened bool, _ error) {
 	switch ev.Kind {
 	case kind.Usage:
 		b, err := kind.DecodeUsageBody(ev.Body)
 		if err != nil {
-			return nil, external, err
+			return false, err
 		}
-		happened = b.Happened && b.Lease == 0
+		if ev.amounts = b.Quantities; b.Lease != kind.LostLease {
+			ev.lease, ev.to = b.Lease, b.To
+		}
+		return b.Happened || b.Lease != 0, nil
 	case kind.ExternalUsage:
 		b, err := kind.DecodeExternalUsageBody(ev.Body)
 		if err != nil {
-			return nil, external, err
+			return false, err
 		}
-		happened, external = b.Happened, b.External
+		ev.amounts, ev.external = b.Sorted(), b.External
+		return b.Happened, nil
+	case kind.Settle:
+		b, err := kind.DecodeSettleBody(ev.Body)
+		if err != nil {
+			return false, err
+		}
+		ev.amounts, ev.lease, ev.to = []verify.Quantity{{Meter: leaseUnits, N: b.Amount}}, b.Lease, b.To
+	case kind.Close, kind.WriteOff:
+		b, err := kind.DecodeCloseBody(ev.Body)
+		if err != nil {
+			return false, err
+		}
+		ev.amounts, ev.lease = []verify.Quantity{{Meter: leaseUnits, N: b.Spent}}, b.Lease
 	}
-	if !happened || ev.Gateway == nil || len(ev.Addenda) > 0 || len(u.Event) > maxBatchBytes/2 {
-		return nil, external, errors.New("the event is not completed usage with an intent, and without a lease and addenda")
-	}
-	return ev, external, nil
+	return ev.lease != 0, nil
 }
 
 // DecodeUsageBody parses and checks the body of KindUsage.
@@ -89,7 +139,7 @@ func DecodeUsageBody(body []byte) (*UsageBody, error) {
 		return nil, fmt.Errorf("the body has %d events, want 1 to %d", n, maxBatchEvents)
 	}
 	for i := range b.Events {
-		if _, _, err := b.Events[i].decode(); err != nil {
+		if _, err := b.Events[i].decode(); err != nil {
 			return nil, fmt.Errorf("event %d: %w", i+1, err)
 		}
 	}
@@ -130,6 +180,9 @@ func DecodeCoverage(body []byte) (*Coverage, error) {
 	return b, b.check()
 }
 
+// IsEmpty reports whether c says nothing about usage. It then only allows invoices again.
+func (c *Coverage) IsEmpty() bool { return c.Through == c.From && !c.Complete }
+
 func (c *Coverage) check() error {
 	if c.From <= 0 || c.Through < c.From {
 		return errors.New("the lost time is missing, or ends before it begins")
@@ -141,17 +194,11 @@ func (c *Coverage) check() error {
 func (b *UsageBody) Totals() map[string]uint64 {
 	totals := make(map[string]uint64)
 	for _, u := range b.Events {
-		ev, err := nhi.DecodeEvent(u.Event)
-		if err != nil || u.Unbilled {
+		ev, err := u.decode()
+		if err != nil || u.Unbilled && ev.lease == 0 {
 			continue
 		}
-		var amounts []verify.Quantity
-		if external, err := kind.DecodeExternalUsageBody(ev.Body); err == nil {
-			amounts = external.Sorted()
-		} else if usage, err := kind.DecodeUsageBody(ev.Body); err == nil {
-			amounts = usage.Quantities
-		}
-		for _, q := range amounts {
+		for _, q := range ev.amounts {
 			totals[q.Meter] = min(totals[q.Meter]+q.N, kind.MaxAmount)
 		}
 	}

@@ -1,6 +1,7 @@
 package lost
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // Log reads what has happened in a tenant since a restore. It serves one Plan.
@@ -25,7 +27,16 @@ type Log struct {
 	now  int64  // the ledger's time at that size
 
 	usage     map[requestID]*entry // of the watched IDs; nil until the log has one
+	leases    map[leaseStep]*entry // the same for settlements and closes
 	takenBack map[uint64]bool
+}
+
+// leaseStep is the settlement of a lease that ends at a sequence number, or its close if that is 0.
+type leaseStep struct{ lease, to uint64 }
+
+// usageKinds are the kinds of lost events that their senders can replay, and of what takes usage back.
+var usageKinds = []string{
+	kind.Usage, kind.ExternalUsage, kind.Settle, kind.Close, kind.WriteOff, kind.MessageSend, sandbox.Usage, sandbox.Sample, kind.Reverse, ledger.KindVoid,
 }
 
 // requestID is what the ledger accepts only once.
@@ -41,6 +52,9 @@ type entry struct {
 	index    uint64
 	time     int64
 	accepted bool
+	empty    bool // it has no quantities
+	// total means that it is the close of the event's lease, which has stated all that was spent.
+	total bool
 }
 
 func withTimeout[Req, Resp any](l *Log, rpc func(context.Context, Req, ...grpc.CallOption) (Resp, error)) func(context.Context, Req) (Resp, error) {
@@ -77,12 +91,24 @@ func (l *Log) each(ctx context.Context, filter *cretov1.EventFilter, payloads bo
 	}
 }
 
-// watch makes readUsage look for an event's ID.
-func (l *Log) watch(ev *nhi.Event) {
+// watch makes readUsage look for an event.
+func (l *Log) watch(ev event) {
 	if l.usage == nil {
-		l.usage, l.takenBack = make(map[requestID]*entry), make(map[uint64]bool)
+		l.usage, l.leases, l.takenBack = make(map[requestID]*entry), make(map[leaseStep]*entry), make(map[uint64]bool)
 	}
-	l.usage[idOf(ev)] = nil
+	if l.usage[idOf(ev.Event)] = nil; ev.lease != 0 {
+		l.leases[leaseStep{ev.lease, ev.to}], l.leases[leaseStep{ev.lease, 0}] = nil, nil
+	}
+}
+
+// find returns the leaf that has decided a watched event, or nil. The holder of a lease reports under
+// other IDs.
+func (l *Log) find(ev event) *entry {
+	own := l.usage[idOf(ev.Event)]
+	if own != nil && own.accepted {
+		return own
+	}
+	return cmp.Or(l.leases[leaseStep{ev.lease, ev.to}], l.leases[leaseStep{ev.lease, 0}], own)
 }
 
 // readUsage reads the leaves since its last call, and from a commit time on.
@@ -90,15 +116,14 @@ func (l *Log) readUsage(ctx context.Context, from int64) error {
 	if l.usage == nil {
 		return nil
 	}
-	filter := &cretov1.EventFilter{Kinds: []string{kind.Usage, kind.ExternalUsage, kind.Reverse, ledger.KindVoid}, FromTimeNs: from, FromIndex: l.size}
+	filter := &cretov1.EventFilter{Kinds: usageKinds, FromTimeNs: from, FromIndex: l.size}
 	read, err := l.each(ctx, filter, false, func(leaf *verify.Leaf, _ *cretov1.EventView) error {
-		id := requestID{leaf.Agent, leaf.ID}
 		if leaf.Reverses != nil {
 			l.takenBack[*leaf.Reverses] = true
 		} else if leaf.Kind == ledger.KindVoid && leaf.Cause != nil {
 			l.takenBack[leaf.Cause.Index] = true
-		} else if _, watched := l.usage[id]; watched {
-			l.usage[id] = &entry{leaf.Index, leaf.Time, leaf.Outcome.Code.Accepted()}
+		} else {
+			l.note(leaf)
 		}
 		return nil
 	})
@@ -108,12 +133,30 @@ func (l *Log) readUsage(ctx context.Context, from int64) error {
 	return err
 }
 
-// counts reports whether a leaf's usage is billed.
-func (l *Log) counts(e *entry) bool { return e.accepted && !l.takenBack[e.index] }
+// note keeps a leaf that is watched.
+func (l *Log) note(leaf *verify.Leaf) {
+	id, e := requestID{leaf.Agent, leaf.ID}, entry{index: leaf.Index, time: leaf.Time, accepted: leaf.Outcome.Code.Accepted(), empty: len(leaf.Quantities) == 0}
+	if _, watched := l.usage[id]; watched {
+		l.usage[id] = new(e)
+	}
+	if leaf.Lease == nil {
+		return
+	}
+	step := leaseStep{leaf.Lease.ID, leaf.Lease.To}
+	if leaf.Kind == kind.Close || leaf.Kind == kind.WriteOff {
+		step.to, e.total, e.accepted = 0, true, leaf.Kind == kind.Close // only the holder knows the total
+	}
+	if _, watched := l.leases[step]; watched {
+		l.leases[step] = new(e)
+	}
+}
 
-// timeOf returns the commit time of an ID's leaf, or the earliest that it can get.
-func (l *Log) timeOf(id requestID) int64 {
-	if e := l.usage[id]; e != nil {
+// counts reports whether a leaf's usage is billed.
+func (l *Log) counts(e *entry) bool { return e.accepted && !e.empty && !l.takenBack[e.index] }
+
+// timeOf returns the commit time of a leaf, or the earliest that a new one can get.
+func (l *Log) timeOf(e *entry) int64 {
+	if e != nil {
 		return e.time
 	}
 	return l.now
@@ -193,15 +236,39 @@ func DocumentOf(leaf *verify.Leaf, body, detail []byte) (_ *billing.Lost, err er
 func (l *Log) hasCoverage(ctx context.Context, c *Coverage) (has bool, _ error) {
 	filter := &cretov1.EventFilter{Kind: KindCoverage, FromTimeNs: c.From, Outcome: verify.OutcomeAccepted.String()}
 	_, err := l.each(ctx, filter, true, func(_ *verify.Leaf, e *cretov1.EventView) error {
-		ev, err := nhi.DecodeEvent(e.GetPayload())
-		if err != nil {
-			return err
-		}
-		stated, err := DecodeCoverage(ev.Body)
+		stated, err := coverageOf(e)
 		if err == nil && stated.From == c.From {
 			has = *stated == *c
 		}
 		return err
 	})
 	return has, err
+}
+
+// uncovered returns the cutoff of the last restore if no Coverage includes it, or else 0.
+func (l *Log) uncovered(ctx context.Context) (cutoff int64, _ error) {
+	filter := &cretov1.EventFilter{Kinds: []string{ledger.KindTenantRestored, KindCoverage}, Outcome: verify.OutcomeAccepted.String()}
+	_, err := l.each(ctx, filter, true, func(leaf *verify.Leaf, e *cretov1.EventView) error {
+		if leaf.Kind == ledger.KindTenantRestored {
+			r, err := ledger.DecodeRestore(e.GetPayload())
+			if err == nil && r.How == ledger.Restored {
+				cutoff = r.Cutoff
+			}
+			return err
+		}
+		c, err := coverageOf(e)
+		if err == nil && c.From <= cutoff && cutoff <= c.Through {
+			cutoff = 0
+		}
+		return err
+	})
+	return cutoff, err
+}
+
+func coverageOf(e *cretov1.EventView) (*Coverage, error) {
+	ev, err := nhi.DecodeEvent(e.GetPayload())
+	if err != nil {
+		return nil, err
+	}
+	return DecodeCoverage(ev.Body)
 }

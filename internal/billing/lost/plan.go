@@ -1,6 +1,7 @@
 package lost
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -37,13 +38,32 @@ type Plan struct {
 	Unbilled   int // they were reversed or free, and stay so
 	Refused    int // the log has a refusal under their ID
 	Reassigned int // another customer would pay for them now
+	Rebilled   int // they were reversed or free, and the close of their lease has counted them again
+
+	// Unfinished means that Steps record usage which only the next Plan can reverse.
+	Unfinished bool
 
 	log     *Log
-	pending map[requestID]bool // queued by Steps; true if it must not count
+	pending map[requestID]bool // queued by Steps; true if the ledger must refuse it
 }
 
-// NumberSteps returns the part of a Plan that voids numbers.
-func NumberSteps(ctx context.Context, log *Log, f *File) (*Plan, error) {
+// ReleaseSteps returns a Plan that voids the lost numbers, and then allows invoices again. f is nil if
+// the restore wrote no file.
+func ReleaseSteps(ctx context.Context, log *Log, f *File) (p *Plan, err error) {
+	if p = (&Plan{log: log}); f != nil {
+		if p, err = numberSteps(ctx, log, f); err != nil {
+			return nil, err
+		}
+	}
+	cutoff, err := log.uncovered(ctx)
+	if cutoff != 0 {
+		p.add(KindCoverage, log.Tenant, Coverage{From: cutoff, Through: cutoff})
+	}
+	return p, err
+}
+
+// numberSteps returns the part of a Plan that voids numbers.
+func numberSteps(ctx context.Context, log *Log, f *File) (*Plan, error) {
 	numbers, err := log.readNumbers(ctx, f.Coverage.From)
 	if err != nil {
 		return nil, err
@@ -67,16 +87,16 @@ func NewPlan(ctx context.Context, log *Log, f *File) (*Plan, error) {
 	if f.Tenant != log.Tenant {
 		return nil, fmt.Errorf("the file is of tenant %s, not of %s", f.Tenant, log.Tenant)
 	}
-	p, err := NumberSteps(ctx, log, f)
+	p, err := numberSteps(ctx, log, f)
 	if err != nil {
 		return nil, err
 	}
-	events, origins := make([]*nhi.Event, len(f.Usage)), make([]origin, len(f.Usage))
+	events, origins := make([]event, len(f.Usage)), make([]origin, len(f.Usage))
 	for i := range f.Usage {
-		if events[i], origins[i].external, err = f.Usage[i].decode(); err != nil {
+		if events[i], err = f.Usage[i].decode(); err != nil {
 			return nil, err
 		}
-		origins[i].account = events[i].Account
+		origins[i] = origin{events[i].Account, events[i].external}
 		log.watch(events[i])
 	}
 	if err := log.readUsage(ctx, f.Coverage.From); err != nil {
@@ -88,15 +108,19 @@ func NewPlan(ctx context.Context, log *Log, f *File) (*Plan, error) {
 	}
 	var queue []Usage
 	for i, u := range f.Usage {
-		payer, id := payers[origins[i]], idOf(events[i])
+		ev, payer := events[i], payers[origins[i]]
+		seen := log.find(ev)
 		// Usage is billed by the time of its new leaf, which can be after the trial that it was part of.
 		trialEnd := payer.GetFromNs()
-		u.Unbilled = u.Unbilled || payer.GetTrialNs() <= u.Committed && u.Committed < trialEnd && log.timeOf(id) >= trialEnd
-		switch seen := log.usage[id]; {
+		u.Unbilled = u.Unbilled || payer.GetTrialNs() <= u.Committed && u.Committed < trialEnd && log.timeOf(seen) >= trialEnd
+		refuse := u.Unbilled && ev.lease == 0
+		switch {
+		case u.Unbilled && seen != nil && seen.total && log.counts(seen):
+			p.Rebilled++
 		case u.Unbilled && seen != nil:
 			p.Unbilled++
-			if log.counts(seen) { // its sender has replayed it
-				if err := p.reverse(ctx, seen.index); err != nil {
+			if log.counts(seen) { // its sender has replayed it, or it is of a lease
+				if err := p.reverse(ctx, seen.index, ev.Account); err != nil {
 					return nil, err
 				}
 			}
@@ -104,11 +128,11 @@ func NewPlan(ctx context.Context, log *Log, f *File) (*Plan, error) {
 			p.Duplicates++
 		case seen != nil:
 			p.Refused++
-		case !u.Unbilled && !u.Customer.IsZero() && string(payer.GetCustomer()) != string(u.Customer[:]):
+		case !refuse && !u.Customer.IsZero() && string(payer.GetCustomer()) != string(u.Customer[:]):
 			p.Reassigned++
 		default:
-			if queue, p.pending[id] = append(queue, u.Usage), u.Unbilled; u.Unbilled {
-				p.Unbilled++
+			if queue, p.pending[idOf(ev.Event)] = append(queue, u.Usage), refuse; u.Unbilled {
+				p.Unbilled, p.Unfinished = p.Unbilled+1, p.Unfinished || !refuse
 			} else {
 				p.Recorded++
 			}
@@ -122,19 +146,19 @@ func (p *Plan) add(name string, account nhi.ID, body any) {
 	p.Steps = append(p.Steps, change.Event{Kind: name, Account: account, Body: canon.MustMarshal(body)})
 }
 
-func (p *Plan) reverse(ctx context.Context, index uint64) error {
-	account, err := p.log.chargedTo(ctx, index)
-	p.add(kind.Reverse, account, kind.ReverseBody{Index: index, Reason: "reversed or free before a restore"})
+func (p *Plan) reverse(ctx context.Context, index uint64, fallback nhi.ID) error {
+	account, err := p.log.chargedTo(ctx, index) // the settlement of a lease need not name one
+	p.add(kind.Reverse, cmp.Or(account, fallback), kind.ReverseBody{Index: index, Reason: "reversed or free before a restore"})
 	return err
 }
 
 // queue adds as few steps as hold the events.
 func (p *Plan) queue(events []Usage) {
-	const overhead = 32 // bytes of a Usage besides its event
+	sizeOf := func(u *Usage) int { return len(u.Event) + 32*(1+len(u.Cost)) }
 	for len(events) > 0 {
 		n, size := 0, 0
-		for n < min(len(events), maxBatchEvents) && size+len(events[n].Event)+overhead <= maxBatchBytes {
-			n, size = n+1, size+len(events[n].Event)+overhead
+		for n < min(len(events), maxBatchEvents) && size+sizeOf(&events[n]) <= maxBatchBytes {
+			n, size = n+1, size+sizeOf(&events[n])
 		}
 		p.add(KindUsage, p.log.Tenant, UsageBody{events[:n]})
 		events = events[n:]
@@ -177,6 +201,10 @@ func (p *Plan) Problems() (problems []string) {
 	if p.Reassigned > 0 {
 		problems = append(problems, fmt.Sprintf("skipped %d events that another customer would pay for now; undo that change, and run the command again", p.Reassigned))
 	}
+	if p.Rebilled > 0 {
+		problems = append(problems, fmt.Sprintf("%d settlements were reversed or free, but their holders have since closed the leases with totals that include them; "+
+			"refund them with `creto invoice credit`", p.Rebilled))
+	}
 	return problems
 }
 
@@ -188,12 +216,12 @@ func (p *Plan) Await(ctx context.Context, progress func(done, total uint64)) err
 		if err := p.log.readUsage(ctx, 0); err != nil {
 			return err
 		}
-		maps.DeleteFunc(p.pending, func(id requestID, unbilled bool) bool {
+		maps.DeleteFunc(p.pending, func(id requestID, refuse bool) bool {
 			seen := p.log.usage[id]
 			if seen == nil {
 				return false
 			}
-			if advanced = time.Now(); p.log.counts(seen) == unbilled {
+			if advanced = time.Now(); (seen.accepted && !p.log.takenBack[seen.index]) == refuse {
 				wrong++
 			}
 			return true

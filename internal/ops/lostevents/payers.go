@@ -14,19 +14,15 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
-// leaseIndexMask takes the index of its leaf from a lease's ID.
-const leaseIndexMask = 1<<53 - 1
-
 // payers follows which customer pays for each account through the lost log.
 type payers struct {
 	view      ledger.View       // of the backup
 	parents   map[nhi.ID]nhi.ID // of the accounts that were created or moved after it
 	customers map[nhi.ID]nhi.ID // by the accounts that they were given after it
-	leases    map[uint64]nhi.ID // accounts, by the index of a later reservation
 }
 
 func newPayers(view ledger.View) *payers {
-	return &payers{view, make(map[nhi.ID]nhi.ID), make(map[nhi.ID]nhi.ID), make(map[uint64]nhi.ID)}
+	return &payers{view, make(map[nhi.ID]nhi.ID), make(map[nhi.ID]nhi.ID)}
 }
 
 // add notes an accepted event.
@@ -50,21 +46,8 @@ func (p *payers) add(leaf *verify.Leaf, body []byte) (err error) {
 		if err = canon.Unmarshal(body, &b); !b.Account.IsZero() && !b.Customer.IsZero() {
 			p.customers[b.Account] = b.Customer
 		}
-	case kind.Reserve:
-		p.leases[leaf.Index] = leaf.Account
 	}
 	return err
-}
-
-// accountOf returns the account that a leaf charged, unless it names an external ID.
-func (p *payers) accountOf(leaf *verify.Leaf) nhi.ID {
-	if leaf.Lease == nil {
-		return leaf.Account
-	}
-	if lease, ok := meter.LookupLease(p.view, leaf.Lease.ID); ok {
-		return lease.Account
-	}
-	return cmp.Or(p.leases[leaf.Lease.ID&leaseIndexMask], leaf.Account)
 }
 
 // of returns the customer who pays for an account now, or zero.

@@ -173,8 +173,8 @@ func settlementOf(leaf *verify.Leaf, b *kind.CallSettleBody) Settlement {
 // addUsage counts money that was reported directly, or that budgets drew for other usage.
 func (s *spending) addUsage(e *segment.Event) error {
 	leaf := e.Leaf
-	// A lease in the backup holds its whole grant, and charges it when it expires.
-	held := leaf.Lease != nil && leaf.Lease.ID < s.view.NextIndex()
+	// A lease in the backup holds its whole grant until the tenant's file closes it.
+	held := leaf.Lease != nil && leaf.Lease.ID&leaseIndexMask < s.view.NextIndex()
 	if len(leaf.Quantities) == 0 || leaf.Reverses != nil || held {
 		return nil
 	}

@@ -2,16 +2,15 @@ package lostevents
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
+	"errors"
 	"maps"
-	"math"
 	"math/big"
 	"slices"
 
 	"github.com/creto-systems/creto/internal/billing/lost"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/aggregate"
@@ -31,7 +30,8 @@ const (
 	whyPayer   = "another customer paid for it at the backup"
 	whyScale   = "its meter had another scale at the backup"
 	whyOpen    = "its model call was open at the backup"
-	whyKind    = "a lease, a sandbox, a message or a model call reported it"
+	whyKind    = "a meter would count it differently as a usage event"
+	whyLevel   = "the backup is below feature level 8, and no customer pays for this spend"
 	whyTooMany = "the file is full"
 )
 
@@ -53,28 +53,27 @@ type report struct {
 	why        string
 	billable   bool // a customer pays for it, or will once its external ID is assigned
 	takenBack  bool
-	place      int // in usages.events, if why is empty
+	place      int // in usages.events, if why is empty; only a call has more than one, and none is reversed
 }
 
 // usages collects a tenant's lost usage.
 type usages struct {
-	view   ledger.View // of the backup
-	names  *Names
-	payers *payers
-	rules  []aggregate.Rule // of the backup's meters
+	view    ledger.View // of the backup
+	names   *Names
+	payers  *payers
+	rewrite *rewriter
 
 	scales  map[string]uint8   // of the meters that were defined after the backup
 	reports map[uint64]*report // by index
+	broken  map[uint64]string  // why the file lacks an event of a lease that was open at the backup
 	events  []lost.FileUsage
 }
 
 func newUsages(view ledger.View, names *Names) *usages {
-	u := &usages{view: view, names: names, payers: newPayers(view), scales: make(map[string]uint8), reports: make(map[uint64]*report)}
-	definitions, _ := catalog.List(view, "", math.MaxInt)
-	for i := range definitions {
-		u.rules = append(u.rules, aggregate.NewRule(&definitions[i].MeterBody, false))
+	return &usages{
+		view: view, names: names, payers: newPayers(view), rewrite: newRewriter(view),
+		scales: make(map[string]uint8), reports: make(map[uint64]*report), broken: make(map[uint64]string),
 	}
-	return u
 }
 
 // inFile reports whether the file records the usage at an index again, or keeps it reversed.
@@ -100,10 +99,10 @@ func (u *usages) add(e *segment.Event, body []byte) error {
 		}
 		return err
 	}
-	if err := u.payers.add(e.Leaf, body); err != nil {
+	if err := errors.Join(u.payers.add(e.Leaf, body), u.rewrite.note(e.Leaf, body)); err != nil {
 		return err
 	}
-	if leaf := aggregate.Billable(e.Leaf); len(leaf.Quantities) > 0 {
+	if leaf := aggregate.Billable(e.Leaf); len(leaf.Quantities) > 0 || u.rewrite.openLease(leaf) != 0 {
 		return u.addReport(e, leaf, body)
 	}
 	return nil
@@ -119,15 +118,12 @@ func (u *usages) addRefused(e *segment.Event) {
 	}
 }
 
-func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) (err error) {
-	r := &report{quantities: leaf.Quantities, why: whyKind}
-	account := u.payers.accountOf(leaf)
+func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) error {
+	r := &report{quantities: leaf.Quantities}
+	account, lease := u.rewrite.userOf(leaf, body).account, u.rewrite.openLease(leaf)
 	r.customer = u.payers.of(account)
 	before, _ := customer.PayerOf(u.view, account, versions.Latest)
-
-	var ev *nhi.Event
-	switch {
-	case leaf.Kind == kind.ExternalUsage:
+	if leaf.Kind == kind.ExternalUsage {
 		charged, err := kind.DecodeCharged(e.Detail)
 		if err != nil {
 			return err
@@ -137,49 +133,61 @@ func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) (er
 			return err
 		}
 		before, _ = customer.Resolve(u.view, b.External, versions.Latest)
-		r.customer, r.billable, b.Happened = charged.Customer, true, true
-		if ev, err = again(e, b); err != nil {
-			return err
-		}
-	case leaf.Kind == kind.Usage && leaf.Lease == nil:
-		b, err := kind.DecodeUsageBody(body)
-		if err != nil {
-			return err
-		}
-		b.Happened = true
-		if ev, err = again(e, b); err != nil {
-			return err
-		}
-	case kind.IsCallUsage(leaf.Kind) && !r.customer.IsZero():
-		b, err := kind.DecodeCallSettleBody(body)
-		if err != nil {
-			return err
-		}
-		if b.Call < u.view.NextIndex() {
-			r.why = whyOpen
-		} else {
-			ev = u.callAsUsage(leaf, b)
-		}
+		r.customer, r.billable = charged.Customer, true
 	}
-	u.reports[leaf.Index], r.billable = r, r.billable || !r.customer.IsZero()
-	if ev == nil {
-		return nil
+	r.billable = r.billable || !r.customer.IsZero()
+	events, why, err := u.rewrite.events(e, body, r.billable)
+	if err != nil {
+		return err
+	}
+	u.reports[leaf.Index] = r
+	if r.why = cmp.Or(u.broken[lease], why); r.why == "" {
+		r.why = u.obstacle(events[0], leaf.Quantities)
+	}
+	// The checklist's command for spend needs no new level, and is shown only for what the file lacks.
+	rewritten := lease == 0 && (leaf.Kind != kind.Usage || leaf.Lease != nil)
+	if r.why == "" && rewritten && !r.billable && u.view.Active() < level.LostUsage && len(costOf(e, 0)) > 0 {
+		r.why = whyLevel
 	}
 	// Usage without a payer goes to the first later one, so a customer can be created again afterward.
-	if r.why = u.obstacle(ev, leaf.Quantities); r.why == "" && !before.Customer.IsZero() && before.Customer != r.customer {
+	if r.why == "" && !before.Customer.IsZero() && before.Customer != r.customer {
 		r.why = whyPayer
 	}
 	if r.why != "" {
+		if lease != 0 { // a later settlement would leave a gap, and the close would include this one
+			u.broken[lease] = r.why
+		}
 		return nil
 	}
-	payload, err := ev.Encode()
-	if err != nil {
-		r.why = whyKind
-		return err
-	}
 	r.place = len(u.events)
-	u.events = append(u.events, lost.FileUsage{Usage: lost.Usage{Event: payload, Committed: leaf.Time}, Customer: before.Customer})
+	for i, ev := range events {
+		payload, err := ev.Encode()
+		if err != nil {
+			return err
+		}
+		u.events = append(u.events, lost.FileUsage{Usage: lost.Usage{Event: payload, Committed: leaf.Time, Cost: costOf(e, i)}, Customer: before.Customer})
+	}
 	return nil
+}
+
+// costOf returns what one of the events that stand for a lost one charges to money budgets. The first
+// has it all. The cost of a lease's usage is not in its leaf.
+func costOf(e *segment.Event, position int) map[string]uint64 {
+	cost := make(map[string]uint64)
+	for _, draw := range kind.ReadUsageDetail(e.Leaf.Kind, e.Detail).Draws {
+		cost[draw.Meter] = draw.Amount
+	}
+	for _, q := range e.Leaf.Quantities {
+		if _, money := kind.MoneyCurrency(q.Meter); money {
+			cost[q.Meter] = plus(cost[q.Meter], q.N)
+		}
+	}
+	for name := range cost {
+		if position > 0 {
+			cost[name] = 0
+		}
+	}
+	return cost
 }
 
 // obstacle returns why the restored state cannot take an event, or "".
@@ -189,7 +197,7 @@ func (u *usages) obstacle(ev *nhi.Event, quantities []verify.Quantity) string {
 		return u.scaleOf(q.Meter) != before.Scale
 	}
 	// A sender that is created again has another ID, so its replay would not be a duplicate.
-	if _, ok := u.names.Identity(ev.Agent); !ok {
+	if _, ok := ledger.LostUsageSender(u.view, ev.Agent); !ok {
 		return whySender
 	}
 	if _, ok := meter.LookupAccount(u.view, ev.Account); !ok {
@@ -198,47 +206,10 @@ func (u *usages) obstacle(ev *nhi.Event, quantities []verify.Quantity) string {
 	if slices.ContainsFunc(quantities, rescaled) {
 		return whyScale
 	}
-	if len(u.events) >= lost.MaxFileEvents {
+	if len(u.events)+kind.MaxCallItems > lost.MaxFileEvents {
 		return whyTooMany
 	}
 	return ""
-}
-
-// again returns a lost event with a new body. Its intent stays, so that a replay is a duplicate.
-func again(e *segment.Event, body interface{ Encode() ([]byte, error) }) (*nhi.Event, error) {
-	ev, err := nhi.DecodeEvent(e.Payload)
-	if err != nil {
-		return nil, err
-	}
-	ev.Gateway, ev.Addenda = &nhi.Gateway{Intent: ev.Intent(e.Leaf.Payload)}, nil
-	ev.Body, err = body.Encode()
-	return ev, err
-}
-
-// callAsUsage returns usage that bills as a settled model call does, or nil if there is none. The
-// restored state lacks the call, so no gateway can settle it again.
-func (u *usages) callAsUsage(leaf *verify.Leaf, b *kind.CallSettleBody) *nhi.Event {
-	differs := func(rule aggregate.Rule) bool {
-		_, counted := rule.Sample(leaf)
-		return counted && rule.Takes(leaf.Kind) != rule.Takes(kind.Usage)
-	}
-	if len(b.Items) > 0 || slices.ContainsFunc(u.rules, differs) {
-		return nil
-	}
-	usage := kind.UsageBody{Quantities: leaf.Quantities, Happened: true}
-	for name, value := range b.Dims { // Encode sorts
-		usage.Dims = append(usage.Dims, kind.Dim{Name: name, Value: value})
-	}
-	body, err := usage.Encode()
-	if err != nil {
-		return nil
-	}
-	// The refusal of a replayed settlement can have used up its own ID. No two leaves have the same time.
-	id := sha256.Sum256(binary.BigEndian.AppendUint64([]byte("creto/lost-call/v1\x00"), uint64(leaf.Time)))
-	return &nhi.Event{
-		V: 1, LedgerID: u.view.LedgerID(), Tenant: u.view.Tenant().ID, ID: [16]byte(id[:16]), Kind: kind.Usage, Agent: leaf.Agent, Link: leaf.Link,
-		Account: leaf.Account, ClientTime: leaf.Time, Nonce: [16]byte(leaf.Payload[:16]), Body: body, Gateway: &nhi.Gateway{Intent: leaf.Payload},
-	}
 }
 
 func (u *usages) scaleOf(name string) uint8 {

@@ -28,36 +28,58 @@ type restoredView struct {
 func (v restoredView) QuietID() string { return v.Recorded.String() }
 
 func newUsageRestoreCmd(env *cmdenv.Env) *cobra.Command {
-	var dryRun bool
+	var dryRun, noFile bool
 	c := &cobra.Command{
-		Use: "restore FILE", Short: "Record the usage that a restore has lost",
+		Use: "restore [FILE]", Short: "Record the usage that a restore has lost",
 		Long: `Record lost usage again, and void the numbers of lost invoices and credit notes. FILE is the
 lost-TENANT.json that a restore has written beside its checklist.
 
-Each event keeps its sender, ID and time, so it counts once, even if you repeat the command or the
-sender replays it. Usage that was reversed stays reversed. Like any late usage, it is billed in the
-period in which it is recorded, and charged to that period's quotas. It is not sent to Stripe again.
+Each event counts once, even if you repeat the command or the sender replays it. Usage that was
+reversed stays reversed. Like any late usage, it is billed in the period in which it is recorded, and
+charged to that period's quotas. It is not sent to Stripe again.
 
-Run it before you issue an invoice, and before you repeat the checklist's other changes. Log in as a
-tenant admin, or sign as the tenant authority or a tenant admin (--as).`,
+After a restore, a tenant with an archive cannot issue invoices until this command or "creto setup"
+has run. Run it before you repeat the checklist's other changes. Log in as a tenant admin, or sign as
+the tenant authority or a tenant admin (--as).`,
 		Example: "  creto usage restore cluster/lost-*.json --dry-run\n  creto usage restore cluster/lost-*.json",
-		Args:    cmdenv.ExactArgs("FILE"),
-		RunE:    func(c *cobra.Command, args []string) error { return runRestore(c.Context(), env, args[0], dryRun) },
+		Args:    cmdenv.OptionalArg,
+		RunE: func(c *cobra.Command, args []string) error {
+			if noFile == (len(args) == 1) {
+				return cmdenv.UsageError(errors.New("pass either FILE or --no-file"))
+			}
+			if noFile {
+				return runRestore(c.Context(), env, new(lost.File), dryRun, func(ctx context.Context, log *lost.Log, _ *lost.File) (*lost.Plan, error) {
+					return lost.ReleaseSteps(ctx, log, nil)
+				})
+			}
+			file, err := readLostFile(env, args[0])
+			if err != nil {
+				return err
+			}
+			return runRestore(c.Context(), env, file, dryRun, lost.NewPlan)
+		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be recorded")
+	c.Flags().BoolVar(&noFile, "no-file", false, "only allow invoices again, because the restore wrote no file")
 	return c
 }
 
-func runRestore(ctx context.Context, env *cmdenv.Env, path string, dryRun bool) error {
+func readLostFile(env *cmdenv.Env, path string) (*lost.File, error) {
 	in, err := env.Open(path)
 	if err != nil {
-		return cmdenv.LocalOr(err)
+		return nil, cmdenv.LocalOr(err)
 	}
 	defer in.Close()
 	file, err := lost.ReadFile(in)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("%s: %w", path, err))
+		return nil, cmdenv.LocalError(fmt.Errorf("%s: %w", path, err))
 	}
+	return file, nil
+}
+
+type restorePlanner func(context.Context, *lost.Log, *lost.File) (*lost.Plan, error)
+
+func runRestore(ctx context.Context, env *cmdenv.Env, file *lost.File, dryRun bool, planner restorePlanner) error {
 	if env.Settings.NoWait {
 		return cmdenv.ErrMustWait
 	}
@@ -66,18 +88,26 @@ func runRestore(ctx context.Context, env *cmdenv.Env, path string, dryRun bool) 
 		if err != nil {
 			return err
 		}
-		plan, err := lost.NewPlan(ctx, &lost.Log{Conn: c, Tenant: w.Tenant(), Timeout: env.Settings.Timeout}, file)
+		pass := func() (*lost.Plan, error) {
+			plan, err := planner(ctx, &lost.Log{Conn: c, Tenant: w.Tenant(), Timeout: env.Settings.Timeout}, file)
+			if err != nil || dryRun {
+				return plan, err
+			}
+			if err := applyRestore(ctx, env, w, plan); err != nil {
+				return nil, env.ExplainAuthority(ctx, w, err)
+			}
+			return plan, nil
+		}
+		plan, err := pass()
+		if err == nil && plan.Unfinished && !dryRun {
+			_, err = pass()
+		}
 		if err != nil {
 			return err
 		}
-		if !dryRun {
-			if err := applyRestore(ctx, env, w, plan); err != nil {
-				return env.ExplainAuthority(ctx, w, err)
-			}
-		}
 		err = env.PrintObject(restoredView{
 			Events: cmdenv.Count(len(file.Usage)), Recorded: cmdenv.Count(plan.Recorded), Duplicates: cmdenv.Count(plan.Duplicates),
-			Unbilled: cmdenv.Count(plan.Unbilled), Skipped: cmdenv.Count(plan.Refused + plan.Reassigned), Voided: plan.Voided, DryRun: dryRun,
+			Unbilled: cmdenv.Count(plan.Unbilled), Skipped: cmdenv.Count(plan.Refused + plan.Reassigned + plan.Rebilled), Voided: plan.Voided, DryRun: dryRun,
 		})
 		if problems := plan.Problems(); err == nil && len(problems) > 0 {
 			return cmdenv.LocalError(errors.New(strings.Join(problems, "; ")))
