@@ -122,7 +122,7 @@ func classify(err error) *Error {
 		return e
 	case errors.Is(err, ledger.ErrLost):
 		return &Error{Kind: KindLost, Message: validText(err), Cause: err,
-			Hint: "ask for another period, or use evidence that was downloaded earlier"}
+			Hint: "ask for another period, or use evidence that was downloaded earlier; to bill this one, use creto invoice run --leave-lost"}
 	case errors.Is(err, ledger.ErrArchive):
 		return &Error{Kind: KindUnavailable, Message: validText(err), Cause: err,
 			Hint: "retry later, or ask an operator to check the archive with creto doctor"}

@@ -410,6 +410,10 @@ func (a *allowances) cover(ctx context.Context, p part, list []invoice.Allowance
 	if err != nil {
 		return nil, err
 	}
+	if span.lost.exists() && p.issued != nil { // the caller uses the invoice's figures
+		return nil, problem(invoicing.Pruned, "the archive has lost events %s", span.lost)
+	}
+	a.missed.add(span.lost)
 	if err := a.assign(ctx, span); err != nil {
 		return nil, err
 	}

@@ -177,6 +177,9 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 	if err := b.setSpan(ctx, j); err != nil {
 		return err
 	}
+	if err := b.checkGap(j, j.span.lost); err != nil {
+		return err
+	}
 	if j.request.Book == nil {
 		if done, err := b.setBook(ctx, j, issued); err != nil || done {
 			return err
@@ -194,9 +197,14 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 	if err := b.reviewPrevious(ctx, j); err != nil {
 		return err
 	}
+	b.missed = j.span.lost
 	if j.draft, err = j.service.Prepare(ctx, &j.request); err != nil {
 		return err
 	}
+	if err := b.checkGap(j, b.missed); err != nil {
+		return err
+	}
+	j.stateGap(b.missed)
 	if j.reader, err = j.span.reader(j.draft.Terms(), j.draft.Concerns); err != nil {
 		return err
 	}
@@ -219,8 +227,9 @@ func (b *batch) setBook(ctx context.Context, j *job, issued []*cretov1.Invoice) 
 		if active, failed := b.activeBefore(ctx, j, j.to); failed != nil || active {
 			return false, cmp.Or(failed, err)
 		}
+		j.stateGap(j.span.lost)
 		r := j.result()
-		r.NothingToBill = true
+		r.NothingToBill, r.Warnings = true, j.warnings
 		return true, b.emit(r, nil)
 	}
 	if err != nil {

@@ -55,7 +55,7 @@ func (s shape) example() *verify.Leaf {
 // reversal is a leaf that reverses another or makes it void.
 type reversal struct {
 	index, target uint64
-	origin        invoice.Origin // of the target; zero if that is pruned
+	origin        invoice.Origin // of the target; zero if that is pruned or lost
 }
 
 // block indexes blockSize consecutive leaves, or fewer at the end of the log. It never changes.
@@ -110,11 +110,11 @@ func hasPayload(leaf *verify.Leaf) bool {
 
 func needsPayloadForOrigin(leaf *verify.Leaf) bool { return leaf.Kind == kind.ExternalUsage }
 
-// block returns the block that starts at a multiple of blockSize. It omits pruned leaves.
+// block returns the block that starts at a multiple of blockSize. It omits pruned and lost leaves.
 func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 	id := blockID{s.tenant.ID, start}
-	b := s.blocks[start]
-	if b == nil {
+	b, shared := s.blocks[start], !s.mayLack(start, start+blockSize)
+	if b == nil && shared {
 		b = s.cache.get(id)
 	}
 	if b != nil {
@@ -142,7 +142,7 @@ func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.blocks[start] = b; end == start+blockSize {
+	if s.blocks[start] = b; end == start+blockSize && shared {
 		s.cache.put(id, b)
 	}
 	return b, nil
@@ -150,7 +150,7 @@ func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 
 func (s *session) originAt(index uint64) (invoice.Origin, error) {
 	e, err := s.snap.Event(s.tenant.Slot, index)
-	if errors.Is(err, ledger.ErrPruned) {
+	if errors.Is(err, ledger.ErrPruned) || errors.Is(err, ledger.ErrLost) {
 		return invoice.Origin{}, nil
 	}
 	if err != nil {

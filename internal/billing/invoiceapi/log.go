@@ -63,6 +63,7 @@ func (l *indexedLog) history(ctx context.Context) (*span, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.s.missed.add(all.lost)
 	return all, l.s.assign(ctx, all)
 }
 
@@ -94,6 +95,9 @@ func (s *session) logOf(ctx context.Context, inv *invoice.Invoice, src *invoicin
 	}
 	if l.span, err = s.span(ctx, header.From, header.To); err != nil {
 		return nil, err
+	}
+	if s.lostSinceIssue(inv, l.span) {
+		return nil, problem(invoicing.ArchiveLoss, "the archive has lost events of the invoice's period, %s; use the evidence that was downloaded earlier", l.span.lost)
 	}
 	l.header = header
 	l.reader, err = l.span.reader(inv.Terms, draft.Concerns)

@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/lib/logquery"
 	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/billing"
@@ -34,6 +35,9 @@ type session struct {
 	wholeFrom uint64 // earlier leaves may be pruned
 	client    *client
 
+	losses segment.Losses // that admins have accepted
+	missed gap            // what the current draft depends on, and the archive has lost
+
 	blocks map[uint64]*block // by start
 	spans  map[[2]int64]*span
 	books  map[nhi.Digest]*price.Book
@@ -55,6 +59,10 @@ func (s *service) withSession(ctx context.Context, tenant []byte, progress scan.
 		if x.wholeFrom, _, err = snap.WholeFrom(t.Slot); err != nil {
 			return err
 		}
+		if x.losses, err = snap.ArchiveLosses(t.Slot); err != nil {
+			return err
+		}
+		snap.SkipLost()
 		x.client = &client{Direct: invoicing.Direct{}, s: x, accepted: make(map[string][]*verify.Leaf)}
 		catalog.New().RegisterService(x.client, s.Meter, x, x, nil)
 		customer.New(s.Meter).RegisterService(x.client, x)
@@ -142,7 +150,7 @@ func (c *client) Invoke(ctx context.Context, method string, request, reply any, 
 
 func (c *client) event(req *cretov1.GetEventRequest) (*cretov1.EventView, error) {
 	e, err := c.s.snap.Event(c.s.tenant.Slot, req.GetIndex())
-	if errors.Is(err, ledger.ErrPruned) {
+	if errors.Is(err, ledger.ErrPruned) || errors.Is(err, ledger.ErrLost) {
 		return nil, status.Error(codes.OutOfRange, err.Error())
 	}
 	if err != nil {

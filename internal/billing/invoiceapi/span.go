@@ -3,11 +3,13 @@ package invoiceapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/nhi"
@@ -18,6 +20,7 @@ type span struct {
 	from, to   int64  // commit times
 	first, end uint64 // the leaves between them
 	began      int64  // commit time of the first leaf, if there is one
+	lost       gap
 
 	shapes    map[invoice.Origin]map[shape]extent
 	reversals map[invoice.Origin][]reversal
@@ -47,10 +50,11 @@ func (s *session) span(ctx context.Context, from, to int64) (*span, error) {
 	}
 	if p.first < p.end {
 		e, err := s.snap.Event(s.tenant.Slot, p.first)
-		if err != nil {
+		if err == nil {
+			p.began = e.Leaf.Time
+		} else if !errors.Is(err, ledger.ErrLost) {
 			return nil, err
 		}
-		p.began = e.Leaf.Time
 	}
 	for start := p.first - p.first%blockSize; start < p.end; start += blockSize {
 		b, err := s.block(ctx, start)
@@ -59,6 +63,7 @@ func (s *session) span(ctx context.Context, from, to int64) (*span, error) {
 		}
 		p.add(b)
 	}
+	p.lost = s.lostBetween(from, to)
 	s.spans[[2]int64{from, to}] = p
 	return p, nil
 }

@@ -264,7 +264,7 @@ func (s *Service) findReversals(ctx context.Context, cl Client, h *verify.Comple
 		}
 		e, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: h.Tenant[:], Index: *l.Reverses, WithoutSignature: true})
 		if c := status.Code(err); c == codes.NotFound || c == codes.OutOfRange {
-			s.warn(UncheckedAdjustment, "reversed leaf %d has been pruned; if it was this customer's usage, its invoice needs an adjustment", *l.Reverses)
+			s.warn(UncheckedAdjustment, "reversed leaf %d has been pruned or lost; if it was this customer's usage, its invoice needs an adjustment", *l.Reverses)
 			r.now = append(r.now, *l.Reverses)
 			return nil
 		}

@@ -33,6 +33,7 @@ type DraftRequest struct {
 	Earlier       []Source // issued invoices whose usage this period reverses
 	Interim       bool     // the billing period continues after this invoice
 	LeaveReversed bool     // report a missing adjustment as a warning
+	LeaveLost     bool     // the cluster bills without the events that its archive has lost
 	// FindEarlier, if set, is asked for an invoice that needs an adjustment and is not in Earlier.
 	// It returns nil if it does not have the invoice.
 	FindEarlier func(*cretov1.Invoice) (*Source, error)

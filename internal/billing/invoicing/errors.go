@@ -37,6 +37,7 @@ const (
 	NeedsHistory                       // a recurring meter needs events from before the log
 	NoDocument                         // an issued invoice's document is not stored
 	EstimatedPrice                     // some usage has only a family's fallback price
+	ArchiveLoss                        // the archive has lost events that the invoice depends on
 )
 
 // Codes used only for warnings.
@@ -66,7 +67,7 @@ var codeNames = map[Code]string{
 	Notice: "notice", NoPayer: "no_payer", BookNotInForce: "book_not_in_force", AlreadyCredited: "already_credited",
 	UncheckedAdjustment: "unchecked_adjustment", ExcessAdjustment: "excess_adjustment", SettledFund: "settled_fund", Ceiling: "ceiling",
 	MissingGlyph: "missing_glyph", WrongIncluded: "wrong_included_units", UncheckedIncluded: "unchecked_included_units",
-	UnsettledChange: "unsettled_change",
+	UnsettledChange: "unsettled_change", ArchiveLoss: "archive_loss",
 }
 
 // Error is a violated invoicing rule or a warning. Failed calls and proofs keep their own types.

@@ -47,7 +47,7 @@ func MissingDocument(record *cretov1.Invoice) *Error {
 // SetOptions copies the inputs of a draft into the options of an API request.
 func (req *DraftRequest) SetOptions(o *cretov1.InvoiceOptions) {
 	o.Seller, o.Buyer, o.Due, o.Note = req.Details.Seller, req.Details.Buyer, req.Details.Due, req.Details.Note
-	o.Interim, o.OnePeriod, o.LeaveReversed = req.Interim, req.OnePeriod, req.LeaveReversed
+	o.Interim, o.OnePeriod, o.LeaveReversed, o.LeaveLost = req.Interim, req.OnePeriod, req.LeaveReversed, req.LeaveLost
 	if req.Book != nil {
 		o.Book = string(req.Book.Canonical())
 	}

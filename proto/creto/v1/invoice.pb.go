@@ -146,8 +146,11 @@ type InvoiceOptions struct {
 	// an invoice applies included units by calendar month, and a line corrects its amount. It states
 	// the periods only if no such line gives the right balances of wallets and contracts.
 	StateAllowances bool `protobuf:"varint,17,opt,name=state_allowances,json=stateAllowances,proto3" json:"state_allowances,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Continue if the archive has lost events that the invoice depends on, and an admin has accepted
+	// the loss. Their usage is not billed, and the invoice's note says so.
+	LeaveLost     bool `protobuf:"varint,18,opt,name=leave_lost,json=leaveLost,proto3" json:"leave_lost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InvoiceOptions) Reset() {
@@ -295,6 +298,13 @@ func (x *InvoiceOptions) GetSeries() string {
 func (x *InvoiceOptions) GetStateAllowances() bool {
 	if x != nil {
 		return x.StateAllowances
+	}
+	return false
+}
+
+func (x *InvoiceOptions) GetLeaveLost() bool {
+	if x != nil {
+		return x.LeaveLost
 	}
 	return false
 }
@@ -1668,7 +1678,7 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\aoptions\x18\x04 \x01(\v2\x18.creto.v1.InvoiceOptionsR\aoptions\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12,\n" +
-	"\rcustomer_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\fcustomerText\"\xa0\x05\n" +
+	"\rcustomer_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\fcustomerText\"\xbf\x05\n" +
 	"\x0eInvoiceOptions\x12%\n" +
 	"\afrom_ns\x18\x01 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x00R\x06fromNs\x88\x01\x01\x12\x1c\n" +
 	"\x05to_ns\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x12!\n" +
@@ -1689,7 +1699,9 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\x0eleave_reversed\x18\x0e \x01(\bR\rleaveReversed\x12%\n" +
 	"\x0eleave_unpriced\x18\x0f \x01(\bR\rleaveUnpriced\x12\x1f\n" +
 	"\x06series\x18\x10 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x06series\x12)\n" +
-	"\x10state_allowances\x18\x11 \x01(\bR\x0fstateAllowancesB\n" +
+	"\x10state_allowances\x18\x11 \x01(\bR\x0fstateAllowances\x12\x1d\n" +
+	"\n" +
+	"leave_lost\x18\x12 \x01(\bR\tleaveLostB\n" +
 	"\n" +
 	"\b_from_ns\"q\n" +
 	"\vInvoiceRate\x12\x1e\n" +

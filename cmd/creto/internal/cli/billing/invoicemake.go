@@ -34,6 +34,7 @@ type makeOptions struct {
 	taxHook            string
 	interim, onePeriod bool
 	leaveReversed      bool
+	leaveLost          bool
 	details            invoice.Details
 }
 
@@ -53,6 +54,9 @@ of the customer's plan or the only active one.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.book == "" && !o.onCluster() {
 				return cmdenv.UsageError(errors.New("--book is required"), "pass a price book file or the ID of a stored book; `creto price import` creates one")
+			}
+			if o.leaveLost && !o.onCluster() {
+				return cmdenv.UsageError(errors.New("--leave-lost requires --customer, and cannot be used with --log or --adjust"))
 			}
 			if o.log == "" {
 				return previewInvoice(c.Context(), env, o)
@@ -88,6 +92,7 @@ func (o *makeOptions) registerTerms(c *cobra.Command) {
 	f.StringArrayVar(&o.taxes, "tax", nil, "tax as NAME=PERCENT, such as VAT=19 (repeatable)")
 	f.StringVar(&o.taxHook, "tax-hook", "", "`program` that reads the invoice as JSON and prints the taxes to add: "+taxExample)
 	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "continue without an adjustment for reversed usage from an earlier period")
+	f.BoolVar(&o.leaveLost, "leave-lost", false, "bill a customer without the events that the archive has lost, and say so on the invoice")
 	f.StringVar(&o.details.Seller, "seller", "", "seller's name and address")
 	f.StringVar(&o.details.Due, "due", "", "due date")
 	f.StringVar(&o.details.Note, "note", "", "note to print on the invoice")
@@ -158,7 +163,7 @@ func previewInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 
 // request parses the flags and reads the price book.
 func (o *makeOptions) request(ctx context.Context, env *cmdenv.Env) (req invoicing.DraftRequest, err error) {
-	req = invoicing.DraftRequest{Details: o.details, Interim: o.interim, OnePeriod: o.onePeriod, LeaveReversed: o.leaveReversed}
+	req = invoicing.DraftRequest{Details: o.details, Interim: o.interim, OnePeriod: o.onePeriod, LeaveReversed: o.leaveReversed, LeaveLost: o.leaveLost}
 	if req.Taxes, err = parseTaxes(o.taxes); err != nil {
 		return req, err
 	}
