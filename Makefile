@@ -424,7 +424,12 @@ clients: build usage-clients model-clients coding-agents idp ## coding agents (L
 bin/peers:
 	$(GO) build -C test/peers -o $(CURDIR)/$@ .
 
-bench: build bin/peers bench-gateways ## compare speed with other systems: three alternating rounds of ROUNDTIME (10s)
+# Valkey needs its dependencies, which install-tools.sh leaves out.
+.PHONY: valkey
+valkey:
+	-@test -x bin/valkey/bin/valkey-server || micromamba create --quiet --yes --prefix '$(CURDIR)/bin/valkey' --override-channels --channel conda-forge valkey-server=9.1.0
+
+bench: build bin/peers bench-gateways valkey ## compare speed with other systems: three alternating rounds of ROUNDTIME (10s)
 	$(GO) run ./test/bench -time $(ROUNDTIME) -month $(MONTH) -o bin/bench.json
 
 .PHONY: bench-sizing

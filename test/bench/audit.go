@@ -32,7 +32,7 @@ func (b *bench) auditRate(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := b.audited(ctx, leader); err != nil {
+		if err := b.audited(ctx, leader, 1); err != nil {
 			return err
 		}
 		l, err := b.drive(ctx, leader, requests, 4*b.flight, rate, 5*time.Minute)
@@ -54,6 +54,9 @@ func (b *bench) auditRate(ctx context.Context) error {
 		Note: fmt.Sprintf("highest of rates 1.4 apart, %v each; lags are epochs at the end", length)})
 	return nil
 }
+
+// allNodes stands for no leader, so that every node's audit counts.
+const allNodes = -1
 
 // auditLag is the greatest lag of the nodes that do not lead, in epochs.
 func (b *bench) auditLag(ctx context.Context, leader int) (float64, error) {
@@ -85,14 +88,14 @@ func (b *bench) auditLag(ctx context.Context, leader int) (float64, error) {
 	return most, nil
 }
 
-// audited waits until the audits have caught up.
-func (b *bench) audited(ctx context.Context, leader int) error {
+// audited waits until the audits are at most some epochs behind.
+func (b *bench) audited(ctx context.Context, leader int, epochs float64) error {
 	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); {
 		lag, err := b.auditLag(ctx, leader)
 		if err != nil {
 			return err
 		}
-		if lag <= 1 {
+		if lag <= epochs {
 			return nil
 		}
 		select {

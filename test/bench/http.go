@@ -11,17 +11,17 @@ import (
 	"github.com/creto-systems/creto/test/ports"
 )
 
-// httpRatio compares usage events over HTTPS with etcd puts of the same size and concurrency. It
+// httpRatio compares usage events over HTTPS with other systems' writes at the same concurrency. It
 // also prints the rate of CloudEvents, which need a read barrier and an encrypted copy.
 func (b *bench) httpRatio(ctx context.Context) error {
-	size := len(fmt.Sprintf(usageRoute.body, 10_000, nhi.ID{}, httpAmount))
-	puts := b.peerRate("etcd-put", "-callers", fmt.Sprint(httpCallers), "-value", fmt.Sprint(size))
-	ours, etcd, err := alternate(ctx, b, b.httpRate("http", usageRoute, b.seconds), puts)
+	size, callers := fmt.Sprint(len(fmt.Sprintf(usageRoute.body, 10_000, nhi.ID{}, maxAmount))), fmt.Sprint(httpCallers)
+	err := b.comparePeers(ctx, "http", b.httpRate("http", usageRoute, b.seconds),
+		peerSide{"etcd", clusterNodes, b.peerRate("etcd-put", "-callers", callers, "-value", size)},
+		peerSide{"Tessera over HTTPS", 1, b.peerRate("tessera-http", "-callers", callers, "-batch", "1", "-small", size)},
+		peerSide{"Valkey", clusterNodes, b.peerRate("valkey", "-callers", callers, "-valkey", b.valkey)})
 	if err != nil {
 		return err
 	}
-	b.add(rateFigure("HTTP ingest with a token / etcd puts", ours, etcd))
-	b.add(nodeCPUFigure("http / etcd", ours, etcd, clusterNodes))
 	cloudEvents, err := b.httpRate("cloudevents", cloudEventRoute, min(b.seconds, 5*time.Second))(ctx)
 	if err != nil {
 		return err
@@ -32,7 +32,7 @@ func (b *bench) httpRatio(ctx context.Context) error {
 
 // httpRate is a side for alternate that returns the events per second that a new cluster accepts
 // through its leader's HTTPS API.
-func (b *bench) httpRate(name string, route httpRoute, length time.Duration) func(context.Context) (throughput, error) {
+func (b *bench) httpRate(name string, route httpRoute, length time.Duration, edits ...func(*cluster.Options)) func(context.Context) (throughput, error) {
 	return func(ctx context.Context) (t throughput, err error) {
 		var pool ports.Pool
 		defer pool.Close()
@@ -70,7 +70,7 @@ func (b *bench) httpRate(name string, route httpRoute, length time.Duration) fun
 			}
 			t = newThroughput(int(load.sent.Load()-warm), rate, used)
 			return load.checkTotal(ctx)
-		}, serveAPI)
+		}, append(edits, serveAPI)...)
 		return t, err
 	}
 }

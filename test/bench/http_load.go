@@ -16,10 +16,7 @@ import (
 	"github.com/creto-systems/creto/test/cluster"
 )
 
-const (
-	httpCallers = 64
-	httpAmount  = 17 // of each event
-)
+const httpCallers = 64
 
 // httpRoute is a route that records one event. body is a format of the event ID, the account and
 // the amount.
@@ -38,6 +35,7 @@ type httpLoad struct {
 	token   string
 	client  *http.Client
 	sent    atomic.Uint64
+	total   atomic.Uint64 // of their amounts
 }
 
 func newHTTPLoad(ctx context.Context, t *cluster.Tenant) (*httpLoad, error) {
@@ -62,7 +60,9 @@ func (l *httpLoad) run(ctx context.Context, address string, route httpRoute, len
 	before, start := l.sent.Load(), time.Now()
 	url, account := "https://"+address+route.path, l.account.String()
 	_, err := generator{callers: httpCallers, length: length}.run(ctx, func(ctx context.Context, _, _ int) error {
-		return l.post(ctx, url, fmt.Sprintf(route.body, l.sent.Add(1), account, httpAmount))
+		amount := randomAmount()
+		l.total.Add(amount)
+		return l.post(ctx, url, fmt.Sprintf(route.body, l.sent.Add(1), account, amount))
 	})
 	return float64(l.sent.Load()-before) / time.Since(start).Seconds(), err
 }
@@ -104,7 +104,7 @@ func (l *httpLoad) checkTotal(ctx context.Context) error {
 	for _, row := range resp.GetRows() {
 		total += row.GetSum()
 	}
-	if want := l.sent.Load() * httpAmount; total != want {
+	if want := l.total.Load(); total != want {
 		return fmt.Errorf("the ledger's total is %d, want %d", total, want)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/cluster"
 )
@@ -49,6 +50,8 @@ type ingestLoad struct {
 	per    int // envelopes in a request
 	flight int // concurrent requests
 	warm   int // events sent before the measurement
+	// audited makes a round last until every node has audited its events.
+	audited bool
 }
 
 func (b *bench) loneLoad() ingestLoad {
@@ -62,12 +65,13 @@ func (b *bench) batchLoad() ingestLoad {
 
 // batchRatio compares batch-signed ingest on three nodes with Tessera on one, and prints bare Raft's rate.
 func (b *bench) batchRatio(ctx context.Context) error {
-	ours, tessera, err := alternate(ctx, b, b.ingestRate(b.batchLoad()), b.peerRate("tessera"))
+	load := b.batchLoad()
+	err := b.comparePeers(ctx, "batch", b.ingestRate(load),
+		peerSide{"Tessera over HTTPS", 1, b.peerRate("tessera-http", "-callers", fmt.Sprint(load.flight), "-batch", fmt.Sprint(load.batch))},
+		peerSide{"Tessera as a library", 1, b.peerRate("tessera")})
 	if err != nil {
 		return err
 	}
-	b.add(rateFigure("batch-signed ingest / Tessera", ours, tessera))
-	b.add(nodeCPUFigure("batch / Tessera", ours, tessera, 1))
 	bare, err := b.peer(ctx, "raft", "-time", min(b.seconds, 5*time.Second).String())
 	if err != nil {
 		return err
@@ -80,38 +84,28 @@ func (b *bench) batchRatio(ctx context.Context) error {
 func (b *bench) loneRatio(ctx context.Context) error {
 	load := b.loneLoad()
 	puts := b.peerRate("etcd-put", "-callers", fmt.Sprint(load.per*load.flight), "-value", fmt.Sprint(loneBytes))
-	ours, etcd, err := alternate(ctx, b, b.ingestRate(load), puts)
-	if err != nil {
-		return err
-	}
-	b.add(rateFigure("individually signed ingest / etcd puts", ours, etcd))
-	b.add(nodeCPUFigure("lone / etcd", ours, etcd, clusterNodes))
-	return nil
+	return b.comparePeers(ctx, "lone", b.ingestRate(load), peerSide{"etcd", clusterNodes, puts})
 }
 
-// releaseRatio compares both ingest loads with another binary, by default the latest release.
-func (b *bench) releaseRatio(ctx context.Context) (err error) {
-	base, err := b.otherBinary(b.dir)
-	if err != nil {
-		return err
-	}
-	// Each binary creates its own cluster, and so runs at its own feature level.
-	rate := func(bin string, load ingestLoad, suffix string) func(context.Context) (throughput, error) {
-		load.name += suffix // keeps the profiles apart
-		return b.ingestRate(load, func(o *cluster.Options) { o.Release = bin })
-	}
-	for _, row := range []struct {
-		name string
-		load ingestLoad
-	}{{"batch-signed", b.batchLoad()}, {"individually signed", b.loneLoad()}} {
-		ours, theirs, err := alternate(ctx, b, rate(b.bin, row.load, "-new"), rate(base, row.load, "-base"))
+// auditedRatio compares a load whose signatures every node audits with the same load as nodes take it by
+// default, where the audit rests.
+func (b *bench) auditedRatio(ctx context.Context) error {
+	for _, load := range []ingestLoad{b.batchLoad(), b.loneLoad()} {
+		audited := load
+		audited.name, audited.audited = load.name+"-audited", true
+		with, without, err := alternate(ctx, b, b.ingestRate(audited, limitAuditLag), b.ingestRate(load))
 		if err != nil {
 			return err
 		}
-		b.add(rateFigure(row.name+" ingest / release", ours, theirs))
-		b.add(nodeCPUFigure(row.load.name+" / release", ours, theirs, clusterNodes))
+		b.add(rateFigure(load.name+", audited / not audited", with, without))
+		b.add(nodeCPUFigure(load.name+", audited", with, without, clusterNodes))
 	}
 	return nil
+}
+
+// limitAuditLag makes all nodes audit without a rest. The limit is too long to pause a round.
+func limitAuditLag(o *cluster.Options) {
+	o.Edit = func(c *datadir.Config) { c.Limits.AuditLag = time.Hour }
 }
 
 // ingestRate is a side for alternate that returns the events per second that a new cluster commits.
@@ -130,9 +124,18 @@ func (b *bench) ingestRate(load ingestLoad, edits ...func(*cluster.Options)) fun
 			if err != nil {
 				return err
 			}
+			if load.audited {
+				if err := b.audited(ctx, allNodes, 0); err != nil {
+					return err
+				}
+			}
 			var l loaded
 			used, err := b.cpuDuring(ctx, load.name, func() (err error) {
-				l, err = b.drive(ctx, leader, requests, load.flight, 0, b.seconds)
+				start := time.Now()
+				if l, err = b.drive(ctx, leader, requests, load.flight, 0, b.seconds); err == nil && load.audited {
+					err = b.audited(ctx, allNodes, 0)
+					l.took = time.Since(start)
+				}
 				return err
 			})
 			if err != nil {

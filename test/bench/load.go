@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
@@ -121,7 +122,12 @@ func (b *bench) sign(ctx context.Context, agents []*creto.Agent, events, batch, 
 	return requests, g.Wait()
 }
 
-var body = cluster.Usage("tok", 17)
+// maxAmount makes equal events rare, because the policy's memo answers those without an evaluation.
+const maxAmount = 1 << 20
+
+func randomAmount() uint64 { return 1 + rand.Uint64N(maxAmount) }
+
+func randomUsage() []byte { return cluster.Usage("tok", randomAmount()) }
 
 func (b *bench) request(a *creto.Agent, batch, per int) (request, error) {
 	r := &cretov1.SubmitRequest{Tenant: b.t.ID[:]}
@@ -136,7 +142,7 @@ func (b *bench) request(a *creto.Agent, batch, per int) (request, error) {
 	if batch > 0 {
 		x := a.NewBatch()
 		for range batch {
-			if err := x.Add(kind.Usage, body); err != nil {
+			if err := x.Add(kind.Usage, randomUsage()); err != nil {
 				return request{}, err
 			}
 		}
@@ -147,7 +153,7 @@ func (b *bench) request(a *creto.Agent, batch, per int) (request, error) {
 		add(s)
 	} else {
 		for range per {
-			s, err := a.Sign(kind.Usage, body)
+			s, err := a.Sign(kind.Usage, randomUsage())
 			if err != nil {
 				return request{}, err
 			}

@@ -56,6 +56,7 @@ type bench struct {
 	keep       bool   // leave those files behind
 	peers      string // the binary of test/peers
 	baseBin    string // the other binary of the release row; empty: the latest release
+	valkey     string // Valkey's server
 	litellmDir string // virtual environment with LiteLLM
 	profiles   string // directory for CPU profiles; empty: none
 }
@@ -83,7 +84,7 @@ func main() {
 
 func run(ctx context.Context) (err error) {
 	b := &bench{out: os.Stdout}
-	only := flag.String("only", "rows", "comma-separated workloads: rows ("+partNames(b.rows())+"), details ("+partNames(b.details())+"), "+partNames(b.others())+"; single loads of inference: small, large, callers, streams")
+	only := flag.String("only", "rows", "comma-separated workloads: rows ("+partNames(b.rows())+"), details ("+partNames(b.details())+"), "+partNames(b.others())+"; release: all release-* rows; single loads of inference: small, large, callers, streams")
 	out := flag.String("o", "", "write the figures as JSON to this file")
 	flag.DurationVar(&b.seconds, "time", 10*time.Second, "length of each load or round")
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each row")
@@ -92,6 +93,7 @@ func run(ctx context.Context) (err error) {
 	flag.StringVar(&b.bin, "bin", "bin/creto", "creto binary")
 	flag.StringVar(&b.baseBin, "base", "", "creto binary that the release, hook and turn rows compare with (default: the latest release)")
 	flag.StringVar(&b.peers, "peers", "bin/peers", "binary of test/peers")
+	flag.StringVar(&b.valkey, "valkey", "bin/valkey/bin/valkey-server", "Valkey's server")
 	flag.StringVar(&b.litellmDir, "litellm", "bin/clients/litellm-proxy", "virtual environment with LiteLLM")
 	flag.IntVar(&b.lone, "envelopes", 16, "individually signed events in one request")
 	flag.IntVar(&b.flight, "flight", 32, "concurrent requests")

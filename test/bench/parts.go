@@ -104,7 +104,7 @@ func (b *bench) throughput(ctx context.Context, name string, load ingestLoad) er
 
 	// Latency at half of that, where the queue is not always full, and where the other nodes do not still verify what they were given at
 	// full speed.
-	if err := b.audited(ctx, leader); err != nil {
+	if err := b.audited(ctx, leader, 1); err != nil {
 		return err
 	}
 	pace := float64(l.events) / l.took.Seconds() / 2
@@ -207,7 +207,7 @@ func (b *bench) leaderKill(ctx context.Context) error {
 			}
 			writers.Go(func() error {
 				for wctx.Err() == nil {
-					s, err := a.Sign(kind.Usage, body)
+					s, err := a.Sign(kind.Usage, randomUsage())
 					if err != nil {
 						return err
 					}

@@ -40,3 +40,31 @@ func (b *bench) peerRate(load string, flags ...string) func(context.Context) (th
 		return throughput{r.Rate, r.CPU}, err
 	}
 }
+
+// A peerSide is another system that does a row's work.
+type peerSide struct {
+	name    string
+	nodes   float64
+	measure func(context.Context) (throughput, error)
+}
+
+// comparePeers measures Creto and then each peer, b.rounds times, and reports the ratios.
+func (b *bench) comparePeers(ctx context.Context, name string, measure func(context.Context) (throughput, error), peers ...peerSide) error {
+	sides := append([]peerSide{{"Creto", clusterNodes, measure}}, peers...)
+	rounds := make([][]throughput, len(sides))
+	for round := 1; round <= b.rounds; round++ {
+		for i, s := range sides {
+			t, err := s.measure(ctx)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(b.out, "  round %d, %s: %s\n", round, s.name, t)
+			rounds[i] = append(rounds[i], t)
+		}
+	}
+	for i, p := range peers {
+		b.add(rateFigure(name+" / "+p.name, rounds[0], rounds[i+1]))
+		b.add(nodeCPUFigure(name+" / "+p.name, rounds[0], rounds[i+1], p.nodes))
+	}
+	return nil
+}

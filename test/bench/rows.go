@@ -29,7 +29,7 @@ func partNames(parts []part) string {
 
 // rows are what `make bench` runs. Each starts and stops its own servers.
 func (b *bench) rows() []part {
-	return []part{
+	return append([]part{
 		{"inference", "CPU time and added latency of model calls, against LiteLLM's Rust gateway", b.inference},
 		{"limit", "the least that a call with its own commit can cost", b.callLimit},
 		{"supervised", "added latency of a supervised turn, ahead against commit", b.supervisedTurns},
@@ -38,13 +38,13 @@ func (b *bench) rows() []part {
 		{"turn", "node CPU time and disk per paced turn of Claude Code, against another binary", b.turnCost},
 		{"rollup", "query times with ten times the events, against the smaller month", b.monthRatio},
 		{"follower", "read latency, against etcd", b.followerRatio},
-		{"http", "events per second, against etcd", b.httpRatio},
+		{"http", "events per second, against etcd, Tessera and Valkey", b.httpRatio},
 		{"batch", "events per second, against Tessera", b.batchRatio},
 		{"lone", "events per second, against etcd", b.loneRatio},
-		{"release", "events per second, against another binary", b.releaseRatio},
+		{"audited", "events per second that every node also audits", b.auditedRatio},
 		{"hook", "client CPU time per allowed tool call, against another binary", b.hookRatio},
 		{"policy", "decisions per second, against cedar-go", b.policyRatio},
-	}
+	}, b.releaseRows()...)
 }
 
 // details are what `make bench-details` runs, in this order, on one shared cluster.
@@ -71,12 +71,15 @@ func (b *bench) others() []part {
 
 // chooseParts returns the named parts, or all of them if their group is named.
 func chooseParts(names []string, group string, parts []part) []part {
-	return slices.DeleteFunc(parts, func(p part) bool { return !slices.Contains(names, group) && !slices.Contains(names, p.name) })
+	return slices.DeleteFunc(parts, func(p part) bool {
+		isRelease := strings.HasPrefix(p.name, "release-") && slices.Contains(names, "release")
+		return !isRelease && !slices.Contains(names, group) && !slices.Contains(names, p.name)
+	})
 }
 
 // runParts runs the named parts. One that fails stops only those that share its cluster.
 func (b *bench) runParts(ctx context.Context, names []string) error {
-	known := slices.Concat(b.rows(), b.details(), b.others(), []part{{name: "rows"}, {name: "details"}})
+	known := slices.Concat(b.rows(), b.details(), b.others(), []part{{name: "rows"}, {name: "details"}, {name: "release"}})
 	for _, name := range names {
 		if !slices.ContainsFunc(known, func(p part) bool { return p.name == name }) {
 			return fmt.Errorf("-only: unknown workload %q; see -help", name)

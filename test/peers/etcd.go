@@ -133,6 +133,9 @@ func etcdFollowerReads(ctx context.Context, o options) (result, error) {
 		for _, length := range []time.Duration{time.Second, o.time} {
 			var writes errgroup.Group
 			writes.Go(func() error {
+				if o.writeRate == 0 {
+					return nil
+				}
 				_, err := paced(ctx, length, o.writeRate, func(ctx context.Context, n int) error {
 					_, err := leader[0].Put(ctx, fmt.Sprintf("event/%d/%d", length, n), string(entry(o.value)))
 					return err

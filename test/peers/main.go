@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,10 +10,10 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -22,12 +23,13 @@ import (
 type options struct {
 	time   time.Duration
 	dir    string
-	small  int // bytes of an entry like a batch-signed event
-	value  int // bytes of an etcd value
-	batch  int // entries of one request, for small ones
-	flight int // requests under way
+	valkey string // the server's program
+	small  int    // bytes of an entry like a batch-signed event
+	value  int    // bytes of an etcd value
+	batch  int    // entries of one request, for small ones
+	flight int    // requests under way
 
-	callers   int // concurrent etcd puts
+	callers   int // of etcd-put, tessera-http and valkey
 	writeRate int // puts per second during etcd's follower reads
 	readRate  int // follower reads per second
 }
@@ -41,6 +43,8 @@ type result struct {
 	P99   float64 `json:"p99_ms"`
 	CPU   float64 `json:"cpu_us,omitempty"` // per operation, for all nodes and the callers
 	Note  string  `json:"note"`
+
+	servers []int // the processes besides this one that count for CPU
 }
 
 // peer measures one of them in a directory of its own.
@@ -61,17 +65,18 @@ func run(ctx context.Context) (err error) {
 	flag.DurationVar(&o.time, "time", time.Minute, "length of each load")
 	flag.IntVar(&o.small, "small", 220, "bytes of a batch-signed event with its share of the signature")
 	flag.IntVar(&o.value, "value", 3578, "bytes of an etcd value (default: an individually signed event)")
-	flag.IntVar(&o.callers, "callers", 512, "concurrent puts of etcd-put")
+	flag.IntVar(&o.callers, "callers", 512, "concurrent requests of etcd-put, tessera-http and valkey")
+	flag.StringVar(&o.valkey, "valkey", "valkey-server", "Valkey's server")
 	flag.IntVar(&o.writeRate, "write-rate", 200, "puts per second of etcd-follower")
 	flag.IntVar(&o.readRate, "read-rate", 499, "reads per second of etcd-follower")
 	flag.IntVar(&o.batch, "batch", 256, "entries of one request")
 	flag.IntVar(&o.flight, "flight", 32, "requests under way")
-	only := flag.String("only", "tessera,raft,etcd-put,etcd-get,etcd-follower,redis", "comma-separated loads")
+	only := flag.String("only", "tessera,tessera-http,raft,etcd-put,etcd-get,etcd-follower,valkey", "comma-separated loads")
 	asJSON := flag.Bool("json", false, "print each result as a line of JSON")
 	dir := flag.String("dir", "", "parent of the scratch directories (default: the system's)")
 	flag.Parse()
 	peers := map[string]peer{
-		"tessera": tesseraPosix, "raft": bareRaft, "redis": redisBudgets,
+		"tessera": tesseraPosix, "tessera-http": tesseraHTTP, "raft": bareRaft, "valkey": valkeyQuota,
 		"etcd-put": etcdPuts, "etcd-get": etcdGets, "etcd-follower": etcdFollowerReads,
 	}
 	for name := range strings.SplitSeq(*only, ",") {
@@ -98,7 +103,7 @@ func run(ctx context.Context) (err error) {
 // drive calls do from flight goroutines until limit has passed. Each call counts as ops operations.
 // It sets the rate, latencies and CPU time of r.
 func (r *result) drive(ctx context.Context, limit time.Duration, flight, ops int, do func(ctx context.Context, worker, n int) error) error {
-	before, err := cpuTime()
+	before, err := cpuTime(r.servers)
 	if err != nil {
 		return err
 	}
@@ -134,18 +139,30 @@ func (r *result) drive(ctx context.Context, limit time.Duration, flight, ops int
 	if len(all) == 0 {
 		return errors.New("nothing was answered")
 	}
-	after, err := cpuTime()
+	after, err := cpuTime(r.servers)
 	total := float64(len(all) * ops)
 	r.Value, r.CPU = total/took.Seconds(), float64((after-before).Microseconds())/total
 	r.P50, r.P99 = percentiles(all)
 	return err
 }
 
-// cpuTime returns the user and system time of this process.
-func cpuTime() (time.Duration, error) {
-	var usage syscall.Rusage
-	err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano()), err
+// cpuTime returns the user and system time of this process and of some others.
+func cpuTime(others []int) (sum time.Duration, _ error) {
+	for _, pid := range append([]int{os.Getpid()}, others...) {
+		raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		if err != nil {
+			return 0, err
+		}
+		// They are the 12th and 13th fields after the name, in hundredths of a second.
+		for _, field := range strings.Fields(string(raw[bytes.LastIndexByte(raw, ')')+1:]))[11:13] {
+			n, err := strconv.Atoi(field)
+			if err != nil {
+				return 0, err
+			}
+			sum += time.Duration(n) * 10 * time.Millisecond
+		}
+	}
+	return sum, nil
 }
 
 // percentiles returns p50 and p99 in milliseconds, by the same rule as test/bench.

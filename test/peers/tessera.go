@@ -18,24 +18,9 @@ import (
 // its index is durably assigned.
 func tesseraPosix(ctx context.Context, o options) (_ result, err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()          // its goroutines run on after Shutdown
-	klog.LogToStderr(false) // it speaks of every checkpoint
-	klog.SetOutput(io.Discard)
-	key, _, err := note.GenerateKey(rand.Reader, "peers.creto.test/log")
-	if err != nil {
-		return result{}, err
-	}
-	signer, err := note.NewSigner(key)
-	if err != nil {
-		return result{}, err
-	}
-	driver, err := posix.New(ctx, posix.Config{Path: o.dir})
-	if err != nil {
-		return result{}, err
-	}
-	opts := tessera.NewAppendOptions().WithCheckpointSigner(signer).WithBatching(uint(4*o.batch), 50*time.Millisecond).WithCheckpointInterval(time.Second).
-		WithPushback(uint(4 * o.flight * o.batch))
-	appender, shutdown, _, err := tessera.NewAppender(ctx, driver, opts)
+	defer cancel() // its goroutines run on after Shutdown
+	opts := tessera.NewAppendOptions().WithBatching(uint(4*o.batch), 50*time.Millisecond).WithPushback(uint(4 * o.flight * o.batch))
+	appender, shutdown, err := openTessera(ctx, o.dir, opts)
 	if err != nil {
 		return result{}, err
 	}
@@ -62,6 +47,26 @@ func tesseraPosix(ctx context.Context, o options) (_ result, err error) {
 		return result{}, fmt.Errorf("shut down: %w", err)
 	}
 	return r, nil
+}
+
+// openTessera starts a log that signs a checkpoint every second. Its goroutines end with ctx.
+func openTessera(ctx context.Context, dir string, opts *tessera.AppendOptions) (_ *tessera.Appender, shutdown func(context.Context) error, _ error) {
+	klog.LogToStderr(false) // it speaks of every checkpoint
+	klog.SetOutput(io.Discard)
+	key, _, err := note.GenerateKey(rand.Reader, "peers.creto.test/log")
+	if err != nil {
+		return nil, nil, err
+	}
+	signer, err := note.NewSigner(key)
+	if err != nil {
+		return nil, nil, err
+	}
+	driver, err := posix.New(ctx, posix.Config{Path: dir})
+	if err != nil {
+		return nil, nil, err
+	}
+	appender, shutdown, _, err := tessera.NewAppender(ctx, driver, opts.WithCheckpointSigner(signer).WithCheckpointInterval(time.Second))
+	return appender, shutdown, err
 }
 
 // entry is bytes that no other entry has.
