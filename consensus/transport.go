@@ -37,6 +37,7 @@ type transport struct {
 	progress  progress
 	repeats   repeats
 	announcer announcer
+	asks      asks
 	// further is the last candidate that was judged by its log alone.
 	further atomic.Pointer[string]
 }
@@ -96,6 +97,10 @@ func (t *transport) receive(from <-chan raft.RPC) {
 		}
 		switch cmd := rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:
+			if isAsk(cmd) {
+				go func() { rpc.Respond(t.answerAsk(cmd), nil) }() // a connection has one request at a time
+				continue
+			}
 			rpc = t.withCondition(rpc)
 			if shared := cmd.PrevLogEntry + uint64(len(cmd.Entries)); cmd.LeaderCommitIndex > shared {
 				// In memory the request is still the sender's.

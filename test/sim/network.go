@@ -148,6 +148,9 @@ func (p *process) barrier(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if index, ok := p.raft.AskLeader(ctx); ok {
+		return p.raft.WaitApplied(ctx, index)
+	}
 	self := p.raft.State()
 	index, err := call(ctx, p, to, func(ctx context.Context, q *process) (uint64, error) {
 		return q.raft.ReadIndexFor(ctx, self.ID, self.Term)

@@ -162,9 +162,11 @@ func (s *Server) barrier(ctx context.Context) error {
 	if leader == s.identity.ID {
 		return edge.Unavailable("the new leader is not ready", err)
 	}
-	index, err := s.leaderIndex(withTerm(ctx, s.raft.Term()), leader)
-	if err != nil {
-		return err
+	index, ok := s.raft.AskLeader(ctx)
+	if !ok { // gRPC also reaches an older leader, and says why there is no index
+		if index, err = s.leaderIndex(withTerm(ctx, s.raft.Term()), leader); err != nil {
+			return err
+		}
 	}
 	return s.raft.WaitApplied(ctx, index)
 }

@@ -1,0 +1,132 @@
+package consensus
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// askMark, as the previous entry of a request of a past term, makes it a follower's request for a read
+	// index. Leaders of release 0.7 refuse it as any other of that term.
+	askMark = math.MaxUint64
+	// maxAsks is how many requests can be under way, so that a read seldom waits for an earlier round trip.
+	maxAsks = 3
+	// askPause is for how many heartbeats a follower sends no request after one has failed.
+	askPause = 10
+)
+
+var errNoIndex = errors.New("the leader gave no read index")
+
+// asks are a follower's requests for a read index. Each serves the readers that arrived before it was sent.
+type asks struct {
+	// prepare is set while this node, as the leader, answers such requests.
+	prepare atomic.Pointer[func(context.Context)]
+
+	mu       sync.Mutex // guards the rest
+	next     *round
+	underWay int
+	resume   time.Time
+}
+
+// ServeReadIndexes makes this node answer [Node.AskLeader] whenever it leads. It calls prepare before each answer.
+func (n *Node) ServeReadIndexes(prepare func(context.Context)) { n.trans.asks.prepare.Store(&prepare) }
+
+// AskLeader has the leader call [Node.ReadIndexFor] for this node, over the Raft transport. If it
+// reports false, the caller must ask the leader in another way. That takes at most half a heartbeat.
+func (n *Node) AskLeader(ctx context.Context) (index uint64, ok bool) {
+	a := &n.trans.asks
+	r, send := a.join()
+	if r == nil {
+		return 0, false
+	}
+	if send {
+		go n.trans.sendAsks()
+	}
+	patience := time.NewTimer(n.cfg.Heartbeat / 2)
+	defer patience.Stop()
+	select {
+	case <-r.done:
+		if r.err == nil {
+			return r.index, true
+		}
+	case <-patience.C:
+	case <-ctx.Done():
+		return 0, false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.resume = time.Now().Add(askPause * n.cfg.Heartbeat)
+	return 0, false
+}
+
+// join returns the next round, or nil during a pause. send asks the caller to start sendAsks.
+func (a *asks) join() (r *round, send bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if time.Now().Before(a.resume) {
+		return nil, false
+	}
+	if a.next == nil {
+		a.next = &round{done: make(chan struct{})}
+		if send = a.underWay < maxAsks; send {
+			a.underWay++
+		}
+	}
+	return a.next, send
+}
+
+// take closes the next round to new readers. If it returns nil, sendAsks must end.
+func (a *asks) take() (r *round) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if r, a.next = a.next, nil; r == nil {
+		a.underWay--
+	}
+	return r
+}
+
+func (t *transport) sendAsks() {
+	for r := t.asks.take(); r != nil; r = t.asks.take() {
+		r.finish(t.ask())
+	}
+}
+
+// ask reads the term after the round's readers have arrived, as ReadIndexFor requires.
+func (t *transport) ask() (uint64, error) {
+	addr, id := t.n.raft.LeaderWithID()
+	if id == "" || string(id) == t.n.cfg.NodeID || t.alive() != nil {
+		return 0, errNoIndex
+	}
+	req := &raft.AppendEntriesRequest{RPCHeader: t.header(), Term: pastTerm, PrevLogEntry: askMark, PrevLogTerm: t.n.Term()}
+	var resp raft.AppendEntriesResponse
+	if err := t.rawTransport.AppendEntries(id, t.target(id, addr), req, &resp); err != nil || !resp.Success {
+		return 0, errors.Join(errNoIndex, err)
+	}
+	return resp.LastLog, nil
+}
+
+func isAsk(req *raft.AppendEntriesRequest) bool {
+	return req.Term == pastTerm && req.PrevLogEntry == askMark
+}
+
+// answerAsk refuses a node that is not a member, which would wait for the index in vain.
+func (t *transport) answerAsk(req *raft.AppendEntriesRequest) *raft.AppendEntriesResponse {
+	prepare, member := t.asks.prepare.Load(), string(req.ID)
+	if prepare == nil {
+		return new(raft.AppendEntriesResponse)
+	}
+	if _, ok := t.n.server(member); !ok {
+		return new(raft.AppendEntriesResponse)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), t.n.cfg.Heartbeat/2) // the follower has then given up
+	defer cancel()
+	(*prepare)(ctx)
+	index, err := t.n.ReadIndexFor(ctx, member, req.PrevLogTerm)
+	return &raft.AppendEntriesResponse{Success: err == nil && ctx.Err() == nil, LastLog: index}
+}
