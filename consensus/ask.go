@@ -28,10 +28,12 @@ type asks struct {
 	// prepare is set while this node, as the leader, answers such requests.
 	prepare atomic.Pointer[func(context.Context)]
 
-	mu       sync.Mutex // guards the rest
-	next     *round
-	underWay int
-	resume   time.Time
+	start sync.Once // of the goroutines that send them
+	wake  chan struct{}
+
+	mu     sync.Mutex // guards the rest
+	next   *round
+	resume time.Time
 }
 
 // ServeReadIndexes makes this node answer [Node.AskLeader] whenever it leads. It calls prepare before each answer.
@@ -41,12 +43,15 @@ func (n *Node) ServeReadIndexes(prepare func(context.Context)) { n.trans.asks.pr
 // reports false, the caller must ask the leader in another way. That takes at most half a heartbeat.
 func (n *Node) AskLeader(ctx context.Context) (index uint64, ok bool) {
 	a := &n.trans.asks
-	r, send := a.join()
+	a.start.Do(func() {
+		a.wake = make(chan struct{}, 1)
+		for range maxAsks {
+			go n.trans.sendAsks()
+		}
+	})
+	r := a.join()
 	if r == nil {
 		return 0, false
-	}
-	if send {
-		go n.trans.sendAsks()
 	}
 	patience := time.NewTimer(n.cfg.Heartbeat / 2)
 	defer patience.Stop()
@@ -56,6 +61,7 @@ func (n *Node) AskLeader(ctx context.Context) (index uint64, ok bool) {
 			return r.index, true
 		}
 	case <-patience.C:
+	case <-n.closed:
 	case <-ctx.Done():
 		return 0, false
 	}
@@ -65,35 +71,39 @@ func (n *Node) AskLeader(ctx context.Context) (index uint64, ok bool) {
 	return 0, false
 }
 
-// join returns the next round, or nil during a pause. send asks the caller to start sendAsks.
-func (a *asks) join() (r *round, send bool) {
+// join returns the next round, or nil during a pause.
+func (a *asks) join() *round {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if time.Now().Before(a.resume) {
-		return nil, false
+		return nil
 	}
 	if a.next == nil {
 		a.next = &round{done: make(chan struct{})}
-		if send = a.underWay < maxAsks; send {
-			a.underWay++
-		}
+		poke(a.wake)
 	}
-	return a.next, send
+	return a.next
 }
 
-// take closes the next round to new readers. If it returns nil, sendAsks must end.
+// take closes the next round to new readers, and returns it or nil.
 func (a *asks) take() (r *round) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if r, a.next = a.next, nil; r == nil {
-		a.underWay--
-	}
+	r, a.next = a.next, nil
 	return r
 }
 
+// sendAsks runs until the node is closed, because a new goroutine would grow its stack for each request.
 func (t *transport) sendAsks() {
-	for r := t.asks.take(); r != nil; r = t.asks.take() {
-		r.finish(t.ask())
+	for {
+		select {
+		case <-t.asks.wake:
+		case <-t.n.closed:
+			return
+		}
+		if r := t.asks.take(); r != nil {
+			r.finish(t.ask())
+		}
 	}
 }
 
