@@ -100,7 +100,7 @@ func (s *Snapshot) DraftSegment(slot uint32, from, to uint64) (d *SegmentDraft, 
 			seg.To = leaf.Index
 			return false
 		}
-		stored, err := s.event(slot, leaf.Index, raw, known)
+		stored, err := s.event(s.rows.Row, slot, leaf.Index, raw, known)
 		store.Must(err)
 		store.Must(s.LoadSignature(stored))
 		e := &segment.Event{Raw: raw, Leaf: leaf, Payload: stored.Payload, Detail: stored.Detail}

@@ -209,7 +209,7 @@ func (s *Snapshot) WriteCompleteness(w io.Writer, t Tenant, from, to int64, at A
 	err = s.Leaves(t.Slot, h.A, h.B, func(index uint64, raw []byte) error {
 		var payload []byte
 		if payloads {
-			e, err := s.event(t.Slot, index, raw, known)
+			e, err := s.event(s.rows.Row, t.Slot, index, raw, known)
 			if err != nil {
 				return err
 			}

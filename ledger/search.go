@@ -54,11 +54,11 @@ func (s *search) nextLocal(lo, hi uint64, left *int) (uint64, match, error) {
 // event returns the last match.
 func (s *search) event(index uint64, known signatures) (*StoredEvent, error) {
 	if s.evicted != nil {
-		return s.snap.event(s.slot, index, s.evicted.Raw, known)
+		return s.snap.event(s.snap.rows.Row, s.slot, index, s.evicted.Raw, known)
 	}
 	raw, err := s.snap.Leaf(s.slot, index)
 	if err != nil {
 		return nil, err
 	}
-	return s.snap.event(s.slot, index, raw, known)
+	return s.snap.event(s.snap.rows.Row, s.slot, index, raw, known)
 }

@@ -32,7 +32,7 @@ func (s *Snapshot) Event(slot uint32, index uint64) (*StoredEvent, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.event(slot, index, raw, nil)
+	return s.event(s.rows.Row, slot, index, raw, nil)
 }
 
 // Events returns Event for the leaves of one log that are read in a row: the signature of a batch is read once for them. The function is not safe for concurrent use.
@@ -43,8 +43,28 @@ func (s *Snapshot) Events(slot uint32) func(index uint64) (*StoredEvent, error) 
 		if err != nil {
 			return nil, err
 		}
-		return s.event(slot, index, raw, known)
+		return s.event(s.rows.Row, slot, index, raw, known)
 	}
+}
+
+// ScanEvents calls fn with a faster form of the result of [Snapshot.Events], which is valid until fn
+// returns. It is fastest for ascending indexes.
+func (s *Snapshot) ScanEvents(slot uint32, fn func(event func(index uint64) (*StoredEvent, error)) error) error {
+	return s.rows.Ascending(store.RowKey(nil, store.TableLeaves, slot, nil), func(leaves store.RowFunc) error {
+		return s.rows.Ascending(store.RowKey(nil, store.TablePayloads, slot, nil), func(payloads store.RowFunc) error {
+			known := make(signatures)
+			return fn(func(index uint64) (*StoredEvent, error) {
+				raw, ok, err := leaves(store.IndexKey(nil, store.TableLeaves, slot, index))
+				if err == nil && !ok {
+					raw, err = s.evictedLeaf(slot, index)
+				}
+				if err != nil {
+					return nil, err
+				}
+				return s.event(payloads, slot, index, raw, known)
+			})
+		})
+	})
 }
 
 // maxKnownSignatures bounds the records that are kept while a log is read.
@@ -54,13 +74,13 @@ const maxKnownSignatures = 64
 type signatures map[nhi.Digest]*SignatureRecord
 
 // event returns what is kept beside a leaf; known, which may be nil, is where records of signatures are looked for and kept.
-func (s *Snapshot) event(slot uint32, index uint64, raw []byte, known signatures) (*StoredEvent, error) {
+func (s *Snapshot) event(payloads store.RowFunc, slot uint32, index uint64, raw []byte, known signatures) (*StoredEvent, error) {
 	e := &StoredEvent{Slot: slot, Index: index, Raw: raw}
 	var err error
 	if e.Leaf, err = verify.DecodeLeaf(raw); err != nil {
 		return nil, store.Corrupt("leaf %d of slot %d: %v", index, slot, err)
 	}
-	if e.Position, e.Detail, e.Payload, err = s.readPayload(s.rows.Row, slot, e.Leaf); err != nil {
+	if e.Position, e.Detail, e.Payload, err = s.readPayload(payloads, slot, e.Leaf); err != nil {
 		return nil, err
 	}
 	if len(e.Detail) > 0 && DetailDigest(e.Detail) != e.Leaf.Outcome.Detail {

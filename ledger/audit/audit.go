@@ -311,33 +311,34 @@ func (a *Auditor) chunk(st *state, slot uint32, lo, hi uint64, last *checked, ga
 	if err != nil {
 		return err
 	}
-	event := snap.Events(slot)
-	for i := lo; i < hi; i++ {
-		e, err := event(i)
-		if err == nil {
-			err = snap.LoadSignature(e) // it can have left the nodes since the step began
+	return snap.ScanEvents(slot, func(event func(uint64) (*ledger.StoredEvent, error)) error {
+		for i := lo; i < hi; i++ {
+			e, err := event(i)
+			if err == nil {
+				err = snap.LoadSignature(e) // it can have left the nodes since the step began
+			}
+			if errors.Is(err, ledger.ErrNotFound) || errors.Is(err, ledger.ErrPruned) || errors.Is(err, ledger.ErrLost) {
+				*gap = true // pruned since, or lost
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			if e.Signature == nil {
+				continue
+			}
+			st.Leaves++
+			if err := a.verify(v, t.ID, e, last); err == nil {
+				continue
+			} else if errors.Is(err, fips.ErrUnavailable) {
+				return err // the signature is neither confirmed nor disputed
+			}
+			bad := verify.AuditedBad{Tenant: t.ID, Index: i}
+			st.Bad = append(st.Bad, bad)
+			a.cfg.Logger.Error("a signature does not hold", "tenant", t.ID.String(), "index", i, "kind", e.Leaf.Kind, "err", last.err)
 		}
-		if errors.Is(err, ledger.ErrNotFound) || errors.Is(err, ledger.ErrPruned) || errors.Is(err, ledger.ErrLost) {
-			*gap = true // pruned since, or lost
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if e.Signature == nil {
-			continue
-		}
-		st.Leaves++
-		if err := a.verify(v, t.ID, e, last); err == nil {
-			continue
-		} else if errors.Is(err, fips.ErrUnavailable) {
-			return err // the signature is neither confirmed nor disputed
-		}
-		bad := verify.AuditedBad{Tenant: t.ID, Index: i}
-		st.Bad = append(st.Bad, bad)
-		a.cfg.Logger.Error("a signature does not hold", "tenant", t.ID.String(), "index", i, "kind", e.Leaf.Kind, "err", last.err)
-	}
-	return nil
+		return nil
+	})
 }
 
 // verify verifies the signature over one stored event; that of a batch once for its leaves in a row.
