@@ -19,7 +19,7 @@ type item struct {
 	tenant   nhi.ID
 	encoded  []byte // the envelope
 	events   []*nhi.Event
-	kinds    []ledger.Kind
+	kinds    []*ledger.Kind
 	key      nhi.KeyID
 	verdicts []ledger.Verdict // by event; nil when no kind wants one
 	sealed   [][]keyring.SealedAddendum
@@ -138,11 +138,15 @@ func (e *Edge) authenticate(ctx context.Context, v ledger.View, tenant nhi.ID, s
 	if err != nil {
 		return nil, &InvalidError{-1, err}
 	}
-	it := &item{tenant: tenant, events: events, key: env.KeyID, kinds: make([]ledger.Kind, len(events)), noReceipt: sub.NoReceipt}
+	it := &item{tenant: tenant, events: events, key: env.KeyID, kinds: make([]*ledger.Kind, len(events)), noReceipt: sub.NoReceipt}
+	var kind *ledger.Kind
 	for i, ev := range events {
-		kind, ok := e.cfg.State.Kind(ev.Kind)
-		if !ok {
-			return nil, &InvalidError{i, fmt.Errorf("kind %q is unknown", ev.Kind)}
+		if i == 0 || ev.Kind != events[i-1].Kind { // a Kind is large, and a batch mostly has one
+			next, ok := e.cfg.State.Kind(ev.Kind)
+			if !ok {
+				return nil, &InvalidError{i, fmt.Errorf("kind %q is unknown", ev.Kind)}
+			}
+			kind = &next
 		}
 		if active := v.Active(); kind.Since > active {
 			return nil, &InvalidError{i, fmt.Errorf("kind %q requires feature level %d, but the ledger is at level %d: %w", ev.Kind, kind.Since, active, ledger.ErrUnknownKind)}
@@ -225,8 +229,8 @@ func (e *Edge) decide(v ledger.View, it *item, sub *Submission, opened *opener) 
 		}
 		// What has no authority now is refused by Apply, on the record; policy has no say in it.
 		if authority.Refused != registry.OK || authority.Signer == nil || authority.Lost != nil ||
-			!ledger.NeedsVerdict(&it.kinds[i], authority.Signer.Identity.Type) {
-			if refusedAsk(v, &it.kinds[i], ev, it.key, &authority, new(ledger.Verdict)) {
+			!ledger.NeedsVerdict(it.kinds[i], authority.Signer.Identity.Type) {
+			if refusedAsk(v, it.kinds[i], ev, it.key, &authority, new(ledger.Verdict)) {
 				refused++
 			}
 			continue
@@ -254,7 +258,7 @@ func (e *Edge) decide(v ledger.View, it *item, sub *Submission, opened *opener) 
 		}
 		verdict.Epochs, verdict.Quotes = v.Epochs(), quotes
 		verdicts[i] = verdict
-		if refusedAsk(v, &it.kinds[i], ev, it.key, &authority, &verdict) {
+		if refusedAsk(v, it.kinds[i], ev, it.key, &authority, &verdict) {
 			refused++
 		}
 	}
@@ -269,7 +273,7 @@ func (it *item) admit(v ledger.View, sub *Submission, i int, by *ledger.Authorit
 			size += len(a.Data)
 		}
 	}
-	keep, err := ledger.AdmitAddenda(v, &it.kinds[i], it.events[i], by, len(sub.Envelope.Payloads[i]), size, now)
+	keep, err := ledger.AdmitAddenda(v, it.kinds[i], it.events[i], by, len(sub.Envelope.Payloads[i]), size, now)
 	if !keep && len(it.events[i].Addenda) > 0 {
 		it.withheld[i] = true
 	}

@@ -52,6 +52,8 @@ type authorizer struct {
 	engines map[engineKey]*authz.Engine // guarded by mu
 	guards  map[nhi.Digest]*authz.Guard // guarded by mu
 	memo    map[memoKey]ledger.Verdict  // guarded by mu
+	// usage has the policy requests for usage events, without their context. Its keys have no body.
+	usage map[memoKey]*authz.Request // guarded by mu
 }
 
 // memoKey is everything a verdict about an event itself depends on. Signer, chain, guards, accounts and policy change only
@@ -75,7 +77,7 @@ type engineKey struct {
 func newAuthorizer(bundle func(v ledger.View) (authz.Bundle, bool), evaluateAction actionEvaluator) *authorizer {
 	return &authorizer{
 		bundle: bundle, evaluateAction: evaluateAction, engines: make(map[engineKey]*authz.Engine), guards: make(map[nhi.Digest]*authz.Guard),
-		memo: make(map[memoKey]ledger.Verdict),
+		memo: make(map[memoKey]ledger.Verdict), usage: make(map[memoKey]*authz.Request),
 	}
 }
 
@@ -148,7 +150,7 @@ func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 	if oversight.Judges(ev.Kind) {
 		d, findings, err = a.evaluateAction(v, ev, by.Chain, oversight.Evaluator{Engine: engine, Guards: guards, Plaintext: p})
 	} else {
-		d, err = evaluateEvent(v, ev, by, engine, guards)
+		d, err = a.evaluateEvent(v, ev, by, engine, guards)
 	}
 	if err != nil {
 		return ledger.Verdict{}, err
@@ -221,21 +223,53 @@ func clipNames(names *[]string) {
 }
 
 // evaluateEvent asks policy about the event itself.
-func evaluateEvent(v ledger.View, ev *nhi.Event, by ledger.Authority, engine *authz.Engine, guards []*authz.Guard) (authz.Decision, error) {
-	req, err := eventRequest(v, ev, by)
-	if err == nil {
-		err = req.Validate()
-	}
+func (a *authorizer) evaluateEvent(v ledger.View, ev *nhi.Event, by ledger.Authority, engine *authz.Engine, guards []*authz.Guard) (authz.Decision, error) {
+	req, err := a.request(v, ev, by)
 	if err != nil {
 		return authz.Decision{}, err
 	}
 	e := v.Epochs()
 	d := engine.Decide(&req, nil, guards, authz.Epochs{Policy: e.Policy, Entities: e.Entities, Revocation: e.Revocation})
+	if d.Invalid != "" { // Decide has validated the request
+		if err := req.Validate(); err != nil {
+			return authz.Decision{}, err
+		}
+	}
 	// The signer chooses the event's account, so a permit on a part of the tenant must not count.
 	if seesRoles(v, ev) && req.Resource == v.Tenant().ID.String() && engine.NamesAction(&d, req.Action) {
 		d.Policies = []string{ledger.NamedPermit}
 	}
 	return d, nil
+}
+
+// request is eventRequest. It remembers the part that a sender's usage events share, which costs more than their context.
+func (a *authorizer) request(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Request, error) {
+	if ev.Kind != meterkind.Usage {
+		return eventRequest(v, ev, by)
+	}
+	key := memoKey{slot: v.Tenant().Slot, epochs: v.Epochs(), signer: by.Signer.Identity.ID, link: ev.Link, account: ev.Account}
+	a.mu.Lock()
+	shared := a.usage[key]
+	a.mu.Unlock()
+	if shared != nil {
+		req := *shared
+		quantities, dims, _ := usageOf(ev)
+		req.Context = usageContext(quantities, dims)
+		return req, nil
+	}
+	req, err := eventRequest(v, ev, by)
+	if err != nil {
+		return req, err
+	}
+	shared = new(req)
+	shared.Context = nil
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.usage) >= maxMemo {
+		clear(a.usage)
+	}
+	a.usage[key] = shared
+	return req, nil
 }
 
 // eventRequest asks whether the event itself may be: its kind on its account, with the quantities of usage in the context.
@@ -294,9 +328,17 @@ func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Requ
 		}
 	}
 	if quantities != nil {
-		req.Context = map[string]authz.Value{"quantities": authz.Record(quantities), "dims": authz.Record(dims)}
+		req.Context = usageContext(quantities, dims)
 	}
 	return req, nil
+}
+
+// usageContext takes the results of usageOf.
+func usageContext(quantities, dims map[string]authz.Value) map[string]authz.Value {
+	if quantities == nil {
+		return nil
+	}
+	return map[string]authz.Value{"quantities": authz.Record(quantities), "dims": authz.Record(dims)}
 }
 
 // usageOf returns what an event says was used, for policies, and the external id that it names; nothing if it reports no usage.
