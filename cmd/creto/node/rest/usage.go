@@ -3,14 +3,10 @@ package rest
 import (
 	"encoding/json"
 	"net/http"
-	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
-
-	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // answerJSON is how answers of the API are written.
@@ -35,12 +31,11 @@ func (h *handler) recordUsage(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer end()
-	req := new(cretov1.RecordRequest)
-	if err := protojson.Unmarshal(body, req); err != nil {
+	req, err := parseUsage(body)
+	if err != nil {
 		problemOf(status.Error(codes.InvalidArgument, err.Error())).write(w)
 		return
 	}
-	accountsInText(body, req.GetUsage())
 	req.Tenant = tenant[:]
 	receipts := r.URL.Query().Get("receipts") != "false"
 	resp, err := h.gateway.Record(recordContext(r.Context(), token, receipts), req)
@@ -66,27 +61,4 @@ func (h *handler) recordUsage(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p.writeAs(w, out)
-}
-
-// idInText is how many bytes the text of an id is if it is taken for base64, which no id has.
-const idInText = 19
-
-// accountsInText reads the accounts that are written as people write them, where the JSON form of bytes is base64. The body has been understood.
-func accountsInText(body []byte, usage []*cretov1.Usage) {
-	if !slices.ContainsFunc(usage, func(u *cretov1.Usage) bool { return len(u.GetAccount()) == idInText }) {
-		return
-	}
-	var said struct {
-		Usage []struct {
-			Account string `json:"account"`
-		} `json:"usage"`
-	}
-	if json.Unmarshal(body, &said) != nil || len(said.Usage) != len(usage) {
-		return // what it has is refused
-	}
-	for i, u := range usage {
-		if id, err := nhi.ParseID(said.Usage[i].Account); err == nil && len(u.GetAccount()) == idInText {
-			u.Account = id[:]
-		}
-	}
 }
