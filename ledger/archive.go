@@ -108,12 +108,6 @@ func (a *apply) setRetentionRow(slot uint32, key []byte, row any) {
 	a.x.Set(store.RowKey(nil, store.TableRetention, slot, key), canon.MustMarshal(row))
 }
 
-// HasArchive reports whether any events of the view's tenant have been archived.
-func HasArchive(v View) bool {
-	state, ok := getRow[ArchiveState](v, store.TableRetention, []byte{retainArchive})
-	return ok && state.To > 0
-}
-
 func archiveState(st store.State, slot uint32) ArchiveState {
 	return readRetentionRow[ArchiveState](st, slot, []byte{retainArchive})
 }

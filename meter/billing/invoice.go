@@ -109,9 +109,6 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if d := keepOrder(v, b); !d.Outcome.Accepted() {
 		return d
 	}
-	if d := refuseHeld(v); !d.Outcome.Accepted() {
-		return d
-	}
 	series := b.Series
 	if series == "" {
 		series = kind.InvoiceSeries
@@ -165,9 +162,6 @@ func credit(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	case b.Amount > row.Body.Total-row.Credited:
 		return meter.Refuse(verify.OutcomeConflict, fmt.Sprintf("the amount is above what is left of the invoice: %d of %d, in the smallest unit of %s",
 			row.Body.Total-row.Credited, row.Body.Total, row.Body.Currency))
-	}
-	if d := refuseHeld(v); !d.Outcome.Accepted() {
-		return d
 	}
 	series := b.Series
 	if series == "" {

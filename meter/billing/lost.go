@@ -43,34 +43,6 @@ func NumberUsed(v ledger.View, number string) bool {
 	return n <= lastNumber(v, series)
 }
 
-// heldKey is the key in TableSeries of the restore that holds all numbers back. No series is empty.
-var heldKey = []byte{}
-
-type heldRow struct {
-	Cutoff int64 `cbor:"1,keyasint"`
-}
-
-// HoldNumbers refuses invoices and credit notes from a restore on, until ReleaseNumbers.
-func HoldNumbers(r ledger.Restore) ledger.Write {
-	return rows.Put(TableSeries, heldKey, &heldRow{r.Cutoff})
-}
-
-// ReleaseNumbers ends the hold of a restore whose cutoff is in [from, through].
-func ReleaseNumbers(v ledger.View, from, through int64) []ledger.Write {
-	if held, ok := rows.Get[heldRow](v, TableSeries, heldKey); ok && from <= held.Cutoff && held.Cutoff <= through {
-		return []ledger.Write{{Table: TableSeries, Key: heldKey, Delete: true}}
-	}
-	return nil
-}
-
-func refuseHeld(v ledger.View) ledger.Decision {
-	if _, held := v.Get(TableSeries, heldKey); !held {
-		return ledger.Decision{}
-	}
-	return meter.Refuse(verify.OutcomeConflict, "the restore may have lost the next number; a tenant admin must first run "+
-		"`creto usage restore lost-TENANT.json`, or `creto usage restore --no-file` if the restore wrote none")
-}
-
 // VoidLost voids a valid lost number and all unused numbers before it, so that its series has no gap.
 // It writes TableSeries, TableInvoice and TableCredit. The caller must have authorized it.
 func VoidLost(v ledger.View, lost *Lost, at ledger.Stamp) ledger.Decision {

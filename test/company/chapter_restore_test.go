@@ -212,7 +212,6 @@ func TestLostBilling(t *testing.T) {
 
 	scan(`"accepted"`, "1", "2", "3", "4")
 	settleFirst := reserve("first")
-	o.authority.creto(t, "ledger", "archive") // so the restored cluster gives no number before setup has run
 	backup := c.keepBackup(t, o.creto(t, "setup", "creto.yaml", "--yes", "--invite", address("deputy")))
 	scan(`"accepted"`, "5", "6", "7", "8")
 	settleFirst()
@@ -236,7 +235,6 @@ func TestLostBilling(t *testing.T) {
 		t.Errorf("want all usage in the file:\n%s", checklist)
 	}
 	wantRefundsLeft("95")
-	find(t, c.admin.creto(t, "usage", "restore", "--no-file"), `recorded +0\n`) // setup has allowed invoices already
 	find(t, checklist, `invoice INV-000001 of \S+: 32.00 USD, issued, for customer Initech`)
 	find(t, draft("Initech", "scans"), `(?s)\ntotal +16\.00\n.*is unknown`)
 

@@ -242,7 +242,6 @@ func TestStateThatIsNewerThanTheArchive(t *testing.T) {
 		t.Errorf("got %+v, want no file", file)
 	}
 	wantPhrases(t, d.report.Text(), "from "+d.report.Cutoff.Format(time.RFC3339)+" until the restore are UNKNOWN")
-	d.release(nil)
 	wantPhrases(t, d.bill(d.acme, january, "36.00").Details.Note, "from "+clock(d.report.Cutoff.UnixNano()))
 }
 
@@ -385,39 +384,6 @@ func TestLostNumbersAreNotUsedAgain(t *testing.T) {
 	}
 }
 
-func TestNoNumberIsGivenUntilTheLostOnesAreVoid(t *testing.T) {
-	for way, want := range map[string]string{"usage restore": "INV-000003", "setup": "INV-000003", "no file": "INV-000002"} {
-		t.Run(way, func(t *testing.T) {
-			d := newDisaster(t)
-			globex := d.addCustomer("globex")
-			d.send(d.event(d.shop, "a", d.acme, 1), d.event(d.shop, "b", globex, 1))
-			kept := d.bill(globex, january, "4.00").Details.Number
-			d.archive()
-			backup := d.Backup()
-			d.bill(d.acme, january, "4.00")
-			d.archive()
-			file := d.restore(backup)
-
-			d.do(lost.KindCoverage, lost.Coverage{From: 1, Through: 2, Complete: true}) // of an earlier restore
-			_, err := d.service.IssueInvoice(t.Context(), d.request(d.acme, january))
-			wantPhrases(t, fmt.Sprint(err), "creto usage restore lost-TENANT.json", "--no-file")
-			d.Want(verify.OutcomeConflict, d.Submit(d.Event(d.Authority, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: kept, Amount: 1, Reason: "goodwill"}))...)
-
-			map[string]func(){
-				"usage restore": func() { d.record(file) }, "setup": func() { d.release(file) }, "no file": func() { d.release(nil) },
-			}[way]()
-			if steps := d.release(nil).Steps; len(steps) > 0 {
-				t.Errorf("got %d more steps, want none", len(steps))
-			}
-			if got := d.bill(d.acme, january, "4.00").Details.Number; got != want {
-				t.Errorf("got %s, want %s", got, want)
-			}
-			d.credit(kept)
-		})
-	}
-}
-
-// Without an archive at the backup, nothing holds the numbers back.
 func TestReusedNumberIsReported(t *testing.T) {
 	d := newDisaster(t)
 	d.send(d.event(d.shop, "a", d.acme, 1))

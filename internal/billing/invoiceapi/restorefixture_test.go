@@ -172,14 +172,6 @@ func (d *disaster) plan(f *lost.File) *lost.Plan {
 	return must(lost.NewPlan(d.t.Context(), d.log(), f))(d.t)
 }
 
-// release does what setup does. Without a file, `creto usage restore --no-file` does the same.
-func (d *disaster) release(f *lost.File) *lost.Plan {
-	d.t.Helper()
-	p := must(lost.ReleaseSteps(d.t.Context(), d.log(), f))(d.t)
-	d.sign(p)
-	return p
-}
-
 // submit submits an event with the leader's quotes.
 func (d *disaster) submit(e ledgertest.Signed) ledger.EventResult {
 	if d.price != nil {

@@ -92,7 +92,7 @@ func fetchGaps(ctx context.Context, cl Client, tenant nhi.ID) (gaps []gap, _ err
 			}
 			c, err := lost.DecodeCoverage(ev.Body)
 			for i := range gaps {
-				if g := &gaps[i]; err == nil && !c.IsEmpty() && c.From <= g.Cutoff && g.Cutoff <= c.Through && g.Index < leaf.Index {
+				if g := &gaps[i]; err == nil && c.From <= g.Cutoff && g.Cutoff <= c.Through && g.Index < leaf.Index {
 					if c.Events > 0 && (g.coverage == nil || c.Events != g.coverage.Events) {
 						g.recorded = leaf.Time
 					}

@@ -36,14 +36,6 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 	return ledger.Decision{}
 }
 
-// Restored implements ledger.Restorer. Only an archive can show that a number was lost.
-func (handler) Restored(v ledger.View, r ledger.Restore) ledger.Decision {
-	if v.Active() < level.LostUsage || r.How != ledger.Restored || !ledger.HasArchive(v) {
-		return ledger.Decision{}
-	}
-	return ledger.Decision{Writes: []ledger.Write{billing.HoldNumbers(r)}}
-}
-
 func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	if !ledger.ByTenantAdmin(v, ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin or the tenant's authority can record what a restore has lost")
@@ -60,11 +52,10 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 		}
 		return billing.VoidLost(v, b, at)
 	case KindCoverage:
-		b, err := DecodeCoverage(ev.Body)
-		if err != nil {
+		if _, err := DecodeCoverage(ev.Body); err != nil {
 			return meter.RefuseBody(err)
 		}
-		return ledger.Decision{Writes: billing.ReleaseNumbers(v, b.From, b.Through)}
+		return ledger.Decision{}
 	}
 	b, err := DecodeUsageBody(ev.Body)
 	if err != nil {

@@ -180,9 +180,6 @@ func DecodeCoverage(body []byte) (*Coverage, error) {
 	return b, b.check()
 }
 
-// IsEmpty reports whether c says nothing about usage. It then only allows invoices again.
-func (c *Coverage) IsEmpty() bool { return c.Through == c.From && !c.Complete }
-
 func (c *Coverage) check() error {
 	if c.From <= 0 || c.Through < c.From {
 		return errors.New("the lost time is missing, or ends before it begins")

@@ -245,26 +245,6 @@ func (l *Log) hasCoverage(ctx context.Context, c *Coverage) (has bool, _ error) 
 	return has, err
 }
 
-// uncovered returns the cutoff of the last restore if no Coverage includes it, or else 0.
-func (l *Log) uncovered(ctx context.Context) (cutoff int64, _ error) {
-	filter := &cretov1.EventFilter{Kinds: []string{ledger.KindTenantRestored, KindCoverage}, Outcome: verify.OutcomeAccepted.String()}
-	_, err := l.each(ctx, filter, true, func(leaf *verify.Leaf, e *cretov1.EventView) error {
-		if leaf.Kind == ledger.KindTenantRestored {
-			r, err := ledger.DecodeRestore(e.GetPayload())
-			if err == nil && r.How == ledger.Restored {
-				cutoff = r.Cutoff
-			}
-			return err
-		}
-		c, err := coverageOf(e)
-		if err == nil && c.From <= cutoff && cutoff <= c.Through {
-			cutoff = 0
-		}
-		return err
-	})
-	return cutoff, err
-}
-
 func coverageOf(e *cretov1.EventView) (*Coverage, error) {
 	ev, err := nhi.DecodeEvent(e.GetPayload())
 	if err != nil {

@@ -47,23 +47,8 @@ type Plan struct {
 	pending map[requestID]bool // queued by Steps; true if the ledger must refuse it
 }
 
-// ReleaseSteps returns a Plan that voids the lost numbers, and then allows invoices again. f is nil if
-// the restore wrote no file.
-func ReleaseSteps(ctx context.Context, log *Log, f *File) (p *Plan, err error) {
-	if p = (&Plan{log: log}); f != nil {
-		if p, err = numberSteps(ctx, log, f); err != nil {
-			return nil, err
-		}
-	}
-	cutoff, err := log.uncovered(ctx)
-	if cutoff != 0 {
-		p.add(KindCoverage, log.Tenant, Coverage{From: cutoff, Through: cutoff})
-	}
-	return p, err
-}
-
-// numberSteps returns the part of a Plan that voids numbers.
-func numberSteps(ctx context.Context, log *Log, f *File) (*Plan, error) {
+// NumberSteps returns the part of a Plan that voids numbers.
+func NumberSteps(ctx context.Context, log *Log, f *File) (*Plan, error) {
 	numbers, err := log.readNumbers(ctx, f.Coverage.From)
 	if err != nil {
 		return nil, err
@@ -87,7 +72,7 @@ func NewPlan(ctx context.Context, log *Log, f *File) (*Plan, error) {
 	if f.Tenant != log.Tenant {
 		return nil, fmt.Errorf("the file is of tenant %s, not of %s", f.Tenant, log.Tenant)
 	}
-	p, err := numberSteps(ctx, log, f)
+	p, err := NumberSteps(ctx, log, f)
 	if err != nil {
 		return nil, err
 	}

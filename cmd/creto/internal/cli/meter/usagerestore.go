@@ -28,9 +28,9 @@ type restoredView struct {
 func (v restoredView) QuietID() string { return v.Recorded.String() }
 
 func newUsageRestoreCmd(env *cmdenv.Env) *cobra.Command {
-	var dryRun, noFile bool
+	var dryRun bool
 	c := &cobra.Command{
-		Use: "restore [FILE]", Short: "Record the usage that a restore has lost",
+		Use: "restore FILE", Short: "Record the usage that a restore has lost",
 		Long: `Record lost usage again, and void the numbers of lost invoices and credit notes. FILE is the
 lost-TENANT.json that a restore has written beside its checklist.
 
@@ -38,29 +38,19 @@ Each event counts once, even if you repeat the command or the sender replays it.
 reversed stays reversed. Like any late usage, it is billed in the period in which it is recorded, and
 charged to that period's quotas. It is not sent to Stripe again.
 
-After a restore, a tenant with an archive cannot issue invoices until this command or "creto setup"
-has run. Run it before you repeat the checklist's other changes. Log in as a tenant admin, or sign as
-the tenant authority or a tenant admin (--as).`,
+Run it before you issue an invoice, and before you repeat the checklist's other changes. Log in as a
+tenant admin, or sign as the tenant authority or a tenant admin (--as).`,
 		Example: "  creto usage restore cluster/lost-*.json --dry-run\n  creto usage restore cluster/lost-*.json",
-		Args:    cmdenv.OptionalArg,
+		Args:    cmdenv.ExactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			if noFile == (len(args) == 1) {
-				return cmdenv.UsageError(errors.New("pass either FILE or --no-file"))
-			}
-			if noFile {
-				return runRestore(c.Context(), env, new(lost.File), dryRun, func(ctx context.Context, log *lost.Log, _ *lost.File) (*lost.Plan, error) {
-					return lost.ReleaseSteps(ctx, log, nil)
-				})
-			}
 			file, err := readLostFile(env, args[0])
 			if err != nil {
 				return err
 			}
-			return runRestore(c.Context(), env, file, dryRun, lost.NewPlan)
+			return runRestore(c.Context(), env, file, dryRun)
 		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be recorded")
-	c.Flags().BoolVar(&noFile, "no-file", false, "only allow invoices again, because the restore wrote no file")
 	return c
 }
 
@@ -77,9 +67,7 @@ func readLostFile(env *cmdenv.Env, path string) (*lost.File, error) {
 	return file, nil
 }
 
-type restorePlanner func(context.Context, *lost.Log, *lost.File) (*lost.Plan, error)
-
-func runRestore(ctx context.Context, env *cmdenv.Env, file *lost.File, dryRun bool, planner restorePlanner) error {
+func runRestore(ctx context.Context, env *cmdenv.Env, file *lost.File, dryRun bool) error {
 	if env.Settings.NoWait {
 		return cmdenv.ErrMustWait
 	}
@@ -89,7 +77,7 @@ func runRestore(ctx context.Context, env *cmdenv.Env, file *lost.File, dryRun bo
 			return err
 		}
 		pass := func() (*lost.Plan, error) {
-			plan, err := planner(ctx, &lost.Log{Conn: c, Tenant: w.Tenant(), Timeout: env.Settings.Timeout}, file)
+			plan, err := lost.NewPlan(ctx, &lost.Log{Conn: c, Tenant: w.Tenant(), Timeout: env.Settings.Timeout}, file)
 			if err != nil || dryRun {
 				return plan, err
 			}

@@ -92,55 +92,13 @@ type restorePlanner struct {
 	*merger
 }
 
-// planLostNumbers voids the numbers of the invoices and credit notes that a restore has lost, and
-// allows invoices again. Lost usage is left to an admin, because it is a bill.
+// planLostNumbers voids the numbers of the invoices and credit notes that a restore has lost. Their
+// usage is left to an admin, because it is a bill.
 func (t *restorePlanner) planLostNumbers(ctx context.Context) ([]*planItem, error) {
 	if !t.restored {
 		return nil, nil
 	}
 	path := filepath.Join(t.ClusterDir, lost.FileName(t.id))
-	file, err := readLostFile(path)
-	if err != nil {
-		return nil, err
-	}
-	if t.info.GetActiveLevel() < level.LostUsage {
-		if file != nil && len(file.Numbers)+len(file.Usage) > 0 {
-			t.Warn(fmt.Sprintf("the restore has lost usage or invoices; before any invoice is issued, finalize the cluster at feature level %d, "+
-				"and have a tenant admin run `creto usage restore %s`", level.LostUsage, path))
-		}
-		return nil, nil
-	}
-	if file != nil && len(file.Usage) > 0 {
-		t.printf("The restore has lost %d usage events. Before any invoice is issued, have a tenant admin run `creto usage restore %s`.", len(file.Usage), path)
-	}
-	plan, err := lost.ReleaseSteps(ctx, &lost.Log{Conn: t.conn, Tenant: t.id, Timeout: time.Minute}, file)
-	if err != nil {
-		return nil, fmt.Errorf("read the invoices since the restore: %w", err)
-	}
-	for _, problem := range plan.Problems() {
-		t.Warn(problem)
-	}
-	if len(plan.Steps) == 0 {
-		return nil, nil
-	}
-	text := "allow invoices again"
-	if len(plan.Voided) > 0 {
-		text = fmt.Sprintf("void the numbers of the lost invoices and credit notes: %d, such as %s", len(plan.Voided), plan.Voided[0])
-	}
-	item := &planItem{name: "lost invoice numbers", always: true, exempt: adminkinds.Always}
-	item.add(func(ctx context.Context) error {
-		for _, step := range plan.Steps {
-			if err := change.SignedBy(t.authority).Submit(ctx, step); err != nil {
-				return err
-			}
-		}
-		return nil
-	}, "%s", text)
-	return []*planItem{item}, nil
-}
-
-// readLostFile returns nil if the restore wrote no file.
-func readLostFile(path string) (*lost.File, error) {
 	in, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -152,5 +110,32 @@ func readLostFile(path string) (*lost.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return file, nil
+	if len(file.Numbers)+len(file.Usage) > 0 && t.info.GetActiveLevel() < level.LostUsage {
+		t.Warn(fmt.Sprintf("the restore has lost usage or invoices; before any invoice is issued, finalize the cluster at feature level %d, "+
+			"and have a tenant admin run `creto usage restore %s`", level.LostUsage, path))
+		return nil, nil
+	}
+	if len(file.Usage) > 0 {
+		t.printf("The restore has lost %d usage events. Before any invoice is issued, have a tenant admin run `creto usage restore %s`.", len(file.Usage), path)
+	}
+	plan, err := lost.NumberSteps(ctx, &lost.Log{Conn: t.conn, Tenant: t.id, Timeout: time.Minute}, file)
+	if err != nil {
+		return nil, fmt.Errorf("read the invoices since the restore: %w", err)
+	}
+	for _, problem := range plan.Problems() {
+		t.Warn(problem)
+	}
+	if len(plan.Steps) == 0 {
+		return nil, nil
+	}
+	item := &planItem{name: "lost invoice numbers", always: true, exempt: adminkinds.Always}
+	item.add(func(ctx context.Context) error {
+		for _, step := range plan.Steps {
+			if err := change.SignedBy(t.authority).Submit(ctx, step); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, "void the numbers of the lost invoices and credit notes: %d, such as %s", len(plan.Voided), plan.Voided[0])
+	return []*planItem{item}, nil
 }
