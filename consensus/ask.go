@@ -23,10 +23,13 @@ const (
 
 var errNoIndex = errors.New("the leader gave no read index")
 
+// An answerFunc is ReadIndexFor with the leader's preparation and time limit.
+type answerFunc func(member string, term uint64) (index uint64, ok bool)
+
 // asks are a follower's requests for a read index. Each serves the readers that arrived before it was sent.
 type asks struct {
-	// prepare is set while this node, as the leader, answers such requests.
-	prepare atomic.Pointer[func(context.Context)]
+	// answer is set once this node, as the leader, answers such requests.
+	answer atomic.Pointer[answerFunc]
 
 	start sync.Once // of the goroutines that send them
 	wake  chan struct{}
@@ -36,8 +39,17 @@ type asks struct {
 	resume time.Time
 }
 
-// ServeReadIndexes makes this node answer [Node.AskLeader] whenever it leads. It calls prepare before each answer.
-func (n *Node) ServeReadIndexes(prepare func(context.Context)) { n.trans.asks.prepare.Store(&prepare) }
+// ServeReadIndexes makes this node answer [Node.AskLeader] whenever it leads, until ctx ends. It calls
+// prepare before each answer.
+func (n *Node) ServeReadIndexes(ctx context.Context, prepare func(context.Context)) {
+	n.trans.asks.answer.Store(new(answerFunc(func(member string, term uint64) (uint64, bool) {
+		ctx, cancel := context.WithTimeout(ctx, n.cfg.Heartbeat/2) // the follower has then given up
+		defer cancel()
+		prepare(ctx)
+		index, err := n.ReadIndexFor(ctx, member, term)
+		return index, err == nil && ctx.Err() == nil
+	})))
+}
 
 // AskLeader has the leader call [Node.ReadIndexFor] for this node, over the Raft transport. If it
 // reports false, the caller must ask the leader in another way. That takes at most half a heartbeat.
@@ -127,16 +139,11 @@ func isAsk(req *raft.AppendEntriesRequest) bool {
 
 // answerAsk refuses a node that is not a member, which would wait for the index in vain.
 func (t *transport) answerAsk(req *raft.AppendEntriesRequest) *raft.AppendEntriesResponse {
-	prepare, member := t.asks.prepare.Load(), string(req.ID)
-	if prepare == nil {
-		return new(raft.AppendEntriesResponse)
+	resp := new(raft.AppendEntriesResponse)
+	if answer := t.asks.answer.Load(); answer != nil {
+		if _, isMember := t.n.server(string(req.ID)); isMember {
+			resp.LastLog, resp.Success = (*answer)(string(req.ID), req.PrevLogTerm)
+		}
 	}
-	if _, ok := t.n.server(member); !ok {
-		return new(raft.AppendEntriesResponse)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), t.n.cfg.Heartbeat/2) // the follower has then given up
-	defer cancel()
-	(*prepare)(ctx)
-	index, err := t.n.ReadIndexFor(ctx, member, req.PrevLogTerm)
-	return &raft.AppendEntriesResponse{Success: err == nil && ctx.Err() == nil, LastLog: index}
+	return resp
 }

@@ -17,7 +17,7 @@ func TestAskLeaderSeesAcknowledgedWrites(t *testing.T) {
 			f := anyFollower(c, l)
 			c.agree(c.propose(l, "first"))
 			var asked atomic.Int64
-			l.node.ServeReadIndexes(func(context.Context) {
+			l.node.ServeReadIndexes(t.Context(), func(context.Context) {
 				asked.Add(1)
 				time.Sleep(time.Millisecond)
 			})
@@ -51,13 +51,13 @@ func TestAskLeaderGivesUpAndPauses(t *testing.T) {
 			f := anyFollower(c, l)
 			c.agree(c.propose(l, "first"))
 			if prepare != nil {
-				l.node.ServeReadIndexes(prepare)
+				l.node.ServeReadIndexes(t.Context(), prepare)
 			}
 			start, heartbeat := time.Now(), f.node.cfg.Heartbeat
 			if _, ok := f.node.AskLeader(t.Context()); ok || time.Since(start) > heartbeat/2 {
 				t.Errorf("%s: got %t after %s, want no index within half a heartbeat", name, ok, time.Since(start))
 			}
-			l.node.ServeReadIndexes(func(context.Context) {})
+			l.node.ServeReadIndexes(t.Context(), func(context.Context) {})
 			if _, ok := f.node.AskLeader(t.Context()); ok {
 				t.Errorf("%s: got an index during the pause", name)
 			}

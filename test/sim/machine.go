@@ -187,8 +187,8 @@ func (m *machine) start() (err error) {
 		LedgerID: func() nhi.Digest { return w.base.ledger }, Logger: slog.New(slog.DiscardHandler),
 		RefusalRate: 1000, RefusalBurst: 1000,
 	})
-	p.raft.ServeReadIndexes(func(context.Context) {})
 	ctx, cancel := context.WithCancel(w.ctx)
+	p.raft.ServeReadIndexes(ctx, func(context.Context) {})
 	p.cancel = cancel
 	tasks := []func(context.Context) error{p.raft.Run, pool.Run, p.edge.Run, p.publish, p.duties, p.probeTokens}
 	if p.time != nil {

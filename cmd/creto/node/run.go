@@ -71,7 +71,10 @@ func (s *Server) Run(ctx context.Context) error {
 	task("api certificate", s.watchAPICertificate)
 	task("reload", gatewayHost{s}.runReloads)
 	task("anchors", s.anchors.Run)
-	task("consensus time", func(ctx context.Context) error { return s.time.Run(ctx, s.raft) })
+	task("consensus time", func(ctx context.Context) error {
+		s.raft.ServeReadIndexes(ctx, s.syncTime)
+		return s.time.Run(ctx, s.raft)
+	})
 	task("peers' certificates", s.standing.run)
 	task("readiness", s.readiness)
 	task("scrub of state", s.scrub)

@@ -352,7 +352,6 @@ func (s *Server) open() error {
 	if err := s.openConsensus(); err != nil {
 		return err
 	}
-	s.raft.ServeReadIndexes(s.syncTime)
 	s.openCredentials()
 	if err := s.openWitness(); err != nil {
 		return err

@@ -30,18 +30,6 @@ func (env *Env) dial(ctx context.Context) (*creto.Client, error) {
 
 // DialNodes is dial for nodes in another order, with calls that are tried so often.
 func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*creto.Client, error) {
-	return env.dialNodes(ctx, addrs, attempts, env.Settings.authenticate)
-}
-
-// DialWithToken connects to the configured nodes with another token than the configured one.
-func (env *Env) DialWithToken(ctx context.Context, token string) (*creto.Client, error) {
-	return env.dialNodes(ctx, env.Settings.Addrs, creto.DefaultAttempts, func(_ context.Context, o *creto.Options) error {
-		o.Token = token
-		return nil
-	})
-}
-
-func (env *Env) dialNodes(ctx context.Context, addrs []string, attempts int, authenticate func(context.Context, *creto.Options) error) (*creto.Client, error) {
 	s := &env.Settings
 	if len(addrs) == 0 {
 		missing := errNoAddress
@@ -54,7 +42,7 @@ func (env *Env) dialNodes(ctx context.Context, addrs []string, attempts int, aut
 		return nil, UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
 	}
 	o := creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Attempts: attempts}
-	if err := authenticate(ctx, &o); err != nil {
+	if err := env.Settings.authenticate(ctx, &o); err != nil {
 		return nil, err
 	}
 	c, err := creto.Dial(ctx, o)

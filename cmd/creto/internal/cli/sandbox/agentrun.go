@@ -96,7 +96,7 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	}
 	var info *cretov1.Sandbox
 	if r.gone != nil {
-		info = r.gone.GetSandbox()
+		info = r.gone.record.GetSandbox()
 	} else {
 		info, err = endRun(ctx, s, cause)
 	}

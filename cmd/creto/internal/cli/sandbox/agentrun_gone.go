@@ -20,8 +20,8 @@ const probeTime = 20 * time.Second
 
 // A goneRun has ended while this command was away, or is out of reach of its token.
 type goneRun struct {
-	*cretov1.Run      // nil if the command cannot read it
-	ended        bool // is known
+	record *cretov1.Run // nil if the command cannot read it
+	ended  bool         // false if it may still be running
 }
 
 // readEnded returns the record of a run that has ended, or nil. It uses the newest login, which can read
@@ -32,7 +32,8 @@ func (r *agentRun) readEnded(ctx context.Context, a *agentClient, s *creto.Sandb
 	conn := a.conn
 	if holder := r.env.Settings.TokenHolder(); holder != nil {
 		var err error
-		if conn, err = r.env.DialWithToken(ctx, holder.Newest(ctx)); err != nil {
+		options := creto.Options{Addrs: r.env.Settings.Addrs, CA: r.env.Settings.CA, Token: holder.Newest(ctx)}
+		if conn, err = creto.Dial(ctx, options); err != nil {
 			return nil
 		}
 		defer conn.Close()
@@ -61,15 +62,15 @@ func (r *agentRun) findGone(ctx context.Context, a *agentClient, s *creto.Sandbo
 func (r *agentRun) explainGone(tokenFailure error) error {
 	failure := &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errRunEnded}
 	switch {
-	case r.gone.GetStoppedBy() != "":
-		failure.Err = fmt.Errorf("%w: %s stopped it", errRunEnded, oneLine(r.gone.GetStoppedBy()))
+	case r.gone.record.GetStoppedBy() != "":
+		failure.Err = fmt.Errorf("%w: %s stopped it", errRunEnded, oneLine(r.gone.record.GetStoppedBy()))
 	case r.gone.ended:
 	case tokenFailure != nil:
 		failure = cmdenv.Explain(tokenFailure)
 	default:
 		failure.Err = errors.New("this command can no longer reach the run")
 	}
-	switch branches := r.gone.GetBranches(); {
+	switch branches := r.gone.record.GetBranches(); {
 	case !r.task.delivers():
 		failure.Hints = append(failure.Hints, "work that the agent has not pushed is lost; with --repo and --wait, the node pushes it")
 	case len(branches) > 0:
@@ -77,6 +78,6 @@ func (r *agentRun) explainGone(tokenFailure error) error {
 	case r.gone.ended || tokenFailure == nil:
 		failure.Hints = append(failure.Hints, "`creto sandbox runs` shows the run's branch, if the node has pushed its work")
 	}
-	failure.Hints = append(failure.Hints, cmdenv.Map(r.gone.GetUndelivered(), oneLine)...)
+	failure.Hints = append(failure.Hints, cmdenv.Map(r.gone.record.GetUndelivered(), oneLine)...)
 	return failure
 }
