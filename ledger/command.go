@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/level"
@@ -398,6 +399,18 @@ func (r *commandReader) bytes(limit int) []byte {
 	return b
 }
 
+// skipTexts reads some texts if they come next, and otherwise nothing.
+func (r *commandReader) skipTexts(texts []string) bool {
+	ahead := r.Reader
+	for _, want := range texts {
+		if got, err := ahead.Text(); err != nil || string(got) != want {
+			return false
+		}
+	}
+	r.Reader = ahead
+	return true
+}
+
 func (r *commandReader) text(limit int) string {
 	if r.err != nil {
 		return ""
@@ -629,7 +642,7 @@ func (c *Command) decodeEvents(r *commandReader, left int) int {
 		n := r.array(1, MaxCommandEvents)
 		c.Verdicts = make([]Verdict, n)
 		for i := 0; i < n && r.err == nil; i++ {
-			c.Verdicts[i].decode(r)
+			c.Verdicts[i].decode(r, &c.Verdicts[max(i-1, 0)])
 		}
 		left--
 	}
@@ -673,7 +686,8 @@ func (r *commandReader) sealed(s *keyring.SealedAddendum) {
 	s.Ciphertext = r.bytes(MaxLargeCommandSize)
 }
 
-func (v *Verdict) decode(r *commandReader) {
+// decode shares the names of the verdict before if they are equal, as they are in most of a batch.
+func (v *Verdict) decode(r *commandReader, before *Verdict) {
 	pairs := r.pairs()
 	if pairs == 0 || r.err != nil || pairs == 1 && v.decodeQuotes(r) {
 		return
@@ -702,6 +716,10 @@ func (v *Verdict) decode(r *commandReader) {
 		}
 		left--
 		n := r.array(1, MaxVerdictNames)
+		if earlier := [...][]string{before.Chains, before.Policies}[k]; n == len(earlier) && r.skipTexts(earlier) {
+			*names = slices.Clip(earlier)
+			continue
+		}
 		for i := 0; i < n && r.err == nil; i++ {
 			*names = append(*names, r.text(MaxVerdictNameSize))
 			if i > 0 && (*names)[i] <= (*names)[i-1] {

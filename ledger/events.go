@@ -432,7 +432,8 @@ func policyDetail(chains, policies []string) []byte {
 // sequence writes everything about a decided event.
 func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision, at Stamp) (EventResult, error) {
 	ev := &in.ev
-	leaf := verify.Leaf{
+	leaf := &a.eventLeaf
+	*leaf = verify.Leaf{
 		V: verify.LeafVersion, Cell: a.genesis.Cell, Slot: ts.Slot, Index: ts.tree.Size(), Time: at.Time, Quality: at.Quality,
 		Kind: ev.Kind, Agent: ev.Agent, Link: ev.Link, Seq: ev.Seq, ID: ev.ID, Payload: ev.PayloadDigest,
 		Signature: in.env.signature(), Epochs: ts.view.epochs, Addenda: ev.Addenda, Account: ev.Account,
@@ -477,16 +478,16 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 	if len(d.Detail) > 0 {
 		leaf.Outcome.Detail = DetailDigest(d.Detail)
 	}
-	hash, err := a.appendLeaf(ts, &leaf, ev.Payload, d.Detail, in.k)
+	hash, err := a.appendLeaf(ts, leaf, ev.Payload, d.Detail, in.k)
 	if err != nil {
 		return EventResult{}, err
 	}
-	effect.Leaf, effect.Hash = &leaf, hash
+	effect.Leaf, effect.Hash = leaf, hash
 	if err := a.notifyWatchers(ts, Watcher.After, effect); err != nil {
 		return EventResult{}, err
 	}
-	a.post(ts, &leaf, in.kind.term, ev)
-	a.noteReversal(&leaf)
+	a.post(ts, leaf, in.kind.term, ev)
+	a.noteReversal(leaf)
 	a.recordSignature(ts, in.env)
 	in.env.cites++
 	if !accepted && in.kind.DiscardsAddenda(ts.view, ev.Event, d.Outcome) {

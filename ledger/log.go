@@ -134,6 +134,8 @@ type Log struct {
 	leaf    []byte
 	row     []byte
 	request []byte // key of the event's request row
+	// eventLeaf is that of the event in sequence. Watchers get a pointer, so a local variable would be allocated.
+	eventLeaf verify.Leaf
 
 	applied atomic.Uint64
 	synced  atomic.Uint64

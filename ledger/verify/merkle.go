@@ -3,6 +3,7 @@ package verify
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/transparency-dev/merkle/compact"
@@ -185,7 +186,7 @@ func (t *SmallTree) Path(k int) []nhi.Digest {
 	var path []nhi.Digest
 	for _, level := range t.levels {
 		if sibling := k ^ 1; sibling < len(level) && len(level) > 1 {
-			path = append(path, level[sibling])
+			path = append(slices.Grow(path, len(t.levels)-len(path)), level[sibling])
 		}
 		k >>= 1
 	}
