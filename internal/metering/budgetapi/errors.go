@@ -2,6 +2,7 @@ package budgetapi
 
 import (
 	"cmp"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -58,7 +59,7 @@ func resultError(r *cretov1.Result, action string, u unit) error {
 	if why.OutsideScope() {
 		text += "; both must allow it on this account"
 	}
-	if action == kind.Reserve {
+	if action == kind.Reserve && !strings.Contains(text, kind.CountedBeforeRestore) { // a new key would repeat the job
 		hint = "fix the cause, then retry with a new idempotency key"
 	}
 	return failure(cmp.Or(outcomeCodes[why.Outcome], codes.PermissionDenied), why.Outcome.String(), action+" refused: "+cmp.Or(r.GetReason(), text), hint)

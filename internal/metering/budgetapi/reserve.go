@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
@@ -34,7 +35,9 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 		return nil, err
 	}
 	var u unit
+	var allNodesCheckTime bool // an older one would refuse the field in a settlement
 	if err := s.view(ctx, tenant, func(v ledger.View) (err error) {
+		allNodesCheckTime = v.Active() >= level.V8
 		u, err = reserveUnit(v, req)
 		return err
 	}); err != nil {
@@ -71,6 +74,9 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	resp := &cretov1.ReserveResponse{
 		ReservationId: grant.Lease, Amount: u.format(grant.Granted), Currency: u.currency, Meter: u.meter, ExpiresAtNs: grant.Expires,
 		Duplicate: r.GetState() == cretov1.Result_STATE_DUPLICATE, State: meter.LeaseOpen.String(),
+	}
+	if allNodesCheckTime {
+		resp.GrantedAtNs = r.GetTimeNs()
 	}
 	if resp.Duplicate {
 		lease, _, err := s.lease(ctx, tenant, token, grant.Lease)
@@ -163,6 +169,10 @@ func (s *service) Settle(ctx context.Context, req *cretov1.SettleRequest) (*cret
 	lease, u, err := s.lease(ctx, tenant, token, req.GetReservationId())
 	if err != nil {
 		return nil, err
+	}
+	if at := req.GetGrantedAtNs(); at != 0 && at != lease.GrantedAt {
+		return nil, failure(codes.NotFound, "not_found", fmt.Sprintf("reservation %d was granted at another time, so a restore has lost yours", lease.ID),
+			"reserve again with the same idempotency key, and settle that reservation")
 	}
 	amount, err := u.parse(req.GetAmount())
 	if err != nil {

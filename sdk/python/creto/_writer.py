@@ -35,6 +35,7 @@ class Grant:
     units: int
     expires_at: datetime
     duplicate: bool
+    granted_at_ns: int = 0  # 0 if the cluster cannot check it
 
 
 class TokenWriter:
@@ -65,11 +66,15 @@ class TokenWriter:
         }
         answer = yield from self._nodes.call("POST", f"{self._tenant}/reservations", body=body)
         expires_at = from_ns(answer["expires_at_ns"])
-        return Grant(int(answer["reservation_id"]), unit, units, expires_at, answer["duplicate"])
+        lease, granted_at = int(answer["reservation_id"]), int(answer.get("granted_at_ns", 0))
+        return Grant(lease, unit, units, expires_at, answer["duplicate"], granted_at)
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
         path = f"{self._tenant}/reservations/{grant.lease}/settle"
-        yield from self._nodes.call("POST", path, body={"amount": grant.unit.format(units)})
+        body = {"amount": grant.unit.format(units)}
+        if grant.granted_at_ns:  # a restore can give the ID to another reservation
+            body["granted_at_ns"] = str(grant.granted_at_ns)
+        yield from self._nodes.call("POST", path, body=body)
 
 
 def _refuse_customer(customer: str) -> None:

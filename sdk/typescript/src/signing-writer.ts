@@ -33,7 +33,7 @@ export class SigningWriter implements Writer {
     return { id, expiresAt: toDate(grant.integer(3)), state };
   }
 
-  async settle(call: Call, lease: bigint, _unit: Unit, spent: bigint): Promise<void> {
+  async settle(call: Call, { id: lease }: Lease, _unit: Unit, spent: bigint): Promise<void> {
     // A lease closes only once. A key derived from the lease would replay a temporary refusal forever.
     const result = await this.#submit(call, "quota.close", randomUUID(), closeBody(lease, spent));
     if (result.outcome !== "closed") {
