@@ -69,6 +69,9 @@ type UsageBody struct {
 // LostLease stands for a lease that a restore has lost, in usage that is recorded again. No lease has this ID.
 const LostLease = 1<<53 - 1
 
+// CountedBeforeRestore explains the refusal that uses up the ID of a lost event which must not count again.
+const CountedBeforeRestore = "this was settled, reversed or free before a restore; do not send it again"
+
 // Dim is one dimension of a usage event.
 type Dim struct{ Name, Value string }
 

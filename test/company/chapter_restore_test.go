@@ -192,7 +192,11 @@ func TestLostBilling(t *testing.T) {
 		r := refunder.post(t, "/reservations", object{"idempotency_key": key, "meter": "refunds", "amount": "5"})
 		r.want(t, http.StatusOK)
 		path := "/reservations/" + find(t, r.body, `"reservation_id": *"(\d+)"`) + "/settle"
-		return func() { refunder.post(t, path, object{"amount": "1"}).want(t, http.StatusOK) }
+		granted := find(t, r.body, `"granted_at_ns": *"(\d+)"`)
+		return func() {
+			refunder.post(t, path, object{"amount": "1", "granted_at_ns": "1"}).want(t, http.StatusNotFound, "a restore has lost yours")
+			refunder.post(t, path, object{"amount": "1", "granted_at_ns": granted}).want(t, http.StatusOK)
+		}
 	}
 	wantRefundsLeft := func(want string) {
 		t.Helper()
@@ -243,6 +247,10 @@ func TestLostBilling(t *testing.T) {
 	scan(`"accepted"`, "5") // while the restore's kill switch is still set
 	find(t, c.admin.change(t, "usage restore "+name, "Record the lost usage again", "pages"), `(?s)recorded +9\n.*duplicates +1`)
 	find(t, c.admin.creto(t, "usage", "restore", name), `(?s)recorded +0\n.*duplicates +10`)
+	retry := refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"})
+	if retry.want(t, http.StatusForbidden, "before a restore"); strings.Contains(retry.body, "new idempotency key") {
+		t.Errorf("the refusal of a settled job suggests a new key: %s", retry.body)
+	}
 	wantRefundsLeft("97")
 	scan(`"duplicate"`, "5", "6", "7", "8")
 	if got := modelTokens(); got != tokens {

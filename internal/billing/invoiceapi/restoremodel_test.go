@@ -353,3 +353,50 @@ func TestRestoredTotalsEqualThoseWithoutTheDisaster(t *testing.T) {
 		})
 	}
 }
+
+// A retried job reserves with the same key, and settles if it gets a reservation.
+func TestRetriedReservationCountsOnce(t *testing.T) {
+	for when, wantGranted := range map[string]bool{"before": true, "after": false, "refused before": false} {
+		t.Run(when, func(t *testing.T) {
+			h := newHistory(t, 1)
+			backup := h.Backup()
+			reserve := h.byToken(h.Node, kind.Reserve, h.acme, kind.ReserveBody{Meter: "refunds", Want: 50})
+			job := func() (granted bool) {
+				reserve.By = h.Node
+				r := h.submit(reserve)
+				if r.Outcome.Accepted() {
+					h.accept(h.byToken(h.Node, kind.Close, h.acme, kind.CloseBody{Lease: r.Index, Spent: 17}))
+				}
+				return r.Outcome.Accepted()
+			}
+			job()
+			h.archive()
+			want := h.totals()
+
+			file := h.restore(backup)
+			var granted bool
+			switch when {
+			case "before":
+				granted = job()
+			case "refused before":
+				verdict := h.Verdict
+				h.Verdict.Outcome = ledger.VerdictDeny
+				granted = job()
+				h.Verdict = verdict
+			}
+			h.record(file)
+			if when == "after" {
+				granted = job()
+			}
+			if granted != wantGranted {
+				t.Errorf("got a reservation for the retry: %t", granted)
+			}
+			if again := h.plan(file); len(again.Steps) > 0 {
+				t.Errorf("got %d more steps, want none", len(again.Steps))
+			}
+			if diff := cmp.Diff(want, h.totals()); diff != "" {
+				t.Errorf("totals (-want +got):\n%s", diff)
+			}
+		})
+	}
+}

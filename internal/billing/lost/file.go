@@ -33,6 +33,22 @@ type File struct {
 type FileUsage struct {
 	Usage
 	Customer nhi.ID `json:"customer,omitzero"` // zero if the restored state has none for it
+	// Reservation is set if the usage has settled a reservation that is lost too.
+	Reservation *Reservation `json:"reservation,omitempty"`
+}
+
+// Reservation is the request of a lost reservation. Its sender is that of the usage.
+type Reservation struct {
+	ID     nhi.ID     `json:"id"`
+	Intent nhi.Digest `json:"intent"`
+}
+
+// refusal returns an event that uses up the reservation's ID, so that a retry of its job reserves nothing.
+func (r *Reservation) refusal(u *Usage, settled *nhi.Event) (Usage, error) {
+	ev := *settled
+	ev.ID, ev.Gateway = r.ID, &nhi.Gateway{Intent: r.Intent}
+	payload, err := ev.Encode()
+	return Usage{Event: payload, Committed: u.Committed, Unbilled: true}, err
 }
 
 // FileName returns the name of a tenant's File in the directory of a restore.

@@ -98,7 +98,7 @@ func queue(v ledger.View, u *Usage, token nhi.Digest, restore ledger.Restore) (_
 	row := ledger.LostUsage{Quotes: ev.quotes}
 	row.Payload, _ = ev.Encode() // it was decoded, and has kept its size
 	if u.Unbilled && ev.lease == 0 {
-		row.Refusal = meter.Refuse(verify.OutcomeClosed, "this usage was reversed or free before a restore; do not send it again").Detail
+		row.Refusal = meter.Refuse(verify.OutcomeClosed, kind.CountedBeforeRestore).Detail
 	}
 	return row.Write(token), ""
 }

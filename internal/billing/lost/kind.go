@@ -51,7 +51,6 @@ type UsageBody struct {
 }
 
 // Coverage says for which time lost usage has been recorded again. Invoices state the rest as unknown.
-// After the restore of a tenant with an archive, no number is given until a Coverage includes its cutoff.
 type Coverage struct {
 	From    int64 `cbor:"1,keyasint" json:"from_ns,string"`    // the restored state's last commit time
 	Through int64 `cbor:"2,keyasint" json:"through_ns,string"` // the last event in the archive

@@ -36,7 +36,7 @@ type leaseStep struct{ lease, to uint64 }
 
 // usageKinds are the kinds of lost events that their senders can replay, and of what takes usage back.
 var usageKinds = []string{
-	kind.Usage, kind.ExternalUsage, kind.Settle, kind.Close, kind.WriteOff, kind.MessageSend, sandbox.Usage, sandbox.Sample, kind.Reverse, ledger.KindVoid,
+	kind.Usage, kind.ExternalUsage, kind.Reserve, kind.Settle, kind.Close, kind.WriteOff, kind.MessageSend, sandbox.Usage, sandbox.Sample, kind.Reverse, ledger.KindVoid,
 }
 
 // requestID is what the ledger accepts only once.

@@ -83,6 +83,9 @@ func NewPlan(ctx context.Context, log *Log, f *File) (*Plan, error) {
 		}
 		origins[i] = origin{events[i].Account, events[i].external}
 		log.watch(events[i])
+		if r := f.Usage[i].Reservation; r != nil {
+			log.usage[requestID{events[i].Agent, r.ID}] = nil
+		}
 	}
 	if err := log.readUsage(ctx, f.Coverage.From); err != nil {
 		return nil, err
@@ -95,6 +98,20 @@ func NewPlan(ctx context.Context, log *Log, f *File) (*Plan, error) {
 	for i, u := range f.Usage {
 		ev, payer := events[i], payers[origins[i]]
 		seen := log.find(ev)
+		if r := u.Reservation; r != nil {
+			id := requestID{ev.Agent, r.ID}
+			switch retry := log.usage[id]; {
+			case retry != nil && retry.accepted && seen == nil: // its holder settles it again
+				p.Duplicates++
+				continue
+			case retry == nil && !p.pending[id]:
+				refusal, err := r.refusal(&u.Usage, ev.Event)
+				if err != nil {
+					return nil, err
+				}
+				queue, p.pending[id] = append(queue, refusal), true
+			}
+		}
 		// Usage is billed by the time of its new leaf, which can be after the trial that it was part of.
 		trialEnd := payer.GetFromNs()
 		u.Unbilled = u.Unbilled || payer.GetTrialNs() <= u.Committed && u.Committed < trialEnd && log.timeOf(seen) >= trialEnd

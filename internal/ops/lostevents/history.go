@@ -223,7 +223,7 @@ func (h *history) explain(ctx context.Context, unread []string) error {
 	}
 	if count > 0 {
 		h.problem("segments that could not be linked to this backup: %d, with events through %s. "+
-			"Unless a problem above explains it, they are from another restore",
+			"Unless a problem above explains it, they are from another restore or from after a rollback; have senders replay their usage",
 			count, time.Unix(0, last).UTC().Format(time.RFC3339))
 	}
 	return nil

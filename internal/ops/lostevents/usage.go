@@ -63,16 +63,18 @@ type usages struct {
 	payers  *payers
 	rewrite *rewriter
 
-	scales  map[string]uint8   // of the meters that were defined after the backup
-	reports map[uint64]*report // by index
-	broken  map[uint64]string  // why the file lacks an event of a lease that was open at the backup
-	events  []lost.FileUsage
+	scales   map[string]uint8             // of the meters that were defined after the backup
+	reports  map[uint64]*report           // by index
+	reserved map[uint64]*lost.Reservation // by lease
+	broken   map[uint64]string            // why the file lacks an event of a lease that was open at the backup
+	events   []lost.FileUsage
 }
 
 func newUsages(view ledger.View, names *Names) *usages {
 	return &usages{
 		view: view, names: names, payers: newPayers(view), rewrite: newRewriter(view),
-		scales: make(map[string]uint8), reports: make(map[uint64]*report), broken: make(map[uint64]string),
+		scales: make(map[string]uint8), reports: make(map[uint64]*report),
+		reserved: make(map[uint64]*lost.Reservation), broken: make(map[uint64]string),
 	}
 }
 
@@ -98,6 +100,13 @@ func (u *usages) add(e *segment.Event, body []byte) error {
 			u.scales[b.Name] = b.Scale
 		}
 		return err
+	}
+	if e.Leaf.Kind == kind.Reserve {
+		ev, err := nhi.DecodeEvent(e.Payload)
+		if err != nil {
+			return err
+		}
+		u.reserved[e.Leaf.Index] = &lost.Reservation{ID: ev.ID, Intent: ev.Intent(e.Leaf.Payload)}
 	}
 	if err := errors.Join(u.payers.add(e.Leaf, body), u.rewrite.note(e.Leaf, body)); err != nil {
 		return err
@@ -165,7 +174,11 @@ func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) err
 		if err != nil {
 			return err
 		}
-		u.events = append(u.events, lost.FileUsage{Usage: lost.Usage{Event: payload, Committed: leaf.Time, Cost: costOf(e, i)}, Customer: before.Customer})
+		recorded := lost.FileUsage{Usage: lost.Usage{Event: payload, Committed: leaf.Time, Cost: costOf(e, i)}, Customer: before.Customer}
+		if leaf.Lease != nil {
+			recorded.Reservation = u.reserved[leaf.Lease.ID]
+		}
+		u.events = append(u.events, recorded)
 	}
 	return nil
 }
