@@ -2,8 +2,6 @@ package cmdenv
 
 import (
 	"context"
-	"crypto/ed25519"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -11,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -62,17 +61,22 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 		if err != nil {
 			return false, err
 		}
-		if dir = store.Dir(); predatesRestore(saved, trust) {
+		dir = store.Dir()
+		name := filepath.Join(dir, hex.EncodeToString(trust.LedgerID[:]))
+		seen, _ := os.ReadFile(name + ".restore") // without it, the cluster's restore is believed
+		if predatesRestore(saved, trust, string(seen)) {
 			skipped = true
 			continue
 		}
-		file := filepath.Join(store.Dir(), hex.EncodeToString(trust.LedgerID[:])+".checkpoint")
 		_, err = c.CheckHead(ctx, store, trust)
 		if _, contradicts := errors.AsType[*creto.HeadError](err); contradicts || errors.Is(err, creto.ErrHeadUnsigned) {
-			return false, &RollbackError{Err: err, Head: file}
+			return false, &RollbackError{Err: err, Head: name + ".checkpoint"}
 		}
 		if errors.Is(err, creto.ErrHeadDamaged) {
 			err = fmt.Errorf("%w; delete that file", err)
+		}
+		if restore := lastRestore(trust); err == nil && restore != string(seen) {
+			err = durable.Replace(name+".restore", []byte(restore), durable.Private)
 		}
 		restored, skipped = restored || skipped && saved == nil, false
 		// A later head can be below this one, if the user has deleted the abandoned one since.
@@ -82,34 +86,35 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 	}
 }
 
+// lastRestore names a cluster's last restore by the log key that it has made, or returns "".
+func lastRestore(trust *verify.Trust) string {
+	i := slices.IndexFunc(trust.Logs, func(l verify.TrustLog) bool { return endedByRestore(l, trust) })
+	if i < 1 { // the newest key is the first
+		return ""
+	}
+	return trust.Logs[i-1].Key.String()
+}
+
+func endedByRestore(l verify.TrustLog, trust *verify.Trust) bool {
+	return slices.ContainsFunc(trust.Until, func(u verify.TrustUntil) bool { return u.Log == l.Key.String() })
+}
+
 // predatesRestore reports whether a restore has ended a checkpoint's log key. A key from after the
-// restore's backup is not in the trust file, and neither is one that a rollback has lost. Only the
-// checkpoint's time tells them apart.
-func predatesRestore(checkpoint []byte, trust *verify.Trust) bool {
+// restore's backup is not in the trust file, and neither is one that a rollback has lost. seen tells them
+// apart: it is the lastRestore of the time when this machine last compared that checkpoint.
+func predatesRestore(checkpoint []byte, trust *verify.Trust, seen string) bool {
 	note, err := verify.ParseNote(checkpoint)
 	if err != nil {
 		return false
 	}
-	ended := func(key string) bool {
-		return slices.ContainsFunc(trust.Until, func(u verify.TrustUntil) bool { return u.Log == key })
-	}
 	known := false
 	for _, l := range trust.Logs {
 		if slices.ContainsFunc(note.Signatures, l.Key.Matches) {
-			if known = true; !ended(l.Key.String()) {
+			if known = true; !endedByRestore(l, trust) {
 				return false
 			}
 		}
 	}
-	// The interval of a key ends a minute after its restore, which allows for the hosts' clocks.
-	return known || slices.ContainsFunc(trust.Valid, func(v verify.TrustInterval) bool { return ended(v.Name) && cosignedBefore(note, v.To) })
-}
-
-// cosignedBefore reports whether a checkpoint has a cosignature from before a time in POSIX seconds.
-// It verifies none, because this machine did so when it saved the checkpoint.
-func cosignedBefore(note *verify.Note, limit int64) bool {
-	return slices.ContainsFunc(note.Signatures, func(s verify.NoteSignature) bool {
-		// A log key's signature is the shortest. A cosignature starts with its time.
-		return len(s.Blob) > ed25519.SignatureSize && binary.BigEndian.Uint64(s.Blob) < uint64(limit)
-	})
+	restore := lastRestore(trust)
+	return known || restore != "" && restore != seen
 }
