@@ -11,7 +11,7 @@ import (
 // through the proxy.
 var issueCheckAge = 10 * time.Second
 
-var errConfidential = errors.New("the issue is confidential, so Creto pushes nothing; push its work only to a private project")
+var errConfidential = errors.New("the issue is confidential, so Creto pushes nothing itself; push its work only to a private project")
 
 // checkIssue returns an error unless the repository's readers can read the run's issue now. An issue
 // that has been confidential counts as such for the rest of the run. If the host does not answer, its

@@ -16,7 +16,7 @@ import (
 // lastDeliveryTime leaves most of a token's last minutes for saving what the git host has not taken.
 const lastDeliveryTime = time.Minute
 
-var errTokenEnding = errors.New("the run was stopped because its token cannot be renewed")
+var errTokenEnding = errors.New("the run cannot go on because its token cannot be renewed")
 
 // guardToken returns a context that ends in time to save the run's work, if the token of a login or a
 // workload cannot be renewed. Its cause is then the command's failure.
