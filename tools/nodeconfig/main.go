@@ -20,7 +20,7 @@ import (
 var intro string
 
 var scalarNames = map[string]string{
-	"string": "string", "bool": "boolean", "int": "integer", "int64": "integer",
+	"string": "string", "bool": "boolean", "*bool": "boolean", "int": "integer", "int64": "integer",
 	"time.Duration": "duration", "nhi.ID": "ID", "[]string": "list of strings", "[]nhi.ID": "list of IDs",
 }
 

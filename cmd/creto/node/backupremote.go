@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/bucket"
 	"github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/ledger"
@@ -35,7 +36,9 @@ func newRemoteBackups(source backupSource) (*remoteBackups, error) {
 		return nil, fmt.Errorf("backups: %w", err)
 	}
 	cfg := backups.RemoteConfig{Bucket: objects, Cluster: source, Logger: source.log}
-	if source.cfg.ContinuousBackups {
+	if continuous, err := backups.KeepContinuous(source.cfg.Path(datadir.LocalDir), source.cfg.ContinuousBackups); err != nil {
+		return nil, err
+	} else if continuous {
 		cfg.Log = source
 	}
 	if dir := bucket.Dir(r.url); dir != "" {
@@ -123,7 +126,7 @@ func (r *remoteBackups) status() *cretov1.RemoteBackupStatus {
 	out := &cretov1.RemoteBackupStatus{
 		Url: strings.ToValidUTF8(r.url, "?"), EveryNs: int64(st.Every), Keep: backups.RemoteKeep, LastNs: nanosOrZero(st.Last), LastName: st.File,
 		OverdueKeyrings: uint32(st.OverdueKeyrings), ListedNs: nanosOrZero(st.Listed), OnDataDisk: st.OnDataDisk,
-		CheckError: r.bucket.LastCheck(), Slow: st.Slow,
+		CheckError: r.bucket.LastCheck(), Slow: st.Slow, DamagedLogs: st.DamagedLogs,
 	}
 	if st.Err != nil {
 		out.Error = validText(st.Err)

@@ -207,6 +207,9 @@ func TestGapStartsABase(t *testing.T) {
 			if all, _ := c.objects(); len(all) != 2 || r.Status().Last != time.Now() {
 				t.Errorf("%s: got %d bases and %+v, want two bases and no loss", name, len(all), r.Status())
 			}
+			if got := r.Status().DamagedLogs; (len(got) == 1) != strings.HasPrefix(name, "damaged") {
+				t.Errorf("%s: got the damaged objects %q", name, got)
+			}
 			c.wantRestore(newest, last, "")
 		})
 	}

@@ -16,7 +16,12 @@ const minScrubbed = 16
 func (w *logWriter) scrub(ctx context.Context, logs logRanges, base uint64) {
 	ctx, cancel := context.WithTimeout(ctx, LogInterval/4) // the next object must not be late
 	defer cancel()
-	logs = slices.DeleteFunc(slices.Clone(logs), func(s logRange) bool { return s.to <= base || w.unusable[s.name()] })
+	for _, s := range logs {
+		if w.isDamaged(s) && w.checkIntact(ctx, s) == nil { // somebody has put it back
+			delete(w.unusable, s.name())
+		}
+	}
+	logs = slices.DeleteFunc(slices.Clone(logs), func(s logRange) bool { return s.to <= base || w.unusable[s.name()] != nil })
 	first := max(0, slices.IndexFunc(logs, func(s logRange) bool { return s.to > w.scrubbed }))
 	for i := range min(len(logs), max(minScrubbed, len(logs)/int(day/LogInterval)+1)) {
 		s := logs[(first+i)%len(logs)]
@@ -29,7 +34,7 @@ func (w *logWriter) scrub(ctx context.Context, logs logRanges, base uint64) {
 		}
 		w.Logger.WarnContext(ctx, "cannot verify a log object again", "name", s.name(), "err", err)
 		if errors.Is(err, replay.ErrDamaged) {
-			w.unusable[s.name()] = true
+			w.unusable[s.name()] = err
 		}
 	}
 }
@@ -46,4 +51,22 @@ func (w *logWriter) checkIntact(ctx context.Context, s logRange) error {
 		return err
 	}
 	return s.check(f)
+}
+
+func (w *logWriter) isDamaged(s logRange) bool {
+	return errors.Is(w.unusable[s.name()], replay.ErrDamaged)
+}
+
+// withoutDamaged returns the usable objects, and reports the damaged ones in the status.
+func (w *logWriter) withoutDamaged(logs logRanges) (usable logRanges) {
+	var damaged []string
+	for _, s := range logs {
+		if w.isDamaged(s) {
+			damaged = append(damaged, s.name())
+		} else if w.unusable[s.name()] == nil {
+			usable = append(usable, s)
+		}
+	}
+	w.update(func(st *logStatus) { st.damaged = damaged })
+	return usable
 }

@@ -61,6 +61,7 @@ type logStatus struct {
 	listed   time.Time
 	covered  time.Time // a restore would have everything that was committed before it
 	broken   uint64    // number of the newest base, if the log after it has a gap
+	damaged  []string  // names of objects
 	err      error
 	failures uint64
 	// These two outlast the leadership, so that agents stay refused while a bucket is unreachable.
@@ -74,10 +75,10 @@ type logWriter struct {
 	RemoteConfig
 	needBase func()
 
-	turn     chan struct{}   // full while a flush runs; it guards the next three fields
-	head     *logHead        // the newest object that was verified
-	unusable map[string]bool // names of objects that are damaged or have an unknown signer
-	scrubbed uint64          // the last index of the object that scrub read last
+	turn     chan struct{}    // full while a flush runs; it guards the next three fields
+	head     *logHead         // the newest object that was verified
+	unusable map[string]error // by name, why an object is damaged or its signer unknown
+	scrubbed uint64           // the last index of the object that scrub read last
 
 	mu     sync.Mutex                // serializes changes of status
 	status atomic.Pointer[logStatus] // every event of an agent reads it
@@ -89,7 +90,7 @@ type logHead struct {
 }
 
 func newLogWriter(cfg RemoteConfig, needBase func()) *logWriter {
-	w := &logWriter{RemoteConfig: cfg, needBase: needBase, turn: make(chan struct{}, 1), unusable: map[string]bool{}}
+	w := &logWriter{RemoteConfig: cfg, needBase: needBase, turn: make(chan struct{}, 1), unusable: map[string]error{}}
 	w.status.Store(new(logStatus))
 	return w
 }
@@ -113,7 +114,7 @@ func (w *logWriter) update(change func(*logStatus)) {
 // reset is called when the node no longer leads, and no flush runs.
 func (w *logWriter) reset() {
 	if w != nil {
-		w.head, w.unusable = nil, map[string]bool{}
+		w.head, w.unusable = nil, map[string]error{}
 		w.update(func(st *logStatus) {
 			*st = logStatus{failures: st.failures, rolledBack: st.rolledBack, evidence: st.evidence}
 		})
@@ -211,7 +212,7 @@ func (w *logWriter) extend(ctx context.Context) (base entry, logs logRanges, at 
 	if base = newestOf(all, l.Restore); err == nil && base.isBase() {
 		w.scrub(ctx, logs, base.index)
 	}
-	return base, slices.DeleteFunc(logs, func(s logRange) bool { return w.unusable[s.name()] }), at, err
+	return base, w.withoutDamaged(logs), at, err
 }
 
 func (w *logWriter) isHead(s logRange) bool { return w.head != nil && s.name() == w.head.name() }
@@ -222,11 +223,11 @@ func (w *logWriter) findHead(ctx context.Context, logs logRanges) error {
 		if w.isHead(s) {
 			break
 		}
-		if w.unusable[s.name()] {
+		if w.unusable[s.name()] != nil {
 			continue
 		}
 		err := w.adopt(ctx, s)
-		if !w.unusable[s.name()] {
+		if w.unusable[s.name()] == nil {
 			return err
 		}
 		w.Logger.WarnContext(ctx, "log object is ignored", "err", err)
@@ -253,7 +254,7 @@ func (w *logWriter) adopt(ctx context.Context, s logRange) error {
 		err = errUnknownSigner
 	}
 	if errors.Is(err, replay.ErrDamaged) || errors.Is(err, errUnknownSigner) {
-		w.unusable[s.name()] = true
+		w.unusable[s.name()] = err
 	}
 	if err != nil {
 		return fmt.Errorf("verify %s: %w", s.name(), err)

@@ -74,6 +74,8 @@ type RemoteStatus struct {
 	Every  time.Duration
 	Slow   bool      // backups take too long to be hourly
 	Listed time.Time // zero if the node has not listed the backups since it became the leader
+	// DamagedLogs are the names of the log objects that the node has found damaged, and that still exist.
+	DamagedLogs []string
 }
 
 // Remote writes the cluster's backups to a bucket. The bucket is its only lasting state, so a new
@@ -134,6 +136,7 @@ func (r *Remote) Status() RemoteStatus {
 	if st.Every == 0 { // a follower
 		return st
 	}
+	st.DamagedLogs = log.damaged
 	st.Err = cmp.Or(log.rolledBack, log.err, st.Err, r.expiryErr)
 	if r.log != nil && r.hasBase {
 		st.Last, st.Listed, st.Every, st.Slow = log.covered, log.listed, LogInterval, false

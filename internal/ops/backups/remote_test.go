@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -125,7 +126,7 @@ func TestRemoteSchedule(t *testing.T) {
 		}
 		c.change(func() { c.follower = true })
 		advance(30 * time.Minute)
-		if _, _, err := r.Write(t.Context()); !errors.Is(err, ErrNotLeader) || r.Status() != (RemoteStatus{}) {
+		if _, _, err := r.Write(t.Context()); !errors.Is(err, ErrNotLeader) || !reflect.ValueOf(r.Status()).IsZero() {
 			t.Fatalf("got %v and %+v, want a follower", err, r.Status())
 		}
 

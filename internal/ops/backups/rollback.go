@@ -52,8 +52,9 @@ func (w *logWriter) includesHead(snap *ledger.Snapshot) (bool, error) {
 	case err != nil || !retained || head.Command == nhi.Digest{}:
 		return agrees, err
 	case command == head.Command && !agrees: // the history is the same, so no replay would get past the object
-		w.unusable[head.name()], w.head = true, nil
-		return false, fmt.Errorf("%s is ignored, because node %s computed another state from the same commands", head.name(), head.Node)
+		err := fmt.Errorf("%s is ignored, because node %s computed another state from the same commands", head.name(), head.Node)
+		w.unusable[head.name()], w.head = err, nil
+		return false, err
 	}
 	return command == head.Command, nil
 }

@@ -120,6 +120,10 @@ func (r *Report) checkRemoteBackup(n Node) {
 	default:
 		c.ok("%s: %s; %s", url, newest, kept)
 	}
+	if damaged := b.GetDamagedLogs(); len(damaged) > 0 {
+		c.about("log").addedIn(level.V8).warn("find out what has changed it at the `backups` URL, and then put it back or delete it",
+			"damaged log objects: %d, such as %s; a restore to a time between one and the next base stops before it", len(damaged), damaged[0])
+	}
 	if b.GetSlow() {
 		c.about("interval").failing().addedIn(level.V7).warn(fixGrowth+"; or give the nodes a faster connection to the `backups` URL",
 			"backups are no longer hourly: they take so long that one starts every %s, and a restore can lose that much", span(every))

@@ -37,6 +37,7 @@ func TestRemoteBackups(t *testing.T) {
 		{"continuous and behind", func(_ []Node, b *remote) { b.EveryNs, b.LastNs = int64(time.Minute), in(-5*time.Minute) },
 			"failure s3://b: a restore would lose the last 5 minutes, but an upload is due every 1m0s"},
 		{"rolled back", func(_ []Node, b *remote) { b.Error = "the ledger was rolled back: why" }, "failure s3://b: the ledger was rolled back: why; agents are refused"},
+		{"damaged log object", func(_ []Node, b *remote) { b.DamagedLogs = []string{"a.creto-log"} }, "warning damaged log objects: 1, such as a.creto-log"},
 		{"overdue keyring", func(_ []Node, b *remote) { b.OverdueKeyrings = 1 }, "failure keyrings at s3://b"},
 		{"leader is down", func(n []Node, _ *remote) { n[0].Status = nil }, "warning remote backups were not checked"},
 		{"settings differ", func(n []Node, _ *remote) { n[2].Status.RemoteBackup = nil }, "warning the `backups` settings differ: none on c:7401"},

@@ -1155,7 +1155,9 @@ type RemoteBackupStatus struct {
 	// Why this node's last test of the bucket failed. Empty if it passed, and unset if none has run.
 	CheckError *string `protobuf:"bytes,10,opt,name=check_error,json=checkError,proto3,oneof" json:"check_error,omitempty"`
 	// True from when every_ns exceeds 90 minutes until backups are hourly again.
-	Slow          bool `protobuf:"varint,11,opt,name=slow,proto3" json:"slow,omitempty"`
+	Slow bool `protobuf:"varint,11,opt,name=slow,proto3" json:"slow,omitempty"`
+	// Log objects that this leader has found damaged, and that are still at the URL.
+	DamagedLogs   []string `protobuf:"bytes,12,rep,name=damaged_logs,json=damagedLogs,proto3" json:"damaged_logs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1265,6 +1267,13 @@ func (x *RemoteBackupStatus) GetSlow() bool {
 		return x.Slow
 	}
 	return false
+}
+
+func (x *RemoteBackupStatus) GetDamagedLogs() []string {
+	if x != nil {
+		return x.DamagedLogs
+	}
+	return nil
 }
 
 // AlertStatus is what a node knows about the mail that tells the admins of failures.
@@ -3928,7 +3937,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\toldest_ns\x18\x03 \x01(\x03R\boldestNs\x1a7\n" +
 	"\tHeldEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd5\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xf8\x02\n" +
 	"\x12RemoteBackupStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x19\n" +
 	"\bevery_ns\x18\x02 \x01(\x03R\aeveryNs\x12\x12\n" +
@@ -3943,7 +3952,8 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\vcheck_error\x18\n" +
 	" \x01(\tH\x00R\n" +
 	"checkError\x88\x01\x01\x12\x12\n" +
-	"\x04slow\x18\v \x01(\bR\x04slowB\x0e\n" +
+	"\x04slow\x18\v \x01(\bR\x04slow\x12!\n" +
+	"\fdamaged_logs\x18\f \x03(\tR\vdamagedLogsB\x0e\n" +
 	"\f_check_error\"l\n" +
 	"\vAlertStatus\x12\x1e\n" +
 	"\n" +

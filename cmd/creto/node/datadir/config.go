@@ -131,7 +131,8 @@ type Config struct {
 	Backups string `yaml:"backups,omitempty"`
 	// Upload the committed commands to `backups` every minute, and a full backup only when they have
 	// grown as large, or weekly. It takes effect at feature level 8. Use the same value on every node.
-	ContinuousBackups bool `yaml:"continuous_backups,omitempty"`
+	// If it is omitted, the node keeps its last value, which is false at first.
+	ContinuousBackups *bool `yaml:"continuous_backups,omitempty"`
 	// Where the cluster archives sealed history: `s3://BUCKET/PREFIX`, or `file:///DIR` on storage
 	// that all nodes share. S3 uses the standard AWS variables, profiles and roles; add
 	// `?endpoint=URL&region=REGION` to override them. Use the same URL on every node.

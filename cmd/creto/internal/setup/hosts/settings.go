@@ -158,7 +158,9 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 	}
 	c.Archive, c.KeepLocal, c.Backups = f.Archive, f.KeepLocal, f.Backups
 	c.KeepSignatures = f.KeepSignatures
-	c.ContinuousBackups = f.Backups != "" && *cmp.Or(f.ContinuousBackups, &r.ContinuousBackups)
+	if f.Backups != "" && (f.ContinuousBackups != nil || r.ContinuousBackups) { // release 0.7 does not know the key
+		c.ContinuousBackups = cmp.Or(f.ContinuousBackups, new(true))
+	}
 	// Each local backup is one more copy of the store on the data disk.
 	if f.Backups == "" || c.Backup != (datadir.BackupConfig{}) || !r.CreatedAfterRelease6() {
 		c.Backup.Dir, c.Backup.KeyringDir = cmp.Or(c.Backup.Dir, datadir.BackupDir), cmp.Or(c.Backup.KeyringDir, datadir.KeyringDir)

@@ -214,20 +214,22 @@ func TestLocalBackupsByDefault(t *testing.T) {
 func TestContinuousBackupsByDefault(t *testing.T) {
 	const remote = "backups: s3://b?region=r\n"
 	for _, c := range []struct {
-		lines          string
-		released, want bool
+		lines    string
+		released bool
+		want     string // the value in node.yaml
 	}{
-		{remote, false, true},
-		{remote, true, false},
-		{remote + "continuous_backups: true\n", true, true},
-		{remote + "continuous_backups: false\n", false, false},
-		{"", false, false},
+		{remote, false, "true"},
+		{remote, true, ""},
+		{remote + "continuous_backups: true\n", true, "true"},
+		{remote + "continuous_backups: false\n", false, "false"},
+		{"", false, ""},
 	} {
 		f := orPanic(load(t, c.lines+`providers: [{name: p, url: "https://models.example.org/v1"}]`))
 		keys := orPanic(recovery.NewData(rand.Reader))
 		keys.ContinuousBackups = !c.released
-		if got := strings.Contains(string(orPanic(settingsOf(f, keys, 0))[datadir.ConfigFile]), "continuous_backups"); got != c.want {
-			t.Errorf("%q, released %t: got %t, want %t", c.lines, c.released, got, c.want)
+		_, rest, _ := strings.Cut(string(orPanic(settingsOf(f, keys, 0))[datadir.ConfigFile]), "continuous_backups: ")
+		if got, _, _ := strings.Cut(rest, "\n"); got != c.want {
+			t.Errorf("%q, released %t: got %q, want %q", c.lines, c.released, got, c.want)
 		}
 	}
 	if _, err := load(t, "continuous_backups: true\n"); err == nil || !strings.Contains(err.Error(), "it needs `backups`") {

@@ -325,7 +325,7 @@ func (f *File) validateNode() error {
 		f.Require(n.Archive == "" && n.KeepLocal == 0, "node", "move archive and keep_local to the top level of the file"),
 		f.Require(n.KeepSignatures == 0, "node", "move keep_signatures to the top level of the file"),
 		f.Require(n.Backups == "", "node.backups", "move it to the top level of the file"),
-		f.Require(!n.ContinuousBackups, "node.continuous_backups", "move it to the top level of the file"),
+		f.Require(n.ContinuousBackups == nil, "node.continuous_backups", "move it to the top level of the file"),
 		f.Require(n.SPIFFE == datadir.SPIFFEConfig{}, "node.spiffe", "setup uses the cluster's own CA; use `creto init` with a Workload API"),
 	)
 }
