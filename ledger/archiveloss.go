@@ -76,12 +76,23 @@ type LostPart struct {
 	err error
 }
 
+// lostParts holds the objects that a snapshot has passed over, by their digests.
+type lostParts map[nhi.Digest]LostPart
+
+// missed returns nil without SkipLost.
+func (s *Snapshot) missed() lostParts {
+	if s.lost == nil {
+		return nil
+	}
+	return *s.lost
+}
+
 // SkipLost makes Leaves, Walk and IndexAt pass over the events in lost objects. The caller must
 // report the LostParts. The snapshot is then no longer safe for concurrent use.
-func (s *Snapshot) SkipLost() { s.lost = make(map[nhi.Digest]LostPart) }
+func (s *Snapshot) SkipLost() { s.lost = &lostParts{} }
 
 // LostParts returns the objects that were missed since SkipLost, in no order.
-func (s *Snapshot) LostParts() iter.Seq[LostPart] { return maps.Values(s.lost) }
+func (s *Snapshot) LostParts() iter.Seq[LostPart] { return maps.Values(s.missed()) }
 
 func (s *Snapshot) skips(err error) bool { return s.lost != nil && errors.Is(err, ErrLost) }
 

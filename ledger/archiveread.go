@@ -82,7 +82,7 @@ func (s *Snapshot) part(slot uint32, seg *segment.Segment, class RetentionClass)
 	if p == nil {
 		return nil, nil
 	}
-	if known, ok := s.lost[p.SHA256]; ok {
+	if known, ok := s.missed()[p.SHA256]; ok {
 		return nil, known.err
 	}
 	if events, ok := cache.get(p.SHA256); ok {
@@ -114,7 +114,7 @@ func (s *Snapshot) part(slot uint32, seg *segment.Segment, class RetentionClass)
 	if errors.Is(err, fs.ErrNotExist) {
 		if lost := s.lostError(slot, seg, class); lost != nil {
 			if s.skips(lost) {
-				s.lost[p.SHA256] = LostPart{class, seg.First, seg.Last, lost}
+				s.missed()[p.SHA256] = LostPart{class, seg.First, seg.Last, lost}
 			}
 			return nil, lost
 		}

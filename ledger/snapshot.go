@@ -24,7 +24,7 @@ type Snapshot struct {
 	ident *identity // nil before genesis
 
 	segment atomic.Pointer[openSegment] // of the archive, read last
-	lost    map[nhi.Digest]LostPart     // nil without SkipLost
+	lost    *lostParts                  // nil without SkipLost; a map would make Snapshot incomparable
 }
 
 // Read opens a snapshot at the last applied command. The error is ErrNoLedger before genesis, and ErrClosed once the log is closed.
