@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/creto-systems/creto/test/cluster"
+	"github.com/creto-systems/creto/test/fakes/provider"
 )
 
 // A side measures one round on a new cluster. name keeps its profiles apart.
@@ -35,6 +37,7 @@ func (b *bench) releaseRows() []part {
 		row("http", "events over HTTP", func() side { return http }),
 		row("query", "a follower's quota queries by one caller", func() side { return queries(1) }),
 		row("queries", "a follower's quota queries by 64 callers", func() side { return queries(64) }),
+		{"release-call", "model calls, against another binary", b.releaseCalls},
 	}
 }
 
@@ -52,5 +55,51 @@ func (b *bench) releaseRatio(ctx context.Context, name string, measure side) err
 	name = fmt.Sprint(name, " / release")
 	b.add(rateFigure(name, ours, theirs))
 	b.add(nodeCPUFigure(name, ours, theirs, clusterNodes))
+	return nil
+}
+
+// releaseCalls compares one caller's small model calls in both admission modes.
+func (b *bench) releaseCalls(ctx context.Context) error {
+	base, err := b.otherBinary(b.dir)
+	if err != nil {
+		return err
+	}
+	other := &bench{out: b.out, dir: b.dir, bin: base}
+	for _, admission := range []string{"commit", "ahead"} {
+		_, err := b.withGateway(ctx, admission, budgetedAgents, func(ours *gateway) error {
+			_, err := other.withGateway(ctx, admission, budgetedAgents, func(theirs *gateway) error {
+				return b.compareGateways(ctx, "call with "+admission+" / release", ours.endpoint, theirs.endpoint)
+			})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *bench) compareGateways(ctx context.Context, name string, ours, theirs *endpoint) error {
+	upstream, err := provider.Start(provider.Options{})
+	if err != nil {
+		return err
+	}
+	defer upstream.Close()
+	c := &comparison{bench: b, direct: newEndpoint("direct", upstream.URL, "unused")}
+	sides := []*endpoint{ours, theirs}
+	for _, e := range sides {
+		if _, err := e.run(ctx, singleCalls, time.Second, nil); err != nil {
+			return err
+		}
+	}
+	if err := measureIdle(ctx, sides); err != nil {
+		return err
+	}
+	rounds, err := c.takeTurns(ctx, singleCalls, sides...)
+	if err != nil {
+		return err
+	}
+	b.add(ratioFigure(name+", CPU", "ms", column(rounds[ours], turn.cpu), column(rounds[theirs], turn.cpu)))
+	b.add(ratioFigure(name+", added p50", "ms", rounds.added(ours, c.direct, 0.5), rounds.added(theirs, c.direct, 0.5)))
 	return nil
 }

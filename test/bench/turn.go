@@ -59,6 +59,8 @@ func (b *bench) turnCost(ctx context.Context) error {
 	}
 	b.add(ratioFigure("CPU per turn and node", "ms", ours.nodeCPU, theirs.nodeCPU))
 	b.add(ratioFigure("gateway CPU per turn", "ms", ours.gatewayCPU, theirs.gatewayCPU))
+	b.add(ratioFigure("model call with the provider's time, p50", "ms", ours.callMS, theirs.callMS))
+	b.add(ratioFigure("hook before and after a tool call, p50", "ms", ours.hookMS, theirs.hookMS))
 	b.add(ratioFigure("peak memory of all three nodes", "MiB", []float64{ours.ledgerMiB}, []float64{theirs.ledgerMiB}))
 	return errors.Join(
 		add("disk per turn and node", "bytes", func(r *pacedRun) float64 { return r.storeBytes }),
@@ -73,6 +75,7 @@ type pacedRun struct {
 	offset    time.Duration // of the first turn
 
 	nodeCPU, gatewayCPU []float64 // in ms per turn, for each round
+	callMS, hookMS      []float64 // the median turnWaits of each round
 	ledgerMiB           float64
 	storeBytes          float64 // of the largest state store after a clean stop
 	signatures          int     // in the tenant's log
@@ -113,6 +116,7 @@ func (r *pacedRun) run(ctx context.Context, b *bench, ready *sync.WaitGroup) err
 func (r *pacedRun) play(ctx context.Context, b *bench, g *gateway, agents []*coder) (int, error) {
 	warmUp, perRound := pacedCalls(turnWarmUp, turnRate), pacedCalls(b.seconds, turnRate)
 	turns := warmUp + r.rounds*perRound
+	waits := make([]turnWaits, turns)
 	marks := make([]usage, r.rounds+1)
 	// One more interval ends the last round. The half keeps the count from rounding down.
 	length := time.Duration(2*turns+3) * time.Second / (2 * turnRate)
@@ -127,11 +131,15 @@ func (r *pacedRun) play(ctx context.Context, b *bench, g *gateway, agents []*cod
 		if n == warmUp && b.profiles != "" {
 			profile.Go(func() error { return r.profile(ctx, b, g) })
 		}
-		return errors.Join(agents[n%len(agents)].turn(ctx), profile.Wait())
+		waits[n], err = agents[n%len(agents)].turn(ctx)
+		return errors.Join(err, profile.Wait())
 	})
 	for i, end := range marks[1:] {
 		r.nodeCPU = append(r.nodeCPU, 1000*(end.ledger-marks[i].ledger).Seconds()/clusterNodes/float64(perRound))
 		r.gatewayCPU = append(r.gatewayCPU, 1000*(end.proxy-marks[i].proxy).Seconds()/float64(perRound))
+		round := waits[warmUp+i*perRound:][:perRound]
+		r.callMS = append(r.callMS, median(column(round, func(w turnWaits) float64 { return 1000 * w.call.Seconds() })))
+		r.hookMS = append(r.hookMS, median(column(round, func(w turnWaits) float64 { return 1000 * w.hook.Seconds() })))
 	}
 	return turns, err
 }

@@ -85,33 +85,47 @@ func makeCheckout(dir string, n int) error {
 	)
 }
 
+// turnWaits is how long an agent waited in one turn.
+type turnWaits struct {
+	call time.Duration // including the provider's delays
+	hook time.Duration // before and after the tool call
+}
+
 // turn makes a model call, and runs the tool call that it proposes. The next turn returns the result.
-func (c *coder) turn(ctx context.Context) error {
+func (c *coder) turn(ctx context.Context) (waits turnWaits, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.conversation
 	load := callLoad{chunks: 16, header: map[string]string{
 		"User-Agent": "claude-cli/" + claudeVersion + " (external, cli)", "X-Claude-Code-Session-Id": c.session,
 	}}
-	response, err := c.gateway.call(ctx, c.key, load, slices.Concat(s.head, s.tail), func() {})
+	body := slices.Concat(s.head, s.tail)
+	start := time.Now()
+	response, err := c.gateway.call(ctx, c.key, load, body, func() {})
 	if err != nil {
-		return err
+		return waits, err
 	}
+	waits.call = time.Since(start)
 	id := string(toolUseID.Find(response))
 	if id == "" {
-		return fmt.Errorf("the response calls no tool: %.500s", response)
+		return waits, fmt.Errorf("the response calls no tool: %.500s", response)
 	}
 	name := s.random.Uint32()
 	arguments := map[string]any{ // about 200 bytes
 		"command":     fmt.Sprintf("go test -count=1 -run 'TestLoad%x' ./internal/settings/package%x/...", s.random.Uint64(), name),
 		"description": fmt.Sprintf("Run the tests of package%x after the change to its loader", name), "timeout": 120000,
 	}
+	start = time.Now()
 	if err := c.send(ctx, "PreToolUse", id, arguments); err != nil {
-		return err
+		return waits, err
 	}
+	waits.hook = time.Since(start)
 	time.Sleep(toolRunTime)
 	s.addTurn(id)
-	return c.send(ctx, "PostToolUse", id, arguments)
+	start = time.Now()
+	err = c.send(ctx, "PostToolUse", id, arguments)
+	waits.hook += time.Since(start)
+	return waits, err
 }
 
 // send gives an event to the hook, which must let the call run without a prompt.
