@@ -40,18 +40,19 @@ type Entry struct {
 // apply is one store batch in the making.
 type apply struct {
 	*Log
-	x       *store.Txn
-	posts   store.Postings
-	quality verify.Quality // of the command's stamps
-	next    int64          // next stamp
-	used    bool           // the command has used a stamp
-	touched []*tenantState
-	entry   Entry
-	fresh   map[compact.NodeID][]byte // nodes of the heads tree that seals of this Apply have made
-	erased  bool                      // there is something to purge
-	rotated bool                      // there is another key-encryption key
-	limited bool                      // limits of tenants' callers are others
-	pruned  []uint32                  // slots whose room can be given back
+	x        *store.Txn
+	posts    store.Postings
+	quality  verify.Quality // of the command's stamps
+	next     int64          // next stamp
+	used     bool           // the command has used a stamp
+	touched  []*tenantState
+	tallying tallying
+	entry    Entry
+	fresh    map[compact.NodeID][]byte // nodes of the heads tree that seals of this Apply have made
+	erased   bool                      // there is something to purge
+	rotated  bool                      // there is another key-encryption key
+	limited  bool                      // limits of tenants' callers are others
+	pruned   []uint32                  // slots whose room can be given back
 }
 
 // maxBatchBytes is how much command data one store batch takes, unless a single command is larger: a node that catches up

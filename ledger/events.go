@@ -115,6 +115,7 @@ func (a *apply) events(c *Command) ([]EventResult, error) {
 	results := make([]EventResult, 0, max(len(c.Envelopes), len(c.Verdicts)))
 	addenda := c.Addenda
 	envelopes := a.open(slot, c.Envelopes)
+	a.tallying = tallying{}
 	var in incoming
 	for i := range envelopes {
 		env := &envelopes[i]
@@ -145,6 +146,7 @@ func (a *apply) events(c *Command) ([]EventResult, error) {
 			results = append(results, r)
 		}
 	}
+	a.endTally()
 	if ts != nil {
 		a.countCites(slot, envelopes)
 	}
@@ -202,6 +204,8 @@ type incoming struct {
 	kind *kindEntry
 	auth Authority
 	ev   Event
+
+	tallied bool // the open tally has decided it
 }
 
 var noVerdict Verdict
@@ -370,6 +374,7 @@ func (a *apply) decide(ts *tenantState, in *incoming, at Stamp) (d Decision, sta
 		if len(lost.Quotes) > 0 {
 			in.ev.Verdict.Quotes = string(lost.Quotes)
 		}
+		a.endTally()
 		return k.Handler.Decide(v, &in.ev, at), false
 	}
 	// Most events need no exemption, and finding what a fact cites decodes its body and a row.
@@ -410,7 +415,7 @@ func (a *apply) decide(ts *tenantState, in *incoming, at Stamp) (d Decision, sta
 			return *refused, false
 		}
 	}
-	d = k.Handler.Decide(v, &in.ev, at)
+	d = a.decideByHandler(ts, in, at)
 	return d, d.Stale
 }
 
@@ -456,6 +461,9 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 	accepted := d.Outcome == verify.OutcomeAccepted
 	if !accepted && d.KeepWrites {
 		d = Decision{Outcome: d.Outcome, Detail: d.Detail, Writes: d.Writes, Timers: d.Timers, KeepWrites: true}
+	}
+	if accepted && in.tallied {
+		a.acceptTallied()
 	}
 	effect := Effect{Event: ev, Time: at.Time, Detail: d.Detail}
 	if accepted || d.KeepWrites {
@@ -517,6 +525,9 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 
 // perform applies the rows and timers of an accepted decision, after holding all of them against what the handler declared.
 func (a *apply) perform(ts *tenantState, h *handlerEntry, d *Decision) error {
+	if len(d.Writes)+len(d.SetRoles) > 0 {
+		a.endTally()
+	}
 	for i := range d.Writes {
 		w := &d.Writes[i]
 		switch {

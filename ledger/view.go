@@ -25,6 +25,8 @@ type view struct {
 	tokens *tokenCache
 	snap   *Snapshot // nil in Apply, which never reads the archive
 
+	applying *apply // set while a tally of this tenant holds writes back
+
 	still  bool  // nothing changes under it: the view is a snapshot's
 	closed *bool // what closed has found, if still
 }
@@ -33,6 +35,9 @@ func (v *view) Get(t Table, key []byte) ([]byte, bool) {
 	if !visible(t) {
 		panic(isolationPanic{fmt.Errorf("%w: table %#x may not be read", ErrIsolation, byte(t))})
 	}
+	if v.applying != nil {
+		v.applying.beforeRead(t)
+	}
 	v.key = store.RowKey(v.key[:0], byte(t), v.tenant.Slot, key)
 	return v.st.Get(v.key)
 }
@@ -40,6 +45,9 @@ func (v *view) Get(t Table, key []byte) ([]byte, bool) {
 func (v *view) Scan(t Table, prefix, from []byte, reverse bool, fn func(key, value []byte) bool) {
 	if !visible(t) {
 		panic(isolationPanic{fmt.Errorf("%w: table %#x may not be read", ErrIsolation, byte(t))})
+	}
+	if v.applying != nil {
+		v.applying.beforeRead(t)
 	}
 	raw := store.RowKey(nil, byte(t), v.tenant.Slot, prefix)
 	if from != nil {

@@ -2,6 +2,7 @@ package meter
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,10 +31,22 @@ type charges struct {
 	key      []byte                // scratch
 	arena    []byte                // keys and values of the writes, one after the other
 
+	// steadyUntil is the first time at which a period or a quota that was loaded changes by itself.
+	steadyUntil int64
+	keepsLists  bool          // for the later events of a tally
+	lists       []counterList // the results of list, if keepsLists
+
 	pathBuf    [MaxDepth]nhi.ID
 	quotaBuf   [3]Quota
 	counterBuf [6]counter
 	keyBuf     [cellKeySize]byte
+}
+
+// counterList has the positions of a meter's counters.
+type counterList struct {
+	meter     string
+	positions []int
+	loaded    int // counters at that time
 }
 
 // kept returns what was appended to the arena from start on. It stays valid when the arena grows.
@@ -41,7 +54,7 @@ func (c *charges) kept(start int) []byte { return c.arena[start:len(c.arena):len
 
 func (m *Meter) charges(v ledger.View, at ledger.Stamp) *charges {
 	c := spareCharges.Get().(*charges)
-	c.m, c.v, c.at = m, v, at.Time
+	c.m, c.v, c.at, c.steadyUntil = m, v, at.Time, math.MaxInt64
 	c.key, c.counters = c.keyBuf[:0], c.counterBuf[:0]
 	return c
 }
@@ -102,12 +115,20 @@ func (c *charges) instance(p kind.Period, anchor int) (Instance, *Refusal) {
 		}
 		c.loc = loc
 	}
-	return InstanceAt(p, anchor, c.loc, c.at), nil
+	inst := InstanceAt(p, anchor, c.loc, c.at)
+	c.steadyUntil = min(c.steadyUntil, inst.End)
+	return inst, nil
 }
 
 // list loads the counters a spend of meter is charged to: for every level from the account up to the root, then for every
 // link from the root of the chain down, the current instance of each quota. It appends their positions in c.counters to dst.
 func (c *charges) list(meter string, dst []int) ([]int, *Refusal) {
+	for i := range c.lists {
+		if c.lists[i].meter == meter {
+			return append(dst, c.lists[i].positions...), nil
+		}
+	}
+	start := len(dst)
 	var below periodSet // for which periods the account below has quotas of its own
 	for i, id := range c.path {
 		c.key = append(append(c.key[:0], id[:]...), meter...)
@@ -156,6 +177,9 @@ func (c *charges) list(meter string, dst []int) ([]int, *Refusal) {
 	if len(dst) > MaxCounters && !(c.fact && c.v.Active() >= level.UncappedFacts) {
 		return nil, refusal(verify.OutcomeLimit, "more quotas stand above this account than one spend may touch")
 	}
+	if c.keepsLists {
+		c.lists = append(c.lists, counterList{meter, slices.Clone(dst[start:]), len(c.counters)})
+	}
 	return dst, nil
 }
 
@@ -198,6 +222,7 @@ func (c *charges) load(n counter, q *Quota) int {
 	}
 	if q != nil {
 		n.limit, n.mode, n.thresholds, n.set = q.limitAt(c.at), q.modeAt(c.at), q.Thresholds, q.Set
+		c.steadyUntil = min(c.steadyUntil, q.changesAfter(c.at))
 		n.carried = min(n.carried, q.Carry.Max) // it ends with the quota that carries
 		if n.mode == kind.Block {
 			n.share(q.Shares)

@@ -2,6 +2,7 @@ package meter
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
@@ -44,6 +45,20 @@ func (q *Quota) limitAt(at int64) uint64 {
 		}
 	}
 	return limit
+}
+
+// changesAfter returns the next time at which limitAt or modeAt changes.
+func (q *Quota) changesAfter(at int64) int64 {
+	next := int64(math.MaxInt64)
+	if q.Until > at {
+		next = q.Until
+	}
+	for i := range q.Raises {
+		if until := q.Raises[i].Until; until > at {
+			next = min(next, until)
+		}
+	}
+	return next
 }
 
 // endRaises returns the writes that end an account's raises. They were granted under its old parent's

@@ -53,17 +53,7 @@ func (m *Meter) Use(v ledger.View, ev *ledger.Event, at ledger.Stamp, account nh
 	if r := c.open(account, ev.Chain, happened); r != nil {
 		return r.Decision()
 	}
-	if r := c.checkCaps(ev, qs); r != nil {
-		return r.Decision()
-	}
-	how := asked
-	if happened {
-		how = reported
-	}
-	if r := c.spendAll(qs, how); r != nil {
-		return r.Decision()
-	}
-	detail, r := c.draw(ev.Verdict.Quotes, qs, how)
+	detail, r := c.use(ev, qs)
 	if r != nil {
 		return r.Decision()
 	}
@@ -71,9 +61,25 @@ func (m *Meter) Use(v ledger.View, ev *ledger.Event, at ledger.Stamp, account nh
 	if d.Writes, r = c.finish(account, ev.Agent, ev.Link, qs, happened); r != nil {
 		return r.Decision()
 	}
-	detail.WouldDeny = c.observed
 	d.Detail = encodeUsageDetail(detail)
 	return d
+}
+
+// use charges an event's quantities and their price to the counters.
+func (c *charges) use(ev *ledger.Event, qs []verify.Quantity) (detail kind.UsageDetail, r *Refusal) {
+	if r := c.checkCaps(ev, qs); r != nil {
+		return detail, r
+	}
+	how := asked
+	if c.fact {
+		how = reported
+	}
+	if r := c.spendAll(qs, how); r != nil {
+		return detail, r
+	}
+	detail, r = c.draw(ev.Verdict.Quotes, qs, how)
+	detail.WouldDeny = c.observed
+	return detail, r
 }
 
 // Usage is what was used, for Charge.
@@ -261,7 +267,7 @@ func (c *charges) countIn(table ledger.Table, dst []ledger.Write, account, agent
 		old, _ := c.v.Get(table, key)
 		start = len(c.arena)
 		var rest []verify.Quantity
-		c.arena, rest = addToCell(c.arena, key, old, qs)
+		c.arena, rest = addToCell(c.arena, key, old, qs, 1)
 		dst = append(dst, ledger.Write{Table: table, Key: key, Value: c.kept(start)})
 		for i := range rest {
 			start := len(c.arena)
@@ -272,7 +278,7 @@ func (c *charges) countIn(table ledger.Table, dst []ledger.Write, account, agent
 				return nil, refusal(verify.OutcomeLimit, "too many different meters in one hour")
 			}
 			start = len(c.arena)
-			c.arena, _ = addToCell(c.arena, key, old, rest[i:i+1])
+			c.arena, _ = addToCell(c.arena, key, old, rest[i:i+1], 1)
 			dst = append(dst, ledger.Write{Table: table, Key: key, Value: c.kept(start)})
 		}
 	}
@@ -283,15 +289,16 @@ func (c *charges) countIn(table ledger.Table, dst []ledger.Write, account, agent
 func (c *charges) hour() Instance {
 	i, r := c.instance(kind.Hour, 0)
 	if r != nil {
-		return InstanceAt(kind.Hour, 0, time.UTC, c.at)
+		i = InstanceAt(kind.Hour, 0, time.UTC, c.at)
+		c.steadyUntil = min(c.steadyUntil, i.End)
 	}
 	return i
 }
 
 // addToCell appends a cell's value with quantities merged into it to out: version, then meters in ascending order, each
 // {length, name, sum, count}. old may be nil. It returns the quantities whose meters the cell is too full for. Sums stay at
-// 2^64−1 once they are there.
-func addToCell(out, key, old []byte, qs []verify.Quantity) ([]byte, []verify.Quantity) {
+// 2^64−1 once they are there. events is how many events each quantity stands for.
+func addToCell(out, key, old []byte, qs []verify.Quantity, events uint64) ([]byte, []verify.Quantity) {
 	r := rowReader{}
 	free := MaxCellMeters
 	if old != nil {
@@ -320,7 +327,7 @@ func addToCell(out, key, old []byte, qs []verify.Quantity) ([]byte, []verify.Qua
 			emit(name, sum, count)
 			next()
 		case name != nil && string(name) == q.Meter:
-			emit(name, addSat(sum, q.N), count+1)
+			emit(name, addSat(sum, q.N), count+events)
 			next()
 			i++
 		case free <= 0:
@@ -328,7 +335,7 @@ func addToCell(out, key, old []byte, qs []verify.Quantity) ([]byte, []verify.Qua
 			i++
 		default:
 			out = append(append(out, byte(len(q.Meter))), q.Meter...)
-			out = binary.AppendUvarint(binary.AppendUvarint(out, q.N), 1)
+			out = binary.AppendUvarint(binary.AppendUvarint(out, q.N), events)
 			free--
 			i++
 		}

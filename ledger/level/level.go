@@ -198,4 +198,6 @@ const (
 	KeptRaises = V8 // a new member budget keeps a person's temporary raises
 
 	ExpiredLogins = V8 // after a refused refresh, a person's other logins have time to confirm them
+
+	Tallies = V8 // a run of like usage events writes its counters once, which changes only the state hash
 )

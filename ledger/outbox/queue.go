@@ -132,6 +132,15 @@ func (h wrapped) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	return d
 }
 
+// Tally implements ledger.Tallier. A tally has no leaves to announce.
+func (h wrapped) Tally(v ledger.View, kind string) ledger.Tally {
+	t := ledger.TallyOf(h.Handler, v, kind)
+	if t == nil || t.Holds(TableMessage) {
+		return nil
+	}
+	return t
+}
+
 func (h wrapped) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) ledger.Decision {
 	d := h.Handler.Expire(v, t, at)
 	h.outbox.complete(v, at.Time, &d)

@@ -224,7 +224,9 @@ func clipNames(names *[]string) {
 
 // evaluateEvent asks policy about the event itself.
 func (a *authorizer) evaluateEvent(v ledger.View, ev *nhi.Event, by ledger.Authority, engine *authz.Engine, guards []*authz.Guard) (authz.Decision, error) {
-	req, err := a.request(v, ev, by)
+	usage := spareUsage.Get().(*usageValues)
+	defer usage.recycle()
+	req, err := a.request(v, ev, by, usage)
 	if err != nil {
 		return authz.Decision{}, err
 	}
@@ -243,9 +245,9 @@ func (a *authorizer) evaluateEvent(v ledger.View, ev *nhi.Event, by ledger.Autho
 }
 
 // request is eventRequest. It remembers the part that a sender's usage events share, which costs more than their context.
-func (a *authorizer) request(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Request, error) {
+func (a *authorizer) request(v ledger.View, ev *nhi.Event, by ledger.Authority, usage *usageValues) (authz.Request, error) {
 	if ev.Kind != meterkind.Usage {
-		return eventRequest(v, ev, by)
+		return eventRequest(v, ev, by, usage)
 	}
 	key := memoKey{slot: v.Tenant().Slot, epochs: v.Epochs(), signer: by.Signer.Identity.ID, link: ev.Link, account: ev.Account}
 	a.mu.Lock()
@@ -253,11 +255,10 @@ func (a *authorizer) request(v ledger.View, ev *nhi.Event, by ledger.Authority) 
 	a.mu.Unlock()
 	if shared != nil {
 		req := *shared
-		quantities, dims, _ := usageOf(ev)
-		req.Context = usageContext(quantities, dims)
+		req.Context, _ = usage.contextOf(ev)
 		return req, nil
 	}
-	req, err := eventRequest(v, ev, by)
+	req, err := eventRequest(v, ev, by, usage)
 	if err != nil {
 		return req, err
 	}
@@ -273,7 +274,7 @@ func (a *authorizer) request(v ledger.View, ev *nhi.Event, by ledger.Authority) 
 }
 
 // eventRequest asks whether the event itself may be: its kind on its account, with the quantities of usage in the context.
-func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Request, error) {
+func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority, usage *usageValues) (authz.Request, error) {
 	id := by.Signer.Identity
 	req := authz.Request{Principal: oversight.PolicyPrincipal(id.ID, by.Chain).String(), Action: policyAction(ev), ResourceType: authz.TypeAccount, Chain: chainFacts(by.Chain)}
 	switch id.Type {
@@ -294,7 +295,7 @@ func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Requ
 	if account.IsZero() {
 		account = v.Tenant().ID
 	}
-	quantities, dims, external := usageOf(ev)
+	used, external := usage.contextOf(ev)
 	if ev.Kind == meterkind.ExternalUsage {
 		if p, ok := customer.Resolve(v, external, versions.Latest); ok {
 			account = p.Account // where it will be charged; whoever changes that raises the entities' epoch
@@ -327,53 +328,10 @@ func eventRequest(v ledger.View, ev *nhi.Event, by ledger.Authority) (authz.Requ
 			"template": authz.String(b.Template), "network": authz.String(string(b.Network)), "timeout_seconds": authz.Long(b.Timeout / 1e9),
 		}
 	}
-	if quantities != nil {
-		req.Context = usageContext(quantities, dims)
+	if used != nil {
+		req.Context = used
 	}
 	return req, nil
-}
-
-// usageContext takes the results of usageOf.
-func usageContext(quantities, dims map[string]authz.Value) map[string]authz.Value {
-	if quantities == nil {
-		return nil
-	}
-	return map[string]authz.Value{"quantities": authz.Record(quantities), "dims": authz.Record(dims)}
-}
-
-// usageOf returns what an event says was used, for policies, and the external id that it names; nothing if it reports no usage.
-func usageOf(ev *nhi.Event) (quantities, dims map[string]authz.Value, external nhi.Digest) {
-	add := func(meter string, n uint64) { quantities[meter] = authz.Long(int64(min(n, meterkind.MaxAmount))) }
-	addDim := func(name, value string) {
-		key, _ := authz.ContextKey(name) // the request's validation rejects an unusable key
-		if _, taken := dims[key]; taken {
-			key = "" // two names with one encoding must not hide each other from a policy
-		}
-		dims[key] = authz.String(value)
-	}
-	switch ev.Kind {
-	case meterkind.Usage:
-		if b, err := meterkind.DecodeUsageBody(ev.Body); err == nil {
-			quantities, dims = make(map[string]authz.Value, len(b.Quantities)), make(map[string]authz.Value, len(b.Dims))
-			for _, x := range b.Quantities {
-				add(x.Meter, x.N)
-			}
-			for _, x := range b.Dims {
-				addDim(x.Name, x.Value)
-			}
-		}
-	case meterkind.ExternalUsage:
-		if b, err := meterkind.DecodeExternalUsageBody(ev.Body); err == nil {
-			quantities, dims, external = make(map[string]authz.Value, len(b.Quantities)), make(map[string]authz.Value, len(b.Dims)), b.External
-			for meter, n := range b.Quantities {
-				add(meter, n)
-			}
-			for name, value := range b.Dims {
-				addDim(name, value)
-			}
-		}
-	}
-	return quantities, dims, external
 }
 
 // chainFacts is what policy hears about a verified chain.

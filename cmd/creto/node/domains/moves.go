@@ -27,6 +27,11 @@ func (h mover) Tables() []ledger.Table {
 	return slices.Concat(h.Handler.Tables(), h.oversight.Tables())
 }
 
+// Tally implements ledger.Tallier. No tally moves an account.
+func (h mover) Tally(v ledger.View, kind string) ledger.Tally {
+	return ledger.TallyOf(h.Handler, v, kind)
+}
+
 func (h mover) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	d := h.Handler.Decide(v, ev, at)
 	if account, moved := meter.MovedAccount(d.Writes); moved && d.Outcome.Accepted() {

@@ -1,0 +1,69 @@
+package domains
+
+import (
+	"sync"
+
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
+)
+
+// usageValues holds the maps of one policy context. Making them costs more than the decision.
+type usageValues struct {
+	context, quantities, dims map[string]authz.Value
+}
+
+var spareUsage = sync.Pool{New: func() any { return newUsageValues() }}
+
+func newUsageValues() *usageValues {
+	u := &usageValues{quantities: make(map[string]authz.Value), dims: make(map[string]authz.Value)}
+	u.context = map[string]authz.Value{"quantities": authz.Record(u.quantities), "dims": authz.Record(u.dims)}
+	return u
+}
+
+// recycle ends the use of the context that contextOf has returned.
+func (u *usageValues) recycle() {
+	clear(u.quantities)
+	clear(u.dims)
+	spareUsage.Put(u)
+}
+
+// contextOf returns what an event says was used, for policies, and the external ID that it names. The
+// context is nil if the event reports no usage.
+func (u *usageValues) contextOf(ev *nhi.Event) (context map[string]authz.Value, external nhi.Digest) {
+	switch ev.Kind {
+	case meterkind.Usage:
+		if b, err := meterkind.DecodeUsageBody(ev.Body); err == nil {
+			for _, x := range b.Quantities {
+				u.add(x.Meter, x.N)
+			}
+			for _, x := range b.Dims {
+				u.addDim(x.Name, x.Value)
+			}
+			return u.context, external
+		}
+	case meterkind.ExternalUsage:
+		if b, err := meterkind.DecodeExternalUsageBody(ev.Body); err == nil {
+			for meter, n := range b.Quantities {
+				u.add(meter, n)
+			}
+			for name, value := range b.Dims {
+				u.addDim(name, value)
+			}
+			return u.context, b.External
+		}
+	}
+	return nil, external
+}
+
+func (u *usageValues) add(meter string, n uint64) {
+	u.quantities[meter] = authz.Long(int64(min(n, meterkind.MaxAmount)))
+}
+
+func (u *usageValues) addDim(name, value string) {
+	key, _ := authz.ContextKey(name) // the request's validation rejects an unusable key
+	if _, taken := u.dims[key]; taken {
+		key = "" // two names with one encoding must not hide each other from a policy
+	}
+	u.dims[key] = authz.String(value)
+}
