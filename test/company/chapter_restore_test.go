@@ -238,6 +238,7 @@ func TestLostBilling(t *testing.T) {
 	if strings.Contains(checklist, "NOT in the file") {
 		t.Errorf("want all usage in the file:\n%s", checklist)
 	}
+	wantText(t, checklist, "settled reservations whose price is not in these sums: 3")
 	wantRefundsLeft("95")
 	find(t, checklist, `invoice INV-000001 of \S+: 32.00 USD, issued, for customer Initech`)
 	find(t, draft("Initech", "scans"), `(?s)\ntotal +16\.00\n.*is unknown`)
@@ -245,12 +246,16 @@ func TestLostBilling(t *testing.T) {
 	name := find(t, checklist, `creto usage restore (\S+)`)
 	c.admin.write(t, name, readFile(t, o.path("cluster/"+name)))
 	scan(`"accepted"`, "5") // while the restore's kill switch is still set
+	refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"}).want(t, http.StatusForbidden, "the same idempotency key")
+	refunder.post(t, "/reservations", object{"idempotency_key": "first", "meter": "refunds", "amount": "5"}).want(t, http.StatusOK, `"open"`)
+	refunder.post(t, "/reservations/999999/settle", object{"amount": "1", "granted_at_ns": "1"}).want(t, http.StatusNotFound, "a restore has lost yours")
 	find(t, c.admin.change(t, "usage restore "+name, "Record the lost usage again", "pages"), `(?s)recorded +9\n.*duplicates +1`)
 	find(t, c.admin.creto(t, "usage", "restore", name), `(?s)recorded +0\n.*duplicates +10`)
 	retry := refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"})
 	if retry.want(t, http.StatusForbidden, "before a restore"); strings.Contains(retry.body, "new idempotency key") {
 		t.Errorf("the refusal of a settled job suggests a new key: %s", retry.body)
 	}
+	refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "6"}).want(t, http.StatusConflict, "before a restore")
 	wantRefundsLeft("97")
 	scan(`"duplicate"`, "5", "6", "7", "8")
 	if got := modelTokens(); got != tokens {
@@ -278,4 +283,24 @@ func TestLostBilling(t *testing.T) {
 	}
 	c.admin.creto(t, "ledger", "proof", strconv.Itoa(latest), "--out", customer.path("event.creto-proof"))
 	wantText(t, customer.creto(t, "verify", "event.creto-proof", "--trust", "trust.txt"), "that a restore had lost it")
+
+	// A second restore of that backup loses the work of both clusters.
+	scan(`"accepted"`, "9")
+	o.exportKeys(t)
+	for _, path := range strings.Fields(find(t, o.authority.try(t, "ledger", "archive").stderr, `rm -f (.+)`)) {
+		expect.NoError(t, os.RemoveAll(path))
+	}
+	o.authority.creto(t, "ledger", "archive")
+	c.restore(t, backup)
+	o.exportKeys(t)
+	wantText(t, o.authority.try(t, "inference", "calls").stderr, "history and log key have changed")
+	checklist = readFile(t, o.path("cluster/checklist.txt"))
+	wantText(t, checklist, "invoice INV-000003")
+	for _, file := range []string{name, find(t, checklist, `creto usage restore (\S+-2\.json)`)} {
+		c.admin.write(t, file, readFile(t, o.path("cluster/"+file)))
+		c.admin.change(t, "usage restore "+file, "Record the lost usage again")
+	}
+	wantRefundsLeft("97")
+	find(t, draft("Initech", "scans"), `\ntotal +36\.00\n`)
+	wantText(t, issue("third.json"), "INV-000004")
 }

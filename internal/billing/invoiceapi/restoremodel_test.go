@@ -240,6 +240,9 @@ func (h *history) call(account nhi.ID) *work {
 }
 
 func (h *history) sandbox(account nhi.ID) *work {
+	if h.runner == nil {
+		return h.lease(account)
+	}
 	command := []string{"/job"}
 	id := h.accept(h.Under(h.link, h.bot, sandboxkind.Claim, account, &sandboxkind.ClaimBody{
 		Template: "job", Command: command, Class: sandboxkind.Process, Limits: sandboxkind.Limits{Wall: int64(time.Minute), Memory: 64 << 20}, TTL: int64(time.Hour),
@@ -395,6 +398,63 @@ func TestRetriedReservationCountsOnce(t *testing.T) {
 				t.Errorf("got %d more steps, want none", len(again.Steps))
 			}
 			if diff := cmp.Diff(want, h.totals()); diff != "" {
+				t.Errorf("totals (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+// A second restore of the same backup loses the work of two clusters.
+func TestTotalsAfterASecondRestore(t *testing.T) {
+	for seed := range uint64(12) {
+		between := []string{"recorded again", "job retried", "nothing"}[seed%3]
+		t.Run(fmt.Sprint(seed, " ", between), func(t *testing.T) {
+			// The second history is the same without a disaster.
+			h, undisturbed := newHistory(t, seed), newHistory(t, seed)
+			work := func(h *history) {
+				h.reversible, h.open = nil, nil
+				for range 20 {
+					h.step()
+				}
+				for _, w := range h.open {
+					h.report(w.end()...)
+				}
+				h.archive()
+				h.runner = nil // a restore revokes it
+			}
+			job := func(h *history, reserve ledgertest.Signed) {
+				reserve.By = h.Node
+				h.accept(h.byToken(h.Node, kind.Close, h.acme, kind.CloseBody{Lease: h.accept(reserve), Spent: 17}))
+			}
+			body := kind.ReserveBody{Meter: "refunds", Want: 50}
+			job(undisturbed, undisturbed.byToken(undisturbed.Node, kind.Reserve, undisturbed.acme, body))
+			work(undisturbed)
+			work(undisturbed)
+
+			backup := h.Backup()
+			reserve := h.byToken(h.Node, kind.Reserve, h.acme, body)
+			job(h, reserve)
+			work(h)
+			file := h.restore(backup)
+			switch between {
+			case "recorded again":
+				h.record(file)
+			case "job retried":
+				job(h, reserve)
+			}
+			work(h)
+
+			h.restore(backup)
+			histories := h.disaster.report.Histories()
+			if len(histories) != 2 || len(histories[0].Problems)+len(histories[1].Problems) > 0 {
+				t.Fatalf("want two branches without problems:\n%s", h.disaster.report.Text())
+			}
+			for _, branch := range histories {
+				if problems := h.record(branch.File).Problems(); len(problems) > 0 {
+					t.Errorf("got the problems %q", problems)
+				}
+			}
+			if diff := cmp.Diff(undisturbed.totals(), h.totals()); diff != "" {
 				t.Errorf("totals (-want +got):\n%s", diff)
 			}
 		})

@@ -39,16 +39,20 @@ var outcomeCodes = map[verify.OutcomeCode]codes.Code{
 
 // resultError returns nil for an accepted event, and otherwise the status that explains it.
 func resultError(r *cretov1.Result, action string, u unit) error {
+	why := refusal.Decode(action, verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail())
+	counted := why != nil && strings.Contains(why.Text(), kind.CountedBeforeRestore) // a new key would repeat the job
 	switch r.GetState() {
 	case cretov1.Result_STATE_SEQUENCED, cretov1.Result_STATE_DUPLICATE:
 	case cretov1.Result_STATE_CONFLICT:
-		return conflict("the idempotency key was used for a different reservation", "use a new key")
+		if !counted {
+			return conflict("the idempotency key was used for a different reservation", "use a new key")
+		}
+		return failure(codes.AlreadyExists, "conflict", action+" refused: "+why.Text(), "")
 	case cretov1.Result_STATE_INVALID:
 		return status.Error(codes.InvalidArgument, r.GetReason())
 	default:
 		return status.Error(codes.Unavailable, "nothing was recorded; retry the same request")
 	}
-	why := refusal.Decode(action, verify.OutcomeCode(r.GetOutcomeCode()), r.GetDetail())
 	if why == nil {
 		return nil
 	}
@@ -59,7 +63,7 @@ func resultError(r *cretov1.Result, action string, u unit) error {
 	if why.OutsideScope() {
 		text += "; both must allow it on this account"
 	}
-	if action == kind.Reserve && !strings.Contains(text, kind.CountedBeforeRestore) { // a new key would repeat the job
+	if action == kind.Reserve && !counted {
 		hint = "fix the cause, then retry with a new idempotency key"
 	}
 	return failure(cmp.Or(outcomeCodes[why.Outcome], codes.PermissionDenied), why.Outcome.String(), action+" refused: "+cmp.Or(r.GetReason(), text), hint)

@@ -34,12 +34,16 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	if err != nil {
 		return nil, err
 	}
+	// The prefix lets a caller use one key for a reservation and for the usage of the same job.
+	key := kind.Reserve + "\x00" + req.GetIdempotencyKey()
 	var u unit
 	var allNodesCheckTime bool // an older one would refuse the field in a settlement
 	if err := s.view(ctx, tenant, func(v ledger.View) (err error) {
 		allNodesCheckTime = v.Active() >= level.V8
-		u, err = reserveUnit(v, req)
-		return err
+		if u, err = reserveUnit(v, req); err != nil {
+			return err
+		}
+		return s.checkRestore(v, token, key)
 	}); err != nil {
 		return nil, err
 	}
@@ -59,8 +63,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	if err != nil {
 		return nil, err
 	}
-	// The prefix lets a caller use one key for a reservation and for the usage of the same job.
-	r, err := s.Submit(ctx, tenant, token, Event{Key: kind.Reserve + "\x00" + req.GetIdempotencyKey(), Kind: kind.Reserve, Account: account, Body: body})
+	r, err := s.Submit(ctx, tenant, token, Event{Key: key, Kind: kind.Reserve, Account: account, Body: body})
 	if err != nil {
 		return nil, err
 	}
@@ -86,6 +89,37 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 		resp.State = lease.State.String()
 	}
 	return resp, nil
+}
+
+// checkRestore refuses a reservation without using up its key. With a new key, a job that was
+// settled before the restore would be billed twice.
+func (s *service) checkRestore(v ledger.View, token *registry.Token, key string) error {
+	if s.AwaitsRestore == nil || v.Active() < level.LostUsage {
+		return nil
+	}
+	waits, err := s.AwaitsRestore(v, token, key)
+	if err != nil || !waits {
+		return err
+	}
+	return failure(codes.PermissionDenied, verify.OutcomeDenied.String(), kind.Reserve+" refused: a kill switch stops all agents after a restore",
+		"nothing was recorded; retry with the same idempotency key once a tenant admin has cleared the switch")
+}
+
+// checkGrant fails if a restore has lost the reservation that was granted at a time.
+func (s *service) checkGrant(ctx context.Context, tenant nhi.ID, id uint64, grantedAt int64) error {
+	return s.view(ctx, tenant, func(v ledger.View) error {
+		lease, exists := meter.LookupLease(v, id)
+		restore, restored := ledger.LastRestore(v)
+		if exists && lease.GrantedAt == grantedAt || !restored || grantedAt >= restore.Resumed {
+			return nil
+		}
+		return errGrantLost(id)
+	})
+}
+
+func errGrantLost(id uint64) error {
+	return failure(codes.NotFound, "not_found", fmt.Sprintf("no reservation %d was granted at that time, so a restore has lost yours", id),
+		"reserve again with the same idempotency key, and settle that reservation")
 }
 
 // spender returns the caller's token if it allows an action and can also settle.
@@ -166,13 +200,16 @@ func (s *service) Settle(ctx context.Context, req *cretov1.SettleRequest) (*cret
 	if err != nil {
 		return nil, err
 	}
+	grantedAt := req.GetGrantedAtNs()
 	lease, u, err := s.lease(ctx, tenant, token, req.GetReservationId())
+	if status.Code(err) == codes.NotFound && grantedAt != 0 {
+		err = cmp.Or(s.checkGrant(ctx, tenant, req.GetReservationId(), grantedAt), err)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if at := req.GetGrantedAtNs(); at != 0 && at != lease.GrantedAt {
-		return nil, failure(codes.NotFound, "not_found", fmt.Sprintf("reservation %d was granted at another time, so a restore has lost yours", lease.ID),
-			"reserve again with the same idempotency key, and settle that reservation")
+	if grantedAt != 0 && grantedAt != lease.GrantedAt {
+		return nil, errGrantLost(lease.ID)
 	}
 	amount, err := u.parse(req.GetAmount())
 	if err != nil {

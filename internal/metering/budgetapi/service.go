@@ -41,6 +41,9 @@ type Config struct {
 	Token func(ctx context.Context, tenant nhi.ID) (*registry.Token, error)
 	// Submit signs an event for a token and returns its result once it is committed.
 	Submit func(ctx context.Context, tenant nhi.ID, token *registry.Token, e Event) (*cretov1.Result, error)
+	// AwaitsRestore reports whether the kill switch of a restore would refuse a token's event with an
+	// unused key. Optional.
+	AwaitsRestore func(v ledger.View, token *registry.Token, key string) (bool, error)
 	// CustomerAccount returns the account of one of a token's customers, and creates it if the token may.
 	CustomerAccount func(ctx context.Context, tenant nhi.ID, token *registry.Token, customerID string) (nhi.ID, error)
 }

@@ -44,14 +44,15 @@ func listSegments(ctx context.Context, store bucket.Bucket) (map[nhi.ID][]string
 // archive has several branches of that log, so each step must extend the root of the previous one.
 type history struct {
 	store  bucket.Bucket
-	trust  *verify.Trust
+	trusts []*verify.Trust // any of them can verify a segment
 	tenant nhi.ID
 	names  []string // of all the tenant's segments
 	cutoff int64    // the backup's last commit time
-	// stray receives the verified events after the cutoff that follow does not reach.
-	stray func(*segment.Event)
+	// branch means that names has the segments of one branch, which follow reads across its restores.
+	branch bool
 
-	size     uint64 // of the log that has been read
+	unread   []string // the segments after the backup that follow has not finished
+	size     uint64   // of the log that has been read
 	root     nhi.Digest
 	problems []string
 }
@@ -81,17 +82,14 @@ func (h *history) follow(ctx context.Context, visit func(*segment.Event)) error 
 	}
 	// A segment ends with its first event's day, so those of earlier days have no lost events.
 	day := time.Unix(0, h.cutoff).UTC().Format(time.DateOnly)
-	unread := slices.DeleteFunc(slices.Clone(h.names), func(name string) bool {
+	h.unread = slices.DeleteFunc(slices.Clone(h.names), func(name string) bool {
 		_, to := segment.RangeOf(name)
 		return to <= h.size || name < day
 	})
 	for {
-		next, err := h.next(ctx, unread)
-		if err != nil {
-			return err
-		}
+		next, err := h.next(ctx, h.unread)
 		if next == nil {
-			return h.explain(ctx, unread)
+			return err
 		}
 		for i := range next.events {
 			visit(&next.events[i])
@@ -100,7 +98,7 @@ func (h *history) follow(ctx context.Context, visit func(*segment.Event)) error 
 			return err
 		}
 		if h.size = next.end; next.end == next.To {
-			unread = slices.DeleteFunc(unread, func(name string) bool { return name == next.Name })
+			h.unread = slices.DeleteFunc(h.unread, func(name string) bool { return name == next.Name })
 		}
 	}
 }
@@ -121,7 +119,7 @@ func (h *history) next(ctx context.Context, names []string) (best *step, _ error
 		if root, err := m.RootAt(h.size); err != nil || root != h.root {
 			continue
 		}
-		if _, err := verify.VerifyEventProof(m.Proof, h.trust, verify.Options{}); err != nil {
+		if err := h.verify(m); err != nil {
 			h.problem("segment %s cannot be verified with the trust file: %v", name, err)
 			continue
 		}
@@ -134,6 +132,18 @@ func (h *history) next(ctx context.Context, names []string) (best *step, _ error
 		}
 	}
 	return best, nil
+}
+
+// verify returns the failure under the first trust file, unless another one verifies the segment.
+func (h *history) verify(m *segment.Manifest) (first error) {
+	for _, trust := range h.trusts {
+		_, err := verify.VerifyEventProof(m.Proof, trust, verify.Options{})
+		if err == nil {
+			return nil
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
 }
 
 // isBetterThan prefers a segment without a restore. Of two, the later one is that of the cluster
@@ -153,7 +163,7 @@ func (h *history) read(ctx context.Context, m *segment.Manifest) (*step, error) 
 	}
 	s := &step{Manifest: m, events: events, end: m.To}
 	for _, e := range s.events {
-		if e.Leaf.Kind != ledger.KindTenantRestored || e.Leaf.Index < h.size {
+		if h.branch || e.Leaf.Kind != ledger.KindTenantRestored || e.Leaf.Index < h.size {
 			continue
 		}
 		if r, err := ledger.DecodeRestore(e.Payload); err != nil || r.How == ledger.Restored {
@@ -185,48 +195,6 @@ func (h *history) events(ctx context.Context, m *segment.Manifest) (all []segmen
 	}
 	slices.SortFunc(all, func(a, b segment.Event) int { return cmp.Compare(a.Leaf.Index, b.Leaf.Index) })
 	return all, nil
-}
-
-// readStrays passes on the events of a segment that follow did not reach, if the trust file verifies it.
-func (h *history) readStrays(ctx context.Context, m *segment.Manifest) error {
-	if _, err := verify.VerifyEventProof(m.Proof, h.trust, verify.Options{}); err != nil {
-		return nil // explain counts it
-	}
-	events, err := h.events(ctx, m)
-	for i := range events {
-		if events[i].Leaf.Time > h.cutoff {
-			h.stray(&events[i])
-		}
-	}
-	return err
-}
-
-// explain reports the segments with events after the backup that follow did not reach.
-func (h *history) explain(ctx context.Context, unread []string) error {
-	var count int
-	var last int64
-	for _, name := range unread {
-		m, err := h.manifest(ctx, name)
-		if err != nil {
-			return err
-		}
-		if m == nil || m.Last < h.cutoff { // a restore before the backup abandoned it
-			continue
-		}
-		if m.From > h.size && !slices.Contains(h.names, m.Previous) {
-			h.problem("segment %s is missing", m.Previous)
-		}
-		if err := h.readStrays(ctx, m); err != nil {
-			return err
-		}
-		count, last = count+1, max(last, m.Last)
-	}
-	if count > 0 {
-		h.problem("segments that could not be linked to this backup: %d, with events through %s. "+
-			"Unless a problem above explains it, they are from another restore or from after a rollback; have senders replay their usage",
-			count, time.Unix(0, last).UTC().Format(time.RFC3339))
-	}
-	return nil
 }
 
 // manifest returns nil if the manifest is missing or damaged. It does not verify the proof.

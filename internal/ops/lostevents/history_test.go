@@ -153,7 +153,7 @@ func TestReadsAfterTheBackup(t *testing.T) {
 	w.want(w.report(backup, trust), nil, "no object of this tenant")
 }
 
-func TestIgnoresOtherBranches(t *testing.T) {
+func TestSeparatesBranches(t *testing.T) {
 	w := newWorld(t)
 	first, oldTrust := w.Backup(), w.Trust()
 	w.suspend(w.ada)
@@ -175,7 +175,11 @@ func TestIgnoresOtherBranches(t *testing.T) {
 	w.want(w.report(second, both), people(w.cy))
 	w.want(w.report(first, oldTrust), people(w.ada), "cannot be verified", "another restore")
 	// The restored cluster's objects extend the first backup too, but begin with that restore.
-	w.want(w.report(first, both), people(w.ada), "another restore")
+	r := w.report(first, both)
+	w.want(r, people(w.ada))
+	if b := r.Tenants[0].Branches; len(b) != 1 || len(b[0].Changes) != 2 || !strings.HasSuffix(b[0].FileName, "-2.json") {
+		t.Errorf("got the branches %+v, want one with both later suspensions", b)
+	}
 }
 
 func TestUnreadArchiveIsNotEmpty(t *testing.T) {

@@ -28,6 +28,8 @@ type Config struct {
 	Keys    keyring.KEK // decrypts the names in the backup
 	Archive string      // a bucket URL, or empty
 	Trust   *verify.Trust
+	// OtherTrust is optional, and verifies what a cluster from an earlier restore has archived.
+	OtherTrust *verify.Trust
 }
 
 // Report is what the archive shows about the time after a backup. Its JSON form is stable.
@@ -53,6 +55,20 @@ type Tenant struct {
 	// FileName is where the caller must save File, beside the checklist. It is empty if File is nil.
 	FileName string     `json:"file,omitempty"`
 	File     *lost.File `json:"-"`
+
+	// Unpriced counts the settled reservations whose price Spend lacks, because no event states it.
+	Unpriced uint64 `json:"unpriced_settlements,omitempty"`
+	// Branches list the further events of clusters that an earlier restore or a rollback has begun.
+	// Their invoices are in Invoices above.
+	Branches []Tenant `json:"branches,omitempty"`
+}
+
+// Histories returns each tenant, followed by its branches.
+func (r *Report) Histories() (all []Tenant) {
+	for _, t := range r.Tenants {
+		all = append(append(all, t), t.Branches...)
+	}
+	return all
 }
 
 // Read returns the report. It cannot fail, because a restore must not depend on the archive: the
@@ -87,15 +103,22 @@ func (c *Config) read(ctx context.Context) ([]Tenant, error) {
 	if err != nil {
 		return nil, err
 	}
+	trusts := []*verify.Trust{c.Trust}
+	if c.OtherTrust != nil && c.OtherTrust.LedgerID == c.Trust.LedgerID {
+		trusts = append(trusts, c.OtherTrust)
+	}
 	var reports []Tenant
 	for _, tenant := range tenants {
 		t := Tenant{Tenant: tenant.ID.String()}
-		h := &history{store: store, trust: c.Trust, tenant: tenant.ID, names: segments[tenant.ID]}
+		h := &history{store: store, trusts: trusts, tenant: tenant.ID, names: segments[tenant.ID]}
 		if err := ledger.Guard(func() error { return c.readTenant(ctx, tenant, h, &t) }); err != nil {
 			h.problem("%v", err)
 		}
 		if t.Problems = append(t.Problems, h.problems...); t.File != nil && len(h.problems) > 0 {
 			t.File.Coverage.Complete = false
+		}
+		for _, b := range t.Branches { // the time between two branches stays unknown
+			b.File.Coverage = t.File.Coverage
 		}
 		reports = append(reports, t)
 		delete(segments, tenant.ID)
@@ -117,52 +140,14 @@ func (c *Config) readTenant(ctx context.Context, tenant ledger.Tenant, h *histor
 	if err != nil {
 		return err
 	}
-	names := NewNames(c.Backup, view, c.Keys)
-	changes, spend := newChanges(view, c.Backup.Time(), names), newSpending(view, names)
-	usage, documents := newUsages(view, names), newInvoices(view, names)
-	changes.inFile, spend.inFile = usage.inFile, usage.inFile
-	read := func(e *segment.Event, collectors ...func(*segment.Event, []byte) error) {
-		if !e.Leaf.Outcome.Code.Accepted() {
-			return
-		}
-		body, err := bodyOf(e)
-		if err == nil {
-			for _, add := range collectors {
-				err = errors.Join(err, add(e, body))
-			}
-		}
-		if err != nil {
-			h.problem("cannot read event %d (%s): %v", e.Leaf.Index, e.Leaf.Kind, err)
-		}
-	}
 	h.size, h.root, h.cutoff = head.Size, head.Root, c.Backup.Time()
-	// A number must not be given twice, on whichever branch of the log it was given.
-	h.stray = func(e *segment.Event) { read(e, documents.add) }
-	err = h.follow(ctx, func(e *segment.Event) {
-		t.Events, t.Through = t.Events+1, time.Unix(0, e.Leaf.Time).UTC()
-		usage.addRefused(e)
-		read(e, usage.add, documents.add, changes.add, spend.add)
-	})
-	t.setBilling(tenant.ID, h.cutoff, usage, documents)
-	t.Changes, t.Problems = changes.list, changes.omitted()
-	t.Spend, t.OpenCalls = spend.byAccount(), spend.settlements
+	names := NewNames(c.Backup, view, c.Keys)
+	r := &tenantReader{view: view, names: names, documents: newInvoices(view, names), start: *h, listed: make(map[int64]bool)}
+	if err = r.follow(ctx, h, t); err == nil {
+		err = r.readBranches(ctx, h, t)
+	}
+	r.setInvoices(t)
 	return err
-}
-
-// setBilling lists the usage and the invoices, and makes the file if the archive has anything.
-func (t *Tenant) setBilling(tenant nhi.ID, cutoff int64, usage *usages, documents *invoices) {
-	f := &lost.File{Version: lost.FileVersion, Tenant: tenant, Numbers: documents.numbers(), Usage: usage.events}
-	f.Coverage.From, f.Coverage.Through = cutoff, cutoff
-	if t.Events > 0 {
-		f.Coverage.Through = t.Through.UnixNano()
-	}
-	t.Usage, f.Coverage.Complete = usage.byCustomer()
-	for i := range f.Numbers {
-		t.Invoices = append(t.Invoices, documents.describe(&f.Numbers[i]))
-	}
-	if t.Events > 0 || len(f.Numbers) > 0 {
-		t.FileName, t.File = lost.FileName(tenant), f
-	}
 }
 
 func bodyOf(e *segment.Event) ([]byte, error) {

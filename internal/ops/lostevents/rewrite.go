@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/billing/lost"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -248,6 +249,16 @@ func (w *rewriter) countsDifferently(leaf *verify.Leaf, events int) bool {
 		takes := rule.Takes(leaf.Kind)
 		return counted && (takes != rule.Takes(kind.Usage) || takes && events > 1 && !rule.Itemizes())
 	})
+}
+
+// settlementID is the same on every branch of the log on which a job was retried with its key.
+func settlementID(r *lost.Reservation, leaf *verify.Leaf) [16]byte {
+	b := append([]byte("creto/lost-settlement/v1\x00"), r.ID[:]...)
+	if leaf.Kind != kind.Close {
+		b = binary.BigEndian.AppendUint64(append(b, leaf.Kind...), leaf.Lease.To)
+	}
+	id := sha256.Sum256(b)
+	return [16]byte(id[:16])
 }
 
 // newID is the same in every restore. No two leaves have the same time.

@@ -68,6 +68,7 @@ type spending struct {
 	open        map[uint64]*openCall // reserved after the backup
 	parents     map[nhi.ID]nhi.ID    // of the accounts that were created after it
 	settlements []Settlement
+	unpriced    uint64 // see Tenant.Unpriced
 }
 
 func newSpending(view ledger.View, names *Names) *spending {
@@ -175,7 +176,13 @@ func (s *spending) addUsage(e *segment.Event) error {
 	leaf := e.Leaf
 	// A lease in the backup holds its whole grant until the tenant's file closes it.
 	held := leaf.Lease != nil && leaf.Lease.ID&leaseIndexMask < s.view.NextIndex()
-	if len(leaf.Quantities) == 0 || leaf.Reverses != nil || held {
+	if len(leaf.Quantities) == 0 || leaf.Reverses != nil {
+		return nil
+	}
+	if _, isMoney := money.Currency(leaf.Quantities[0].Meter); leaf.Lease != nil && !isMoney {
+		s.unpriced++
+	}
+	if held {
 		return nil
 	}
 	account, err := meter.ChargedTo(s.view, leaf, e.Detail)

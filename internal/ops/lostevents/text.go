@@ -26,7 +26,11 @@ func (r *Report) Text() string {
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("%s", advice)
 	for i := range r.Tenants {
-		r.Tenants[i].write(line, r.Cutoff)
+		t := &r.Tenants[i]
+		t.write(line, r.Cutoff)
+		for j := range t.Branches {
+			t.Branches[j].writeBranch(line)
+		}
 	}
 	return b.String()
 }
@@ -47,15 +51,33 @@ func (t *Tenant) write(line func(format string, args ...any), cutoff time.Time) 
 			t.Through.Format(time.RFC3339), t.Events)
 		line("%s", unknownBilling(t.Through))
 	}
+	t.writeProblems(line)
+	if t.File != nil {
+		t.writeUsage(line)
+		t.writeInvoices(line)
+	}
+	if t.Events > 0 {
+		t.writeChanges(line)
+	}
+}
+
+func (t *Tenant) writeBranch(line func(format string, args ...any)) {
+	line("\nFurther lost events of tenant %s, from a cluster after an earlier restore or a rollback", t.Tenant)
+	line("  They reach to %s. Verified events: %d", t.Through.Format(time.RFC3339), t.Events)
+	line("  Skip them if that cluster was a drill. If it has recorded the spend above, skip those commands instead.")
+	t.writeProblems(line)
+	t.writeUsage(line)
+	line("  To record it again, run this after the command above. What both files have counts once.\n    creto usage restore %s", t.FileName)
+	t.writeChanges(line)
+}
+
+func (t *Tenant) writeProblems(line func(format string, args ...any)) {
 	for _, problem := range t.Problems {
 		line("  WARNING: incomplete: %s", display.Line(problem))
 	}
-	if t.File != nil {
-		t.writeBilling(line)
-	}
-	if t.Events == 0 {
-		return
-	}
+}
+
+func (t *Tenant) writeChanges(line func(format string, args ...any)) {
 	line("  Changes to repeat, among these events: %d", len(t.Changes))
 	for _, c := range t.Changes {
 		line("    %s %s\n      %s", c.Time.Format(time.RFC3339), c.Text, c.Repeat)
@@ -78,6 +100,10 @@ func (t *Tenant) write(line func(format string, args ...any), cutoff time.Time) 
 			line("      %s", record)
 		}
 	}
+	if t.Unpriced > 0 {
+		line("    settled reservations whose price is not in these sums: %d", t.Unpriced)
+		line("      Budgets are charged for them when their usage is recorded again.")
+	}
 	if len(t.OpenCalls) > 0 {
 		line("  Calls that were open at the backup, and are not in those sums: %d", len(t.OpenCalls))
 	}
@@ -86,7 +112,7 @@ func (t *Tenant) write(line func(format string, args ...any), cutoff time.Time) 
 	}
 }
 
-func (t *Tenant) writeBilling(line func(format string, args ...any)) {
+func (t *Tenant) writeUsage(line func(format string, args ...any)) {
 	line("  Usage by customer and meter, without what was reversed: %d", len(t.Usage))
 	for _, u := range t.Usage {
 		payer := "no customer"
@@ -98,6 +124,9 @@ func (t *Tenant) writeBilling(line func(format string, args ...any)) {
 			line("      NOT in the file, because %s.", u.NotRecordable)
 		}
 	}
+}
+
+func (t *Tenant) writeInvoices(line func(format string, args ...any)) {
 	line("  Invoices and credit notes: %d", len(t.Invoices))
 	for _, i := range t.Invoices {
 		amount, customer := i.Amount+" "+i.Currency, Label(i.Name, i.Customer)

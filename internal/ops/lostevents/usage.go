@@ -53,7 +53,8 @@ type report struct {
 	why        string
 	billable   bool // a customer pays for it, or will once its external ID is assigned
 	takenBack  bool
-	place      int // in usages.events, if why is empty; only a call has more than one, and none is reversed
+	unlisted   bool // another branch lists it
+	place      int  // in usages.events, if why is empty; only a call has more than one, and none is reversed
 }
 
 // usages collects a tenant's lost usage.
@@ -82,6 +83,13 @@ func newUsages(view ledger.View, names *Names) *usages {
 func (u *usages) inFile(index uint64) bool {
 	r := u.reports[index]
 	return r != nil && r.why == ""
+}
+
+// unlist leaves the usage at an index out of the totals.
+func (u *usages) unlist(index uint64) {
+	if r := u.reports[index]; r != nil {
+		r.unlisted = true
+	}
 }
 
 // add notes an accepted event.
@@ -168,6 +176,13 @@ func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) err
 		}
 		return nil
 	}
+	var reservation *lost.Reservation
+	if leaf.Lease != nil {
+		reservation = u.reserved[leaf.Lease.ID]
+	}
+	if reservation != nil && events[0].ID == newID(leaf, 0) {
+		events[0].ID = settlementID(reservation, leaf)
+	}
 	r.place = len(u.events)
 	for i, ev := range events {
 		payload, err := ev.Encode()
@@ -175,9 +190,7 @@ func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) err
 			return err
 		}
 		recorded := lost.FileUsage{Usage: lost.Usage{Event: payload, Committed: leaf.Time, Cost: costOf(e, i)}, Customer: before.Customer}
-		if leaf.Lease != nil {
-			recorded.Reservation = u.reserved[leaf.Lease.ID]
-		}
+		recorded.Reservation = reservation
 		u.events = append(u.events, recorded)
 	}
 	return nil
@@ -245,7 +258,7 @@ func (u *usages) byCustomer() (list []Usage, complete bool) {
 	}
 	totals, complete := make(map[key]*total), true
 	for _, r := range u.reports {
-		if r.takenBack {
+		if r.takenBack || r.unlisted {
 			continue
 		}
 		complete = complete && (r.why == "" || !r.billable)

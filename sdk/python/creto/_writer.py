@@ -14,7 +14,9 @@ from ._config import Config
 from ._responses import JSON, detail, result_error, state
 from ._transport import Nodes, Steps
 from ._values import from_ns, from_units, id_bytes
-from .errors import ConfigurationError
+from .errors import AuthenticationError, ConfigurationError, DeniedError, NotFoundError
+
+_RESERVE_AGAIN = "reserve again with the same idempotency key, and settle that reservation"
 
 
 @dataclass(frozen=True)
@@ -104,8 +106,20 @@ class KeyWriter:
         return Grant(grant[1], unit, grant[2], from_ns(grant[3]), state(result) == "duplicate")
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
+        yield from self._check_grant(grant)
         key = f"{self._settle_prefix}/{grant.lease}/{units}"
         yield from self._submit("quota.close", signing.close_body(grant.lease, units), key)
+
+    def _check_grant(self, grant: Grant) -> Steps[None]:
+        """Fail if a restore has given the reservation's ID to another one."""
+        try:
+            lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
+        except (AuthenticationError, DeniedError, NotFoundError):
+            return  # the ledger refuses to close a reservation of another holder or account
+        if from_ns(lease["expires_ns"]) != grant.expires_at:
+            lost = NotFoundError(f"a restore has lost reservation {grant.lease}")
+            lost.kind, lost.hint = "not_found", _RESERVE_AGAIN
+            raise lost
 
     def _submit(self, kind: str, body: signing.Body, key: str) -> Steps[JSON]:
         if self._encoder is None:
@@ -117,6 +131,8 @@ class KeyWriter:
         request = {"envelopes": [self._key.envelope(payload)]}
         answer = yield from self._nodes.call("POST", f"{self._tenant}/events", body=request)
         result: JSON = answer["results"][0]
+        if state(result) == "conflict" and kind == "quota.reserve" and result["outcome"] == "closed":
+            result = {**result, "state": "duplicate"}  # a restore has counted the job of this key
         if state(result) == "conflict":
             result = (yield from self._original_result(payload, result["index"])) or result
         if error := result_error(result):

@@ -28,6 +28,8 @@ export interface Lease {
   state: string;
   /** Tells it from a reservation that gets its ID after a restore. Zero or absent if the cluster cannot check it. */
   grantedAtNs?: bigint;
+  /** Does the same for an agent that signs with its own key. */
+  expiresAtNs?: bigint;
 }
 
 /** Commits usage and reservations, either with a token or with the agent's own key. */

@@ -73,7 +73,7 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 	if err := errors.Join(staged.clear(), s.keepRecoveryIfRunning(ctx)); err != nil {
 		return err
 	}
-	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: staged.path(), Nodes: s.File.Nodes(), Archive: s.File.Archive, Trust: b.trust}, scratch)
+	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: staged.path(), Nodes: s.File.Nodes(), Archive: s.File.Archive, Trust: b.trust, OtherTrust: b.saved}, scratch)
 	if err == nil {
 		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
 		s.recovery.Restored = true

@@ -94,7 +94,7 @@ type CallCheck struct {
 
 // save writes ChecklistFile, and each tenant's file of lost usage and invoices.
 func (c *Checklist) save(dir string, stopped bool) error {
-	for _, t := range c.Lost.Tenants {
+	for _, t := range c.Lost.Histories() {
 		if t.File == nil {
 			continue
 		}

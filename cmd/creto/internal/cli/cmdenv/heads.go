@@ -71,7 +71,9 @@ func (env *Env) checkHead(ctx context.Context, c *creto.Client) error {
 	if errors.Is(err, verify.ErrUnknownLog) && pin.followRotation(ctx, c) {
 		_, err = c.CheckHead(ctx, store, pin.trust)
 	}
-	if e, ok := errors.AsType[*creto.HeadError](err); ok {
+	if e, ok := errors.AsType[*creto.HeadError](err); ok && !pin.signed(e.Remembered) {
+		err = creto.ErrHeadUnsigned // the evidence would not verify
+	} else if ok {
 		return &Failure{Code: ExitConsistency, Err: e, Hints: []string{
 			"verify the evidence: creto verify " + ShellQuote(e.File) + " --trust " + ShellQuote(pin.path), e.Hint(), rollbackHint,
 			"to inspect the cluster anyway, run `creto cluster status` or set CRETO_HEADS=off",
@@ -114,6 +116,14 @@ func (p *pinned) followRotation(ctx context.Context, c *creto.Client) bool {
 	}
 	_ = datadir.ReplaceFile(p.path, p.trust.Format(), 0o600)
 	return true
+}
+
+// signed reports whether a checkpoint names one of the pinned log keys.
+func (p *pinned) signed(checkpoint []byte) bool {
+	note, err := verify.ParseNote(checkpoint)
+	return err == nil && slices.ContainsFunc(p.trust.Logs, func(l verify.TrustLog) bool {
+		return slices.ContainsFunc(note.Signatures, l.Key.Matches)
+	})
 }
 
 // headPath returns the file in which the head store keeps this ledger's checkpoint.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -63,7 +64,7 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 		}
 		dir = store.Dir()
 		name := filepath.Join(dir, hex.EncodeToString(trust.LedgerID[:]))
-		seen, _ := os.ReadFile(name + ".restore") // without it, the cluster's restore is believed
+		seen, _ := boundedfile.Read(name+".restore", 1<<16) // without it, the cluster's restore is believed
 		if predatesRestore(saved, trust, string(seen)) {
 			skipped = true
 			continue
