@@ -37,6 +37,25 @@ type FileUsage struct {
 	Reservation *Reservation `json:"reservation,omitempty"`
 }
 
+// Cost has amounts by money meter.
+type Cost map[string]uint64
+
+// UnmarshalJSON refuses null, which the decoder would read as an amount of zero.
+func (c *Cost) UnmarshalJSON(data []byte) error {
+	var amounts map[string]*uint64
+	if err := json.Unmarshal(data, &amounts); err != nil {
+		return err
+	}
+	*c = make(Cost, len(amounts))
+	for name, n := range amounts {
+		if n == nil {
+			return fmt.Errorf("the cost in %s is null", name)
+		}
+		(*c)[name] = *n
+	}
+	return nil
+}
+
 // Reservation is the request of a lost reservation. Its sender is that of the usage.
 type Reservation struct {
 	ID     nhi.ID     `json:"id"`

@@ -42,7 +42,7 @@ type Usage struct {
 	// lease has no gaps, so its events are recorded and then reversed.
 	Unbilled bool `cbor:"3,keyasint,omitzero" json:"unbilled,omitzero"`
 	// Cost is what budgets were charged, by money meter. Without it, the event is priced again.
-	Cost map[string]uint64 `cbor:"4,keyasint,omitempty" json:"cost,omitempty"`
+	Cost Cost `cbor:"4,keyasint,omitempty" json:"cost,omitempty"`
 }
 
 // UsageBody queues lost usage.
