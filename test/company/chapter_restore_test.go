@@ -284,14 +284,15 @@ func TestLostBilling(t *testing.T) {
 	c.admin.creto(t, "ledger", "proof", strconv.Itoa(latest), "--out", customer.path("event.creto-proof"))
 	wantText(t, customer.creto(t, "verify", "event.creto-proof", "--trust", "trust.txt"), "that a restore had lost it")
 
-	// A second restore of that backup loses the work of both clusters.
+	// A later restore of that backup loses the work of both clusters.
 	scan(`"accepted"`, "9")
 	o.exportKeys(t)
 	for _, path := range strings.Fields(find(t, o.authority.try(t, "ledger", "archive").stderr, `rm -f (.+)`)) {
 		expect.NoError(t, os.RemoveAll(path))
 	}
 	o.authority.creto(t, "ledger", "archive")
-	c.restore(t, backup)
+	c.restore(t, backup) // as if it were botched
+	wantText(t, c.restore(t, backup), "-2.json`")
 	o.exportKeys(t)
 	wantText(t, o.authority.try(t, "inference", "calls").stderr, "history and log key have changed")
 	checklist = readFile(t, o.path("cluster/checklist.txt"))

@@ -73,6 +73,11 @@ func (r *Reservation) refusal(u *Usage, settled *nhi.Event) (Usage, error) {
 // FileName returns the name of a tenant's File in the directory of a restore.
 func FileName(tenant nhi.ID) string { return "lost-" + tenant.String() + ".json" }
 
+// BranchFileName is FileName for a further branch of the log, counted from 0.
+func BranchFileName(tenant nhi.ID, branch int) string {
+	return fmt.Sprintf("lost-%s-%d.json", tenant, branch+2)
+}
+
 // ReadFile parses and checks a File.
 func ReadFile(r io.Reader) (*File, error) {
 	f := new(File)

@@ -28,8 +28,8 @@ type Config struct {
 	Keys    keyring.KEK // decrypts the names in the backup
 	Archive string      // a bucket URL, or empty
 	Trust   *verify.Trust
-	// OtherTrust is optional, and verifies what a cluster from an earlier restore has archived.
-	OtherTrust *verify.Trust
+	// OtherTrusts are optional, and verify what clusters from earlier restores have archived.
+	OtherTrusts []*verify.Trust
 }
 
 // Report is what the archive shows about the time after a backup. Its JSON form is stable.
@@ -103,10 +103,7 @@ func (c *Config) read(ctx context.Context) ([]Tenant, error) {
 	if err != nil {
 		return nil, err
 	}
-	trusts := []*verify.Trust{c.Trust}
-	if c.OtherTrust != nil && c.OtherTrust.LedgerID == c.Trust.LedgerID {
-		trusts = append(trusts, c.OtherTrust)
-	}
+	trusts := slices.DeleteFunc(append([]*verify.Trust{c.Trust}, c.OtherTrusts...), func(t *verify.Trust) bool { return t.LedgerID != c.Trust.LedgerID })
 	var reports []Tenant
 	for _, tenant := range tenants {
 		t := Tenant{Tenant: tenant.ID.String()}

@@ -3,9 +3,7 @@ package lostevents
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/billing/lost"
@@ -90,7 +88,7 @@ func (r *tenantReader) readBranches(ctx context.Context, h *history, t *Tenant) 
 			return err
 		}
 		b.Problems = append(b.Problems, branch.problems...)
-		b.FileName = fmt.Sprintf("%s-%d.json", strings.TrimSuffix(b.FileName, ".json"), len(t.Branches)+2)
+		b.FileName = lost.BranchFileName(h.tenant, len(t.Branches))
 		if b.Events > 0 {
 			t.Branches = append(t.Branches, b)
 		}

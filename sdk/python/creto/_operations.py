@@ -212,7 +212,8 @@ class Operations:
                 lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
                 if lease["state"] != "open":
                     error = ConflictError(
-                        f"reservation {grant.lease} is {lease['state']}; use a new idempotency key"
+                        f"reservation {grant.lease} is {lease['state']}; "
+                        "use a new idempotency key only for new work, because it is charged too"
                     )
                     error.kind = "conflict"
                     raise error

@@ -14,7 +14,7 @@ from ._config import Config
 from ._responses import JSON, detail, result_error, state
 from ._transport import Nodes, Steps
 from ._values import from_ns, from_units, id_bytes
-from .errors import AuthenticationError, ConfigurationError, DeniedError, NotFoundError
+from .errors import AuthenticationError, ConfigurationError, CretoError, DeniedError, NotFoundError
 
 _RESERVE_AGAIN = "reserve again with the same idempotency key, and settle that reservation"
 
@@ -84,6 +84,11 @@ def _refuse_customer(customer: str) -> None:
         raise ConfigurationError("customer requires a token; use a client without sign=True")
 
 
+def _counted_before_restore(result: JSON) -> bool:
+    """Tell whether `creto usage restore` has used up the event's ID, because it counted the job."""
+    return "before a restore" in str(detail(result).get(8, ""))
+
+
 class KeyWriter:
     def __init__(self, config: Config, nodes: Nodes, key: signing.Key) -> None:
         self._config, self._nodes, self._key = config, nodes, key
@@ -106,20 +111,26 @@ class KeyWriter:
         return Grant(grant[1], unit, grant[2], from_ns(grant[3]), state(result) == "duplicate")
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
-        yield from self._check_grant(grant)
+        found = yield from self._check_grant(grant)
         key = f"{self._settle_prefix}/{grant.lease}/{units}"
-        yield from self._submit("quota.close", signing.close_body(grant.lease, units), key)
+        try:
+            yield from self._submit("quota.close", signing.close_body(grant.lease, units), key)
+        except CretoError as error:
+            if not found and error.kind in ("not_found", "invalid", "unauthorized"):
+                error.hint = error.hint or f"if a restore has lost it, {_RESERVE_AGAIN}"
+            raise
 
-    def _check_grant(self, grant: Grant) -> Steps[None]:
-        """Fail if a restore has given the reservation's ID to another one."""
+    def _check_grant(self, grant: Grant) -> Steps[bool]:
+        """Tell whether the reservation can be read. Fail if a restore has reused its ID."""
         try:
             lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
         except (AuthenticationError, DeniedError, NotFoundError):
-            return  # the ledger refuses to close a reservation of another holder or account
+            return False  # the ledger refuses to close a reservation of another holder or account
         if from_ns(lease["expires_ns"]) != grant.expires_at:
             lost = NotFoundError(f"a restore has lost reservation {grant.lease}")
             lost.kind, lost.hint = "not_found", _RESERVE_AGAIN
             raise lost
+        return True
 
     def _submit(self, kind: str, body: signing.Body, key: str) -> Steps[JSON]:
         if self._encoder is None:
@@ -131,8 +142,6 @@ class KeyWriter:
         request = {"envelopes": [self._key.envelope(payload)]}
         answer = yield from self._nodes.call("POST", f"{self._tenant}/events", body=request)
         result: JSON = answer["results"][0]
-        if state(result) == "conflict" and kind == "quota.reserve" and result["outcome"] == "closed":
-            result = {**result, "state": "duplicate"}  # a restore has counted the job of this key
         if state(result) == "conflict":
             result = (yield from self._original_result(payload, result["index"])) or result
         if error := result_error(result):
@@ -146,13 +155,15 @@ class KeyWriter:
         """
         event = (yield from self._nodes.call("GET", f"{self._tenant}/events/{index}"))["event"]
         original = base64.b64decode(event["payload"])
-        if not original or not signing.same_request(original, payload):
+        if not original:
             return None
         leaf = records.parse_leaf(base64.b64decode(event["leaf"]))
-        return {
+        first: JSON = {
             "state": "duplicate",
             "index": index,
             "time_ns": leaf.time,
             "outcome": records.name_of(records.OUTCOMES, "outcome", leaf.outcome),
             "detail": event["detail"],
         }
+        repeats = signing.same_request(original, payload) or _counted_before_restore(first)
+        return first if repeats else None

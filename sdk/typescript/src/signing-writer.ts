@@ -84,9 +84,6 @@ export class SigningWriter implements Writer {
     });
     const envelopes = [signEvent(this.key, payload)];
     const result = readResult(await this.api.request(call, this.api.path("/events"), { envelopes }));
-    if (result.state === "conflict" && kind === "quota.reserve" && result.outcome === "closed") {
-      return { ...result, state: "duplicate" }; // a restore has counted the job of this key
-    }
     return result.state === "conflict" ? this.#resolveConflict(call, payload, result) : result;
   }
 
@@ -98,7 +95,9 @@ export class SigningWriter implements Writer {
     try {
       const first = (await this.api.request(call, this.api.path(`/events/${conflict.index}`))).object("event");
       const original = first.bytes("payload");
-      return original.length > 0 && sameRequest(original, payload) ? readStoredResult(first) : conflict;
+      // `creto usage restore` uses up the key of a job that it has counted.
+      const counted = first.bytes("detail").includes("before a restore");
+      return counted || (original.length > 0 && sameRequest(original, payload)) ? readStoredResult(first) : conflict;
     } catch (error) {
       if (error instanceof DeniedError) return conflict; // the first event is of another account
       throw error;

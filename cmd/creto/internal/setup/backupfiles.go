@@ -37,8 +37,8 @@ type verifiedBackup struct {
 	// trust is the later of the recovery file's and the backup's own. Either can lack a node that
 	// signed the archive's last objects.
 	trust *verify.Trust
-	// saved is the recovery file's. After a restore, it knows keys that an older backup does not lead to.
-	saved *verify.Trust
+	// otherTrusts are the recovery file's. After a restore, they have keys that an older backup does not lead to.
+	otherTrusts []*verify.Trust
 	// retiredKEKs are the retired key-encryption keys that the keyring needs.
 	retiredKEKs [][]byte
 
@@ -56,7 +56,13 @@ func (s restorer) openBackup(ctx context.Context, source string, until time.Time
 	if err != nil {
 		return nil, err
 	}
-	b.saved = saved
+	for _, text := range s.recovery.ClusterTrusts() {
+		trust, err := verify.ParseTrust([]byte(text))
+		if err != nil {
+			return nil, err
+		}
+		b.otherTrusts = append(b.otherTrusts, trust)
+	}
 	err = verifyWithAny(ctx, b.state, saved)
 	if f, ok := errors.AsType[*verify.Failure](err); ok && f.Class == verify.ClassTrust && f.Step != "ledger" {
 		b.doubt = s.describeDoubt(b.name)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/passphrase"
+	"github.com/creto-systems/creto/internal/ops/lostevents"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -73,10 +75,11 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 	if err := errors.Join(staged.clear(), s.keepRecoveryIfRunning(ctx)); err != nil {
 		return err
 	}
-	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: staged.path(), Nodes: s.File.Nodes(), Archive: s.File.Archive, Trust: b.trust, OtherTrust: b.saved}, scratch)
+	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: staged.path(), Nodes: s.File.Nodes(), Archive: s.File.Archive, Trust: b.trust, OtherTrusts: b.otherTrusts}, scratch)
 	if err == nil {
 		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
 		s.recovery.Restored = true
+		s.recovery.KeepTrust()
 		if len(s.recovery.Retired) > 0 { // the backup can have any of those keys
 			s.recovery.Rotation = &recovery.Rotation{KEKs: b.retiredKEKs}
 		}
@@ -95,6 +98,9 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 		b.name, describeAge(made), filepath.Join(s.dir, offline.ChecklistFile))
 	if err := checkHasTenant(made); err != nil {
 		s.Log("warning: %v", err)
+	}
+	if slices.ContainsFunc(made.Checklist.Lost.Histories(), func(t lostevents.Tenant) bool { return t.Events > 0 && len(t.Problems) > 0 }) {
+		s.Log("warning: parts of the archive could not be used, so the checklist can lack usage and invoice numbers. Read its warnings before any invoice is issued.")
 	}
 	return nil
 }

@@ -61,8 +61,8 @@ type RestoreConfig struct {
 	Archive string
 	// Trust verifies the archive's objects. Without it, the archive is not read.
 	Trust *verify.Trust
-	// OtherTrust verifies the objects that a cluster from an earlier restore has written. Optional.
-	OtherTrust *verify.Trust
+	// OtherTrusts verify the objects that clusters from earlier restores have written. Optional.
+	OtherTrusts []*verify.Trust
 
 	Random io.Reader // default crypto/rand
 	Now    time.Time // default now
@@ -276,7 +276,7 @@ func (c *RestoreConfig) checkRestored(r *RestoreResult, made *datadir.Again, key
 		return &KEKError{Held: keys.ring.Held(), Err: err}
 	}
 	r.Checklist.Lost = lostevents.Read(context.Background(), lostevents.Config{
-		Backup: snap, Keys: keys.ring, Archive: cmp.Or(c.Archive, cfg.Archive), Trust: c.Trust, OtherTrust: c.OtherTrust,
+		Backup: snap, Keys: keys.ring, Archive: cmp.Or(c.Archive, cfg.Archive), Trust: c.Trust, OtherTrusts: c.OtherTrusts,
 	})
 	st, rotated, err := snap.KEKStatus()
 	if held := keys.ring.Held(); rotated && !slices.Contains(held, st.KEK) {

@@ -40,7 +40,7 @@ charged to that period's quotas. It is not sent to Stripe again.
 
 Run it before you issue an invoice, and before you repeat the checklist's other changes. Log in as a
 tenant admin, or sign as the tenant authority or a tenant admin (--as).`,
-		Example: "  creto usage restore cluster/lost-*.json --dry-run\n  creto usage restore cluster/lost-*.json",
+		Example: "  creto usage restore cluster/lost-TENANT.json --dry-run\n  creto usage restore cluster/lost-TENANT.json",
 		Args:    cmdenv.ExactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := readLostFile(env, args[0])

@@ -43,6 +43,9 @@ type Data struct {
 	OutageGrace bool `json:"outage_grace,omitempty"`
 	// ContinuousBackups is set if the cluster was created after release 0.7, so that continuous_backups is on by default.
 	ContinuousBackups bool `json:"continuous_backups,omitempty"`
+	// OldTrusts are the trust files of the clusters that restores have replaced, oldest first. They verify
+	// what those clusters have archived.
+	OldTrusts []string `json:"old_trusts,omitempty"`
 
 	Retired []RetiredKeys `json:"retired,omitempty"` // oldest first
 	// Rotation is set until the cluster has the keys above, and refuses the retired ones.
@@ -51,6 +54,20 @@ type Data struct {
 
 // CreatedAfterRelease6 reports whether the cluster gets the defaults that are newer than release 0.6.
 func (r *Data) CreatedAfterRelease6() bool { return r.OutageGrace }
+
+// maxOldTrusts keeps the file well below its size limit.
+const maxOldTrusts = 12
+
+// ClusterTrusts returns the trust files of the running cluster and of the last maxOldTrusts before it.
+func (r *Data) ClusterTrusts() []string {
+	return slices.Compact(append(slices.Clone(r.OldTrusts), r.Trust))
+}
+
+// KeepTrust remembers the trust file of the cluster that a restore replaces.
+func (r *Data) KeepTrust() {
+	all := r.ClusterTrusts()
+	r.OldTrusts = all[max(0, len(all)-maxOldTrusts):]
+}
 
 // TrustedCAs returns the certificates of the CAs that the nodes can be using, in PEM.
 func (r *Data) TrustedCAs() []byte {

@@ -118,6 +118,13 @@ func (t *restorePlanner) planLostNumbers(ctx context.Context) ([]*planItem, erro
 	if len(file.Usage) > 0 {
 		t.printf("The restore has lost %d usage events. Before any invoice is issued, have a tenant admin run `creto usage restore %s`.", len(file.Usage), path)
 	}
+	for branch := 0; ; branch++ {
+		further := filepath.Join(t.ClusterDir, lost.BranchFileName(t.id, branch))
+		if _, err := os.Stat(further); err != nil {
+			break
+		}
+		t.printf("It has also lost the work of another cluster. Before any invoice is issued, have a tenant admin also run `creto usage restore %s`.", further)
+	}
 	plan, err := lost.NumberSteps(ctx, &lost.Log{Conn: t.conn, Tenant: t.id, Timeout: time.Minute}, file)
 	if err != nil {
 		return nil, fmt.Errorf("read the invoices since the restore: %w", err)
