@@ -138,7 +138,10 @@ func hostsReturnToSnapshot(t *testing.T, c *company) {
 	c.startHosts(t, c.hosts...)
 	o.creto(t, "setup", "creto.yaml", "--yes")
 	o.exportKeys(t)
-	wantText(t, o.clusterAdmin.try(t, "doctor").stdout, "contradicts no head")
+	// If setup came before the first published head, the first run only saves one.
+	expect.Until(t, "doctor compares heads", func() bool {
+		return strings.Contains(o.clusterAdmin.try(t, "doctor").stdout, "contradicts no head")
+	})
 	wantText(t, o.creto(t, "verify", "system.creto-complete", "--trust", "cluster/trust.txt"), "keys from after this file's end")
 	if r := runProgram(); r.code != started || !strings.Contains(r.stderr, "restored from a backup") {
 		t.Fatalf("want exit code %d and a note:\n%s", started, r)

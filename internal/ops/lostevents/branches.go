@@ -79,8 +79,8 @@ func (h *history) explain(unlinked []*segment.Manifest) {
 	}
 	if len(unlinked) > 0 {
 		h.problem("segments that could not be linked to this backup: %d, with events through %s. "+
-			"Unless a problem above explains it, they are from another restore or from after a rollback; have senders replay their usage, "+
-			"and void their invoice numbers unless those are listed",
+			"They follow a missing or damaged object, or are from another restore or from after a rollback. If they cannot be verified, "+
+			"restore again with the newest recovery file or trust file. Otherwise have senders replay their usage, and void their invoice numbers unless those are listed",
 			len(unlinked), time.Unix(0, last).UTC().Format(time.RFC3339))
 	}
 }

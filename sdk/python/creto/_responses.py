@@ -91,6 +91,8 @@ def result_error(result: JSON) -> errors.CretoError | None:
         return exceeded
     # A refusal by the meter has its reason in field 8.
     reason = result.get("reason") or (fields[8] if isinstance(fields.get(8), str) else "")
+    if kind == "denied" and fields.get(2) == ["kill-switch"]:
+        reason = reason or "a kill switch stops this agent"
     error = _BY_OUTCOME.get(kind, errors.DeniedError)(f"{kind}: {reason}" if reason else kind)
     error.kind = kind
     return error

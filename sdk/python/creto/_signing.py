@@ -44,8 +44,10 @@ def close_body(lease: int, spent: int) -> Body:
 
 
 def same_request(a: bytes, b: bytes) -> bool:
-    """Whether two event payloads have the same kind, agent, account and body."""
+    """Whether a stored payload and a new one have the same kind, agent, account and body."""
     first, second = cbor.decode(a), cbor.decode(b)
+    if first.get(14, {}).get(1, b"").startswith(b"creto/lost-usage/v1\0"):
+        first[12].pop(6, None)  # `creto usage restore` has marked the usage as having happened
     return all(first[field] == second[field] for field in (5, 6, 9, 12))
 
 

@@ -72,6 +72,9 @@ export function signEvent(key: SigningKey, payload: Buffer): Envelope {
 export function sameRequest(a: Uint8Array, b: Uint8Array): boolean {
   const request = (payload: Uint8Array): Buffer => {
     const event = Fields.fromCbor(payload);
+    const body = event.raw(12);
+    // `creto usage restore` has marked the usage as having happened.
+    if (body instanceof Map && event.has(14) && event.object(14).bytes(1).indexOf("creto/lost-usage/v1\0") === 0) body.delete(6);
     return encodeCbor([5, 6, 9, 12].map((key) => event.raw(key) ?? null));
   };
   return request(a).equals(request(b));

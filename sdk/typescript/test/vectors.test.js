@@ -6,8 +6,8 @@ import { inspect } from "node:util";
 
 import { BudgetExceededError, ConfigurationError, CretoError, InvalidRequestError } from "creto";
 
-import { closeBody, encodeEvent, reserveBody, signEvent, usageBody } from "../node_modules/creto/dist/event.js";
-import { cborMap, Fields } from "../node_modules/creto/dist/fields.js";
+import { closeBody, encodeEvent, reserveBody, sameRequest, signEvent, usageBody } from "../node_modules/creto/dist/event.js";
+import { cborMap, encodeCbor, Fields } from "../node_modules/creto/dist/fields.js";
 import { formatId, ID_PATTERN, parseId } from "../node_modules/creto/dist/ids.js";
 import { parseKeyFile } from "../node_modules/creto/dist/key.js";
 import { errorOfRefusal } from "../node_modules/creto/dist/results.js";
@@ -132,4 +132,14 @@ test("a key of the second suite signs as the Go SDK does", () => {
   const second = parseKeyFile(text, "bot.key");
   assert.deepEqual(second.id, hex(keys.a.key_id));
   assert.deepEqual(second.sign(first.ctx, hex(first.msg)), hex(first.sig));
+});
+
+test("usage that was recorded again after a restore is the same request", () => {
+  const event = (n, happened, token) => encodeCbor(cborMap({
+    5: "usage", 12: cborMap({ 1: new Map([["calls", n]]), 6: happened }), 14: token && cborMap({ 1: Buffer.from(token) }),
+  }));
+  const lost = "creto/lost-usage/v1\0\0\0";
+  assert.equal(sameRequest(event(2n, true, lost), event(2n)), true);
+  assert.equal(sameRequest(event(3n, true, lost), event(2n)), false);
+  assert.equal(sameRequest(event(2n, true, "a bearer token"), event(2n)), false);
 });

@@ -100,7 +100,8 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 		s.Log("warning: %v", err)
 	}
 	if slices.ContainsFunc(made.Checklist.Lost.Histories(), func(t lostevents.Tenant) bool { return t.Events > 0 && len(t.Problems) > 0 }) {
-		s.Log("warning: parts of the archive could not be used, so the checklist can lack usage and invoice numbers. Read its warnings before any invoice is issued.")
+		s.Log("warning: parts of the archive could not be used, so the checklist can lack usage and invoice numbers. Read its warnings before any invoice is issued. "+
+			"If you have a newer %s than the one that you used, keep it, and restore again with it.", s.recovery.Path)
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 import creto
+from creto._signing import same_request
+from creto_verify import cbor
 
 DAY = timedelta(days=1)
 
@@ -201,3 +203,15 @@ def test_concurrent_callers_stay_within_the_quota(agent):
         assert [type(r) for r in results].count(creto.Recorded) == 16
         assert [type(r) for r in results].count(creto.QuotaExceededError) == 4
         assert client.quotas("tokens")[0].used == 960
+
+
+def test_usage_that_was_recorded_again_after_a_restore_is_the_same_request():
+    sent = {5: "usage", 6: b"agent", 9: b"account", 12: {1: {"calls": 2}}}
+
+    def stored(calls, token):
+        return cbor.encode({**sent, 12: {1: {"calls": calls}, 6: True}, 14: {1: token}})
+
+    lost = b"creto/lost-usage/v1\0\0\0"
+    assert same_request(stored(2, lost), cbor.encode(sent))
+    assert not same_request(stored(3, lost), cbor.encode(sent))
+    assert not same_request(stored(2, b"a bearer token"), cbor.encode(sent))

@@ -30,7 +30,8 @@ func (t *session) nameOperator(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, claimLimit)
 	defer cancel()
 	if err := t.claimRun(ctx); err != nil {
-		t.Warn(fmt.Sprintf("the control record names only the authority's key for these changes, because your admin's login did not work: %v", err))
+		t.Warn(fmt.Sprintf("the control record names only the authority's key for these changes, because your admin's login did not work: %v; "+
+			"after a restore, log in again", err))
 	}
 }
 
