@@ -30,8 +30,8 @@ type Tally interface {
 	// Decide accepts an event with only Quantities and a Detail. If it reports false, the tally ends,
 	// and the handler decides the event.
 	Decide(ev *Event, at Stamp) (Decision, bool)
-	// Accept counts the event that Decide has just accepted.
-	Accept()
+	// Count adds the event that Decide has just accepted.
+	Count()
 	// Holds reports whether End can write to a table.
 	Holds(Table) bool
 	// End returns the writes of the counted events.
@@ -79,7 +79,7 @@ func (a *apply) decideByHandler(ts *tenantState, in *incoming, at Stamp) Decisio
 }
 
 func (a *apply) acceptTallied() {
-	a.tallying.tally.Accept()
+	a.tallying.tally.Count()
 	a.tallying.counted = true
 }
 

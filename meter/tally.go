@@ -109,7 +109,7 @@ func (t *tally) cellsHave(meter string) bool {
 	})
 }
 
-func (t *tally) Accept() {
+func (t *tally) Count() {
 	t.accepted = append(t.accepted[:0], t.c.counters...)
 	for _, q := range t.deciding {
 		i, summed := t.find(q.Meter)

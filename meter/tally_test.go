@@ -40,9 +40,9 @@ type countedTally struct {
 	events *int
 }
 
-func (t countedTally) Accept() {
+func (t countedTally) Count() {
 	*t.events++
-	t.Tally.Accept()
+	t.Tally.Count()
 }
 
 // tallyWorld runs a seeded history of quotas and batches of usage.
