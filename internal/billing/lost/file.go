@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/nhi"
@@ -37,23 +38,14 @@ type FileUsage struct {
 	Reservation *Reservation `json:"reservation,omitempty"`
 }
 
-// Cost has amounts by money meter.
-type Cost map[string]uint64
+// Amount is a cost in the units of its money meter.
+type Amount uint64
 
-// UnmarshalJSON refuses null, which the decoder would read as an amount of zero.
-func (c *Cost) UnmarshalJSON(data []byte) error {
-	var amounts map[string]*uint64
-	if err := json.Unmarshal(data, &amounts); err != nil {
-		return err
-	}
-	*c = make(Cost, len(amounts))
-	for name, n := range amounts {
-		if n == nil {
-			return fmt.Errorf("the cost in %s is null", name)
-		}
-		(*c)[name] = *n
-	}
-	return nil
+// UnmarshalJSON refuses null, which the decoder would read as zero.
+func (a *Amount) UnmarshalJSON(data []byte) error {
+	n, err := strconv.ParseUint(string(data), 10, 64)
+	*a = Amount(n)
+	return err
 }
 
 // Reservation is the request of a lost reservation. Its sender is that of the usage.

@@ -42,7 +42,7 @@ type Usage struct {
 	// lease has no gaps, so its events are recorded and then reversed.
 	Unbilled bool `cbor:"3,keyasint,omitzero" json:"unbilled,omitzero"`
 	// Cost is what budgets were charged, by money meter. Without it, the event is priced again.
-	Cost Cost `cbor:"4,keyasint,omitempty" json:"cost,omitempty"`
+	Cost map[string]Amount `cbor:"4,keyasint,omitempty" json:"cost,omitempty"`
 }
 
 // UsageBody queues lost usage.
@@ -86,7 +86,7 @@ func (u *Usage) decode() (ev event, err error) {
 	}
 	var quotes []kind.Quote
 	for _, name := range slices.Sorted(maps.Keys(u.Cost)) {
-		quotes = append(quotes, kind.Quote{Meter: name, Cost: u.Cost[name]})
+		quotes = append(quotes, kind.Quote{Meter: name, Cost: uint64(u.Cost[name])})
 	}
 	ev.quotes = []byte(kind.EncodeQuotes(quotes))
 	_, err = kind.DecodeQuotes(string(ev.quotes))

@@ -198,14 +198,14 @@ func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) err
 
 // costOf returns what one of the events that stand for a lost one charges to money budgets. The first
 // has it all. The cost of a lease's usage is not in its leaf.
-func costOf(e *segment.Event, position int) map[string]uint64 {
-	cost := make(map[string]uint64)
+func costOf(e *segment.Event, position int) map[string]lost.Amount {
+	cost := make(map[string]lost.Amount)
 	for _, draw := range kind.ReadUsageDetail(e.Leaf.Kind, e.Detail).Draws {
-		cost[draw.Meter] = draw.Amount
+		cost[draw.Meter] = lost.Amount(draw.Amount)
 	}
 	for _, q := range e.Leaf.Quantities {
 		if _, money := kind.MoneyCurrency(q.Meter); money {
-			cost[q.Meter] = plus(cost[q.Meter], q.N)
+			cost[q.Meter] = lost.Amount(plus(uint64(cost[q.Meter]), q.N))
 		}
 	}
 	for name := range cost {
