@@ -324,7 +324,14 @@ func TestLogin(t *testing.T) {
 	})
 
 	step("requests that ask the person", func() {
-		own, other := l.openRequest(ada.Creto.Person), l.openRequest(nhi.ID{})
+		other, own := l.openRequest(nhi.ID{}), l.openRequest(ada.Creto.Person)
+		l.await("the second policy voids the first request", func(ctx context.Context) error {
+			r, err := cretov1.NewOversightServiceClient(l.acme.Client).ListApprovals(ctx, &cretov1.ListApprovalsRequest{Tenant: l.acme.ID[:], State: "pending"})
+			if n := len(r.GetApprovals()); err == nil && n != 1 {
+				err = fmt.Errorf("%d requests are pending", n)
+			}
+			return err
+		})
 		client, err := creto.Dial(t.Context(), creto.Options{Addrs: ada.Creto.Addrs, CAPEM: []byte(ada.Creto.CA), Token: ada.AccessToken})
 		l.ok(err)
 		defer client.Close()

@@ -67,6 +67,11 @@ func startShop(t *testing.T) *shop {
 		}
 	}
 	s.Shell(fillShop)
+	expect.Until(t, "Gitea's queue has processed the first push", func() bool {
+		var repository struct{ Empty bool }
+		s.Call(gitea.Admin, "GET "+shopAPI, nil, &repository)
+		return !repository.Empty
+	})
 	return s
 }
 
