@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -23,14 +22,11 @@ func withEtcd(ctx context.Context, o options, fn func(leader []*clientv3.Client,
 	var initial []string
 	for i := range n {
 		for _, u := range []*url.URL{&client[i], &peer[i]} {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
+			addr, err := freeAddress()
 			if err != nil {
 				return err
 			}
-			*u = url.URL{Scheme: "http", Host: l.Addr().String()}
-			if err := l.Close(); err != nil {
-				return err
-			}
+			*u = url.URL{Scheme: "http", Host: addr}
 		}
 		initial = append(initial, fmt.Sprintf("m%d=%s", i, peer[i].String()))
 	}

@@ -75,13 +75,12 @@ func valkeyQuota(ctx context.Context, o options) (result, error) {
 
 // startValkey returns a server that listens. It is a replica unless primary, a port, is empty.
 func startValkey(program, dir, primary string) (_ *exec.Cmd, port string, _ error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := freeAddress()
 	if err != nil {
 		return nil, "", err
 	}
-	addr := l.Addr().String()
 	_, port, _ = net.SplitHostPort(addr)
-	if err := errors.Join(l.Close(), os.Mkdir(dir, 0o700)); err != nil {
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, "", err
 	}
 	server := exec.Command(program, "--bind", "127.0.0.1", "--port", port, "--dir", dir, "--save", "",
