@@ -23,10 +23,6 @@ const (
 	crowdParts = 128
 )
 
-// leaseShift places the number of a lease within its event above the leaf's index, which is below 2^53: the first, and for
-// quota.reserve the only, lease of an event has the index of the event's leaf as its id.
-const leaseShift = 53
-
 // leaseByToken is the optional last byte of a lease's row.
 const leaseByToken = 1
 
@@ -184,7 +180,7 @@ func citesLease(v ledger.View, ev *ledger.Event) bool {
 // openLease says whether a leaf granted or settled a lease that still holds units: what was granted and spent can be shown until
 // somebody has said what became of the rest.
 func openLease(v ledger.View, leaf *verify.Leaf, payload []byte) bool {
-	id := leaf.Index
+	id := LeaseIDs(v).ID(leaf.Index, 0)
 	if leaf.Kind != kind.Reserve {
 		ev, err := nhi.DecodeEvent(payload)
 		if err != nil {
@@ -252,6 +248,7 @@ func (m *Meter) ReserveAll(v ledger.View, at ledger.Stamp, chain *registry.Chain
 	}
 	var (
 		c       = m.charges(v, at)
+		ids     = LeaseIDs(v)
 		grants  = make([]kind.Grant, 0, len(rs))
 		writes  = make([]ledger.Write, 0, 4*len(rs))
 		timers  = make([]ledger.Timer, 0, len(rs))
@@ -287,7 +284,7 @@ func (m *Meter) ReserveAll(v ledger.View, at ledger.Stamp, chain *registry.Chain
 			ttl = int64(kind.DefaultLeaseTTL)
 		}
 		l := Lease{
-			ID: v.NextIndex() | uint64(i)<<leaseShift, State: LeaseOpen, Holder: holder, Account: r.Account, Meter: r.Meter,
+			ID: ids.ID(v.NextIndex(), i), State: LeaseOpen, Holder: holder, Account: r.Account, Meter: r.Meter,
 			Granted: g, GrantedAt: at.Time, Expires: at.Time + ttl, charges: make([]counterRef, 0, len(list)), ByToken: r.ByToken,
 		}
 		if chain != nil {
@@ -409,6 +406,9 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 	l, ok := LookupLease(v, id)
 	switch {
 	case !ok:
+		if _, lost := LeaseIDs(v).LostBy(id); lost {
+			return nil, refusal(verify.OutcomeNotFound, "a restore has lost the lease; reserve again with the same idempotency key, and settle that reservation")
+		}
 		return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
 	case l.Holder != ev.Agent:
 		return nil, refusal(verify.OutcomeUnauthorized, "the lease is held by somebody else")

@@ -218,7 +218,7 @@ func TestReserveAllSeesItself(t *testing.T) {
 	}
 	seen := make(map[uint64]bool)
 	for i, g := range gs {
-		if seen[g.Lease] || g.Lease&(1<<leaseShift-1) != w.v.next {
+		if seen[g.Lease] || g.Lease&(1<<53-1) != w.v.next {
 			t.Errorf("lease %d: got id %#x", i, g.Lease)
 		}
 		seen[g.Lease] = true

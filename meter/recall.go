@@ -58,7 +58,7 @@ func (m *Meter) Recall(v ledger.View, l *Lease, at int64, shortages map[Shortage
 		return kind.RecallLimit
 	}
 	for _, k := range l.charges {
-		if k.holds && l.unsettled() > 0 && shortages[Shortage{k.link, k.id, l.Meter, k.inst.Period, c.keptFor(k)}] > l.leaf() {
+		if k.holds && l.unsettled() > 0 && shortages[Shortage{k.link, k.id, l.Meter, k.inst.Period, c.keptFor(k)}] > c.leafOf(l) {
 			return kind.RecallShortage
 		}
 	}
@@ -66,7 +66,7 @@ func (m *Meter) Recall(v ledger.View, l *Lease, at int64, shortages map[Shortage
 	for _, x := range l.costs {
 		for _, k := range x.charges {
 			own, money := Shortage{k.link, k.id, l.Meter, k.inst.Period, nhi.ID{}}, Shortage{k.link, k.id, x.Meter, k.inst.Period, nhi.ID{}}
-			if k.holds && x.unsettled() > 0 && max(shortages[own], shortages[money]) > l.leaf() {
+			if k.holds && x.unsettled() > 0 && max(shortages[own], shortages[money]) > c.leafOf(l) {
 				return kind.RecallShortage
 			}
 		}
@@ -85,15 +85,15 @@ func (c *charges) keptFor(ref counterRef) nhi.ID {
 	return nhi.ID{}
 }
 
-// leaf is the index of the leaf that granted the lease.
-func (l *Lease) leaf() uint64 { return l.ID & (1<<leaseShift - 1) }
+// leafOf returns the index of the leaf that granted a lease.
+func (c *charges) leafOf(l *Lease) uint64 { return LeaseIDs(c.v).Leaf(l.ID) }
 
 // outdates says whether a counter that a spend would touch now has not agreed to the lease as it stands now.
 func (c *charges) outdates(k *counter, l *Lease) bool {
 	if !k.refuses() {
 		return false
 	}
-	if q := c.quotaOf(k.id, k.meter, k.inst.Period); q != nil && q.Set > l.leaf() {
+	if q := c.quotaOf(k.id, k.meter, k.inst.Period); q != nil && q.Set > c.leafOf(l) {
 		return true
 	}
 	if !slices.Contains(l.charges, k.counterRef) { // the account has moved, or the quota has stopped observing

@@ -14,7 +14,7 @@ const (
 	TableChild   ledger.Table = 0x31 // parent ‖ account id → nothing; zero id ‖ account id ‖ leaf of a move → the parent that it left
 	TableQuota   ledger.Table = 0x32 // account id ‖ meter → the quotas of this meter at this account, by period
 	TableCounter ledger.Table = 0x33 // level kind ‖ id ‖ meter ‖ 0 ‖ period ‖ start → charged, open, excess, over, notified
-	TableLease   ledger.Table = 0x34 // lease id → the lease and its charge list
+	TableLease   ledger.Table = 0x34 // lease id → the lease and its charge list; nothing → LeaseIDs, without a version
 	TableUsage   ledger.Table = 0x35 // level ‖ hour start ‖ account ‖ agent ‖ link (‖ meter) → meters with sum and count
 	TableZone    ledger.Table = 0x36 // slot 0: zone name → digest of its rules
 	TableRules   ledger.Table = 0x37 // slot 0: digest → time-zone rules (TZif)

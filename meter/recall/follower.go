@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/creto-systems/creto/internal/lib/leaseid"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -70,7 +71,7 @@ func (h *Hub) Follow(holder Holder) *Follower {
 		h.feeds[holder.Tenant] = f
 	}
 	f.followers++
-	return &Follower{hub: h, feed: f, holder: holder, next: holder.From, searching: true}
+	return &Follower{hub: h, feed: f, holder: holder, searching: true}
 }
 
 // Close ends the following.
@@ -106,7 +107,7 @@ func (f *Follower) Look(snap *ledger.Snapshot) (recalls []kind.Recall, more bool
 	// The feed may be ahead of this snapshot: then its news are taken up again with the next one.
 	f.seen, f.revocation = min(n.size, size), v.Epochs().Revocation
 	if f.searching && len(f.leases) < maxLeases {
-		if err := f.search(snap, t.Slot, size); err != nil {
+		if err := f.search(snap, t.Slot, size, meter.LeaseIDs(v)); err != nil {
 			return nil, false, fmt.Errorf("look for leases: %w", err)
 		}
 	}
@@ -115,9 +116,14 @@ func (f *Follower) Look(snap *ledger.Snapshot) (recalls []kind.Recall, more bool
 }
 
 // search finds one page of the leases that the holder has taken since the last search.
-func (f *Follower) search(snap *ledger.Snapshot, slot uint32, size uint64) error {
+func (f *Follower) search(snap *ledger.Snapshot, slot uint32, size uint64, ids leaseid.Ranges) error {
+	oldest := ids.Leaf(f.holder.From)
+	if restore, lost := ids.LostBy(f.holder.From); lost {
+		oldest = restore
+	}
+	f.next = max(f.next, oldest)
 	q := ledger.Query{Kind: kind.Reserve, Agent: f.holder.ID, FromIndex: f.next, Limit: ledger.MaxPage}
-	if f.next == f.holder.From {
+	if f.next == oldest {
 		q.FromTime = snap.Time() - int64(kind.MaxLeaseTTL)
 	}
 	p, err := snap.List(slot, q)
@@ -127,7 +133,7 @@ func (f *Follower) search(snap *ledger.Snapshot, slot uint32, size uint64) error
 	var found []uint64
 	for _, e := range p.Events {
 		if e.Leaf.Outcome.Code.Accepted() {
-			found = append(found, e.Index)
+			found = append(found, ids.ID(e.Index, 0))
 		}
 	}
 	f.leases, f.due = append(found, f.leases...), f.due+len(found)

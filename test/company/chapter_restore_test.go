@@ -188,15 +188,14 @@ func TestLostBilling(t *testing.T) {
 		}
 	}
 	refunder := modelClient{transport: c.transport, url: c.url + "/v1/tenants/-", key: strings.TrimSpace(readFile(t, c.admin.path("refunder-token")))}
-	reserve := func(key string) (settle func()) {
+	reserve := func(key string) (id string) {
 		r := refunder.post(t, "/reservations", object{"idempotency_key": key, "meter": "refunds", "amount": "5"})
 		r.want(t, http.StatusOK)
-		path := "/reservations/" + find(t, r.body, `"reservation_id": *"(\d+)"`) + "/settle"
-		granted := find(t, r.body, `"granted_at_ns": *"(\d+)"`)
-		return func() {
-			refunder.post(t, path, object{"amount": "1", "granted_at_ns": "1"}).want(t, http.StatusNotFound, "a restore has lost yours")
-			refunder.post(t, path, object{"amount": "1", "granted_at_ns": granted}).want(t, http.StatusOK)
-		}
+		return find(t, r.body, `"reservation_id": *"(\d+)"`)
+	}
+	settle := func(id string, status int, texts ...string) {
+		t.Helper()
+		refunder.post(t, "/reservations/"+id+"/settle", object{"amount": "1"}).want(t, status, texts...)
 	}
 	wantRefundsLeft := func(want string) {
 		t.Helper()
@@ -215,13 +214,14 @@ func TestLostBilling(t *testing.T) {
 	modelTokens := func() string { return c.admin.creto(t, "meter", "query", "llm_tokens_output", "--from", "24h", "-q") }
 
 	scan(`"accepted"`, "1", "2", "3", "4")
-	settleFirst := reserve("first")
+	first := reserve("first")
 	backup := c.keepBackup(t, o.creto(t, "setup", "creto.yaml", "--yes", "--invite", address("deputy")))
 	scan(`"accepted"`, "5", "6", "7", "8")
-	settleFirst()
-	reserve("second")()
-	reserve("third")()
+	for _, id := range []string{first, reserve("second"), reserve("third")} {
+		settle(id, http.StatusOK)
+	}
 	wantRefundsLeft("97")
+	unsettled := reserve("fourth")
 	for range 3 {
 		c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").wantAnswer(t)
 	}
@@ -248,7 +248,6 @@ func TestLostBilling(t *testing.T) {
 	scan(`"accepted"`, "5") // while the restore's kill switch is still set
 	refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"}).want(t, http.StatusForbidden, "the same idempotency key")
 	refunder.post(t, "/reservations", object{"idempotency_key": "first", "meter": "refunds", "amount": "5"}).want(t, http.StatusOK, `"open"`)
-	refunder.post(t, "/reservations/999999/settle", object{"amount": "1", "granted_at_ns": "1"}).want(t, http.StatusNotFound, "a restore has lost yours")
 	find(t, c.admin.change(t, "usage restore "+name, "Record the lost usage again", "pages"), `(?s)recorded +9\n.*duplicates +1`)
 	find(t, c.admin.creto(t, "usage", "restore", name), `(?s)recorded +0\n.*duplicates +10`)
 	retry := refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"})
@@ -286,6 +285,11 @@ func TestLostBilling(t *testing.T) {
 
 	// A later restore of that backup loses the work of both clusters.
 	scan(`"accepted"`, "9")
+	c.admin.change(t, "kill-switch clear --all --reason restored")
+	again := reserve("fourth")
+	settle(unsettled, http.StatusNotFound, "lost in a restore", "the same idempotency key")
+	settle(again, http.StatusOK)
+	wantRefundsLeft("96")
 	o.exportKeys(t)
 	for _, path := range strings.Fields(find(t, o.authority.try(t, "ledger", "archive").stderr, `rm -f (.+)`)) {
 		expect.NoError(t, os.RemoveAll(path))
@@ -301,7 +305,8 @@ func TestLostBilling(t *testing.T) {
 		c.admin.write(t, file, readFile(t, o.path("cluster/"+file)))
 		c.admin.change(t, "usage restore "+file, "Record the lost usage again")
 	}
-	wantRefundsLeft("97")
+	wantRefundsLeft("96")
+	settle(again, http.StatusNotFound, "lost in a restore")
 	find(t, draft("Initech", "scans"), `\ntotal +36\.00\n`)
 	wantText(t, issue("third.json"), "INV-000004")
 }

@@ -37,9 +37,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	// The prefix lets a caller use one key for a reservation and for the usage of the same job.
 	key := kind.Reserve + "\x00" + req.GetIdempotencyKey()
 	var u unit
-	var allNodesCheckTime bool // an older one would refuse the field in a settlement
 	if err := s.view(ctx, tenant, func(v ledger.View) (err error) {
-		allNodesCheckTime = v.Active() >= level.V8
 		if u, err = reserveUnit(v, req); err != nil {
 			return err
 		}
@@ -78,9 +76,6 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 		ReservationId: grant.Lease, Amount: u.format(grant.Granted), Currency: u.currency, Meter: u.meter, ExpiresAtNs: grant.Expires,
 		Duplicate: r.GetState() == cretov1.Result_STATE_DUPLICATE, State: meter.LeaseOpen.String(),
 	}
-	if allNodesCheckTime {
-		resp.GrantedAtNs = r.GetTimeNs()
-	}
 	if resp.Duplicate {
 		lease, _, err := s.lease(ctx, tenant, token, grant.Lease)
 		if err != nil {
@@ -103,23 +98,6 @@ func (s *service) checkRestore(v ledger.View, token *registry.Token, key string)
 	}
 	return failure(codes.PermissionDenied, verify.OutcomeDenied.String(), kind.Reserve+" refused: a kill switch stops all agents after a restore",
 		"nothing was recorded; retry with the same idempotency key once a tenant admin has cleared the switch")
-}
-
-// checkGrant fails if a restore has lost the reservation that was granted at a time.
-func (s *service) checkGrant(ctx context.Context, tenant nhi.ID, id uint64, grantedAt int64) error {
-	return s.view(ctx, tenant, func(v ledger.View) error {
-		lease, exists := meter.LookupLease(v, id)
-		restore, restored := ledger.LastRestore(v)
-		if exists && lease.GrantedAt == grantedAt || !restored || grantedAt >= restore.Resumed {
-			return nil
-		}
-		return errGrantLost(id)
-	})
-}
-
-func errGrantLost(id uint64) error {
-	return failure(codes.NotFound, "not_found", fmt.Sprintf("no reservation %d was granted at that time, so a restore has lost yours", id),
-		"reserve again with the same idempotency key, and settle that reservation")
 }
 
 // spender returns the caller's token if it allows an action and can also settle.
@@ -180,13 +158,18 @@ func reserveUnit(v ledger.View, req *cretov1.ReserveRequest) (unit, error) {
 // lease returns a reservation of the token's agent, and the unit that it had when it was made.
 func (s *service) lease(ctx context.Context, tenant nhi.ID, token *registry.Token, id uint64) (lease *meter.Lease, u unit, err error) {
 	err = s.view(ctx, tenant, func(v ledger.View) error {
+		ids := meter.LeaseIDs(v)
+		if _, lost := ids.LostBy(id); lost {
+			return failure(codes.NotFound, "not_found", fmt.Sprintf("reservation %d was lost in a restore", id),
+				"reserve again with the same idempotency key, and settle that reservation")
+		}
 		var ok bool
 		lease, ok = meter.LookupLease(v, id)
 		if !ok || !lease.ByToken || lease.Holder != token.Agent || !token.Reaches(lease.Account, meter.Tree{View: v}) {
 			return status.Errorf(codes.NotFound, "reservation %d does not exist, or was not made with a token of this agent and account", id)
 		}
 		u.meter = lease.Meter
-		u.currency, _ = catalog.Currency(v, lease.Meter, id)
+		u.currency, _ = catalog.Currency(v, lease.Meter, ids.Leaf(id))
 		return nil
 	})
 	return lease, u, err
@@ -200,16 +183,9 @@ func (s *service) Settle(ctx context.Context, req *cretov1.SettleRequest) (*cret
 	if err != nil {
 		return nil, err
 	}
-	grantedAt := req.GetGrantedAtNs()
 	lease, u, err := s.lease(ctx, tenant, token, req.GetReservationId())
-	if status.Code(err) == codes.NotFound && grantedAt != 0 {
-		err = cmp.Or(s.checkGrant(ctx, tenant, req.GetReservationId(), grantedAt), err)
-	}
 	if err != nil {
 		return nil, err
-	}
-	if grantedAt != 0 && grantedAt != lease.GrantedAt {
-		return nil, errGrantLost(lease.ID)
 	}
 	amount, err := u.parse(req.GetAmount())
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/billing/lost"
+	"github.com/creto-systems/creto/internal/lib/leaseid"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -21,11 +22,11 @@ import (
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
-// A lease's ID has the index of its leaf, and above that its position in the event.
-const (
-	leaseShift     = 53
-	leaseIndexMask = 1<<leaseShift - 1
-)
+// origin is the leaf that created a sandbox or a lease, and the position among that leaf's leases.
+type origin struct {
+	leaf     uint64
+	position int
+}
 
 // user is whom usage is charged to.
 type user struct {
@@ -43,13 +44,17 @@ type rewriter struct {
 	view  ledger.View      // of the backup
 	rules []aggregate.Rule // of the meters that its tenant has defined
 
-	holders  map[uint64]user     // by the ID of a later lease or sandbox
+	leaseIDs leaseid.Ranges      // of the lost log, as far as it has been read
+	holders  map[origin]user     // of later leases and sandboxes
 	requests map[uint64][]nhi.ID // the accounts in which a later approval request reserves
 	closed   map[uint64]bool     // leases of the backup that the lost log has closed
 }
 
 func newRewriter(view ledger.View) *rewriter {
-	w := &rewriter{view: view, holders: make(map[uint64]user), requests: make(map[uint64][]nhi.ID), closed: make(map[uint64]bool)}
+	w := &rewriter{
+		view: view, leaseIDs: meter.LeaseIDs(view),
+		holders: make(map[origin]user), requests: make(map[uint64][]nhi.ID), closed: make(map[uint64]bool),
+	}
 	definitions, _ := catalog.List(view, "", math.MaxInt)
 	for i := range definitions {
 		if !definitions[i].Standard { // an invoice bills a standard sum from any kind of event
@@ -62,8 +67,14 @@ func newRewriter(view ledger.View) *rewriter {
 // note follows who holds the leases and sandboxes of the lost log.
 func (w *rewriter) note(leaf *verify.Leaf, body []byte) error {
 	switch leaf.Kind {
+	case ledger.KindTenantRestored:
+		r, err := ledger.DecodeRestore(body)
+		if err != nil {
+			return err
+		}
+		w.leaseIDs = w.leaseIDs.Restored(r.Index, r.Resumed)
 	case kind.Reserve, sandbox.Claim, sandbox.Create:
-		w.holders[leaf.Index] = user{leaf.Agent, leaf.Account, leaf.Link}
+		w.holders[origin{leaf: leaf.Index}] = user{leaf.Agent, leaf.Account, leaf.Link}
 	case oversight.Request:
 		b, err := oversight.DecodeRequestBody(body)
 		if err != nil || len(b.Reserve) == 0 {
@@ -102,7 +113,7 @@ func reservedAccounts(request *verify.Leaf, b *oversight.RequestBody) (accounts 
 
 func (w *rewriter) noteLeases(leaf *verify.Leaf, accounts []nhi.ID) {
 	for i, account := range accounts {
-		w.holders[leaf.Index|uint64(i)<<leaseShift] = user{leaf.Agent, account, leaf.Link}
+		w.holders[origin{leaf.Index, i}] = user{leaf.Agent, account, leaf.Link}
 	}
 }
 
@@ -134,16 +145,16 @@ func sandboxOf(leaf *verify.Leaf, body []byte) uint64 {
 
 // userOf returns whom a leaf has charged, unless it names an external ID.
 func (w *rewriter) userOf(leaf *verify.Leaf, body []byte) user {
-	id := sandboxOf(leaf, body)
+	from := origin{leaf: sandboxOf(leaf, body)}
 	if leaf.Lease != nil {
-		id = leaf.Lease.ID
-		if l, ok := meter.LookupLease(w.view, id); ok {
+		if l, ok := meter.LookupLease(w.view, leaf.Lease.ID); ok {
 			return user{l.Holder, l.Account, l.Link}
 		}
-	} else if run, ok := runs.Get(w.view, id); ok {
+		from.leaf, from.position = w.leaseIDs.Split(leaf.Lease.ID)
+	} else if run, ok := runs.Get(w.view, from.leaf); ok {
 		return user{run.Agent, run.Account, run.Link}
 	}
-	return cmp.Or(w.holders[id], user{leaf.Agent, leaf.Account, leaf.Link})
+	return cmp.Or(w.holders[from], user{leaf.Agent, leaf.Account, leaf.Link})
 }
 
 // events returns what stands for a lost event, or why nothing can. billable says that a customer pays.
@@ -186,7 +197,7 @@ func (w *rewriter) events(e *segment.Event, body []byte, billable bool) (_ []*nh
 	}
 	reservation := sandboxOf(leaf, body)
 	if leaf.Lease != nil {
-		reservation = leaf.Lease.ID & leaseIndexMask
+		reservation = w.leaseIDs.Leaf(leaf.Lease.ID)
 		// An invoice needs no price for money that a token has settled under a lease.
 		if _, money := kind.MoneyCurrency(leaf.Quantities[0].Meter); money && billable && leaf.Assurance == verify.AssuranceGateway {
 			usage.Happened, usage.Lease, usage.To = false, kind.LostLease, 1

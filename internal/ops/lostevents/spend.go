@@ -175,7 +175,7 @@ func settlementOf(leaf *verify.Leaf, b *kind.CallSettleBody) Settlement {
 func (s *spending) addUsage(e *segment.Event) error {
 	leaf := e.Leaf
 	// A lease in the backup holds its whole grant until the tenant's file closes it.
-	held := leaf.Lease != nil && leaf.Lease.ID&leaseIndexMask < s.view.NextIndex()
+	held := leaf.Lease != nil && meter.LeaseIDs(s.view).Leaf(leaf.Lease.ID) < s.view.NextIndex()
 	if len(leaf.Quantities) == 0 || leaf.Reverses != nil {
 		return nil
 	}

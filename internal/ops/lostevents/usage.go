@@ -66,7 +66,7 @@ type usages struct {
 
 	scales   map[string]uint8             // of the meters that were defined after the backup
 	reports  map[uint64]*report           // by index
-	reserved map[uint64]*lost.Reservation // by lease
+	reserved map[uint64]*lost.Reservation // by index
 	broken   map[uint64]string            // why the file lacks an event of a lease that was open at the backup
 	events   []lost.FileUsage
 }
@@ -178,7 +178,7 @@ func (u *usages) addReport(e *segment.Event, leaf *verify.Leaf, body []byte) err
 	}
 	var reservation *lost.Reservation
 	if leaf.Lease != nil {
-		reservation = u.reserved[leaf.Lease.ID]
+		reservation = u.reserved[u.rewrite.leaseIDs.Leaf(leaf.Lease.ID)]
 	}
 	if reservation != nil && events[0].ID == newID(leaf, 0) {
 		events[0].ID = settlementID(reservation, leaf)

@@ -98,7 +98,7 @@ func TestUsersOfApprovalsAndSessions(t *testing.T) {
 			Reserve: []oversight.Reservation{{Meter: "calls", Amount: 1}, {Meter: "refunds", Amount: 1, Account: other}},
 		})
 		claim := note(oversight.Claim, &oversight.ClaimBody{Request: request, ActionDigest: nhi.Digest{1}})
-		for lease, want := range map[uint64]user{claim: bot, claim | 1<<leaseShift: {bot.agent, other, bot.link}} {
+		for lease, want := range map[uint64]user{claim: bot, claim | 1<<53: {bot.agent, other, bot.link}} {
 			if got := r.userOf(&verify.Leaf{Kind: kind.Close, Lease: &verify.LeaseRef{ID: lease}}, nil); got != want {
 				t.Errorf("lease %d: got %v, want %v", lease, got, want)
 			}

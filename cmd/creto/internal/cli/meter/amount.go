@@ -59,6 +59,15 @@ func resolveAmounts(ctx context.Context, cl *creto.Client, tenant nhi.ID, meter 
 	return nil
 }
 
+// parseLease accepts any number, because the later leases of one event have IDs above every index.
+func parseLease(arg string) (uint64, error) {
+	id, err := strconv.ParseUint(arg, 10, 64)
+	if err != nil {
+		return 0, cmdenv.UsageError(fmt.Errorf("lease %q is not a lease ID", arg))
+	}
+	return id, nil
+}
+
 // resolveLeaseAmount is resolveAmounts for the meter of a lease. It returns the meter if it had to
 // read it.
 func resolveLeaseAmount(ctx context.Context, w *cmdenv.Actor, lease uint64, a amount) (meter string, err error) {

@@ -281,7 +281,7 @@ func newQuotaSettleCmd(env *cmdenv.Env) *cobra.Command {
 		Example: "  creto quota settle 120 1500 --from 0 --to 3 --agent bot",
 		Args:    cmdenv.ExactArgs("LEASE", "AMOUNT"),
 		RunE: func(c *cobra.Command, args []string) error {
-			lease, err := cmdenv.ParseIndex("lease", args[0])
+			lease, err := parseLease(args[0])
 			if err != nil {
 				return err
 			}
@@ -313,7 +313,7 @@ func newQuotaCloseCmd(env *cmdenv.Env) *cobra.Command {
 		Example: "  creto quota close 120 1500 --agent bot",
 		Args:    cmdenv.ExactArgs("LEASE", "SPENT"),
 		RunE: func(c *cobra.Command, args []string) error {
-			lease, err := cmdenv.ParseIndex("lease", args[0])
+			lease, err := parseLease(args[0])
 			if err != nil {
 				return err
 			}
