@@ -32,6 +32,10 @@ func (h mover) Tally(v ledger.View, kind string) ledger.Tally {
 	return ledger.TallyOf(h.Handler, v, kind)
 }
 
+func (h mover) Restored(v ledger.View, r ledger.Restore) ledger.Decision {
+	return passRestore(h.Handler, v, r)
+}
+
 func (h mover) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	d := h.Handler.Decide(v, ev, at)
 	if account, moved := meter.MovedAccount(d.Writes); moved && d.Outcome.Accepted() {

@@ -73,9 +73,13 @@ func (h runCounter) Tables() []ledger.Table {
 	return append(slices.Clone(h.Handler.Tables()), sandbox.TableRun)
 }
 
-// Restored passes a restore on to the wrapped handler.
 func (h runCounter) Restored(v ledger.View, r ledger.Restore) ledger.Decision {
-	restorer, ok := h.Handler.(ledger.Restorer)
+	return passRestore(h.Handler, v, r)
+}
+
+// passRestore passes a restore on to a wrapped handler. Embedding hides its optional methods.
+func passRestore(wrapped ledger.Handler, v ledger.View, r ledger.Restore) ledger.Decision {
+	restorer, ok := wrapped.(ledger.Restorer)
 	if !ok {
 		return ledger.Decision{}
 	}
