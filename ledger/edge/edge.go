@@ -177,7 +177,8 @@ func (e *Edge) Load() (bytes int64, tenants int) {
 	return e.bytes.Load(), len(e.queues)
 }
 
-// Submit commits the envelopes and returns one result per event, in order. On a follower it asks the leader. An error is
+// Submit commits the envelopes and returns one result per event, in order. They are committed in that order too, except
+// for events whose verdicts go stale. On a follower it asks the leader. An error is
 // about every envelope of the call: see the errors of this package. If it is about some of them only, their events are
 // Invalid where these bytes will not do, and otherwise Stale, with the reason: the same bytes may be sent again.
 func (e *Edge) Submit(ctx context.Context, tenant nhi.ID, subs []Submission) ([]Result, error) {
@@ -204,8 +205,11 @@ func (e *Edge) SubmitHere(ctx context.Context, tenant nhi.ID, subs []Submission)
 	return e.paced(ctx, tenant, subs, func() ([]Result, error) {
 		out, errs := make([][]Result, len(subs)), make([]error, len(subs))
 		var wg sync.WaitGroup
-		for i := range subs {
-			wg.Go(func() { out[i], errs[i] = e.one(ctx, tenant, &subs[i]) })
+		for i, p := range places(len(subs)) {
+			wg.Go(func() {
+				defer p.leave()
+				out[i], errs[i] = e.one(ctx, tenant, &subs[i], p)
+			})
 		}
 		wg.Wait()
 		return e.together(subs, out, errs)
@@ -296,7 +300,7 @@ func (e *Edge) boundSignatures(subs []Submission) error {
 }
 
 // one takes one envelope through all steps, again while its verdicts are stale.
-func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Result, error) {
+func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission, p place) ([]Result, error) {
 	var checked *item
 	taken := 0           // refusals that were counted already
 	var results []Result // of the first round; later rounds fill in what was stale
@@ -338,7 +342,7 @@ func (e *Edge) one(ctx context.Context, tenant nhi.ID, sub *Submission) ([]Resul
 		if decision > 0 {
 			checked.resume = resume
 		}
-		round, err := e.enqueue(ctx, checked)
+		round, err := e.enqueue(ctx, checked, p)
 		if err != nil {
 			return e.ended(sub, results, err)
 		}

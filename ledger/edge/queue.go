@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -19,8 +20,31 @@ type queue struct {
 	bytes  int
 }
 
+// place orders the envelopes of one call. They are checked at the same time, but queued one after another.
+type place struct {
+	wait  func() // returns when every earlier envelope is queued or has failed
+	leave func() // can be called more than once
+}
+
+func places(n int) []place {
+	all, wait := make([]place, n), func() {}
+	for i := range all {
+		all[i] = place{wait: wait, leave: func() {}}
+		if i < n-1 {
+			left, earlier := make(chan struct{}), wait
+			all[i].leave = sync.OnceFunc(func() {
+				earlier()
+				close(left)
+			})
+			wait = func() { <-left }
+		}
+	}
+	return all
+}
+
 // enqueue waits for the item's command to be applied.
-func (e *Edge) enqueue(ctx context.Context, it *item) ([]Result, error) {
+func (e *Edge) enqueue(ctx context.Context, it *item, p place) ([]Result, error) {
+	p.wait()
 	if e.bytes.Add(int64(it.size)) > maxNodeBytes {
 		e.bytes.Add(-int64(it.size))
 		return nil, fmt.Errorf("submit: %w", ErrPushback)
@@ -29,6 +53,7 @@ func (e *Edge) enqueue(ctx context.Context, it *item) ([]Result, error) {
 		e.bytes.Add(-int64(it.size))
 		return nil, err
 	}
+	p.leave()
 	if it.resume != nil {
 		it.resume()
 	}

@@ -112,14 +112,14 @@ func TestNodeIsBounded(t *testing.T) {
 	for ; n*size <= maxNodeBytes-size; n++ {
 		it := waiting(nhi.ID{1, byte(n)}, 1, size)
 		go func() {
-			_, err := e.enqueue(ctx, it)
+			_, err := e.enqueue(ctx, it, places(1)[0])
 			answers <- err
 		}()
 	}
 	for bytes, tenants := e.Load(); tenants != n || bytes != int64(n*size); bytes, tenants = e.Load() {
 		runtime.Gosched()
 	}
-	if _, err := e.enqueue(ctx, waiting(nhi.ID{9}, 1, size)); !errors.Is(err, ErrPushback) {
+	if _, err := e.enqueue(ctx, waiting(nhi.ID{9}, 1, size), places(1)[0]); !errors.Is(err, ErrPushback) {
 		t.Errorf("beyond the node's bound: got %v, want ErrPushback", err)
 	}
 	if bytes, _ := e.Load(); bytes != int64(n*size) {

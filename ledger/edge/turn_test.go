@@ -2,6 +2,7 @@ package edge_test
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -87,5 +88,22 @@ func TestPauseIsBounded(t *testing.T) {
 	w.wantSequenced(t, note)
 	if n := decisions.Load(); n != 3 {
 		t.Errorf("got %d decisions, want 3: the second is stale after the pause has ended", n)
+	}
+}
+
+func TestEnvelopesOfACallKeepTheirOrder(t *testing.T) {
+	const forged = 7
+	w := newWorld(t)
+	notes := w.signed(t, kindNote, 64)
+	notes[forged].Envelope.Signature[0]++
+	w.start()
+	results, err := w.edge.Submit(t.Context(), w.Tenant, notes)
+	if err != nil || len(results) != len(notes) || results[forged].State != ledger.Invalid {
+		t.Fatalf("got %+v, %v; want a result for each event, and one invalid", results, err)
+	}
+	for i, r := range slices.Delete(results, forged, forged+1) {
+		if want := results[0].Index + uint64(i); r.State != ledger.Sequenced || r.Index != want {
+			t.Fatalf("event %d: got state %d and index %d, want index %d", i, r.State, r.Index, want)
+		}
 	}
 }
