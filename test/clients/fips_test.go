@@ -154,18 +154,20 @@ func TestFIPSRefusals(t *testing.T) {
 	ordinary.fails(t, g, 2, refusal, "tenant", "create", "--dir", "other", "--plain", "--suite", suite)
 	ordinary.fails(t, g, 2, refusal, "suite", "retire", "mldsa65-ed25519", "--new-keys-only")
 
-	// An ordinary cluster's evidence under that suite is neither accepted nor called forged.
+	// FIPS nodes that inherit such a key refuse its events, and keep running. An event that the key
+	// had signed before would stop their audit.
 	m.switchTo(t, ordinary)
 	output(t, ordinary.command(g, "agent", "create", "strong", "--suite", suite))
+	m.switchTo(t, fips)
 	use := []string{"usage", "add", "tokens=1", "--agent", "strong", "-q"}
+	ordinary.fails(t, g, 2, refusal, use...)
+	output(t, fips.command(g, "usage", "add", "tokens=1", "--agent", "bot"))
+
+	// An ordinary cluster's evidence under that suite is neither accepted nor called forged.
+	m.switchTo(t, ordinary)
 	index := strings.TrimSpace(string(output(t, ordinary.command(g, use...))))
 	output(t, ordinary.command(g, "ledger", "proof", index, "--out", "strong.creto-proof"))
 	output(t, ordinary.command(g, "verify", "strong.creto-proof", "--trust", m.trust))
 	fips.fails(t, g, 14, "verify it with the ordinary build", "verify", "strong.creto-proof", "--trust", m.trust)
 	fips.fails(t, g, 1, refusal, use...)
-
-	// FIPS nodes that inherit such a key refuse its events, and keep running.
-	m.switchTo(t, fips)
-	ordinary.fails(t, g, 2, refusal, use...)
-	output(t, fips.command(g, "usage", "add", "tokens=1", "--agent", "bot"))
 }
