@@ -309,3 +309,15 @@ func TestDropInsResolveNames(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckQuantitiesNamesTheProblem(t *testing.T) {
+	for want, quantities := range map[string][]*cretov1.Quantity{
+		`"No Meter": `:                             {{Meter: "No Meter"}},
+		"duplicate meter pages":                    {{Meter: "pages"}, {Meter: "pages"}},
+		"the quantity of pages must be below 2^63": {{Meter: "pages", N: 1 << 63}},
+	} {
+		if err := checkQuantities(&cretov1.Usage{Quantities: quantities}); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

@@ -194,7 +194,7 @@ func accountUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bo
 	}
 	var err error
 	if e.Body, err = body.Encode(); err != nil {
-		return err
+		return cmp.Or(checkQuantities(u), err)
 	}
 	switch n := len(u.GetAccount()); {
 	case n == len(nhi.ID{}):
@@ -207,6 +207,23 @@ func accountUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bo
 	}
 	if e.Account.IsZero() { // the ledger would refuse it for good
 		return errors.New("an account is required, in the usage event or in the token")
+	}
+	return nil
+}
+
+// checkQuantities names the quantity that cannot be encoded, which the encoder's error does not.
+func checkQuantities(u *cretov1.Usage) error {
+	seen := make(map[string]bool)
+	for _, q := range u.GetQuantities() {
+		switch name := q.GetMeter(); {
+		case kind.CheckMeter(name) != nil:
+			return fmt.Errorf("%q: %w", name, kind.CheckMeter(name))
+		case seen[name]:
+			return fmt.Errorf("duplicate meter %s", name)
+		case q.GetN() > kind.MaxAmount:
+			return fmt.Errorf("the quantity of %s must be below 2^63", name)
+		}
+		seen[q.GetMeter()] = true
 	}
 	return nil
 }
@@ -233,7 +250,7 @@ func externalUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened b
 	}
 	var err error
 	if e.Body, err = body.Encode(); err != nil {
-		return nil, err
+		return nil, cmp.Or(checkQuantities(u), err)
 	}
 	kept := nhi.Addendum{}
 	if kept.Data, err = json.Marshal(map[string][]string{"external_ids": {text}}); err != nil { // as the command line writes and reads it

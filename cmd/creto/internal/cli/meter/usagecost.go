@@ -272,7 +272,7 @@ was in force. A file or a hash prices the whole range.
 			}
 			saySalesOnly(env, sold)
 			if books := r.GetBooks(); book == nil && len(books) > 0 && books[0].GetFromTimeNs() > req.FromTimeNs && unpriced {
-				env.Infof("usage before %s has no price, because no book was in force", cmdenv.InstantNs(books[0].GetFromTimeNs()))
+				env.Infof("no book was in force before %s, so any earlier usage has no price", cmdenv.InstantNs(books[0].GetFromTimeNs()))
 			}
 			for _, name := range groupBy {
 				if len(v.Groups) > 0 && !slices.Contains(gatewayDimensions, name) && !slices.ContainsFunc(v.Groups, func(g groupCost) bool { return g.Dimensions[name] != "" }) {
