@@ -23,6 +23,9 @@ const (
 	crowdParts = 128
 )
 
+// hintLostLease leaves out earlier settlements, because `creto usage restore` counts those.
+const hintLostLease = "a restore has lost the lease; reserve again, with the same idempotency key if there was one, and report only what you had not settled"
+
 // leaseByToken is the optional last byte of a lease's row.
 const leaseByToken = 1
 
@@ -407,7 +410,7 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 	switch {
 	case !ok:
 		if _, lost := LeaseIDs(v).LostBy(id); lost {
-			return nil, refusal(verify.OutcomeNotFound, "a restore has lost the lease; reserve again with the same idempotency key, and settle that reservation")
+			return nil, refusal(verify.OutcomeNotFound, hintLostLease)
 		}
 		return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
 	case l.Holder != ev.Agent:

@@ -132,7 +132,7 @@ func TestLostReversalsStay(t *testing.T) {
 			d.send(d.event(d.shop, "c", d.acme, 1))
 			d.archive()
 			file := d.restore(backup)
-			wantPhrases(t, d.report.Text(), ": 1 units, events: 1", "Changes to repeat, among these events: 1", fmt.Sprint("creto usage reverse ", kept))
+			wantPhrases(t, d.report.Text(), ": 1 units, events: 1", "Changes to repeat, among these events: 1", fmt.Sprint("creto usage reverse ", kept, " --reason 'a mistake'"))
 			d.reverse(kept, "a mistake")
 			switch replay {
 			case "before":

@@ -161,7 +161,7 @@ func (s *service) lease(ctx context.Context, tenant nhi.ID, token *registry.Toke
 		ids := meter.LeaseIDs(v)
 		if _, lost := ids.LostBy(id); lost {
 			return failure(codes.NotFound, "not_found", fmt.Sprintf("reservation %d was lost in a restore", id),
-				"reserve again with the same idempotency key, and settle that reservation")
+				"reserve again, with the same idempotency key if there was one, and settle that reservation")
 		}
 		var ok bool
 		lease, ok = meter.LookupLease(v, id)

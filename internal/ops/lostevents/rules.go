@@ -187,7 +187,7 @@ var rules = map[string]func(*event) rule{
 		if index >= e.changes.view.NextIndex() {
 			return say("Reversed the usage of lost event {index}", "subtract it from the lost spend, if it had a cost")
 		}
-		return say("Reversed the usage of event {index}", "creto usage reverse {index}")
+		return say("Reversed the usage of event {index}", "creto usage reverse {index} --reason {reason}")
 	},
 	// The list of lost invoices has their states.
 	meter.InvoicePay:     ifKnown("Marked the invoice {number:invoice} as paid", "creto invoice pay {number}[ --reason {reason}]"),
