@@ -15,7 +15,7 @@ import (
 
 // What a caller can do about usage that is not recorded.
 const (
-	hintStale    = "nothing was recorded; retry the same request"
+	hintStale    = "retry the undecided events with the same IDs; one that is already recorded counts only once"
 	hintConflict = "this idempotency key (event ID) was used for a different event; use a new one"
 	hintInvalid  = "fix the event and retry; you can reuse its ID"
 	hintTooOld   = "the event may be counted already; check that before you send it with a newer time"
