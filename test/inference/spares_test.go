@@ -135,18 +135,22 @@ func spareIsUsedOnce(t *testing.T, s *scenario) {
 
 func killLeavesSparesUnresolved(t *testing.T, s *scenario) {
 	_, g := s.basic()
-	spares := g.awaitSpares(s.newAgent(dollar), request{})
-	g.kill()
-	g.start()
-	var unresolved []uint64
-	for _, c := range s.calls() {
-		if c.open != nil {
-			unresolved = append(unresolved, c.id)
-			contains(t, c.open.GetReason(), "may have used this spare")
-			s.run(t, "inference", "resolve", fmt.Sprint(c.id), "--unbilled")
+	a := s.newAgent(dollar)
+	// The gateway can hear of the agent's creation late, and then returns its spares before the kill.
+	waitFor(t, "a kill to leave the spares unresolved", func() bool {
+		spares := g.awaitSpares(a, request{})
+		g.kill()
+		g.start()
+		var unresolved []uint64
+		for _, c := range s.calls() {
+			if c.open != nil {
+				unresolved = append(unresolved, c.id)
+				contains(t, c.open.GetReason(), "may have used this spare")
+				s.run(t, "inference", "resolve", fmt.Sprint(c.id), "--unbilled")
+			}
 		}
-	}
-	equal(t, "unresolved calls", fmt.Sprint(unresolved), fmt.Sprint(spares))
+		return slices.Equal(unresolved, spares)
+	})
 }
 
 func stopsReturnSpares(t *testing.T, s *scenario) {
