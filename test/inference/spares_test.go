@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ func TestSpares(t *testing.T) {
 	lane.Long(t)
 	n := startTenant(t)
 	for _, c := range []testCase{
-		{"KillLeavesSparesUnresolved", ahead(killLeavesSparesUnresolved), 0},
+		{"CrashReturnsOnlyKnownSpares", ahead(crashReturnsOnlyKnownSpares), 0},
 		{"SparesStarveNoCall", ahead(sparesStarveNoCall), 0},
 		{"RulesAndPricesReturnSpares", ahead(rulesAndPricesReturnSpares), 0},
 		{"OrdinaryTrafficKeepsSpares", ahead(ordinaryTrafficKeepsSpares), 0},
@@ -133,24 +134,28 @@ func spareIsUsedOnce(t *testing.T, s *scenario) {
 	}
 }
 
-func killLeavesSparesUnresolved(t *testing.T, s *scenario) {
+func crashReturnsOnlyKnownSpares(t *testing.T, s *scenario) {
 	_, g := s.basic()
 	a := s.newAgent(dollar)
-	// The gateway can hear of the agent's creation late, and then returns its spares before the kill.
-	waitFor(t, "a kill to leave the spares unresolved", func() bool {
-		spares := g.awaitSpares(a, request{})
-		g.kill()
-		g.start()
-		var unresolved []uint64
-		for _, c := range s.calls() {
-			if c.open != nil {
-				unresolved = append(unresolved, c.id)
-				contains(t, c.open.GetReason(), "may have used this spare")
-				s.run(t, "inference", "resolve", fmt.Sprint(c.id), "--unbilled")
-			}
+	g.awaitSpares(a, request{})
+	g.kill()
+	g.start()
+	s.awaitReturn(a, "a crash of the gateway")
+
+	// Without the marker, as after a crash of the machine, the notes may be incomplete.
+	spares := g.awaitSpares(a, request{})
+	g.kill()
+	must(t, os.Remove(g.path("data/notes-complete.spool")))
+	g.start()
+	var unresolved []uint64
+	for _, c := range s.calls() {
+		if c.open != nil {
+			unresolved = append(unresolved, c.id)
+			contains(t, c.open.GetReason(), "may have used this spare")
+			s.run(t, "inference", "resolve", fmt.Sprint(c.id), "--unbilled")
 		}
-		return slices.Equal(unresolved, spares)
-	})
+	}
+	equal(t, "unresolved calls", fmt.Sprint(unresolved), fmt.Sprint(spares))
 }
 
 func stopsReturnSpares(t *testing.T, s *scenario) {
