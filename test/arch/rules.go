@@ -49,6 +49,7 @@ var Rooms = []Room{
 	{Path: "internal/lib/fips", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/passphrase", Own: []string{"internal/lib/fips"}, External: []string{"filippo.io/age"}},
 	{Path: "internal/lib/paging", Own: []string{"proto"}, AnyProto: true},
+	{Path: "internal/lib/leaseid", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/logquery", Own: []string{"ledger"}},
 	{Path: "internal/lib/segment", Own: []string{"nhi", "ledger/verify"}},
 	{Path: "internal/lib/eventbody", Own: []string{"nhi"}},
@@ -79,7 +80,7 @@ var Rooms = []Room{
 
 	{Path: "consensus", Own: []string{"internal/lib/durable"}},
 
-	{Path: "meter", Own: []string{"internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/lib/outproxy", "internal/lib/pemfile", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
+	{Path: "meter", Own: []string{"internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/leaseid", "internal/lib/logquery", "internal/lib/outproxy", "internal/lib/pemfile", "internal/lib/rpcarg", "ledger/level", "nhi/...", "ledger", "ledger/verify", "meter/kind", "meter/aggregate", "meter/enforce", "meter/money", "proto"}},
 	// What a room's events say: kind names, bodies and their codecs. Pure, because clients import it and link no store.
 	{Path: "meter/kind", Own: []string{"nhi/...", "ledger/verify"}},
 	// What a meter comes to: servers and offline verifiers run the same code.
@@ -118,7 +119,7 @@ var Rooms = []Room{
 
 	{Path: "sdk", Own: []string{"internal/lib/durable", "internal/lib/fips", "internal/lib/grpcweb", "internal/messaging/disclosure", "internal/messaging/ratchet", "internal/lib/outproxy", "internal/lib/paging", "internal/lib/pemfile", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/verify", "messaging/kind", "meter/kind", "oversight/kind", "sandbox/kind", "meter/enforce", "meter/genai", "proto"}, AnyProto: true, Root: true},
 	// The application layer: above the domains and the SDK, below cmd.
-	{Path: "internal", Own: []string{"internal/lib/boundedfile", "internal/lib/callerteam", "internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/outproxy", "internal/lib/paging", "internal/lib/pemfile", "internal/lib/rpcarg", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
+	{Path: "internal", Own: []string{"internal/lib/boundedfile", "internal/lib/callerteam", "internal/lib/cgroups", "internal/lib/ctxtime", "internal/lib/durable", "internal/lib/eventbody", "internal/lib/fips", "internal/lib/leaseid", "internal/lib/logquery", "internal/messaging/disclosure", "internal/lib/outproxy", "internal/lib/paging", "internal/lib/pemfile", "internal/lib/rpcarg", "internal/lib/secretfile", "internal/lib/segment", "internal/lib/tartree", "internal/lib/textfile", "nhi/...", "ledger/...", "messaging/...", "meter/...", "oversight/...", "sandbox/...", "sdk", "proto"}, AnyProto: true},
 	{Path: "cmd", Own: []string{"..."}, AnyProto: true, Root: true},
 	{Path: "test", Own: []string{"..."}, AnyProto: true, Root: true},
 }

@@ -137,6 +137,14 @@ func (h *history) accept(e ledgertest.Signed) uint64 {
 	return h.Accepted(h.submit(e)).Index
 }
 
+// grant accepts a reservation, and returns its index and its lease's ID.
+func (h *history) grant(e ledgertest.Signed) (index, lease uint64) {
+	h.t.Helper()
+	h.Advance(time.Second)
+	r := h.Accepted(h.submit(e))
+	return r.Index, must(kind.DecodeGrant(r.Detail))(h.t).Lease
+}
+
 func (h *history) report(events ...ledgertest.Signed) {
 	h.t.Helper()
 	for _, e := range events {
@@ -189,10 +197,10 @@ func (h *history) step() {
 
 // lease reserves with the bot's key, and settles in both ways.
 func (h *history) lease(account nhi.ID) *work {
-	id := h.accept(h.Under(h.link, h.bot, kind.Reserve, account, kind.ReserveBody{Meter: "refunds", Want: 1000}))
+	index, id := h.grant(h.Under(h.link, h.bot, kind.Reserve, account, kind.ReserveBody{Meter: "refunds", Want: 1000}))
 	var next, spent uint64
 	return &work{
-		index: id,
+		index: index,
 		advance: func() {
 			n := h.amount()
 			e := h.Under(h.link, h.bot, kind.Settle, nhi.ID{}, kind.SettleBody{Lease: id, Amount: n, From: next, To: next + 1})
@@ -213,8 +221,8 @@ func (h *history) lease(account nhi.ID) *work {
 
 // reservation reserves money with a token, as the budget API does.
 func (h *history) reservation(account nhi.ID) *work {
-	id := h.accept(h.byToken(h.Node, kind.Reserve, account, kind.ReserveBody{Meter: euros, Want: 1e10}))
-	return &work{index: id, end: func() []ledgertest.Signed {
+	index, id := h.grant(h.byToken(h.Node, kind.Reserve, account, kind.ReserveBody{Meter: euros, Want: 1e10}))
+	return &work{index: index, end: func() []ledgertest.Signed {
 		return []ledgertest.Signed{h.byToken(h.Node, kind.Close, account, kind.CloseBody{Lease: id, Spent: h.amount() * 1e9})}
 	}}
 }
@@ -368,7 +376,7 @@ func TestRetriedReservationCountsOnce(t *testing.T) {
 				reserve.By = h.Node
 				r := h.submit(reserve)
 				if r.Outcome.Accepted() {
-					h.accept(h.byToken(h.Node, kind.Close, h.acme, kind.CloseBody{Lease: r.Index, Spent: 17}))
+					h.accept(h.byToken(h.Node, kind.Close, h.acme, kind.CloseBody{Lease: must(kind.DecodeGrant(r.Detail))(t).Lease, Spent: 17}))
 				}
 				return r.Outcome.Accepted()
 			}
@@ -424,7 +432,8 @@ func TestTotalsAfterASecondRestore(t *testing.T) {
 			}
 			job := func(h *history, reserve ledgertest.Signed) {
 				reserve.By = h.Node
-				h.accept(h.byToken(h.Node, kind.Close, h.acme, kind.CloseBody{Lease: h.accept(reserve), Spent: 17}))
+				_, lease := h.grant(reserve)
+				h.accept(h.byToken(h.Node, kind.Close, h.acme, kind.CloseBody{Lease: lease, Spent: 17}))
 			}
 			body := kind.ReserveBody{Meter: "refunds", Want: 50}
 			job(undisturbed, undisturbed.byToken(undisturbed.Node, kind.Reserve, undisturbed.acme, body))
