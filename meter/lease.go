@@ -24,7 +24,7 @@ const (
 )
 
 // hintLostLease leaves out earlier settlements, because `creto usage restore` counts those.
-const hintLostLease = "a restore has lost the lease; reserve again, with the same idempotency key if there was one, and report only what you had not settled"
+const hintLostLease = "the lease is unknown; if a restore has lost it, reserve again, with the same idempotency key if there was one, and report only what you had not settled"
 
 // leaseByToken is the optional last byte of a lease's row.
 const leaseByToken = 1
@@ -409,7 +409,7 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 	l, ok := LookupLease(v, id)
 	switch {
 	case !ok:
-		if _, lost := LeaseIDs(v).LostBy(id); lost {
+		if v.Active() >= level.LeaseIDs && LeaseMayBeLost(v, id) {
 			return nil, refusal(verify.OutcomeNotFound, hintLostLease)
 		}
 		return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")

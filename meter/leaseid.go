@@ -4,6 +4,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/leaseid"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
 )
 
 var _ ledger.Restorer = (*Meter)(nil)
@@ -21,10 +22,27 @@ func LeaseIDs(v ledger.View) leaseid.Ranges {
 	return ids
 }
 
-// Restored starts a new range of lease IDs, so that no lease gets the ID of a lost one.
+// LeaseMayBeLost reports whether an unknown lease can be from a part of the log that a restore has lost.
+func LeaseMayBeLost(v ledger.View, id uint64) bool {
+	restore, restored := ledger.LastRestore(v)
+	ids := LeaseIDs(v)
+	_, skipped := ids.SkippedBy(id)
+	return restored && (skipped || ids.Leaf(id) >= restore.Index)
+}
+
+func decideRenumber(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	if !ledger.ByTenantAdmin(v, ev) {
+		return refuse(verify.OutcomeUnauthorized, "only a tenant admin or the tenant's authority can renumber leases")
+	}
+	ids := LeaseIDs(v).Renumbered(v.NextIndex(), at.Time)
+	return ledger.Decision{Outcome: verify.OutcomeAccepted, Writes: []ledger.Write{{Table: TableLease, Value: ids.Encode()}}}
+}
+
+// Restored starts a new range of lease IDs in a tenant that has renumbered them.
 func (m *Meter) Restored(v ledger.View, r ledger.Restore) ledger.Decision {
-	if v.Active() < level.LeaseIDs {
+	ids := LeaseIDs(v).Restored(r.Index, r.Resumed)
+	if len(ids) == 0 {
 		return ledger.Decision{}
 	}
-	return ledger.Decision{Writes: []ledger.Write{{Table: TableLease, Value: LeaseIDs(v).Restored(r.Index, r.Resumed).Encode()}}}
+	return ledger.Decision{Writes: []ledger.Write{{Table: TableLease, Value: ids.Encode()}}}
 }

@@ -28,12 +28,24 @@ func (a *agent) reserve() uint64 {
 	return g.Lease
 }
 
-// Both restores start from one backup, so all three branches grant leases at the same indexes.
+func (w *world) renumber() ledger.EventResult {
+	return w.f.Submit(w.f.Event(w.f.Authority, kind.Renumber, struct{}{}))[0]
+}
+
 func TestLostLeaseCannotChargeALaterOne(t *testing.T) {
+	t.Run("renumbered before the backup", func(t *testing.T) { testLostLeases(t, true) })
+	t.Run("renumbered after each restore", func(t *testing.T) { testLostLeases(t, false) })
+}
+
+// Both restores start from one backup, so all three branches grant leases at the same indexes.
+func testLostLeases(t *testing.T, inAdvance bool) {
 	w := newWorldAt(t, level.LeaseIDs)
 	w.limit(1000, kind.Block)
 	a := w.agent("agent")
 	kept := a.reserve()
+	if inAdvance {
+		w.f.Accepted(w.renumber())
+	}
 	backup := w.f.Backup()
 	var lost []uint64
 	for range 2 {
@@ -42,6 +54,9 @@ func TestLostLeaseCannotChargeALaterOne(t *testing.T) {
 		}
 		w.f.Now += int64(time.Second)
 		w.f.Restore(backup)
+		if !inAdvance {
+			w.f.Accepted(w.renumber())
+		}
 	}
 	later := make([]uint64, 10)
 	for i := range later {
@@ -61,11 +76,27 @@ func TestLostLeaseCannotChargeALaterOne(t *testing.T) {
 	}
 }
 
-func TestLeaseIDStaysTheIndexAtLevel7(t *testing.T) {
-	w := newWorldAt(t, level.V7)
+// Release 0.7 documents this.
+func TestLeaseIDStaysTheIndexByDefault(t *testing.T) {
+	for _, active := range []uint32{level.V7, level.LeaseIDs} {
+		w := newWorldAt(t, active)
+		a := w.agent("agent")
+		w.f.Restore(w.f.Backup())
+		w.f.Recover()
+		if want, got := w.next(), a.reserve(); got != want {
+			t.Errorf("level %d: got lease %d, want %d", active, got, want)
+		}
+	}
+}
+
+func TestRenumberingAgainChangesNothing(t *testing.T) {
+	w := newWorldAt(t, level.LeaseIDs)
 	a := w.agent("agent")
-	w.f.Restore(w.f.Backup())
-	if want, got := w.next(), a.reserve(); got != want {
+	w.f.Accepted(w.renumber())
+	index, first := w.next(), a.reserve()
+	w.f.Now += int64(time.Second)
+	w.f.Accepted(w.renumber())
+	if want, got := first+w.next()-index, a.reserve(); got != want {
 		t.Errorf("got lease %d, want %d", got, want)
 	}
 }
@@ -75,6 +106,7 @@ func TestRecallsAfterARestore(t *testing.T) {
 	w.limit(1000, kind.Block)
 	a := w.agent("agent")
 	kept := a.reserve()
+	w.f.Accepted(w.renumber())
 	backup := w.f.Backup()
 	var lost uint64
 	for range 10 {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/lib/leaseid"
 	"github.com/creto-systems/creto/internal/timeline/fields"
 	"github.com/creto-systems/creto/internal/timeline/kinds"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -109,6 +110,11 @@ func (e *event) format(body object, path, format string) Sentence {
 		return Sentence{account(id)}
 	case "request", "sandbox", "event":
 		return Sentence{numbered(Link(format), format, n)}
+	case "lease":
+		if !leaseid.IsIndex(n) {
+			return Sentence{words("with ID " + text)}
+		}
+		return Sentence{words("of "), numbered(Link("event"), "event", n)}
 	case "ballots":
 		return e.ballots(items)
 	case "time":

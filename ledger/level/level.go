@@ -179,7 +179,7 @@ const (
 	Repricing   = V8 // budgets follow a price that is approved after the usage
 
 	LostUsage    = V8 // a restore's lost usage can be recorded again, and its lost invoice numbers voided
-	LeaseIDs     = V8 // a lease never gets the ID of one that a restore has lost
+	LeaseIDs     = V8 // a tenant can give its leases IDs that no restore reuses
 	StoppedUsage = V8 // a kill switch discards the addenda of usage with an external ID, instead of refusing it
 
 	Escapes  = V8 // the ledger counts dangerous calls without a second person, and who is outside the rule

@@ -11,6 +11,8 @@ const (
 
 	RenameAccount = "quota.account.rename"
 
+	Renumber = "quota.renumber" // with an empty map as its body
+
 	Reserve  = "quota.reserve"
 	Settle   = "quota.settle"
 	Close    = "quota.close"

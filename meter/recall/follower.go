@@ -118,8 +118,8 @@ func (f *Follower) Look(snap *ledger.Snapshot) (recalls []kind.Recall, more bool
 // search finds one page of the leases that the holder has taken since the last search.
 func (f *Follower) search(snap *ledger.Snapshot, slot uint32, size uint64, ids leaseid.Ranges) error {
 	oldest := ids.Leaf(f.holder.From)
-	if restore, lost := ids.LostBy(f.holder.From); lost {
-		oldest = restore
+	if start, skipped := ids.SkippedBy(f.holder.From); skipped {
+		oldest = start
 	}
 	f.next = max(f.next, oldest)
 	q := ledger.Query{Kind: kind.Reserve, Agent: f.holder.ID, FromIndex: f.next, Limit: ledger.MaxPage}

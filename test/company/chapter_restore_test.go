@@ -285,8 +285,11 @@ func TestLostBilling(t *testing.T) {
 
 	// A later restore of that backup loses the work of both clusters.
 	scan(`"accepted"`, "9")
+	wantText(t, checklist, "creto quota renumber")
+	c.admin.change(t, "quota renumber", "IDs that are not log indexes")
 	c.admin.change(t, "kill-switch clear --all --reason restored")
 	again := reserve("fourth")
+	refunder.post(t, "/reservations/"+again+"/settle", object{"amount": "1", "granted_at_ns": "1"}).want(t, http.StatusNotFound, "yours was lost in a restore")
 	settle(unsettled, http.StatusNotFound, "lost in a restore", "the same idempotency key")
 	settle(again, http.StatusOK)
 	wantRefundsLeft("96")

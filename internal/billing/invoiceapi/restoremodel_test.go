@@ -166,6 +166,9 @@ func (h *history) byToken(by *ledgertest.Identity, name string, account nhi.ID, 
 func (h *history) amount() uint64 { return 1 + h.random.Uint64N(9) }
 
 func (h *history) step() {
+	if h.random.IntN(40) == 0 {
+		h.accept(h.Event(h.Authority, kind.Renumber, struct{}{}))
+	}
 	account := h.accounts[h.random.IntN(len(h.accounts))]
 	switch n := h.random.IntN(16); {
 	case n == 0:

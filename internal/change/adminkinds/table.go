@@ -122,6 +122,7 @@ var table = map[string]Row{
 	"quota.correct":        {Confirmable: 7, Exempt: Always},
 	"quota.grant":          {Confirmable: 7, Exempt: Always},
 	"quota.raise":          {Confirmable: 7, Exempt: Always},
+	"quota.renumber":       {Confirmable: 8, Lost: true, Exempt: Always},
 	"quota.set":            {Confirmable: 7, Lost: true, Exempt: Always},
 	"quota.settle":         {Exempt: Always},
 	"quota.share":          {Confirmable: 7, Lost: true, Exempt: Always},

@@ -86,6 +86,7 @@ var descriptions = map[string]description{
 	"quota.correct":        {action: "reverse the overage"},
 	"quota.grant":          {action: "grant the credit"},
 	"quota.raise":          {action: "raise the limit"},
+	"quota.renumber":       {action: "give new reservations IDs that are not log indexes"},
 	"quota.set":            {"set the limit", "limit", by("Account", "Meter", "Period"), replaces | proposable},
 	"quota.share":          {"share the limit", "share", by("Account", "Meter", "Period", "For"), replaces},
 	"quota.writeoff":       {action: "write off the reservation"},

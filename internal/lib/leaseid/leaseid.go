@@ -1,9 +1,9 @@
 // Package leaseid maps between the ID of a lease and the index of the leaf that granted it.
 //
-// The two are equal until a log is restored. A restored log gives the indexes of its lost leaves to
-// new ones, while the holders of lost leases may still settle. So each restore starts a new range of
-// IDs, at its time in microseconds. That is above every earlier ID on every branch of the log, because
-// no log gains a million leaves per second.
+// The two are equal by default. A restored log gives the indexes of its lost leaves to new ones, while
+// the holders of lost leases may still settle. So a tenant can renumber its leases. That and each later
+// restore start a new range of IDs, at their time in microseconds. This is above every earlier ID on
+// every branch of the log, because no log gains a million leaves per second.
 package leaseid
 
 import (
@@ -21,14 +21,33 @@ const (
 	startSize = 16
 )
 
-// Ranges has a start for each restore of a log, oldest first. It is empty if there was none.
+// IsIndex reports whether an ID is surely the index of its leaf. Every range starts above 2^50, which
+// is in the year 2005.
+func IsIndex(id uint64) bool { return id < 1<<50 }
+
+// Ranges has a start for the renumbering of a log and for each later restore. It is empty by default.
 type Ranges []start
 
-// start is the leaf of a restore, and the ID that stands for its index.
+// start is the leaf that began a range, and the ID that stands for its index.
 type start struct{ leaf, id uint64 }
 
-// Restored adds the range of a restore with a leaf index and a time in nanoseconds.
+// Renumbered starts the first range at a leaf index and a time in nanoseconds, unless there is one.
+func (r Ranges) Renumbered(leaf uint64, time int64) Ranges {
+	if len(r) > 0 {
+		return r
+	}
+	return r.add(leaf, time)
+}
+
+// Restored starts another range at a restore, if the log was renumbered.
 func (r Ranges) Restored(leaf uint64, time int64) Ranges {
+	if len(r) == 0 {
+		return r
+	}
+	return r.add(leaf, time)
+}
+
+func (r Ranges) add(leaf uint64, time int64) Ranges {
 	first := min(uint64(max(time, 0))/1000, maxFirst)
 	return append(slices.Clip(r), start{leaf, max(first, r.ID(leaf, 0))})
 }
@@ -62,8 +81,8 @@ func (r Ranges) Leaf(id uint64) uint64 {
 	return leaf
 }
 
-// LostBy returns the leaf of the restore that has skipped an ID, if one has.
-func (r Ranges) LostBy(id uint64) (restore uint64, lost bool) {
+// SkippedBy returns the first leaf of the range that has skipped an ID, if one has.
+func (r Ranges) SkippedBy(id uint64) (start uint64, skipped bool) {
 	first, leaf := id&(1<<positionShift-1), r.Leaf(id)
 	for _, s := range r {
 		if first < s.id {

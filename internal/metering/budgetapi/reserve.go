@@ -37,7 +37,9 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	// The prefix lets a caller use one key for a reservation and for the usage of the same job.
 	key := kind.Reserve + "\x00" + req.GetIdempotencyKey()
 	var u unit
+	var allNodesCheckTime bool // an older one would refuse the field in a settlement
 	if err := s.view(ctx, tenant, func(v ledger.View) (err error) {
+		allNodesCheckTime = v.Active() >= level.V8
 		if u, err = reserveUnit(v, req); err != nil {
 			return err
 		}
@@ -75,6 +77,9 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	resp := &cretov1.ReserveResponse{
 		ReservationId: grant.Lease, Amount: u.format(grant.Granted), Currency: u.currency, Meter: u.meter, ExpiresAtNs: grant.Expires,
 		Duplicate: r.GetState() == cretov1.Result_STATE_DUPLICATE, State: meter.LeaseOpen.String(),
+	}
+	if allNodesCheckTime {
+		resp.GrantedAtNs = r.GetTimeNs()
 	}
 	if resp.Duplicate {
 		lease, _, err := s.lease(ctx, tenant, token, grant.Lease)
@@ -155,21 +160,22 @@ func reserveUnit(v ledger.View, req *cretov1.ReserveRequest) (unit, error) {
 	return unit{meter: req.GetMeter()}, invalid(kind.CheckMeter(req.GetMeter()))
 }
 
+const hintReserveAgain = "reserve again, with the same idempotency key if there was one, and settle that reservation"
+
 // lease returns a reservation of the token's agent, and the unit that it had when it was made.
 func (s *service) lease(ctx context.Context, tenant nhi.ID, token *registry.Token, id uint64) (lease *meter.Lease, u unit, err error) {
 	err = s.view(ctx, tenant, func(v ledger.View) error {
-		ids := meter.LeaseIDs(v)
-		if _, lost := ids.LostBy(id); lost {
-			return failure(codes.NotFound, "not_found", fmt.Sprintf("reservation %d was lost in a restore", id),
-				"reserve again, with the same idempotency key if there was one, and settle that reservation")
-		}
 		var ok bool
 		lease, ok = meter.LookupLease(v, id)
 		if !ok || !lease.ByToken || lease.Holder != token.Agent || !token.Reaches(lease.Account, meter.Tree{View: v}) {
-			return status.Errorf(codes.NotFound, "reservation %d does not exist, or was not made with a token of this agent and account", id)
+			unknown := fmt.Sprintf("reservation %d does not exist, or was not made with a token of this agent and account", id)
+			if meter.LeaseMayBeLost(v, id) {
+				return failure(codes.NotFound, "not_found", unknown, "if it was lost in a restore, "+hintReserveAgain)
+			}
+			return status.Error(codes.NotFound, unknown)
 		}
 		u.meter = lease.Meter
-		u.currency, _ = catalog.Currency(v, lease.Meter, ids.Leaf(id))
+		u.currency, _ = catalog.Currency(v, lease.Meter, meter.LeaseIDs(v).Leaf(id))
 		return nil
 	})
 	return lease, u, err
@@ -186,6 +192,9 @@ func (s *service) Settle(ctx context.Context, req *cretov1.SettleRequest) (*cret
 	lease, u, err := s.lease(ctx, tenant, token, req.GetReservationId())
 	if err != nil {
 		return nil, err
+	}
+	if at := req.GetGrantedAtNs(); at != 0 && at != lease.GrantedAt {
+		return nil, failure(codes.NotFound, "not_found", fmt.Sprintf("reservation %d was granted at another time, so yours was lost in a restore", lease.ID), hintReserveAgain)
 	}
 	amount, err := u.parse(req.GetAmount())
 	if err != nil {

@@ -73,6 +73,8 @@ func (w *rewriter) note(leaf *verify.Leaf, body []byte) error {
 			return err
 		}
 		w.leaseIDs = w.leaseIDs.Restored(r.Index, r.Resumed)
+	case kind.Renumber:
+		w.leaseIDs = w.leaseIDs.Renumbered(leaf.Index, leaf.Time)
 	case kind.Reserve, sandbox.Claim, sandbox.Create:
 		w.holders[origin{leaf: leaf.Index}] = user{leaf.Agent, leaf.Account, leaf.Link}
 	case oversight.Request:

@@ -194,6 +194,7 @@ var rules = map[string]func(*event) rule{
 	meter.InvoiceDispute: ifKnown("Marked the invoice {number:invoice} as disputed", "creto invoice dispute {number}[ --reason {reason}]"),
 	meter.InvoiceVoid:    ifKnown("Voided the invoice {number:invoice}", "creto invoice void {number}[ --reason {reason}]"),
 
+	meter.Renumber:     always("Renumbered the leases", "creto quota renumber"),
 	meter.BookActivate: always("Approved a price book", "run creto setup, or creto price publish and approve"),
 	meter.BookMark:     always("Marked the price book {id}", "creto price mark {id} --sales={sales}"),
 	meter.StripeEntitled: always("Stripe updated the entitlements of the customer {customer}",

@@ -949,8 +949,8 @@ func (x *ReserveRequest) GetTenantText() string {
 
 type ReserveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The lease ID in MeterService. It is the log index of the reservation, unless the ledger was
-	// restored or recovered at feature level 8 or later. A lost reservation's ID is then never reused.
+	// The lease ID in MeterService. It is the log index of the reservation, unless a tenant admin has
+	// run `creto quota renumber`.
 	ReservationId uint64 `protobuf:"varint,1,opt,name=reservation_id,json=reservationId,proto3" json:"reservation_id,omitempty"`
 	Amount        string `protobuf:"bytes,2,opt,name=amount,proto3" json:"amount,omitempty"`
 	// Empty unless the reservation is in money.
@@ -961,7 +961,9 @@ type ReserveResponse struct {
 	// True if an earlier request with the same key made the reservation.
 	Duplicate bool `protobuf:"varint,6,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// One of open, expired, closed or written_off. Spend only if it is open.
-	State         string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
+	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
+	// The reservation's commit time, from feature level 8. Pass it to Settle unless it is 0.
+	GrantedAtNs   int64 `protobuf:"varint,8,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1045,6 +1047,13 @@ func (x *ReserveResponse) GetState() string {
 	return ""
 }
 
+func (x *ReserveResponse) GetGrantedAtNs() int64 {
+	if x != nil {
+		return x.GrantedAtNs
+	}
+	return 0
+}
+
 type SettleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1052,6 +1061,9 @@ type SettleRequest struct {
 	// Total spent, in the reservation's currency or meter. "0" releases everything. An amount above
 	// the reservation is recorded in full.
 	Amount string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
+	// Optional, from ReserveResponse. After a restore, a later reservation can get the ID of a lost one.
+	// With this field, the lost one's settlement is NOT_FOUND, and does not charge the later one.
+	GrantedAtNs int64 `protobuf:"varint,4,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1107,6 +1119,13 @@ func (x *SettleRequest) GetAmount() string {
 		return x.Amount
 	}
 	return ""
+}
+
+func (x *SettleRequest) GetGrantedAtNs() int64 {
+	if x != nil {
+		return x.GrantedAtNs
+	}
+	return 0
 }
 
 func (x *SettleRequest) GetTenantText() string {
@@ -1428,7 +1447,7 @@ const file_creto_v1_budget_proto_rawDesc = "" +
 	"ttlSeconds\x12\"\n" +
 	"\aaccount\x18\a \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\aaccount\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
-	"tenantText\"\xda\x01\n" +
+	"tenantText\"\xfe\x01\n" +
 	"\x0fReserveResponse\x12%\n" +
 	"\x0ereservation_id\x18\x01 \x01(\x04R\rreservationId\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\tR\x06amount\x12\x1a\n" +
@@ -1436,11 +1455,13 @@ const file_creto_v1_budget_proto_rawDesc = "" +
 	"\x05meter\x18\x04 \x01(\tR\x05meter\x12\"\n" +
 	"\rexpires_at_ns\x18\x05 \x01(\x03R\vexpiresAtNs\x12\x1c\n" +
 	"\tduplicate\x18\x06 \x01(\bR\tduplicate\x12\x14\n" +
-	"\x05state\x18\a \x01(\tR\x05state\"\xa2\x01\n" +
+	"\x05state\x18\a \x01(\tR\x05state\x12\"\n" +
+	"\rgranted_at_ns\x18\b \x01(\x03R\vgrantedAtNs\"\xc6\x01\n" +
 	"\rSettleRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\x0ereservation_id\x18\x02 \x01(\x04R\rreservationId\x12\x1f\n" +
-	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\x12(\n" +
+	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\x12\"\n" +
+	"\rgranted_at_ns\x18\x04 \x01(\x03R\vgrantedAtNs\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"\xcd\x01\n" +
 	"\x0eSettleResponse\x12%\n" +

@@ -14,7 +14,9 @@ from ._config import Config
 from ._responses import JSON, detail, result_error, state
 from ._transport import Nodes, Steps
 from ._values import from_ns, from_units, id_bytes
-from .errors import ConfigurationError
+from .errors import AuthenticationError, ConfigurationError, CretoError, DeniedError, NotFoundError
+
+_RESERVE_AGAIN = "reserve again with the same idempotency key, and settle that reservation"
 
 
 @dataclass(frozen=True)
@@ -35,6 +37,7 @@ class Grant:
     units: int
     expires_at: datetime
     duplicate: bool
+    granted_at_ns: int = 0  # 0 if the cluster cannot check it
 
 
 class TokenWriter:
@@ -65,11 +68,15 @@ class TokenWriter:
         }
         answer = yield from self._nodes.call("POST", f"{self._tenant}/reservations", body=body)
         expires_at = from_ns(answer["expires_at_ns"])
-        return Grant(int(answer["reservation_id"]), unit, units, expires_at, answer["duplicate"])
+        lease, granted_at = int(answer["reservation_id"]), int(answer.get("granted_at_ns", 0))
+        return Grant(lease, unit, units, expires_at, answer["duplicate"], granted_at)
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
         path = f"{self._tenant}/reservations/{grant.lease}/settle"
-        yield from self._nodes.call("POST", path, body={"amount": grant.unit.format(units)})
+        body = {"amount": grant.unit.format(units)}
+        if grant.granted_at_ns:  # a restore can give the ID to another reservation
+            body["granted_at_ns"] = str(grant.granted_at_ns)
+        yield from self._nodes.call("POST", path, body=body)
 
 
 def _refuse_customer(customer: str) -> None:
@@ -104,8 +111,26 @@ class KeyWriter:
         return Grant(grant[1], unit, grant[2], from_ns(grant[3]), state(result) == "duplicate")
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
+        found = yield from self._check_grant(grant)
         key = f"{self._settle_prefix}/{grant.lease}/{units}"
-        yield from self._submit("quota.close", signing.close_body(grant.lease, units), key)
+        try:
+            yield from self._submit("quota.close", signing.close_body(grant.lease, units), key)
+        except CretoError as error:
+            if not found and error.kind in ("not_found", "invalid", "unauthorized"):
+                error.hint = error.hint or f"if a restore has lost it, {_RESERVE_AGAIN}"
+            raise
+
+    def _check_grant(self, grant: Grant) -> Steps[bool]:
+        """Tell whether the reservation can be read. Fail if a restore has reused its ID."""
+        try:
+            lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
+        except (AuthenticationError, DeniedError, NotFoundError):
+            return False  # the ledger refuses to close a reservation of another holder or account
+        if from_ns(lease["expires_ns"]) != grant.expires_at:
+            lost = NotFoundError(f"a restore has lost reservation {grant.lease}")
+            lost.kind, lost.hint = "not_found", _RESERVE_AGAIN
+            raise lost
+        return True
 
     def _submit(self, kind: str, body: signing.Body, key: str) -> Steps[JSON]:
         if self._encoder is None:

@@ -342,7 +342,7 @@ export class Client {
       }
       return new Reservation(lease, unit.meter, amount, {
         parse,
-        send: (spent, settleOptions) => this.#writer.settle(this.#api.begin(settleOptions), lease.id, unit, spent),
+        send: (spent, settleOptions) => this.#writer.settle(this.#api.begin(settleOptions), lease, unit, spent),
       });
     });
   }

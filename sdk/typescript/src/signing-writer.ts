@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from "node:crypto";
 
 import type { Scope } from "./config.js";
-import { ConflictError, DeniedError } from "./errors.js";
+import { AuthenticationError, ConflictError, DeniedError, NotFoundError } from "./errors.js";
 import { type Body, closeBody, encodeEvent, reserveBody, sameRequest, signEvent, usageBody } from "./event.js";
 import { Fields } from "./fields.js";
 import { parseId } from "./ids.js";
@@ -30,10 +30,11 @@ export class SigningWriter implements Writer {
     const grant = Fields.fromCbor(result.detail).require(1, 3);
     const id = grant.integer(1);
     const state = result.state === "duplicate" ? (await this.#lease(call, id)).text("state") : "open";
-    return { id, expiresAt: toDate(grant.integer(3)), state };
+    return { id, expiresAt: toDate(grant.integer(3)), expiresAtNs: grant.integer(3), state };
   }
 
-  async settle(call: Call, lease: bigint, _unit: Unit, spent: bigint): Promise<void> {
+  async settle(call: Call, { id: lease, expiresAtNs }: Lease, _unit: Unit, spent: bigint): Promise<void> {
+    await this.#checkGrant(call, lease, expiresAtNs);
     // A lease closes only once. A key derived from the lease would replay a temporary refusal forever.
     const result = await this.#submit(call, "quota.close", randomUUID(), closeBody(lease, spent));
     if (result.outcome !== "closed") {
@@ -43,6 +44,22 @@ export class SigningWriter implements Writer {
     const stored = await this.#lease(call, lease);
     if (stored.integer("settled") + stored.integer("over_claim") !== spent) {
       throw new ConflictError(`reservation ${lease} is already settled with another amount`);
+    }
+  }
+
+  /** Fails if a restore has given the reservation's ID to another one. */
+  async #checkGrant(call: Call, id: bigint, expiresAtNs: bigint | undefined): Promise<void> {
+    let stored: Fields;
+    try {
+      stored = await this.#lease(call, id);
+    } catch (error) {
+      // The ledger refuses to close a reservation of another holder or account.
+      if (error instanceof AuthenticationError || error instanceof DeniedError || error instanceof NotFoundError) return;
+      throw error;
+    }
+    if (stored.integer("expires_ns") !== expiresAtNs) {
+      const hint = "reserve again with the same idempotency key, and settle that reservation";
+      throw new NotFoundError(`a restore has lost reservation ${id}`, { kind: "not_found", hint });
     }
   }
 

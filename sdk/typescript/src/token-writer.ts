@@ -32,12 +32,14 @@ export class TokenWriter implements Writer {
       id: response.integer("reservation_id"),
       expiresAt: toDate(response.integer("expires_at_ns")),
       state: response.text("state"),
+      grantedAtNs: response.integer("granted_at_ns"),
     };
   }
 
-  async settle(call: Call, lease: bigint, unit: Unit, spent: bigint): Promise<void> {
-    const path = this.api.path(`/reservations/${lease}/settle`);
-    (await this.api.request(call, path, { amount: formatAmount(spent, unit) })).require("spent");
+  async settle(call: Call, { id, grantedAtNs }: Lease, unit: Unit, spent: bigint): Promise<void> {
+    const path = this.api.path(`/reservations/${id}/settle`);
+    const body = { amount: formatAmount(spent, unit), ...(grantedAtNs ? { granted_at_ns: String(grantedAtNs) } : {}) };
+    (await this.api.request(call, path, body)).require("spent");
   }
 }
 

@@ -26,6 +26,10 @@ export interface Lease {
   expiresAt: Date;
   /** One of open, expired, closed or written_off. Only a repeated request can find it not open. */
   state: string;
+  /** Tells it from a reservation that gets its ID after a restore. Zero or absent if the cluster cannot check it. */
+  grantedAtNs?: bigint;
+  /** Does the same for an agent that signs with its own key. */
+  expiresAtNs?: bigint;
 }
 
 /** Commits usage and reservations, either with a token or with the agent's own key. */
@@ -33,5 +37,5 @@ export interface Writer {
   record(call: Call, usage: Usage): Promise<EventResult>;
   reserve(call: Call, request: ReserveRequest): Promise<Lease>;
   /** Succeeds again if it is repeated with the same amount. */
-  settle(call: Call, lease: bigint, unit: Unit, spent: bigint): Promise<void>;
+  settle(call: Call, lease: Lease, unit: Unit, spent: bigint): Promise<void>;
 }

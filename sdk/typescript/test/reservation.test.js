@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { BudgetExceededError, ConflictError, InvalidRequestError, QuotaExceededError } from "creto";
+import { BudgetExceededError, ConflictError, InvalidRequestError, NotFoundError, QuotaExceededError } from "creto";
 
-import { assertHas, createAgent, failure, lossyProxy, modes } from "./helpers.js";
+import { assertHas, createAgent, failure, lossyProxy, modes, nodes, serve } from "./helpers.js";
 
 async function assertBudget(client, used, reserved) {
   assertHas((await client.budgets())[0], { used, reserved });
@@ -110,3 +110,20 @@ for (const [mode, connect] of modes) {
     await assertBudget(client, "0.50", "0.00");
   });
 }
+
+test("own key: a reservation whose ID a restore has reused is not settled", async (t) => {
+  const { url } = await serve(t, async (request, response) => {
+    const upstream = await fetch(nodes[0] + request.url, {
+      method: request.method,
+      headers: { authorization: request.headers.authorization, "content-type": "application/json" },
+      body: request.body || undefined,
+    });
+    const body = await upstream.json();
+    if (request.url.includes("/leases/")) body.expires_ns = "1";
+    response.writeHead(upstream.status, { "content-type": "application/json" }).end(JSON.stringify(body));
+  });
+  const client = Object.fromEntries(modes)["own key"](await createAgent("--budget", "5USD/day"), { urls: url });
+  const reservation = await client.reserveBudget("2");
+  assert.match((await failure(reservation.settle("1"), NotFoundError)).hint, /same idempotency key/);
+  await assertBudget(client, "0.00", "2.00");
+});

@@ -30,6 +30,9 @@ Erasures: data that was erased after the keyring was written is back. Prepare ag
   keyring, or repeat them: creto erase request ID, creto erase subject ID, creto erase leaf INDEX
 Payments: pending collections stop. Repeat later Stripe links, credit notes, voids and manual
   payments. Then "creto invoice collect NUMBER" finds an earlier charge instead of repeating it.
+Reservations: a new one can get the ID of a lost one, whose late settlement then charges it. Before
+  agents resume, a tenant admin prevents that for good, at feature level 8: creto quota renumber
+  If a program uses these IDs as log indexes, restart all holders of reservations instead.
 Spend: budgets lack what was spent after the backup. Compare with the providers' bills, then:
     creto inference calls --unresolved  list calls for "creto inference resolve"
     creto usage add cost_usd=AMOUNT --account ACCOUNT --as KEY  record the rest, such as 0.38USD

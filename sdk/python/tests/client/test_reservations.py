@@ -1,4 +1,6 @@
 import asyncio
+import dataclasses
+import datetime
 from decimal import Decimal
 
 import anyio
@@ -124,3 +126,14 @@ def test_failed_settlement_is_repeated_on_exit(connect, proxy):
         proxy.faults = [overloaded]
         raise KeyError
     assert spending(client) == (1, 3)
+
+
+def test_reservation_whose_id_a_restore_has_reused_is_not_settled(connect):
+    client = connect()
+    reservation = client.reserve_budget("2")
+    hold = reservation._hold
+    earlier = hold.grant.expires_at - datetime.timedelta(seconds=1)
+    hold.grant = dataclasses.replace(hold.grant, expires_at=earlier, granted_at_ns=1)
+    with pytest.raises(creto.NotFoundError, match="same idempotency key"):
+        reservation.settle("1")
+    assert spending(client) == (0, 2)
