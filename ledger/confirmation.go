@@ -126,6 +126,8 @@ func (c *Confirmation) covers(active uint32, kind string) bool {
 		return c.Requested && active >= level.TwoAdmins
 	case "restore.coverage", "restore.number", "restore.usage":
 		return c.Requested && active >= level.LostUsage
+	case "approval.cancel":
+		return c.Requested && active >= level.AdminCancels
 	case "quota.renumber":
 		return c.Requested && active >= level.LeaseIDs
 	case KindArchiveLoss:

@@ -179,7 +179,7 @@ func (r *request) checkCanceller(v ledger.View, ev *ledger.Event) *ledger.Decisi
 	}
 	hint := "the requester, those it acts for and the authority cancel"
 	if v.Active() >= level.Resilience {
-		if byHuman(ev) && ev.Gateway == nil && ledger.RolesOf(v, ev.Signer)&roles.SetOf(roles.TenantAdmin) != 0 {
+		if byHuman(ev) && (ev.Gateway == nil || ev.Confirmed) && ledger.RolesOf(v, ev.Signer)&roles.SetOf(roles.TenantAdmin) != 0 {
 			return nil
 		}
 		hint = "only the agent, those it acts for, a tenant admin or the authority can cancel a request; an approver can deny it"

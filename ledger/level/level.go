@@ -187,6 +187,7 @@ const (
 
 	LargeChanges   = V8 // one confirmation covers a chain of parts, which the leader commits
 	AdminRenames   = V8 // a tenant admin can rename a team
+	AdminCancels   = V8 // a tenant admin's passkey can cancel an approval request
 	HandOvers      = V8 // a tenant admin can give any workload another owner
 	SetupOperators = V8 // the control record names the admin who ran setup
 

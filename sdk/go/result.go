@@ -149,6 +149,8 @@ func (e *RefusedError) Hint() string {
 		return "this event ID was used for different content; use a new ID"
 	case e.Result.State == StateStale:
 		return "retry with the same signed envelope"
+	case e.Result.State == StateInvalid && strings.Contains(e.Result.Reason, "requires feature level"):
+		return "upgrade every node, and run `creto cluster finalize`"
 	case e.Result.State == StateInvalid:
 		return "fix the event; resending it unchanged will fail again"
 	}

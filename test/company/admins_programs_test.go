@@ -202,6 +202,10 @@ func (g *guideReader) totals() {
 	request := g.run("approval request pay invoice:3 -q" + payment)
 	g.deputy.decide(t, request, "approve")
 	g.run("approval claim " + request + " --agent buyer")
+
+	request = g.run("approval request pay invoice:4 -q" + payment)
+	g.change("approval cancel "+request, "Cancel the approval request "+request)
+	wantText(t, g.run("approval show "+request), "cancelled")
 }
 
 func (g *guideReader) callTokens() {

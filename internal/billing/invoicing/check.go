@@ -54,7 +54,9 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if err != nil {
 		return nil, err
 	}
-	if d := invoice.Diff(given, inv); d != "" {
+	if d := invoice.Diff(given, inv); d != "" && given.Book.SHA256 != inv.Book.SHA256 {
+		return nil, newError(AmountMismatch, "the invoice names another price book, which `creto price show %s` prints: %s", given.Book.SHA256, d)
+	} else if d != "" {
 		return nil, newError(AmountMismatch, "the invoice is wrong: %s", d)
 	}
 	var done checked

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/ledger/verify"
@@ -91,6 +92,16 @@ func TestCheckWithUnreachableLedger(t *testing.T) {
 	src.Log = fakeLog{day: 1}
 	_, err = s.Check(t.Context(), src, nil)
 	wantCode(t, err, WrongPeriod)
+}
+
+func TestCheckWithAnotherBookNamesTheRightOne(t *testing.T) {
+	src := testSource(t)
+	src.Book = testBook(t, "0.02")
+	_, err := New(Config{}).Check(t.Context(), src, nil)
+	wantCode(t, err, AmountMismatch)
+	if want := "creto price show " + src.Invoice.Book.SHA256; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
 }
 
 // A credit note includes tax. A charge does not, because the next invoice adds it.

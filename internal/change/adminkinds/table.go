@@ -68,7 +68,7 @@ var table = map[string]Row{
 	"workload.unbind":     {Recorded: 7, Confirmable: 7, Lost: true, Exempt: Always},
 
 	// The policy, and who decides
-	"approval.cancel":          {Lost: true, Exempt: Always},
+	"approval.cancel":          {Confirmable: 8, Lost: true, Exempt: Always},
 	"approval.comment":         {Exempt: Always},
 	"approval.decide":          {Exempt: Always},
 	"approval.report":          {Exempt: Always},

@@ -29,6 +29,7 @@ func by(fields ...string) []string { return fields }
 var descriptions = map[string]description{
 	"access.group_roles":      {"set the roles of groups", "group roles", nil, replaces},
 	"access.rules":            {"set the sign-in rules", "sign-in rules", nil, replaces | proposable},
+	"approval.cancel":         {action: "cancel the approval request"},
 	"admin.archive.loss":      {action: "accept the loss of the archive's missing objects"},
 	"admin.read_token.add":    {action: "create the read token"},
 	"admin.read_token.remove": {action: "remove the read token"},

@@ -6,6 +6,7 @@ var objects = map[string]string{
 	"admin.erase.subject":     " of {Subject}, permanently",
 	"admin.hold.release":      " {ID}",
 	"admin.hold.set":          "[: {Reason}]",
+	"approval.cancel":         " {Request}",
 	"approver.away":           " of {Human}[, with the substitute {Substitute}]",
 	"change.settings":         " to {Proposers:none}",
 	"identity.erase":          " of event {Index}, permanently",

@@ -144,6 +144,8 @@ func TestChanges(t *testing.T) {
 			{registry.KindTokenRevoke, &registry.TokenRevokeBody{Token: nhi.Digest{1}}, nil, ""},
 			{registry.KindErase, &registry.EraseBody{Index: 1}, nil, "Erased the personal data of event 1: creto erase leaf 1"},
 			{registry.KindErase, &registry.EraseBody{Index: 999}, nil, ""},
+			{meter.Renumber, &struct{}{}, nil, "Renumbered the leases: creto quota renumber"},
+			{meter.Renumber, &struct{}{}, nil, ""},
 			{oversight.Denied, &oversight.Resolution{Request: 999}, nil, "Denied request 999: NOTHING"},
 			{oversight.Claim, &oversight.ClaimBody{Request: 1}, nil, "Claimed request 1, so its action may have run; do not approve it again: creto approval cancel 1"},
 			{oversight.Claim, &oversight.ClaimBody{Request: 999}, nil, ""},

@@ -29,6 +29,8 @@ type rule struct {
 	subject string
 	// onlyKnown omits an event about something that is newer than the backup.
 	onlyKnown bool
+	// once omits all but the first event of the kind.
+	once bool
 }
 
 // event is an accepted event with its body.
@@ -194,7 +196,9 @@ var rules = map[string]func(*event) rule{
 	meter.InvoiceDispute: ifKnown("Marked the invoice {number:invoice} as disputed", "creto invoice dispute {number}[ --reason {reason}]"),
 	meter.InvoiceVoid:    ifKnown("Voided the invoice {number:invoice}", "creto invoice void {number}[ --reason {reason}]"),
 
-	meter.Renumber:     always("Renumbered the leases", "creto quota renumber"),
+	meter.Renumber: func(*event) rule {
+		return rule{text: "Renumbered the leases", repeat: "creto quota renumber", once: true}
+	},
 	meter.BookActivate: always("Approved a price book", "run creto setup, or creto price publish and approve"),
 	meter.BookMark:     always("Marked the price book {id}", "creto price mark {id} --sales={sales}"),
 	meter.StripeEntitled: always("Stripe updated the entitlements of the customer {customer}",

@@ -11,8 +11,8 @@ import (
 )
 
 const advice = `Events after the backup, from the archive. It lacks the system log, so changes of cluster admins and
-  nodes are unknown. Repeat the changes in order, with CRETO_AS naming the key of the authority
-  or of a tenant admin. Skip any change that this restore is meant to undo.
+  nodes are unknown. Repeat the changes in order, as a tenant admin: with a login, or with a key in
+  CRETO_AS. Skip any change that this restore is meant to undo.
   Record usage and spend first, before you issue an invoice, lower a budget or close an account.
   Spend is charged to the current period, so skip what belongs to a period that has ended.`
 

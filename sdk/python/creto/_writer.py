@@ -116,7 +116,8 @@ class KeyWriter:
         try:
             yield from self._submit("quota.close", signing.close_body(grant.lease, units), key)
         except CretoError as error:
-            if not found and error.kind in ("not_found", "invalid", "unauthorized"):
+            unknown = not found and error.kind in ("not_found", "invalid", "unauthorized")
+            if unknown and "a restore has lost" not in str(error):
                 error.hint = error.hint or f"if a restore has lost it, {_RESERVE_AGAIN}"
             raise
 

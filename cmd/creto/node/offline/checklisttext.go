@@ -17,7 +17,9 @@ const (
     creto approval deny REQUEST --as APPROVER        the same, as an approver
     creto approval approve REQUEST --as APPROVER     it should still run
     creto approval standing revoke GRANT --as ADMIN  end a suspended standing grant
-    creto approval standing create ...               replace it, as its approver`
+    creto approval standing create ...               replace it, as its approver
+  Without a key, people decide and end grants in the console. From feature level 8, a tenant admin's
+  login can cancel.`
 
 	adviceOldLevel = `WARNING: the backup is at feature level %d, where a restore does not void approvals. Nodes of this
   version refuse to let earlier grants be claimed, but older nodes would run them again. Run
@@ -30,8 +32,9 @@ Erasures: data that was erased after the keyring was written is back. Prepare ag
   keyring, or repeat them: creto erase request ID, creto erase subject ID, creto erase leaf INDEX
 Payments: pending collections stop. Repeat later Stripe links, credit notes, voids and manual
   payments. Then "creto invoice collect NUMBER" finds an earlier charge instead of repeating it.
-Reservations: a new one can get the ID of a lost one, whose late settlement then charges it. Before
-  agents resume, a tenant admin prevents that for good, at feature level 8: creto quota renumber
+Reservations: the late settlement of a lost one can charge a new one with the same ID. To prevent
+  that, a tenant admin runs this before agents resume, unless it was run before the backup:
+    creto quota renumber                it needs feature level 8, and a repeat changes nothing
   If a program uses these IDs as log indexes, restart all holders of reservations instead.
 Spend: budgets lack what was spent after the backup. Compare with the providers' bills, then:
     creto inference calls --unresolved  list calls for "creto inference resolve"

@@ -150,7 +150,8 @@ func newApprovalCancelCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "cancel REQUEST", Short: "Cancel a request",
 		Long: `Cancel a pending or approved request. The agent, those it acts for, tenant admins and the tenant's
-authority can cancel it. An approver denies the request instead.`,
+authority can cancel it. From feature level 8, a tenant admin needs only a login. An approver denies
+the request instead.`,
 		Example: "  creto approval cancel 120 --agent bot\n  creto approval cancel 120 --as admin",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -162,9 +163,10 @@ authority can cancel it. An approver denies the request instead.`,
 			if err != nil {
 				return cmdenv.UsageError(err)
 			}
-			return asAgent(c.Context(), env, func(ctx context.Context, w *cmdenv.Actor) error {
+			cancel := func(ctx context.Context, w *cmdenv.Actor) error {
 				return printResult(env)(w.Do(ctx, kind.Cancel, body))
-			}, func(ctx context.Context, _ *creto.Client, api *creto.Approvals) error {
+			}
+			err = asAgent(c.Context(), env, cancel, func(ctx context.Context, _ *creto.Client, api *creto.Approvals) error {
 				err := api.Cancel(ctx, id)
 				if creto.ApprovalReason(err) == kind.ReasonScope && usesLogin(env) {
 					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("a login cannot cancel this request"), Hints: []string{
@@ -183,6 +185,10 @@ authority can cancel it. An approver denies the request instead.`,
 				env.Infof("request %d is cancelled", id)
 				return nil
 			})
+			if status.Code(err) == codes.PermissionDenied && env.Settings.SendsRequests(cmdenv.ByActor) {
+				return env.Act(c.Context(), cmdenv.ByActor, cancel)
+			}
+			return err
 		},
 	}
 }

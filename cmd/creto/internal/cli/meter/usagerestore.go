@@ -34,9 +34,10 @@ func newUsageRestoreCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Record lost usage again, and void the numbers of lost invoices and credit notes. FILE is the
 lost-TENANT.json that a restore has written beside its checklist.
 
-Each event counts once, even if you repeat the command or the sender replays it. Usage that was
-reversed stays reversed. Like any late usage, it is billed in the period in which it is recorded, and
-charged to that period's quotas. It is not sent to Stripe again.
+Each event counts once, even if you repeat the command or the sender replays it. Like any late usage,
+it is billed in the period in which it is recorded, and charged to that period's quotas. It is not
+sent to Stripe again. "unbilled" counts the events that did not count in the lost log either, such as
+reversed usage and refused replays.
 
 Run it before you issue an invoice, and before you repeat the checklist's other changes. Log in as a
 tenant admin, or sign as the tenant authority or a tenant admin (--as).`,
