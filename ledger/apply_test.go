@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -28,9 +29,11 @@ type world struct {
 	link    *ledgertest.Link
 }
 
-func newWorld(t testing.TB) *world {
+func newWorld(t testing.TB) *world { return newWorldAt(t, 1) }
+
+func newWorldAt(t testing.TB, active uint32) *world {
 	c := &counter{}
-	w := &world{Fixture: ledgertest.New(t, usageKinds(c)...), counter: c}
+	w := &world{Fixture: ledgertest.NewWith(t, ledgertest.Options{Kinds: usageKinds(c), Level: active}), counter: c}
 	w.human = w.Register("human", registry.Human)
 	w.agent = w.Register("agent", registry.Agent)
 	w.link = w.Delegate(nil, w.human, w.agent, nil)
@@ -79,7 +82,11 @@ func TestEventIsSequencedWithEverythingBesideIt(t *testing.T) {
 }
 
 func TestTlog23SameRequestIsAnsweredOnce(t *testing.T) {
-	w := newWorld(t)
+	t.Run("full rows", func(t *testing.T) { testAnsweredOnce(t, newWorld(t)) })
+	t.Run("compact rows", func(t *testing.T) { testAnsweredOnce(t, newWorldAt(t, level.Supported)) })
+}
+
+func testAnsweredOnce(t *testing.T, w *world) {
 	s := w.usage(1)
 	// The same envelope twice in one command, then in a later one.
 	raw := w.Sign(s)

@@ -55,7 +55,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 		return nil, err
 	}
 	if d := invoice.Diff(given, inv); d != "" && given.Book.SHA256 != inv.Book.SHA256 {
-		return nil, newError(AmountMismatch, "the invoice names another price book, which `creto price show %s` prints: %s", given.Book.SHA256, d)
+		return nil, newError(AmountMismatch, "the invoice names another price book: its book.sha256 is %s; `creto price show HASH` prints that book", given.Book.SHA256)
 	} else if d != "" {
 		return nil, newError(AmountMismatch, "the invoice is wrong: %s", d)
 	}

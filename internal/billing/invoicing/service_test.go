@@ -99,7 +99,7 @@ func TestCheckWithAnotherBookNamesTheRightOne(t *testing.T) {
 	src.Book = testBook(t, "0.02")
 	_, err := New(Config{}).Check(t.Context(), src, nil)
 	wantCode(t, err, AmountMismatch)
-	if want := "creto price show " + src.Invoice.Book.SHA256; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "another price book: its book.sha256 is " + src.Invoice.Book.SHA256; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %q", err, want)
 	}
 }

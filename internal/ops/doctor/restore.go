@@ -58,7 +58,7 @@ func (r *Report) CheckRestore(s Restore) {
 	}
 	r.check("restore", "restore", Node{}).warn(
 		"check whether each action in `creto approval list --state pending` has run, then approve, deny or cancel it; "+
-			"end each suspended grant in `creto approval standing list` with `creto approval standing revoke GRANT`, even if it was created again",
+			"end each suspended grant in `creto approval standing list` in the console or with `creto approval standing revoke GRANT`, even if it was created again",
 		"the cluster was restored to %s; unconfirmed requests: %d, suspended standing grants: %d",
 		time.Unix(0, s.Cutoff).UTC().Format(time.RFC3339), s.Requests, s.Standing)
 }

@@ -18,8 +18,8 @@ const (
     creto approval approve REQUEST --as APPROVER     it should still run
     creto approval standing revoke GRANT --as ADMIN  end a suspended standing grant
     creto approval standing create ...               replace it, as its approver
-  Without a key, people decide and end grants in the console. From feature level 8, a tenant admin's
-  login can cancel.`
+  --as names a key. Without one, people decide and end grants in the console. From feature level 8,
+  a tenant admin who is logged in can cancel without --as.`
 
 	adviceOldLevel = `WARNING: the backup is at feature level %d, where a restore does not void approvals. Nodes of this
   version refuse to let earlier grants be claimed, but older nodes would run them again. Run

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/change"
+	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/suites"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
@@ -53,6 +54,7 @@ type Requests struct{ *Env }
 type requester struct {
 	change.Sender
 	env     *Env
+	active  uint32          // the cluster's feature level
 	command context.Context // has no time limit, because a person must confirm
 	limit   *time.Timer     // ends the command's own work; nil if that is unbounded
 
@@ -124,6 +126,7 @@ func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, err
 	r := &requester{env: env.Env, command: command, Sender: change.Sender{
 		Conn: c, Tenant: s.Tenant, Seen: t.GetRead().GetTreeSize(), Timeout: s.Timeout, Large: settings.GetLargeRequests(),
 	}}
+	r.active = t.GetActiveLevel()
 	r.twoAdmins = settings.GetTwoAdmins() && s.LoginHasRole(roles.TenantAdmin)
 	w := &Actor{Key: keyfile.Key{Role: registry.Human.String(), Tenant: s.Tenant, ID: id}, Signer: key, Client: c, requester: r}
 	w.Agent, err = creto.NewAgent(creto.AgentConfig{
@@ -167,6 +170,9 @@ func (r *requester) submit(_ context.Context, req *cretov1.SubmitRequest) ([]*cr
 		if !ledger.ConfirmableOnRequest(e.Kind) && !(r.twoAdmins && ledger.ConfirmableUnderTwoAdmins(e.Kind)) {
 			return nil, needsKey(e.Kind)
 		}
+		if err := checkConfirmable(e.Kind, r.active); err != nil {
+			return nil, err
+		}
 		results = append(results, change.Pending())
 	}
 	r.events, r.results = append(r.events, events...), append(r.results, results...)
@@ -174,6 +180,16 @@ func (r *requester) submit(_ context.Context, req *cretov1.SubmitRequest) ([]*cr
 		return results, nil
 	}
 	return results, r.flush(false)
+}
+
+// checkConfirmable refuses a kind that the cluster would drop after the admin has confirmed it.
+func checkConfirmable(kind string, active uint32) error {
+	row, _ := adminkinds.Of(kind)
+	if uint32(row.Confirmable) <= active {
+		return nil
+	}
+	err := fmt.Errorf("a passkey can confirm %s from feature level %d, but the cluster is at level %d; %w", kind, row.Confirmable, active, change.ErrNotMade)
+	return &Failure{Code: ExitRefused, Err: err, Hints: []string{"ask an operator to upgrade every node and run `creto cluster finalize`"}}
 }
 
 // needsKey says who can sign a kind that no passkey can confirm.
