@@ -159,7 +159,7 @@ func TestStoppedCluster(t *testing.T) {
 		"channel add teams t --url-file teams-url",
 		"channel add slack s --conversation C01 --team T01 --app A01 --api-url http://127.0.0.1:1",
 		"message init", "message send --to " + id, "message receive", "message ack 1", "message status 1", "message disclose 1", "message accept-keys " + id + " " + link[:32],
-		"agent create bot", "agent list", "agent show bot", "agent revoke bot", "quota get bot", "activity",
+		"agent create bot", "agent list", "agent show bot", "agent revoke bot", "quota get bot", "quota renumber", "activity",
 		"budget set bot 5USD/day", "budget get", "budget remove bot", "budget raise bot +1USD --for 1h --reason x", "budget request bot +1USD --for 1h --reason x",
 		"account create", "account list", "approval approve 1 --yes", "approval await 1", "approval cancel 1", "approval claim 1", "approval deny 1 --yes",
 		"approval evidence 1", "approval list", "approval report 1 --token " + link[:32], "approval request pay x", "approval show 1", "cluster add " + id + " 127.0.0.1:1", "cluster promote " + id,
