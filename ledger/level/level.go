@@ -1,9 +1,9 @@
 // Package level names the feature levels of the replicated state and the table ranges of the store.
 //
-// A cluster has one active level, which an admin raises one step at a time after every voter has
-// been upgraded. Below a feature's level, a binary must produce exactly the results of a binary
-// that lacks the feature. To add replicated behavior, name it under the newest unreleased level and
-// compare that constant with the active level. Never change a released level.
+// A cluster has one active level, which an admin raises after every voter has been upgraded. Below
+// a feature's level, Apply must produce exactly the results of a binary that lacks the feature. To
+// add replicated behavior, name it under the newest unreleased level and compare that constant with
+// the active level. Never change a released level.
 package level
 
 // Feature levels.
@@ -15,10 +15,15 @@ const (
 	V5 = 5 // released
 	V6 = 6 // released
 	V7 = 7 // released
-	V8 = 8 // unreleased
+	V8 = 8 // released
+	V9 = 9 // unreleased
+
+	// MinServed is the lowest level at which a node serves clients. Below it, a node only applies its
+	// log until it is finalized, so only Apply and the readers of stored data know earlier levels.
+	MinServed = V8
 
 	// Supported is the highest level that this binary can apply. New clusters start at it.
-	Supported = V8
+	Supported = V9
 )
 
 // Features of level 2.

@@ -13,7 +13,7 @@ import (
 )
 
 // MaxFeatureLevel is the highest feature level whose content this package can interpret.
-const MaxFeatureLevel = 8
+const MaxFeatureLevel = 9
 
 // ErrNewerVersion is matched by the error for a file or event that a newer release wrote. Nothing
 // was verified, but the failure is no evidence of tampering.

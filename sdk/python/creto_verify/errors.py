@@ -21,7 +21,7 @@ INCOMPLETE = "incomplete"
 EXTRA_FILE = "extra-file"
 
 # The highest feature level whose content this verifier can interpret.
-MAX_FEATURE_LEVEL = 8
+MAX_FEATURE_LEVEL = 9
 
 
 class CretoError(Exception):
