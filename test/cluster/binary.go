@@ -44,7 +44,7 @@ func NextBinary(dir string) (string, error) {
 
 // The releases in test/compat that the upgrade tests start from. The gate builds only the latest.
 const (
-	LatestRelease = "f8df7693"
+	LatestRelease = "45d7268e"
 	Level6Release = "42ca1ae8"
 	Level5Release = "7d108d7e"
 	Level4Release = "bd4fdeac"

@@ -192,7 +192,7 @@ func TestRaft18(t *testing.T) {
 // TestFault16 upgrades from the latest release.
 func TestFault16(t *testing.T) {
 	lane.E2E(t)
-	followUpgradeGuide(t, LatestRelease, 7)
+	followUpgradeGuide(t, LatestRelease, 8)
 }
 
 // TestUpgradeFromLevel6 skips a release.
