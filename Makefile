@@ -92,7 +92,7 @@ RELEASE_DIR    ?= $(CACHE)/release
 
 # Packages are built with this patch release, which the go command downloads. "local" selects the
 # installed Go. `make vuln` fails when a newer patch fixes a vulnerability.
-RELEASE_TOOLCHAIN ?= go1.26.10
+RELEASE_TOOLCHAIN ?= go1.26.12
 package release release-tools vuln: export GOTOOLCHAIN = $(RELEASE_TOOLCHAIN)
 
 # The command line can set these, but unrelated variables in the environment cannot.

@@ -46,7 +46,7 @@ func TestVersion(t *testing.T) {
 // TestReleasesUseThePinnedGo runs the Makefile with stubs that print the selected toolchain.
 func TestReleasesUseThePinnedGo(t *testing.T) {
 	lane.System(t)
-	const oldestSafe = "go1.26.10" // it fixes crashes of the HTTP/2 server
+	const oldestSafe = "go1.26.11" // it fixes GO-2026-6859, a crash of the HTTP server
 	sh := in(t, t.TempDir(), "GOTOOLCHAIN=local")
 	sh.run(`cp "$1"/Makefile . && mkdir -p deploy/packages tools && install /dev/null tools/pinned.sh
 		echo 'echo "$GOTOOLCHAIN"' | tee deploy/packages/build.sh >tools/vuln.sh && chmod +x deploy/packages/* tools/*`, repoRoot(t))
