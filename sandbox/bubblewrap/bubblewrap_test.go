@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -75,6 +77,36 @@ func TestPlacesHaveTheirOwnUserIDs(t *testing.T) {
 	for range 2 {
 		if err := <-done; err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+// A node that is root starts bwrap as another user, who cannot enter the node's private directories.
+func TestTemplateInPrivateDirectory(t *testing.T) {
+	lane.System(t)
+	lane.Root(t)
+	b := New(Config{})
+	backendtest.Ready(t, b)
+
+	outer := t.TempDir()
+	inner, link := filepath.Join(outer, "inner"), filepath.Join(t.TempDir(), "link")
+	if err := errors.Join(os.Chmod(outer, 0o700), os.Mkdir(inner, 0o700), os.Symlink(inner, link)); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Umask(syscall.Umask(0o077))
+	for _, tmp := range []string{outer, inner, link} {
+		t.Setenv("TMPDIR", tmp)
+		if err := b.Probe(t.Context()); err != nil {
+			t.Errorf("TMPDIR=%s: %v", tmp, err)
+		}
+	}
+	for _, dir := range []string{outer, inner} {
+		info, err := os.Stat(dir)
+		if err != nil {
+			t.Fatalf("a mount hides the directory from the node: %v", err)
+		}
+		if got := info.Mode().Perm(); got != 0o700 {
+			t.Errorf("%s: got mode %o, want 700", dir, got)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package bubblewrap
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -77,6 +78,13 @@ func (b *Backend) Run(ctx context.Context, s backend.Spec) (_ *backend.Result, e
 	defer statusR.Close()
 
 	root := os.Geteuid() == 0
+	rootfs, private := s.Rootfs, ""
+	if root {
+		if private, err = privateAncestor(rootfs); err != nil {
+			return nil, fmt.Errorf("find the template: %w", err)
+		}
+		s.Rootfs = cmp.Or(private, rootfs)
+	}
 	pids := s.Pids + 2 // bwrap itself, outside and inside
 	if !root {
 		pids += countProcesses(os.Getuid())
@@ -110,7 +118,12 @@ func (b *Backend) Run(ctx context.Context, s backend.Spec) (_ *backend.Result, e
 		said = readStatus(statusR)
 		return said.pid
 	}}
-	r, err := x.Run(ctx)
+	var r *backend.Result
+	if private == "" {
+		r, err = x.Run(ctx)
+	} else {
+		r, err = runWithMount(ctx, &x, rootfs, private)
+	}
 	if err != nil {
 		return nil, errors.Join(err, ignoreClosed(statusW.Close()))
 	}

@@ -53,8 +53,7 @@ type Config struct {
 	Node   nhi.ID     //
 	Key    nhi.Signer // the node's composite key, registered in the system log with the role of a sandbox node
 	Dir    string     // of the spool; survives restarts
-	// Stage is where templates are copied to while the agent runs; every user must be able to enter it. "" = a new folder
-	// among the temporary files.
+	// Stage is where templates are copied to while the agent runs. "" = a new folder among the temporary files.
 	Stage     string
 	Templates []Template // at most kind.MaxTemplates
 	// Backends are tried in this order; the first that works of each isolation class is used.
