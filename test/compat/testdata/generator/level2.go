@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"log"
 	"net/http"
@@ -44,7 +43,7 @@ func must[T any](v T, err error) T {
 // already expired, so a test that depends on the date fails at once instead of years later.
 func startInThePast(ctx context.Context, dir string) (*node.Dev, error) {
 	clock := new(timekeeper.TestClock)
-	clock.Advance(time.Until(time.Date(2024, 3, 2, 9, 0, 0, 0, time.UTC)))
+	clock.Advance(time.Until(time.Date(2024, 2, 28, 9, 0, 0, 0, time.UTC)))
 	// StartDev replaces these addresses with those of its own listeners.
 	must(datadir.Init(datadir.InitConfig{
 		Dir: dir, Cluster: "dev.creto", TrustDomain: "dev.creto.internal", Test: true, Plain: true,
@@ -57,18 +56,26 @@ func startInThePast(ctx context.Context, dir string) (*node.Dev, error) {
 	return node.StartDev(ctx, node.DevConfig{Dir: dir, Nodes: 1, Clock: clock})
 }
 
-// cli runs a command of the released binary in the cluster's directory.
-func (m *maker) cli(line string) string {
-	home := must(os.MkdirTemp("", "creto-compat-"))
-	defer os.RemoveAll(home)
+// command returns a command of the released binary, with $NAME taken from the fixture's variables.
+func (m *maker) command(line string) *exec.Cmd {
+	home := filepath.Join(m.work, "home")
+	check(os.MkdirAll(home, 0o700))
 	ready := filepath.Join(home, "ready.json")
 	check(node.WriteReady(ready, must(m.dev.Ready())))
 	log.Print("creto ", line)
 	line = os.Expand(line, func(name string) string { return m.about.Vars[name] })
 	cmd := exec.CommandContext(m.ctx, m.bin, strings.Fields(line)...)
 	cmd.Dir, cmd.Stderr = m.dev.Dir, os.Stderr
-	cmd.Env = []string{"HOME=" + home, "TZ=UTC", "CRETO_READY=" + ready, "CRETO_AS=tenant/authority.key"}
-	return strings.TrimSpace(string(must(cmd.Output())))
+	cmd.Env = []string{
+		"HOME=" + home, "TZ=UTC", "CRETO_READY=" + ready, "CRETO_AS=tenant/authority.key",
+		"CRETO_KEY_DIR=keys", "CRETO_MAILBOX_DIR=mailboxes", "PATH=" + os.Getenv("PATH"),
+	}
+	return cmd
+}
+
+// cli runs a command and returns its output.
+func (m *maker) cli(line string) string {
+	return strings.TrimSpace(string(must(m.command(line).Output())))
 }
 
 func (m *maker) save(name, text string) {
@@ -85,10 +92,8 @@ func (m *maker) saveKey(name, role string, id nhi.ID, key *nhi.PrivateKey) {
 // tenant's log stays complete, so that it can be exported and invoiced.
 func (m *maker) prunedTenant() {
 	id := m.cli("tenant create --dir pruned --plain -q --as admin/admin.key")
-	m.about.Vars = map[string]string{
-		"IN_PRUNED": "--tenant " + id + " --token-file pruned/read-token --as pruned/authority.key",
-		"PRUNED":    id,
-	}
+	m.about.Vars["IN_PRUNED"] = "--tenant " + id + " --token-file pruned/read-token --as pruned/authority.key"
+	m.about.Vars["PRUNED"] = id
 	m.cli("retention terms usage=2 --log-days 30 --backup-days 35 --as admin/admin.key")
 	m.cli("retention set usage=2 $IN_PRUNED")
 	m.cli("usage add calls=1 --account $PRUNED $IN_PRUNED")
@@ -118,7 +123,8 @@ func (m *maker) billing() {
 	m.cli("contract create $CUSTOMER 100 --end 2030-01-01")
 	m.cli("usage add calls=10 --account $ORG")
 	m.cli("usage add calls=4 --external-subscription sub_1")
-	m.cli("ledger export --payloads --out invoice.creto-complete")
+	vars["THIS_MONTH"] = "--from 2024-03-01"
+	m.cli("ledger export --payloads $THIS_MONTH --out invoice.creto-complete")
 	m.cli("invoice make --customer $CUSTOMER --interim --log invoice.creto-complete --book prices.yaml --tax VAT=19 --out invoice.json")
 	m.cli("invoice issue invoice.json")
 	m.cli("invoice credit INV-000001 --amount 0.40 --reason outage")
@@ -158,18 +164,4 @@ func (m *maker) pendingApproval() {
 // backup writes the backup into the cluster's directory, which is stored compressed.
 func (m *maker) backup() {
 	m.cli("cluster backup --out state.creto-backup --keyring state.creto-keyring")
-}
-
-// outputs records what the release's read commands print as JSON.
-func (m *maker) outputs() {
-	all := make(map[string]json.RawMessage)
-	for _, line := range []string{
-		"approval show $PENDING", "contract list", "customer show $CUSTOMER", "identity list",
-		"invoice list INV-000001", "meter show calls", "plan list", "policy show", "quota get $TEAM",
-		"invoice verify invoice.json --log invoice.creto-complete --book prices.yaml",
-		"retention show", "retention show $IN_PRUNED", "token list", "wallet show $WALLET",
-	} {
-		all[line] = json.RawMessage(m.cli(line + " -o json"))
-	}
-	check(m.file("outputs.json", append(must(json.MarshalIndent(all, "", "  ")), '\n')))
 }

@@ -1,17 +1,11 @@
-// Command make writes the fixture of release bd4fdeac. ../../make.sh compiles it with the code of
-// that release, and with the generator in ../da41318b, which defines maker. The fixture has the
-// work of level 2, model calls, and what level 4 added.
 package main
 
 import (
-	"context"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -20,38 +14,12 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 	"github.com/creto-systems/creto/test/fakes/stripe"
 )
-
-func main() {
-	ctx, out := context.Background(), os.Args[1]
-	dir := filepath.Join(out, "..", "cluster")
-	d := must(startInThePast(ctx, dir))
-	check(d.Close()) // the settings need the tenant's ID
-	m := &maker{ctx: ctx, dev: d, out: out, bin: os.Getenv("CRETO_BIN"), random: rand.NewChaCha8([32]byte{4})}
-	m.about.Release, m.about.Vars = "bd4fdeac", make(map[string]string)
-
-	const config = "node1/" + datadir.ConfigFile
-	original, cfg := m.read(config), must(datadir.LoadConfig(m.path(config)))
-	cfg.Console, cfg.Stripe = sso.Console(d.Tenant), m.startStripe()
-	m.save(config, string(must(cfg.YAML())))
-	m.dev = must(node.StartDev(ctx, node.DevConfig{Dir: dir, Nodes: 1, Clock: d.Clock}))
-	m.fillLevel4()
-	check(errors.Join(m.close(), m.dev.Close()))
-	m.save(config, string(original)) // tests configure their own mocks
-
-	hash, applied, err := m.corpus(m.path("node1"))
-	check(err)
-	m.about.Time, m.about.StateHash, m.about.Applied = d.Clock.Now().UTC(), hex.EncodeToString(hash[:]), applied
-	m.json("about.json", m.about)
-	check(m.pack(dir))
-}
 
 func (m *maker) json(name string, v any) {
 	check(m.file(name, append(must(json.MarshalIndent(v, "", " ")), '\n')))
@@ -59,35 +27,6 @@ func (m *maker) json(name string, v any) {
 
 func (m *maker) browser(user string) *sso.Browser {
 	return sso.NewBrowser(user, must(m.dev.Ready()).API, m.dev.Tenant, check)
-}
-
-func (m *maker) fillLevel4() {
-	d, vars := m.dev, m.about.Vars
-	m.client = must(creto.Dial(m.ctx, creto.Options{Addrs: must(d.Ready()).GRPC, CA: d.AdminSVID.Bundle, Token: d.ReadToken}))
-	m.receipt = must(creto.OpenReceipts(filepath.Join(m.out, "receipts")))
-	m.auth = must(m.agent(d.AuthorityKey, d.Authority, nhi.LinkID{}, nhi.ID{}))
-	check(os.Mkdir(m.path("evidence"), 0o700))
-
-	// February, for the invoice that Stripe collects.
-	vars["ADA"] = m.cli("identity create --type human --name ada --out ada.key --plain -q")
-	m.cli("role set $ADA billing developer")
-	m.save("list.yaml", listPrices)
-	m.cli("price publish list.yaml")
-	m.cli("price approve list.yaml --as ada.key")
-	m.cli("customer create --name Globex --currency USD")
-	m.cli("usage add messages=1000 --account Globex")
-	m.prunedTenant()
-
-	m.cli("agent create bot --account Globex --budget 100USD/total --as ada.key")
-	invitation := m.cli("approver invite dana -q")
-	m.level2Work()
-	m.payment()
-	m.toolCalls()
-	m.passkeys(invitation)
-	m.modelCalls(m.signIn())
-	check(m.files())
-	m.level4Evidence()
-	m.level4Outputs()
 }
 
 const treasury = `
@@ -107,7 +46,7 @@ func (m *maker) level2Work() {
 	id, key, _ := register(registry.Agent, "buyer")
 	m.cli(fmt.Sprint("erase leaf ", erased))
 	m.about.Named, m.about.Erased, m.about.Name, m.about.Agent = named, erased, "Bob Example", id.String()
-	link := must(m.delegate(aliceKey, alice, key, id))
+	link := must(m.delegate(aliceKey, alice, key, id, "*"))
 	team := must(nhi.ParseID(m.cli("account create --type team -q")))
 	vars["BOB"], vars["TEAM"], vars["LINK"] = bob.String(), team.String(), link.String()
 	m.saveKey("agent.key", "agent", id, key)
@@ -250,21 +189,8 @@ func (m *maker) level4Evidence() {
 		}
 		line := "verify " + c.path + c.flags + " --trust trust.txt"
 		cmd := m.command(line + " -o json")
-		cmd.Env = []string{"HOME=" + filepath.Join(m.out, "..", "home"), "TZ=UTC"} // offline
+		cmd.Env = []string{"HOME=" + filepath.Join(m.work, "home"), "TZ=UTC"} // offline
 		verdicts = append(verdicts, map[string]any{"command": line, "file": c.path + c.part, "exit": 0, "output": json.RawMessage(must(cmd.Output()))})
 	}
 	m.json("verdicts.json", verdicts)
-}
-
-// level4Outputs records what the release's read commands print as JSON.
-func (m *maker) level4Outputs() {
-	all := make(map[string]json.RawMessage)
-	for _, line := range []string{
-		"agent list", "approval list --allowed", "approval show $ERASED", "approval show $TRANSFER", "approver list",
-		"budget get eve-agent", "identity list", "inference calls --all", "invoice show US-000001", "policy show",
-		"stripe customers --payments-only", "token list", "workload list",
-	} {
-		all[line] = json.RawMessage(m.cli(line + " -o json"))
-	}
-	m.json("outputs.json", all)
 }

@@ -1,6 +1,3 @@
-// Command make writes the fixture of release da41318b. ../../make.sh compiles it with the code of
-// that release. This file and level2.go record the same events as the earlier fixtures. level3.go and
-// evidence.go add the rest.
 package main
 
 import (
@@ -8,18 +5,13 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"log"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -43,49 +35,6 @@ const hard = `@id("all") permit (principal, action, resource);
 @id("no-jokes") forbid (principal, action == Action::"usage", resource) when { context.quantities has jokes };`
 
 const soft = `@id("large") @oversight("finance") forbid (principal, action == Action::"pay", resource) when { context.amount > 100 };`
-
-func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: CRETO_BIN=FILE make OUT")
-	}
-	if err := run(context.Background(), os.Args[1], os.Getenv("CRETO_BIN")); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func run(ctx context.Context, out, bin string) (err error) {
-	dir, err := os.MkdirTemp("", "creto-compat-")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	d, err := startInThePast(ctx, dir)
-	if err != nil {
-		return err
-	}
-	m := &maker{ctx: ctx, dev: d, out: out, bin: bin, random: rand.NewChaCha8(sha256.Sum256([]byte("creto da41318b")))}
-	defer m.stopSandboxNode()
-	err = m.fill()
-	err = errors.Join(err, m.close(), d.Close())
-	m.stopSandboxNode() // after the cluster, so that the ledger keeps a running sandbox
-	if err != nil {
-		return err
-	}
-	m.about.Time = d.Clock.Now().UTC()
-	hash, applied, err := m.corpus(filepath.Join(dir, "node1"))
-	if err != nil {
-		return err
-	}
-	m.about.Release, m.about.StateHash, m.about.Applied = "da41318b", hex.EncodeToString(hash[:]), applied
-	raw, err := json.MarshalIndent(m.about, "", "  ")
-	if err != nil {
-		return err
-	}
-	if err := m.file("about.json", append(raw, '\n')); err != nil {
-		return err
-	}
-	return m.pack(dir)
-}
 
 // about is what a test of today must know about the directory.
 type about struct {
@@ -111,16 +60,14 @@ type about struct {
 type maker struct {
 	ctx     context.Context
 	dev     *node.Dev
-	out     string
+	out     string // the fixture's directory
+	work    string // a temporary directory
 	bin     string
 	random  *rand.ChaCha8
 	client  *creto.Client
 	receipt *creto.ReceiptStore
 	auth    *creto.Agent
 	about   about
-
-	sandboxNode  *exec.Cmd
-	claimReceipt []byte
 }
 
 func (m *maker) close() error {
@@ -187,123 +134,12 @@ func (m *maker) register(t registry.Type, name string) (nhi.ID, *nhi.PrivateKey,
 	return id, key, r.Index, nil
 }
 
-func (m *maker) fill() error {
-	d, ctx := m.dev, m.ctx
-	ready, err := d.Ready()
-	if err != nil {
-		return err
-	}
-	if m.client, err = creto.Dial(ctx, creto.Options{Addrs: ready.GRPC, CA: d.AdminSVID.Bundle, Token: d.ReadToken}); err != nil {
-		return err
-	}
-	if m.receipt, err = creto.OpenReceipts(filepath.Join(m.out, "receipts")); err != nil {
-		return err
-	}
-	if m.auth, err = m.agent(d.AuthorityKey, d.Authority, nhi.LinkID{}, nhi.ID{}); err != nil {
-		return err
-	}
-	m.about.Vars = make(map[string]string)
-	m.february()
-	m.prunedTenant()
-	// Two humans, an agent of the first, and a human whose name is erased.
-	alice, aliceKey, _, err := m.register(registry.Human, "Alice Example")
-	if err != nil {
-		return err
-	}
-	bob, bobKey, named, err := m.register(registry.Human, "Bob Example")
-	if err != nil {
-		return err
-	}
-	_, _, erased, err := m.register(registry.Human, "Carol Example")
-	if err != nil {
-		return err
-	}
-	id, key, _, err := m.register(registry.Agent, "buyer")
-	if err != nil {
-		return err
-	}
-	if _, err := do(ctx, m.auth, registry.KindErase, &registry.EraseBody{Index: erased}); err != nil {
-		return err
-	}
-	m.about.Named, m.about.Erased, m.about.Name, m.about.Agent = named, erased, "Bob Example", id.String()
-	link, err := m.delegate(aliceKey, alice, key, id)
-	if err != nil {
-		return err
-	}
-	team, err := nhi.NewID(m.random)
-	if err != nil {
-		return err
-	}
-	if _, err := do(ctx, m.auth, meter.Account, meter.AccountBody{ID: team, Type: "team"}); err != nil {
-		return err
-	}
-	m.about.Limit = 1000
-	for _, q := range []meter.QuotaBody{
-		{Account: d.Tenant, Meter: "eur", Period: meter.Total, Limit: 500, Mode: meter.Block},
-		{Account: team, Meter: "tokens", Period: meter.Total, Limit: m.about.Limit, Mode: meter.Block, Thresholds: []uint16{80, 100}},
-	} {
-		if _, err := do(ctx, m.auth, meter.Set, q); err != nil {
-			return err
-		}
-	}
-	chains, err := oversight.EncodeChains([]oversight.Chain{{Name: "finance", MaxStanding: int64(48 * time.Hour), Steps: []oversight.Step{
-		{Eligible: sorted(alice, bob), Approve: 1, Deny: 1, Timeout: int64(time.Hour)},
-	}}})
-	if err != nil {
-		return err
-	}
-	if _, err := do(ctx, m.auth, oversight.Publish, &oversight.PublishBody{Hard: hard, Soft: soft, Chains: chains}); err != nil {
-		return err
-	}
-	agent, err := m.agent(key, id, link, team)
-	if err != nil {
-		return err
-	}
-	if err := m.use(agent); err != nil {
-		return err
-	}
-	a, err := m.agent(aliceKey, alice, nhi.LinkID{}, nhi.ID{})
-	if err != nil {
-		return err
-	}
-	b, err := m.agent(bobKey, bob, nhi.LinkID{}, nhi.ID{})
-	if err != nil {
-		return err
-	}
-	if err := m.approve(agent, a, b); err != nil {
-		return err
-	}
-	m.saveKey("agent.key", "agent", id, key)
-	m.saveKey("bob.key", "human", bob, bobKey)
-	m.about.Vars["BOB"], m.about.Vars["TEAM"] = bob.String(), team.String()
-	m.about.Vars["LINK"] = link.String()
-	m.billing()
-	m.tokens(id, link, team)
-	m.pendingApproval()
-	m.march()
-	if err := m.files(); err != nil {
-		return err
-	}
-	m.evidence()
-	m.backup()
-	m.outputs()
-	m.verdicts()
-	return nil
-}
-
-func sorted(a, b nhi.ID) []nhi.ID {
-	if bytes.Compare(a[:], b[:]) > 0 {
-		a, b = b, a
-	}
-	return []nhi.ID{a, b}
-}
-
-func (m *maker) delegate(from *nhi.PrivateKey, human nhi.ID, to *nhi.PrivateKey, agent nhi.ID) (nhi.LinkID, error) {
+func (m *maker) delegate(from *nhi.PrivateKey, human nhi.ID, to *nhi.PrivateKey, agent nhi.ID, action string) (nhi.LinkID, error) {
 	now := m.dev.Clock.Now()
 	l := &registry.Link{
 		Ledger: m.dev.LedgerID, Tenant: m.dev.Tenant, Issuer: human, Subject: agent, SubjectKey: to.Public().ID(), MaxDepth: 2,
 		NotBefore: now.Add(-time.Minute).UnixMilli(), Expires: now.AddDate(1, 0, 0).UnixMilli(), Redelegate: true,
-		Scopes: []registry.Scope{{Actions: []string{"*"}, Resource: "*"}}, Purpose: registry.Purpose{Label: "compatibility"},
+		Scopes: []registry.Scope{{Actions: []string{action}, Resource: "*"}}, Purpose: registry.Purpose{Label: "compatibility"},
 	}
 	if _, err := io.ReadFull(m.random, l.Nonce[:]); err != nil {
 		return nhi.LinkID{}, err
@@ -409,7 +245,7 @@ func (m *maker) approve(agent, alice, bob *creto.Agent) error {
 	if err != nil {
 		return err
 	}
-	m.about.Claim, m.about.Request, m.claimReceipt = r.Index, o.Request, r.Receipt
+	m.about.Claim, m.about.Request = r.Index, o.Request
 	if _, err := agent.Report(ctx, o.Request, claimed.Token, true, []byte("paid"), creto.WithAccount(m.dev.Tenant)); err != nil {
 		return err
 	}
@@ -620,4 +456,10 @@ func (m *maker) pack(dir string) (err error) {
 		return err
 	}
 	return m.file("data.tar.zst", raw.Bytes())
+}
+
+func decompress(path string) []byte {
+	z := must(zstd.NewReader(nil))
+	defer z.Close()
+	return must(z.DecodeAll(must(os.ReadFile(path)), nil))
 }

@@ -74,7 +74,8 @@ func (h *gitHost) run(args ...string) string {
 	return strings.TrimSpace(string(must(cmd.Output())))
 }
 
-// serveGitImage is serveImage for an image that also has git.
+// serveGitImage serves an image with sh, curl and git from a registry on loopback. The reference has a
+// digest, so setup never looks it up.
 func serveGitImage(dir string) (reference string) {
 	layer := filepath.Join(dir, "layer.tar")
 	const script = `core=$(git --exec-path)

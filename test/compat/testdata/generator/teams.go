@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log"
 	"log/slog"
 	"os"
@@ -24,101 +23,7 @@ import (
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 )
 
-const teamsFile = `url: https://creto.test
-hosts: [%[1]s]
-sign_in: {issuer: "%[2]s/provider", client_id: creto, client_secret_file: oidc.secret}
-admins: [ada]
-prices: prices.json
-providers: [{name: small, url: "%[2]s/v1", key_file: provider.key}]
-roles: {auditor: [audit]}
-teams:
-  - name: engineering
-    group: engineering
-    budget: 500USD/month
-    member_budget: 50USD/month
-    supervision: enforce
-    approvers: {groups: [leads]}
-  - {name: design, group: design, own_login: true, supervision: enforce}
-  - name: automation
-    group: automation
-    budget: 100USD/month
-    sandboxes: [coder]
-    workloads: [{name: fixer, owner: ada, issuer: "%[2]s/ci", subject: job}]
-sandboxes:
-  hosts: [box]
-  templates:
-    coder: {image: "%[5]s", memory: 256MiB, warm: 0}
-  egress: {inference_url: "%[3]s/inference/v1"}
-archive: file://%[4]s/archive
-backups: file://%[4]s/backups
-keep_local: 2d
-node:
-  plain_api: true
-  listen: {admin: "off"}
-  time: {max_error: 100ms}
-  disk: {min_free_percent: -1, ballast_bytes: -1}
-  raft_log: {file_bytes: 8388608}
-`
-
 const modelRequest = `{"model":"small","max_tokens":100,"messages":[{"role":"user","content":"hello"}]}`
-
-// makeTeamsCluster writes a cluster from "creto setup" with its recovery file, state, remote backups,
-// archive and sandbox host. It has team approvers, a seat, a workload, a run and their evidence.
-func makeTeamsCluster(ctx context.Context, out string) {
-	dir := filepath.Join(out, "..", "..", "site")
-	check(os.Mkdir(out, 0o755))
-	for _, name := range []string{"backups", "evidence"} {
-		check(os.MkdirAll(filepath.Join(dir, name), 0o700))
-	}
-	s := &site{maker: &maker{ctx: ctx, out: out, bin: os.Getenv("CRETO_BIN")}, dir: dir, nodeDir: filepath.Join(dir, "cluster/node1")}
-	s.about.Release = "42ca1ae8/setup"
-	s.about.Vars = map[string]string{"DIR": dir}
-	for name, text := range map[string]string{
-		"creto.yaml":   fmt.Sprintf(teamsFile, mock.Host, mock.URL, mock.HostAPI, dir, serveImage(filepath.Dir(dir))),
-		"prices.json":  setupPrices,
-		"passphrase":   "compatibility",
-		"oidc.secret":  "client-secret",
-		"provider.key": "provider-key",
-	} {
-		check(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
-	}
-	s.run("", "setup creto.yaml") // make.sh dates the genesis an hour before the clock
-	s.clock.Advance(time.Until(time.Date(2024, 2, 28, 10, 0, 0, 0, time.UTC)))
-	must(datadir.RenewSVID(filepath.Join(s.nodeDir, "ca"), filepath.Join(s.nodeDir, "svid"), 0, time.Now()))
-
-	stop := s.startWithGateway()
-	invitation := regexp.MustCompile(`https://\S+#\S+`).FindString(s.run("", "setup creto.yaml --yes"))
-	s.person("ada").Accept(invitation)
-	s.run("", "setup creto.yaml --export keys")
-	s.archiveEvent()
-	stop()
-
-	s.clock.Advance(72 * time.Hour)
-	stop = s.startWithGateway()
-	s.awaitOutput("retention show", `"removed_from_nodes": "?[1-9]`)
-	stopHost := s.startSandboxHost()
-	s.run("", "setup creto.yaml --yes") // deletes its copy of the host's directory
-	s.work()
-	s.teamsEvidence()
-
-	// Setup asks for a remote backup after a change.
-	file := filepath.Join(dir, "creto.yaml")
-	check(os.WriteFile(file, []byte(strings.Replace(string(must(os.ReadFile(file))), "100USD", "200USD", 1)), 0o600))
-	s.run("", "setup creto.yaml --yes")
-	s.run("", "setup creto.yaml --test-restore")
-	stopHost()
-	stop()
-
-	// The local backups and the host's images would only add to the size.
-	unwanted := must(filepath.Glob(filepath.Join(s.nodeDir, "backups/*/*")))
-	for _, name := range []string{"keys", "home", "box/local/images"} {
-		unwanted = append(unwanted, filepath.Join(dir, name))
-	}
-	for _, path := range unwanted {
-		check(os.RemoveAll(path))
-	}
-	s.finish(dir, s.nodeDir, s.clock.Now())
-}
 
 // startWithGateway runs the node and its gateway in this process, on the site's clock.
 func (s *site) startWithGateway() (stop func()) {
@@ -183,9 +88,9 @@ func (s *site) startSandboxHost() (stop func()) {
 	return func() { check(errors.Join(host.Process.Signal(syscall.SIGTERM), host.Wait())) }
 }
 
-// work has lee, who is in no team, approve eve's force-push, and tom that of sam, who has a seat.
+// teamWork has lee, who is in no team, approve eve's force-push, and tom that of sam, who has a seat.
 // The workload then makes a model call inside a run.
-func (s *site) work() {
+func (s *site) teamWork() {
 	vars := s.about.Vars
 	eve, sam := s.person("eve").Login(), s.person("sam").Login()
 	vars["EVE"] = eve.Creto.Person

@@ -1,17 +1,12 @@
-// Command make writes the fixture of release 7d108d7e. ../../make.sh compiles it with the code of
-// that release, and with the generators in ../da41318b and ../bd4fdeac. The fixture has the work of
-// level 4, SCIM, a connection and spares. setup.go adds a second cluster with an archive.
 package main
 
 import (
-	"context"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -20,43 +15,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
-	"github.com/creto-systems/creto/test/compat/internal/sso"
 )
-
-func main() {
-	ctx, out := context.Background(), os.Args[1]
-	mocks := must(mock.Start(ctx))
-	defer mocks.Close()
-
-	dir := filepath.Join(out, "..", "cluster")
-	d := must(startInThePast(ctx, dir))
-	check(d.Close()) // the settings need the tenant's ID
-	m := &maker{ctx: ctx, dev: d, out: out, bin: os.Getenv("CRETO_BIN"), random: rand.NewChaCha8([32]byte{5})}
-	m.about.Release, m.about.Vars = "7d108d7e", make(map[string]string)
-
-	const config = "node1/" + datadir.ConfigFile
-	original, cfg := m.read(config), must(datadir.LoadConfig(m.path(config)))
-	cfg.Console, cfg.Stripe = sso.Console(d.Tenant), m.startStripe()
-	m.save("scim.token", strings.Repeat("scim", 8))
-	cfg.Console.OIDC[0].SCIMTokenFile = m.path("scim.token")
-	m.save("mcp.yaml", fmt.Sprintf("servers: [{name: wiki, url: %q, auth: oauth}]\n", mock.MCPURL))
-	cfg.Listen.API = "127.0.0.1:0"
-	cfg.MCP = datadir.MCPConfig{Tenant: d.Tenant, Config: m.path("mcp.yaml")}
-	m.save(config, string(must(cfg.YAML())))
-	m.dev = must(node.StartDev(ctx, node.DevConfig{Dir: dir, Nodes: 1, Clock: d.Clock}))
-	m.fillLevel5(mocks)
-	check(errors.Join(m.close(), m.dev.Close()))
-	m.save(config, string(original)) // tests configure their own mocks
-	m.finish(dir, m.path("node1"), d.Clock.Now())
-
-	makeSetupCluster(ctx, filepath.Join(out, "setup"))
-}
 
 // finish writes the corpus, about.json and the data of a stopped cluster.
 func (m *maker) finish(dir, nodeDir string, stopped time.Time) {
@@ -239,7 +202,7 @@ func (m *maker) level5Evidence() {
 		m.cli(c.export + " --out " + c.path)
 		line := "verify " + c.path + " --trust trust.txt"
 		cmd := m.command(line + " -o json")
-		cmd.Env = []string{"HOME=" + filepath.Join(m.out, "..", "home"), "TZ=UTC"} // offline
+		cmd.Env = []string{"HOME=" + filepath.Join(m.work, "home"), "TZ=UTC"} // offline
 		verdicts = append(verdicts, map[string]any{"command": line, "file": c.path, "exit": 0, "output": json.RawMessage(must(cmd.Output()))})
 	}
 	m.json("verdicts.json", verdicts)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -82,18 +81,19 @@ quotas:
   - {account: research, meter: pages, period: day, limit: %d}
 `
 
-// makeServicesCluster writes a cluster from "creto setup" with the work of level 6. It adds a
-// workload's customers, an invoice of a subscription that starts on the 28th, a delivered run, two
-// change requests and a control record.
-func makeServicesCluster(ctx context.Context, out string) {
-	dir := filepath.Join(out, "..", "..", "site")
-	check(os.Mkdir(out, 0o755))
+// makeSetupCluster writes a cluster from "creto setup" with its recovery file, state, archive and
+// sandbox host, and the work of levels 6 to 8. That work follows the last full backup, so only the log
+// of continuous backups has it.
+func (m *maker) makeSetupCluster() {
+	mocks := must(mock.Start(m.ctx))
+	defer mocks.Close()
+
+	dir := filepath.Join(m.work, "site")
 	for _, name := range []string{"backups", "evidence", "proposed"} {
 		check(os.MkdirAll(filepath.Join(dir, name), 0o700))
 	}
-	s := &site{maker: &maker{ctx: ctx, out: out, bin: os.Getenv("CRETO_BIN")}, dir: dir, nodeDir: filepath.Join(dir, "cluster/node1")}
-	s.about.Release = "f8df7693/setup"
-	s.about.Vars = map[string]string{"DIR": dir}
+	s := &site{maker: m, dir: dir, nodeDir: filepath.Join(dir, "cluster/node1")}
+	s.about.Vars["DIR"] = dir
 	git := startGitHost(filepath.Join(dir, "..", "git"))
 	defer git.Close()
 	image := serveGitImage(filepath.Dir(dir))
@@ -128,21 +128,22 @@ func makeServicesCluster(ctx context.Context, out string) {
 	s.awaitOutput("retention show", `"removed_from_nodes": "?[1-9]`)
 	stopHost := s.startSandboxHost()
 	s.run("", "setup creto.yaml --yes") // deletes its copy of the host's directory
-	s.work()
+	// Setup asks for a full backup after a change.
+	s.write("creto.yaml", strings.Replace(string(s.readFile("creto.yaml")), "100USD", "200USD", 1))
+	s.run("", "setup creto.yaml --yes")
+
+	s.teamWork()
 	s.meterCustomers()
 	s.run("authority", "invoice run --period 2024-02 --customer Acme --issue --out evidence")
 	s.deliverRun(git)
 	s.changeRequests()
+	s.escape()
 	s.teamsEvidence()
 	s.servicesEvidence()
-
-	// Setup asks for a remote backup after a change.
-	file := string(must(os.ReadFile(filepath.Join(dir, "creto.yaml"))))
-	s.write("creto.yaml", strings.Replace(file, "100USD", "200USD", 1))
-	s.run("", "setup creto.yaml --yes")
-	s.run("", "setup creto.yaml --test-restore")
 	s.servicesOutputs()
 	stopHost()
+	s.endLog()
+	log.Print(s.run("", "setup creto.yaml --test-restore"))
 	stop()
 
 	// The local backups and the host's images would only add to the size.
@@ -159,6 +160,8 @@ func makeServicesCluster(ctx context.Context, out string) {
 func (s *site) write(name, text string) {
 	check(os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
 }
+
+func (s *site) readFile(name string) []byte { return must(os.ReadFile(filepath.Join(s.dir, name))) }
 
 func (s *site) expand(line string) string {
 	return os.Expand(line, func(name string) string { return s.about.Vars[name] })
@@ -255,9 +258,10 @@ func (s *site) propose(limit int) string {
 	return string(regexp.MustCompile(`"change_request": "?(\d+)`).FindSubmatch(output)[1])
 }
 
-// servicesEvidence writes the evidence of level 7, and adds its verdicts to those of teamsEvidence.
+// servicesEvidence writes the evidence of levels 7 and 8, and adds its verdicts to those of teamsEvidence.
 func (s *site) servicesEvidence() {
 	s.run("authority", "audit controls --out evidence/controls")
+	s.writeVersion1Record("evidence/controls-v1")
 	s.run("authority", s.expand("inference proof $CUSTOMER_CALL --out evidence/customer.creto-call"))
 	var verdicts []any
 	for _, earlier := range readJSON[[]json.RawMessage](filepath.Join(s.out, "verdicts.json")) {
@@ -265,6 +269,7 @@ func (s *site) servicesEvidence() {
 	}
 	for _, c := range []struct{ command, file string }{
 		{"verify evidence/controls", "evidence/controls/approvals.csv"},
+		{"verify evidence/controls-v1", "evidence/controls-v1/approvals.csv"},
 		{"verify evidence/customer.creto-call", "evidence/customer.creto-call"},
 		{"verify evidence/delivered.creto-run", "evidence/delivered.creto-run"},
 		{"invoice verify evidence/INV-000001.json", "evidence/INV-000001.creto-invoice"},
