@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 // job is a due message with the state that decides what happens to it.
@@ -18,7 +17,6 @@ type job struct {
 	class     class
 	now       int64
 	disabled  bool
-	resilient bool // level.Resilience is active
 }
 
 // newJob returns the part of a job that all messages of a channel share.
@@ -26,10 +24,7 @@ func newJob(v ledger.View, q *queue, now int64) job {
 	channel, _ := GetChannel(v, q.channel)
 	q.reset(channel)
 	channel.Name = q.channel // a removed channel has no Type
-	return job{
-		Delivery: Delivery{Tenant: q.tenant, Channel: channel}, now: now,
-		disabled: GetStatus(v, q.channel).Disabled != 0, resilient: v.Active() >= level.Resilience,
-	}
+	return job{Delivery: Delivery{Tenant: q.tenant, Channel: channel}, now: now, disabled: GetStatus(v, q.channel).Disabled != 0}
 }
 
 // load sets a job's message. earlier are the results that are not committed yet.
@@ -69,11 +64,11 @@ func (w *Worker) dueMessages(q *queue) (due []Ref, held int, err error) {
 			if _, own := q.takes[m.Take]; !own && now < m.TakeTime+int64(takeGrace) {
 				return false
 			}
-			if now >= m.Until { // the take drops it
-				delete(q.withheld, ref)
-			} else if w.load(v, &j, ref, m, nil); q.next(&j, waiting) == actHold {
-				held++
-				return true
+			if now < m.Until { // otherwise the take drops it
+				if w.load(v, &j, ref, m, nil); q.next(&j, waiting) == actHold {
+					held++
+					return true
+				}
 			}
 			due = append(due, ref)
 			return len(due) < MaxBatch
@@ -175,15 +170,6 @@ func (w *Worker) perform(ctx context.Context, q *queue, j *job, waiting map[uint
 	if r.RateLimited {
 		waiting[j.Message.Subject] = true
 	}
-	if j.resilient {
-		return r, true
-	}
-	if q.withhold(j, &r) {
-		waiting[j.Message.Subject] = true
-		return Result{Subject: r.Subject, Receipt: r.Receipt}, r.Receipt != "" // names no message
-	}
-	delete(q.withheld, j.ref)
-	r.RateLimited, r.Disable = false, false
 	return r, true
 }
 

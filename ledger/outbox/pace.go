@@ -38,13 +38,12 @@ type pace struct {
 	config   uint64 // Channel.Index
 	limits   [classes]pause
 	timeout  pause
-	withheld map[Ref]withheld
 }
 
 // reset forgets everything if the channel's configuration has changed.
 func (p *pace) reset(c Channel) {
-	if p.config != c.Index || p.withheld == nil {
-		*p = pace{config: c.Index, withheld: make(map[Ref]withheld)}
+	if p.config != c.Index {
+		*p = pace{config: c.Index}
 	}
 }
 
@@ -92,11 +91,9 @@ func (p *pace) plan(j *job) action {
 		return actSend
 	case j.now < limit.until:
 		long := limit.length > shortPause && m.Diverted == 0
-		if j.resilient && len(m.Route) > 1 && (long || j.now-max(m.Created, m.Diverted) >= int64(divertInterval)) {
+		if len(m.Route) > 1 && (long || j.now-max(m.Created, m.Diverted) >= int64(divertInterval)) {
 			return actDivert
 		}
-		return actHold
-	case j.now < p.withheld[j.ref].retry:
 		return actHold
 	case j.now < p.timeout.until && m.Rounds == 0 && m.Diverted == 0 && !j.endsRound():
 		// A backlog fails over without a timeout per message. Later rounds make real attempts.

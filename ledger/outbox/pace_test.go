@@ -57,7 +57,7 @@ type simulation struct {
 	reports    []time.Duration
 }
 
-func simulate(t *testing.T, active uint32, fn func(*testing.T, *simulation)) {
+func simulate(t *testing.T, fn func(*testing.T, *simulation)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{world: new(world), start: time.Now(), attempts: make(map[string]int), failCommit: commitAll}
 		s.outbox = New(Config{
@@ -68,7 +68,7 @@ func simulate(t *testing.T, active uint32, fn func(*testing.T, *simulation)) {
 			Urgent: func(m *Message) bool { return m.Required },
 		})
 		kinds := append(s.outbox.Kinds(), s.outbox.Wrap([]ledger.Kind{{Name: "test.note", Handler: noteHandler{}}})...)
-		s.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: active, Kinds: kinds})
+		s.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level.Supported, Kinds: kinds})
 		s.Accepted(s.set(s.Authority, "a"), s.set(s.Authority, "b"))
 		base := s.Now
 		now := func() time.Time {
@@ -101,12 +101,6 @@ func simulate(t *testing.T, active uint32, fn func(*testing.T, *simulation)) {
 		defer cancel()
 		fn(t, s)
 	})
-}
-
-func atBothLevels(t *testing.T, fn func(*testing.T, *simulation)) {
-	for _, active := range []uint32{level.Channels, level.Resilience} {
-		t.Run(fmt.Sprint("level ", active), func(t *testing.T) { simulate(t, active, fn) })
-	}
 }
 
 func (s *simulation) send(ctx context.Context, d *Delivery) (Report, error) {
@@ -170,7 +164,7 @@ func TestRateLimitNeverEndsAStep(t *testing.T) {
 		"only RetryAfter, first channel down": {errDown, &SendError{Err: errDown, RetryAfter: 10 * time.Second}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			atBothLevels(t, func(t *testing.T, s *simulation) {
+			simulate(t, func(t *testing.T, s *simulation) {
 				s.answer(errs[0], errs[1])
 				s.queue("ask", 1, "a", "b")
 				s.after(step + time.Second)
@@ -187,7 +181,7 @@ func TestRateLimitNeverEndsAStep(t *testing.T) {
 
 func TestHoursOfRateLimits(t *testing.T) {
 	lane.Long(t)
-	atBothLevels(t, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.answer(limited(10*time.Second, ""), errDown)
 		s.Accepted(s.submit(s.Authority, "test.note", note{"ask", 1, []string{"a", "b"}, int64(4 * time.Hour)}))
 		s.after(3 * time.Hour)
@@ -197,7 +191,7 @@ func TestHoursOfRateLimits(t *testing.T) {
 }
 
 func TestRateLimitKeepsOrder(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.answer(limited(90*time.Second, ""), errDown)
 		s.queue("ask", 1, "a", "b")
 		s.queue("update", 1, "a")
@@ -212,7 +206,7 @@ func TestRateLimitKeepsOrder(t *testing.T) {
 }
 
 func TestLimitOnUpdatesDelaysNoRequest(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.serve(func(_ context.Context, d *Delivery) error {
 			if d.Message.Topic == "update" && time.Since(s.start) < time.Minute {
 				return limited(time.Minute, "chat.update")
@@ -232,7 +226,7 @@ func TestLimitOnUpdatesDelaysNoRequest(t *testing.T) {
 }
 
 func TestLongPauseFailsOver(t *testing.T) {
-	simulate(t, level.Resilience, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.answer(limited(time.Hour, ""), nil)
 		s.queue("ask", 1, "a", "b")
 		s.after(time.Second, "b ask 1")
@@ -251,7 +245,7 @@ func TestLongPauseFailsOver(t *testing.T) {
 }
 
 func TestPatienceIsAQuarterOfTheStep(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.answer(errDown, errDown)
 		s.queue("ask", 1, "a", "b")
 		if reports, _ := s.observe(step / 2); len(reports) != 1 || reports[0] < step/4 || reports[0] > step/3 {
@@ -261,7 +255,7 @@ func TestPatienceIsAQuarterOfTheStep(t *testing.T) {
 }
 
 func TestShortOutageEndsNoStep(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.answer(errDown, errDown)
 		s.queue("ask", 1, "a", "b")
 		s.after(step / 5)
@@ -272,7 +266,7 @@ func TestShortOutageEndsNoStep(t *testing.T) {
 
 // A flood keeps a message queued for most of its step. That time is not part of the patience.
 func TestWaitingInTheBacklogIsNotFailing(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.serve(func(_ context.Context, d *Delivery) error {
 			if d.Message.Subject == 1 {
 				time.Sleep(step - time.Minute)
@@ -287,7 +281,7 @@ func TestWaitingInTheBacklogIsNotFailing(t *testing.T) {
 }
 
 func TestTimeoutFailsNoOtherMessage(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.serve(func(ctx context.Context, d *Delivery) error {
 			if d.Channel.Name == "a" && d.Message.Subject == 1 {
 				<-ctx.Done()
@@ -304,7 +298,7 @@ func TestTimeoutFailsNoOtherMessage(t *testing.T) {
 }
 
 func TestSlowMessageIsSentOnce(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, s *simulation) {
+	simulate(t, func(t *testing.T, s *simulation) {
 		s.serve(func(ctx context.Context, _ *Delivery) error { time.Sleep(2 * time.Minute); return ctx.Err() })
 		s.mu.Lock()
 		s.failCommit = func(b Body) error {
@@ -327,7 +321,7 @@ func TestGoneEndpointDisablesChannel(t *testing.T) {
 		"replace": func(s *simulation) ledger.EventResult { return s.set(s.Authority, "a") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, level.Resilience, func(t *testing.T, s *simulation) {
+			simulate(t, func(t *testing.T, s *simulation) {
 				s.answer(&SendError{Err: errDown, Disable: true}, nil)
 				s.queue("ask", 1, "a", "b")
 				s.queue("ask", 2, "a", "b")

@@ -99,7 +99,7 @@ func reschedule(v ledger.View, at int64, channel string, next int, r *Result, m 
 	return next, at + max(delay, r.RetryAfter), failed
 }
 
-// rescheduleV3 is reschedule below level.Resilience. It has no patience; see withhold.
+// rescheduleV3 is reschedule below level.Resilience. It has no patience.
 func rescheduleV3(at int64, next int, r *Result, m *Message) (_ int, due int64, failed bool) {
 	due = at
 	if next == len(m.Route) {

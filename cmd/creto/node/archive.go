@@ -105,7 +105,7 @@ func (r *archiveService) write(ctx context.Context, req *cretov1.WriteArchiveReq
 	}
 	var err error
 	switch resp.Done, err = r.s.archiver.Flush(ctx, tenant, resp.Size); {
-	case errors.Is(err, archive.ErrLevel), errors.Is(err, ledger.ErrLockTooLong):
+	case errors.Is(err, ledger.ErrLockTooLong):
 		return nil, &Error{Kind: KindConflict, Message: err.Error(), Cause: err}
 	case err != nil:
 		return nil, &Error{Kind: KindUnavailable, Message: "cannot write the archive: " + validText(err), Cause: err, Hint: "nodes keep the events, and the leader retries"}

@@ -194,26 +194,13 @@ func TestChannelChangeIsMailedThroughTheOldChannel(t *testing.T) {
 
 func TestControlMailKnowsSettingsFromBeforeTheUpgrade(t *testing.T) {
 	lane.Integration(t)
-	supported := uint32(level.V6)
-	c := newControlTest(t, DevConfig{edit: func(_ int, _ *datadir.Config, o *Options) { o.Level = supported }})
+	old := &oldRelease{level.V6}
+	c := newControlTest(t, old.config())
 	c.supervise("enforce", "eng")
 	c.addEmail(c.relay.Addr)
 	c.wantMails(c.relay, "")
 
-	if err := c.StopNode(0); err != nil {
-		t.Fatal(err)
-	}
-	supported = level.ControlRecord
-	if err := c.StartNode(t.Context(), 0); err != nil {
-		t.Fatal(err)
-	}
-	admin := c.dial(0, "", true)
-	order := c.sign(c.AdminKey, c.event(nhi.ID{}, c.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: supported}))
-	eventually(t, "the new level", func() bool {
-		_, _ = cretov1.NewMaintenanceServiceClient(admin).Finalize(t.Context(), &cretov1.FinalizeRequest{Envelope: order}) // the status tells
-		st, _ := cretov1.NewClusterServiceClient(admin).Status(t.Context(), &cretov1.StatusRequest{})
-		return st.GetActiveLevel() == supported
-	})
+	old.upgradeAndFinalize(c.cluster)
 	c.supervise("record", "eng")
 	c.setRoles(1)
 	c.byAuthority(kind.Publish, &kind.PublishBody{Hard: `@id("all") permit (principal, action, resource);`})

@@ -19,7 +19,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/notify"
 	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -111,7 +110,7 @@ func (d *Dev) grantTenantAdmin(ctx context.Context, s *Server, human nhi.ID) err
 	var held roles.Set
 	var delegate bool
 	err := s.newApprovalService().Current(ctx, d.Tenant, func(state *approvalapi.State) error {
-		delegate = state.Active() >= level.Access && !ledger.DelegatedAdmin(state.View)
+		delegate = !ledger.DelegatedAdmin(state.View)
 		who, err := registry.ResolveIdentity(ledger.RegistryView(state.View), human, state.NextIndex())
 		if err == nil {
 			held = ledger.RolesOf(state.View, who)

@@ -21,7 +21,7 @@ import (
 
 // newTeamWithStarter returns a one-node cluster whose agent is in a team with the engineering rules.
 func newTeamWithStarter(b *testing.B, active uint32, supervision string) *evidenceTest {
-	e := newEvidenceTestWith(b, DevConfig{Nodes: 1, edit: func(_ int, _ *datadir.Config, o *Options) { o.Level = active }})
+	e := newEvidenceTestWith(b, (&oldRelease{active}).config())
 	chain := kind.Chain{Name: "tools", Steps: []kind.Step{{Eligible: []nhi.ID{e.bob.id}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}}}
 	body := &kind.PublishBody{Hard: authz.DefaultHard, Chains: must(kind.EncodeChains([]kind.Chain{chain}))}
 	for _, rule := range authz.PolicyTexts([]byte(must(policy.Starter("engineering")).Soft)) {

@@ -127,23 +127,11 @@ func TestPeriodCanStartAfterTheLastStatement(t *testing.T) {
 
 func TestRecordSaysThatLevel7CountedNoEscapes(t *testing.T) {
 	lane.Integration(t)
-	supported := uint32(level.V7)
-	e := newEvidenceTestWith(t, DevConfig{Nodes: 1, edit: func(_ int, _ *datadir.Config, o *Options) { o.Level = supported }})
+	old := &oldRelease{level.V7}
+	e := newEvidenceTestWith(t, old.config())
 	e.shell("git push --force origin before")
-	if lines := strings.Join(e.controlRecord(controls.Request{}).Lines(), "\n"); !strings.Contains(lines, "escapes   not counted") {
-		t.Errorf("got\n%s\nat level 7, want it to say that escapes are not counted", lines)
-	}
 	before := e.Clock.Now().UnixNano()
-	e.check(e.StopNode(0))
-	supported = level.Escapes
-	e.check(e.StartNode(t.Context(), 0))
-	order := e.sign(e.AdminKey, e.event(nhi.ID{}, e.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: supported}))
-	operator := e.dial(0, "", true)
-	eventually(t, "level 8", func() bool {
-		_, _ = cretov1.NewMaintenanceServiceClient(operator).Finalize(t.Context(), &cretov1.FinalizeRequest{Envelope: order}) // the status tells
-		st, _ := cretov1.NewClusterServiceClient(operator).Status(t.Context(), &cretov1.StatusRequest{})
-		return st.GetActiveLevel() == supported
-	})
+	old.upgradeAndFinalize(e.cluster)
 	after := e.Clock.Now().UnixNano()
 	e.shell("git push --force origin after")
 

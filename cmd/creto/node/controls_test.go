@@ -237,26 +237,15 @@ func TestControlRecordAfterEvictionErasureAndRetention(t *testing.T) {
 
 func TestControlRecordOfAnUpgradedCluster(t *testing.T) {
 	lane.Integration(t)
-	supported := uint32(level.V6)
-	e := newEvidenceTestWith(t, DevConfig{Nodes: 1, edit: func(_ int, _ *datadir.Config, o *Options) { o.Level = supported }})
+	old := &oldRelease{level.V6}
+	e := newEvidenceTestWith(t, old.config())
 	team := e.enforceShell()
 	for i := range 300 { // more than one statement adds
 		e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "enforce", Groups: []string{fmt.Sprint("group", i)}})
 	}
 	e.approvedPush()
-	if err := controls.Download(t.Context(), e.auditor, controls.Request{Tenant: e.Tenant}, io.Discard); status.Code(err) != codes.FailedPrecondition {
-		t.Errorf("got %v at level 6, want FailedPrecondition", err)
-	}
 	from := e.Clock.Now().UnixNano()
-	e.check(e.StopNode(0))
-	supported = level.ControlRecord
-	e.check(e.StartNode(t.Context(), 0))
-	order := e.sign(e.AdminKey, e.event(nhi.ID{}, e.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: supported}))
-	operator := cretov1.NewMaintenanceServiceClient(e.dial(0, "", true))
-	eventually(t, "level 7", func() bool {
-		_, _ = operator.Finalize(t.Context(), &cretov1.FinalizeRequest{Envelope: order}) // the download tells
-		return controls.Download(t.Context(), e.auditor, controls.Request{Tenant: e.Tenant}, io.Discard) == nil
-	})
+	old.upgradeAndFinalize(e.cluster)
 	e.byAuthority(kind.SetTeam, &kind.TeamBody{Account: team, Supervision: "off", Groups: []string{"group299"}})
 
 	r := e.controlRecord(controls.Request{From: from})

@@ -184,6 +184,9 @@ func (d *Dev) start(ctx context.Context) error {
 	if err := d.saveArchive(); err != nil {
 		return err
 	}
+	if err := d.finalize(ctx); err != nil {
+		return err
+	}
 	if err := d.makeTenant(ctx); err != nil {
 		return err
 	}

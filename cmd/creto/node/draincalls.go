@@ -44,7 +44,7 @@ func (h gatewayHost) drain(ctx context.Context, delay, wait time.Duration) (runn
 		a.calls.AwaitIdle(ctx, 0)
 		return a.calls.Running()
 	}
-	if g, ok := s.opt.Inference.(interface{ Settle(context.Context) }); ok {
+	if g := s.opt.Inference; g != nil {
 		defer g.Settle(ctx)
 	}
 	a.calls.Begin()

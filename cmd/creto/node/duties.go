@@ -92,23 +92,23 @@ func (s *Server) readiness(ctx context.Context) error {
 			interval = slow
 			close(s.ready)
 			s.log.InfoContext(ctx, "ready", "ledger", fmt.Sprintf("%x", s.identity.LedgerID[:8]))
+			if err := s.levelGate.check(); err != nil {
+				s.log.WarnContext(ctx, "clients are refused until `creto cluster finalize` has run", "err", err)
+			}
 		}
 		select {
 		case <-s.stopping:
 		default:
-			before := s.isReady()
 			mixed := s.time.LeapConflict()
 			if s.mixed.Swap(mixed) != mixed && mixed {
 				s.log.WarnContext(ctx, "this node is not ready: it is told otherwise of leap seconds than the other voters", "time.leap", s.cfg.Time.Leap)
 			}
 			s.serving.Store(ok)
-			if now := s.isReady(); now != before {
-				status := healthpb.HealthCheckResponse_NOT_SERVING
-				if now {
-					status = healthpb.HealthCheckResponse_SERVING
-				}
-				s.health.SetServingStatus(healthService, status)
+			status := healthpb.HealthCheckResponse_NOT_SERVING
+			if s.isReady() {
+				status = healthpb.HealthCheckResponse_SERVING
 			}
+			s.health.SetServingStatus(healthService, status) // watchers are told only of a change
 		}
 		timer := time.NewTimer(interval)
 		select {
@@ -121,7 +121,9 @@ func (s *Server) readiness(ctx context.Context) error {
 }
 
 // isReady is what readyz and health say.
-func (s *Server) isReady() bool { return s.serving.Load() && !s.mixed.Load() }
+func (s *Server) isReady() bool {
+	return s.serving.Load() && !s.mixed.Load() && s.levelGate.check() == nil
+}
 
 // writable says whether this node has applied the genesis and knows a leader that takes writes.
 func (s *Server) writable(ctx context.Context) bool {

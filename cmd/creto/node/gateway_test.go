@@ -255,7 +255,7 @@ func TestUsageOfAnotherAccountIsNoRepetition(t *testing.T) {
 	sent := func(charges nhi.ID, u *cretov1.Usage) *nhi.Event {
 		t.Helper()
 		u.Id, u.Quantities, u.TimeNs = "1", []*cretov1.Quantity{{Meter: "tokens", N: 5}}, 7
-		payload, _, err := g.event(&registry.Token{ID: nhi.Digest{charges[0], 9}, Agent: nhi.ID{9}, Account: charges}, 2, nhi.ID{8}, u)
+		payload, _, err := g.event(&registry.Token{ID: nhi.Digest{charges[0], 9}, Agent: nhi.ID{9}, Account: charges}, nhi.ID{8}, u)
 		if err != nil {
 			t.Fatal(err)
 		}

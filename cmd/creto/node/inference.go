@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // inferencePrefix is where the api listener serves an [InferenceGateway].
@@ -26,6 +28,15 @@ type InferenceGateway interface {
 	ID() nhi.ID
 	// Status describes the deployments for the console.
 	Status() *models.Status
+	// Problem returns why the gateway cannot serve calls, or "". unregistered is true if it has not
+	// started only because the ledger does not know its tenant or identity.
+	Problem() (cause string, unregistered bool)
+	// AddStatus adds what makes calls fail although the gateway works.
+	AddStatus(*cretov1.GatewayStatus)
+	// SetDiskFull says whether the cluster refuses events for lack of space. An idle gateway cannot tell.
+	SetDiskFull(bool)
+	// Settle settles the calls that have ended, before the node is drained.
+	Settle(context.Context)
 	// Done is closed once the gateway has settled its calls and stopped. Server.Run waits for that
 	// after its context ends.
 	Done() <-chan struct{}

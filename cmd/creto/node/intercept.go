@@ -58,6 +58,7 @@ var largeMethods = map[string]bool{
 type wrapper struct {
 	log      *slog.Logger
 	guard    *guard
+	level    *levelGate
 	room     *admission.Room
 	validate protovalidate.Validator
 	limiter  *admission.Limiter
@@ -132,6 +133,9 @@ func (w *wrapper) serve(ctx context.Context, srv any, ss grpc.ServerStream, info
 	}
 	if err := w.guard.allow(ctx, c, info.FullMethod); err != nil {
 		w.denials.of(ctx, c, info.FullMethod, nil, err)
+		return err
+	}
+	if err := w.level.allow(info.FullMethod); err != nil {
 		return err
 	}
 	if !drained(info.FullMethod) && !c.inference { // the gateway must settle its running calls

@@ -10,7 +10,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/invoiceapi"
 	"github.com/creto-systems/creto/internal/refusal"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -38,16 +37,6 @@ func (g *gatewayService) invoiceIssuer(ctx context.Context, tenant nhi.ID) (invo
 		return nil, &Error{
 			Kind: KindDenied, Message: "issuing an invoice requires a service token for invoice.issue", Cause: err,
 			Hint: "create one with creto token create --agent SERVICE --under LINK --kind invoice.issue",
-		}
-	}
-	active, err := g.level(tenant)
-	if err != nil {
-		return nil, err
-	}
-	if active < level.InvoiceService {
-		return nil, &Error{
-			Kind: KindConflict, Message: fmt.Sprintf("issuing with a token requires feature level %d", level.InvoiceService),
-			Hint: "upgrade all nodes, then run creto cluster finalize",
 		}
 	}
 	return func(ctx context.Context, body, document []byte) (*cretov1.Result, error) {

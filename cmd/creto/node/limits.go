@@ -6,7 +6,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/admission"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -95,9 +94,6 @@ func (s *Server) limitViews(snap *ledger.Snapshot, tenant nhi.ID, resp *cretov1.
 	resp.Limits = &cretov1.TenantLimits{
 		EventsPerSecond: now.EventsPerSecond, Burst: max(int64(admission.Burst(now)), 0), BytesPerSecond: now.BytesPerSecond, Calls: now.Calls,
 		AgentBytesPerDay: cmp.Or(now.AgentBytesPerDay, ledger.DefaultAgentBytesPerDay),
-	}
-	if snap.Active() < level.StorageLimits {
-		resp.Limits.AgentBytesPerDay = -1
 	}
 	if ok {
 		l := set.Limits

@@ -82,7 +82,7 @@ func (s *Server) logKey() (key verify.VKey, known bool, err error) {
 func (s *Server) openLogKeys() (err error) {
 	s.logKeys, err = logkeys.Open(logkeys.Config{
 		Dir: s.cfg.DataDir, LedgerID: s.identity.LedgerID, Node: s.identity.ID, Logger: s.log,
-		Barrier: s.barrier, Level: s.activeLevel, Voters: s.voterIDs,
+		Barrier: s.barrier, Voters: s.voterIDs,
 		Dial: func(id nhi.ID) (grpc.ClientConnInterface, error) { return s.conns.to(id) },
 		Keys: func() ([]verify.LogSpan, error) {
 			spans, _, err := s.logKeyHistory()

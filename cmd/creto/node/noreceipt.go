@@ -10,7 +10,6 @@ import (
 )
 
 // noReceiptHeader says that a client, or a follower that forwards events, needs no receipts.
-// An older node ignores it and signs them.
 const noReceiptHeader = "creto-no-receipt"
 
 // commitFunc is Edge.Submit or Edge.SubmitHere.

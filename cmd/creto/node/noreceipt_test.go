@@ -22,7 +22,7 @@ func TestTokenEventIsCommittedWithoutReceipt(t *testing.T) {
 	token := &registry.Token{ID: sha256.Sum256([]byte(s.token)), Agent: s.service}
 	for i, server := range s.Servers() { // the leader and both followers
 		g := &gatewayService{s: server}
-		payload, _, err := g.event(token, 2, s.Tenant, s.used(fmt.Sprint(i), 1))
+		payload, _, err := g.event(token, s.Tenant, s.used(fmt.Sprint(i), 1))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -197,7 +197,7 @@ func followCA(ctx context.Context, k *certs.Keeper, addresses func() []string) e
 	}
 }
 
-// reportTrust returns the voter's state, or nil if the voter is down or runs an older version.
+// reportTrust returns the voter's state, or nil if the voter is down.
 func reportTrust(ctx context.Context, source *spiffe.Source, address string, roots []string) *cretov1.MemberTrust {
 	cc, err := dialNode(source, address)
 	if err != nil {

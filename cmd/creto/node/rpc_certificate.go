@@ -96,9 +96,6 @@ func (c *certificateService) peerTrust(ctx context.Context, id nhi.ID) *cretov1.
 		resp, err = cretov1.NewCertificateServiceClient(cc).GetCAStatus(ctx, &cretov1.GetCAStatusRequest{}, grpc.WaitForReady(true))
 	}
 	peer := &cretov1.MemberTrust{NodeId: id.String(), Problem: "is unreachable"}
-	if status.Code(err) == codes.Unimplemented {
-		peer.Problem = "runs a version that cannot replace the CA"
-	}
 	for _, m := range resp.GetMembers() {
 		if m.GetSandbox() {
 			c.s.sandboxTrust.Add(m)

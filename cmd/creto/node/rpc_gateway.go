@@ -16,7 +16,6 @@ import (
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -38,10 +37,6 @@ func (g *gatewayService) Record(ctx context.Context, req *cretov1.RecordRequest)
 	if err != nil {
 		return nil, err
 	}
-	active, err := g.level(tenant)
-	if err != nil {
-		return nil, err
-	}
 	var payloads [][]byte
 	var addenda [][]nhi.Addendum // by payload
 	var places []int             // of payloads in the request
@@ -54,7 +49,7 @@ func (g *gatewayService) Record(ctx context.Context, req *cretov1.RecordRequest)
 			return nil, err
 		}
 		if err == nil {
-			p, a, err = g.event(token, active, tenant, u)
+			p, a, err = g.event(token, tenant, u)
 		}
 		if err != nil {
 			out[i] = &cretov1.Result{
@@ -133,26 +128,16 @@ func (g *gatewayService) token(ctx context.Context, tenant nhi.ID) (token *regis
 	return token, missing(err)
 }
 
-// level is the feature level that is active as far as this node knows.
-func (g *gatewayService) level(tenant nhi.ID) (uint32, error) {
-	v, err := g.s.views.open(tenant)
-	if err != nil {
-		return 0, err
-	}
-	defer g.s.views.put(v)
-	return v.Active(), nil
-}
-
 // event is what a token's agent would sign, had it a key at hand. Its id and intent depend on what the caller sent and on nothing
 // that is this node's, so the same through another node is the same event.
-func (g *gatewayService) event(t *registry.Token, active uint32, tenant nhi.ID, u *cretov1.Usage) ([]byte, []nhi.Addendum, error) {
+func (g *gatewayService) event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage) ([]byte, []nhi.Addendum, error) {
 	e := &nhi.Event{V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Agent: t.Agent, Link: t.Link, ClientTime: u.GetTimeNs(), Gateway: &nhi.Gateway{Token: t.ID}}
 	if e.ClientTime == 0 {
 		e.ClientTime = g.s.now()
 	}
 	// An event in somebody else's form says what has happened: to refuse it for a quota would lose it and prevent nothing. In the API's own form
 	// usage is asked for.
-	happened := active >= level.ReportedUsage && len(u.GetIntent()) > 0
+	happened := len(u.GetIntent()) > 0
 	var kept []nhi.Addendum
 	var err error
 	if u.GetExternal() == nil {

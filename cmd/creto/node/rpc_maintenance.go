@@ -66,13 +66,9 @@ func (m *maintenanceService) Finalize(ctx context.Context, req *cretov1.Finalize
 		return nil, err
 	}
 	// The lock is held until it is decided, whether or not the caller waits.
-	r, err := s.propose(context.WithoutCancel(ctx), &ledger.Command{Type: ledger.CommandActivate, Time: s.now(), Active: level, Order: order})
+	a, err := s.activate(context.WithoutCancel(ctx), level, order)
 	if err != nil {
 		return nil, err
-	}
-	a, ok := r.(ledger.ActivateResult)
-	if !ok {
-		return nil, fmt.Errorf("finalize: applying it gave %T", r)
 	}
 	resp.ActiveLevel, resp.Result = a.Active, whole(edge.Result{EventResult: a.Event})
 	if a.Event.State == 0 {
@@ -80,6 +76,16 @@ func (m *maintenanceService) Finalize(ctx context.Context, req *cretov1.Finalize
 	}
 	s.log.InfoContext(ctx, "active level", "level", a.Active, "outcome", a.Event.Outcome.String())
 	return resp, nil
+}
+
+// activate commits an admin's order to raise the active level to the next one.
+func (s *Server) activate(ctx context.Context, next uint32, order []byte) (ledger.ActivateResult, error) {
+	r, err := s.propose(ctx, &ledger.Command{Type: ledger.CommandActivate, Time: s.now(), Active: next, Order: order})
+	a, ok := r.(ledger.ActivateResult)
+	if err == nil && !ok {
+		err = fmt.Errorf("finalize: applying it gave %T", r)
+	}
+	return a, err
 }
 
 // checkVoterLevels refuses the next level unless every voter supports it.
@@ -168,8 +174,7 @@ func (s *Server) voterLevels(ctx context.Context) ([]*cretov1.VoterLevel, error)
 				s.log.InfoContext(ctx, "voter was not asked for its level", "voter", v.NodeId, "err", err)
 				return nil
 			}
-			// v0.1.0 knows level 1 and has no field to say so.
-			v.SupportedLevel, v.Version = max(st.GetSupportedLevel(), 1), st.GetVersion()
+			v.SupportedLevel, v.Version = st.GetSupportedLevel(), st.GetVersion()
 			return nil
 		})
 	}

@@ -42,6 +42,7 @@ func (s *Server) Run(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", name, err)
 		})
 	}
+	service := func(name string, f func(context.Context) error) { task(name, s.levelGate.delay(f)) }
 	task("consensus", s.raft.Run)
 	task("verification", s.pool.Run)
 	task("edge", s.edge.Run)
@@ -54,15 +55,15 @@ func (s *Server) Run(ctx context.Context) error {
 	task("audit lag", auditLimit{s}.watch)
 	task("erasure", s.ledger.RunPurge)
 	task("room of pruned leaves", s.ledger.RunReclaim)
-	task("name index", s.names.Run)
+	service("name index", s.names.Run)
 	task("leader's duties", s.duties)
-	task("retention", s.retention)
-	task("survey of retention", s.watchRetention)
-	task("cost rollups", s.prepareRollups)
-	task("repricing", s.repriceBudgets)
-	task("void approval requests", newVoidLeader(s).Run)
-	task("lost usage", (&lost.Leader{Log: s.ledger, Leading: s.raft.Leading, Submit: (&gatewayService{s: s}).submitLost, Logger: s.log}).Run)
-	task("change requests", s.commitChanges)
+	service("retention", s.retention)
+	service("survey of retention", s.watchRetention)
+	service("cost rollups", s.prepareRollups)
+	service("repricing", s.repriceBudgets)
+	service("void approval requests", newVoidLeader(s).Run)
+	service("lost usage", (&lost.Leader{Log: s.ledger, Leading: s.raft.Leading, Submit: (&gatewayService{s: s}).submitLost, Logger: s.log}).Run)
+	service("change requests", s.commitChanges)
 	task("certificates", s.renewal)
 	task("log keys", s.logKeys.Run)
 	task("node key", s.watchNodeKey)
@@ -81,11 +82,11 @@ func (s *Server) Run(ctx context.Context) error {
 	task("transfer of state", s.transfers)
 	task("copies of state", s.pins.Run)
 	task("confirmation of state", s.prove)
-	task("notifications", s.runOutbox)
-	task("expiring access", func(ctx context.Context) error { return watchExpiry(ctx, s) })
-	task("mailbox watcher", s.messages.Run)
+	service("notifications", s.runOutbox)
+	service("expiring access", func(ctx context.Context) error { return watchExpiry(ctx, s) })
+	service("mailbox watcher", s.messages.Run)
 	if s.archiver != nil {
-		task("archive", s.archiver.Run)
+		service("archive", s.archiver.Run)
 	}
 	if w := s.remoteBackups.writer; w != nil {
 		task("remote backups", w.Run)
@@ -94,10 +95,10 @@ func (s *Server) Run(ctx context.Context) error {
 		task("backups", s.disk.backups.Run)
 	}
 	for _, b := range s.stripe {
-		task("billing through stripe", b.courier.Run)
+		service("billing through stripe", b.courier.Run)
 	}
 	if s.api != nil {
-		task("identity providers", func(ctx context.Context) error {
+		service("identity providers", func(ctx context.Context) error {
 			return s.api.providers.watch(ctx, s.cfg.Alerts.After, alertHost{s}.survey)
 		})
 	}

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 // sealAfter returns once a checkpoint is published that is not older than a time in the past. Only
@@ -30,7 +29,7 @@ func (s *Server) sealAfter(ctx context.Context, until int64) error {
 		}
 		_, epoch, epochErr := snap.EpochsAround(until, until)
 		sealDue, newsErr := snap.News()
-		now, active := snap.Time(), snap.Active()
+		now := snap.Time()
 		if err := errors.Join(epochErr, newsErr, snap.Close()); err != nil {
 			return err
 		}
@@ -40,7 +39,7 @@ func (s *Server) sealAfter(ctx context.Context, until int64) error {
 				return errNotPublished
 			}
 			return nil
-		case until > max(now, s.now()) || !sealDue && active < level.AdminActs:
+		case until > max(now, s.now()):
 			return errNoLaterHead
 		case !sealDue && !recorded:
 			method, _ := grpc.Method(ctx)

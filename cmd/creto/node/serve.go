@@ -97,7 +97,7 @@ func (s *Server) register() error {
 				}
 			},
 		}}
-		w.awaitRecovery, w.authorizeOwner = s.awaitRecovery, s.authorizeOwner
+		w.level, w.awaitRecovery, w.authorizeOwner = s.levelGate, s.awaitRecovery, s.authorizeOwner
 		w.resolveAccount = accountNames{s}.resolve
 		return w
 	}
@@ -148,7 +148,7 @@ func (s *Server) register() error {
 		if s.opt.Inference != nil {
 			s.api.http.Handler = mountInference(s.opt.Inference, s.api.http.Handler)
 		}
-		s.api.http.Handler = gatewayHost{s}.countCalls(s.api.http.Handler)
+		s.api.http.Handler = s.levelGate.handler(gatewayHost{s}.countCalls(s.api.http.Handler), s.log)
 	}
 	if s.listeners.Metrics != nil {
 		s.metricsS = s.httpServer(s.metricsHandler())
@@ -263,7 +263,7 @@ func (s *Server) serve(task func(string, func(context.Context) error)) {
 		}
 		if s.api.mcp != nil {
 			task("mcp gateway", mcpHost{s}.run)
-			task("mcp connections", s.api.connections.Run)
+			task("mcp connections", s.levelGate.delay(s.api.connections.Run))
 		}
 		l := limit(s.listeners.API)
 		if !s.cfg.PlainAPI {
@@ -331,6 +331,11 @@ func (s *Server) metricsHandler() http.Handler {
 		}
 		if !s.serving.Load() {
 			http.Error(w, "no writable leader is known, or the genesis is not applied yet", http.StatusServiceUnavailable)
+			return
+		}
+		if err := s.levelGate.check(); err != nil {
+			refusal := classify(err)
+			http.Error(w, refusal.Message+"; "+refusal.Hint, http.StatusServiceUnavailable)
 			return
 		}
 		if s.mixed.Load() {

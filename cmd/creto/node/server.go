@@ -92,6 +92,8 @@ type Options struct {
 	editLedger func(*ledger.Config)
 	// editAudit lets tests stall the signature audit.
 	editAudit func(*audit.Config)
+	// serveEveryLevel lets tests write the history of a cluster from an earlier release.
+	serveEveryLevel bool
 }
 
 // Listeners are open listeners; nil ones are opened from the configuration.
@@ -127,6 +129,7 @@ type Server struct {
 	standing     *standing
 
 	ledger    *ledger.Log
+	levelGate *levelGate
 	keys      *keks.Ring
 	views     *views
 	machine   *stateMachine
@@ -313,6 +316,8 @@ func (s *Server) open() error {
 		return err
 	}
 	s.opened.Store(s.ledger)
+	s.levelGate = &levelGate{log: s.ledger}
+	s.levelGate.open.Store(s.opt.serveEveryLevel)
 	if objects != nil {
 		s.archiver = archive.New(archive.Config{
 			Log: s.ledger, Cluster: archiveCluster{s}, Bucket: objects, Reader: reader, Logger: s.log,

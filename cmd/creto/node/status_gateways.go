@@ -17,17 +17,6 @@ import (
 
 const diskInterval = time.Second
 
-// problemReporter is an [InferenceGateway] that knows its health. The status leaves out any other.
-type problemReporter interface {
-	// Problem returns why the gateway cannot serve calls, or "". unregistered is true if it has not
-	// started only because the ledger does not know its tenant or identity.
-	Problem() (cause string, unregistered bool)
-	// AddStatus adds what makes calls fail although the gateway works.
-	AddStatus(*cretov1.GatewayStatus)
-	// SetDiskFull says whether the cluster refuses events for lack of space. An idle gateway cannot tell.
-	SetDiskFull(bool)
-}
-
 // gatewayHost describes the gateways in a node.
 type gatewayHost struct{ s *Server }
 
@@ -35,7 +24,7 @@ type gatewayHost struct{ s *Server }
 // setup's second run.
 func (h gatewayHost) status() (gateways []*cretov1.GatewayStatus) {
 	s := h.s
-	if g, ok := s.opt.Inference.(problemReporter); ok {
+	if g := s.opt.Inference; g != nil {
 		cause, unregistered := g.Problem()
 		if unregistered && h.lacksTenant(s.cfg.Inference.Tenant) {
 			cause = doctor.NoTenant
@@ -57,8 +46,8 @@ func (h gatewayHost) status() (gateways []*cretov1.GatewayStatus) {
 // watchDisk tells the inference gateway when no voter has room. A leader with a full disk stays only
 // then, so a node with room need not ask.
 func (h gatewayHost) watchDisk(ctx context.Context) error {
-	g, ok := h.s.opt.Inference.(problemReporter)
-	if !ok {
+	g := h.s.opt.Inference
+	if g == nil {
 		return nil
 	}
 	isFullLeader := func(m *cretov1.Member) bool { return m.GetLeader() && m.GetImpairment() == string(consensus.DiskFull) }

@@ -74,7 +74,7 @@ func TestUsageBatchKeepsRequestsApart(t *testing.T) {
 	}
 	for i, server := range s.Servers() { // the leader and both followers
 		event := func(token *registry.Token, id string, n uint64) []byte {
-			payload, _, err := (&gatewayService{s: server}).event(token, 2, s.Tenant, s.used(fmt.Sprint(i, id), n))
+			payload, _, err := (&gatewayService{s: server}).event(token, s.Tenant, s.used(fmt.Sprint(i, id), n))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -83,8 +83,7 @@ func TestVoidRequestStaysVoid(t *testing.T) {
 
 func TestCallRunsOnceThroughRuleEdits(t *testing.T) {
 	lane.Integration(t)
-	for _, active := range []uint32{level.V7, level.Supported} {
-		a := newApprovalTestOn(t, DevConfig{Nodes: 1, edit: func(_ int, _ *datadir.Config, o *Options) { o.Level = active }})
+	a := newApprovalTestOn(t, DevConfig{Nodes: 1})
 		client := must(creto.Dial(t.Context(), creto.Options{Addrs: []string{a.Servers()[0].GRPCAddr()}, CA: a.AdminSVID.Bundle, Token: a.bot.token}))
 		t.Cleanup(func() { client.Close() })
 		checker := &toolcheck.Checker{Cluster: client, Tenant: a.Tenant, StateDir: t.TempDir(), Timeout: time.Minute}
@@ -118,12 +117,11 @@ func TestCallRunsOnceThroughRuleEdits(t *testing.T) {
 			}
 			a.approve(0, 0, id)
 			if err := <-done; err != nil {
-				t.Errorf("level %d, %s: %v", active, name, err)
+				t.Errorf("%s: %v", name, err)
 			}
 			if err := call(); err == nil || runs != 1 {
-				t.Errorf("level %d, %s: got %d runs and %v after a restart, want 1 and a refusal", active, name, runs, err)
+				t.Errorf("%s: got %d runs and %v after a restart, want 1 and a refusal", name, runs, err)
 			}
-		}
 	}
 }
 

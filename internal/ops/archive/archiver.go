@@ -19,7 +19,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -33,8 +32,7 @@ const (
 	day           = 24 * time.Hour
 )
 
-// ErrLevel means that the cluster's feature level has no archive.
-var ErrLevel = fmt.Errorf("the archive requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.Archive)
+
 
 // Cluster is the node that an Archiver runs on.
 type Cluster interface {
@@ -263,9 +261,6 @@ func (a *Archiver) read(fn func(*ledger.Snapshot) error) error {
 		return err
 	}
 	defer snap.Close()
-	if snap.Active() < level.Archive {
-		return ErrLevel
-	}
 	return fn(snap)
 }
 

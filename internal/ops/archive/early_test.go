@@ -67,8 +67,6 @@ func TestUpgradedClusterOptsIn(t *testing.T) {
 	w.audited = math.MaxUint64
 	w.work(1)
 	w.pass(3 * day)
-	w.archiver.KeepSignatures = 2 * day
-	w.mustSettle()
 	if r := w.Apply(&ledger.Command{Type: ledger.CommandArchive, Tenant: w.Tenant, Archive: &ledger.ArchiveStep{Op: ledger.ArchiveEvictSignatures, To: math.MaxUint64, Days: 2}}); r.(ledger.ArchiveResult).Applied {
 		t.Fatal("signatures left below their feature level")
 	}

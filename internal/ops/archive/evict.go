@@ -21,9 +21,6 @@ func (a *Archiver) SignaturesKept() (keep time.Duration, err error) {
 		return 0, nil
 	}
 	err = a.read(func(snap *ledger.Snapshot) error {
-		if snap.Active() < level.EarlyEviction {
-			return nil
-		}
 		if keep = a.KeepSignatures; keep != 0 {
 			return nil
 		}

@@ -168,7 +168,7 @@ type world struct {
 	audited  uint64 // epoch
 }
 
-func newWorld(t *testing.T) *world { return newWorldAt(t, level.Archive) }
+func newWorld(t *testing.T) *world { return newWorldAt(t, level.Supported) }
 
 func newWorldAt(t *testing.T, active uint32) *world {
 	w := &world{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(53, 1))}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/oversight/display"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 const advice = `Events after the backup, from the archive. It lacks the system log, so changes of cluster admins and
@@ -140,7 +139,7 @@ func (t *Tenant) writeInvoices(line func(format string, args ...any)) {
 				i.Number, i.Issued.Format(time.DateOnly), amount, i.State, customer, i.From.Format(time.RFC3339), i.To.Format(time.RFC3339))
 		}
 	}
-	line("  To record the file's usage again and void those numbers, a tenant admin runs, in this directory and at feature level %d:", level.LostUsage)
+	line("  To record the file's usage again and void those numbers, a tenant admin runs, in this directory:")
 	line("    creto usage restore %s", t.FileName)
 	if len(t.Invoices) > 0 {
 		line("  Then issue those documents again, mark the paid ones, and tell the customers which they replace.")

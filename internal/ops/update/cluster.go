@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/lib/paging"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/update"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -43,16 +42,13 @@ func CheckAccepted(ctx context.Context, conn grpc.ClientConnInterface, r *Releas
 	return fmt.Errorf("%w: two admins have not accepted version %s", ErrRefused, r.Version)
 }
 
-// CheckCluster returns an error if the cluster cannot record updates yet, or if the node that
-// answers runs a later version. The log has no record of versions that were installed without a
-// bundle, so Apply cannot make the second check.
+// CheckCluster returns an error if the node that answers runs a later version. The log has no record
+// of versions that were installed without a bundle, so Apply cannot check that.
 func CheckCluster(ctx context.Context, conn grpc.ClientConnInterface, r *Release) error {
 	status, err := cretov1.NewClusterServiceClient(conn).Status(ctx, &cretov1.StatusRequest{})
 	switch {
 	case err != nil:
 		return err
-	case status.GetActiveLevel() < level.Updates:
-		return fmt.Errorf("%w: the cluster is at feature level %d, and accepting updates requires level %d", ErrRefused, status.GetActiveLevel(), level.Updates)
 	case update.CompareVersions(r.Version, status.GetVersion()) < 0:
 		return fmt.Errorf("%w: version %s is older than %s, which node %s runs", ErrRefused, r.Version, status.GetVersion(), status.GetNodeId())
 	}

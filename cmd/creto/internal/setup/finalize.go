@@ -5,20 +5,25 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/cmd/creto/internal/finalize"
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/consent"
-	"github.com/creto-systems/creto/ledger"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/cmd/creto/internal/setup/hosts"
+	"github.com/creto-systems/creto/ledger/level"
 )
+
+// featureLevels returns the cluster's active level, and the level that each host supports. A host that
+// does not answer supports 0.
+func featureLevels(probes []hosts.Probe) (active uint32, supported []uint32) {
+	for _, p := range probes {
+		active, supported = max(active, p.Status.GetActiveLevel()), append(supported, p.Status.GetSupportedLevel())
+	}
+	return active, supported
+}
 
 // finalize raises the feature level if every host supports a higher one and the user agrees. It
 // reports whether it did.
 func (s *Setup) finalize(ctx context.Context) (bool, error) {
-	var active uint32
-	var supported []uint32
-	for _, p := range s.hosts.Probes {
-		active, supported = max(active, p.Status.GetActiveLevel()), append(supported, p.Status.GetSupportedLevel())
-	}
+	active, supported := featureLevels(s.hosts.Probes)
 	target := slices.Min(supported)
 	if target <= active {
 		if s.Finalize && slices.Max(supported) > active {
@@ -29,8 +34,7 @@ func (s *Setup) finalize(ctx context.Context) (bool, error) {
 	s.Log("Every host supports feature level %d, and the cluster is at level %d. Finalizing turns on the new features.", target, active)
 	s.Log("It cannot be undone: the previous version can then no longer run a node, or restore a later backup.")
 	if s.Finalize {
-		id := consent.ID{Verb: consent.Finalize, Object: fmt.Sprint(target)}
-		if err := s.confirm(id.Describe("finalize feature level %d", target)); err != nil {
+		if err := s.confirmLevel(target); err != nil {
 			return false, err
 		}
 	} else if s.Package == "" || !s.Offer("Finalize the upgrade now?") {
@@ -38,35 +42,65 @@ func (s *Setup) finalize(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	s.changes++
-	for next := active + 1; next <= target; next++ {
-		if err := s.atLeader(ctx, "a leader", func(l *leaderConn) error { return l.raiseLevel(ctx, next) }); err != nil {
-			return false, fmt.Errorf("finalize feature level %d: %w", next, err)
+	return true, s.raiseLevel(ctx, target)
+}
+
+// reachServedLevel finalizes a cluster below [level.MinServed], or refuses it. Setup cannot read such
+// a cluster's tenant, and a host that it upgraded would stop serving.
+func (s *Setup) reachServedLevel(ctx context.Context) error {
+	if active, _ := featureLevels(s.hosts.Probes); !needsFinalizing(active) {
+		return nil
+	}
+	var active uint32
+	var supported []uint32
+	isSilent := func(p hosts.Probe) bool { return !p.Answered() }
+	stillStarting := func(error) bool { return s.recovery.Restored && slices.ContainsFunc(s.hosts.Probes, isSilent) }
+	err := s.hosts.Await(ctx, "every host", stillStarting, func() error {
+		s.hosts.Observe(ctx)
+		active, supported = featureLevels(s.hosts.Probes)
+		if i := slices.IndexFunc(s.hosts.Probes, isSilent); i >= 0 {
+			return fmt.Errorf("%w: the cluster is at feature level %d and must be finalized, for which %s must run", hosts.ErrDown, active, s.File.Hosts[i])
 		}
+		return nil
+	})
+	if err != nil || !needsFinalizing(active) {
+		return err
+	}
+	oldest := slices.Min(supported)
+	// Nobody wants to roll back a restore to a version that has never run on its hosts.
+	restoredByThisVersion := s.recovery.Restored && oldest > level.MinServed
+	switch {
+	case oldest < level.MinServed:
+		return fmt.Errorf("the cluster is at feature level %d, where this version serves no clients, and %s cannot be finalized to level %d; "+
+			"first upgrade to release 0.8 and finalize", active, s.File.Hosts[slices.Index(supported, oldest)], level.MinServed)
+	case !s.Finalize && !restoredByThisVersion:
+		return fmt.Errorf("the cluster is at feature level %d, where this version serves no clients; first run `creto setup %s --finalize`",
+			active, s.Quote(s.File.Path))
+	}
+	s.Log("The cluster is at feature level %d, and this version serves clients from level %d. Finalizing cannot be undone.", active, level.MinServed)
+	if err := s.confirmLevel(level.MinServed); err != nil {
+		return err
+	}
+	return s.raiseLevel(ctx, level.MinServed)
+}
+
+// needsFinalizing is false for 0, which a node reports until it has applied the genesis.
+func needsFinalizing(active uint32) bool { return active != 0 && active < level.MinServed }
+
+func (s *Setup) confirmLevel(target uint32) error {
+	id := consent.ID{Verb: consent.Finalize, Object: fmt.Sprint(target)}
+	return s.confirm(id.Describe("finalize feature level %d", target))
+}
+
+func (s *Setup) raiseLevel(ctx context.Context, target uint32) error {
+	err := s.atLeader(ctx, "a leader", func(l *leaderConn) error {
+		_, err := finalize.Raise(ctx, l.client, l.admin, l.Status.GetActiveLevel(), target)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("finalize feature level %d: %w", target, err)
 	}
 	s.hosts.Observe(ctx)
 	s.Log("The cluster is at feature level %d.", target)
-	return true, nil
-}
-
-func (l *leaderConn) raiseLevel(ctx context.Context, level uint32) error {
-	if l.Status.GetActiveLevel() >= level {
-		return nil
-	}
-	body, err := (&ledger.FinalizeBody{Level: level}).Encode()
-	if err != nil {
-		return err
-	}
-	signed, err := l.admin.Sign(ledger.KindFinalize, body)
-	if err != nil {
-		return err
-	}
-	answer, err := cretov1.NewMaintenanceServiceClient(l.client).Finalize(ctx, &cretov1.FinalizeRequest{Envelope: signed.Message()})
-	if err != nil {
-		return err
-	}
-	result, err := creto.ResultOf(answer.GetResult(), "")
-	if err != nil {
-		return err
-	}
-	return result.Err()
+	return nil
 }

@@ -163,6 +163,9 @@ func (s *Setup) start(ctx context.Context, isNew bool) error {
 	if err := s.reach(ctx); err != nil {
 		return err
 	}
+	if err := s.reachServedLevel(ctx); err != nil {
+		return err
+	}
 	if err := s.checkArchiveRemoval(); err != nil {
 		return err
 	}

@@ -18,12 +18,11 @@ const (
     creto approval approve REQUEST --as APPROVER     it should still run
     creto approval standing revoke GRANT --as ADMIN  end a suspended standing grant
     creto approval standing create ...               replace it, as its approver
-  --as names a key. Without one, people decide and end grants in the console. From feature level 8,
-  a tenant admin who is logged in can cancel without --as.`
+  --as names a key. Without one, people decide and end grants in the console. A tenant admin who
+  is logged in can cancel without --as.`
 
-	adviceOldLevel = `WARNING: the backup is at feature level %d, where a restore does not void approvals. Nodes of this
-  version refuse to let earlier grants be claimed, but older nodes would run them again. Run
-  "creto cluster finalize" until the level is %d before agents reconnect. Then this applies:`
+	adviceFinalize = `The backup is at feature level %d, where nodes serve no clients. When every node runs, finalize:
+    creto cluster finalize              "creto setup" does this itself`
 
 	adviceRest = `Revocations and kill switches: those made after the backup are undone. Repeat them first:
     creto identity revoke ID, creto identity suspend ID, creto delegation revoke LINK
@@ -34,7 +33,7 @@ Payments: pending collections stop. Repeat later Stripe links, credit notes, voi
   payments. Then "creto invoice collect NUMBER" finds an earlier charge instead of repeating it.
 Reservations: the late settlement of a lost one can charge a new one with the same ID. To prevent
   that, a tenant admin runs this before agents resume, unless it was run before the backup:
-    creto quota renumber                it needs feature level 8, and a repeat changes nothing
+    creto quota renumber                a repeat changes nothing
   If a program uses these IDs as log indexes, restart all holders of reservations instead.
 Spend: budgets lack what was spent after the backup. Compare with the providers' bills, then:
     creto inference calls --unresolved  list calls for "creto inference resolve"
@@ -52,16 +51,16 @@ func (c *Checklist) Text(stopped bool) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("The backup ends at %s. The restored cluster knows nothing after that time.", c.Cutoff.Format(time.RFC3339))
+	if c.Level < level.MinServed {
+		line(adviceFinalize, c.Level)
+	}
 	switch {
 	case stopped:
 		line("%s", adviceStopped)
 	case c.Level >= level.Resilience:
 		line("%s,\n  or prepare again with --stop-agents.", adviceRunning)
-	case c.Level >= level.Oversight:
+	default:
 		line("%s.", adviceRunning)
-	}
-	if c.Level < level.Resilience {
-		line(adviceOldLevel, c.Level, level.Resilience)
 	}
 	line("%s\n%s", adviceApprovals, adviceRest)
 	if c.Lost != nil {

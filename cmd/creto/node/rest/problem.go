@@ -82,6 +82,9 @@ func problemOf(err error) *problem {
 	return p
 }
 
+// WriteError answers with the problem that a gRPC status describes.
+func WriteError(w http.ResponseWriter, err error) { problemOf(err).write(w) }
+
 func (p *problem) write(w http.ResponseWriter) { p.writeAs(w, p) }
 
 // writeAs answers with a body that has more members than the problem itself.

@@ -129,17 +129,6 @@ func (d *deferral) submit(data []byte, mayHold bool) (Wait, error) {
 	return p.wait, err
 }
 
-// submit returns nil if it has deferred the round.
-func (k *Keeper) submit(data []byte, mayHold bool) (Wait, error) {
-	if k.cfg.Propose != nil {
-		return k.idle.submit(data, mayHold)
-	}
-	return func(ctx context.Context) (any, error) {
-		out, _, err := k.raft.Propose(ctx, data)
-		return out, err
-	}, nil
-}
-
 // Flush proposes the round that an idle leader has deferred, without waiting for it. Call it before
 // every proposal: the command is then stamped as if every round had been committed.
 func (k *Keeper) Flush() { k.idle.flush() }

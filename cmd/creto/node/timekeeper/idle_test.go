@@ -255,26 +255,3 @@ func TestNearlyFullLeaderCertifiesOnlyForUrgentEvents(t *testing.T) {
 		})
 	}
 }
-
-// blockingRaft commits to a virtual cluster.
-type blockingRaft struct {
-	Raft
-	c *virtualCluster
-}
-
-func (r blockingRaft) Propose(ctx context.Context, data []byte) (any, uint64, error) {
-	out, err := r.c.propose(data)(ctx)
-	return out, 0, err
-}
-
-// Programs written for the released Config do not set Propose and never call Flush.
-func TestWithoutProposeEveryRoundIsCommitted(t *testing.T) {
-	c := newVirtualCluster(t, ledgertest.Options{Level: ledger.SupportedLevel})
-	c.leader.Flush()
-	c.leader.cfg.Propose, c.leader.raft = nil, blockingRaft{c: c}
-	before := c.certificate().Number
-	c.run(3)
-	if got := c.certificate().Number - before; got != 3 {
-		t.Errorf("got %d certificates in three idle rounds, want 3", got)
-	}
-}

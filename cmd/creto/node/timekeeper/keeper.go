@@ -47,7 +47,6 @@ type Raft interface {
 	State() consensus.Status
 	Leading() bool
 	Subscribe() (<-chan consensus.Leadership, func(), error)
-	Propose(ctx context.Context, data []byte) (any, uint64, error)
 	TransferLeadership(ctx context.Context) error
 }
 
@@ -65,9 +64,8 @@ type Config struct {
 	Logger    *slog.Logger
 	// Ask has another voter observed: it returns what that one's Observe gives.
 	Ask func(ctx context.Context, voter nhi.ID, nonce [16]byte, previous nhi.Digest) (statement, signature []byte, err error)
-	// Propose starts a proposal. Proposals enter the log in the order of the calls. With it, an idle
-	// leader defers rounds, so the caller must use [Keeper.Flush] and [Keeper.Sync]. If it is nil,
-	// every round is committed through [Raft].
+	// Propose starts a proposal. Proposals enter the log in the order of the calls. An idle leader
+	// defers rounds, so the caller must use [Keeper.Flush] and [Keeper.Sync].
 	Propose func(data []byte) Wait
 	// Dissent commits a dissent of this node.
 	Dissent func(ctx context.Context, b *ledger.DissentBody) error
@@ -278,7 +276,7 @@ func (k *Keeper) round(ctx context.Context, term uint64) (certified bool, err er
 	// Older binaries expect a certificate every second, and a test ledger's clock jumps.
 	mayHold := routine && active >= level.V3 && !k.cfg.Test && len(dissenters) == 0 &&
 		k.now()-k.result.Load().Certificate.High < int64(idleInterval)
-	wait, err := k.submit(data, mayHold)
+	wait, err := k.idle.submit(data, mayHold)
 	switch {
 	case errors.Is(err, errSuperseded):
 		return k.round(ctx, term)

@@ -237,7 +237,7 @@ func statusViewOf(r *cretov1.StatusResponse) *statusView {
 		Cluster: r.GetCluster(), LedgerID: cmdenv.HexOf(r.GetLedgerId()), Node: r.GetNodeId(), Role: r.GetRole(), Leader: r.GetLeaderId(),
 		Term: cmdenv.Count(r.GetTerm()), CommitIndex: cmdenv.Count(r.GetCommitIndex()), AppliedIndex: cmdenv.Count(r.GetAppliedIndex()), Epoch: cmdenv.Count(r.GetEpoch()),
 		PublishedEpoch: cmdenv.Count(r.GetPublishedEpoch()), StateHash: cmdenv.HexOf(r.GetStateHash()), Time: cmdenv.InstantNs(r.GetTimeNs()),
-		TimeQuality: r.GetTimeQuality(), TimeStatus: timeStatusOf(r.GetTime()), Tolerates: r.GetFailureTolerance(), Version: r.GetVersion(), ActiveLevel: r.GetActiveLevel(), Supported: max(r.GetSupportedLevel(), 1),
+		TimeQuality: r.GetTimeQuality(), TimeStatus: timeStatusOf(r.GetTime()), Tolerates: r.GetFailureTolerance(), Version: r.GetVersion(), ActiveLevel: r.GetActiveLevel(), Supported: r.GetSupportedLevel(),
 		Tenants: r.GetTenants(), CertExpires: cmdenv.InstantNs(r.GetCertificateExpiresNs()), Test: r.GetTest(), Read: cmdenv.ReadOf(r.GetRead()),
 	}
 	for _, m := range r.GetMembers() {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/cmd/creto/internal/finalize"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -29,28 +29,37 @@ func (v voterLevelView) String() string {
 type finalizeView struct {
 	Active uint32           `json:"active_level"`
 	Next   bool             `json:"next_possible"` // every voter knows the level after the active one
-	Index  cmdenv.Count     `json:"index"`         // of the act; 0 with --check
+	Index  cmdenv.Count     `json:"index"`         // of the last act; 0 with --check
 	Voters []voterLevelView `json:"voters"`
 }
 
 func (f finalizeView) QuietID() string { return fmt.Sprint(f.Active) }
 
 func viewFinalize(r *cretov1.FinalizeResponse) finalizeView {
-	v := finalizeView{Active: r.GetActiveLevel(), Next: true, Index: cmdenv.Count(r.GetResult().GetIndex())}
+	v := finalizeView{Active: r.GetActiveLevel(), Next: commonLevel(r.GetVoters()) > r.GetActiveLevel(), Index: cmdenv.Count(r.GetResult().GetIndex())}
 	for _, n := range r.GetVoters() {
 		v.Voters = append(v.Voters, voterLevelView{n.GetNodeId(), n.GetSupportedLevel(), n.GetVersion(), n.GetError()})
-		v.Next = v.Next && n.GetSupportedLevel() > v.Active
 	}
 	return v
+}
+
+// commonLevel returns the highest level that every voter supports, or 0 if one does not answer.
+func commonLevel(voters []*cretov1.VoterLevel) (common uint32) {
+	for i, v := range voters {
+		if i == 0 || v.GetSupportedLevel() < common {
+			common = v.GetSupportedLevel()
+		}
+	}
+	return common
 }
 
 func newClusterFinalizeCmd(env *cmdenv.Env) *cobra.Command {
 	var check bool
 	c := &cobra.Command{
 		Use: "finalize", Short: "Finalize an upgrade by raising the feature level", Args: cmdenv.NoArgs,
-		Long: `Raise the active feature level by one. Until then, upgraded nodes behave like the previous version
-and can be rolled back. Afterward, binaries that do not support the level cannot run in this
-cluster.
+		Long: `Raise the active feature level to the highest that every voter supports. Until then, upgraded nodes
+can be rolled back. Afterward, binaries that do not support the level cannot run in this cluster.
+Below level 8, an upgraded node serves no clients.
 
 The command fails if any voter is unreachable or does not support the next level. Use --check for
 a dry run. Requires an admin key (--as or CRETO_ADMIN). The change is recorded in the system log
@@ -75,27 +84,13 @@ before it takes effect.`,
 				if err != nil {
 					return err
 				}
-				rpc := cretov1.NewMaintenanceServiceClient(w.Client)
-				r, err := rpc.Finalize(ctx, &cretov1.FinalizeRequest{})
+				r, err := cretov1.NewMaintenanceServiceClient(w.Client).Finalize(ctx, &cretov1.FinalizeRequest{})
 				if err != nil {
 					return err
 				}
-				body, err := (&ledger.FinalizeBody{Level: r.GetActiveLevel() + 1}).Encode()
-				if err != nil {
-					return err
-				}
-				s, err := w.Sign(ledger.KindFinalize, body)
-				if err != nil {
-					return err
-				}
-				if r, err = rpc.Finalize(ctx, &cretov1.FinalizeRequest{Envelope: s.Message()}); err != nil {
-					return err
-				}
-				res, err := creto.ResultOf(r.GetResult(), "")
-				if err != nil {
-					return fmt.Errorf("invalid response: %w", err)
-				}
-				if err := res.Err(); err != nil {
+				// If no level is possible, the leader's refusal of the next one says why.
+				target := max(commonLevel(r.GetVoters()), r.GetActiveLevel()+1)
+				if r, err = finalize.Raise(ctx, w.Client, w.Agent, r.GetActiveLevel(), target); err != nil {
 					return err
 				}
 				return env.PrintObject(viewFinalize(r))

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/internal/suites"
+	"github.com/creto-systems/creto/ledger/level"
 )
 
 // problems are what an operator should look into, the worst first, each with the page of docs/runbooks that goes on from there.
@@ -57,6 +58,9 @@ func findProblems(v *statusView, now time.Time) problems {
 		if m.Voter {
 			voters++
 		}
+	}
+	if v.ActiveLevel != 0 && v.ActiveLevel < level.MinServed && v.Supported > level.MinServed {
+		say("node-not-ready", "clients are refused at feature level %d: upgrade every node, and run creto cluster finalize", v.ActiveLevel)
 	}
 	switch {
 	case v.Leader == "":

@@ -41,8 +41,6 @@ type Config struct {
 	Flush func() error
 	// Barrier waits until the node's state includes every acknowledged write.
 	Barrier func(context.Context) error
-	// Level returns the active feature level.
-	Level func() (uint32, error)
 	// Voters returns the IDs of all voters.
 	Voters func() ([]nhi.ID, error)
 	Dial   func(nhi.ID) (grpc.ClientConnInterface, error)

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -18,11 +17,6 @@ import (
 func (r *Ring) PrepareLogKey(ctx context.Context, _ *cretov1.PrepareLogKeyRequest) (*cretov1.PrepareLogKeyResponse, error) {
 	if err := r.cfg.Barrier(ctx); err != nil {
 		return nil, err
-	}
-	if active, err := r.cfg.Level(); err != nil {
-		return nil, err
-	} else if active < level.LogKeyRotation {
-		return nil, status.Errorf(codes.FailedPrecondition, "replacing the log key needs feature level %d; run `creto cluster finalize`", level.LogKeyRotation)
 	}
 	spans, err := r.cfg.Keys()
 	if err != nil {
