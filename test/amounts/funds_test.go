@@ -28,7 +28,7 @@ func generateFunded(seed uint64) []step {
 	case 1:
 		weights, first = fundedWeights, []string{"report sold units", "report sold units"}
 	}
-	return slices.Insert(billingSteps(seed, random, weights, 12+random.IntN(12), first...), 1, step{"open fund", random.IntN(100), random.IntN(100)})
+	return slices.Insert(billingSteps(random, weights, 12+random.IntN(12), first...), 1, step{"open fund", random.IntN(100), random.IntN(100)})
 }
 
 // fundedWeights has the actions of a customer without a subscription.
@@ -52,12 +52,11 @@ func (r *run) openFund(a, b int) bool {
 
 func (r *run) hasFund() bool { return r.o.fund != nil || r.late }
 
-// generateLateContract returns a sequence in which a contract starts after an interim invoice that
-// release 0.7 has requested.
+// generateLateContract returns a sequence in which a contract starts after an interim invoice.
 func generateLateContract(seed uint64) []step {
 	random := rand.New(rand.NewPCG(seed, 100))
 	weights := []map[string]int{billingWeights, rebillingWeights}[random.IntN(2)]
-	steps := billingSteps(2*seed, random, weights, 12+random.IntN(12), "subscribe", "report sold units")
+	steps := billingSteps(random, weights, 12+random.IntN(12), "subscribe", "report sold units")
 	next := func(action string) step { return step{action, random.IntN(100), random.IntN(100)} }
 	return slices.Insert(steps, 5+random.IntN(12),
 		next("wait"), next("report sold units"), step{action: "wait", a: 1}, next("open contract later"), next("report sold units"))

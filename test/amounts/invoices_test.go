@@ -1,13 +1,12 @@
 package amounts
 
 import (
-	"fmt"
+	"encoding/json"
 	"math/big"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 )
@@ -48,8 +47,11 @@ func (r *run) issue(to time.Time, interim bool) bool {
 
 // send issues an invoice, and notes the others that its warnings name.
 func (r *run) send(x *bill) bool {
-	asReleased := r.released && r.step%4 != 0
-	inv, warnings := r.p.issue(x.from, x.to, x.interim, !asReleased)
+	var draft json.RawMessage
+	if len(r.recorded) > 0 {
+		draft, r.recorded = r.recorded[0], r.recorded[1:]
+	}
+	inv, warnings := r.p.issue(x.from, x.to, x.interim, draft)
 	x.issued, x.advised = inv, false
 	for _, w := range warnings {
 		if w.GetCode() != "unsettled_change" {
@@ -65,15 +67,6 @@ func (r *run) send(x *bill) bool {
 	}
 	if inv == nil {
 		return false
-	}
-	if asReleased && invoicing.StatesPeriods(inv) {
-		if !r.hasFund() || !strings.Contains(fmt.Sprint(warnings), "release 0.7 cannot read") {
-			panic("release 0.7 cannot read its invoice")
-		}
-		r.seen["invoice that the release skips"]++
-	}
-	if _, ok := inv.Terms.Correction(); ok {
-		r.seen["correction for the release"]++
 	}
 	for _, f := range inv.Terms.Fees {
 		if strings.Contains(f.Name, "backdated") {

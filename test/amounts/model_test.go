@@ -1,6 +1,7 @@
 package amounts
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/big"
 	"math/rand/v2"
@@ -49,9 +50,6 @@ func (m mutation) released() bool {
 // mismatch is a figure on which the product and the oracle disagree.
 type mismatch struct{ figure, text string }
 
-// In a sequence with the step releasedClient, most invoices are requested as release 0.7 does.
-var releasedClient = step{action: "released client"}
-
 // A sequence with the step invoicesOnly compares no other figure, which is faster.
 var invoicesOnly = step{action: "invoices only"}
 
@@ -67,9 +65,6 @@ func generate(seed uint64) (steps []step) {
 	for range 45 {
 		steps = append(steps, step{names[random.IntN(len(names))], random.IntN(100), random.IntN(100)})
 	}
-	if seed%3 == 0 {
-		steps = append(steps, releasedClient)
-	}
 	return steps
 }
 
@@ -77,18 +72,18 @@ func generate(seed uint64) (steps []step) {
 func generateBilling(seed uint64) []step {
 	random := rand.New(rand.NewPCG(seed, 97))
 	// The first period begins between 14 and 25 January, and has usage in that month.
-	return billingSteps(seed, random, billingWeights, 12+random.IntN(12), "subscribe", "report sold units")
+	return billingSteps(random, billingWeights, 12+random.IntN(12), "subscribe", "report sold units")
 }
 
 // generateRebilling returns a sequence with a backdated subscription and void invoices.
 func generateRebilling(seed uint64) []step {
 	random := rand.New(rand.NewPCG(seed, 98))
-	return billingSteps(seed, random, rebillingWeights, 12+random.IntN(12),
+	return billingSteps(random, rebillingWeights, 12+random.IntN(12),
 		"report sold units", "wait", "report sold units", "wait", "report sold units", "subscribe backdated", "subscribe")
 }
 
 // billingSteps waits for some days, takes the first actions, and then random ones.
-func billingSteps(seed uint64, random *rand.Rand, weights map[string]int, days int, first ...string) []step {
+func billingSteps(random *rand.Rand, weights map[string]int, days int, first ...string) []step {
 	var names []string
 	for _, a := range actions {
 		names = append(names, slices.Repeat([]string{a.name}, weights[a.name])...)
@@ -107,29 +102,17 @@ func billingSteps(seed uint64, random *rand.Rand, weights map[string]int, days i
 	for range 28 {
 		steps = append(steps, next(names[random.IntN(len(names))]))
 	}
-	if seed%2 == 0 {
-		steps = append(steps, releasedClient)
-	}
 	return steps
 }
 
-// play runs steps, and returns the first mismatch. It adds what they exercised to seen. A contract
-// that starts late must have the same balance whichever release has requested the invoices.
+// play runs steps, and returns the first mismatch. It adds what they exercised to seen.
 func play(t *testing.T, steps []step, m mutation, seen map[string]int) *mismatch {
-	r, found := playOnce(t, steps, m, seen)
-	if found != nil || !r.late || !r.released {
-		return found
-	}
-	steps = slices.Clone(steps)
-	steps[slices.Index(steps, releasedClient)] = step{}
-	newer, found := playOnce(t, steps, m, map[string]int{})
-	if got, want := fmt.Sprint(r.closing()), fmt.Sprint(newer.closing()); found == nil && got != want {
-		found = &mismatch{"late contract", fmt.Sprintf("balance of the contract: got %s with release 0.7, and %s without", got, want)}
-	}
+	_, found := playRecorded(t, steps, m, nil, seen)
 	return found
 }
 
-func playOnce(t *testing.T, steps []step, m mutation, seen map[string]int) (r *run, found *mismatch) {
+// playRecorded is play with recorded drafts in place of the first invoices.
+func playRecorded(t *testing.T, steps []step, m mutation, recorded []json.RawMessage, seen map[string]int) (r *run, found *mismatch) {
 	active := uint32(level.Supported)
 	if m.released() {
 		active = level.V7
@@ -138,7 +121,7 @@ func playOnce(t *testing.T, steps []step, m mutation, seen map[string]int) (r *r
 	defer cleanups.run()
 	p, stop := newProduct(cleanups, active)
 	defer stop()
-	r = &run{p: p, mutation: m, released: slices.Contains(steps, releasedClient), seen: map[string]int{}}
+	r = &run{p: p, mutation: m, recorded: recorded, seen: map[string]int{}}
 	defer func() {
 		switch e := recover().(type) {
 		case nil:

@@ -255,18 +255,27 @@ func (p *product) issueEvent(ctx context.Context, body, document []byte) (*creto
 }
 
 // issue issues the customer's invoice, and verifies it offline. It returns nil if there is nothing to bill.
-func (p *product) issue(from, to time.Time, interim, stateAllowances bool) (*invoice.Invoice, []*cretov1.InvoiceProblem) {
+// With a recorded draft, it issues that in place of the current one.
+func (p *product) issue(from, to time.Time, interim bool, recorded json.RawMessage) (*invoice.Invoice, []*cretov1.InvoiceProblem) {
 	ctx := p.T.Context()
-	r := must(cretov1.NewInvoiceServiceClient(p.conn).IssueInvoice(ctx, &cretov1.InvoiceRequest{
+	client := cretov1.NewInvoiceServiceClient(p.conn)
+	call := client.IssueInvoice
+	if recorded != nil {
+		call = client.PreviewInvoice
+	}
+	r := must(call(ctx, &cretov1.InvoiceRequest{
 		Tenant: p.Tenant[:], Customer: p.customer[:],
 		Options: &cretov1.InvoiceOptions{
-			BookId: "sales", FromNs: new(from.UnixNano()), ToNs: to.UnixNano(), Interim: interim, LeaveUnpriced: true, StateAllowances: stateAllowances,
+			BookId: "sales", FromNs: new(from.UnixNano()), ToNs: to.UnixNano(), Interim: interim, LeaveUnpriced: true,
 		},
 	}))
 	if r.GetNothingToBill() {
 		return nil, r.GetWarnings()
 	}
 	inv := must(invoicing.Parse([]byte(r.GetDocument())))
+	if recorded != nil {
+		inv = p.issueRecorded(recorded)
+	}
 	var file []byte
 	problems := must(invoicing.FetchEvidence(ctx, p.conn, invoicing.EvidenceRequest{
 		Tenant: p.Tenant, Invoices: []*invoice.Invoice{inv}, Progress: func(uint64, uint64) {},

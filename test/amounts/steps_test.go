@@ -1,6 +1,7 @@
 package amounts
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -72,8 +73,8 @@ type run struct {
 	o        oracle
 	mutation mutation
 	step     int
-	released bool // see releasedClient
-	late     bool // see openLateContract
+	recorded []json.RawMessage // see storedInvoices
+	late     bool              // see openLateContract
 	seen     map[string]int
 
 	events     map[*report]sent

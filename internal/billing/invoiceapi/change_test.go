@@ -2,6 +2,7 @@ package invoiceapi
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,47 +54,31 @@ func (w *world) changeTo(plan string) {
 func TestSumOfInvoicesDoesNotDependOnWhenTheyAreIssued(t *testing.T) {
 	start, end := day(time.January, 1), day(time.December, 1)
 	for name, c := range map[string]struct {
-		fund       *kind.FundBody
-		discount   string
-		reverse    bool
-		unreadable bool // for some changes
+		fund     *kind.FundBody
+		discount string
+		reverse  bool
 	}{
 		"money":                 {},
 		"a discount":            {discount: "12.5"},
 		"reversed usage":        {reverse: true},
 		"a wallet for all":      {fund: &kind.FundBody{Type: kind.Wallet, Amount: 90000, Fees: true}},
-		"a wallet for usage":    {fund: &kind.FundBody{Type: kind.Wallet, Amount: 9000}, unreadable: true},
-		"a wallet that empties": {fund: &kind.FundBody{Type: kind.Wallet, Amount: 900}, unreadable: true},
-		"a prepaid contract":    {fund: &kind.FundBody{Type: kind.Prepaid, Amount: 900, Start: start, End: end, Overage: []kind.OverageTier{{Rate: 15000}}}, unreadable: true},
-		"a postpaid contract":   {fund: &kind.FundBody{Type: kind.Postpaid, Amount: 9000, Start: start, End: end}, unreadable: true},
+		"a wallet for usage":    {fund: &kind.FundBody{Type: kind.Wallet, Amount: 9000}},
+		"a wallet that empties": {fund: &kind.FundBody{Type: kind.Wallet, Amount: 900}},
+		"a prepaid contract":    {fund: &kind.FundBody{Type: kind.Prepaid, Amount: 900, Start: start, End: end, Overage: []kind.OverageTier{{Rate: 15000}}}},
+		"a postpaid contract":   {fund: &kind.FundBody{Type: kind.Postpaid, Amount: 9000, Start: start, End: end}},
 	} {
 		for _, plan := range []string{"", "small", "large"} {
 			// bill returns the sum of the invoices, and the fund's last balance.
-			bill := func(t *testing.T, early, released bool) string {
+			bill := func(t *testing.T, early bool, recorded []json.RawMessage) string {
 				w, who, tokens := newSubscriber(t, c.fund)
+				w.recorded = recorded
 				var sum, balance price.Decimal
 				issue := func(period string) {
-					edit := func(o *cretov1.InvoiceOptions) {
-						o.StateAllowances = !released
+					inv, _ := w.bill(who, period, func(o *cretov1.InvoiceOptions) {
 						if c.discount != "" {
 							o.Discounts = []*cretov1.InvoiceRate{{Name: "loyalty", Percent: c.discount}}
 						}
-					}
-					req := w.request(who, period)
-					edit(req.Options)
-					var inv *invoice.Invoice
-					if released {
-						var readable bool
-						if inv, readable = w.issueAsReleased(who, period, edit); !readable && !c.unreadable {
-							t.Errorf("release 0.7 cannot read the invoice of %s", period)
-						}
-					} else {
-						if err := w.screen(w.parse(w.service.PreviewInvoice(t.Context(), req))); err != nil {
-							t.Errorf("the cluster refuses its own draft: %v", err)
-						}
-						inv = w.parse(w.service.IssueInvoice(t.Context(), req))
-						w.checkWithEarlier(inv)
-					}
+					})
 					sum = sum.Add(price.MustParse(inv.Net))
 					for _, f := range inv.Terms.Fees {
 						if f.Adjusts != nil { // the rest is for a credit note
@@ -123,12 +108,12 @@ func TestSumOfInvoicesDoesNotDependOnWhenTheyAreIssued(t *testing.T) {
 				return fmt.Sprintf("%s EUR and a balance of %s", sum, balance)
 			}
 			t.Run(name+"/to "+plan, func(t *testing.T) {
-				want := bill(t, false, false)
-				for _, released := range []bool{false, true} {
-					if got := bill(t, true, released); got != want {
-						t.Errorf("released %t: got %s, want %s", released, got, want)
+				want := bill(t, false, nil)
+				acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
+					if got := bill(t, true, recorded); got != want {
+						t.Errorf("got %s, want %s", got, want)
 					}
-				}
+				})
 			})
 		}
 	}
@@ -154,7 +139,8 @@ func (w *world) source(inv *invoice.Invoice) invoicing.Source {
 // EUR in tokens and 4.50 EUR in peak, and 14 EUR of the fee are refunded.
 func TestCancellationIsSettledByTheInvoiceOfItsTime(t *testing.T) {
 	w, who, _ := newSubscriber(t, nil)
-	january, _ := w.issueAsReleased(who, "2026-01")
+	w.recorded = recordedDrafts(t)
+	january, _ := w.bill(who, "2026-01")
 	w.goToDay(time.February, 5)
 	w.changeTo("")
 	w.goToDay(time.March, 2)
@@ -175,7 +161,7 @@ func TestCancellationIsSettledByTheInvoiceOfItsTime(t *testing.T) {
 	}
 	w.do(kind.InvoiceVoid, kind.MoveBody{Number: own.Details.Number, Reason: "included units"})
 
-	february, _ := w.issueAsReleased(who, "2026-02")
+	february, _ := w.bill(who, "2026-02")
 	_, unchecked := w.verifyWith(february, nil)
 	if want := fmt.Sprintf("line %q (6.75)", invoice.ChangePrefix+january.Details.Number); february.Net != "-7.25" || !strings.Contains(unchecked, want) {
 		t.Errorf("got %s with the unchecked inputs %q, want -7.25 and %s", february.Net, unchecked, want)
@@ -185,19 +171,15 @@ func TestCancellationIsSettledByTheInvoiceOfItsTime(t *testing.T) {
 // The subscription's periods are calendar months, so no invoice states them. The downgrade leaves
 // January 49 + 6 of its 100 tokens.
 func TestChangeAfterAnInterimInvoice(t *testing.T) {
-	for _, released := range []bool{false, true} {
+	acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
 		w := newWorld(t)
+		w.recorded = recorded
 		w.do(kind.PlanSet, kind.PlanBody{Name: "small", Version: 1, Currency: "EUR", Months: 1, Included: []kind.Included{{Meter: "tokens", Amount: 10}}})
 		who := w.addCustomer("acme")
 		issue := func(from, to int64, interim bool) *invoice.Invoice {
-			req := w.request(who, "")
-			req.Options.FromNs, req.Options.ToNs, req.Options.Interim, req.Options.StateAllowances = &from, to, interim, !released
-			inv := w.parse(w.service.IssueInvoice(t.Context(), req))
+			inv, _ := w.bill(who, "", func(o *cretov1.InvoiceOptions) { o.FromNs, o.ToNs, o.Interim = &from, to, interim })
 			if warnings, _ := w.verifyWith(inv, asIs); strings.Contains(warnings, "wrong") {
-				t.Errorf("released %t: got the warnings %q", released, warnings)
-			}
-			if released && invoicing.StatesPeriods(inv) {
-				t.Errorf("release 0.7 cannot read %+v", inv.Terms)
+				t.Errorf("got the warnings %q", warnings)
 			}
 			return inv
 		}
@@ -210,15 +192,15 @@ func TestChangeAfterAnInterimInvoice(t *testing.T) {
 		w.changeTo("small")
 		w.goToDay(time.February, 2)
 		if inv := issue(day(time.January, 1), day(time.February, 1), false); inv.Net != "-13.75" {
-			t.Errorf("released %t: got %s, want -13.75 for 45 tokens less 16 unused days", released, inv.Net)
+			t.Errorf("got %s, want -13.75 for 45 tokens less 16 unused days", inv.Net)
 		}
 		w.reverse(first, "test traffic")
 		w.use(who, "tokens", 110)
 		w.goToDay(time.March, 2)
 		if inv := issue(day(time.February, 1), day(time.March, 1), false); inv.Net != "3.50" {
-			t.Errorf("released %t: got %s, want 3.50 for 100 tokens less 30 reversed ones", released, inv.Net)
+			t.Errorf("got %s, want 3.50 for 100 tokens less 30 reversed ones", inv.Net)
 		}
-	}
+	})
 }
 
 func TestDraftFromBeforeAChangeIsRefused(t *testing.T) {

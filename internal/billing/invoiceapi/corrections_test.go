@@ -1,6 +1,7 @@
 package invoiceapi
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -17,17 +18,23 @@ import (
 )
 
 // bill issues an invoice that the cluster must accept and that must verify, and returns its warnings.
+// It first uses up w.recorded.
 func (w *world) bill(who nhi.ID, period string, edits ...func(*cretov1.InvoiceOptions)) (inv *invoice.Invoice, warnings string) {
 	w.T.Helper()
 	req := w.request(who, period)
 	for _, edit := range edits {
 		edit(req.Options)
 	}
-	if err := w.screen(w.parse(w.service.PreviewInvoice(w.T.Context(), req))); err != nil {
-		w.T.Errorf("the cluster refuses its own draft: %v", err)
+	var r *cretov1.InvoiceResult
+	if len(w.recorded) > 0 {
+		inv, r = w.issueRecorded(req)
+	} else {
+		if err := w.screen(w.parse(w.service.PreviewInvoice(w.T.Context(), req))); err != nil {
+			w.T.Errorf("the cluster refuses its own draft: %v", err)
+		}
+		r = must(w.service.IssueInvoice(w.T.Context(), req))(w.T)
+		inv = w.parse(r, nil)
 	}
-	r, err := w.service.IssueInvoice(w.T.Context(), req)
-	inv = w.parse(r, err)
 	w.checkWithEarlier(inv)
 	for _, p := range r.GetWarnings() {
 		if p.GetCode() != "ceiling" { // of all tokens without a model
@@ -58,13 +65,6 @@ func interimUntil(month time.Month, n int) func(*cretov1.InvoiceOptions) {
 	return func(o *cretov1.InvoiceOptions) { o.FromNs, o.ToNs, o.Interim = new(day(month, 1)), day(month, n), true }
 }
 
-// inEachForm runs a test for invoices that state periods, and for those that release 0.7 reads.
-func inEachForm(t *testing.T, test func(t *testing.T, form func(*cretov1.InvoiceOptions))) {
-	for name, periods := range map[string]bool{"with periods": true, "as released": false} {
-		t.Run(name, func(t *testing.T) { test(t, func(o *cretov1.InvoiceOptions) { o.StateAllowances = periods }) })
-	}
-}
-
 func (w *world) backdate(who nhi.ID, plan string, start int64) {
 	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("first"), Customer: who, Plan: plan, Change: kind.ChangeNow, Start: start})
 }
@@ -76,32 +76,35 @@ func (w *world) void(inv *invoice.Invoice) {
 // The period from 20 January costs 31 EUR. Its 100 tokens cover January's 60, which were billed at
 // 3 EUR, and 40 of February's 60.
 func TestBackdatedSubscriptionIsSettled(t *testing.T) {
-	for _, active := range []uint32{level.V7, level.Supported} {
-		inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
-			w := newWorldAt(t, active)
-			who := w.addCustomer("acme")
-			w.goToDay(time.January, 25)
-			w.use(who, "tokens", 60)
-			w.goToDay(time.February, 2)
-			january := w.wantNet(who, "2026-01", "3.00", form)
-			if active == level.V7 {
-				w.finalize()
-			}
-			w.backdate(who, "pro", day(time.January, 20))
-			w.use(who, "tokens", 60)
-			w.goToDay(time.April, 2)
-			if got := w.draftFromExport(who, w.export(day(time.February, 1), day(time.March, 1))).Net; got != "60.00" {
-				t.Errorf("got %s from an export, want 60.00", got)
-			}
-			own, refusal := w.issueByCalendar(who, time.February)
-			if refusal == "" {
-				t.Errorf("the release's own draft of %s is not refused", own.Net)
-			}
-			w.void(own)
-			w.wantNet(who, "2026-02", "60.00", form)
-			w.wantNet(who, "2026-03", "31.00", form)
-			w.void(january)
-			w.wantNet(who, "2026-01", "3.00", form)
+	for _, active := range []uint32{level.V7, level.V8} {
+		t.Run(fmt.Sprint("level ", active), func(t *testing.T) {
+			acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
+				w := newWorldAt(t, active)
+				w.recorded = recorded
+				who := w.addCustomer("acme")
+				w.goToDay(time.January, 25)
+				w.use(who, "tokens", 60)
+				w.goToDay(time.February, 2)
+				january := w.wantNet(who, "2026-01", "3.00")
+				if active == level.V7 {
+					w.finalize()
+				}
+				w.backdate(who, "pro", day(time.January, 20))
+				w.use(who, "tokens", 60)
+				w.goToDay(time.April, 2)
+				if got := w.draftFromExport(who, w.export(day(time.February, 1), day(time.March, 1))).Net; got != "60.00" {
+					t.Errorf("got %s from an export, want 60.00", got)
+				}
+				own, refusal := w.issueByCalendar(who, time.February)
+				if refusal == "" {
+					t.Errorf("the release's own draft of %s is not refused", own.Net)
+				}
+				w.void(own)
+				w.wantNet(who, "2026-02", "60.00")
+				w.wantNet(who, "2026-03", "31.00")
+				w.void(january)
+				w.wantNet(who, "2026-01", "3.00")
+			})
 		})
 	}
 }
@@ -109,27 +112,30 @@ func TestBackdatedSubscriptionIsSettled(t *testing.T) {
 // A plan with a price book makes the book's fixed price of 7 EUR due, and has a fee of 31 EUR.
 func TestBackdatedSubscriptionOwesFeesAndFixedPrices(t *testing.T) {
 	for _, interim := range []bool{false, true} {
-		inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
-			w := newWorld(t)
-			w.book = w.activate("id: fixed\ncurrency: EUR\neffective: 2026-01-01\ncharges: [{id: all, meter: tokens, tiers: [{price: 0.05}]}, {id: support, meter: support, advance: true, tiers: [{flat: 7}]}]")
-			w.do(kind.PlanSet, kind.PlanBody{Name: "fixed", Version: 1, Currency: "EUR", Months: 1, Book: w.book.Hash(), Fees: []kind.Fee{{Name: "base", Amount: 3100}}})
-			book := func(o *cretov1.InvoiceOptions) { o.BookId = "fixed" }
-			who := w.addCustomer("acme")
-			w.goToDay(time.January, 5)
-			w.use(who, "tokens", 60)
-			if interim {
-				w.goToDay(time.January, 15)
-				w.wantNet(who, "", "3.00", form, book, interimUntil(time.January, 10))
-				w.backdate(who, "fixed", day(time.January, 3))
+		t.Run(fmt.Sprint("interim ", interim), func(t *testing.T) {
+			acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
+				w := newWorld(t)
+				w.recorded = recorded
+				w.book = w.activate("id: fixed\ncurrency: EUR\neffective: 2026-01-01\ncharges: [{id: all, meter: tokens, tiers: [{price: 0.05}]}, {id: support, meter: support, advance: true, tiers: [{flat: 7}]}]")
+				w.do(kind.PlanSet, kind.PlanBody{Name: "fixed", Version: 1, Currency: "EUR", Months: 1, Book: w.book.Hash(), Fees: []kind.Fee{{Name: "base", Amount: 3100}}})
+				book := func(o *cretov1.InvoiceOptions) { o.BookId = "fixed" }
+				who := w.addCustomer("acme")
+				w.goToDay(time.January, 5)
+				w.use(who, "tokens", 60)
+				if interim {
+					w.goToDay(time.January, 15)
+					w.wantNet(who, "", "3.00", book, interimUntil(time.January, 10))
+					w.backdate(who, "fixed", day(time.January, 3))
+					w.goToDay(time.February, 2)
+					w.wantNet(who, "2026-01", "38.00", book)
+					return
+				}
 				w.goToDay(time.February, 2)
-				w.wantNet(who, "2026-01", "38.00", form, book)
-				return
-			}
-			w.goToDay(time.February, 2)
-			w.wantNet(who, "2026-01", "3.00", form, book)
-			w.backdate(who, "fixed", day(time.January, 3))
-			w.goToDay(time.March, 2)
-			w.wantNet(who, "2026-02", "76.00", form, book)
+				w.wantNet(who, "2026-01", "3.00", book)
+				w.backdate(who, "fixed", day(time.January, 3))
+				w.goToDay(time.March, 2)
+				w.wantNet(who, "2026-02", "76.00", book)
+			})
 		})
 	}
 }
@@ -208,23 +214,26 @@ func TestChangeAfterAnInvoiceOfLevel7(t *testing.T) {
 		"":      "-6.75",  // 45 tokens of January, and February's 100
 		"large": "164.20", // 50 tokens back, and 14 of February's 100
 	} {
-		inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
-			w := newWorldAt(t, level.V7)
-			w.do(kind.PlanSet, kind.PlanBody{
-				Name: "large", Version: 1, Currency: "EUR", Months: 1, Fees: []kind.Fee{{Name: "base", Amount: 12400}}, Included: []kind.Included{{Meter: "tokens", Amount: 400}},
+		t.Run("to "+plan, func(t *testing.T) {
+			acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
+				w := newWorldAt(t, level.V7)
+				w.recorded = recorded
+				w.do(kind.PlanSet, kind.PlanBody{
+					Name: "large", Version: 1, Currency: "EUR", Months: 1, Fees: []kind.Fee{{Name: "base", Amount: 12400}}, Included: []kind.Included{{Meter: "tokens", Amount: 400}},
+				})
+				who := w.addCustomer("acme")
+				w.goToDay(time.January, 20)
+				w.subscribeTo(who, "first", "pro")
+				w.use(who, "tokens", 150)
+				w.goToDay(time.February, 2)
+				w.wantNet(who, "2026-01", "33.50")
+				w.finalize()
+				w.use(who, "tokens", 100)
+				w.goToDay(time.February, 5)
+				w.changeTo(plan)
+				w.goToDay(time.March, 2)
+				w.wantNet(who, "2026-02", want)
 			})
-			who := w.addCustomer("acme")
-			w.goToDay(time.January, 20)
-			w.subscribeTo(who, "first", "pro")
-			w.use(who, "tokens", 150)
-			w.goToDay(time.February, 2)
-			w.wantNet(who, "2026-01", "33.50", form)
-			w.finalize()
-			w.use(who, "tokens", 100)
-			w.goToDay(time.February, 5)
-			w.changeTo(plan)
-			w.goToDay(time.March, 2)
-			w.wantNet(who, "2026-02", want, form)
 		})
 	}
 }
@@ -233,33 +242,36 @@ func TestChangeAfterAnInvoiceOfLevel7(t *testing.T) {
 // not apply to February's negative amount.
 func TestChangeCountsOnceWhicheverInvoiceIsBilledAgain(t *testing.T) {
 	for percent, want := range map[string]string{"": "31.25", "20": "22.2"} {
-		inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
-			w, who, _ := newSubscriber(t, nil)
-			bill := func(i int) (*invoice.Invoice, string) {
-				return w.bill(who, fmt.Sprint("2026-0", i+1), form, func(o *cretov1.InvoiceOptions) {
-					if percent != "" {
-						o.Discounts = []*cretov1.InvoiceRate{{Name: "loyalty", Percent: percent}}
+		t.Run("discount "+percent, func(t *testing.T) {
+			acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
+				w, who, _ := newSubscriber(t, nil)
+				w.recorded = recorded
+				bill := func(i int) (*invoice.Invoice, string) {
+					return w.bill(who, fmt.Sprint("2026-0", i+1), func(o *cretov1.InvoiceOptions) {
+						if percent != "" {
+							o.Discounts = []*cretov1.InvoiceRate{{Name: "loyalty", Percent: percent}}
+						}
+					})
+				}
+				var issued [2]*invoice.Invoice
+				issued[0], _ = bill(0)
+				w.goToDay(time.February, 5)
+				w.changeTo("")
+				w.goToDay(time.March, 2)
+				issued[1], _ = bill(1)
+				for step, i := range []int{0, 0, 1, 0, 1, 1} {
+					w.void(issued[i])
+					exported := w.draftFromExport(who, w.export(day(time.Month(i+1), 1), day(time.Month(i+2), 1)))
+					var warnings string
+					issued[i], warnings = bill(i)
+					if sum := price.MustParse(issued[0].Net).Add(price.MustParse(issued[1].Net)); sum.String() != want || warnings != "" {
+						t.Fatalf("step %d: got %s in all with the warnings %q, want %s", step, sum, warnings, want)
 					}
-				})
-			}
-			var issued [2]*invoice.Invoice
-			issued[0], _ = bill(0)
-			w.goToDay(time.February, 5)
-			w.changeTo("")
-			w.goToDay(time.March, 2)
-			issued[1], _ = bill(1)
-			for step, i := range []int{0, 0, 1, 0, 1, 1} {
-				w.void(issued[i])
-				exported := w.draftFromExport(who, w.export(day(time.Month(i+1), 1), day(time.Month(i+2), 1)))
-				var warnings string
-				issued[i], warnings = bill(i)
-				if sum := price.MustParse(issued[0].Net).Add(price.MustParse(issued[1].Net)); sum.String() != want || warnings != "" {
-					t.Fatalf("step %d: got %s in all with the warnings %q, want %s", step, sum, warnings, want)
+					if percent == "" && exported.Net != issued[i].Net {
+						t.Errorf("step %d: got %s from an export, want %s", step, exported.Net, issued[i].Net)
+					}
 				}
-				if percent == "" && exported.Net != issued[i].Net {
-					t.Errorf("step %d: got %s from an export, want %s", step, exported.Net, issued[i].Net)
-				}
-			}
+			})
 		})
 	}
 }
@@ -472,14 +484,15 @@ func TestOverageDoesNotDependOnWhenAChangeIsSettled(t *testing.T) {
 	for _, contract := range []kind.FundType{kind.Prepaid, kind.Postpaid} {
 		for _, amount := range []uint64{500, 1000} {
 			for _, plan := range []string{"", "small", "large"} {
-				bill := func(early bool, form func(*cretov1.InvoiceOptions)) string {
+				bill := func(t *testing.T, early bool, recorded []json.RawMessage) string {
 					w, who, _ := newSubscriber(t, &kind.FundBody{
 						Type: contract, Amount: amount, Start: day(time.January, 1), End: day(time.December, 1),
 						Overage: []kind.OverageTier{{UpTo: 600, Rate: 12000}, {Rate: 20000}},
 					})
+					w.recorded = recorded
 					var sum price.Decimal
 					issue := func(period string, edits ...func(*cretov1.InvoiceOptions)) invoice.Balance {
-						inv, _ := w.bill(who, period, append(edits, form)...)
+						inv, _ := w.bill(who, period, edits...)
 						sum = sum.Add(price.MustParse(inv.Net))
 						return inv.Balances[0]
 					}
@@ -495,12 +508,14 @@ func TestOverageDoesNotDependOnWhenAChangeIsSettled(t *testing.T) {
 					b := issue("2026-02")
 					return fmt.Sprintf("%s EUR, with %s left and %s of overage", sum, b.Closing, b.Over)
 				}
-				want := bill(false, func(*cretov1.InvoiceOptions) {})
-				for _, periods := range []bool{true, false} {
-					if got := bill(true, func(o *cretov1.InvoiceOptions) { o.StateAllowances = periods }); got != want {
-						t.Errorf("%s contract of %d, change to %q, periods %t: got %s, want %s", contract, amount, plan, periods, got, want)
-					}
-				}
+				t.Run(fmt.Sprintf("%s contract of %d to %s", contract, amount, plan), func(t *testing.T) {
+					want := bill(t, false, nil)
+					acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
+						if got := bill(t, true, recorded); got != want {
+							t.Errorf("got %s, want %s", got, want)
+						}
+					})
+				})
 			}
 		}
 	}
@@ -577,8 +592,9 @@ func TestTrialThatChangesAfterAnInvoiceIsReported(t *testing.T) {
 
 // The period from 15 January has 12 days after its trial. They cost 12 EUR, and include 39 tokens.
 func TestUnitsAfterATrialCoverNoEarlierMonth(t *testing.T) {
-	inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
+	acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
 		w := newWorld(t)
+		w.recorded = recorded
 		who := w.addCustomer("acme")
 		w.goToDay(time.January, 10)
 		w.use(who, "tokens", 90)
@@ -587,10 +603,10 @@ func TestUnitsAfterATrialCoverNoEarlierMonth(t *testing.T) {
 			ID: ledgertest.ID("first"), Customer: who, Plan: "pro", Change: kind.ChangeNow, TrialEnd: day(time.February, 3),
 		})
 		w.goToDay(time.February, 2)
-		w.wantNet(who, "2026-01", "16.50", form)
+		w.wantNet(who, "2026-01", "16.50")
 		w.goToDay(time.February, 12)
 		w.use(who, "tokens", 90)
 		w.goToDay(time.March, 2)
-		w.wantNet(who, "2026-02", "33.55", form)
+		w.wantNet(who, "2026-02", "33.55")
 	})
 }

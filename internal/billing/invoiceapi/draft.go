@@ -293,9 +293,6 @@ func (b *batch) issuedIn(ctx context.Context, j *job) ([]*cretov1.Invoice, error
 		}
 		r := j.result()
 		r.Issued, r.AlreadyIssued, r.Warnings = record, true, b.review(ctx, record, inv)
-		if inv != nil && invoicing.StatesPeriods(inv) && !b.options.GetStateAllowances() {
-			r.Warnings = append(r.Warnings, invoicing.UnreadableWarning("").Problem())
-		}
 		if err := b.emit(r, inv); err != nil {
 			return nil, err
 		}
@@ -334,9 +331,6 @@ func (b *batch) finish(ctx context.Context, j *job) error {
 		return problem(invoicing.Invalid, "price the log: %w", j.reader.err)
 	}
 	inv, err := j.service.Finish(ctx, &j.request, j.draft, j.span.end-j.span.first)
-	if err == nil && !b.options.GetStateAllowances() {
-		inv, err = j.service.WithoutPeriods(ctx, j.request, inv)
-	}
 	if err != nil {
 		return err
 	}

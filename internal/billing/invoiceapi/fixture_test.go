@@ -3,6 +3,7 @@ package invoiceapi
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
 	"slices"
@@ -55,6 +56,8 @@ type world struct {
 	kek     *keyring.FileKEK
 	book    *price.Book
 	clerk   *ledgertest.Identity
+
+	recorded []json.RawMessage // drafts that bill issues in place of its next ones
 }
 
 func newWorld(t *testing.T) *world { return newWorldAt(t, level.Supported) }
@@ -222,7 +225,6 @@ func day(month time.Month, day int) int64 {
 func (w *world) request(who nhi.ID, period string) *cretov1.InvoiceRequest {
 	return &cretov1.InvoiceRequest{Tenant: w.Tenant[:], Customer: who[:], Period: period, Options: &cretov1.InvoiceOptions{
 		Seller: "Seller Ltd", Buyer: "Buyer " + who.String(), Taxes: []*cretov1.InvoiceRate{{Name: "VAT", Percent: "19"}},
-		StateAllowances: true,
 	}}
 }
 

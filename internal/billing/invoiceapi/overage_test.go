@@ -1,6 +1,7 @@
 package invoiceapi
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -58,14 +59,16 @@ func wantRefund(t *testing.T, inv *invoice.Invoice, refund, closing string) {
 func TestReversalRefundsLaterOverageOnce(t *testing.T) {
 	for of, refunds := range map[kind.FundType][2]string{kind.Prepaid: {"1.5", "0"}, kind.Postpaid: {"3.5", "1"}} {
 		t.Run(of.String(), func(t *testing.T) {
-			inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
+			acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
 				x := newExceeded(t, contract(of, 300))
+				x.recorded = recorded
 				x.reverse(x.january, "counted twice")
 				x.goToDay(time.April, 2)
-				march, _ := x.bill(x.who, "2026-03", form)
+				march, _ := x.bill(x.who, "2026-03")
 				wantRefund(t, march, refunds[0], "2")
-				if hash := march.Terms.Fees[0].Adjusts.SHA256; invoicing.StatesPeriods(march) || hash != strings.ToUpper(hash) {
-					t.Errorf("release 0.7 cannot read the invoice, or would call its line wrong: %+v", march.Terms.Fees[0].Adjusts)
+				hash := march.Terms.Fees[0].Adjusts.SHA256
+				if upperCase := hash != strings.ToLower(hash); upperCase != (len(recorded) > 0) {
+					t.Errorf("got the hash %s, want upper case only in a recorded invoice", hash)
 				}
 				if unchecked := fmt.Sprint(x.checkWithEarlier(march).Unverified); strings.Contains(unchecked, "reversed usage") {
 					t.Errorf("got the unchecked parts %s, want the refund checked", unchecked)
@@ -73,7 +76,7 @@ func TestReversalRefundsLaterOverageOnce(t *testing.T) {
 
 				x.reverse(x.february, "counted twice")
 				x.goToDay(time.May, 2)
-				april, _ := x.bill(x.who, "2026-04", form)
+				april, _ := x.bill(x.who, "2026-04")
 				wantRefund(t, april, refunds[1], "3")
 			})
 		})
@@ -118,7 +121,7 @@ func TestRefundAsRelease07ComputesItVerifiesWithAWarning(t *testing.T) {
 	x.goToDay(time.April, 2)
 	inv := x.preview(x.who, "2026-03")
 	f := &inv.Terms.Fees[0]
-	f.Name, f.Price, f.Adjusts.SHA256 = strings.TrimSuffix(f.Name, invoice.RestatedSuffix), "0", strings.ToLower(f.Adjusts.SHA256)
+	f.Name, f.Price = strings.TrimSuffix(f.Name, invoice.RestatedSuffix), "0"
 	f.Adjusts.Funds[0].Spent, f.Adjusts.Funds[0].Over = price.Int(3), price.Decimal{}
 	b := &inv.Balances[0]
 	b.Returned, b.Closing, b.Spent, b.Over = price.Int(3), price.Int(3), price.Decimal{}, price.Int(1)

@@ -45,7 +45,7 @@ func (s *session) review(ctx context.Context, record *cretov1.Invoice, inv *invo
 
 // reviewPrevious reviews the customer's last invoice before a job's period.
 func (b *batch) reviewPrevious(ctx context.Context, j *job) error {
-	if j.preview || b.view.Active() < level.Allowances {
+	if j.preview {
 		return nil
 	}
 	subscriptions, err := b.client.subscriptionsOf(ctx, j.customer.ID)

@@ -34,6 +34,16 @@ func (c failingClient[Request]) Invoke(ctx context.Context, method string, reque
 	return c.Client.Invoke(ctx, method, request, reply)
 }
 
+// withoutAllowances answers that a customer has no allowances.
+type withoutAllowances struct{ invoicing.Client }
+
+func (c withoutAllowances) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
+	if _, ok := request.(*cretov1.ListAllowancesRequest); ok {
+		return nil
+	}
+	return c.Client.Invoke(ctx, method, request, reply)
+}
+
 // online runs fn with a service whose client wrap returns, and returns its warnings.
 func (w *world) online(wrap func(invoicing.Client) invoicing.Client, fn func(*invoicing.Service)) (warnings string) {
 	w.T.Helper()
@@ -55,9 +65,7 @@ func (w *world) online(wrap func(invoicing.Client) invoicing.Client, fn func(*in
 func (w *world) issueByCalendar(who nhi.ID, month time.Month) (inv *invoice.Invoice, refusal string) {
 	w.T.Helper()
 	log := w.export(day(month, 1), day(month+1, 1))
-	w.online(func(cl invoicing.Client) invoicing.Client {
-		return failingClient[cretov1.ListAllowancesRequest]{cl, codes.Unimplemented}
-	}, func(s *invoicing.Service) {
+	w.online(func(cl invoicing.Client) invoicing.Client { return withoutAllowances{cl} }, func(s *invoicing.Service) {
 		inv = must(s.Draft(w.T.Context(), invoicing.DraftRequest{Log: log, Book: w.book, Customer: &who, FindEarlier: w.findEarlier}))(w.T)
 	})
 	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)

@@ -61,8 +61,9 @@ type reversals struct {
 	customer   nhi.ID
 	from       int64  // start of the time that is billed
 	lastChange uint64 // index of the latest change of the customer's subscriptions
-	settles    bool   // the cluster is at level 8, and the customer has a subscription
 }
+
+func (r *reversals) hasSubscription() bool { return r.lastChange > 0 }
 
 // addAdjustments gives a customer back what earlier invoices have billed for usage that this period reverses. No later invoice would, so
 // one that is due is left out only on request. It also settles what this period's subscription changes do to their included units.
@@ -154,10 +155,8 @@ func (s *Service) addAdjustments(ctx context.Context, req *DraftRequest, t *invo
 		if leave {
 			a.Before, a.Reversed = slices.Concat(a.Before, slices.DeleteFunc(reversed, outside)), []uint64{}
 		}
-		if !req.byCalendarMonth {
-			if err := s.addPeriods(ctx, req, &r, i, e, &a); err != nil {
-				return err
-			}
+		if err := s.addPeriods(ctx, req, &r, i, e, &a); err != nil {
+			return err
 		}
 		if len(a.Reversed) == 0 && !a.SettlesChange() {
 			continue
@@ -210,12 +209,9 @@ func addRestated(t *invoice.Terms, book *price.Book, lines []invoice.Fee) error 
 			if t.MustDraw(line) != drawing {
 				continue
 			}
-			line, restated, err := t.Restate(book, line)
+			line, _, err := t.Restate(book, line)
 			if err != nil {
 				return err
-			}
-			if restated {
-				hideFromRelease(line.Adjusts)
 			}
 			t.Fees = append(t.Fees, line)
 		}

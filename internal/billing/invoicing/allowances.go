@@ -8,9 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/aggregate"
@@ -51,9 +48,6 @@ func (l allowanceList) inclusion() invoice.Inclusion {
 
 func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowancesRequest) (list allowanceList, err error) {
 	r, err := cretov1.NewAllowanceServiceClient(cl).ListAllowances(ctx, req)
-	if status.Code(err) == codes.Unimplemented { // the cluster is below level 8
-		return list, nil
-	}
 	convert := func(a *cretov1.Allowance) invoice.Allowance {
 		used, bad := price.Parse(a.GetUsed())
 		err = cmp.Or(err, bad)
@@ -70,7 +64,7 @@ func fetchAllowances(ctx context.Context, cl Client, req *cretov1.ListAllowances
 }
 
 // addAllowances replaces a meter's included units by its allowances, unless both give the same
-// result. Earlier releases can verify only invoices without allowances.
+// result.
 func addAllowances(ctx context.Context, cl Client, h *verify.CompletenessHeader, customer nhi.ID, until int64, book *price.Book, meters []aggregate.Meter, t *invoice.Terms) error {
 	list, err := fetchAllowances(ctx, cl, &cretov1.ListAllowancesRequest{
 		Tenant: h.Tenant[:], Customer: customer[:], FromNs: h.From, ToNs: h.To, BilledUntilNs: until, ContinuedWithFunds: len(t.Funds) > 0,

@@ -30,7 +30,7 @@ func lastChange(ctx context.Context, cl Client, tenant, customer nhi.ID) (index 
 // has changed.
 func (s *Service) changedInvoices(ctx context.Context, req *DraftRequest, r *reversals) (map[string]bool, error) {
 	h := req.Log.Header()
-	if req.byCalendarMonth || r.lastChange < h.A {
+	if r.lastChange < h.A {
 		return nil, nil
 	}
 	changed := make(map[string]bool)
@@ -59,7 +59,7 @@ func (s *Service) changedInvoices(ctx context.Context, req *DraftRequest, r *rev
 
 // inclusionChange returns an issued invoice's included units from a time on, at the start and the
 // end of the time that is billed. A meter can be in both lists. It returns nil if changes do not
-// affect the invoice: it is not the last of its billing period, or the cluster is below level 8.
+// affect the invoice: it is not the last of its billing period.
 func (s *Service) inclusionChange(ctx context.Context, req *DraftRequest, r *reversals, issued *cretov1.Invoice, from int64) (*invoice.InclusionChange, error) {
 	before, after, err := s.earlierUse(ctx, req.Log.Header(), r, from, issued.GetToNs())
 	if err != nil || before.invoiced == nil || before.invoiced.GetContinued() {

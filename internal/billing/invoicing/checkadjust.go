@@ -25,8 +25,8 @@ func (s *Service) checkAdjustments(ctx context.Context, earlier []Source, inv *i
 			continue
 		}
 		e, given := files[strings.ToLower(f.Adjusts.SHA256)]
-		// See adjustmentWithoutPeriods. A restated line is hidden too, and does not show whether both apply.
-		mayLackPeriods := isHiddenFromRelease(f.Adjusts) && !adjustsByPeriods(f)
+		// A restated line with an upper-case hash does not show whether it also lacks periods.
+		mayLackPeriods := hasUpperCaseHash(f.Adjusts) && !adjustsByPeriods(f)
 		lacksPeriods := mayLackPeriods && !strings.HasSuffix(f.Name, invoice.RestatedSuffix)
 		if given && !lacksPeriods {
 			mismatch, err := s.checkAdjustment(ctx, e, inv, n)

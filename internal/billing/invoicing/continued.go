@@ -34,7 +34,7 @@ func findIssued(req *DraftRequest, record *cretov1.Invoice) (*Source, error) {
 // Verifiers derive those from the current subscriptions, so t cannot state the old ones.
 func (s *Service) settleBilled(ctx context.Context, req *DraftRequest, r *reversals, t *invoice.Terms) error {
 	i := slices.IndexFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetToNs() == r.from })
-	if t.Billed == nil || i < 0 || req.byCalendarMonth || !r.settles || r.lastChange < req.Log.Header().A {
+	if t.Billed == nil || i < 0 || !r.hasSubscription() || r.lastChange < req.Log.Header().A {
 		return nil
 	}
 	previous, err := findIssued(req, r.issued[i])
@@ -96,7 +96,7 @@ func addSettledInclusion(req *DraftRequest, r *reversals, record *cretov1.Invoic
 	i := slices.IndexFunc(r.issued, func(i *cretov1.Invoice) bool {
 		return i.GetFromNs() == record.GetToNs() && i.GetFirstIndex() == record.GetFirstIndex()
 	})
-	if i < 0 || !r.settles || r.lastChange < record.GetFirstIndex() {
+	if i < 0 || !r.hasSubscription() || r.lastChange < record.GetFirstIndex() {
 		return nil
 	}
 	next, err := findIssued(req, r.issued[i])

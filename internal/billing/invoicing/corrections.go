@@ -6,9 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
@@ -17,7 +14,7 @@ import (
 )
 
 // Lines that correct another invoice have its number after one of these prefixes, or after that of
-// an adjustment. In the form that release 0.7 reads, only the name identifies them.
+// an adjustment. In an invoice by calendar month, only the name identifies them.
 const (
 	lateFeePrefix  = "subscription backdated into "
 	takeBackPrefix = "subscription change: already settled on "
@@ -93,8 +90,8 @@ func TakeBack(record *cretov1.Invoice, inv *invoice.Invoice, book *price.Book, v
 		return nil, true
 	}
 	discounts := inv.Terms.Discounts
-	// A plain line can have counted toward a commitment. With discounts, changeFees is exact only for
-	// all its lines together.
+	// A plain line can have counted toward a commitment. With discounts, the plain lines of changes are
+	// exact only all together.
 	isContract := func(f invoice.Fund) bool { return f.Fees && f.Type != kind.Wallet.String() }
 	if !plain.IsZero() && slices.ContainsFunc(inv.Terms.Funds, isContract) || len(discounts) > 0 && (book == nil || plainChange && otherPlainChange) {
 		return nil, false
@@ -115,7 +112,7 @@ func afterDiscounts(book *price.Book, net price.Decimal, discounts []invoice.Dis
 
 // addCorrections adds the lines for subscription changes that do not depend on usage.
 func (s *Service) addCorrections(ctx context.Context, req *DraftRequest, r *reversals, t *invoice.Terms) error {
-	if r.lastChange == 0 {
+	if !r.hasSubscription() {
 		return nil
 	}
 	h := req.Log.Header()
@@ -124,18 +121,11 @@ func (s *Service) addCorrections(ctx context.Context, req *DraftRequest, r *reve
 		res, err = cretov1.NewAllowanceServiceClient(cl).ListCorrections(ctx, &cretov1.ListCorrectionsRequest{
 			Tenant: h.Tenant[:], Customer: r.customer[:], FromNs: r.from, ToNs: h.To,
 		})
-		if status.Code(err) == codes.Unimplemented { // the cluster is below level 8
-			return nil
-		}
 		return err
 	})
-	r.settles = res.GetSettlesChanges()
 	for _, line := range res.GetLines() {
 		fee := invoice.Fee{Name: line.GetName(), Price: line.GetPrice(), Days: int(line.GetDays()), Of: int(line.GetOfDays())}
 		if hash := line.GetTakesBack(); len(hash) > 0 {
-			if req.byCalendarMonth { // see changeFees
-				continue
-			}
 			fee.Adjusts = &invoice.Adjustment{SHA256: hex.EncodeToString(hash), Reversed: []uint64{}, TakesBack: true}
 		}
 		t.Fees = append(t.Fees, fee)

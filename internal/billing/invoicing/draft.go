@@ -38,8 +38,7 @@ type DraftRequest struct {
 	// It returns nil if it does not have the invoice.
 	FindEarlier func(*cretov1.Invoice) (*Source, error)
 
-	byCalendarMonth bool        // apply included units as release 0.7 does
-	creditNotes     creditNotes // Prepare sets it
+	creditNotes creditNotes // Prepare sets it
 }
 
 // TaxHook returns additional taxes for a computed invoice.

@@ -124,7 +124,7 @@ func absorbed(a, b *invoice.Invoice) string {
 	return "; a wallet, commitment or discount absorbs the difference"
 }
 
-// periodsOf asks the cluster for the allowances of an invoice's log. Below level 8 there are none.
+// periodsOf asks the cluster for the allowances of an invoice's log.
 // An issued invoice has those of its time: later invoices settle later subscription changes.
 func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list allowanceList, err error) {
 	h, _, err := Inputs(inv)
@@ -230,8 +230,8 @@ func sameAmounts(a, b *invoice.Invoice) bool {
 	return a.Total == b.Total && slices.EqualFunc(a.Balances, b.Balances, sameBalance) && subtotal(a).Equal(subtotal(b))
 }
 
-// agreesWithPeriods compares an invoice with the same one computed by the periods. The plain fees of
-// changeFees can move a fund as it should only together with the correction, which the second lacks.
+// agreesWithPeriods compares an invoice with the same one computed by the periods. A plain fee for a
+// change can move a fund as it should only together with the correction, which the second lacks.
 func agreesWithPeriods(inv, byPeriods *invoice.Invoice) bool {
 	_, corrected := inv.Terms.Correction()
 	plainChange := slices.ContainsFunc(inv.Terms.Fees, func(f invoice.Fee) bool { return settlesChange(f) && !isAdjustment(f) })

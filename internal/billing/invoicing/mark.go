@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/lib/paging"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -35,13 +34,6 @@ func listBooks(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 // MarkBook proposes or confirms a mark. It returns the book's newest version as it is afterward.
 func MarkBook(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter, m Mark) (*cretov1.PriceBook, error) {
 	tenant := signer.Tenant()
-	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
-	if err != nil {
-		return nil, err
-	}
-	if t.GetActiveLevel() < level.SalesBooks {
-		return nil, newError(Invalid, "marking a price book needs feature level %d; upgrade every node and run `creto cluster finalize`", level.SalesBooks)
-	}
 	books, err := listBooks(ctx, conn, tenant)
 	if err != nil {
 		return nil, err

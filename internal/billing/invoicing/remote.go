@@ -69,7 +69,7 @@ func (req *DraftRequest) SetOptions(o *cretov1.InvoiceOptions) {
 // FetchDrafts has the cluster compute invoices. The warnings concern no single customer.
 func FetchDrafts(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.DraftInvoicesRequest, progress Progress) (results []*cretov1.InvoiceResult, warnings []*Error, err error) {
 	req.Options = cmp.Or(req.Options, new(cretov1.InvoiceOptions))
-	req.Options.StateAllowances = true
+	req.Options.StateAllowances = true // a node of release 0.8 needs it
 	stream, err := cretov1.NewInvoiceServiceClient(conn).DraftInvoices(ctx, req)
 	if err != nil {
 		return nil, nil, err

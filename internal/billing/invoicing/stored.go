@@ -71,8 +71,8 @@ func NotStored(hash nhi.Digest) *Error {
 	return &Error{Code: NoBook, Err: &pricebook.NotStoredError{Hash: hash}}
 }
 
-// BookStored reports whether the cluster has a book's text. If so, it is at feature level 3, and
-// erasing a customer also erases the documents that are stored with its invoices.
+// BookStored reports whether the cluster has a book's text. If so, erasing a customer also
+// erases the documents that are stored with its invoices.
 func BookStored(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, hash nhi.Digest) (bool, error) {
 	r, err := cretov1.NewBillingServiceClient(conn).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: hash[:]})
 	if creto.NotFound(err) {

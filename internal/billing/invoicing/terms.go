@@ -81,7 +81,7 @@ func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []ag
 			return err
 		}
 		hash := book.Hash()
-		if err := s.addFees(ctx, cl, h, customer, until, hash[:], book.Currency, t); err != nil || req.byCalendarMonth {
+		if err := s.addFees(ctx, cl, h, customer, until, hash[:], book.Currency, t); err != nil {
 			return err
 		}
 		return addAllowances(ctx, cl, h, customer, until, book, meters, t)

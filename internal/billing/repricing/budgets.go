@@ -10,7 +10,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/logquery"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/billing"
@@ -46,7 +45,7 @@ type checked struct {
 // the last call, or a call from before the last approval has ended.
 func (b *Budgets) Plan(ctx context.Context, snap *ledger.Snapshot, t ledger.Tenant) (events []kind.RepriceBody, err error) {
 	v, err := snap.View(t)
-	if err != nil || v.Active() < level.Repricing {
+	if err != nil {
 		return nil, err
 	}
 	err = ledger.Guard(func() (err error) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/billing/invoicing"
-	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -75,9 +74,6 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 			}
 			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
 				tenant := w.Tenant()
-				if err := pricebook.CheckLevel(ctx, w.Client, tenant, book); err != nil {
-					return cmdenv.LocalOr(err)
-				}
 				known, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: body.SHA256[:]})
 				if b := known.GetBook(); err == nil && b.ActivatedIndex != nil && !b.GetStored() {
 					err := w.Together(func() error { return invoicing.StoreBook(ctx, w, book) })

@@ -101,8 +101,8 @@ func (o *makeOptions) registerTerms(c *cobra.Command) {
 // onCluster reports whether the cluster can compute the invoice.
 func (o *makeOptions) onCluster() bool { return o.customer != "" && o.log == "" && len(o.adjust) == 0 }
 
-// previewInvoice has the cluster compute a customer's invoice. Otherwise, or if the cluster or the
-// caller's role does not support that, it fetches the period into a temporary file.
+// previewInvoice has the cluster compute a customer's invoice. Otherwise, or if the caller's role
+// does not allow that, it fetches the period into a temporary file.
 func previewInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 	o.details.Preview = o.to == ""
 	from, to, err := cmdenv.TimeRange(o.from, o.to)
@@ -138,7 +138,7 @@ func previewInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 		}
 		if remote {
 			err := makeOnCluster(ctx, env, cl, o, &cretov1.DraftInvoicesRequest{Tenant: t[:], Options: options})
-			if code := status.Code(err); o.book == "" || code != codes.Unimplemented && code != codes.PermissionDenied {
+			if o.book == "" || status.Code(err) != codes.PermissionDenied {
 				return err
 			}
 			remote = false

@@ -222,26 +222,14 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModel
 	now := time.Unix(0, status.GetRead().GetTimeNs()).UTC()
 	var effective time.Time
 	if o.effective != "" {
-		if effective, err = cmdenv.ParseTime("--effective", o.effective, now); err != nil && next != book {
+		if effective, err = cmdenv.ParseTime("--effective", o.effective, now); err != nil {
 			return err
-		} else if err != nil { // release 0.7 read no time if nothing was to change
-			env.Infof("warning: %s", cmdenv.Explain(err).Text())
 		}
 		inForce := base.ActivatedIndex != nil && !book.Effective.After(now) && (base.UntilNs == nil || base.GetUntilNs() > now.UnixNano())
 		// A script can repeat its command after the month has ended. That changes nothing, and succeeds.
 		repeated := next == book && effective.Before(modelprice.MonthStart(now))
 		if o.replace && inForce && effective.Before(book.Effective) && !repeated {
-			err := correctPrices(ctx, env, w, o, base, effective, now)
-			// Release 0.7 succeeded if the version in force had the prices, so an obstacle is only a warning.
-			if next != book || !errors.As(err, new(blockedError)) {
-				return err
-			}
-			f := cmdenv.Explain(err)
-			env.Infof("warning: the earlier versions were not corrected: %s", f.Text())
-			for _, hint := range f.Hints {
-				env.Infof("  hint: %s", hint)
-			}
-			return env.PrintObject(bookRowOf(base))
+			return correctPrices(ctx, env, w, o, base, effective, now)
 		}
 	}
 	if next == book {

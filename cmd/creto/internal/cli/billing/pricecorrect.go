@@ -19,11 +19,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// blockedError is a pending version or an issued invoice that is in the way of a correction.
-type blockedError struct{ error }
-
-func (e blockedError) Unwrap() error { return e.error }
-
 // correctPrices proposes a replacement for each version that is in force at from or later. The base
 // is the version in force now.
 func correctPrices(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModelOptions, base *cretov1.PriceBook, from, now time.Time) error {
@@ -48,9 +43,9 @@ func correctPrices(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *add
 		return env.PrintObject(bookRowOf(base))
 	}
 	if pending := versions.PendingAfter(base); pending != nil && o.base == "" {
-		return blockedError{cmdenv.LocalError(fmt.Errorf("version %x of price book %q awaits approval, and the correction would not include its changes", pending.GetSha256(), base.GetId()),
+		return cmdenv.LocalError(fmt.Errorf("version %x of price book %q awaits approval, and the correction would not include its changes", pending.GetSha256(), base.GetId()),
 			fmt.Sprintf("to keep them, have it approved first; `creto price show %x --diff` lists them", pending.GetSha256()),
-			fmt.Sprintf("to leave them out, pass --base %x", base.GetSha256()))}
+			fmt.Sprintf("to leave them out, pass --base %x", base.GetSha256()))
 	}
 	listed, err := listBooks(ctx, w)
 	if err != nil {
@@ -116,6 +111,6 @@ func checkNotInvoiced(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, lis
 		return nil
 	}
 	end := time.Unix(0, last.GetToNs()).UTC().Format(time.RFC3339Nano)
-	return blockedError{cmdenv.LocalError(fmt.Errorf("invoice %s has billed usage until %s with price book %q, and an issued invoice never changes", last.GetNumber(), end, id),
-		"to correct only later usage, pass --effective "+end, "to correct the invoiced usage too, void its invoices first")}
+	return cmdenv.LocalError(fmt.Errorf("invoice %s has billed usage until %s with price book %q, and an issued invoice never changes", last.GetNumber(), end, id),
+		"to correct only later usage, pass --effective "+end, "to correct the invoiced usage too, void its invoices first")
 }

@@ -115,7 +115,7 @@ func listModels(models []string) string {
 // together. If the prices cannot be read, the approval proceeds with a warning.
 func reviewProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, p *proposal, together []*proposal, allowRemoval bool) error {
 	err := compareProposal(ctx, env, w, p, together, allowRemoval)
-	if code := status.Code(err); errors.As(err, new(*pricebook.NotStoredError)) || code == codes.PermissionDenied || code == codes.Unimplemented {
+	if errors.As(err, new(*pricebook.NotStoredError)) || status.Code(err) == codes.PermissionDenied {
 		env.Infof("warning: cannot compare this version with the approved ones: %v", err)
 		return nil
 	}

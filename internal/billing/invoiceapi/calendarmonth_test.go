@@ -1,7 +1,7 @@
 package invoiceapi
 
 import (
-	"fmt"
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -14,32 +14,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// issueAsReleased asks as release 0.7 does. It also reports whether that release can read the invoice.
-func (w *world) issueAsReleased(who nhi.ID, period string, edits ...func(*cretov1.InvoiceOptions)) (inv *invoice.Invoice, readable bool) {
-	w.T.Helper()
-	req := w.request(who, period)
-	req.Options.StateAllowances, req.Options.Taxes = false, nil
-	for _, edit := range edits {
-		edit(req.Options)
-	}
-	if draft, err := w.service.PreviewInvoice(w.T.Context(), req); err == nil {
-		if refusal := w.screen(w.parse(draft, nil)); refusal != nil {
-			w.T.Errorf("the cluster refuses its own draft: %v", refusal)
-		}
-	}
-	r, err := w.service.IssueInvoice(w.T.Context(), req)
-	inv = w.parse(r, err)
-	if warnings := fmt.Sprint(r.GetWarnings()); strings.Contains(warnings, "wrong") {
-		w.T.Errorf("got the warnings %s", warnings)
-	}
-	must(w.check(inv, w.evidence(inv)))(w.T)
-	readable = !strings.Contains(r.GetDocument(), `"allowances"`) && !strings.Contains(r.GetDocument(), `"used"`)
-	if warnings := fmt.Sprint(r.GetWarnings()); strings.Contains(warnings, "release 0.7 cannot read") == readable {
-		w.T.Errorf("got the warnings %s for %s", warnings, r.GetDocument())
-	}
-	return inv, readable
-}
-
 // screen returns the edge's refusal of an invoice, or nil.
 func (w *world) screen(inv *invoice.Invoice) error {
 	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)
@@ -48,20 +22,18 @@ func (w *world) screen(inv *invoice.Invoice) error {
 }
 
 // The plan costs 31 EUR and has 100 units from the 20th. Another 100 units cost 5 EUR.
-func TestReleasedClientGetsTheAmountOfThePeriods(t *testing.T) {
+func TestStoredCorrectionVerifies(t *testing.T) {
 	for name, c := range map[string]struct {
 		january    uint64
 		wallet     *kind.FundBody
 		discount   string
 		total      string
 		correction string
-		unreadable bool
 	}{
 		"units were left":         {total: "31.00"},
 		"units were used":         {january: 100, total: "36.00", correction: "5.00"},
 		"a discount":              {january: 100, discount: "10", total: "32.40", correction: "5.00"},
 		"a wallet for everything": {january: 100, wallet: &kind.FundBody{Amount: 9000, Fees: true}, total: "0.00", correction: "5.00"},
-		"a wallet for usage":      {january: 100, wallet: &kind.FundBody{Amount: 9000}, total: "31.00", unreadable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -77,17 +49,16 @@ func TestReleasedClientGetsTheAmountOfThePeriods(t *testing.T) {
 			w.goToDay(time.February, 2)
 			w.use(who, "tokens", 100)
 			w.goToDay(time.March, 2)
-			if _, readable := w.issueAsReleased(who, "2026-01"); !readable {
-				t.Error("release 0.7 cannot read January's invoice")
-			}
-			inv, readable := w.issueAsReleased(who, "2026-02", func(o *cretov1.InvoiceOptions) {
+			w.recorded = recordedDrafts(t)
+			w.bill(who, "2026-01", withoutTax)
+			inv, _ := w.bill(who, "2026-02", withoutTax, func(o *cretov1.InvoiceOptions) {
 				if c.discount != "" {
 					o.Discounts = []*cretov1.InvoiceRate{{Name: "loyalty", Percent: c.discount}}
 				}
 			})
 			correction, _ := inv.Terms.Correction()
-			if inv.Total != c.total || correction.Amount != c.correction || readable == c.unreadable {
-				t.Errorf("got %s with the correction %q, readable %t; want %+v", inv.Total, correction.Amount, readable, c)
+			if inv.Total != c.total || correction.Amount != c.correction {
+				t.Errorf("got %s with the correction %q, want %+v", inv.Total, correction.Amount, c)
 			}
 			if warnings, _ := w.verifyWith(inv, asIs); warnings != "" {
 				t.Errorf("got the warnings %q online", warnings)
@@ -99,11 +70,14 @@ func TestReleasedClientGetsTheAmountOfThePeriods(t *testing.T) {
 	}
 }
 
+func withoutTax(o *cretov1.InvoiceOptions) { o.Taxes = nil }
+
 func asIs(cl invoicing.Client) invoicing.Client { return cl }
 
 // newBusyCustomer has used up the period from 20 January, and then 100 more units on 2 February.
-func newBusyCustomer(t *testing.T) (*world, nhi.ID) {
+func newBusyCustomer(t *testing.T, recorded []json.RawMessage) (*world, nhi.ID) {
 	w := newWorld(t)
+	w.recorded = recorded
 	who := w.addCustomer("acme")
 	w.goToDay(time.January, 20)
 	w.subscribeTo(who, "first", "pro")
@@ -111,15 +85,15 @@ func newBusyCustomer(t *testing.T) (*world, nhi.ID) {
 	w.goToDay(time.February, 2)
 	w.use(who, "tokens", 100)
 	w.goToDay(time.March, 2)
-	w.issueAsReleased(who, "2026-01")
+	w.bill(who, "2026-01")
 	return w, who
 }
 
 func TestWrongCorrectionIsRefused(t *testing.T) {
-	w, who := newBusyCustomer(t)
+	w, who := newBusyCustomer(t, recordedDrafts(t))
 	req := w.request(who, "2026-02")
-	req.Options.StateAllowances, req.Options.Taxes = false, nil
-	inv := w.parse(w.service.PreviewInvoice(t.Context(), req))
+	withoutTax(req.Options)
+	inv, _ := w.nextRecorded(req)
 	last := &inv.Terms.Fees[len(inv.Terms.Fees)-1]
 	last.Price, last.Amount, inv.Net, inv.Total = "9", "9.00", "40.00", "40.00"
 	if refusal := w.screen(inv); refusal == nil || !strings.Contains(refusal.Error(), "(100 tokens included, and a correcting line of 9.00 EUR), but the subscription's periods give a total of 36.00 EUR") {
@@ -131,48 +105,42 @@ func TestWrongCorrectionIsRefused(t *testing.T) {
 }
 
 func TestCorrectionOfAnInterimInvoiceIsBilledOnce(t *testing.T) {
-	for name, finish := range map[string]func(*world, nhi.ID) *invoice.Invoice{
-		"by the release": func(w *world, who nhi.ID) *invoice.Invoice {
-			inv, _ := w.issueAsReleased(who, "2026-02")
-			return inv
-		},
-		"with periods": func(w *world, who nhi.ID) *invoice.Invoice { return w.issue(who, "2026-02") },
-	} {
-		t.Run(name, func(t *testing.T) {
-			w, who := newBusyCustomer(t)
-			interim, readable := w.issueAsReleased(who, "", func(o *cretov1.InvoiceOptions) {
-				o.FromNs, o.ToNs, o.Interim = new(day(time.February, 1)), day(time.February, 10), true
-			})
-			if interim.Net != "5.00" || !readable {
-				t.Errorf("got the interim invoice %s, readable %t; want 5.00", interim.Net, readable)
-			}
-			if final := finish(w, who); final.Net != "31.00" {
-				t.Errorf("got %s for the rest of the month, want 31.00", final.Net)
-			}
-		})
+	acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
+		w, who := newBusyCustomer(t, recorded)
+		w.wantNet(who, "", "5.00", interimUntil(time.February, 10))
+		w.wantNet(who, "2026-02", "31.00")
+	})
+}
+
+func TestStoredInvoiceFinishesAMonthThatStatesPeriods(t *testing.T) {
+	w, who := newBusyCustomer(t, nil)
+	w.wantNet(who, "", "5.00", interimUntil(time.February, 10))
+	w.recorded = recordedDrafts(t)
+	if final := w.wantNet(who, "2026-02", "31.00"); invoicing.StatesPeriods(final) {
+		t.Errorf("the recorded invoice states periods: %+v", final.Terms)
 	}
 }
 
-func TestReleasedClientFinishesAMonthThatStatesPeriods(t *testing.T) {
-	w, who := newBusyCustomer(t)
-	req := w.request(who, "")
-	req.Options.FromNs, req.Options.ToNs, req.Options.Interim = new(day(time.February, 1)), day(time.February, 10), true
-	if interim := w.parse(w.service.IssueInvoice(t.Context(), req)); interim.Net != "5.00" {
-		t.Errorf("got the interim invoice %s, want 5.00", interim.Net)
-	}
-	if final, readable := w.issueAsReleased(who, "2026-02"); final.Net != "31.00" || !readable {
-		t.Errorf("got %s for the rest of the month, readable %t; want 31.00", final.Net, readable)
+func TestStateAllowancesIsIgnored(t *testing.T) {
+	w, who := newBusyCustomer(t, nil)
+	for _, state := range []bool{false, true} {
+		req := w.request(who, "2026-02")
+		req.Options.StateAllowances = state
+		inv := w.parse(w.service.PreviewInvoice(t.Context(), req))
+		if _, corrected := inv.Terms.Correction(); inv.Net != "36.00" || corrected || len(inv.Terms.Allowances) == 0 {
+			t.Errorf("state_allowances %t: got %s with the terms %+v, want 36.00 by the periods", state, inv.Net, inv.Terms)
+		}
 	}
 }
 
 func TestRerateRecomputesTheCorrection(t *testing.T) {
-	w, who := newBusyCustomer(t)
-	inv, _ := w.issueAsReleased(who, "2026-02")
+	w, who := newBusyCustomer(t, recordedDrafts(t))
+	inv, _ := w.bill(who, "2026-02")
 	cheaper := must(invoicing.ParseBook([]byte(strings.Replace(testBook, "{price: 0.05}", "{price: 0.02}", 1))))(t)
 	req := invoicing.RerateRequest{Source: invoicing.Source{Invoice: inv, Log: w.export(day(time.February, 1), day(time.March, 1)), Book: cheaper}}
 	w.online(asIs, func(s *invoicing.Service) {
-		if c := must(s.Rerate(t.Context(), req))(t); c.Credit != "3" || c.Changes[1].Line != invoice.IncludedCorrection {
-			t.Errorf("got the credit %q with the changes %v, want 3 and the correction", c.Credit, c.Changes)
+		if c := must(s.Rerate(t.Context(), req))(t); c.Credit != "3.57" || c.Changes[1].Line != invoice.IncludedCorrection {
+			t.Errorf("got the credit %q with the changes %v, want 3.57 with tax, and the correction", c.Credit, c.Changes)
 		}
 	})
 	w.online(nil, func(s *invoicing.Service) {
@@ -194,38 +162,38 @@ func TestAdjustmentOfARightInvoiceByCalendarMonth(t *testing.T) {
 		"included units, reused": {2, 100, "31.00"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			who := w.addCustomer("acme")
-			w.goToDay(time.January, 20)
-			w.subscribeTo(who, "first", "pro")
-			leaves := []uint64{w.use(who, "tokens", 100)}
-			for _, n := range []int{2, 25} {
-				w.goToDay(time.February, n)
-				leaves = append(leaves, w.use(who, "tokens", 100))
-			}
-			w.goToDay(time.March, 2)
-			w.issueAsReleased(who, "2026-01")
-			if inv, readable := w.issueAsReleased(who, "2026-02"); inv.Total != "36.00" || !readable {
-				t.Fatalf("got %s for February, readable %t", inv.Total, readable)
-			}
-			w.reverse(leaves[c.reverse], "test traffic")
-			if c.march > 0 {
-				w.use(who, "tokens", c.march)
-			}
-			w.goToDay(time.April, 2)
-			own, refusal := w.issueByCalendar(who, time.March)
-			if (refusal == "") != (own.Total == c.total) {
-				t.Errorf("got the refusal %q of the release's own %s", refusal, own.Total)
-			}
-			w.do(kind.InvoiceVoid, kind.MoveBody{Number: own.Details.Number, Reason: "included units"})
-			if inv, readable := w.issueAsReleased(who, "2026-03"); inv.Total != c.total || !readable {
-				t.Errorf("got %s, readable %t; want %s", inv.Total, readable, c.total)
-			}
+			acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
+				w := newWorld(t)
+				w.recorded = recorded
+				who := w.addCustomer("acme")
+				w.goToDay(time.January, 20)
+				w.subscribeTo(who, "first", "pro")
+				leaves := []uint64{w.use(who, "tokens", 100)}
+				for _, n := range []int{2, 25} {
+					w.goToDay(time.February, n)
+					leaves = append(leaves, w.use(who, "tokens", 100))
+				}
+				w.goToDay(time.March, 2)
+				w.bill(who, "2026-01")
+				w.wantNet(who, "2026-02", "36.00")
+				w.reverse(leaves[c.reverse], "test traffic")
+				if c.march > 0 {
+					w.use(who, "tokens", c.march)
+				}
+				w.goToDay(time.April, 2)
+				own, refusal := w.issueByCalendar(who, time.March)
+				if followsCalendar := len(recorded) >= 2; followsCalendar && (refusal == "") != (own.Total == c.total) {
+					t.Errorf("got the refusal %q of the release's own %s", refusal, own.Total)
+				}
+				w.do(kind.InvoiceVoid, kind.MoveBody{Number: own.Details.Number, Reason: "included units"})
+				w.wantNet(who, "2026-03", c.total)
+			})
 		})
 	}
 }
 
-func TestReleasedClientIsToldWhyItCannotReadAnInvoice(t *testing.T) {
+// The refund depends on the periods, which the recorded invoice leaves out.
+func TestAdjustmentWithAnUpperCaseHashIsUnchecked(t *testing.T) {
 	w := newWorld(t)
 	who := w.addCustomer("acme")
 	w.goToDay(time.January, 20)
@@ -238,11 +206,10 @@ func TestReleasedClientIsToldWhyItCannotReadAnInvoice(t *testing.T) {
 	w.issue(who, "2026-02")
 	w.reverse(first, "test traffic")
 	w.goToDay(time.April, 2)
-	if _, readable := w.issueAsReleased(who, "2026-02"); readable {
-		t.Error("the issued invoice states no periods")
-	}
-	if inv, readable := w.issueAsReleased(who, "2026-03"); inv.Total != "26.00" || !readable {
-		t.Errorf("got %s for the invoice that adjusts it, readable %t; want 26.00", inv.Total, readable)
+	w.recorded = recordedDrafts(t)
+	march := w.wantNet(who, "2026-03", "26.00")
+	if unchecked := strings.Join(w.checkWithEarlier(march).Unverified, "; "); !strings.Contains(unchecked, `line "`+invoice.ReversalPrefix) {
+		t.Errorf("got the unchecked inputs %q, want the refund", unchecked)
 	}
 }
 
@@ -258,10 +225,11 @@ func TestRightAmountWithOtherIncludedUnitsIsNotCalledWrong(t *testing.T) {
 		w.use(who, "tokens", 80)
 	}
 	w.goToDay(time.March, 2)
-	inv, readable := w.issueAsReleased(who, "2026-02")
+	w.recorded = recordedDrafts(t)
+	inv, _ := w.bill(who, "2026-02")
 	warnings, unchecked := w.verifyWith(inv, nil)
-	if !readable || warnings != "" || !strings.Contains(unchecked, "which gives the right amount") {
-		t.Errorf("got readable %t, the warnings %q and the unchecked inputs %q", readable, warnings, unchecked)
+	if warnings != "" || !strings.Contains(unchecked, "which gives the right amount") {
+		t.Errorf("got the warnings %q and the unchecked inputs %q", warnings, unchecked)
 	}
 }
 
@@ -292,15 +260,16 @@ func TestWalletPaysACorrectionAndGetsCreditBack(t *testing.T) {
 	w.use(who, "tokens", 100)
 	billed := w.use(who, "tokens", 40)
 	w.goToDay(time.February, 2)
-	w.issueAsReleased(who, "2026-01")
+	w.recorded = recordedDrafts(t)
+	w.bill(who, "2026-01")
 	w.use(who, "tokens", 100)
 	w.reverse(billed, "test traffic")
 	w.goToDay(time.March, 2)
 	right := w.preview(who, "2026-02")
-	inv, readable := w.issueAsReleased(who, "2026-02")
+	inv, _ := w.bill(who, "2026-02")
 	correction, _ := inv.Terms.Correction()
-	if !readable || inv.Total != "0.00" || correction.Amount != "5.00" {
-		t.Errorf("got %s with the correction %q, readable %t; want 0.00 and 5.00", inv.Total, correction.Amount, readable)
+	if inv.Total != "0.00" || correction.Amount != "5.00" {
+		t.Errorf("got %s with the correction %q, want 0.00 and 5.00", inv.Total, correction.Amount)
 	}
 	const want = "credit: 57.00 before, 2.00 returned, 36.00 used, 23.00 EUR left"
 	for _, x := range []*invoice.Invoice{right, inv} {
@@ -320,8 +289,9 @@ func TestTotalThatDoesNotDependOnEarlierUseIsNotCalledWrong(t *testing.T) {
 	w.goToDay(time.February, 2)
 	w.use(who, "tokens", 100)
 	w.goToDay(time.March, 2)
-	w.issueAsReleased(who, "2026-01")
-	inv, _ := w.issueAsReleased(who, "2026-02")
+	w.recorded = recordedDrafts(t)
+	w.bill(who, "2026-01")
+	inv, _ := w.bill(who, "2026-02")
 	if warnings, unchecked := w.verifyWith(inv, nil); warnings != "" || !strings.Contains(unchecked, "the total is right, but what a wallet") {
 		t.Errorf("got the warnings %q and the unchecked inputs %q", warnings, unchecked)
 	}
@@ -329,13 +299,14 @@ func TestTotalThatDoesNotDependOnEarlierUseIsNotCalledWrong(t *testing.T) {
 
 // The interim invoice bills 3 EUR by calendar month, and corrects that to nothing.
 func TestContractAfterACorrectedInterimInvoiceCountsAllLaterUsage(t *testing.T) {
-	inEachForm(t, func(t *testing.T, form func(*cretov1.InvoiceOptions)) {
+	acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
 		w, who, january := newSubscriber(t, nil)
+		w.recorded = recorded
 		w.reverse(january, "twice")
 		w.bill(who, "2026-01")
 		w.use(who, "tokens", 60)
 		w.goToDay(time.February, 10)
-		w.bill(who, "", interimUntil(time.February, 10), form)
+		w.bill(who, "", interimUntil(time.February, 10))
 		f := contract(kind.Postpaid, 10000)
 		f.ID, f.Customer, f.Start = ledgertest.ID("commitment"), who, day(time.February, 10)
 		w.do(kind.FundOpen, f)
