@@ -182,7 +182,7 @@ func TestChangesFailVerification(t *testing.T) {
 		{"added name", rows, namesFile, func(string) string { return fmt.Sprintf(`{"%s": "x"}`, f.bot) }, 14, "line 2"},
 		{"other population", rows, manifestFile, replace("approvals", "usage"), 14, "line 1"},
 		{"longer period", rows, manifestFile, replace(`"to": "2026`, `"to": "2027`), 14, "does not contain"},
-		{"later format", rows, manifestFile, replace("/v2", "/v5"), 14, "this release reads creto-audit/v1 to creto-audit/v4"},
+		{"later format", rows, manifestFile, replace("/v4", "/v5"), 14, "this release reads creto-audit/v1 to creto-audit/v4"},
 		{"edited log", rows, logFile, replace("invoice:2", "invoice:3"), 10, "does not match the digest"},
 		{"edited page", pack, "index.html", replace("No evidence in this period", "Log supports this"), 14, "index.html, line"},
 		{"edited list", pack, "entries/erasures.html", replace("accepted", "denied"), 14, "entries/erasures.html"},
@@ -429,7 +429,7 @@ func TestTableContinuesInMoreFiles(t *testing.T) {
 	equal(t, "cells", append(column(dir, "t.csv", "n"), column(dir, "t-2.csv", "n")...), "'=1", "' @a", "a;'-1", "a-1")
 }
 
-var update = flag.Bool("update", false, "rewrite testdata/v2; never after the format is released")
+var update = flag.Bool("update", false, "rewrite testdata/v4; never after the format is released")
 
 // Released directories must keep verifying, so the derived bytes of a format never change.
 func TestFormatsAreFrozen(t *testing.T) {
@@ -437,12 +437,14 @@ func TestFormatsAreFrozen(t *testing.T) {
 		f := busyFixture(t)
 		historyFixture(f)
 		addCalls(f)
+		addKindsOfLevel8(f)
 		f.tenant.Leaves[f.request("invoice:3")].Payload = nil
-		check(t, os.WriteFile(filepath.Join("testdata/v2", logFile), must(os.ReadFile(f.export())), 0o644))
-		check(t, os.WriteFile("testdata/v2/trust.txt", f.ledger.Trust(), 0o644))
+		check(t, os.WriteFile(filepath.Join("testdata/v4", logFile), must(os.ReadFile(f.export())), 0o644))
+		check(t, os.WriteFile("testdata/v4/trust.txt", f.ledger.Trust(), 0o644))
 	}
-	checkFrozen(t, "testdata/v1", &Builder{v1: true}, "all")
-	checkFrozen(t, "testdata/v2", new(Builder), listCalls)
+	checkFrozen(t, "testdata/v1", &Builder{format: formatV1}, "all")
+	checkFrozen(t, "testdata/v2", &Builder{format: formatV2}, listCalls)
+	checkFrozen(t, "testdata/v4", new(Builder), "config-changes")
 }
 
 func checkFrozen(t *testing.T, fixtures string, b *Builder, list string) {
@@ -457,7 +459,7 @@ func checkFrozen(t *testing.T, fixtures string, b *Builder, list string) {
 	for _, dir := range dirs {
 		got += fmt.Sprintln(must(Verify(t.Context(), dir, b.Trust, evidence.Options{HashAll: true})).SHA256, filepath.Base(dir))
 	}
-	if *update && fixtures == "testdata/v2" {
+	if *update && fixtures == "testdata/v4" {
 		check(t, os.WriteFile(filepath.Join(fixtures, "digests.txt"), []byte(got), 0o644))
 	}
 	if want := readText(fixtures, "digests.txt"); got != want {

@@ -35,7 +35,9 @@ type Builder struct {
 	Progress evidence.Progress // in bytes of the log; may be nil
 	Warn     func(message string)
 
-	v1, release05, release07 bool // for tests of the released formats
+	// Tests set these to rebuild the directories of earlier releases.
+	format    string
+	release05 bool
 }
 
 // Build creates a population or pack at out. A zero From or To in m means the start or the end of
@@ -57,20 +59,20 @@ func (b *Builder) Build(ctx context.Context, m Manifest, out string) (*Summary, 
 		if err := b.addReplay(ctx, &m, path); err != nil {
 			return err
 		}
-		if m.Format, m.Restores = Format, keyChanges(b.Trust, h); b.v1 {
-			m.Format, m.Restores = formatV1, nil
+		if m.Format, m.Restores = cmp.Or(b.format, Format), keyChanges(b.Trust, h); m.v1() {
+			m.Restores = nil
 		}
 		if b.Kinds != nil {
 			s.unknownKinds = unknownKinds(m.Kinds, b.Kinds)
 		}
-		if err = writeJSON(w, manifestFile, m); err == nil && b.Client != nil {
-			err = b.fetchPeople(ctx, b.source(s.dir), w)
-		}
-		if err != nil {
+		if err := writeJSON(w, manifestFile, m); err != nil || b.Client == nil {
 			return err
 		}
-		grants, err := b.chooseFormat(ctx, b.source(s.dir), w)
-		if err != nil || b.Client == nil {
+		if err := b.fetchPeople(ctx, b.source(s.dir), w); err != nil {
+			return err
+		}
+		grants, err := b.findAlways(ctx, b.source(s.dir))
+		if err != nil {
 			return err
 		}
 		return b.fetchOutside(ctx, b.source(s.dir), w, grants)

@@ -181,7 +181,7 @@ func (s *source) derive(ctx context.Context, out output) (*Summary, error) {
 	summary := &Summary{Format: m.Format, Type: m.Type, Tenant: s.header.Tenant.String(), From: timeText(m.From), To: timeText(m.To)}
 	err := s.readOutside(ctx)
 	if err == nil && m.hasOwners() {
-		s.owners, err = s.findOwners(ctx, func(*entry) {})
+		s.owners, err = s.findOwners(ctx)
 	}
 	if err != nil {
 		return nil, err

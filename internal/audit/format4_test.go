@@ -11,18 +11,19 @@ import (
 
 func markedFixture(t *testing.T) *fixture {
 	f := newFixture(t)
-	f.ledger.Level = 8
 	f.add("policy.publish", body{1: "permit (principal, action, resource);"})
-	f.add("book.mark", body{2: "shop", 3: true})
-	f.add("inference.reprice", body{2: 7})
+	addKindsOfLevel8(f)
 	return f
 }
 
+func addKindsOfLevel8(f *fixture) {
+	f.ledger.Level = 8
+	f.add("book.mark", body{2: "shop", 3: true})
+	f.add("inference.reprice", body{2: 7})
+}
+
 func TestKindsOfLevel8AreListed(t *testing.T) {
-	dir, summary := markedFixture(t).build(packOfAll())
-	if summary.Format != formatV4 {
-		t.Errorf("got the format %s, want %s", summary.Format, formatV4)
-	}
+	dir, _ := markedFixture(t).build(packOfAll())
 	equal(t, "changes", column(dir, "entries/config-changes.csv", "kind"), "policy.publish", "book.mark")
 	equal(t, "details", column(dir, "entries/config-changes.csv", "details")[1:], "price book: shop | selling prices: true")
 	equal(t, "corrections", column(dir, "entries/corrections.csv", "kind"), "inference.reprice")
@@ -41,7 +42,7 @@ func TestTheRuleOfTwoAdminsIsAnAccessChange(t *testing.T) {
 func TestEarlierFormatSaysWhatItOmits(t *testing.T) {
 	f := markedFixture(t)
 	dir := filepath.Join(t.TempDir(), "out")
-	must((&Builder{Trust: f.trust(), Export: f.export(), release07: true}).Build(t.Context(), population("config-changes"), dir))
+	must((&Builder{Trust: f.trust(), Export: f.export(), format: formatV2}).Build(t.Context(), population("config-changes"), dir))
 	res := must(Verify(t.Context(), dir, f.trust(), evidence.Options{}))
 	if got := res.Audit.Population.Rows; got != 1 {
 		t.Errorf("got %d rows, want only the policy", got)

@@ -17,7 +17,7 @@ import (
 // The files in testdata/lists describe released formats, and must never change. For a new kind in a
 // list, new details or a new role name, add a format and a file for it.
 func TestListsAreFrozen(t *testing.T) {
-	for _, format := range []string{formatV1, Format, formatV3} {
+	for _, format := range []string{formatV1, formatV2, formatV3, formatV4} {
 		name := path.Base(format) + ".txt"
 		if diff := cmp.Diff(readText("testdata/lists", name), describeLists(&Manifest{Format: format})); diff != "" {
 			t.Errorf("the lists of %s changed, so its directories would fail to verify; add a format instead (-frozen +now):\n%s", format, diff)

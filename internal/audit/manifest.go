@@ -15,8 +15,11 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
-// Format is the format version that this package writes, unless a directory needs a later one.
-const Format = "creto-audit/v2"
+// Format is the format version of new populations and packs. A sample has that of its population.
+const Format = formatV4
+
+// formatV2 adds the results of model calls and restores.
+const formatV2 = "creto-audit/v2"
 
 // formatV3 tells the confirmations of an agent's owner from approvals, and spare reservations from
 // model calls.
@@ -135,7 +138,7 @@ func parseManifest(data []byte) (*Manifest, error) {
 	if err := json.Unmarshal(data, &version); err != nil {
 		return nil, errors.New("not a JSON object with a format")
 	}
-	if !slices.Contains([]string{formatV1, Format, formatV3, formatV4}, version.Format) {
+	if !slices.Contains([]string{formatV1, formatV2, formatV3, formatV4}, version.Format) {
 		err := fmt.Errorf("the format is %q, and this release reads %s to %s", version.Format, formatV1, formatV4)
 		if strings.HasPrefix(version.Format, "creto-audit/v") {
 			err = fmt.Errorf("%w; it %w", err, verify.ErrNewerVersion)

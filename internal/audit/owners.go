@@ -10,8 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/ledger/level"
-	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -36,11 +34,11 @@ type owners struct {
 	voter     nhi.ID
 }
 
-// findOwners reads the log, and also passes every entry to visit.
-func (s *source) findOwners(ctx context.Context, visit func(*entry)) (*owners, error) {
+// findOwners reads the log.
+func (s *source) findOwners(ctx context.Context) (*owners, error) {
 	o := &owners{decidedBy: map[uint64]string{}, always: map[uint64]bool{}, earlier: map[uint64]bool{}}
 	return o, s.scanAll(ctx, func(e *entry) {
-		if visit(e); e.accepted() && e.is("approval.*", "system.approval.*") && len(o.decidedBy)+len(o.always) < maxAllowed {
+		if e.accepted() && e.is("approval.*", "system.approval.*") && len(o.decidedBy)+len(o.always) < maxAllowed {
 			o.add(e, s.header.A)
 		}
 	})
@@ -96,9 +94,13 @@ func (o *owners) describe(request uint64, r *requestResult) {
 }
 
 // findAlways returns the "always" grants before the export that confirmed its requests.
-func (b *Builder) findAlways(ctx context.Context, o *owners) (indexes []uint64, err error) {
-	if b.Client == nil {
-		return nil, nil
+func (b *Builder) findAlways(ctx context.Context, s *source) (indexes []uint64, err error) {
+	if err := s.load(); err != nil || !s.manifest.hasOwners() {
+		return nil, err
+	}
+	o, err := s.findOwners(ctx)
+	if err != nil {
+		return nil, err
 	}
 	for _, index := range slices.Sorted(maps.Keys(o.earlier)) {
 		r, err := cretov1.NewEventServiceClient(b.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: b.Tenant[:], Index: index, WithoutSignature: true})
@@ -110,37 +112,4 @@ func (b *Builder) findAlways(ctx context.Context, o *owners) (indexes []uint64, 
 		}
 	}
 	return indexes, nil
-}
-
-// chooseFormat raises the directory's format if it has an owner's confirmation, a spare or a kind of
-// level 8, so that released verifiers still read all others. It returns the entries outside the export
-// that this needs.
-func (b *Builder) chooseFormat(ctx context.Context, s *source, w *writer) ([]uint64, error) {
-	if err := s.load(); err != nil || s.manifest.v1() {
-		return nil, err
-	}
-	if end, err := verify.DecodeSpineLeaf(s.header.End.Spine); err == nil && end.ActiveVersion < level.V5 {
-		return nil, nil
-	}
-	spares := false
-	newer := slices.ContainsFunc(s.manifest.Kinds, isNewerKind)
-	o, err := s.findOwners(ctx, func(e *entry) {
-		spares = spares || e.mentionsSpare()
-		newer = newer || !b.release07 && !e.outside && isNewerKind(e.Kind)
-	})
-	if err != nil {
-		return nil, err
-	}
-	outside, err := b.findAlways(ctx, o)
-	if err != nil || !newer && !spares && len(o.decidedBy)+len(o.always)+len(outside) == 0 {
-		return nil, err
-	}
-	if err := w.root.Remove(manifestFile); err != nil {
-		return nil, err
-	}
-	s.manifest.Format = formatV3
-	if newer {
-		s.manifest.Format = formatV4
-	}
-	return outside, writeJSON(w, manifestFile, s.manifest)
 }

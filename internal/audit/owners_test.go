@@ -24,9 +24,6 @@ func TestOwnersConfirmationIsNoApproval(t *testing.T) {
 	}
 	approved, approval := decide(1, by(f.approver), "system.approval.granted", body{})
 	claim := f.add("approval.claim", body{1: approved})
-	if _, summary := f.build(packOfAll()); summary.Format != Format {
-		t.Errorf("got the format %s without a confirmation, want %s", summary.Format, Format)
-	}
 
 	confirmed, _ := decide(1, by(f.owner), "system.approval.granted", body{})
 	f.add("approval.claim", body{1: confirmed})
@@ -40,9 +37,6 @@ func TestOwnersConfirmationIsNoApproval(t *testing.T) {
 	f.add("system.approval.unknown", body{1: prompted}, system)
 
 	dir, summary := f.build(packOfAll())
-	if summary.Format != formatV3 {
-		t.Errorf("got the format %s, want %s", summary.Format, formatV3)
-	}
 	owner := "owner:" + f.owner.String()
 	for _, c := range []struct {
 		list, column string

@@ -32,13 +32,13 @@ func level6Fixture(t *testing.T) *fixture {
 
 // The digests are those of the directories that the programs of the two releases built from this log.
 func TestDirectoriesOfBothReleases(t *testing.T) {
-	checkFrozen(t, "testdata/release05", &Builder{release05: true, Warn: func(string) {}}, "config-changes")
-	checkFrozen(t, "testdata/release06", new(Builder), "config-changes")
+	checkFrozen(t, "testdata/release05", &Builder{format: formatV3, release05: true, Warn: func(string) {}}, "config-changes")
+	checkFrozen(t, "testdata/release06", &Builder{format: formatV3}, "config-changes")
 }
 
 func (f *fixture) buildAs05(m Manifest) string {
 	dir := filepath.Join(f.TempDir(), "out")
-	must((&Builder{Trust: f.trust(), Export: f.export(), release05: true}).Build(f.Context(), m, dir))
+	must((&Builder{Trust: f.trust(), Export: f.export(), format: formatV3, release05: true}).Build(f.Context(), m, dir))
 	return dir
 }
 

@@ -105,7 +105,7 @@ func TestRestoreThatOnlyTheTrustFileShows(t *testing.T) {
 	dir, _ = build(&Builder{Trust: f.trust()}, whole, whole)
 	_, err := Verify(t.Context(), dir, trust, evidence.Options{})
 	wantFailure(t, err, verify.ExitMalformed, "omits that restore")
-	dir, _ = build(&Builder{Trust: f.trust(), v1: true}, whole, whole)
+	dir, _ = build(&Builder{Trust: f.trust(), format: formatV1}, whole, whole)
 	wantIncomplete(t, dir, trust, true)
 }
 

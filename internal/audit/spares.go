@@ -24,11 +24,6 @@ func (e *entry) spareOnly() bool {
 			e.is("inference.settle") && e.body().at(settleUnused).bool() && e.body().at(2).v == nil && e.body().at(4).uint() == 0)
 }
 
-// mentionsSpare reports whether an entry needs format v3.
-func (e *entry) mentionsSpare() bool {
-	return e.spareOnly() || e.accepted() && e.is("inference.settle") && e.body().at(settleSent).uint() > 0
-}
-
 // refusedSpare reports a refused entry that kept no call from running or being recorded.
 func (e *entry) refusedSpare() bool { return e.v3() && !e.accepted() && e.spareOnly() }
 

@@ -29,9 +29,6 @@ func TestOnlyUnusedAndRefusedSparesAreLeftOut(t *testing.T) {
 	}
 	f.settle(want(f.reserve(), callSettled), 5)
 	forged := f.add("inference.reserve", body{reserveSpare: 1}, refused(verify.OutcomeDenied)) // not a gateway's
-	if _, summary := f.build(packOfAll()); summary.Format != Format {
-		t.Errorf("got the format %s without spares, want %s", summary.Format, Format)
-	}
 
 	giveBack(spare())
 	spare(refused(verify.OutcomeLimit))
@@ -56,8 +53,8 @@ func TestOnlyUnusedAndRefusedSparesAreLeftOut(t *testing.T) {
 	want(spare(), callOpen)
 
 	pack, summary := f.build(packOfAll())
-	if summary.Format != formatV3 || summary.UnusedSpares != 1 || summary.RefusedSpares != 3 {
-		t.Errorf("got %s with %d unused and %d refused spares, want %s, 1 and 3", summary.Format, summary.UnusedSpares, summary.RefusedSpares, formatV3)
+	if summary.UnusedSpares != 1 || summary.RefusedSpares != 3 {
+		t.Errorf("got %d unused and %d refused spares, want 1 and 3", summary.UnusedSpares, summary.RefusedSpares)
 	}
 	if page := readText(pack, "index.html"); !strings.Contains(page, "without a charge: 1. Refused: 3.") {
 		t.Error("index.html does not count the spares")

@@ -39,7 +39,6 @@ type records struct {
 	kept        tally
 	gaps        []modelcall.Gap // of the log; they change nothing that is recorded
 	prices      *prices         // nil: calls keep the cost that was charged
-	corrected   bool            // a later price has changed a call's cost
 
 	// At most one of these has entries.
 	lines  lineTable

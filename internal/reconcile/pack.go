@@ -20,12 +20,12 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// PackFormat is the format of the packs that this release writes.
-const PackFormat = "creto-reconciliation/v2"
-
-// packFormatPrices is the format of a pack in which a later price has corrected a call. Other packs
-// keep PackFormat, which earlier releases can verify.
+// packFormatPrices has the approvals of price books, and the books that can correct a call.
 const packFormatPrices = "creto-reconciliation/v3"
+
+// packFormatCharged compares calls at the prices that were charged. A role that cannot read price
+// books gets it, because it cannot state the approvals.
+const packFormatCharged = "creto-reconciliation/v2"
 
 // packFormatV1 is verified by its own matching rules, under which a skipped row is never a finding.
 const packFormatV1 = "creto-reconciliation/v1"
@@ -72,11 +72,11 @@ func (j *Job) writePack(ctx context.Context, e *Entry, files []File, findings st
 	if err != nil {
 		return err
 	}
-	m := manifest{Format: PackFormat, Entry: e.Index, Body: body}
+	m := manifest{Format: packFormatCharged, Entry: e.Index, Body: body}
 	for _, f := range files {
 		m.Exports = append(m.Exports, f.export)
 	}
-	if p.corrected {
+	if p.prices != nil {
 		m.Format = packFormatPrices
 		if m.Approvals, err = p.prices.write(temp, e.Body.LogSize); err != nil {
 			return err
@@ -227,7 +227,7 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 		return 0, nil, nil, err
 	}
 	defer in.Close()
-	if err = json.NewDecoder(io.LimitReader(in, 16<<20)).Decode(&m); err == nil && !slices.Contains([]string{packFormatV1, PackFormat, packFormatPrices}, m.Format) {
+	if err = json.NewDecoder(io.LimitReader(in, 16<<20)).Decode(&m); err == nil && !slices.Contains([]string{packFormatV1, packFormatCharged, packFormatPrices}, m.Format) {
 		err = fmt.Errorf("%w: %q", verify.ErrNewerVersion, m.Format)
 	}
 	if err == nil {

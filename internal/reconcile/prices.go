@@ -78,7 +78,7 @@ func (m *match) correct(c *call) error {
 	if err != nil || corrected == charged {
 		return err
 	}
-	c.settlement, c.charged, m.corrected = corrected, charged, true
+	c.settlement, c.charged = corrected, charged
 	if !m.inPeriod(c.start) || !m.compares(c) {
 		return nil
 	}

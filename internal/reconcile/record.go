@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -40,16 +39,6 @@ func (e *Entry) describe() string {
 // record returns the event with b's result, which it submits unless the log has one. It returns
 // nil if that needs a signer.
 func (j *Job) record(ctx context.Context, b *kind.ReconcileBody) (*Entry, error) {
-	if b.Skipped > 0 {
-		t, err := cretov1.NewIdentityServiceClient(j.Client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: j.Tenant[:]})
-		if err != nil {
-			return nil, fmt.Errorf("read the feature level: %w", err)
-		}
-		if t.GetActiveLevel() < level.SkippedRows {
-			j.Warn("below feature level 6, the ledger does not record the number of skipped rows")
-			b.Skipped = 0
-		}
-	}
 	var hint string
 	for e, err := range modelcall.AcceptedEvents(ctx, j.Client, j.Tenant, &cretov1.EventFilter{Kind: kind.CallReconcile}, true) {
 		if err != nil {

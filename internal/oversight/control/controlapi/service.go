@@ -8,15 +8,11 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/control"
 	"github.com/creto-systems/creto/internal/oversight/control/counter"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -37,10 +33,13 @@ type Service struct {
 	Now    func() int64 // the ledger's clock, in Unix nanoseconds
 }
 
+// version is that of every new statement.
+const version = control.V2
+
 // StateControlRecord implements cretov1.ControlServiceServer.
 func (s *Service) StateControlRecord(ctx context.Context, req *cretov1.StateControlRecordRequest) (*cretov1.StateControlRecordResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
-	resp, version, err := s.lastStatement(ctx, tenant, req)
+	resp, err := s.lastStatement(ctx, tenant, req)
 	if resp != nil || err != nil {
 		return resp, err
 	}
@@ -54,31 +53,14 @@ func (s *Service) StateControlRecord(ctx context.Context, req *cretov1.StateCont
 			return nil, errors.Join(fmt.Errorf("%s was not recorded: %s, %s", version.StatementKind(), r.State, r.Outcome), r.Err)
 		}
 		if !stated.Partial {
-			return &cretov1.StateControlRecordResponse{Index: r.Index, TimeNs: r.Time, Statement: r.Detail, Version: versionField(version)}, nil
+			return &cretov1.StateControlRecordResponse{Index: r.Index, TimeNs: r.Time, Statement: r.Detail, Version: uint32(version)}, nil
 		}
 	}
 }
 
-// versionField leaves the field out of the responses of version 1.
-func versionField(version control.Version) uint32 {
-	if version == control.V1 {
-		return 0
-	}
-	return uint32(version)
-}
-
-// lastStatement returns the newest version that the caller and the cluster have, and its last
-// statement if that is as good as a new one.
-func (s *Service) lastStatement(ctx context.Context, tenant nhi.ID, req *cretov1.StateControlRecordRequest) (resp *cretov1.StateControlRecordResponse, version control.Version, err error) {
-	version = control.V1
+// lastStatement returns the last statement if that is as good as a new one.
+func (s *Service) lastStatement(ctx context.Context, tenant nhi.ID, req *cretov1.StateControlRecordRequest) (resp *cretov1.StateControlRecordResponse, err error) {
 	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
-		if state.Active() < level.ControlRecord {
-			return status.Errorf(codes.FailedPrecondition,
-				"the control record requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.ControlRecord)
-		}
-		if state.Active() >= level.Escapes && req.GetMaxVersion() >= uint32(control.V2) {
-			version = control.V2
-		}
 		query := ledger.Query{Kind: version.StatementKind(), Outcome: new(verify.OutcomeAccepted), NewestFirst: true, Limit: 1}
 		page, err := state.Log().List(state.Tenant().Slot, query)
 		if err != nil || len(page.Events) == 0 {
@@ -93,11 +75,11 @@ func (s *Service) lastStatement(ctx context.Context, tenant nhi.ID, req *cretov1
 			needed = to
 		}
 		if !current.Partial && last.Leaf.Time >= needed && bytes.Equal(last.Detail, canon.MustMarshal(current)) {
-			resp = &cretov1.StateControlRecordResponse{Index: last.Index, TimeNs: last.Leaf.Time, Statement: last.Detail, Version: versionField(version)}
+			resp = &cretov1.StateControlRecordResponse{Index: last.Index, TimeNs: last.Leaf.Time, Statement: last.Detail, Version: uint32(version)}
 		}
 		return nil
 	})
-	return resp, version, err
+	return resp, err
 }
 
 // ReadControlRecord implements cretov1.ControlServiceServer.
