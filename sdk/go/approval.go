@@ -29,16 +29,12 @@ type Request struct {
 	Reserve    []kind.Reservation // when claimed
 	TTL        time.Duration      // 0 = as long as the chains allow
 
-	// The remaining fields need feature level 3.
-
 	// Key is an idempotency key, such as a tool call's ID. Repeating a request with the same key and
 	// action returns the first request.
 	Key        string
 	Memory     []string // documents or memories that the agent relied on; shown as unverified
 	Checkpoint []byte   // state that the agent needs to resume; stored encrypted
 	Supersedes uint64   // the edited request whose suggested parameters this one has
-
-	// The remaining fields have an effect from feature level 4.
 
 	CallID       string // the ID that the model's provider gave the tool call
 	Conversation string // the agent's session or thread; a claim for another one is refused

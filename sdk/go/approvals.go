@@ -37,7 +37,7 @@ type Approvals struct {
 	tenant nhi.ID
 }
 
-// Approvals returns the approvals API for the client's token. It requires feature level 3.
+// Approvals returns the approvals API for the client's token.
 func (c *Client) Approvals() (*Approvals, error) {
 	tenant, ok := c.creds.tenant()
 	if !ok {
@@ -123,14 +123,17 @@ func (a *Approvals) Request(ctx context.Context, r Request) (*Approval, error) {
 	return p, err
 }
 
-// request is Request. With an execution ID, an allowed action is recorded and has a claim, unless
-// the cluster is below feature level 4.
+// request is Request. With an execution ID, an allowed action is recorded and has a claim.
 func (a *Approvals) request(ctx context.Context, r Request, execution string) (*Approval, *cretov1.ClaimApprovalResponse, error) {
 	if r.TTL != 0 && (r.TTL < kind.MinTTL || r.TTL > kind.MaxTTL) {
 		return nil, nil, fmt.Errorf("request approval: TTL %s is outside %s to %s", r.TTL, kind.MinTTL, kind.MaxTTL)
 	}
+	action, err := r.action()
+	if err != nil {
+		return nil, nil, fmt.Errorf("request approval: %w", err)
+	}
 	req := &cretov1.RequestApprovalRequest{
-		Tenant: a.tenant[:], IdempotencyKey: cmp.Or(r.Key, rand.Text()), Reason: r.Reasoning, Memory: r.Memory,
+		Tenant: a.tenant[:], Action: action, IdempotencyKey: cmp.Or(r.Key, rand.Text()), Reason: r.Reasoning, Memory: r.Memory,
 		Checkpoint: r.Checkpoint, TtlSeconds: uint32(r.TTL / time.Second), Supersedes: r.Supersedes,
 		ExecutionId: execution, CallId: r.CallID, Conversation: r.Conversation, Repeatable: execution == "" || !r.Once,
 		WithCallToken: r.CallToken,
@@ -142,12 +145,8 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 		req.Reserve = append(req.Reserve, &cretov1.ApprovalReservation{Meter: q.Meter, Amount: strconv.FormatUint(q.Amount, 10)})
 	}
 	for {
-		var resp *cretov1.RequestApprovalResponse
-		if err := r.sendAction("request approval", func(action *cretov1.ApprovalAction) (err error) {
-			req.Action = action
-			resp, err = a.rpc.RequestApproval(ctx, req)
-			return err
-		}); err != nil {
+		resp, err := a.rpc.RequestApproval(ctx, req)
+		if err != nil {
 			return nil, nil, err
 		}
 		p := approvalOf(resp.GetDetail())
@@ -177,7 +176,7 @@ func successorKey(p *Approval) string {
 	return "voided/" + base64.StdEncoding.EncodeToString(p.Detail.GetApproval().GetRequestDigest())
 }
 
-// endVoided cancels a voided request that is still open, as below feature level 8. Restoring the
+// endVoided cancels a voided request that the leader has not ended yet. Restoring the
 // policy could otherwise make it usable beside its successor.
 func (a *Approvals) endVoided(ctx context.Context, p *Approval) error {
 	if p.Outcome == ApprovalCancelled {

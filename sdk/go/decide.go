@@ -24,17 +24,11 @@ type Decision struct {
 //
 // It refuses to approve a request whose arguments were erased, with [ErrArgumentsErased]. Parameters
 // that are suggested for an erasable action can be erased too.
-//
-// A plain vote on requests from before feature level 3 is sent as one approval.vote per request.
 func (a *Agent) Decide(ctx context.Context, d Decision, questions ...*Question) ([]kind.BallotResult, error) {
 	for _, q := range questions {
 		if err := q.CheckDecision(d); err != nil {
 			return nil, fmt.Errorf("decide: %w", err)
 		}
-	}
-	level3 := func(q *Question) bool { return q.Detail.GetPolicyIndex() != 0 || q.Revision != nhi.Digest{} }
-	if len(questions) > 0 && d.Choice <= kind.Abstain && d.Parameters == nil && !d.Atomic && !slices.ContainsFunc(questions, level3) {
-		return a.voteEach(ctx, d, questions)
 	}
 	body := &kind.DecideBody{Choice: d.Choice, Atomic: d.Atomic}
 	for _, q := range questions {
@@ -70,25 +64,6 @@ func (a *Agent) Decide(ctx context.Context, d Decision, questions ...*Question) 
 	results := make([]kind.BallotResult, len(requested))
 	for i, b := range requested {
 		results[i] = decided.Results[slices.Index(body.Ballots, b)]
-	}
-	return results, nil
-}
-
-func (a *Agent) voteEach(ctx context.Context, d Decision, questions []*Question) ([]kind.BallotResult, error) {
-	results := make([]kind.BallotResult, len(questions))
-	var refusals []error
-	for i, q := range questions {
-		voted, err := a.Vote(ctx, q.Vote(d.Choice), d.Reason)
-		if why, ok := ApprovalRefusal(err); ok {
-			results[i].Refused, refusals = why.Reason, append(refusals, err)
-		} else if err != nil {
-			return nil, err
-		} else {
-			results[i].Counted, results[i].State = voted.Counted, voted.State
-		}
-	}
-	if len(refusals) == len(questions) {
-		return nil, refusals[0]
 	}
 	return results, nil
 }

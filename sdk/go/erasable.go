@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -24,8 +21,6 @@ func (a *Agent) requestErasable(ctx context.Context, r Request, opts []EventOpti
 	for taken := (nhi.Digest{}); ; {
 		plan, err := cretov1.NewToolServiceClient(a.c.Client).PrepareApproval(ctx, prepare)
 		switch {
-		case status.Code(err) == codes.Unimplemented:
-			return a.requestPlain(ctx, r, action, opts)
 		case err != nil:
 			return nil, err
 		case plan.GetRequestId() != 0:
@@ -69,7 +64,7 @@ func (a *Agent) erasableBody(r Request, action *cretov1.ApprovalAction, plan *cr
 	}, nil
 }
 
-// requestPlain requests an erasable action from a cluster that can only log its parameters.
+// requestPlain requests an action whose parameters must be in the log: a raise, or a plain suggestion.
 func (a *Agent) requestPlain(ctx context.Context, r Request, action *cretov1.ApprovalAction, opts []EventOption) (*Opened, error) {
 	act, err := kind.NewAction(a.c.ID, r.Operation, r.Resource, r.Run, nil)
 	if err == nil {

@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -34,25 +31,6 @@ func (r *Request) action() (*cretov1.ApprovalAction, error) {
 		text = renameMembers(text, unescapeName)
 	}
 	return &cretov1.ApprovalAction{Operation: r.Operation, Resource: r.Resource, Run: r.Run, Parameters: string(text), Erasable: true}, nil
-}
-
-// sendAction calls send with the request's action. A node that predates feature level 4 ignores
-// Erasable, and then refuses an unescaped name or a number such as 5.0, so it gets the plain form.
-// Erasable stays set, so that no newer node logs the parameters.
-func (r *Request) sendAction(task string, send func(*cretov1.ApprovalAction) error) error {
-	action, err := r.action()
-	if err != nil {
-		return fmt.Errorf("%s: %w", task, err)
-	}
-	if err = send(action); status.Code(err) != codes.InvalidArgument {
-		return err
-	}
-	plain, plainErr := kind.Parameters(r.Parameters)
-	if plainErr != nil || string(plain) == action.GetParameters() {
-		return err
-	}
-	action.Parameters = string(plain)
-	return send(action)
 }
 
 // unescapeName reverses kind.ContextName.

@@ -2,6 +2,7 @@ package creto
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -44,20 +45,13 @@ type answer struct {
 	approval *cretov1.Approval
 	event    *cretov1.EventView
 	key      *cretov1.GetKeyResponse
-	detail   *cretov1.ApprovalDetail // without the approval; nil for a node that lacks DescribeApproval
+	detail   *cretov1.ApprovalDetail // without the approval; may be nil
 }
 
 func (l *liar) DescribeApproval(context.Context, *cretov1.DescribeApprovalRequest) (*cretov1.DescribeApprovalResponse, error) {
-	if l.answer.detail == nil {
-		return nil, status.Error(codes.Unimplemented, "too old")
-	}
-	detail := proto.CloneOf(l.answer.detail)
+	detail := proto.CloneOf(cmp.Or(l.answer.detail, new(cretov1.ApprovalDetail)))
 	detail.Approval = l.answer.approval
 	return &cretov1.DescribeApprovalResponse{Detail: detail}, nil
-}
-
-func (l *liar) GetApproval(context.Context, *cretov1.GetApprovalRequest) (*cretov1.GetApprovalResponse, error) {
-	return &cretov1.GetApprovalResponse{Approval: l.answer.approval}, nil
 }
 
 func (l *liar) GetEvent(context.Context, *cretov1.GetEventRequest) (*cretov1.GetEventResponse, error) {

@@ -16,8 +16,6 @@ import (
 // reportTimeout bounds Run's report, which outlives a cancelled context.
 const reportTimeout = time.Minute
 
-var errNoCallToken = errors.New("the action did not run: this cluster cannot sign call tokens; upgrade its nodes")
-
 // NotApprovedError reports a request that ended without letting the action run. After a replay, the
 // outcome can also show that an earlier call has claimed or executed it.
 type NotApprovedError struct{ Approval *Approval }
@@ -57,8 +55,7 @@ func (a *Approvals) Claim(ctx context.Context, request uint64, r Request) (*kind
 }
 
 // ClaimWithCallToken is Claim that also returns a call token: a JWT that proves the claim to the API
-// that runs the action. A cluster that is too old for that uses up the grant, and the action is
-// reported as failed.
+// that runs the action.
 func (a *Approvals) ClaimWithCallToken(ctx context.Context, request uint64, r Request) (*kind.Claimed, string, error) {
 	r.CallToken = true
 	resp, err := a.claim(ctx, request, r)
@@ -66,22 +63,18 @@ func (a *Approvals) ClaimWithCallToken(ctx context.Context, request uint64, r Re
 		return nil, "", err
 	}
 	claim, err := claimOf(resp)
-	if err == nil && resp.GetCallToken() == "" {
-		_, err = a.Report(ctx, request, claim.Token, false)
-		return nil, "", errors.Join(errNoCallToken, err)
-	}
 	return claim, resp.GetCallToken(), err
 }
 
-func (a *Approvals) claim(ctx context.Context, request uint64, r Request) (resp *cretov1.ClaimApprovalResponse, err error) {
-	err = r.sendAction("claim", func(action *cretov1.ApprovalAction) (err error) {
-		resp, err = a.rpc.ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{
-			Tenant: a.tenant[:], RequestId: request, Action: action, ExecutionId: rand.Text(), CallId: r.CallID, Conversation: r.Conversation,
-			WithCallToken: r.CallToken,
-		})
-		return err
+func (a *Approvals) claim(ctx context.Context, request uint64, r Request) (*cretov1.ClaimApprovalResponse, error) {
+	action, err := r.action()
+	if err != nil {
+		return nil, fmt.Errorf("claim: %w", err)
+	}
+	return a.rpc.ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{
+		Tenant: a.tenant[:], RequestId: request, Action: action, ExecutionId: rand.Text(), CallId: r.CallID, Conversation: r.Conversation,
+		WithCallToken: r.CallToken,
 	})
-	return resp, err
 }
 
 func claimOf(resp *cretov1.ClaimApprovalResponse) (*kind.Claimed, error) {
@@ -110,8 +103,7 @@ type Execution struct {
 	// Parameters is the JSON object to run with. After an edit it differs from the request's.
 	Parameters json.RawMessage
 	Approval   *Approval
-	// Claim has the fencing token and the reservations to settle. It is nil if no approval was
-	// needed and the cluster is below feature level 4.
+	// Claim has the fencing token and the reservations to settle.
 	Claim *kind.Claimed
 	// CallToken is set if the request asked for it. Send it as the bearer token, with Parameters,
 	// to the API that runs the action.
@@ -123,9 +115,9 @@ type Execution struct {
 // answer may be nil.
 //
 // Among all calls with the same Key and action, fn runs at most once for an approved or edited
-// request. An action that needs no approval runs on every call, and from feature level 4 is recorded
-// and reported. With Request.Once it then runs once, unless fn returned an error. After a restore of
-// the cluster, Run waits for the request to be approved again.
+// request. An action that needs no approval runs on every call, and is recorded and reported. With
+// Request.Once it runs once, unless fn returned an error. After a restore of the cluster, Run
+// waits for the request to be approved again.
 //
 // The error is fn's, a *NotApprovedError, a *ReportError, or that of a failed call.
 func (a *Approvals) Run(ctx context.Context, r Request, answer AnswerFunc, fn func(context.Context, *Execution) error) error {
@@ -151,11 +143,11 @@ func (a *Approvals) Run(ctx context.Context, r Request, answer AnswerFunc, fn fu
 			r.Key = key // the edit went back to earlier parameters, whose denial the call's own key finds
 			continue
 		}
-		e := &Execution{Approval: p}
-		if p.Outcome != ApprovalAllowed {
-			e, err = a.acquire(ctx, r, p, answer)
-		} else if claim != nil {
+		var e *Execution
+		if p.Outcome == ApprovalAllowed {
 			e, err = executionOf(p, claim)
+		} else {
+			e, err = a.acquire(ctx, r, p, answer)
 		}
 		if refused, ok := errors.AsType[*NotApprovedError](err); ok && refused.Approval.Voided {
 			if err := a.endVoided(ctx, refused.Approval); err != nil {
@@ -177,9 +169,6 @@ func (a *Approvals) Run(ctx context.Context, r Request, answer AnswerFunc, fn fu
 		}
 		if e.Parameters, err = kind.Parameters(r.Parameters); err != nil { // it writes 5.0 as 5, which decodes into an int
 			e.Parameters = text
-		}
-		if r.CallToken && e.CallToken == "" {
-			fn = func(context.Context, *Execution) error { return errNoCallToken } // reports the claim as failed
 		}
 		return a.execute(ctx, e, fn)
 	}
@@ -223,9 +212,6 @@ func (a *Approvals) acquire(ctx context.Context, r Request, p *Approval, answer 
 }
 
 func (a *Approvals) execute(ctx context.Context, e *Execution, fn func(context.Context, *Execution) error) (err error) {
-	if e.Claim == nil {
-		return fn(ctx, e)
-	}
 	p := e.Approval
 	report := &ReportError{Request: p.ID, Token: e.Claim.Token}
 	if startBy := time.Unix(0, e.Claim.StartBy); p.Outcome != ApprovalAllowed && time.Now().After(startBy) {

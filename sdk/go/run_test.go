@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -65,26 +63,18 @@ func (*scripted) ReportApproval(context.Context, *cretov1.ReportApprovalRequest,
 	return new(cretov1.ReportApprovalResponse), nil
 }
 
-// level3 allows every action that a node before feature level 4 can parse.
-type level3 struct {
+// refusing finds every request invalid, and keeps its parameters.
+type refusing struct {
 	cretov1.ApprovalServiceClient
 	got []string
 }
 
-func (s *level3) RequestApproval(_ context.Context, req *cretov1.RequestApprovalRequest, _ ...grpc.CallOption) (*cretov1.RequestApprovalResponse, error) {
-	text := req.GetAction().GetParameters()
-	s.got = append(s.got, text)
-	parameters, err := kind.CanonicalParameters([]byte(text))
-	if err == nil {
-		_, err = (&kind.Action{Operation: "pay", Resource: "r", Parameters: parameters, Agent: [16]byte{1}}).Check()
-	}
-	if err != nil || !req.GetAction().GetErasable() {
-		return nil, status.Error(codes.InvalidArgument, "invalid")
-	}
-	return &cretov1.RequestApprovalResponse{Allowed: true}, nil
+func (s *refusing) RequestApproval(_ context.Context, req *cretov1.RequestApprovalRequest, _ ...grpc.CallOption) (*cretov1.RequestApprovalResponse, error) {
+	s.got = append(s.got, req.GetAction().GetParameters())
+	return nil, status.Error(codes.InvalidArgument, "invalid")
 }
 
-// signing allows every action, and has a call token if it is asked for one and is not too old.
+// signing allows every action, and has a call token if it is asked for one.
 type signing struct {
 	cretov1.ApprovalServiceClient
 	token, reported string
@@ -112,36 +102,28 @@ func (s *signing) ReportApproval(_ context.Context, req *cretov1.ReportApprovalR
 }
 
 func TestCallToken(t *testing.T) {
-	for _, c := range []struct {
-		token, afterRun, afterClaim string
-		err                         error
-	}{{"jwt", "executed", "", nil}, {"", "failed", "failed", errNoCallToken}} {
-		server, got := &signing{token: c.token}, ""
-		a := &Approvals{rpc: server}
-		err := a.Run(t.Context(), Request{CallToken: true}, nil, func(_ context.Context, e *Execution) error {
-			got = e.CallToken
-			return nil
-		})
-		if got != c.token || !errors.Is(err, c.err) || server.reported != c.afterRun {
-			t.Errorf("Run: got %q, %v and report %q, want %+v", got, err, server.reported, c)
-		}
-		server.reported = ""
-		if _, got, err = a.ClaimWithCallToken(t.Context(), 7, Request{}); got != c.token || !errors.Is(err, c.err) || server.reported != c.afterClaim {
-			t.Errorf("ClaimWithCallToken: got %q, %v and report %q, want %+v", got, err, server.reported, c)
-		}
+	server, got := &signing{token: "jwt"}, ""
+	a := &Approvals{rpc: server}
+	err := a.Run(t.Context(), Request{CallToken: true}, nil, func(_ context.Context, e *Execution) error {
+		got = e.CallToken
+		return nil
+	})
+	if got != "jwt" || err != nil || server.reported != "executed" {
+		t.Errorf("Run: got %q, %v and report %q, want the token and a report of the execution", got, err, server.reported)
+	}
+	server.reported = ""
+	if _, got, err = a.ClaimWithCallToken(t.Context(), 7, Request{}); got != "jwt" || err != nil || server.reported != "" {
+		t.Errorf("ClaimWithCallToken: got %q, %v and report %q, want the token and no report", got, err, server.reported)
 	}
 }
 
-func TestRunOnOlderNode(t *testing.T) {
-	server, ran := new(level3), ""
-	a := &Approvals{rpc: server}
-	err := a.Run(t.Context(), Request{Parameters: json.RawMessage(`{"purpose_":"<a>", "n":5.0}`)}, nil, func(_ context.Context, e *Execution) error {
-		ran = string(e.Parameters)
-		return nil
-	})
-	const plain = `{"n":5,"purpose_":"<a>"}`
-	if got, want := strings.Join(server.got, " "), `{"n":5.0,"purpose":"<a>"} `+plain; err != nil || ran != plain || got != want {
-		t.Errorf("got %v, a run with %s and the requests %s; want a run with %s and the requests %s", err, ran, got, plain, want)
+func TestRunSendsAnInvalidRequestOnce(t *testing.T) {
+	server := new(refusing)
+	r := Request{Parameters: json.RawMessage(`{"purpose_":"<a>", "n":5.0}`)}
+	err := (&Approvals{rpc: server}).Run(t.Context(), r, nil, func(context.Context, *Execution) error { return nil })
+	const want = `{"n":5.0,"purpose":"<a>"}`
+	if got := strings.Join(server.got, " "); status.Code(err) != codes.InvalidArgument || got != want {
+		t.Errorf("got %v after the requests %s, want the refusal of %s", err, got, want)
 	}
 }
 

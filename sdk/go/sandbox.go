@@ -31,7 +31,7 @@ type Sandboxes struct {
 	list      cretov1.SandboxListServiceClient
 }
 
-// Sandboxes returns the sandbox API for the client's token. It requires feature level 3.
+// Sandboxes returns the sandbox API for the client's token.
 func (c *Client) Sandboxes() (*Sandboxes, error) {
 	tenant, ok := c.creds.tenant()
 	if !ok {
@@ -72,7 +72,7 @@ type SandboxOptions struct {
 	// to a sandbox with the secret creto.run, where a supervised agent must name one.
 	HookClient string
 	// Budget is the most that a run's model calls may cost, such as "5USD". The default is the
-	// template's. It needs feature level 7.
+	// template's.
 	Budget string
 
 	// Env is added to the environment of every command. It is not recorded in the log.
@@ -87,9 +87,6 @@ type Sandbox struct {
 	api *Sandboxes
 	id  uint64
 }
-
-// errBudgetIgnored is for a server that predates CreateSandboxRequest.budget.
-var errBudgetIgnored = errors.New("the server ignored the budget, which requires feature level 7; upgrade all nodes, then run creto cluster finalize")
 
 // Create starts a sandbox, and returns once its receipt is in the log. The sandbox outlives ctx:
 // it runs until Kill or its timeout, even if ctx ends during this call.
@@ -109,9 +106,7 @@ func (s *Sandboxes) Create(ctx context.Context, o SandboxOptions) (*Sandbox, err
 		return nil, sandboxError(err)
 	}
 	sandbox := s.Attach(resp.GetSandbox().GetClaim())
-	if o.Budget != "" && resp.GetSandbox().GetSession().GetRun().GetBudget() == "" {
-		err = errBudgetIgnored
-	} else if len(o.Env) > 0 || o.Dir != "" {
+	if len(o.Env) > 0 || o.Dir != "" {
 		_, err = sandbox.configure(ctx, o.Env, o.Dir)
 	}
 	if err != nil {

@@ -3,7 +3,6 @@ package creto
 import (
 	"context"
 	"errors"
-	"path"
 	"sync/atomic"
 	"time"
 
@@ -29,9 +28,6 @@ func (c *sandboxConn) Invoke(ctx context.Context, method string, args, reply any
 	for deadline := time.Now().Add(nodeWait); ; {
 		err := c.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
 		st := status.Convert(err)
-		if st.Code() == codes.Unimplemented {
-			return status.Errorf(codes.Unimplemented, "%s needs a newer server or sandbox node: %s", path.Base(method), st.Message())
-		}
 		outage := st.Code() == codes.Unavailable || st.Code() == codes.DeadlineExceeded || errors.Is(err, errExchangeFailed)
 		temporary := reasonOf(st) == "node_unreachable" || outage && c.waitsForCluster.Load()
 		if !temporary || time.Now().After(deadline) || wait(ctx, time.Second) != nil {

@@ -231,10 +231,3 @@ func TestSandboxPathsMustBeUTF8(t *testing.T) {
 		}
 	}
 }
-
-func TestSandboxVariablesFailOnAnOlderServer(t *testing.T) {
-	_, err := new(fakeSandbox).start(t).Create(t.Context(), SandboxOptions{Template: "t", Env: map[string]string{"A": "1"}})
-	if status.Code(err) != codes.Unimplemented || !strings.Contains(err.Error(), "newer server") {
-		t.Errorf("got %v, want advice to upgrade", err)
-	}
-}

@@ -18,19 +18,9 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// DescribeApproval returns a request with its names, texts and comments. If the server is too old
-// to provide those, only the detail's Approval and Outcome are set.
+// DescribeApproval returns a request with its names, texts and comments.
 func DescribeApproval(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, request uint64) (*cretov1.DescribeApprovalResponse, error) {
-	r, err := cretov1.NewApprovalServiceClient(conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: request})
-	if code := status.Code(err); code != codes.Unimplemented && code != codes.PermissionDenied {
-		return r, err
-	}
-	old, err := cretov1.NewOversightServiceClient(conn).GetApproval(ctx, &cretov1.GetApprovalRequest{Tenant: tenant[:], RequestId: request})
-	if err != nil {
-		return nil, err
-	}
-	detail := &cretov1.ApprovalDetail{Approval: old.GetApproval(), Outcome: old.GetApproval().GetState()}
-	return &cretov1.DescribeApprovalResponse{Detail: detail, Read: old.GetRead()}, nil
+	return cretov1.NewApprovalServiceClient(conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: request})
 }
 
 // checkRevision computes the revision from the agent's comments and the restores in q.Detail, so

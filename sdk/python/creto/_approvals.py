@@ -106,8 +106,8 @@ class Approvals(Operations):
             call_id: The ID that the model's provider gave the tool call.
             conversation: The agent's session or thread.
             once: If False, a recorded action runs, and is recorded, at every repeat.
-            new_idempotency_key: From feature level 4, the key of a new request. `idempotency_key`
-                then only finds requests from before that level or from an earlier SDK.
+            new_idempotency_key: The key of a new request. `idempotency_key` then only finds a
+                request with plain parameters.
             call_token: Needed if `claim_approval` will ask for a call token. It implies `record`.
         """
         record = record or call_token
@@ -154,58 +154,59 @@ class Approvals(Operations):
             suggested = _parameters.unescape_names(supersedes.suggested_parameters or {})
             if supersedes._erasable and _parameters.same(arguments, suggested):
                 text = supersedes._suggested_text or text
-        extension = {
+        body |= {
             "action": {**_action(allowed, text), "erasable": True},
             "execution_id": uuid.uuid4().hex if record else "",
             "call_id": values.text("call_id", call_id, 0, 512),
             "conversation": values.text("conversation", conversation, 0, 512),
             "repeatable": not (record and once),
             "new_idempotency_key": values.text("new_idempotency_key", new_idempotency_key, 0, 512),
+            "with_call_token": call_token,
         }
-        if call_token:  # older nodes refuse the field
-            extension["with_call_token"] = True
         with _idempotent(idempotency_key) as key:
             body["idempotency_key"] = key
-            return (yield from self._post_latest(allowed, body, extension, _caller or Caller()))
+            return (yield from self._post_latest(allowed, body, _caller or Caller()))
 
-    def _post_latest(
-        self, action: Approval, body: JSON, extension: JSON, caller: Caller
-    ) -> Steps[Approval]:
+    def _post_latest(self, action: Approval, body: JSON, caller: Caller) -> Steps[Approval]:
         """Send a request, and ask again while it finds a failed allowed action or a void request.
 
         Policy decides again. Every repeat derives the same keys, so the action runs once.
         """
         while True:
-            answer = yield from self._post(action, body, extension)
+            answer = yield from self._post(body)
             if answer["allowed"] is True:
                 return _recorded(action, answer) if answer.get("claim") else action
             found = _approval(answer["detail"])
             if found.recorded and found.outcome == "failed" and body["supersedes"] == "0":
-                body = {**body, "idempotency_key": f"retry/{found._digest or found.id}"}
-                extension = {**extension, "new_idempotency_key": ""}
+                key = f"retry/{found._digest or found.id}"
+                body = {**body, "idempotency_key": key, "new_idempotency_key": ""}
                 continue
             if not (found.voided or found.outcome == "cancelled") or not caller.owns(found):
                 return found
-            body = {**body, "idempotency_key": successor_key(found), "supersedes": "0"}
-            # The void request would have run once, so its successor does even if it is allowed.
-            execution = uuid.uuid4().hex if caller.runs_call else ""
-            once = {"execution_id": execution, "repeatable": False}
-            extension = {**extension, **once, "new_idempotency_key": ""}
+            body = {
+                **body,
+                "idempotency_key": successor_key(found),
+                "new_idempotency_key": "",
+                "supersedes": "0",
+                # The void request would have run once, so its successor does even if it is allowed.
+                "execution_id": uuid.uuid4().hex if caller.runs_call else "",
+                "repeatable": False,
+            }
             if not found.voided:
-                # Below feature level 8, only its successor shows that a cancelled request was void.
-                if not (yield from self._exists(action, body, extension)):
+                # It has a successor if the policy was restored just before the cancellation below.
+                if not (yield from self._exists(body)):
                     return found
             elif found.outcome != "cancelled":
                 yield from self.cancel_if_open(found)
                 if (found := (yield from self._read(found))).outcome != "cancelled":
                     return found
 
-    def _exists(self, action: Approval, body: JSON, extension: JSON) -> Steps[bool]:
+    def _exists(self, body: JSON) -> Steps[bool]:
         """Whether this request has been made, without making it. See `is_lookup_miss`."""
         lookup = {**body, "reserve": [{"meter": "lookup", "amount": "0"}]}
-        current = {**extension, "new_idempotency_key": body["idempotency_key"]}
+        lookup["new_idempotency_key"] = body["idempotency_key"]
         try:
-            yield from self._post(action, lookup, current)
+            yield from self._post(lookup)
         except errors.InvalidRequestError as error:
             if not is_lookup_miss(error):
                 raise
@@ -238,16 +239,8 @@ class Approvals(Operations):
         if approval._digest == digest:
             yield from self.cancel_if_open(approval)
 
-    def _post(self, action: Approval, body: JSON, extension: JSON) -> Steps[JSON]:
-        """Send a request. A node that predates feature level 4 gets it without the extension."""
-        path = f"{self._tenant}/approvals"
-        try:
-            return (yield from self._nodes.call("POST", path, body=body | extension))
-        except errors.InvalidRequestError as error:
-            if error._erasable_supported or (error.status, error.kind) != (400, "invalid"):
-                raise
-        plain = _action(action, _parameters.dumps(action.parameters))
-        return (yield from self._nodes.call("POST", path, body={**body, "action": plain}))
+    def _post(self, body: JSON) -> Steps[JSON]:
+        return self._nodes.call("POST", f"{self._tenant}/approvals", body=body)
 
     def get_approval(self, approval: Approval | int) -> Steps[Approval]:
         """Return the current state of a request."""
@@ -399,8 +392,7 @@ class Approvals(Operations):
             approval.recorded and all(c.get("call_token") for c in approval._claim)
         ):
             raise errors.InvalidRequestError(
-                "the action has no call token; pass call_token=True to request_approval too, and "
-                "check that the cluster is up to date"
+                "the action has no call token; pass call_token=True to request_approval too"
             )
         if not approval.recorded:
             return (yield from self._reserve_allowed(approval))
@@ -424,13 +416,8 @@ class Approvals(Operations):
 
     def _claim(self, approval: Approval, origin: JSON, call_token: bool) -> Steps[JSON]:
         action = _action(approval, approval._text or _parameters.dumps(approval.parameters))
-        # Only a cluster that stores erasable actions is sure to know these fields.
-        if approval._erasable:
-            action["erasable"] = True
-        else:
-            origin = {}
-        if call_token:
-            origin = {**origin, "with_call_token": True}
+        action["erasable"] = approval._erasable
+        origin = {**origin, "with_call_token": call_token}
         while True:
             # The ID is new for each execution. A reused one would succeed as a retry.
             body = {**origin, "action": action, "execution_id": uuid.uuid4().hex}

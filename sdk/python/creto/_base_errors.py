@@ -22,8 +22,6 @@ class CretoError(Exception):
 class InvalidRequestError(CretoError, ValueError):
     """An argument is invalid. Nothing was recorded."""
 
-    _erasable_supported = False  # whether a node that knows erasable actions refused it
-
 
 # Tracebacks and pickles name the public module, which exports both.
 CretoError.__module__ = InvalidRequestError.__module__ = "creto.errors"

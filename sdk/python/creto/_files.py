@@ -118,7 +118,7 @@ class Files:
         except errors.CretoError as error:
             if error.status is None:
                 raise
-            return False  # reading the file reports the cause, and works on older servers
+            return False  # reading the file reports the cause
         return file.type in ("directory", "symlink")
 
     def _download_file(self, path: str, target: Path, max_bytes: int) -> Steps[None]:

@@ -304,13 +304,9 @@ class Gate:
             key = call.random_key if origin.key is None else origin.key
             return (yield from self._send(approvals, call, key))
         if origin.position:
-            approval = yield from self._request_by_position(approvals, call)
-            if approval._erasable and approval.checkpoint() != origin.encode():
-                # A request can be claimed only in the conversation that opened it.
-                origin.conversation = origin.earlier_conversation or origin.conversation
-            return approval
+            return (yield from self._request_by_position(approvals, call))
         # The first call with a key gets it, and stores its occurrence. Later ones derive their own.
-        # An erasure removes that occurrence, so from feature level 4 a reused ID never gets the key.
+        # An erasure removes that occurrence, so a reused ID never gets the key.
         own = origin.encode()
         new_key = "" if looks_unique(call.call_id) else origin.own_key()
         approval = yield from self._send(approvals, call, origin.key, None, own, new_key)
@@ -326,15 +322,6 @@ class Gate:
             approval = yield from self._send(approvals, call, origin.key, None, own)
             if origin.matches(approval.checkpoint()):
                 return approval
-        # Earlier SDKs derived these keys from the occurrence, so they must not reach the log.
-        for key in (origin.own_key(), origin.own_key(*origin.marks[:1])):
-            if (earlier := (yield from self._find(approvals, call, key))) is None:
-                break
-            if not origin.matches(earlier.checkpoint()):
-                continue
-            if earlier.voided or earlier.outcome == "cancelled":  # it can have a successor
-                return (yield from self._send(approvals, call, key, None, own))
-            return earlier
         keys = ((origin.position_key(n), "") for n in itertools.count())
         first = [] if unique else [(cast(str, origin.key), origin.position_key(0))]
         attempts = itertools.chain(first, keys)

@@ -32,16 +32,14 @@ class Origin:
     position: str = ""
     """Set if the occurrence is derived from prompts or arguments. The log keeps keys forever, so
     they then have this instead. Calls with different occurrences can share a position."""
-    earlier_conversation: str = ""
-    """The conversation that an earlier SDK gave the call's request, if it differs."""
 
     def __post_init__(self) -> None:
         if len(self.conversation.encode()) > _MAX_ID:
             self.conversation = hashlib.sha256(self.conversation.encode()).hexdigest()
 
-    def own_key(self, *marks: str) -> str:
+    def own_key(self) -> str:
         """Return a key that no other occurrence has."""
-        return _hash_key(self.key, self.occurrence, *marks)
+        return _hash_key(self.key, self.occurrence)
 
     def position_key(self, n: int) -> str:
         """Return the key of the nth call that has this position and the same arguments.

@@ -1,8 +1,8 @@
 """Converts a function's arguments to JSON, and an approver's suggestion back.
 
 An action has two forms. Its *arguments* are any JSON object. Its *parameters* are what policies
-read, and what a cluster below feature level 4 stores: JSON without null members, fractions, large
-integers or reserved names. The server and the TypeScript SDK convert by the same rules.
+read: JSON without null members, fractions, large integers or reserved names. The server and the
+TypeScript SDK convert by the same rules.
 """
 
 from __future__ import annotations

@@ -118,10 +118,6 @@ def problem_error(status: int, problem: JSON) -> errors.CretoError:
         error = error_type(problem.get("detail") or f"HTTP {status}")
         error.kind = kind
     error.status, error.hint = status, error.hint or problem.get("hint", "")
-    if isinstance(error, errors.InvalidRequestError):
-        error._erasable_supported = problem.get("erasable_supported") is True
-        if 'unknown field "with_call_token"' in str(error):
-            error.hint = "this cluster cannot sign call tokens; upgrade its nodes"
     if isinstance(error, errors.LimitExceededError):
         error.hint = _limit_hint(error, error.hint)
     return error

@@ -80,7 +80,7 @@ class Approval:
     _claim: list[dict[str, Any]] = field(default_factory=list, repr=False, compare=False)
     voided: bool = False
     """Whether a policy change voided the request. Repeat `request_approval` with the same
-    idempotency key to ask again. From feature level 8, the outcome becomes "cancelled"."""
+    idempotency key to ask again. The outcome then becomes "cancelled"."""
 
     def __bool__(self) -> bool:
         """Whether the action can be claimed, so that `if approval:` does not pass on a denial."""

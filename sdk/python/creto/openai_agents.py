@@ -223,14 +223,13 @@ class _Gate(Gate):
         if not looks_unique(call_id):
             return Origin(f"openai-agents/{conversation}/{call_id}", conversation)
         # This conversation is a digest of the input, so only the erasable checkpoint may have it.
-        # The mark tells that checkpoint from an earlier SDK's.
+        # The checkpoints of stored requests have the mark too.
         return Origin(
             key,
             conversation=key,
             occurrence=conversation,
             marks=("input",),
             position=call_id,
-            earlier_conversation=conversation,
         )
 
     def call_id(self) -> str:

@@ -97,8 +97,6 @@ class DevCluster:
                     raise CretoError(f"creto dev did not start: {log.read_text(errors='replace')}")
                 time.sleep(0.02)
             self.env = json.loads(self.run("env", "--ready", str(ready), "-o", "json"))
-            if "CRETO_API_URL" not in self.env:
-                raise ConfigurationError(f"{self._binary} is older than this SDK; upgrade it")
             self.urls = self.env["CRETO_API_URL"].split(",")
             self.inference_url = self.env.get("CRETO_INFERENCE_URL")
             self._cleanup = cleanup.pop_all()

@@ -31,7 +31,7 @@ interface ApprovalFields {
   arguments?: Arguments | undefined;
   /** The suggested parameters as the approver wrote them, unless they were erased. */
   suggestedArguments?: Arguments | undefined;
-  /** Whether the log has only a digest of the arguments. This needs feature level 4. */
+  /** Whether the log has only a digest of the arguments. */
   erasable?: boolean | undefined;
   /** Whether policy allowed the action, and the cluster recorded it without asking anyone. */
   recorded?: boolean | undefined;
@@ -47,7 +47,7 @@ interface ApprovalFields {
   restoredTo?: Date | undefined;
   /**
    * Whether a policy change voided the request. Repeat requestApproval with the same idempotency key
-   * to ask again. From feature level 8, the outcome becomes cancelled.
+   * to ask again. The outcome then becomes cancelled.
    */
   voided?: boolean | undefined;
   /** Identifies the request even if a restore gives its ID to another. */

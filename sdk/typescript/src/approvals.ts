@@ -35,11 +35,10 @@ export const FIND_ONLY = Symbol("find only");
 /** Likewise: the call is paused, so an allowed successor is recorded later, where it runs. */
 export const PAUSED = Symbol("paused");
 
-/** A request's body, and the fields that nodes have from feature level 4. */
+/** A request's body, and the result if policy allows the action. */
 interface Posting {
   action: Approval;
   body: Record<string, unknown>;
-  extension: Record<string, unknown>;
 }
 
 export class Approvals {
@@ -75,12 +74,14 @@ export class Approvals {
       }
     }
     const record = options.record || options.callToken;
-    const extension = {
-      action: toAction(allowed, text, true), execution_id: record ? randomUUID() : "", ...toOrigin(options),
-      repeatable: !record || options.once === false,
-      with_call_token: options.callToken || undefined, // older nodes refuse the field
+    const posting = {
+      action: allowed,
+      body: {
+        ...body, ...toOrigin(options), idempotency_key: key, action: toAction(allowed, text, true),
+        execution_id: record ? randomUUID() : "", repeatable: !record || options.once === false,
+        with_call_token: options.callToken,
+      },
     };
-    const posting = { action: allowed, body: { ...body, idempotency_key: key }, extension };
     return FIND_ONLY in options ? this.#findLatest(call, posting) : this.#postLatest(call, posting, PAUSED in options);
   }
 
@@ -90,7 +91,7 @@ export class Approvals {
    */
   async #postLatest(call: Call, posting: Posting, paused: boolean): Promise<Approval> {
     for (;;) {
-      const response = await this.#post(call, posting);
+      const response = await this.#post(call, posting.body);
       if (response.flag("allowed")) return response.has("claim") ? toRecorded(posting.action, response) : posting.action;
       const found = readApproval(response);
       if (found.recorded && found.outcome === "failed" && posting.body.supersedes === "0") {
@@ -99,9 +100,9 @@ export class Approvals {
       }
       if (!found.voided && found.outcome !== "cancelled") return found;
       posting = toSuccessor(posting, found);
-      if (paused) posting.extension.execution_id = "";
+      if (paused) posting.body.execution_id = "";
       if (!found.voided) {
-        // Below feature level 8, only its successor shows that a cancelled request was void.
+        // It has a successor if the policy was restored just before the cancellation below.
         if (!await this.#find(call, posting)) return found;
       } else if (found.outcome !== "cancelled") {
         await this.cancel(call, found).catch(ignoreEnded);
@@ -127,29 +128,18 @@ export class Approvals {
    * They return a repeat before they validate a new request, and never log one that reserves 0 units.
    * With new_idempotency_key, a node looks in the current state instead of its own.
    */
-  async #find(call: Call, { action, body, extension }: Posting): Promise<Approval | undefined> {
+  async #find(call: Call, { body }: Posting): Promise<Approval | undefined> {
     try {
-      return readApproval(await this.#post(call, {
-        action,
-        body: { ...body, reserve: [{ meter: "lookup", amount: "0" }] },
-        extension: { ...extension, new_idempotency_key: body.idempotency_key },
-      }));
+      const lookup = { ...body, reserve: [{ meter: "lookup", amount: "0" }], new_idempotency_key: body.idempotency_key };
+      return readApproval(await this.#post(call, lookup));
     } catch (error) {
       if (error instanceof InvalidRequestError && error.message.includes("has an amount outside")) return undefined;
       throw error;
     }
   }
 
-  /** Sends a request. A node that predates feature level 4 gets it without the extension. */
-  async #post(call: Call, { action, body, extension }: Posting): Promise<Fields> {
-    const path = this.api.path("/approvals");
-    try {
-      return await this.api.request(call, path, { ...body, ...extension });
-    } catch (error) {
-      const older = error instanceof InvalidRequestError && error.status === 400 && error.kind === "invalid" && !error.erasableSupported;
-      if (!older) throw error;
-      return this.api.request(call, path, { ...body, action: toAction(action, JSON.stringify(action.parameters), false) });
-    }
+  #post(call: Call, body: Posting["body"]): Promise<Fields> {
+    return this.api.request(call, this.api.path("/approvals"), body);
   }
 
   async get(call: Call, approval: Approval | bigint): Promise<Approval> {
@@ -213,20 +203,19 @@ export class Approvals {
         const claimed = unclaimed.get(approval);
         if (options.callToken && (!approval.recorded || claimed?.text("call_token") === "")) {
           throw new InvalidRequestError("the action has no call token", {
-            hint: "pass callToken to requestApproval too, and check that the cluster is up to date",
+            hint: "pass callToken to requestApproval too",
           });
         }
         if (approval.recorded && !unclaimed.delete(approval)) throw errorOfApproval({ ...approval, outcome: "claimed" });
         return this.#toClaim(approval, claimed, Infinity);
       }
       const action = toAction(approval, texts.get(approval)?.arguments ?? "", approval.erasable);
-      // Only a cluster that stores erasable actions is sure to know these fields.
-      const origin = approval.erasable ? toOrigin(options) : {};
+      const origin = toOrigin(options);
       try {
         // The local clock may be wrong, so the start window is measured from before the claim.
         const startBy = performance.now() + START_WINDOW_MS;
         // The ID is new for each execution. A reused one would succeed as a retry.
-        const body = { action, execution_id: randomUUID(), ...origin, with_call_token: options.callToken || undefined };
+        const body = { action, execution_id: randomUUID(), ...origin, with_call_token: options.callToken };
         const response = await this.api.request(this.api.begin({ signal }), this.#path(approval, "claim"), body);
         return this.#toClaim(approval, response.require("fencing_token"), startBy);
       } catch (error) {
@@ -316,11 +305,13 @@ export function ignoreEnded(error: unknown): void {
 }
 
 /** Returns the request that replaces a void one. That would have run once, so this does even if it is allowed. */
-function toSuccessor({ action, body, extension }: Posting, voided: Approval): Posting {
+function toSuccessor({ action, body }: Posting, voided: Approval): Posting {
   return {
     action: { ...action, supersedes: 0n },
-    body: { ...body, idempotency_key: `voided/${voided.requestDigest || voided.id}`, supersedes: "0" },
-    extension: { ...extension, execution_id: randomUUID(), repeatable: false },
+    body: {
+      ...body, idempotency_key: `voided/${voided.requestDigest || voided.id}`, supersedes: "0",
+      execution_id: randomUUID(), repeatable: false,
+    },
   };
 }
 
@@ -339,7 +330,7 @@ async function pause(ms: number, signal: AbortSignal | undefined): Promise<void>
 }
 
 function toAction({ operation, resource, run }: Approval, parameters: string, erasable = false): object {
-  return { operation, resource, run, parameters, erasable: erasable || undefined };
+  return { operation, resource, run, parameters, erasable };
 }
 
 function toOrigin({ callId = "", conversation = "" }: ClaimApprovalOptions): object {

@@ -62,9 +62,6 @@ export class ConflictError extends CretoError {
 /** An argument is invalid. Nothing was recorded. */
 export class InvalidRequestError extends CretoError {
   protected static override readonly defaultKind = "invalid";
-
-  /** @internal Whether a node that knows erasable actions refused the request. */
-  declare erasableSupported?: boolean;
 }
 
 /** No node completed the call in time. A write may have taken effect; retry with the same key. */

@@ -1,6 +1,6 @@
 // Converts a function's arguments to JSON and back, as all of Creto's SDKs do. An action's arguments
-// are any JSON object. Its parameters are what policies read, and what a cluster below feature level
-// 4 stores: JSON without null members, fractions, large integers or reserved names.
+// are any JSON object. Its parameters are what policies read: JSON without null members, fractions,
+// large integers or reserved names.
 
 import { InvalidRequestError } from "./errors.js";
 import type { Argument, Arguments, Parameter, Parameters } from "./approval-types.js";

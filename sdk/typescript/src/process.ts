@@ -272,7 +272,7 @@ function startRequest(command: unknown, { env, cwd, timeoutMs, terminal, daemon 
   return {
     command: args.map((arg) => toText(arg, "each item of command", 0, MAX_ARGUMENT_BYTES)),
     ...toSettings({ env, cwd }),
-    daemon: daemon ? true : undefined, // older servers refuse the field
+    daemon: Boolean(daemon),
     timeout_ms: timeoutMs === undefined ? undefined : toInteger(Math.ceil(timeoutMs), "timeoutMs", 1, 2 ** 32 - 1),
     terminal: terminal === undefined ? undefined : toTerminal(terminal),
   };

@@ -162,15 +162,10 @@ export function errorOfProblem(status: number, problem: Fields): CretoError {
     });
   }
   const details = { kind: problem.text("kind") || undefined, hint: problem.text("hint"), status };
-  if (problem.text("detail").includes('unknown field "with_call_token"')) {
-    details.hint = "this cluster cannot sign call tokens; upgrade its nodes";
-  }
   if (problem.has("refusal")) return errorOfJsonRefusal(problem.object("refusal"), details);
   if (problem.has("results")) return errorOfResult(readResult(problem), status);
   const type = sandboxErrorType(status, problem.text("kind")) ?? ERRORS_BY_STATUS.get(status) ?? CretoError;
-  const error = new type(problem.text("detail") || `HTTP ${status}`, details);
-  if (error instanceof InvalidRequestError && problem.flag("erasable_supported")) error.erasableSupported = true;
-  return error;
+  return new type(problem.text("detail") || `HTTP ${status}`, details);
 }
 
 export function levelOf(account: string, linkId: string): { level: Level; levelId: string } {

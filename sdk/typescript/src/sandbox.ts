@@ -245,7 +245,7 @@ export class Sandbox implements AsyncDisposable {
       return type === "directory" || type === "symlink";
     } catch (error) {
       if (!(error instanceof CretoError) || error instanceof UnavailableError) throw error;
-      return false; // reading the file reports the cause, and works on older servers
+      return false; // reading the file reports the cause
     }
   }
 }

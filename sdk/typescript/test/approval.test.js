@@ -115,14 +115,7 @@ describe("approvals", { concurrency: true }, () => {
     assert.deepEqual([first.runs, second.runs], [[large], []]);
   });
 
-  test("only an older node gets plain parameters", async (t) => {
-    const older = await serve(t, ({ body }, response) => {
-      const unknown = /erasable|execution_id|call_id|conversation/.test(body);
-      response.writeHead(unknown ? 400 : 200).end(JSON.stringify(unknown ? { kind: "invalid", detail: "unknown field" } : { allowed: true }));
-    });
-    const pay = wrap({ resource: "r" }, new Client({ token: agent.token, urls: older.url }));
-    await pay({ rate: 0.5, purpose: "a", memo: null });
-    assert.equal(JSON.parse(older.requests[1].body).action.parameters, '{"purpose_":"a","rate":"0.5"}');
+  test("an invalid request is sent once", async (t) => {
     const proxy = await lossyProxy(t, () => false);
     await failure(wrap({ resource: "a space" }, new Client({ token: agent.token, urls: proxy.url }))(large), InvalidRequestError);
     assert.equal(proxy.requests.length, 1);

@@ -1,4 +1,4 @@
-"""Approvals across a restore of the cluster and with older nodes, against scripted responses."""
+"""Approvals across a restore of the cluster, and invalid requests, against scripted responses."""
 
 from __future__ import annotations
 
@@ -56,22 +56,18 @@ def test_a_wrapped_call_waits_for_the_new_approval() -> None:
         assert pay() == "paid"
 
 
-def test_an_older_node_gets_plain_parameters() -> None:
-    def older(request: httpx.Request) -> httpx.Response:
-        body = json.loads(request.content)
-        if body.keys() & {"execution_id", "call_id", "conversation"} or len(body["action"]) > 4:
-            return httpx.Response(400, json={"kind": "invalid", "detail": "unknown field"})
-        assert json.loads(body["action"]["parameters"]) == {"rate": "0.5", "purpose_": "a"}
-        return httpx.Response(200, json={"allowed": True})
+def test_an_invalid_request_is_sent_once() -> None:
+    actions = []
+
+    def refuse(request: httpx.Request) -> httpx.Response:
+        actions.append(json.loads(request.content)["action"])
+        return httpx.Response(400, json={"kind": "invalid", "detail": "unknown field"})
 
     with scripted("") as client:
-        client._http = httpx.Client(transport=httpx.MockTransport(older))
-
-        @creto.require_approval(client=client, resource="r")
-        def pay(rate: float, purpose: str, note: None = None) -> str:
-            return "paid"
-
-        assert pay(0.5, "a") == "paid"
+        client._http = httpx.Client(transport=httpx.MockTransport(refuse))
+        with pytest.raises(creto.InvalidRequestError, match="unknown field"):
+            client.request_approval("pay", {"rate": 0.5}, resource="r")
+    assert [action["erasable"] for action in actions] == [True]
 
 
 def test_a_claim_reports_the_restore() -> None:
