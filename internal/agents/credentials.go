@@ -1,13 +1,8 @@
 package agents
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"slices"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/lib/paging"
@@ -17,45 +12,10 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-func (m *Manager) listCredentials(ctx context.Context, id nhi.ID, subagents bool) (*cretov1.ListCredentialsResponse, error) {
+// credentials returns an agent's tokens and delegations.
+func (m *Manager) credentials(ctx context.Context, id nhi.ID, subagents bool) (*cretov1.ListCredentialsResponse, error) {
 	return cretov1.NewCredentialServiceClient(m.conn()).ListCredentials(ctx,
 		&cretov1.ListCredentialsRequest{Tenant: m.Tenant[:], Holder: id[:], WithSubagents: subagents})
-}
-
-// credentials returns an agent's tokens and delegations. With a server that lacks CredentialService,
-// it reads all tokens, and finds only the delegations that have one.
-func (m *Manager) credentials(ctx context.Context, id nhi.ID, subagents bool) (*cretov1.ListCredentialsResponse, error) {
-	held, err := m.listCredentials(ctx, id, subagents)
-	if status.Code(err) != codes.Unimplemented {
-		return held, err
-	}
-	all, err := m.tokens(ctx)
-	if err != nil {
-		return nil, err
-	}
-	held = new(cretov1.ListCredentialsResponse)
-	for holder, tokens := range all {
-		for _, token := range tokens {
-			if holder != id && !subagents || len(token.GetLinkId()) == 0 {
-				continue
-			}
-			chain, err := m.chain(ctx, token.GetLinkId())
-			if err != nil {
-				return nil, err
-			}
-			i := slices.IndexFunc(chain.GetLinks(), func(l *cretov1.Link) bool { return bytes.Equal(l.GetSubject(), id[:]) })
-			if i < 0 {
-				continue
-			}
-			held.Tokens = append(held.Tokens, token)
-			if link := chain.GetLinks()[i]; link.GetRevokedIndex() == 0 {
-				held.LinkIds = append(held.LinkIds, link.GetLinkId())
-			}
-		}
-	}
-	slices.SortFunc(held.LinkIds, bytes.Compare)
-	held.LinkIds = slices.CompactFunc(held.LinkIds, bytes.Equal)
-	return held, nil
 }
 
 // tokens returns the tenant's tokens by holder.

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -55,13 +54,6 @@ func (m *Manager) checkRegistrarQuotas(ctx context.Context, p *Profile, quotas [
 
 // extension returns the issuer who continues an agent's root delegation without the owner's key.
 func (m *Manager) extension(ctx context.Context, p *Profile, old *registry.Link) (*issuer, error) {
-	t, err := cretov1.NewIdentityServiceClient(m.conn()).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: m.Tenant[:]})
-	if err != nil {
-		return nil, err
-	}
-	if t.GetActiveLevel() < level.Access {
-		return nil, fmt.Errorf("renewal without the owner's key needs feature level %d, and the cluster has level %d", level.Access, t.GetActiveLevel())
-	}
 	owner, err := m.identity(ctx, old.Issuer)
 	if err != nil {
 		return nil, err

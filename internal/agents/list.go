@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
@@ -88,8 +86,7 @@ func (m *Manager) List(ctx context.Context, text string, limit uint) ([]Info, er
 		g.Go(func() (err error) {
 			held := &cretov1.ListCredentialsResponse{Tokens: tokens[list[i].ID]}
 			if len(held.Tokens) == 0 {
-				// An older server knows no more than the tokens.
-				if held, err = m.listCredentials(ctx, list[i].ID, false); err != nil && status.Code(err) != codes.Unimplemented {
+				if held, err = m.credentials(ctx, list[i].ID, false); err != nil {
 					return err
 				}
 			}

@@ -20,7 +20,7 @@ const StatusStopped = "stopped"
 // delegation chain. It changes nothing if the caller may not read kill switches.
 func (m *Manager) MarkStopped(ctx context.Context, list []Info) error {
 	r, err := cretov1.NewApprovalServiceClient(m.conn()).GetControls(ctx, &cretov1.GetControlsRequest{Tenant: m.Tenant[:]})
-	if c := status.Code(err); c == codes.PermissionDenied || c == codes.Unimplemented {
+	if status.Code(err) == codes.PermissionDenied {
 		return nil
 	}
 	if err != nil {

@@ -165,7 +165,7 @@ func (s Store) Remove(id nhi.ID, name string) error {
 }
 
 // lockAgent creates the directory and excludes other processes that work on an agent with the same or
-// a similar name. It shares the lock that [Store.lock] and earlier releases take exclusively.
+// a similar name. It shares the lock that [Store.lock] takes exclusively.
 func (s Store) lockAgent(name string) (unlock func(), err error) {
 	dir := filepath.Join(s.Dir, ".locks")
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -10,9 +10,6 @@ import (
 	"os"
 	"slices"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
@@ -48,9 +45,6 @@ func (m *Manager) boundAgents(ctx context.Context) (map[nhi.ID]bool, error) {
 	bound := make(map[nhi.ID]bool)
 	req := &cretov1.ListWorkloadBindingsRequest{Tenant: m.Tenant[:], PageSize: 1000}
 	for r, err := range paging.Pages(ctx, cretov1.NewWorkloadServiceClient(m.conn()).ListWorkloadBindings, req) {
-		if status.Code(err) == codes.Unimplemented {
-			break
-		}
 		if err != nil {
 			return nil, fmt.Errorf("list workload bindings: %w", err)
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/creto-systems/creto/internal/inference/outage"
 	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -88,10 +87,7 @@ func (g *grant) nextCall() *kind.CallReserveBody {
 
 // checkSpares asks the ledger which spares the events since the last check have outdated.
 func (g *Gateway) checkSpares(ctx context.Context) {
-	defer g.spares.Sweep() // calls open pools at every level
-	if g.featureLevel.Load() < level.SpareCalls {
-		return
-	}
+	defer g.spares.Sweep()
 	err := g.spares.Check(ctx, g.client, g.tenant, g.accounting.Replica())
 	if err != nil && g.health.diagnose(err) != ledgerDown { // the gateway has lost its own access
 		g.spares.Suspend()

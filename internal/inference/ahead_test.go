@@ -2,26 +2,11 @@ package inference
 
 import (
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/meter/kind"
 )
-
-func TestPoolsEndBelowTheFeatureLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := &Gateway{spares: spares.New(nil, func(string) {})}
-		key := spares.Key{Holder: &spares.Holder{Limit: new(spares.Limit)}}
-		pool := g.spares.Open(key)
-		g.spares.Finish(pool, &kind.CallReserveBody{MaxCost: 1}, nil)
-		time.Sleep(2 * kind.SpareLifetime)
-		if g.checkSpares(t.Context()); g.spares.Open(key) == pool {
-			t.Error("got the idle pool again, want a new one")
-		}
-	})
-}
 
 // Reading a large budget sets MaxOutput to the call's own limit.
 func TestCallThatReadItsBudgetGetsASpare(t *testing.T) {

@@ -34,7 +34,7 @@ func (a *attempt) settleAzureRejection(body []byte, reason string) {
 		a.settleUnknown(false, reason)
 		return
 	}
-	if (tooLong || filtered && e.Param == "prompt") && !a.grant.free && a.g.levelFour() { // there was no output
+	if (tooLong || filtered && e.Param == "prompt") && !a.grant.free { // there was no output
 		q := a.grant.quote
 		input := q.bounds.Input
 		if m := reportedInput.FindStringSubmatch(e.Message); tooLong && m != nil && q.bounds.Input == q.bounds.Prompt {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/inference/accounting"
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -19,9 +18,6 @@ const (
 	// A provider's count is an estimate, so the gateway adds one part in countMargin.
 	countMargin = 20
 )
-
-// levelFour reports whether the cluster accepts the fields that level 4 added to model calls.
-func (g *Gateway) levelFour() bool { return g.featureLevel.Load() >= level.CodingAgents }
 
 // history returns what can find the counts of a request's earlier turns on a target.
 func (g *Gateway) history(x *exchange, t target) *wire.History {
@@ -69,7 +65,6 @@ func (g *Gateway) getToken(ctx context.Context, x *exchange, req *cretov1.GetTok
 	}); err != nil {
 		return nil, g.unavailable(err)
 	}
-	g.featureLevel.Store(r.GetFeatureLevel())
 	return r, g.checkDecisions(ctx, x, r)
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/creto-systems/creto/internal/inference/telemetry"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -102,7 +101,6 @@ func TestAdvisorAtFallbackPrice(t *testing.T) {
 			{"type":"advisor_message","model":"claude-opus-5-6","input_tokens":100,"output_tokens":1}]}}`))
 	b := h.books.current.Load()
 	b.Book = fallbackPriceBook(t).Book
-	h.featureLevel.Store(level.ItemizedCalls)
 	var log bytes.Buffer
 	h.log = slog.New(slog.NewTextHandler(&log, nil))
 	for range 2 {

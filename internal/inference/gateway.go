@@ -57,7 +57,6 @@ type Gateway struct {
 
 	requests       atomic.Int64 // being served
 	ledgerWarnings ledgerWarnings
-	featureLevel   atomic.Uint32 // of the cluster, when it was last read
 }
 
 // Start starts a gateway and returns once it serves requests. It waits for the cluster until ctx
@@ -164,17 +163,13 @@ func (g *Gateway) load(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	// Recover needs the feature level. checkHealth reports any other problem with the token.
-	if err := g.checkToken(ctx); creto.Unavailable(err) {
-		return err
-	}
 	if err := g.books.refresh(ctx, time.Now()); err != nil {
 		return err
 	}
 	g.warnUnpriced()
 	g.accounting = accounting.New(accounting.Config{
 		Conn: g.client, ID: g.id, Key: g.key, LedgerID: ledgerID, Tenant: g.tenant, Spool: g.spool,
-		Timeout: g.config.Wait, FeatureLevel: g.featureLevel.Load, Log: g.log, Warn: func(err error) { g.ledgerWarnings.warn(g.log, err) },
+		Timeout: g.config.Wait, Log: g.log, Warn: func(err error) { g.ledgerWarnings.warn(g.log, err) },
 	})
 	return g.accounting.Recover(ctx)
 }

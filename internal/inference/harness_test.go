@@ -19,7 +19,6 @@ import (
 	"github.com/creto-systems/creto/internal/inference/accounting"
 	"github.com/creto-systems/creto/internal/inference/telemetry"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -80,7 +79,6 @@ func newHarness(t testing.TB, settings string, models []string, provider http.Ha
 	check(t, err)
 	g.telemetry, err = telemetry.New(t.Context(), "")
 	check(t, err)
-	g.featureLevel.Store(level.CodingAgents)
 
 	var charges []string
 	for _, model := range models {
@@ -98,7 +96,7 @@ func newHarness(t testing.TB, settings string, models []string, provider http.Ha
 	key, err := nhi.GenerateKey(rand.Reader)
 	check(t, err)
 	g.accounting = accounting.New(accounting.Config{
-		Conn: harnessConn{h: h}, Key: key, Spool: g.spool, Timeout: c.Wait, FeatureLevel: g.featureLevel.Load, Log: g.log,
+		Conn: harnessConn{h: h}, Key: key, Spool: g.spool, Timeout: c.Wait, Log: g.log,
 		Warn: func(err error) { t.Error(err) },
 	})
 	g.background.Go(func() { g.accounting.Run(t.Context()) })

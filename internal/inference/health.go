@@ -197,14 +197,13 @@ func refusedForDisk(err error) bool {
 	return status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "disk is nearly full") // it has no code of its own
 }
 
-// checkToken records the cluster's feature level and time quality, and when the gateway's token
-// expires. It warns daily during the token's last weeks.
+// checkToken records the cluster's time quality, and when the gateway's token expires.
+// It warns daily during the token's last weeks.
 func (g *Gateway) checkToken(ctx context.Context) error {
 	r, err := lookUpOwnToken(ctx, g.client, g.token.Load())
 	if err != nil {
 		return err
 	}
-	g.featureLevel.Store(r.GetFeatureLevel())
 	switch quality, _, _ := strings.Cut(r.GetRead().GetTimeQuality(), " "); {
 	case quality != "CARRIED" && quality != "STALE" && quality != "TAINTED":
 		g.health.uncertified = time.Time{}

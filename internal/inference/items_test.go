@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/internal/inference/eventstream"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 )
@@ -39,21 +38,18 @@ func TestEachModelHasItsOwnPrice(t *testing.T) {
 			{"type":"message","model":"small","input_tokens":2000,"output_tokens":0},{"type":"fallback_message","model":"` + model + `","input_tokens":4000,"output_tokens":400}]}}`
 	}
 	for _, c := range []struct {
-		level          uint32
 		answer, reason string
 		cost           uint64
 		items          int
 		held           bool
 	}{
-		{level.V5, advised("large"), "small, large", 32_400_000, 2, false},
-		{level.V4, advised("large"), "feature level 5", 0, 0, true},
-		{level.V5, advised("unlisted"), `"unlisted", which has no price`, 0, 0, true},
-		{level.V4, fallback("large"), "large", 30_000_000, 0, false},
-		{level.V5, fallback("unlisted"), "has no price", 0, 0, true},
-		{level.V4, `{"stop_reason":"refusal","stop_details":{"category":"cyber"},"usage":{"input_tokens":9,"output_tokens":0}}`, "does not bill", 0, 0, false},
+		{advised("large"), "small, large", 32_400_000, 2, false},
+		{advised("unlisted"), `"unlisted", which has no price`, 0, 0, true},
+		{fallback("large"), "large", 30_000_000, 0, false},
+		{fallback("unlisted"), "has no price", 0, 0, true},
+		{`{"stop_reason":"refusal","stop_details":{"category":"cyber"},"usage":{"input_tokens":9,"output_tokens":0}}`, "does not bill", 0, 0, false},
 	} {
 		answer = c.answer
-		h.featureLevel.Store(c.level)
 		w := h.call("/v1/messages", `{"model":"small","max_tokens":200,"messages":[],"tools":[{"type":"advisor_20260301","model":"large"}]}`, "Creto-Session", "s1")
 		if len(h.settled) != 1 {
 			t.Fatalf("got %d settlements and %s, want one", len(h.settled), w.Body)

@@ -21,7 +21,7 @@ func (a *attempt) checkLargeCall(ctx context.Context) *wire.Error {
 		}
 		n, _ = a.g.countPrompt(ctx, a.exchange, a.target, limits)
 	}
-	if limits.Counted = n; n > 0 && a.g.levelFour() {
+	if limits.Counted = n; n > 0 {
 		if q, refused := a.grant.book.quote(a.target, a.request, limits); refused == nil {
 			a.counted = q.reservation
 		}

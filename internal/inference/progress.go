@@ -20,7 +20,7 @@ func (a *attempt) noteProgress(responseID string, usage *genai.Call, finalInput 
 	known := kind.RunningCall{
 		Call: a.grant.id, Reserved: a.grant.reserved, RequestID: cmp.Or(a.settlement.RequestID, responseID), Reported: reportedUsage(usage),
 	}
-	if usage != nil && finalInput && !a.grant.free && a.g.levelFour() {
+	if usage != nil && finalInput && !a.grant.free {
 		known.HoldCost, known.HoldBounds = a.grant.holdAfterInput(usage.Tokens.Prompt())
 	}
 	if known.RequestID != "" || usage != nil {

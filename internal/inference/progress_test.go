@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -26,7 +25,6 @@ func TestBrokenStreamKeepsItsRequestIDAndInput(t *testing.T) {
 				w.Header().Set("Content-Type", "text/event-stream")
 				_, _ = io.WriteString(w, "data: "+c.event+"\n\n")
 			})
-			h.featureLevel.Store(level.V5)
 			if w := h.call(c.path, c.body); len(h.settled) != 1 {
 				t.Fatalf("got %d settlements and %s", len(h.settled), w.Body)
 			}

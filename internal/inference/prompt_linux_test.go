@@ -17,11 +17,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
-	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/ledger/level"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // codingRequest returns a coding agent's request, whose tool results are source code.
@@ -51,7 +48,6 @@ func codingRequest(api wire.API, size int) []byte {
 type noCounts struct{ Conn }
 
 func (noCounts) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
-	reply.(*cretov1.GetTokenResponse).FeatureLevel = level.CodingAgents
 	return nil
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -138,7 +137,6 @@ func TestHostedToolAdmission(t *testing.T) {
 		})
 		_, b := vendorList(t)
 		h.books.current.Store(b)
-		h.featureLevel.Store(level.HostedTools)
 		w := h.call("/responses", `{"model":"`+c.model+`",`+c.fields+`}`)
 		switch {
 		case c.refusal != "":

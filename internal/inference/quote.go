@@ -31,7 +31,7 @@ type rates struct{ input, output price.Decimal }
 
 // A quote is the most that sending a request to a target can cost.
 type quote struct {
-	// reservation lacks its data class, replica and the fields of level 4.
+	// reservation lacks its data class, replica, labels, estimate reason and hosted tools.
 	reservation *kind.CallReserveBody
 	bounds      wire.Bounds
 	rates       rates

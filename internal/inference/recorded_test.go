@@ -20,10 +20,7 @@ import (
 
 	"context"
 
-	"google.golang.org/grpc"
-
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/lane"
@@ -104,7 +101,6 @@ func (l countingLedger) Invoke(_ context.Context, _ string, request, response an
 	if !ok {
 		return nil
 	}
-	r.FeatureLevel = level.V6
 	for _, key := range request.(*cretov1.GetTokenRequest).GetCountKeys() {
 		r.Counts = append(r.Counts, l.counts[[16]byte(key)])
 	}
@@ -138,7 +134,6 @@ deployments:
 	})
 	ledger := countingLedger{counts: map[[16]byte]uint64{}}
 	h.client = ledger
-	h.featureLevel.Store(level.V6)
 	h.books.current.Store(&book{Book: prices, hash: nhi.Digest{1}, rates: map[string]rates{}})
 
 	outcomes, counted := map[string]int{}, 0

@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/refusal"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -197,16 +196,12 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 	}
 	body := q.reservation
 	body.DataClass = x.class
-	if g.levelFour() {
-		body.Session, body.Subagent = x.labels()
-		reason := strings.Join(q.estimated, ", ") // ASCII
-		body.EstimateReason = reason[:min(len(reason), kind.MaxCallReason)]
-	}
-	if g.featureLevel.Load() >= level.HostedTools {
-		body.HostedTools = x.request.HostedTools()
-		if x.caller.run.Load() != 0 {
-			body.HostedTools = x.request.HostedInRun()
-		}
+	body.Session, body.Subagent = x.labels()
+	reason := strings.Join(q.estimated, ", ") // ASCII
+	body.EstimateReason = reason[:min(len(reason), kind.MaxCallReason)]
+	body.HostedTools = x.request.HostedTools()
+	if x.caller.run.Load() != 0 {
+		body.HostedTools = x.request.HostedInRun()
 	}
 	r, err := g.accounting.Reserve(ctx, x.caller.Caller, body, &x.reservations)
 	if err != nil {

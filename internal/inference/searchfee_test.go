@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -27,7 +26,6 @@ func TestSearchFeeFollowsTheTool(t *testing.T) {
 		fmt.Fprint(w, `{"status":"completed","output":[{"id":"a","type":"web_search_call"}],"usage":{"input_tokens":5,"output_tokens":5}}`)
 	})
 	h.books.current.Store(&book{Book: prices, hash: nhi.Digest{1}, rates: map[string]rates{}})
-	h.featureLevel.Store(level.HostedTools)
 	for _, c := range []struct{ model, tools, dim, fee string }{
 		{"gpt-4.1", `{"type":"web_search"}`, "web_search", "0.01"},
 		{"gpt-4.1", `{"type":"web_search_2025_08_26","search_context_size":"high"}`, "web_search", "0.01"},

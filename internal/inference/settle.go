@@ -3,13 +3,11 @@ package inference
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/internal/inference/accounting"
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
 )
@@ -50,7 +48,7 @@ func (a *attempt) settleResult(ctx context.Context, result wire.Result) {
 
 // shrinkHold limits the hold of a failed call to what is still possible after the reported input.
 func (a *attempt) shrinkHold(result wire.Result) {
-	if result.Partial == nil || a.grant.free || !a.g.levelFour() {
+	if result.Partial == nil || a.grant.free {
 		return
 	}
 	s := &a.settlement
@@ -75,9 +73,6 @@ func (a *attempt) settleUsage(result wire.Result) {
 	} else {
 		u, err = a.grant.book.bill(a.target, call)
 	}
-	if len(u.items) > 0 && a.g.featureLevel.Load() < level.ItemizedCalls {
-		err = errors.New("the call used several models, which the ledger records only from feature level 5")
-	}
 	if err != nil {
 		a.settleUnknown(true, err.Error())
 		return
@@ -96,13 +91,11 @@ func (a *attempt) settleUsage(result wire.Result) {
 			a.setDim(name, value)
 		}
 	}
-	if a.g.levelFour() {
-		if s.Dims[kind.DimRequestedModel] == "" && !result.Fallback { // another model can count tokens differently
-			s.Counts = a.grant.counts(result)
-		}
-		if result.ReachedLimit() {
-			s.OutputLimit = a.grant.lowered
-		}
+	if s.Dims[kind.DimRequestedModel] == "" && !result.Fallback { // another model can count tokens differently
+		s.Counts = a.grant.counts(result)
+	}
+	if result.ReachedLimit() {
+		s.OutputLimit = a.grant.lowered
 	}
 	if u.note != "" && len(result.Others) == 0 { // a local server can name its model file in every response
 		a.g.warnOnce("another model served a call", "deployment", a.target.Name, "requested", a.target.model, "result", u.note)

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/ledger/level"
 	calls "github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -33,7 +32,7 @@ func (x *exchange) thread() nhi.Digest {
 
 // recordProposals adds the tool calls of a response to its settlement.
 func (a *attempt) recordProposals(result wire.Result) {
-	if len(result.ToolCalls) == 0 || !a.g.levelFour() {
+	if len(result.ToolCalls) == 0 {
 		return
 	}
 	a.settlement.Conversation = a.thread()
@@ -112,9 +111,6 @@ func (g *Gateway) checkDecisions(ctx context.Context, x *exchange, state *cretov
 
 // reportUnchecked records that a tool ran without a decision. It returns true if the agent's team allows that.
 func (x *exchange) reportUnchecked(ctx context.Context, g *Gateway) (allowed bool) {
-	if g.featureLevel.Load() < level.SupervisionGaps {
-		return false
-	}
 	product, _, _ := strings.Cut(strings.ToValidUTF8(x.r.UserAgent(), "?"), " ")
 	req := &cretov1.ReportUncheckedToolRequest{Tenant: g.tenant[:], Token: x.caller.Token[:], Client: fmt.Sprintf("%.64s", product), HasHook: x.client != otherClient}
 	var resp *cretov1.ReportUncheckedToolResponse

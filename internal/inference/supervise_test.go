@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/creto-systems/creto/internal/inference/wire"
-	"github.com/creto-systems/creto/ledger/level"
 	calls "github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -43,7 +42,7 @@ func (d *decisions) GetToken(_ context.Context, req *cretov1.GetTokenRequest) (*
 		return nil, errors.New("too many count_keys")
 	}
 	r := &cretov1.GetTokenResponse{
-		FeatureLevel: level.CodingAgents, ToolRequests: make([]uint64, len(req.GetToolCalls())), Counts: slices.Repeat([]uint64{2000}, len(req.GetCountKeys())),
+		ToolRequests: make([]uint64, len(req.GetToolCalls())), Counts: slices.Repeat([]uint64{2000}, len(req.GetCountKeys())),
 	}
 	if req.GetCurrency() != "" {
 		r.Remaining = new(uint64(10000))

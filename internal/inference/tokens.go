@@ -17,7 +17,6 @@ import (
 	"github.com/creto-systems/creto/internal/inference/spares"
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/internal/subaccount"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -291,16 +290,16 @@ func (g *Gateway) lookUpCaller(ctx context.Context, key callerKey) (*caller, *wi
 			"The API key must be bound to an account and allow inference.*. Issue one with `creto agent create` or `creto agent renew`.")
 	case key.customer != "" && len(r.GetCustomerAccount()) == 0:
 		g.callers.forget(key)
-		return nil, invalidCustomer(cmp.Or(r.GetCustomerRefusal(), "the cluster's nodes do not support it yet"))
+		return nil, invalidCustomer(r.GetCustomerRefusal())
 	}
 	c := &caller{Caller: accounting.NewCaller(id[:], t.GetAgent(), t.GetAccount(), t.GetLinkId()), class: kind.TokenDataClass(t.GetActions())}
 	c.customer = key.customer
 	copy(c.Account[:], r.GetCustomerAccount())
-	c.login = t.GetUntilNs()-r.GetRead().GetTimeNs() <= int64(registry.MaxShortTokenLife) && r.GetFeatureLevel() >= level.BudgetRequests
+	c.login = t.GetUntilNs()-r.GetRead().GetTimeNs() <= int64(registry.MaxShortTokenLife)
 	c = g.callers.add(c)
 	c.run.Store(r.GetRun())
 	c.ownLogin.Store(r.GetOwnLogin())
-	c.supervised.Store(r.GetSupervised() && r.GetFeatureLevel() >= level.ToolControl)
+	c.supervised.Store(r.GetSupervised())
 	c.noteValid()
 	return c, nil
 }

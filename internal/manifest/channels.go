@@ -172,10 +172,7 @@ func keptBySetup(ctx context.Context, cfg Config, c channel.Info) bool {
 // exportChannels adds the channels that the caller may read, without secrets.
 func (spec *Manifest) exportChannels(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) error {
 	channels, err := channel.List(ctx, conn, tenant)
-	switch status.Code(err) {
-	case codes.Unimplemented:
-		return nil
-	case codes.PermissionDenied:
+	if status.Code(err) == codes.PermissionDenied {
 		spec.Warnings = append(spec.Warnings, "channels are omitted, because your role cannot read them")
 		return nil
 	}

@@ -50,7 +50,9 @@ func Load(dir string) (*Manifest, error) {
 			for i, amounts := range inUnit {
 				part.Quotas[i].inUnit = amounts
 			}
-			spec.warnOfTemplateBudgets(name, doc, part)
+			if err := spec.checkTemplateBudgets(name, doc, part); err != nil {
+				return nil, fmt.Errorf("read %s: %w", name, err)
+			}
 			if err := spec.add(part); err != nil {
 				return nil, fmt.Errorf("read %s: %w", name, err)
 			}
@@ -89,20 +91,15 @@ func decodeStrict(text []byte, into any, options ...yamlfile.Option) (*yamlfile.
 		yamlfile.Text("description", "name", "address", "from"))...)
 }
 
-// warnOfTemplateBudgets collects sandboxspec.BudgetWarnings for the templates of one file.
-func (spec *Manifest) warnOfTemplateBudgets(file string, doc *yamlfile.Document, part *Manifest) {
+// checkTemplateBudgets checks how one file writes the budgets of its templates.
+func (spec *Manifest) checkTemplateBudgets(file string, doc *yamlfile.Document, part *Manifest) error {
+	warn := func(warning string) { spec.Warnings = append(spec.Warnings, file+": "+warning) }
 	for _, name := range slices.Sorted(maps.Keys(part.SandboxTemplates)) {
-		if part.SandboxTemplates[name] == nil {
-			continue
-		}
-		read, err := part.SandboxTemplates[name].BudgetBody(name)
-		if err != nil {
-			continue // checkSandboxTemplates reports it
-		}
-		for _, warning := range sandboxspec.BudgetWarnings(doc, "sandbox_templates."+name, read) {
-			spec.Warnings = append(spec.Warnings, file+": "+warning)
+		if err := sandboxspec.CheckBudgetKeys(doc, "sandbox_templates."+name, warn); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 // warnAbout collects the warnings about a file.

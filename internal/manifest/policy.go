@@ -29,13 +29,6 @@ type Policy struct {
 	source *policy.Source
 }
 
-// SetPolicy checks a policy that a program has built, and makes it the desired one.
-func (spec *Manifest) SetPolicy(source *policy.Source) error {
-	spec.Policy = &Policy{Dir: "for tool calls", source: source}
-	_, err := source.Body(policy.PlaceholderID)
-	return err
-}
-
 func (p *Policy) read(dir string) (err error) {
 	if p == nil {
 		return nil

@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
-	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -114,9 +113,6 @@ func planPrices(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		case same:
 			step.Action, step.From = Pending, "proposed"
 		default:
-			if err := pricebook.CheckLevel(ctx, conn, tenant, book.content); err != nil {
-				return nil, err
-			}
 			step.Action, step.kind, step.body, step.book = Propose, kind.BookPropose, b.Encode, book.content
 			step.options = []creto.EventOption{creto.WithLink(nhi.LinkID{}), creto.WithAccount(tenant)}
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/metering/limits"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -58,7 +57,7 @@ func (p *Plan) planQuotas(ctx context.Context, cfg Config, spec *Manifest, curre
 		switch {
 		case q.Budget == "":
 		case m.Definition == nil:
-			return nil, fmt.Errorf("budget %q: money meter %s requires feature level %d", q.Budget, q.Meter, level.Budgets)
+			return nil, fmt.Errorf("budget %q: cannot read the money meter %s; check that your role may read the tenant's meters", q.Budget, q.Meter)
 		case !m.Definition.GetStandard():
 			return nil, fmt.Errorf("budget %q: the tenant defines its own meter %s; use meter, period and limit instead", q.Budget, q.Meter)
 		}

@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -59,22 +57,18 @@ func TestLimitsAreReadAsInCommands(t *testing.T) {
 	}
 }
 
-func TestDoubtfulTemplateBudgetIsAWarning(t *testing.T) {
-	for value, want := range map[string][2]string{
-		"20.000USD": {"20 USD", `max_budget is "20.000USD": ambiguous number; write 20 or 20000; it is read as 20 USD`},
-		"null":      {"", "or remove the key; it is read as no maximum"},
+func TestDoubtfulTemplateBudgetIsRefused(t *testing.T) {
+	for value, want := range map[string]string{
+		"20.000USD": `max_budget is "20.000USD": ambiguous number; write 20 or 20000`,
+		"null":      "write an amount such as 20USD, or remove the key",
 	} {
 		dir := t.TempDir()
 		text := `sandbox_templates: {a: {image: "oci:/a", digest: "sha256:` + strings.Repeat("a", 64) + `", max_budget: ` + value + "}}"
 		if err := os.WriteFile(filepath.Join(dir, "a.yaml"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		m, err := Load(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if b, _ := m.SandboxTemplates["a"].BudgetBody("a"); string(b.Max) != want[0] || !strings.Contains(strings.Join(m.Warnings, "\n"), want[1]) {
-			t.Errorf("%s: got %q with the warnings %q, want %q", value, b.Max, m.Warnings, want)
+		if _, err := Load(dir); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "line 1") {
+			t.Errorf("%s: got %v, want line 1 and %q", value, err, want)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func planSandboxTemplates(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 		if err != nil {
 			return nil, err
 		}
-		budget, err := planSandboxBudget(ctx, cfg, name, listed[name], spec.SandboxTemplates[name])
+		budget, err := planSandboxBudget(name, listed[name], spec.SandboxTemplates[name])
 		if err != nil {
 			return nil, fmt.Errorf("%s %s: %w", resource, name, err)
 		}
@@ -80,7 +80,7 @@ func planSandboxTemplates(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 }
 
 // planSandboxBudget returns the change of a template's budget, if it has one. current can be nil.
-func planSandboxBudget(ctx context.Context, cfg Config, name string, current, wanted *sandboxspec.Template) ([]Change, error) {
+func planSandboxBudget(name string, current, wanted *sandboxspec.Template) ([]Change, error) {
 	from, fromErr := cmp.Or(current, new(sandboxspec.Template)).BudgetBody(name)
 	to, toErr := wanted.BudgetBody(name)
 	if err := cmp.Or(fromErr, toErr); err != nil || *from == *to {
@@ -90,7 +90,7 @@ func planSandboxBudget(ctx context.Context, cfg Config, name string, current, wa
 		return cmp.Or(strings.TrimPrefix(sandboxspec.BudgetText(b), ", "), "no budget")
 	}
 	diff := Diff{Update, "sandbox template budget", name, text(from), text(to)}
-	return []Change{{Diff: diff, kind: kind.SetTemplateBudget, body: to.Encode}}, sandboxspec.CheckBudgetLevel(ctx, cfg.Conn, cfg.Tenant[:])
+	return []Change{{Diff: diff, kind: kind.SetTemplateBudget, body: to.Encode}}, nil
 }
 
 // sandboxTemplateWarnings lists the templates whose disk does not fit in their memory.
@@ -123,10 +123,7 @@ func sandboxTemplateText(b *kind.TemplateBody) string {
 
 func (spec *Manifest) exportSandboxTemplates(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (err error) {
 	spec.SandboxTemplates, err = listSandboxTemplates(ctx, conn, tenant)
-	switch status.Code(err) {
-	case codes.Unimplemented, codes.FailedPrecondition: // the cluster is too old to have any
-		return nil
-	case codes.PermissionDenied:
+	if status.Code(err) == codes.PermissionDenied {
 		spec.Warnings = append(spec.Warnings, "sandbox templates are omitted, because your role cannot read them")
 		return nil
 	}

@@ -39,7 +39,7 @@ type SignInRule struct {
 	DataClass string    `json:"data_class,omitempty"`
 	// Supervised adds the actions of a supervised coding agent to Scope.
 	Supervised bool `json:"supervised,omitempty"`
-	// Alerts gives Budgets thresholds at 80% and 100%. It needs level.SelfService.
+	// Alerts gives Budgets thresholds at 80% and 100%.
 	Alerts bool `json:"alerts,omitempty"`
 	// NoBudget says that Account has none. The ledger accepts that only for a team with own logins.
 	NoBudget bool `json:"no_budget,omitempty"`
@@ -166,8 +166,6 @@ func signInOf(b *access.RulesBody, accountPath func(nhi.ID) string) *SignIn {
 func (spec *Manifest) exportSignIn(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, accountPath func(nhi.ID) string) error {
 	b, err := getSignInRules(ctx, conn, tenant)
 	switch {
-	case status.Code(err) == codes.Unimplemented: // the cluster is too old to have any
-		return nil
 	case status.Code(err) == codes.PermissionDenied:
 		spec.Warnings = append(spec.Warnings, "sign-in rules are omitted, because your role cannot read them")
 		return nil

@@ -7,9 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/agents"
@@ -18,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 func (p *Plan) planSignIn(ctx context.Context, cfg Config, spec *Manifest) ([]Change, error) {
@@ -27,7 +23,7 @@ func (p *Plan) planSignIn(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 	}
 	stored, err := getSignInRules(ctx, cfg.Conn, cfg.Tenant)
 	if err != nil {
-		return nil, fmt.Errorf("read sign-in rules, which require feature level %d: %w", level.Access, err)
+		return nil, fmt.Errorf("read sign-in rules: %w", err)
 	}
 	paths := map[nhi.ID]string{cfg.Tenant: ""}
 	for path, id := range spec.IDs {
@@ -66,11 +62,6 @@ func (p *Plan) planSignIn(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 	}
 	p.Warnings = append(p.Warnings, lintSignIn(body, currencies)...)
 
-	tenant, err := cretov1.NewIdentityServiceClient(cfg.Conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: cfg.Tenant[:]})
-	if err != nil {
-		return nil, err
-	}
-
 	// One event replaces all rules, so only the last step submits anything.
 	plan := mapSlice(diffSignIn(have, want), func(d Diff) Change {
 		return Change{Diff: d, send: func(context.Context, Submitter) error { return nil }}
@@ -87,7 +78,7 @@ func (p *Plan) planSignIn(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 			if err != nil {
 				return nil, err
 			}
-			b.SetBase(stored, tenant.GetActiveLevel())
+			b.SetBase(stored, level.MinServed)
 			return access.Encode(b)
 		}
 	}
@@ -104,7 +95,7 @@ func (p *Plan) keepTeamRules(ctx context.Context, cfg Config, files, have *SignI
 		return files, nil
 	}
 	teams, err := policy.Cluster{Conn: cfg.Conn, Tenant: cfg.Tenant}.Teams(ctx)
-	if err != nil && status.Code(err) != codes.Unimplemented { // an older cluster has no teams
+	if err != nil {
 		return nil, fmt.Errorf("read the teams, whose sign-in rules stay: %w", err)
 	}
 	merged := &SignIn{InferenceURL: files.InferenceURL, Rules: slices.Clone(files.Rules)}

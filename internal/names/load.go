@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -17,10 +16,7 @@ import (
 // MaxEntries is the largest number of objects of one kind whose names are loaded together.
 const MaxEntries = 20_000
 
-const (
-	pageSize      = 1000
-	parallelReads = 16
-)
+const pageSize = 1000
 
 // ErrTooMany reports that a tenant has too many objects of a kind to read all their names.
 var ErrTooMany = errors.New("too many entries to look up by name")
@@ -52,32 +48,21 @@ func Load(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kin
 }
 
 // Fill sets the names of entries that have an ID and an index. It reports whether the caller may see
-// only some names. A server that lacks NameService takes one request per entry.
+// only some names.
 func Fill(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, entries []Entry) (partial bool, err error) {
 	ids := make([]nhi.ID, len(entries))
 	for i, e := range entries {
 		ids[i] = e.ID
 	}
-	switch d, err := getNames(ctx, conn, tenant, kind, ids); {
-	case err == nil:
-		for i, id := range ids {
-			entries[i].Name = d.byID[id].Name
-			entries[i].OriginalName = d.byID[id].OriginalName
-		}
-		return d.Partial, nil
-	case status.Code(err) != codes.Unimplemented:
+	d, err := getNames(ctx, conn, tenant, kind, ids)
+	if err != nil {
 		return false, err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallelReads)
-	for i := range entries {
-		e := &entries[i]
-		g.Go(func() (err error) {
-			e.Name, err = FetchName(ctx, conn, tenant, e.Index, e.ID)
-			return err
-		})
+	for i, id := range ids {
+		entries[i].Name = d.byID[id].Name
+		entries[i].OriginalName = d.byID[id].OriginalName
 	}
-	return false, g.Wait()
+	return d.Partial, nil
 }
 
 // FetchName returns the name that the event at index gave to id, or "" if it was erased or pruned.

@@ -6,8 +6,6 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -16,8 +14,7 @@ import (
 // MaxNameBytes is the length of the longest name or path that NameService looks up.
 const MaxNameBytes = 4096
 
-// Lookup returns a directory that can resolve one name or path. With a server that lacks
-// NameService, it reads all names.
+// Lookup returns a directory that can resolve one name or path.
 func Lookup(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, name string) (*Directory, error) {
 	return lookup(ctx, conn, tenant, kind, name, false)
 }
@@ -29,9 +26,6 @@ func lookup(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, k
 	}
 	r, err := cretov1.NewNameServiceClient(conn).LookupName(ctx,
 		&cretov1.LookupNameRequest{Tenant: tenant[:], Kind: string(kind), Name: name, Similar: similar})
-	if status.Code(err) == codes.Unimplemented {
-		return Load(ctx, conn, tenant, kind, MaxEntries)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -43,14 +37,9 @@ func lookup(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, k
 	return d, nil
 }
 
-// Describe returns a directory that can get and label the given IDs. With a server that lacks
-// NameService, it reads all names unless there are more than limit.
-func Describe(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, ids []nhi.ID, limit int) (*Directory, error) {
-	d, err := getNames(ctx, conn, tenant, kind, ids)
-	if status.Code(err) == codes.Unimplemented {
-		return Load(ctx, conn, tenant, kind, limit)
-	}
-	return d, err
+// Describe returns a directory that can get and label the given IDs.
+func Describe(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, ids []nhi.ID, _ int) (*Directory, error) {
+	return getNames(ctx, conn, tenant, kind, ids)
 }
 
 func getNames(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, ids []nhi.ID) (*Directory, error) {

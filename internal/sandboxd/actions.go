@@ -14,7 +14,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -114,11 +113,9 @@ func (s *session) approveEgress(ctx context.Context, r *cretov1.ApproveEgressReq
 	if s.actions != nil {
 		return cretov1.NewSandboxNodeServiceClient(s.actions).ApproveEgress(ctx, r)
 	}
-	if s.node.featureLevel.Load() >= level.Runs {
-		// Without a token, the server uses the creator's, or explains why it cannot.
-		if withToken, err := s.asAgent(ctx); err == nil {
-			ctx = withToken
-		}
+	// Without a token, the server uses the creator's, or explains why it cannot.
+	if withToken, err := s.asAgent(ctx); err == nil {
+		ctx = withToken
 	}
 	return cretov1.NewSandboxNodeServiceClient(s.node.Cluster).ApproveEgress(ctx, r)
 }

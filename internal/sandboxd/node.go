@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -67,8 +66,7 @@ type Node struct {
 	retained retention
 	tasks    sync.WaitGroup
 	// attached outlives Run's context until the node has drained. Streams and events use it.
-	attached     context.Context
-	featureLevel atomic.Uint32 // of the newest state
+	attached context.Context
 
 	mu          sync.Mutex
 	changed     notifier

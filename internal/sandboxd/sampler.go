@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -65,9 +64,7 @@ func (s *session) takeSample(sequence uint64) *kind.SampleBody {
 	sample := &kind.SampleBody{Claim: s.Claim, Sequence: sequence}
 	var sent uint64
 	sample.Flows, sample.Omitted, sent = s.egress.Take()
-	if s.node.featureLevel.Load() >= level.Runs {
-		sample.Transfers = s.transfers.take()
-	}
+	sample.Transfers = s.transfers.take()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -18,7 +18,6 @@ import (
 	"github.com/creto-systems/creto/internal/sandboxd/egress"
 	"github.com/creto-systems/creto/internal/sandboxd/guest"
 	"github.com/creto-systems/creto/internal/sandboxd/secrets"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -208,9 +207,7 @@ func (s *session) openEgress() (err error) {
 	if s.actions != nil {
 		hooks.Actions, hooks.ToolHook = s.actions.checker, hook.NewServer(s.actions.checker)
 		hooks.Pushes = s.delivery
-		if n.featureLevel.Load() >= level.RunServers {
-			hooks.ActionToken = s.actionToken.Value
-		}
+		hooks.ActionToken = s.actionToken.Value
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,7 +21,6 @@ func (n *Node) follow(state *cretov1.NodeState) {
 		return
 	}
 	n.state = state
-	n.featureLevel.Store(state.GetFeatureLevel())
 	if len(state.GetSandboxes()) > 0 && (n.policy == nil || state.GetPolicyEpoch() != n.policyEpoch) {
 		var err error
 		n.policyEpoch = state.GetPolicyEpoch()

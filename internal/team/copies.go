@@ -7,12 +7,11 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/callerteam"
-	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/nhi"
 )
 
 // Copied is a team that has its own chain, and its own copies of the rules that ask a second person.
-// Below feature level 6 that is the only way to enforce, and about 18 teams fill a policy.
+// Release 0.5 wrote such policies, and setup migrates them to shared rules.
 type Copied struct {
 	Name    string
 	Account nhi.ID
@@ -25,31 +24,6 @@ var (
 	accountList = regexp.MustCompile(`when\s*\{\s*resource\s+in\s*\[([^\]]*)\]\s*\}`)
 	accountID   = regexp.MustCompile(`Account::"(\w+)"`)
 )
-
-// CopiedPolicy returns the engineering starter for the agents of some teams, as copies.
-func CopiedPolicy(teams []Copied) *policy.Source {
-	base, list := starter()
-	s := &policy.Source{Hard: base.Hard, HardName: policy.HardFile, SoftName: policy.SoftFile, ChainsName: policy.ChainsFile}
-	if len(teams) == 0 {
-		return s
-	}
-	var texts []string
-	for _, team := range teams {
-		s.Chains += team.chainText()
-		for _, r := range list {
-			if r.asksSecondPerson() {
-				texts = append(texts, team.copyOf(r).text)
-			}
-		}
-	}
-	for _, r := range list {
-		if !r.asksSecondPerson() {
-			texts = append(texts, strings.TrimLeft(r.restricted("when { "+listAccounts(teams...)+" }").text, "\n"))
-		}
-	}
-	s.Soft = strings.Join(texts, "\n\n") + "\n"
-	return s
-}
 
 func listAccounts(teams ...Copied) string {
 	var accounts []string

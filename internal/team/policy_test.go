@@ -81,7 +81,7 @@ func edited(t *testing.T, text, old, new string) string {
 
 func TestCopiesAndSharedRulesDecideAsTheStarter(t *testing.T) {
 	original, _ := starter()
-	copies := CopiedPolicy([]Copied{eng, research})
+	copies := copiedPolicy([]Copied{eng, research})
 	fresh, _ := mustShare(t, &policy.Source{Hard: authz.DefaultHard})
 	upgraded, report := mustShare(t, copies)
 	if len(report.kept) > 0 || strings.Contains(upgraded.Soft+upgraded.Chains, "tools-") || strings.Contains(upgraded.Soft, "Account::") {
@@ -168,7 +168,7 @@ func TestSharingKeepsEdits(t *testing.T) {
 		},
 	} {
 		t.Log(name)
-		s := CopiedPolicy([]Copied{eng, research})
+		s := copiedPolicy([]Copied{eng, research})
 		c.edit(s)
 		next, report := mustShare(t, s)
 		if c.check(next); len(report.kept) != c.kept {
@@ -195,4 +195,29 @@ func FuzzSplitRules(f *testing.F) {
 			t.Errorf("got %q, want %q", got, text)
 		}
 	})
+}
+
+// copiedPolicy returns the engineering starter for the agents of some teams, as copies.
+func copiedPolicy(teams []Copied) *policy.Source {
+	base, list := starter()
+	s := &policy.Source{Hard: base.Hard, HardName: policy.HardFile, SoftName: policy.SoftFile, ChainsName: policy.ChainsFile}
+	if len(teams) == 0 {
+		return s
+	}
+	var texts []string
+	for _, team := range teams {
+		s.Chains += team.chainText()
+		for _, r := range list {
+			if r.asksSecondPerson() {
+				texts = append(texts, team.copyOf(r).text)
+			}
+		}
+	}
+	for _, r := range list {
+		if !r.asksSecondPerson() {
+			texts = append(texts, strings.TrimLeft(r.restricted("when { "+listAccounts(teams...)+" }").text, "\n"))
+		}
+	}
+	s.Soft = strings.Join(texts, "\n\n") + "\n"
+	return s
 }

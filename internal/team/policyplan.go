@@ -99,7 +99,7 @@ func (t *Tenant) nextPolicy(file FileRules) (next *policy.Source, s *sharing, er
 	next.Hard = s.replaceGenerated(next.Hard, hard)
 	next.Soft = s.replaceGenerated(s.adaptToRuns(next.Soft, len(templates) > 0), soft)
 	if isShared(next) {
-		next.Soft = s.updateRules(next.Soft, t.active)
+		next.Soft = s.updateRules(next.Soft)
 	}
 	if s.addedChain || len(s.added)+len(s.written) == 0 {
 		return next, s, nil

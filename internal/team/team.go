@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/policy"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -52,7 +51,6 @@ type Tenant struct {
 	rules   *access.RulesBody
 	policy  *policy.Source
 	epoch   uint64
-	active  uint32   // feature level
 	copied  []Copied // the teams for which the policy has copies of the rules
 
 	lists       map[*Limit]map[nhi.ID]string // as published, with the changes of PlanList
@@ -72,11 +70,6 @@ func Read(ctx context.Context, c policy.Cluster) (*Tenant, error) {
 	if t.policy, t.epoch, err = c.Published(ctx); err != nil {
 		return nil, fmt.Errorf("read the policy: %w", err)
 	}
-	info, err := cretov1.NewIdentityServiceClient(c.Conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
-	if err != nil {
-		return nil, fmt.Errorf("read the feature level: %w", err)
-	}
-	t.active = info.GetActiveLevel()
 	hard := splitRules(t.policy.Hard)
 	t.lists = map[*Limit]map[nhi.ID]string{Models: Models.read(hard), MCPServers: MCPServers.read(hard)}
 	t.copied = findCopied(splitRules(t.policy.Soft))
@@ -148,9 +141,6 @@ func (t *Tenant) PlanRecord(account nhi.ID, want Record) (*change.Event, error) 
 	}
 	var addenda []nhi.Addendum
 	if want.OtherPrograms != have.OtherPrograms {
-		if t.active < level.OtherPrograms {
-			return nil, fmt.Errorf("other programs need feature level %d; upgrade every node and run setup with --finalize", level.OtherPrograms)
-		}
 		addenda = append(addenda, kind.OtherPrograms(want.OtherPrograms))
 	}
 	body, err := (&kind.TeamBody{

@@ -7,19 +7,17 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/policy"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 // A ruleUpdate is how a rule of the engineering starter has changed since release 0.6.
 type ruleUpdate struct {
 	id     string
-	level  uint32   // from which setup offers the change
 	effect string   // that the rule has gained; empty if only its reason has changed
 	undo   []string // pairs of a part of the current rule, and its released form
 }
 
 var ruleUpdates = []ruleUpdate{
-	{"infrastructure-and-data", level.CallOrigins, "destructive-verb", []string{
+	{"infrastructure-and-data", "destructive-verb", []string{
 		`action in [Action::"tool", Action::"mcp"]`, `action in Action::"tool"`,
 		`{
   context has parsed && action in Action::"tool" &&
@@ -27,16 +25,15 @@ var ruleUpdates = []ruleUpdate{
   context has mcp_parsed && action in Action::"mcp" && context.mcp_parsed.effects.contains("destructive-verb")
 }`, `{ context has parsed && context.parsed.effects.containsAny(["data-destroy", "infrastructure-destroy"]) }`,
 	}},
-	{"local-loss", level.CallOrigins, "local-delete", []string{" or data files", "", `, "local-delete"`, ""}},
-	{"unlisted-command", level.CallOrigins, "other-remote", []string{
-		// Below level 7, parsed has neither other-remote nor the directory, so the rule asks about every fetch.
+	{"local-loss", "local-delete", []string{" or data files", "", `, "local-delete"`, ""}},
+	{"unlisted-command", "other-remote", []string{
 		`containsAny(["other-remote", "other-task"]) &&
   (context.parsed has directory || !context.parsed.commands.contains("git fetch"))`, `contains("other-task")`,
 		`Local git, fetching from a named remote, and reading GitHub.
     "git count-objects", "git fetch",`, "Git without the network, and reading GitHub.",
 	}},
-	{"destructive-git", level.APICalls, "", []string{" changes or bypasses branch protection,", ""}},
-	{"publishing", level.APICalls, "", []string{", or makes code public", ""}},
+	{"destructive-git", "", []string{" changes or bypasses branch protection,", ""}},
+	{"publishing", "", []string{", or makes code public", ""}},
 }
 
 func (u ruleUpdate) released(current rule) rule {
@@ -70,14 +67,13 @@ func (r rule) countComments() int {
 	return strings.Count(body, "//")
 }
 
-// updateRules replaces the shared rules that the company has not edited with the starter's current ones,
-// as far as the active feature level has them.
-func (s *sharing) updateRules(soft string, active uint32) string {
+// updateRules replaces the shared rules that the company has not edited with the starter's current ones.
+func (s *sharing) updateRules(soft string) string {
 	source, _ := policy.Starter("engineering") // embedded, so it exists
 	starter, list := splitRules(source.Soft), splitRules(soft)
 	for _, u := range ruleUpdates {
 		i := list.index(u.id)
-		if i < 0 || active < u.level || u.effect != "" && strings.Contains(list[i].formatted, u.effect) {
+		if i < 0 || u.effect != "" && strings.Contains(list[i].formatted, u.effect) {
 			continue
 		}
 		current := starter[starter.index(u.id)].asking(Chain).restricted(callerteam.EnforceCondition)

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/internal/oversight/policy"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/authz"
 )
 
@@ -27,21 +26,27 @@ func TestOnlyUneditedRulesAreUpdated(t *testing.T) {
 	}
 	soft := strings.Replace(first.adaptToRuns(published.Soft, false), `"go vet",`, `"go vet", "bazel test",`, 1)
 	s := new(sharing)
-	updated := s.updateRules(soft, level.V7)
-	if want := []string{"infrastructure-and-data", "local-loss"}; !slices.Equal(s.updated, want) {
+	updated := s.updateRules(soft)
+	if want := []string{"infrastructure-and-data", "local-loss", "destructive-git", "publishing"}; !slices.Equal(s.updated, want) {
 		t.Errorf("got updates of %q, want %q", s.updated, want)
 	}
 	if len(s.kept) != 1 || !strings.Contains(s.kept[0], "unlisted-command was edited") || !strings.Contains(updated, `"bazel test"`) {
 		t.Errorf("got %q, want the edit to stay and be named", s.kept)
 	}
-	if again := new(sharing).updateRules(updated, level.V7); again != updated {
+	if again := new(sharing).updateRules(updated); again != updated {
 		t.Error("a second update changed the rules again")
 	}
 }
 
-func TestLevel8UpdatesTheReasonsOfUneditedRules(t *testing.T) {
+func TestUpdateChangesTheReasonsOfUneditedRules(t *testing.T) {
 	published, first := mustShare(t, &policy.Source{Hard: authz.DefaultHard})
-	released := new(sharing).updateRules(first.adaptToRuns(published.Soft, false), level.V7)
+	list := splitRules(new(sharing).updateRules(first.adaptToRuns(published.Soft, false)))
+	for _, u := range ruleUpdates {
+		if i := list.index(u.id); u.effect == "" {
+			list[i] = u.released(list[i])
+		}
+	}
+	released := list.String()
 	for _, c := range []struct {
 		soft string
 		want []string
@@ -50,7 +55,7 @@ func TestLevel8UpdatesTheReasonsOfUneditedRules(t *testing.T) {
 		{edited(t, released, `"git-delete-remote", `, ""), []string{"publishing"}},
 	} {
 		s := new(sharing)
-		updated := s.updateRules(c.soft, level.V8)
+		updated := s.updateRules(c.soft)
 		if !slices.Equal(s.updated, c.want) || len(s.kept) > 0 {
 			t.Errorf("got updates of %q and the notes %q, want only updates of %q", s.updated, s.kept, c.want)
 		}
@@ -58,7 +63,7 @@ func TestLevel8UpdatesTheReasonsOfUneditedRules(t *testing.T) {
 			t.Errorf("got the rules\n%s\nwant the new reason", updated)
 		}
 		again := new(sharing)
-		if again.updateRules(updated, level.V8) != updated || len(again.updated)+len(again.kept) > 0 {
+		if again.updateRules(updated) != updated || len(again.updated)+len(again.kept) > 0 {
 			t.Errorf("a second run updated %q, with the notes %q", again.updated, again.kept)
 		}
 	}

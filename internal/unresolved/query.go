@@ -63,7 +63,7 @@ func List(ctx context.Context, conn grpc.ClientConnInterface, q *cretov1.QueryCo
 }
 
 func unlessUnreadable(err error) error {
-	if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unimplemented {
+	if status.Code(err) == codes.PermissionDenied {
 		return nil
 	}
 	return err

@@ -22,7 +22,7 @@ func FetchAsPerson(ctx context.Context, conn grpc.ClientConnInterface, tenant nh
 	}
 	req := &cretov1.GetApprovalEvidenceRequest{Tenant: tenant[:], RequestId: request, Witnessed: o.Witnessed}
 	r, err := cretov1.NewEvidenceServiceClient(conn).GetApprovalEvidence(ctx, req)
-	if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unimplemented {
+	if status.Code(err) == codes.PermissionDenied {
 		return nil, denied
 	}
 	return r.GetFile(), err

@@ -254,7 +254,7 @@ func FetchProposal(ctx context.Context, conn grpc.ClientConnInterface, a Action,
 func (a Action) awaitSettlement(ctx context.Context, conn grpc.ClientConnInterface) (uint64, error) {
 	for deadline := time.Now().Add(proposalWait); ; {
 		open, err := a.followsOpenCall(ctx, conn)
-		if code := status.Code(err); err != nil && code != codes.PermissionDenied && code != codes.Unimplemented {
+		if err != nil && status.Code(err) != codes.PermissionDenied {
 			return 0, err
 		}
 		// The search comes second, so that it finds a call that was settled just before the listing.

@@ -40,9 +40,7 @@ type Config struct {
 	Spool    *Spool
 	// Timeout is how long Reserve waits for the ledger.
 	Timeout time.Duration
-	// FeatureLevel returns the cluster's level, as far as the gateway knows it.
-	FeatureLevel func() uint32
-	Log          *slog.Logger
+	Log     *slog.Logger
 	// Warn is told why a batch must be sent again.
 	Warn func(error)
 }

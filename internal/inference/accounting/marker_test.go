@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/refusal"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -37,7 +36,7 @@ func TestCrashReturnsOnlySparesKnownToBeUnused(t *testing.T) {
 			bootIDFile = filepath.Join(t.TempDir(), "boot_id")
 			write(bootIDFile, "this-boot\n")
 			l, dir := new(recordingLedger), t.TempDir()
-			c, kill := l.start(t, dir, level.V6)
+			c, kill := l.start(t, dir)
 			for range 2 {
 				spare := kind.CallReserveBody{Deployment: "d", Model: "m", DataClass: kind.DataInternal, Book: nhi.Digest{1}, Currency: "USD", Timeout: int64(time.Minute), Spare: 1}
 				must(0, c.ReserveSpare(Caller{}, spare, 0, func(*creto.Result) {}))
@@ -48,7 +47,7 @@ func TestCrashReturnsOnlySparesKnownToBeUnused(t *testing.T) {
 			l.open[0].Spare, l.open[1].Spare = true, true
 			test.meanwhile(l, dir)
 
-			l.start(t, dir, level.V6)
+			l.start(t, dir)
 			pass(time.Second)
 			if !l.settled[0].Unresolved {
 				t.Errorf("%s: the used spare has the settlement %+v, want it held", name, l.settled[0])

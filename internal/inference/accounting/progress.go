@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -155,11 +154,8 @@ func (c *Client) renewLeases(ctx context.Context) {
 	}
 }
 
-// RecordProbe puts a probe in the log, if the cluster accepts it. It is not spooled.
+// RecordProbe puts a probe in the log. It is not spooled.
 func (c *Client) RecordProbe(p kind.Probe) {
-	if c.config.FeatureLevel() < level.Reconciliation {
-		return
-	}
 	c.sendProgress(kind.CallProgressBody{Probe: &p}, func(err error) {
 		if err != nil {
 			c.config.Log.Error("cannot record a probe; a reconciliation will list it as only at the provider", "request_id", p.RequestID, "err", err)
@@ -181,6 +177,3 @@ func (c *Client) sendProgress(b kind.CallProgressBody, done func(error)) {
 	}
 	c.batcher.submit(&submission{payload: payload, done: func(r *creto.Result) { done(r.Err()) }}, 0)
 }
-
-// leases reports whether the cluster accepts renewals and reported usage.
-func (c *Client) leases() bool { return c.config.FeatureLevel() >= level.CallLeases }

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/inference/retryid"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -83,12 +82,12 @@ func must[T any](v T, err error) T {
 }
 
 // start runs a client. kill ends it without settling anything.
-func (l *recordingLedger) start(t *testing.T, dir string, active uint32) (c *Client, kill func()) {
+func (l *recordingLedger) start(t *testing.T, dir string) (c *Client, kill func()) {
 	log := slog.New(slog.DiscardHandler)
 	spool := must(OpenSpool(dir, log))
 	c = New(Config{
 		Conn: l, ID: gatewayID, Key: must(nhi.GenerateKey(rand.Reader)), Spool: spool, Timeout: time.Second,
-		FeatureLevel: func() uint32 { return active }, Log: log, Warn: func(error) {},
+		Log: log, Warn: func(error) {},
 	})
 	if err := c.Recover(t.Context()); err != nil {
 		t.Fatal(err)
@@ -125,7 +124,7 @@ func pass(d time.Duration) {
 func TestOnlyLongCallsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := new(recordingLedger)
-		c, _ := l.start(t, t.TempDir(), level.V5)
+		c, _ := l.start(t, t.TempDir())
 		wantEvents := func(when string, want int) {
 			t.Helper()
 			if len(l.progress) != want {
@@ -168,7 +167,7 @@ func TestOnlyLongCallsAreReported(t *testing.T) {
 func TestManyCallsAreReportedInParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := new(recordingLedger)
-		c, _ := l.start(t, t.TempDir(), level.V5)
+		c, _ := l.start(t, t.TempDir())
 		for id := range uint64(kind.MaxRunningCalls + 1) {
 			c.running.start(id+1, time.Now(), time.Hour)
 		}
@@ -179,37 +178,30 @@ func TestManyCallsAreReportedInParts(t *testing.T) {
 }
 
 func TestRestartReportsWhatTheSpoolKnows(t *testing.T) {
-	for _, active := range []uint32{level.V4, level.V5} {
-		synctest.Test(t, func(t *testing.T) {
-			l, dir := new(recordingLedger), t.TempDir()
-			c, kill := l.start(t, dir, active)
-			known := stream(t, c)
-			pass(time.Minute)
-			kill()
-			if active == level.V4 {
-				if known.Reported = nil; len(l.progress) > 0 || l.reserved[0].Timeout != int64(10*time.Minute) {
-					t.Errorf("level 4: got %d progress events and timeout %d", len(l.progress), l.reserved[0].Timeout)
-				}
-			}
-			_, kill = l.start(t, dir, active)
-			pass(time.Second)
-			kill()
-			if diff := cmp.Diff([]*kind.CallSettleBody{known.Unresolved("the gateway stopped during the call")}, l.settled); diff != "" {
-				t.Errorf("level %d: settlements (-want +got):\n%s", active, diff)
-			}
-			spool := must(OpenSpool(dir, c.config.Log))
-			defer spool.Close()
-			if len(spool.left) > 0 {
-				t.Errorf("got %d records in the spool, want none", len(spool.left))
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l, dir := new(recordingLedger), t.TempDir()
+		c, kill := l.start(t, dir)
+		known := stream(t, c)
+		pass(time.Minute)
+		kill()
+		_, kill = l.start(t, dir)
+		pass(time.Second)
+		kill()
+		if diff := cmp.Diff([]*kind.CallSettleBody{known.Unresolved("the gateway stopped during the call")}, l.settled); diff != "" {
+			t.Errorf("settlements (-want +got):\n%s", diff)
+		}
+		spool := must(OpenSpool(dir, c.config.Log))
+		defer spool.Close()
+		if len(spool.left) > 0 {
+			t.Errorf("got %d records in the spool, want none", len(spool.left))
+		}
+	})
 }
 
 func TestAdoptTakesOnlyAbandonedCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := new(recordingLedger)
-		c, _ := l.start(t, t.TempDir(), level.V5)
+		c, _ := l.start(t, t.TempDir())
 		abandoned := int64(kind.CallAbandoned)
 		known := kind.RunningCall{Call: 5, Reserved: 1, RequestID: "req", Reported: map[string]uint64{kind.TokensInput: 7}, HoldCost: 40}
 		calls := []*cretov1.OpenCall{

@@ -20,7 +20,7 @@ type Attempts struct {
 
 // Reserve asks for a reservation once, and returns the ledger's decision, which can be a refusal. If
 // none comes in time, the reservation may still be granted later, and is then settled as unbilled.
-// From level 5, it asks for a lease and renews that until the call's settlement or timeout.
+// It asks for a lease and renews that until the call's settlement or timeout.
 func (c *Client) Reserve(ctx context.Context, by Caller, call *kind.CallReserveBody, attempts *Attempts) (*creto.Result, error) {
 	asked := time.Now()
 	id := cmp.Or(attempts.nextID, newEventID())
@@ -66,12 +66,10 @@ func (c *Client) Reserve(ctx context.Context, by Caller, call *kind.CallReserveB
 	return nil, err
 }
 
-// encodeReservation also returns how long to renew the call's lease, or 0 if it has none.
+// encodeReservation also returns how long to renew the call's lease.
 func (c *Client) encodeReservation(by Caller, id [16]byte, b kind.CallReserveBody) (payload []byte, leaseFor time.Duration, _ error) {
 	b.Replica = c.config.Spool.replica
-	if c.leases() {
-		leaseFor, b.Timeout = time.Duration(b.Timeout), int64(kind.CallLease)
-	}
+	leaseFor, b.Timeout = time.Duration(b.Timeout), int64(kind.CallLease)
 	body, err := b.Encode()
 	if err == nil {
 		ev := c.newEvent(by, kind.CallReserve, body)

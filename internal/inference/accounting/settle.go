@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/refusal"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	calls "github.com/creto-systems/creto/meter/inference"
 	"github.com/creto-systems/creto/meter/kind"
@@ -37,12 +36,6 @@ func (c *Client) Settle(s Settlement) {
 		if b.RequestID = cmp.Or(b.RequestID, call.known.RequestID); len(b.Reported) == 0 {
 			b.Reported = call.known.Reported
 		}
-	}
-	if !c.leases() {
-		b.Reported = nil
-	}
-	if c.config.FeatureLevel() < level.CodingAgents {
-		b.Reserved = 0
 	}
 	body, err := b.Encode()
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -29,7 +28,7 @@ func TestOnlyAThreadsToolCallsSkipTheWait(t *testing.T) {
 			}
 			defer spool.Close()
 			synctest.Test(t, func(t *testing.T) {
-				client := New(Config{LedgerID: nhi.Digest{1}, Tenant: nhi.ID{1}, Spool: spool, Log: log, FeatureLevel: func() uint32 { return level.V5 }})
+				client := New(Config{LedgerID: nhi.Digest{1}, Tenant: nhi.ID{1}, Spool: spool, Log: log})
 				start := time.Now() // of the bubble's fake clock
 				client.Settle(Settlement{Caller: Caller{Token: nhi.Digest{1}, Agent: nhi.ID{2}, Account: nhi.ID{3}}, Body: &c.body, Linger: time.Second})
 				<-client.batcher.wake

@@ -88,8 +88,8 @@ func (q *query) add(id nhi.ID) {
 	}
 }
 
-// addOriginalName also gives the entry that name's index. Release 0.7's setup takes a team with any
-// other index for one that it has renamed itself, and would create the team again.
+// addOriginalName also gives the entry that name's index. Setup takes a team with any other index
+// for one that it has renamed itself.
 func (q *query) addOriginalName(e *names.Entry) {
 	account, _ := meter.LookupAccount(q.View, e.ID)
 	index := meter.OriginalNameIndex(q.View, account)
@@ -102,23 +102,6 @@ func (q *query) addOriginalName(e *names.Entry) {
 	if e.Name != "" {
 		e.OriginalName = original.name
 	}
-}
-
-// areTeams needs the accounts to have been added.
-func (q *query) areTeams(ids []nhi.ID) bool {
-	return q.kind == names.Account && !slices.ContainsFunc(ids, func(id nhi.ID) bool { return q.entries[id].Type != teamType })
-}
-
-// nameInSetup returns the name by which release 0.7's setup finds a team. Once setup has renamed the
-// team or one above it, that is the last name from setup, and any other would make it create the team
-// again. The path and the label keep the console's name.
-func (q *query) nameInSetup(team names.Entry) string {
-	for e := team; e.Type == teamType; e = q.entries[e.Parent] {
-		if account, _ := meter.LookupAccount(q.View, e.ID); e.Index > account.Created {
-			return cmp.Or(team.OriginalName, team.Name)
-		}
-	}
-	return team.Name
 }
 
 func (q *query) visible(e names.Entry, r record) bool {

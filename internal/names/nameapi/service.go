@@ -247,12 +247,8 @@ func (s *Service) GetNames(ctx context.Context, req *cretov1.GetNamesRequest) (*
 	err = s.query(ctx, nhi.ID(req.GetTenant()), kind, access, func(q *query) {
 		resp.Read = q.info
 		d := q.describe(ids)
-		forSetup := access.LikeSetup && q.areTeams(ids)
 		for _, id := range ids {
 			if e, ok := d.Get(id); ok {
-				if forSetup {
-					e.Name = q.nameInSetup(e)
-				}
 				resp.Objects = append(resp.Objects, message(e, d.Label(id)))
 			}
 		}

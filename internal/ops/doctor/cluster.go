@@ -33,14 +33,19 @@ func (r *Report) CheckCluster(nodes []Node, roots []*x509.Certificate) {
 		r.checkQuorum(view)
 		r.checkTime(up, view)
 		r.checkLog(view)
-		r.checkModelCalls(up)
-		r.checkIdentityProviders(up)
+		served := r.checkServed(view)
+		if served {
+			r.checkModelCalls(up)
+			r.checkIdentityProviders(up)
+		}
 		r.checkVersions(up, view)
 		r.checkRenewal(up)
 		r.checkReplacement()
 		r.checkBackups(up, view)
-		r.checkArchive(up, view)
-		r.checkAlerts(up)
+		if served {
+			r.checkArchive(up, view)
+			r.checkAlerts(up)
+		}
 	}
 	for _, n := range nodes {
 		switch {
@@ -119,6 +124,7 @@ func (r *Report) checkVersions(up []Node, view *cretov1.StatusResponse) {
 			parts = append(parts, v+" on "+strings.Join(versions[v], ", "))
 		}
 		c.warn("install the same version on every node, with `systemctl restart creto` on one at a time", "versions differ: %s", strings.Join(parts, "; "))
+	case awaitsFinalize(view): // checkServed reports that
 	case active > 0 && supported > active && len(up) >= len(view.GetMembers()):
 		c.warn("run `creto cluster finalize` once you no longer need to roll back", "every node supports feature level %d, but level %d is active", supported, active)
 	default:

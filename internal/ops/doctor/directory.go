@@ -67,7 +67,9 @@ func (r *Report) CheckDirectory(d Directory) {
 			r.checkQuorum(n.Status)
 		}
 		r.checkRunning(n, n.Status)
-		r.checkArchiveReads(n)
+		if r.checkServed(n.Status) {
+			r.checkArchiveReads(n)
+		}
 	case errors.Is(n.Err, ErrStopped):
 		c.warn("start it with `systemctl start creto`; `journalctl -u creto` shows why it stopped", "%v", n.Err)
 	default:

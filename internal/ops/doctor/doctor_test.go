@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -32,7 +32,7 @@ func healthy() (nodes []Node) {
 	}
 	for _, m := range members {
 		nodes = append(nodes, Node{ID: m.NodeId, Addr: m.NodeId + ":7401", Status: &cretov1.StatusResponse{
-			NodeId: m.NodeId, LeaderId: "a", Members: members, FailureTolerance: 1, Version: "v1", ActiveLevel: 3, SupportedLevel: 3,
+			NodeId: m.NodeId, LeaderId: "a", Members: members, FailureTolerance: 1, Version: "v1", ActiveLevel: level.Supported, SupportedLevel: level.Supported,
 			SystemTimeNs: in(0), Time: &cretov1.TimeStatus{Clocks: clocks, OwnMaxErrorNs: int64(100 * time.Millisecond)},
 			DiskFreeBytes: 50 << 30, DiskReserveBytes: 8 << 30,
 			CertificateIssuedNs: in(-14 * day), CertificateExpiresNs: in(16 * day), CaExpiresNs: in(900 * day), HasCa: true,
@@ -103,7 +103,7 @@ func TestCheckCluster(t *testing.T) {
 			n[1].Status.KeyEncryption = &cretov1.KeyEncryptionStatus{Counted: true, Missing: map[string]uint64{"new": 3}, MissingCurrent: "new"}
 		}, "failure kek b"},
 		{"version skew", func(n nodes) { n[1].Status.Version = "v2" }, "warning version"},
-		{"not finalized", all(func(s *cretov1.StatusResponse) { s.ActiveLevel = 2 }), "warning version"},
+		{"not finalized", all(func(s *cretov1.StatusResponse) { s.SupportedLevel++ }), "warning version"},
 		{"older binaries", all(func(s *cretov1.StatusResponse) {
 			s.SystemTimeNs, s.DiskReserveBytes, s.CertificateIssuedNs, s.CaExpiresNs, s.HasCa, s.Backup = 0, 0, 0, 0, false, nil
 		}), ""},

@@ -14,8 +14,8 @@ const NoTenant = "its tenant does not exist yet"
 // checkGateways checks the gateways that run in a node.
 func (r *Report) checkGateways(n Node) {
 	c, gateways := r.check("gateway", "gateway", n), n.Status.GetGateways()
-	if !reportsGateways(n) {
-		c.skip("the node's binary is too old to report its gateways")
+	if awaitsFinalize(n.Status) { // checkServed reports that
+		return
 	}
 	for _, g := range gateways {
 		fix := "run `creto setup` with --ssh, or apply the update that it prints; without setup, fix the cause and run `systemctl restart creto`"
@@ -37,14 +37,10 @@ func (r *Report) checkGateways(n Node) {
 	}
 }
 
-func reportsGateways(n Node) bool {
-	return n.Status.GetSupportedLevel() >= level.V6 || len(n.Status.GetGateways()) > 0
-}
-
 // checkMissingGateways reports a voter that lacks a gateway that another voter runs. Setup runs the
 // same ones everywhere. In a manual cluster the difference can be deliberate, so it is a warning.
 func (r *Report) checkMissingGateways(n Node, up []Node, view *cretov1.StatusResponse) {
-	if !reportsGateways(n) || !member(view, n.ID).GetVoter() {
+	if awaitsFinalize(view) || !member(view, n.ID).GetVoter() {
 		return
 	}
 	severity, fix := Warning, "copy the gateway's section of node.yaml and its files from another voter, and run `systemctl restart creto`; or send this node no calls"

@@ -28,14 +28,10 @@ func TestGateways(t *testing.T) {
 			want: "failure gateway c, failure gateway c", text: "--replace HOST",
 		},
 		"missing on a non-voter": {edit: func(n []Node) { n[2].Status.Gateways, n[0].Status.Members[2].Voter = nil, false }},
-		"older binary": {
-			edit: func(n []Node) { n[2].Status.Gateways, n[2].Status.SupportedLevel, n[0].FromSetup = nil, level.V5, true },
-			text: "not checked: the node's binary is too old", skipped: 1,
-		},
 	} {
 		r, nodes := &Report{Now: now}, healthy()
 		for _, n := range nodes {
-			n.Status.SupportedLevel, n.Status.ActiveLevel = level.V6, level.V6
+			n.Status.SupportedLevel, n.Status.ActiveLevel = level.MinServed, level.MinServed
 			n.Status.Gateways = []*cretov1.GatewayStatus{{Name: "inference"}, {Name: "mcp"}}
 		}
 		tt.edit(nodes)

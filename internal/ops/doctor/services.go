@@ -22,7 +22,7 @@ func (r *Report) checkModelCalls(up []Node) {
 	hasGateway := false
 	for _, n := range up {
 		for _, g := range n.Status.GetGateways() {
-			hasGateway = hasGateway || g.GetName() == "inference" && n.Status.GetSupportedLevel() >= level.V7
+			hasGateway = hasGateway || g.GetName() == "inference"
 			for name, cause := range g.GetFailingDeployments() {
 				if cause != "" {
 					failing[name] = cause

@@ -11,7 +11,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -53,7 +52,7 @@ func chargesAnyAccount(t *cretov1.GetTenantResponse, person *cretov1.Identity) b
 	if person.GetStatus() != registry.Active.String() || person.GetSuite() == "" || has(roles.SetOf(roles.TenantAdmin, roles.Billing)) {
 		return false
 	}
-	limited := t.GetActiveLevel() >= level.Access && (t.GetStrict() || has(ledger.NarrowRoles) || person.GetUnconfirmed())
+	limited := t.GetStrict() || has(ledger.NarrowRoles) || person.GetUnconfirmed()
 	return !limited || has(ledger.WorkRight().Roles)
 }
 
@@ -76,8 +75,6 @@ func (r *Report) CheckSpenders(s Spenders) {
 		c.ok("only people with the tenant-admin or billing role can charge any account")
 	case s.Tenant.GetMemberDefault():
 		c.warn(setRole, "%s", found)
-	case s.Tenant.GetActiveLevel() < level.MemberDefault:
-		c.ok("%s; to limit one, %s at feature level %d or later", found, setRole, level.Access)
 	default:
 		c.ok("%s; to limit them, run `creto tenant set --member-default`", found)
 	}

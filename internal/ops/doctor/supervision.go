@@ -12,9 +12,7 @@ import (
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/oversight/policy"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // Supervision is what the policy does about a tenant's supervised agents.
@@ -31,13 +29,6 @@ func SurveySupervision(ctx context.Context, conn grpc.ClientConnInterface, tenan
 }
 
 func (s *Supervision) survey(ctx context.Context, c policy.Cluster) error {
-	t, err := cretov1.NewIdentityServiceClient(c.Conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
-	if err != nil {
-		return err
-	}
-	if t.GetActiveLevel() < level.Teams { // a team that only records then looks like a mistake
-		return fmt.Errorf("the check needs feature level %d", level.Teams)
-	}
 	p, err := c.Current(ctx)
 	if err != nil {
 		return err

@@ -31,7 +31,7 @@ type Tenant struct {
 	Names      map[nhi.ID]string // those that the caller may read
 	Unresolved []*cretov1.OpenCall
 	People     []*cretov1.Approver
-	Check      *cretov1.PeopleCheck // nil from an older node
+	Check      *cretov1.PeopleCheck
 	Pools      []*cretov1.SandboxPool
 	// Err is why the tenant could not be read. The others say the same of its parts.
 	Err, CallsErr, PeopleErr, PoolsErr error
@@ -81,8 +81,8 @@ func (r *Report) CheckTenant(t *Tenant, only bool) {
 	switch {
 	case t.Err != nil && only:
 		fix := "check `--addr` and `--tenant`, and pass a read token or connection token that has not expired with `--token-file`"
-		if status.Code(t.Err) == codes.Unimplemented {
-			fix = "upgrade the nodes to this version"
+		if status.Code(t.Err) == codes.FailedPrecondition { // the cluster is below level.MinServed
+			fix = fixFinalize
 		}
 		r.check("access", "", Node{}).fail(fix, "cannot read the tenant: %s", status.Convert(t.Err).Message())
 		return

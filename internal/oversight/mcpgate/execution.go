@@ -74,9 +74,7 @@ func (g *gate) authorize(ctx context.Context, c *call) (*execution, error) {
 		return nil, err
 	}
 	e := &execution{Execution: *permission, started: time.Now()}
-	if g.CallTokens && e.Token == "" {
-		err = toolcheck.NotRun("the cluster issued no call token for the MCP server. Ask an operator to upgrade it.")
-	} else if err = g.recordUsage(ctx, c); err == nil {
+	if err = g.recordUsage(ctx, c); err == nil {
 		return e, nil
 	}
 	g.checker.Forget(&e.Execution)

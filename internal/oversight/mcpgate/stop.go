@@ -76,8 +76,6 @@ func (g *gate) checkAgent(ctx context.Context, fresh bool) error {
 		return ctx.Err()
 	case resp.GetStopped():
 		err = errors.New(refusal.Stopped().Text())
-	case code == codes.Unimplemented: // the cluster is too old to say
-		err = nil
 	case code == codes.Unauthenticated, code == codes.NotFound:
 		err = errors.New("the agent is suspended, or its token is invalid, expired or revoked; see `creto agent show`")
 	case creto.Unavailable(err):

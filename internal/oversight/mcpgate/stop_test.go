@@ -43,7 +43,7 @@ func TestResourcesNeedTheCluster(t *testing.T) {
 	withGate(t, f, 0, "", func(client, server peer) {
 		client.say(`"id":1,"method":"resources/read"`)
 		client.expect("cluster is unavailable")
-		f.statusErr = status.Error(codes.Unimplemented, "an older cluster")
+		f.statusErr = nil
 		time.Sleep(statusLifetime)
 		client.say(`"id":2,"method":"resources/read"`)
 		server.expect(`"id":2`)

@@ -1,9 +1,7 @@
 package mcpgateway
 
 import (
-	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"net/http"
 	"slices"
@@ -136,8 +134,6 @@ func (c *caller) filter(ctx context.Context, identityFor string, operations ...s
 		return resp, nil
 	case code == codes.Unauthenticated, code == codes.NotFound:
 		return nil, errToken
-	case code == codes.Unimplemented:
-		return nil, &httpError{http.StatusServiceUnavailable, "the cluster is older than this gateway; upgrade its nodes"}
 	case creto.Unavailable(err):
 		return nil, errUnavailable
 	}
@@ -149,7 +145,7 @@ func (c *caller) filter(ctx context.Context, identityFor string, operations ...s
 func (c *caller) authenticate(ctx context.Context) error {
 	resp, err := c.filter(ctx, "", "mcp") // any operation will do
 	c.unaccepted, c.principal = resp.GetUnaccepted(), principal{
-		agent:   cmp.Or(resp.GetAgent(), hex.EncodeToString(c.id[:])), // older clusters do not name the agent
+		agent:   resp.GetAgent(),
 		account: strings.TrimPrefix(resp.GetResource(), "account:"), person: resp.GetPerson(), run: resp.GetRun(),
 	}
 	return err

@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -158,7 +157,6 @@ func (c Cluster) Explain(ctx context.Context, p *Policy, by Requester, a Action)
 	if optional(err) != nil {
 		return nil, err
 	}
-	a.plain = err == nil && t.GetActiveLevel() < level.ToolControl
 	a.level = t.GetActiveLevel()
 	who := AnyAgent()
 	if !by.ID.IsZero() {
@@ -261,9 +259,9 @@ func principalOf(id nhi.ID, auth *cretov1.GetAuthorityResponse) (who Principal, 
 	return who, err
 }
 
-// optional drops the error of a call that the server lacks or that the caller's role does not allow.
+// optional drops the error of a call that the caller's role does not allow.
 func optional(err error) error {
-	if code := status.Code(err); code == codes.Unimplemented || code == codes.PermissionDenied {
+	if status.Code(err) == codes.PermissionDenied {
 		return nil
 	}
 	return err
@@ -366,7 +364,7 @@ func (c Cluster) approvers(ctx context.Context) (directory, error) {
 // barred returns the humans who are unconfirmed or lack a role that can vote.
 func (c Cluster) barred(ctx context.Context) (map[nhi.ID]string, error) {
 	t, err := c.tenant(ctx)
-	if err != nil || t.GetActiveLevel() < level.Access {
+	if err != nil {
 		return nil, err
 	}
 	barred := make(map[nhi.ID]string)

@@ -58,7 +58,6 @@ type Action struct {
 	// Supervision, if set, is assumed for the principal's team. A principal without one gets one.
 	Supervision string
 
-	plain bool   // the cluster has no erasable actions yet
 	level uint32 // of the cluster; 0 means the newest
 }
 
@@ -163,12 +162,6 @@ func request(who Principal, a Action) (authz.Request, error) {
 	}
 	action := &kind.Action{Operation: a.Operation, Resource: a.Resource, Parameters: []byte("{}"), Agent: who.ID}
 	ancestors := func(nhi.ID) []nhi.ID { return a.Ancestors }
-	if a.plain {
-		if action.Parameters, err = kind.PlainParameters(text); err != nil {
-			return authz.Request{}, err
-		}
-		return oversight.ActionRequest(who.ID, who.Type, action, who.Chain, ancestors)
-	}
 	action.Arguments = nhi.Digest{1} // no policy can read it
 	req, err := oversight.ArgumentsRequest(who.ID, who.Type, action, text, who.Chain, ancestors)
 	if err != nil {

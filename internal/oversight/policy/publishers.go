@@ -3,7 +3,6 @@ package policy
 import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -29,8 +28,6 @@ func OpenToAnyone(b authz.Bundle, t *cretov1.GetTenantResponse) (fix string) {
 		return "limit the permit that names policy.publish to specific people"
 	case !t.GetStrict():
 		return "run `creto tenant set --strict`, or " + addRule
-	case t.GetActiveLevel() < level.Access:
-		return "upgrade every node and run `creto cluster finalize`, or " + addRule
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ func (s *Source) Warnings(b *kind.PublishBody) (warnings []string) {
 }
 
 // Warnings returns the likely mistakes in a policy that is about to be published. It skips the
-// checks whose data it cannot read, such as from an older server. newChannels will exist by then.
+// checks whose data it cannot read. newChannels will exist by then.
 func (c Cluster) Warnings(ctx context.Context, b *kind.PublishBody, newChannels ...string) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
 	defer cancel()

@@ -12,10 +12,10 @@ import (
 	"github.com/creto-systems/creto/nhi/authz"
 )
 
-type unimplementedConn struct{ grpc.ClientConnInterface }
+type deniedConn struct{ grpc.ClientConnInterface }
 
-func (unimplementedConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
-	return status.Error(codes.Unimplemented, "unknown service")
+func (deniedConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+	return status.Error(codes.PermissionDenied, "denied")
 }
 
 func TestWarningsWithoutReads(t *testing.T) {
@@ -24,7 +24,7 @@ func TestWarningsWithoutReads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := (Cluster{Conn: unimplementedConn{}}).Warnings(t.Context(), b); len(got) != 1 || !strings.Contains(got[0], "no soft rules") {
+	if got := (Cluster{Conn: deniedConn{}}).Warnings(t.Context(), b); len(got) != 1 || !strings.Contains(got[0], "no soft rules") {
 		t.Errorf("got %q, want only the warning about soft rules", got)
 	}
 }

@@ -91,7 +91,7 @@ type Call struct {
 // Execution is the permission to run one call. It has no arguments except Edited, and can be passed
 // to another process as JSON.
 type Execution struct {
-	// Request is the claimed request. It is 0 if a cluster below feature level 4 allowed the call.
+	// Request is the claimed request.
 	Request uint64 `json:"request,omitempty"`
 	Fence   string `json:"fence,omitempty"`
 	// Approved is true if people approved the call, and false if policy allowed it.
@@ -103,7 +103,7 @@ type Execution struct {
 	// State names the call's file in StateDir, if it has one. Until Forget or Report removes that
 	// file, a repeat of the call is told that the call has already run.
 	State string `json:"state,omitempty"`
-	// Token is the call token, which proves the permission to the tool's server. Older clusters issue none.
+	// Token is the call token, which proves the permission to the tool's server.
 	Token string `json:"-"`
 }
 
@@ -113,11 +113,9 @@ type attempt struct {
 	Call
 	Execution
 	started   time.Time
-	arguments []byte // canonical, as the call had them
-	key       string // idempotency key of the call's requests
-	// released is set once the server has turned out to predate erasable arguments.
-	released bool
-	hold     time.Duration // that the request had left at its last read, by the ledger's clock
+	arguments []byte        // canonical, as the call had them
+	key       string        // idempotency key of the call's requests
+	hold      time.Duration // that the request had left at its last read, by the ledger's clock
 }
 
 // Authorize returns the permission to run a call. Otherwise the error's text tells the model why
@@ -132,9 +130,7 @@ func (c *Checker) Authorize(ctx context.Context, call Call) (*Execution, error) 
 	if a.arguments, err = kind.CanonicalArguments(a.Arguments); err != nil {
 		return nil, invalidArguments(err)
 	}
-	if err := a.findKey(ctx); err != nil {
-		return nil, Explain(call.Operation, err)
-	}
+	a.findKey()
 	if err = a.obtain(ctx); err == nil {
 		if a.ConfirmEdits && a.Edited != nil {
 			a.Prompt = strings.TrimSpace(editPrompt + " " + strings.TrimPrefix(a.Prompt, promptPrefix))
@@ -262,43 +258,32 @@ func (a *attempt) startOver(ctx context.Context, d *cretov1.ApprovalDetail) erro
 }
 
 // action returns the action to request. Without a resource, the server uses the token's account.
-func (a *attempt) action(ctx context.Context) (*cretov1.ApprovalAction, error) {
+func (a *attempt) action() *cretov1.ApprovalAction {
 	arguments := a.arguments
 	if a.Edited != nil {
 		arguments = a.Edited
 	}
-	if a.released {
-		return a.plainAction(ctx, arguments)
-	}
-	return &cretov1.ApprovalAction{Operation: a.Operation, Resource: a.Resource, Parameters: string(arguments), Erasable: true}, nil
+	return &cretov1.ApprovalAction{Operation: a.Operation, Resource: a.Resource, Parameters: string(arguments), Erasable: true}
 }
 
 // request evaluates policy. It returns nil if the action may run without approval.
 func (a *attempt) request(ctx context.Context, supersedes uint64) (*cretov1.ApprovalDetail, error) {
-	action, err := a.action(ctx)
-	if err != nil {
-		return nil, err
-	}
 	rpcCtx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
 	resp, err := cretov1.NewApprovalServiceClient(a.Cluster).RequestApproval(rpcCtx, &cretov1.RequestApprovalRequest{
-		Tenant: a.Tenant[:], Action: action, IdempotencyKey: fmt.Sprintf("mcp/%s/%d", a.key, supersedes), Supersedes: supersedes,
+		Tenant: a.Tenant[:], Action: a.action(), IdempotencyKey: fmt.Sprintf("mcp/%s/%d", a.key, supersedes), Supersedes: supersedes,
 		ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation, WithCallToken: a.WithToken, SeparateAudience: a.SeparateAudience,
 		Memory: a.References,
 	})
 	switch {
-	case status.Code(err) == codes.InvalidArgument && !a.released && a.serverIsReleased(rpcCtx):
-		a.released = true
-		return a.request(ctx, supersedes)
 	case err != nil:
 		if creto.Unavailable(err) || ctx.Err() != nil { // a request may exist, although the response was lost
 			a.saveKey()
 		}
 		return nil, err
 	case resp.GetAllowed():
-		if claim := resp.GetClaim(); claim != nil {
-			a.Request, a.Fence, a.Token = resp.GetDetail().GetApproval().GetRequestId(), claim.GetFencingToken(), claim.GetCallToken()
-		}
+		claim := resp.GetClaim()
+		a.Request, a.Fence, a.Token = resp.GetDetail().GetApproval().GetRequestId(), claim.GetFencingToken(), claim.GetCallToken()
 		return nil, nil
 	case resp.GetDetail() == nil:
 		return nil, NotRun("the cluster returned no decision.")
@@ -381,10 +366,6 @@ func lost(was, now *cretov1.ApprovalDetail, err error) bool {
 }
 
 func (a *attempt) claim(ctx context.Context, request uint64, prompted bool) error {
-	action, err := a.action(ctx)
-	if err != nil {
-		return err
-	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -392,7 +373,7 @@ func (a *attempt) claim(ctx context.Context, request uint64, prompted bool) erro
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(a.Timeout, startWindow))
 	defer cancel()
 	claim, err := cretov1.NewApprovalServiceClient(a.Cluster).ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{
-		Tenant: a.Tenant[:], RequestId: request, Action: action, ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation,
+		Tenant: a.Tenant[:], RequestId: request, Action: a.action(), ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation,
 		Prompted: prompted, WithCallToken: a.WithToken, SeparateAudience: a.SeparateAudience,
 	})
 	if err != nil {
@@ -418,6 +399,27 @@ func (c *Checker) Report(ctx context.Context, e *Execution, succeeded bool) erro
 		return fmt.Errorf("report request %d as %s: %w", e.Request, req.GetResult(), err)
 	}
 	return nil
+}
+
+// Account returns the account that the token charges.
+func (c *Checker) Account(ctx context.Context) (string, error) {
+	c.mu.Lock()
+	account := c.account
+	c.mu.Unlock()
+	if account != "" {
+		return account, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	// The response names the account even if it has no budget.
+	resp, err := cretov1.NewBudgetServiceClient(c.Cluster).GetBudget(ctx, &cretov1.GetBudgetRequest{Tenant: c.Tenant[:]})
+	if err != nil {
+		return "", err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.account = resp.GetAccount()
+	return c.account, nil
 }
 
 func (c *Checker) logf(format string, args ...any) {

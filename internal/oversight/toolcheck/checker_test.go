@@ -2,10 +2,7 @@ package toolcheck
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +25,6 @@ import (
 // fakeCluster answers every request with one outcome, and keeps the RPCs that it got.
 type fakeCluster struct {
 	grpc.ClientConnInterface
-	released bool
 	outcome  string        // or "allowed"
 	delay    time.Duration // until a pending request is approved; 0 means never
 	methods  []string
@@ -44,10 +40,8 @@ func (f *fakeCluster) Invoke(ctx context.Context, method string, req, resp any, 
 	case *cretov1.RequestApprovalRequest:
 		f.requests = append(f.requests, req)
 		switch {
-		case f.released && req.GetAction().GetResource() == "", f.outcome == "invalid":
+		case f.outcome == "invalid":
 			return status.Error(codes.InvalidArgument, "invalid")
-		case f.released:
-			answer = &cretov1.RequestApprovalResponse{Allowed: true}
 		case f.outcome == "allowed":
 			answer = &cretov1.RequestApprovalResponse{Allowed: true, Detail: detail, Claim: claim}
 		default:
@@ -59,12 +53,6 @@ func (f *fakeCluster) Invoke(ctx context.Context, method string, req, resp any, 
 		answer = &cretov1.DescribeApprovalResponse{Detail: detail}
 	case *cretov1.ClaimApprovalRequest:
 		answer = claim
-	case *cretov1.GetBudgetRequest:
-		answer = &cretov1.GetBudgetResponse{Account: "A"}
-	case *cretov1.FilterOperationsRequest:
-		if f.released {
-			return status.Error(codes.Unimplemented, "unknown service")
-		}
 	}
 	if answer != nil {
 		proto.Merge(resp.(proto.Message), answer)
@@ -131,28 +119,9 @@ func TestRepeatKeepsItsKeyUntilReported(t *testing.T) {
 	}
 }
 
-func TestKeyOfReleasedGate(t *testing.T) {
-	f := &fakeCluster{outcome: "denied"}
-	c := newChecker(t, f)
-	file := filepath.Join(c.StateDir, fmt.Sprintf("%x.call", sha256.Sum256([]byte(`A mcp.bank.pay {"rate":"0.5"}`))))
-	if err := errors.Join(PrepareStateDir(c.StateDir), os.WriteFile(file, []byte("KEY"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	_, err := c.Authorize(t.Context(), Call{Operation: "mcp.bank.pay", Arguments: json.RawMessage(`{"rate":0.5}`)})
-	if _, missing := os.Stat(file); err == nil || f.lastKey() != "mcp/KEY/0" || missing == nil {
-		t.Errorf("got %v with the key %s and the file's error %v, want a denial that uses and removes the file", err, f.lastKey(), missing)
-	}
-}
-
-func TestOnlyReleasedServerGetsPlainParameters(t *testing.T) {
+func TestInvalidCallIsSentOnce(t *testing.T) {
 	call := Call{Operation: "mcp.bank.pay", Arguments: json.RawMessage(`{"purpose":0.5,"memo":null}`)}
-	f := &fakeCluster{released: true}
-	e, err := newChecker(t, f).Authorize(t.Context(), call)
-	want := &cretov1.ApprovalAction{Operation: call.Operation, Resource: "account:A", Parameters: `{"purpose_":"0.5"}`}
-	if err != nil || e.Request != 0 || !proto.Equal(f.requests[1].GetAction(), want) {
-		t.Errorf("got %+v, %v after %v, want %v to be allowed", e, err, f.requests, want)
-	}
-	f = &fakeCluster{outcome: "invalid"}
+	f := &fakeCluster{outcome: "invalid"}
 	if _, err := newChecker(t, f).Authorize(t.Context(), call); err == nil || len(f.requests) != 1 {
 		t.Errorf("got %v after %v, want a refusal of the only request", err, f.requests)
 	}

@@ -1,7 +1,6 @@
 package toolcheck
 
 import (
-	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -10,28 +9,25 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/google/renameio/v2/maybe"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
-	"github.com/creto-systems/creto/oversight/kind"
 )
 
 // StateDir has one file for each call whose client has not had a final answer. The file holds the
 // call's idempotency key. A repeat finds the same request with it, and a later call gets a new key.
 // Losing a file causes a second request, never an execution without approval.
 //
-// A file is named SALT-DIGEST.call, where the digest is a salted one of the call. Released gates
-// named it DIGEST.call, without a salt.
-var stateFileName = regexp.MustCompile(`^(?:([A-Z2-7]{26})-)?([0-9a-f]{64})\.call$`)
+// A file is named SALT-DIGEST.call, where the digest is a salted one of the call.
+var stateFileName = regexp.MustCompile(`^([A-Z2-7]{26})-[0-9a-f]{64}\.call$`)
 
 // keyRetention is how long the key of a call that nobody repeats is kept.
 const keyRetention = 30 * 24 * time.Hour
 
 // findKey sets the key of the unfinished call that this one repeats, or else a new key.
-func (a *attempt) findKey(ctx context.Context) error {
+func (a *attempt) findKey() {
 	a.key = rand.Text()
 	if a.ID != "" { // a replay of the call finds the same request
 		a.key = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q%s", a.Conversation, a.ID, a.Place)))
@@ -41,33 +37,19 @@ func (a *attempt) findKey(ctx context.Context) error {
 		a.logf("a repeated call will open a new request: %v", err)
 	}
 	if len(entries) == 0 {
-		return nil
+		return
 	}
 	call := a.callDigest()
 	for _, entry := range entries {
 		parts := stateFileName.FindStringSubmatch(entry.Name())
-		switch {
-		case parts == nil:
+		if parts == nil || entry.Name() != stateFile(parts[1], call) {
 			continue
-		case parts[1] != "":
-			if entry.Name() != stateFile(parts[1], call) {
-				continue
-			}
-		default:
-			digest, err := a.releasedDigest(ctx)
-			if err != nil {
-				return err
-			}
-			if digest != parts[2] {
-				continue
-			}
 		}
 		if key, err := os.ReadFile(filepath.Join(a.StateDir, entry.Name())); err == nil && len(key) > 0 {
 			a.key, a.State = string(key), entry.Name()
 			break
 		}
 	}
-	return nil
 }
 
 // callDigest identifies a call and its repeats. It is stored only with a salt.
@@ -79,19 +61,6 @@ func stateFile(salt string, call [sha256.Size]byte) string {
 	mac := hmac.New(sha256.New, []byte(salt))
 	mac.Write(call[:])
 	return fmt.Sprintf("%s-%x.call", salt, mac.Sum(nil))
-}
-
-// releasedDigest returns the name that a released gate gave the call's file, or "" if it had none.
-func (a *attempt) releasedDigest(ctx context.Context) (string, error) {
-	if !strings.HasPrefix(a.Operation, "mcp.") || len(a.arguments) > 2*kind.MaxParameters {
-		return "", nil
-	}
-	parameters, err := kind.PlainParameters(a.arguments)
-	if err != nil {
-		return "", nil
-	}
-	account, err := a.Account(ctx)
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %s %s", account, a.Operation, parameters))), err
 }
 
 // saveKey stores the call's key, unless it is stored already.

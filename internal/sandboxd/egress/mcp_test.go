@@ -70,7 +70,7 @@ func TestRunWithoutMCPServers(t *testing.T) {
 		"no gateway":         {status: http.StatusNotFound},
 		"no scope":           {status: http.StatusForbidden},
 		"broken gateway":     {status: http.StatusServiceUnavailable, problem: "HTTP 503"},
-		"level 6":            {status: http.StatusOK, change: func(f *fixture) { f.hooks.ActionToken = nil }},
+		"not a run":          {status: http.StatusOK, change: func(f *fixture) { f.hooks.ActionToken = nil }},
 		"only model calls":   {status: http.StatusOK, change: func(f *fixture) { f.assignment.Network = kind.NetworkInference }},
 		"a separate gateway": {status: http.StatusOK, change: func(f *fixture) { f.cfg.InferenceURL = strings.TrimSuffix(f.cfg.InferenceURL, "/inference/v1") }},
 	} {

@@ -49,7 +49,7 @@ type Hooks struct {
 	// sandboxes have neither.
 	Actions  *toolcheck.Checker
 	ToolHook http.Handler
-	// ActionToken returns the token of Actions, if the cluster lets it call MCP servers.
+	// ActionToken returns the token of Actions, with which a run calls MCP servers.
 	ActionToken func(context.Context) ([]byte, error)
 	// Pushes follows a run's pushes.
 	Pushes PushWatcher

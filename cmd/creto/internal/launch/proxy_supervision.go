@@ -7,7 +7,7 @@ import (
 
 var errSupervised = errors.New("the agent is supervised")
 
-// ReadSupervision interprets a gateway's response. A gateway that predates supervision states nothing.
+// ReadSupervision interprets a gateway's response. A response from a proxy in between can state nothing.
 func ReadSupervision(resp *http.Response) (supervised, stated bool) {
 	header := resp.Header.Get("Creto-Supervised")
 	return header != "" && header != "false", header != ""

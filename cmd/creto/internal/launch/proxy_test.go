@@ -126,7 +126,7 @@ func TestRelayAPI(t *testing.T) {
 
 func TestProxyRequiresUnsupervised(t *testing.T) {
 	for _, c := range []struct {
-		header             string // empty for an older gateway
+		header             string // empty for a response from a proxy
 		required, withheld bool
 	}{{"true", true, true}, {"false", true, false}, {"", true, false}, {"true", false, false}} {
 		var calls atomic.Int32

@@ -26,7 +26,7 @@ type guestFiles interface {
 	DownloadDir(ctx context.Context, remote, local string, o creto.DownloadDirOptions) error
 }
 
-// addServers gives Claude Code the MCP servers that the node offers. An older node offers none.
+// addServers gives Claude Code the MCP servers that the node offers.
 func (p *Sandboxed) addServers(ctx context.Context, s guestFiles) error {
 	if p.HookClient != string(hook.Claude) || !TakesMCP(p.HookClient, p.final.Args) {
 		return nil

@@ -9,36 +9,26 @@ import (
 )
 
 // drain moves new calls to the other nodes, and waits for the running ones. A failure is only
-// reported, because a node that is partly drained needs its restart. The caller must call undrain
-// after that.
-func (u *update) drain(ctx context.Context) (undrain func()) {
-	undrain = func() {}
+// reported, because a node that is partly drained needs its restart.
+func (u *update) drain(ctx context.Context) {
 	switch {
 	case !u.before.hasLeader():
 		u.Log("The node does not answer or has no leader, so it is not drained.")
-		return undrain
+		return
 	case u.before.alone():
 		u.Log("Waiting up to %v for a pause between calls. This is the only node, so new calls fail while it restarts.", u.Wait)
 	default:
 		u.Log("Draining: new calls go to the other nodes, and running calls have %v to finish.", u.Wait)
 	}
-	var running int
-	var err error
-	if u.before.status.GetReload() != nil {
-		running, err = u.requestDrain(ctx, &cretov1.DrainRequest{WaitNs: int64(u.Wait), DelayNs: int64(u.Delay)})
-	} else {
-		undrain = func() { removeFirewallRules(context.WithoutCancel(ctx)) }
-		running, err = u.drainRelease5(ctx)
-	}
+	running, err := u.requestDrain(ctx)
 	if err != nil {
 		u.Log("warning: the drain did not finish, so the restart can end running calls: %s", status.Convert(err).Message())
 	} else if running > 0 {
 		u.Log("warning: calls still running after %v: %d. The restart ends them within 30 seconds.", u.Wait, running)
 	}
-	return undrain
 }
 
-func (u *update) requestDrain(ctx context.Context, req *cretov1.DrainRequest) (running int, err error) {
+func (u *update) requestDrain(ctx context.Context) (running int, err error) {
 	conn, err := dial(u.old)
 	if err != nil {
 		return 0, err
@@ -46,6 +36,6 @@ func (u *update) requestDrain(ctx context.Context, req *cretov1.DrainRequest) (r
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, u.Delay+u.Wait+healthTimeout)
 	defer cancel()
-	r, err := cretov1.NewClusterServiceClient(conn).Drain(ctx, req)
+	r, err := cretov1.NewClusterServiceClient(conn).Drain(ctx, &cretov1.DrainRequest{WaitNs: int64(u.Wait), DelayNs: int64(u.Delay)})
 	return int(r.GetRunningCalls()), err
 }

@@ -57,7 +57,8 @@ func Run(ctx context.Context, c Config) error {
 	}
 	if restart {
 		// Only a restart ends a drain, so an interrupt can only shorten the wait.
-		if err := u.restart(context.WithoutCancel(ctx), u.drain(ctx)); err != nil {
+		u.drain(ctx)
+		if err := u.restart(context.WithoutCancel(ctx)); err != nil {
 			return err
 		}
 	}
@@ -99,7 +100,7 @@ func (u *update) install(ctx context.Context) (restart bool, err error) {
 	if err := errors.Join(u.AsOwner(u.Dir, u.checkGateways), u.checkKEKs(ctx)); err != nil {
 		return false, err
 	}
-	if st := u.before.status; st.GetReload() != nil && st.GetVersion() == u.Version && !st.GetDraining() && replacedProgram(ctx) == "" {
+	if st := u.before.status; st != nil && st.GetVersion() == u.Version && !st.GetDraining() && replacedProgram(ctx) == "" {
 		if restart, err = u.reload(ctx); err != nil {
 			return false, err
 		}
@@ -151,7 +152,7 @@ func (u *update) undoInstall(ctx context.Context, cause error) error {
 	if err := u.write(u.previous); err != nil {
 		return fmt.Errorf("%w; restoring the previous settings failed too: %w", cause, err)
 	}
-	if u.before.status.GetReload() != nil {
+	if u.before.status != nil {
 		if _, err := u.reload(ctx); err != nil {
 			return fmt.Errorf("%w; the previous files are back, but reloading them failed: %w", cause, err)
 		}
@@ -159,9 +160,8 @@ func (u *update) undoInstall(ctx context.Context, cause error) error {
 	return fmt.Errorf("%w; the node keeps its previous settings", cause)
 }
 
-// restart restarts a drained node, and goes back if it is unhealthy. undrain ends the drain.
-func (u *update) restart(ctx context.Context, undrain func()) error {
-	defer undrain()
+// restart restarts a drained node, and goes back if it is unhealthy.
+func (u *update) restart(ctx context.Context) error {
 	if err := u.awaitSpareVoter(ctx); err != nil { // another node can fail during a long drain
 		u.Log("The node keeps its vote, but can stay drained until the next update restarts it.")
 		return u.undoInstall(ctx, err)

@@ -40,9 +40,6 @@ func (s *Server) loginOf(t *oauth2.Token, err error) (*Login, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Role != "" && !g.HasRoles() {
-		return nil, &Refusal{"this cluster has no logins with a role", "ask an operator to upgrade it"}
-	}
 	details, _ := t.Extra("creto").(map[string]any)
 	warning, _ := details["warning"].(string)
 	notice, _ := details["notice"].(string)

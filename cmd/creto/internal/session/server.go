@@ -275,7 +275,7 @@ func (s *Server) revoke(ctx context.Context, client *http.Client, token, typeHin
 	return err
 }
 
-// needsRefresh asks whether a token has ended early. Without an answer, as from an older node, it has not.
+// needsRefresh asks whether a token has ended early. Without an answer, it has not.
 func (s *Server) needsRefresh(ctx context.Context, client *http.Client, token string) bool {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

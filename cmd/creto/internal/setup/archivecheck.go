@@ -14,7 +14,6 @@ import (
 	remote "github.com/creto-systems/creto/internal/ops/backups"
 	"github.com/creto-systems/creto/internal/ops/doctor"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 // checkArchiveRemoval refuses a file that takes from a running node the only copy of some data.
@@ -25,8 +24,7 @@ func (c *cluster) checkArchiveRemoval() error {
 	removed := ""
 	for _, p := range c.hosts.Probes {
 		st := p.Status.GetArchive()
-		mayHaveEvicted := p.Status.GetSupportedLevel() < level.V8 && st.GetKeepLocalNs() != 0 // such a node does not say
-		if st.GetUrl() != "" && (st.GetHasOnlyCopy() || mayHaveEvicted) {
+		if st.GetUrl() != "" && st.GetHasOnlyCopy() {
 			return fmt.Errorf("%s has no `archive`, but %s can have the only copy of events or signatures; put that line back; "+
 				"to stop more from leaving the nodes, remove only `keep_local` and `keep_signatures`", c.File.Path, st.GetUrl())
 		}

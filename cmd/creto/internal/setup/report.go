@@ -40,8 +40,6 @@ func findingOf(n hosts.Need, host string) finding {
 		return finding{down, host}
 	case n.Action != hosts.None || n.Health == hosts.Unpriced:
 		return finding{kind: pending}
-	case n.Health == hosts.Unchecked:
-		return finding{kind: unchecked}
 	}
 	return finding{kind: matches}
 }

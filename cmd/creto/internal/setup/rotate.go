@@ -28,9 +28,6 @@ func rotationPart(name string) consent.ID { return consent.ID{Verb: consent.Rota
 
 // plan returns the lines for a new rotation.
 func (s rotation) plan() ([]consent.Change, error) {
-	if i := slices.IndexFunc(s.hosts.Probes, hosts.Probe.RunsRelease5); i >= 0 {
-		return nil, fmt.Errorf("%s runs an older version; upgrade the hosts before you rotate", s.File.Hosts[i])
-	}
 	plan := []consent.Change{
 		rotationPart("passphrase").Describe("set a new passphrase"),
 		rotationPart("signing keys").Describe("replace the keys of the authority, both cluster admins and the gateway"),

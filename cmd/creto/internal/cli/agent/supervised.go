@@ -66,8 +66,7 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 		err = command.InstallHook(ctx, o.client, h)
 	}
 	record := func(gapType string) {
-		// A released cluster records no gaps, and the user has been warned.
-		if err := reportGap(ctx, env, gapType, cmp.Or(o.client, program)); err != nil && !predatesGaps(err) {
+		if err := reportGap(ctx, env, gapType, cmp.Or(o.client, program)); err != nil {
 			env.Infof("warning: cannot record %s in the ledger, so tell your administrator: %s", gapType, status.Convert(err).Message())
 		}
 	}
@@ -94,7 +93,7 @@ func (o *runOptions) startWithoutHook(ctx context.Context, env *cmdenv.Env, comm
 		return refuse("a program without a hook can run only on the gateway, with --own-login=false, and if your team has other_programs")
 	}
 	switch err := reportGap(ctx, env, gap.OtherProgram, program); {
-	case status.Code(err) == codes.PermissionDenied, predatesGaps(err):
+	case status.Code(err) == codes.PermissionDenied:
 		return refuse("to run it unsupervised with your `creto login` and budget, ask an admin to set other_programs for your team; workloads cannot use that")
 	case err != nil:
 		return refuse("the cluster could not say whether your team allows other programs: " + status.Convert(err).Message())
@@ -116,10 +115,6 @@ func reportGap(ctx context.Context, env *cmdenv.Env, gapType, program string) er
 		Tenant: tenant[:], Type: gapType, Client: gap.CleanClient(program),
 	})
 	return err
-}
-
-func predatesGaps(err error) bool {
-	return status.Code(err) == codes.Unimplemented || status.Code(err) == codes.FailedPrecondition
 }
 
 func printWarnings(env *cmdenv.Env, command *launch.Command) {
@@ -155,9 +150,9 @@ func (o *runOptions) lookUpSupervision(ctx context.Context, env *cmdenv.Env, gat
 	if err := refuseRollback(ctx, env); err != nil {
 		return supervisionUnknown, err
 	}
-	state, stated := o.askGateway(ctx, env, gateway)
-	if !stated {
-		state = cmp.Or(o.askCluster(ctx, env), state)
+	state := o.askGateway(ctx, env, gateway)
+	if state == supervisionUnknown {
+		state = o.askCluster(ctx, env)
 	}
 	if state == supervisionUnknown {
 		o.suggestOwnLogin(o.hadOwnLogin)
@@ -180,38 +175,40 @@ func (o *runOptions) suggestOwnLogin(suggested bool) {
 	o.ownLogin = o.ownLogin || suggested && !o.loginChosen
 }
 
-// askGateway requests the model list. A gateway that predates supervision counts as supervisionOff,
-// but has not stated it. It also sets o.claudeModels, and o.repository if the gateway asks for that label.
-func (o *runOptions) askGateway(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) (_ supervision, stated bool) {
+// askGateway requests the model list. It also sets o.claudeModels, and o.repository
+// if the gateway asks for that label.
+func (o *runOptions) askGateway(ctx context.Context, env *cmdenv.Env, gateway launch.Gateway) supervision {
 	ctx, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
 	client, err := session.NewClient(env.Getenv)
 	if err != nil {
-		return supervisionUnknown, false
+		return supervisionUnknown
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, gateway.URL+"/models", nil)
 	if err != nil {
-		return supervisionUnknown, false
+		return supervisionUnknown
 	}
 	req.Header.Set("Authorization", "Bearer "+gateway.Token)
 	resp, err := client.Do(req)
 	if err != nil {
-		return supervisionUnknown, false
+		return supervisionUnknown
 	}
 	defer resp.Body.Close()
 	o.suggestOwnLogin(launch.ReadOwnLogin(resp))
 	if resp.StatusCode != http.StatusOK {
-		return supervisionUnknown, false
+		return supervisionUnknown
 	}
 	if resp.Header.Get("Creto-Label-Repositories") == "true" {
 		o.repository = origin.RepositoryLabel(launch.Remote(ctx, "."))
 	}
 	o.claudeModels = claudemodel.Parse(resp.Header.Get(claudemodel.Header))
-	supervised, stated := launch.ReadSupervision(resp)
-	if supervised {
-		return supervisionOn, true
+	switch supervised, stated := launch.ReadSupervision(resp); {
+	case supervised:
+		return supervisionOn
+	case stated:
+		return supervisionOff
 	}
-	return supervisionOff, stated
+	return supervisionUnknown
 }
 
 func (o *runOptions) askCluster(ctx context.Context, env *cmdenv.Env) supervision {
@@ -227,7 +224,7 @@ func (o *runOptions) askCluster(ctx context.Context, env *cmdenv.Env) supervisio
 	switch {
 	case r.GetSupervised():
 		return supervisionOn
-	case err == nil, status.Code(err) == codes.Unimplemented: // an older cluster has no supervised agents
+	case err == nil:
 		return supervisionOff
 	}
 	return supervisionUnknown

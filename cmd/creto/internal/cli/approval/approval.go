@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/nhi"
@@ -124,9 +122,6 @@ func pagesOf(ctx context.Context, rpc cretov1.OversightServiceClient, tenant []b
 		req := lists[0]
 		req.Tenant, req.PageSize = tenant, size
 		r, err := rpc.ListApprovals(ctx, req)
-		if len(lists) > 1 && status.Code(err) == codes.PermissionDenied { // an older node
-			r, err = new(cretov1.ListApprovalsResponse), nil
-		}
 		if err != nil {
 			return nil, err
 		}

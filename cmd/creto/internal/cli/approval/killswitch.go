@@ -7,8 +7,6 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/refusal"
@@ -29,11 +27,7 @@ type killSwitchView struct {
 func (v killSwitchView) QuietID() string { return v.Agent }
 
 func getControls(ctx context.Context, cl *creto.Client, tenant []byte) (*cretov1.GetControlsResponse, error) {
-	r, err := cretov1.NewApprovalServiceClient(cl).GetControls(ctx, &cretov1.GetControlsRequest{Tenant: tenant})
-	if status.Code(err) == codes.Unimplemented {
-		return nil, &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the server is too old for this command"), Hints: []string{"upgrade the cluster"}}
-	}
-	return r, err
+	return cretov1.NewApprovalServiceClient(cl).GetControls(ctx, &cretov1.GetControlsRequest{Tenant: tenant})
 }
 
 // NewKillSwitchCmd returns the "creto kill-switch" command group.

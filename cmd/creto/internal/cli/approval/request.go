@@ -150,8 +150,8 @@ func newApprovalCancelCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "cancel REQUEST", Short: "Cancel a request",
 		Long: `Cancel a pending or approved request. The agent, those it acts for, tenant admins and the tenant's
-authority can cancel it. From feature level 8, a tenant admin needs only a login. An approver denies
-the request instead.`,
+authority can cancel it. A tenant admin needs only a login. An approver denies the request
+instead.`,
 		Example: "  creto approval cancel 120 --agent bot\n  creto approval cancel 120 --as admin",
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {

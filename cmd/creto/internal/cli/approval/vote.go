@@ -166,9 +166,6 @@ func (o *voteOptions) run(parent context.Context, env *cmdenv.Env, args []string
 		ctx, cancel := context.WithTimeout(parent, env.Settings.Timeout)
 		defer cancel()
 		results, err := w.Decide(ctx, o.Decision, questions...)
-		if r, ok := errors.AsType[*creto.RefusedError](err); ok && r.Result.State == creto.StateInvalid && questions[0].Detail.GetPolicyIndex() == 0 {
-			return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err, Hints: []string{"below feature level 3, a cluster accepts only approve and deny, without --atomic"}}
-		}
 		if err != nil {
 			return err
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/pricebook"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -93,7 +92,7 @@ func StoreBook(ctx context.Context, env *Env, signer invoicing.Submitter, book *
 	err := invoicing.StoreBook(ctx, signer, book)
 	if err != nil {
 		env.Infof("warning: the cluster has the hash of book %q but not its prices, so keep the file: %s", book.ID, Explain(err).Text())
-		env.Infof("  hint: storing prices requires feature level %d; run `creto price publish FILE` to retry", level.StoredBooks)
+		env.Infof("  hint: run `creto price publish FILE` to retry")
 	}
 	return err == nil
 }

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/lib/paging"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -73,7 +72,7 @@ func CheckMoneyMeter(ctx context.Context, client *creto.Client, tenant nhi.ID, m
 	switch {
 	case status.Code(err) == codes.NotFound || r.GetMeter().GetRetired():
 		return &Failure{Code: ExitRefused, Err: fmt.Errorf("money meter %s is not available", meter), Hints: []string{
-			fmt.Sprintf("budgets require feature level %d (`creto cluster finalize`) and permission to read the tenant's meters", level.Budgets),
+			"budgets require that meter, and permission to read the tenant's meters",
 		}}
 	case err != nil:
 		return fmt.Errorf("read meter %s: %w", meter, err)

@@ -165,7 +165,7 @@ func ResolveResource(ctx context.Context, env *Env, resource string) (string, er
 		return resource, nil
 	}
 	id, err := env.ResolveAccount(ctx, name)
-	if _, unknown := errors.AsType[*names.NotFoundError](err); unknown || errors.Is(err, names.ErrTooMany) || status.Code(err) == codes.PermissionDenied {
+	if _, unknown := errors.AsType[*names.NotFoundError](err); unknown || status.Code(err) == codes.PermissionDenied {
 		env.Infof("warning: no readable ledger account is named %q; treating %q as an external resource", name, resource)
 		return resource, nil
 	}

@@ -110,7 +110,7 @@ func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, err
 	if err == nil {
 		settings, err = cretov1.NewChangeServiceClient(c).GetChangeSettings(ctx, &cretov1.GetChangeSettingsRequest{Tenant: s.Tenant[:]})
 	}
-	if code := status.Code(err); s.shortLived.workload && (code == codes.PermissionDenied || code == codes.NotFound || code == codes.Unimplemented) {
+	if code := status.Code(err); s.shortLived.workload && (code == codes.PermissionDenied || code == codes.NotFound) {
 		return nil, UsageError(errNoKey, "pass --agent NAME or --as KEYFILE, or set CRETO_AUTHORITY", hintProposer)
 	} else if err != nil {
 		return nil, err

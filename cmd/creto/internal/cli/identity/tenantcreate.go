@@ -51,11 +51,6 @@ func tenantCreate(parent context.Context, env *cmdenv.Env, o tenantOptions) erro
 		if w.Key.Role != "admin" {
 			return cmdenv.UsageError(fmt.Errorf("creating a tenant requires an admin key, but this key has role %s", w.Key.Role), "pass an admin key with --as or CRETO_ADMIN")
 		}
-		if o.memberDefault {
-			if err := checkMemberDefault(ctx, w.Client); err != nil {
-				return err
-			}
-		}
 		if o.suite, err = suites.ForNewKey(ctx, w.Client, nhi.ID{}, o.suite); err != nil {
 			return err
 		}
@@ -193,10 +188,10 @@ func (f *founding) create(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor,
 		}
 	}
 	if o.strict {
-		if err := makeStrict(ctx, env, w.Client, auth); err != nil {
+		if err := makeStrict(ctx, auth); err != nil {
 			return v, err
 		}
-		return v, delegateAdmin(ctx, w.Client, auth)
+		return v, delegateAdmin(ctx, auth)
 	}
 	return v, nil
 }

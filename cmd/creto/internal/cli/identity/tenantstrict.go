@@ -10,8 +10,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -77,31 +75,16 @@ func allowRequests(ctx context.Context, env *cmdenv.Env, enabled bool) error {
 	})
 }
 
-// delegateAdmin lets the admins of a new tenant sign in place of its authority, if the cluster has that feature.
-func delegateAdmin(ctx context.Context, client *creto.Client, authority *creto.Agent) error {
-	tenant := authority.Tenant()
-	t, err := cretov1.NewIdentityServiceClient(client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
-	if err != nil || t.GetActiveLevel() < level.Access {
-		return err
-	}
+// delegateAdmin lets the admins of a new tenant sign in place of its authority.
+func delegateAdmin(ctx context.Context, authority *creto.Agent) error {
 	body, err := (&ledger.TenantDelegateBody{Delegated: true}).Encode()
 	if err == nil {
 		_, err = authority.Do(ctx, ledger.KindTenantDelegate, body)
 	}
 	if err != nil {
-		return fmt.Errorf("tenant %s exists, but its admins cannot sign for its authority yet: %w", tenant, err)
+		return fmt.Errorf("tenant %s exists, but its admins cannot sign for its authority yet: %w", authority.Tenant(), err)
 	}
 	return nil
-}
-
-// checkMemberDefault refuses --member-default before a tenant is created that could not have it.
-func checkMemberDefault(ctx context.Context, client *creto.Client) error {
-	cluster, err := cretov1.NewClusterServiceClient(client).Status(ctx, &cretov1.StatusRequest{})
-	if err == nil && cluster.GetActiveLevel() < level.MemberDefault {
-		return cmdenv.LocalError(fmt.Errorf("--member-default requires feature level %d", level.MemberDefault),
-			"upgrade the cluster and run `creto cluster finalize`, or omit the flag")
-	}
-	return err
 }
 
 func makeMemberDefault(ctx context.Context, authority *creto.Agent) error {
@@ -115,23 +98,14 @@ func makeMemberDefault(ctx context.Context, authority *creto.Agent) error {
 	return nil
 }
 
-// makeStrict turns on least privilege in a new tenant. On a cluster that lacks the feature it only
-// warns, because --strict is valid there and means --strict-time.
-func makeStrict(ctx context.Context, env *cmdenv.Env, client *creto.Client, authority *creto.Agent) error {
+// makeStrict turns on least privilege in a new tenant.
+func makeStrict(ctx context.Context, authority *creto.Agent) error {
 	body, err := (&ledger.TenantStrictBody{Strict: true}).Encode()
+	if err == nil {
+		_, err = authority.Do(ctx, ledger.KindTenantStrict, body)
+	}
 	if err != nil {
-		return err
+		return fmt.Errorf("tenant %s exists but is not strict yet: %w", authority.Tenant(), err)
 	}
-	if _, err = authority.Do(ctx, ledger.KindTenantStrict, body); err == nil {
-		return nil
-	}
-	if _, refused := errors.AsType[*creto.RefusedError](err); refused {
-		cluster, err := cretov1.NewClusterServiceClient(client).Status(ctx, &cretov1.StatusRequest{})
-		if err == nil && cluster.GetActiveLevel() < level.StrictTenants {
-			env.Infof("warning: least privilege is off because it requires feature level %d; "+
-				"upgrade the cluster, run `creto cluster finalize`, then `creto tenant set --strict`", level.StrictTenants)
-			return nil
-		}
-	}
-	return fmt.Errorf("tenant %s exists but is not strict yet: %w", authority.Tenant(), err)
+	return nil
 }

@@ -62,8 +62,7 @@ func (t agentTokenView) QuietID() string { return t.SHA256 }
 func agentTokenOf(t *cretov1.Token) agentTokenView {
 	return agentTokenView{
 		SHA256: cmdenv.HashOf(t.GetId()), Agent: cmdenv.IDOf(t.GetAgent()), Link: cmdenv.HashOf(t.GetLinkId()), Account: cmdenv.IDOf(t.GetAccount()), Kinds: t.GetActions(),
-		// An older server sends no effective expiry.
-		Expires: cmdenv.InstantNs(cmp.Or(t.GetEffectiveUntilNs(), t.GetUntilNs())), TokenExpires: cmdenv.InstantNs(t.GetUntilNs()),
+		Expires: cmdenv.InstantNs(t.GetEffectiveUntilNs()), TokenExpires: cmdenv.InstantNs(t.GetUntilNs()),
 		Status: t.GetStatus(), Reason: t.GetReason(), Index: cmdenv.Count(t.GetCreatedIndex()),
 	}
 }

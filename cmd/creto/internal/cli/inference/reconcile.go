@@ -99,7 +99,7 @@ func (o *reconcileOptions) check(paths []string) (err error) {
 func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (err error) {
 	if env.Settings.From["token"] == cmdenv.FromLogin {
 		return cmdenv.UsageError(errors.New("a login reads only its own agent's calls, whatever your roles"),
-			"run `creto login --role finance`; at feature level 5, set CRETO_TOKEN_FILE to a token from `creto token create --role billing`")
+			"run `creto login --role finance`, or set CRETO_TOKEN_FILE to a token from `creto token create --role billing`")
 	}
 	if o.Resolve && !env.Settings.HasSigner(cmdenv.ByAuthority) {
 		return cmdenv.UsageError(errors.New("only a tenant admin or the tenant's authority can run --resolve"),

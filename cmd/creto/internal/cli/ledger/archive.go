@@ -3,13 +3,11 @@ package ledger
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/lib/segment"
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -89,13 +87,6 @@ and deletes nothing. Queries and creto verify then report their events as lost.`
 func acceptArchiveLoss(ctx context.Context, env *cmdenv.Env) error {
 	var found *cretov1.WriteArchiveResponse
 	err := env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
-		info, err := cretov1.NewIdentityServiceClient(cl).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant})
-		if err != nil {
-			return err
-		}
-		if info.GetActiveLevel() < level.ArchiveLosses {
-			return fmt.Errorf("--accept-loss requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.ArchiveLosses)
-		}
 		found, err = cretov1.NewArchiveServiceClient(cl).WriteArchive(ctx, &cretov1.WriteArchiveRequest{Tenant: tenant, FindMissing: true})
 		return err
 	})

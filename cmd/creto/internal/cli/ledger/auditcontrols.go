@@ -24,9 +24,7 @@ func newAuditControlsCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Write report.html and CSV files about [--from, --to): which dangerous calls were allowed without a second
 person, what needed one and who decided, who was outside the rule, and what the rule said. Only calls
 that reach the ledger are included. The ledger counts these events, so creto verify detects a removed,
-added or edited row. The record's size does not depend on routine calls.
-
-It needs feature level 7. Below level 8, it lacks the escaped calls and the agents outside the rule.`,
+added or edited row. The record's size does not depend on routine calls.`,
 		Example: `  creto audit controls --from 2026-10 --to 2026-11 --out october
   creto verify october --trust trust.txt`,
 		Args: cmdenv.NoArgs,

@@ -141,8 +141,6 @@ func findCustomerRequests(ctx context.Context, env *cmdenv.Env, account nhi.ID) 
 		env.Infof("Requests to erase with the account: %d. To erase another, run `creto erase request ID`.", len(view.Requests))
 	case codes.PermissionDenied:
 		env.Infof("warning: the customer's requests stay, because only a tenant admin can search them; repeat this as one, with WORKLOAD/customer:ID")
-	case codes.Unimplemented:
-		env.Infof("warning: the customer's requests stay, because the node is too old to search them; erase each with `creto erase request ID`")
 	default:
 		return view, fmt.Errorf("search the customer's requests: %w", err)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -21,7 +20,7 @@ type holdView struct {
 	Reason string         `json:"reason"`
 	By     string         `json:"by"`                 // authority, admins (of the cluster) or tenant-admin
 	Admin  string         `json:"admin_id,omitempty"` // with tenant-admin
-	// Unverified means that the event could not be read. By is then authority, as in release 0.7.
+	// Unverified means that the event could not be read. By is then authority.
 	Unverified bool `json:"by_unverified,omitempty"`
 
 	placer string // in a table
@@ -68,7 +67,7 @@ func holdViewOf(h *cretov1.LegalHold, admin nhi.ID, known bool) holdView {
 // adminWhoPlaced returns the tenant admin who placed the hold at a leaf, or zero for the authority.
 func adminWhoPlaced(ctx context.Context, client *creto.Client, tenant []byte, index uint64) (nhi.ID, error) {
 	info, err := cretov1.NewIdentityServiceClient(client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant})
-	if err != nil || info.GetActiveLevel() < level.TwoAdmins {
+	if err != nil {
 		return nhi.ID{}, err
 	}
 	r, err := cretov1.NewEventServiceClient(client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index, WithoutSignature: true})

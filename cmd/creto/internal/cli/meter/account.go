@@ -71,9 +71,9 @@ quota.account on the parent.`,
 			if b.ID, err = cmdenv.NewID(); err != nil {
 				return err
 			}
-			random := b.ID
-			if id, ok := subaccount.IDOfName(b.Parent, name); ok && parent != "" {
-				b.ID = id
+			customerID, isCustomer := subaccount.IDOfName(b.Parent, name)
+			if isCustomer && parent != "" {
+				b.ID = customerID
 				if !c.Flags().Changed("type") {
 					b.Type = subaccount.AccountType
 				}
@@ -85,17 +85,15 @@ quota.account on the parent.`,
 			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
 				opts = append(opts, cmdenv.NameAddendum(name)...)
 				r, err := w.Do(ctx, kind.Account, body, opts...)
-				// Release 0.7 succeeded here, with a second account of that name.
-				if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeExists && b.ID != random {
+				// A customer's first usage creates its account too.
+				if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeExists && b.ID == customerID {
 					if a := findOpenAccount(ctx, w, b.ID, b.Parent); a != nil {
 						env.Infof("warning: %s exists already, so nothing was created; the customer's usage is charged to that account", name)
 						return env.PrintObject(accountCreated{b.ID.String(), b.Parent.String(), a.GetType(), cmdenv.Count(a.GetCreatedIndex())})
 					}
-					env.Infof("warning: the customer's usage is charged to account %s, not to the one that this command creates", b.ID)
-					b.ID = random
-					if body, err = b.Encode(); err == nil {
-						r, err = w.Do(ctx, kind.Account, body, opts...)
-					}
+					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("%s exists already as the account %s", name, b.ID), Hints: []string{
+						fmt.Sprintf("if it is closed, run `creto account reopen %s`", b.ID),
+					}}
 				}
 				if err != nil {
 					return err

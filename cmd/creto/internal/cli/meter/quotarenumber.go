@@ -20,8 +20,7 @@ changes nothing.
 
 It cannot be undone. Do not run it if a program fetches events or proofs by a reservation's ID.
 
-It needs feature level 8. Log in as a tenant admin, or sign as the tenant authority or a tenant
-admin (--as).`,
+Log in as a tenant admin, or sign as the tenant authority or a tenant admin (--as).`,
 		Example: "  creto quota renumber",
 		Args:    cmdenv.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {

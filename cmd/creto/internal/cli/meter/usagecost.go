@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +25,6 @@ import (
 	"github.com/creto-systems/creto/internal/pricebook"
 	"github.com/creto-systems/creto/internal/unresolved"
 	"github.com/creto-systems/creto/meter/genai"
-	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
@@ -224,12 +222,6 @@ was in force. A file or a hash prices the whole range.
 			if err != nil {
 				return explainCostError(err, req)
 			}
-			if (len(req.Agent) > 0 || len(groupBy) > 0) && len(r.GetBooks()) == 0 {
-				return cmdenv.LocalError(errors.New("the server does not support --agent or --group-by"), "upgrade the cluster")
-			}
-			if atTimeOfUse && !r.GetAtTimeOfUse() {
-				return cmdenv.LocalError(errors.New("the server does not support --at-time-of-use"), "upgrade the cluster")
-			}
 			env.SayRead(r.GetRead())
 			// Groups, chains and the total depend on the account tree only through --account.
 			showsAccounts := !env.Settings.Quiet && env.Settings.Output != cmdenv.CSV && (env.Settings.Output != "table" || !byChain && len(groupBy) == 0)
@@ -248,9 +240,7 @@ was in force. A file or a hash prices the whole range.
 			v := costOf(r, groupBy)
 			v.Unresolved = open
 			if byChain {
-				if v.ByChain, err = chaincost.FromQuery(r); errors.Is(err, chaincost.ErrUnsupported) {
-					return cmdenv.LocalError(err, "upgrade the cluster")
-				} else if err != nil {
+				if v.ByChain, err = chaincost.FromQuery(r); err != nil {
 					return err
 				}
 			}
@@ -492,9 +482,6 @@ only with people who may read them all.
 				n, err := fetchFile(ctx, env, out, func(ctx context.Context, progress func(done, total uint64)) (io.Reader, error) {
 					return cl.CostProof(ctx, req, progress)
 				})
-				if err == nil && byChain {
-					err = checkByChain(out)
-				}
 				if err != nil {
 					return err
 				}
@@ -507,23 +494,6 @@ only with people who may read them all.
 	c.Flags().BoolVar(&byChain, "by-chain", false, "also prove the cost of each delegation chain by product")
 	c.Flags().StringVar(&out, "out", "", "output file; must not exist")
 	return c
-}
-
-// checkByChain detects a proof from an older server, which ignores the by_chain option.
-func checkByChain(path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return cmdenv.LocalError(err)
-	}
-	defer file.Close()
-	figure, _, err := invoice.ReadProof(file)
-	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read %s: %w", path, err))
-	}
-	if !figure.ByChain {
-		return cmdenv.LocalError(fmt.Errorf("%w, so %s proves only the total", chaincost.ErrUnsupported, path), "upgrade the cluster")
-	}
-	return nil
 }
 
 // activeBook returns the tenant's only price book that is in force now.

@@ -2,7 +2,6 @@ package meter
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,9 +27,7 @@ func writeCostCSV(env *cmdenv.Env, r *cretov1.QueryCostResponse, groupBy []strin
 		return table.WriteCSV(env.Stdout(), slices.Concat(groupBy, []string{"amount", "currency", "partly_unpriced"}), rows)
 	}
 	chains, err := chaincost.FromQuery(r)
-	if errors.Is(err, chaincost.ErrUnsupported) {
-		return cmdenv.LocalError(err, "upgrade the cluster")
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	var all []string

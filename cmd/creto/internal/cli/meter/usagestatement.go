@@ -53,9 +53,7 @@ A name that was erased, or that you may not read, appears as its ID.`,
 				}
 				return err
 			})
-			if errors.Is(err, statement.ErrUnsupported) {
-				return cmdenv.LocalError(err, "upgrade the cluster")
-			} else if err != nil {
+			if err != nil {
 				return err
 			}
 			if env.Settings.From["token"] == cmdenv.FromLogin {

@@ -113,8 +113,8 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	return r.failure
 }
 
-// reportFailure lets the run's record say why it failed. Older servers and nodes refuse the call, and
-// the record then has only the last exit code.
+// reportFailure lets the run's record say why it failed. If the call fails,
+// the record has only the last exit code.
 func reportFailure(ctx context.Context, a *agentClient, s *creto.Sandbox, cause string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTime)
 	defer cancel()

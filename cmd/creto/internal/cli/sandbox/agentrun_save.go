@@ -66,13 +66,13 @@ func (r *agentRun) saveWork(ctx context.Context, a *agentClient, s *creto.Sandbo
 	finished := r.delivered
 	if !r.task.delivers() {
 		tenant := a.Tenant()
-		finished, _ = pollNode(ctx, func() (*cretov1.FinishRunResponse, error) { // older nodes refuse it
+		finished, _ = pollNode(ctx, func() (*cretov1.FinishRunResponse, error) { // nil if the sandbox has ended
 			return cretov1.NewRunDeliveryServiceClient(a.conn).FinishRun(ctx, &cretov1.FinishRunRequest{Tenant: tenant[:], Claim: s.ID()})
 		})
 	}
 	// The record must not take the exit code of git for that of the program.
-	if !finished.GetKeepsExitCode() && cause == "" {
-		r.env.Infof("warning: work that has not reached the git host is not saved, because the sandbox has ended or its node is older than this command")
+	if finished == nil && cause == "" {
+		r.env.Infof("warning: work that has not reached the git host is not saved, because the sandbox has ended or its node does not answer")
 		return
 	}
 	r.save(ctx, s, r.task.delivers() && (finished == nil || len(finished.GetUndelivered()) > 0))

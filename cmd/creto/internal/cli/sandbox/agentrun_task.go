@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
@@ -165,8 +163,6 @@ func pollNode[T interface{ GetDone() bool }](ctx context.Context, call func() (T
 		switch {
 		case err == nil && !resp.GetDone():
 			answered = time.Now()
-		case status.Code(err) == codes.Unimplemented:
-			return resp, cmdenv.LocalError(errors.New("--issue, --pull-request and the other flags of a task need newer servers and sandbox nodes"))
 		case !creto.Unavailable(err) || time.Since(answered) > abandonedAfter:
 			return resp, err
 		}

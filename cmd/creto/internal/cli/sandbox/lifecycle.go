@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -181,9 +180,8 @@ func killAsAgent(ctx context.Context, env *cmdenv.Env, id string) error {
 	defer cancel()
 	return withSandbox(ctx, env, id, func(a *agentClient, s *creto.Sandbox) error {
 		if env.Settings.From["as"] == "" {
-			// These codes leave the agent's own sandboxes, also in a cluster that cannot stop runs yet.
-			err := stopRun(ctx, a, s.ID())
-			if !slices.Contains([]codes.Code{codes.PermissionDenied, codes.FailedPrecondition, codes.Unimplemented}, status.Code(err)) {
+			// If the caller may not stop it as a run, it can still be the agent's own sandbox.
+			if err := stopRun(ctx, a, s.ID()); status.Code(err) != codes.PermissionDenied {
 				return err
 			}
 		}

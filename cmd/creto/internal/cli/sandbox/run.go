@@ -115,7 +115,7 @@ func (o *runOptions) run(c *cobra.Command, env *cmdenv.Env, args []string) error
 	return f
 }
 
-// templateNames returns the names of the ledger's templates. It returns none if the server or the
+// templateNames returns the names of the ledger's templates. It returns none if the
 // caller cannot list them, but an outage is an error: a batch run has weaker isolation.
 func templateNames(ctx context.Context, env *cmdenv.Env, timeout time.Duration) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -134,7 +134,7 @@ func templateNames(ctx context.Context, env *cmdenv.Env, timeout time.Duration) 
 	}
 	pools, err := listPools(ctx, conn, tenant[:])
 	switch status.Code(err) {
-	case codes.Unimplemented, codes.FailedPrecondition, codes.PermissionDenied, codes.Unauthenticated, codes.NotFound:
+	case codes.PermissionDenied, codes.Unauthenticated, codes.NotFound:
 		return nil, nil
 	}
 	return cmdenv.Map(pools, func(p *cretov1.SandboxPool) string { return p.GetTemplate().GetName() }), err

@@ -32,7 +32,7 @@ the node's registered key and checks it against the agent's signed request.`,
 				// The owner of a workload and the starter of a CI job can read only the run.
 				var run *cretov1.GetRunResponse
 				if status.Code(err) == codes.PermissionDenied || r.GetSandbox().GetSession().GetRun() != nil {
-					run, _ = cretov1.NewRunServiceClient(cl).GetRun(ctx, &cretov1.GetRunRequest{Tenant: tenant, Claim: id}) // an older server has none
+					run, _ = cretov1.NewRunServiceClient(cl).GetRun(ctx, &cretov1.GetRunRequest{Tenant: tenant, Claim: id}) // nil if the caller may not read it
 				}
 				if err != nil && run != nil {
 					env.Infof("receipt not verified: %v", evidence.ErrUnreadable)

@@ -143,11 +143,6 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 				if err != nil {
 					return cmdenv.UsageError(err)
 				}
-				if budget != nil {
-					if err := sandboxspec.CheckBudgetLevel(ctx, w.Client, tenant[:]); err != nil {
-						return err
-					}
-				}
 				if _, err := w.Do(ctx, kind.SetTemplate, body); err != nil {
 					return err
 				}

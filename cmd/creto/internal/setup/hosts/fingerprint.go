@@ -119,7 +119,7 @@ type change struct {
 
 // compare says how the file's settings differ from those that host i runs with.
 func (s *Set) compare(i int, p Probe) (c change, _ error) {
-	c.restart = p.RunsRelease5() || p.Status.GetDraining()
+	c.restart = p.Status.GetDraining()
 	old, known := s.Known[shortSum(p.configSum)]
 	if !known {
 		return c, nil

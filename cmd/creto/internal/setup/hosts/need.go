@@ -32,9 +32,8 @@ type Health int
 
 // The values of Health.
 const (
-	Serving   Health = iota
-	Unchecked        // its version does not report its gateways
-	Unpriced         // its gateway waits for the tenant's prices
+	Serving  Health = iota
+	Unpriced        // its gateway waits for the tenant's prices
 	Down
 )
 
@@ -81,8 +80,6 @@ func needOf(host string, p Probe, sum string) (n Need) {
 		}
 	case slices.ContainsFunc(p.Status.GetGateways(), lacksPrices):
 		n = Need{Health: Unpriced, Why: fmt.Sprintf("The gateway on %s has no prices yet.", host)}
-	case !p.reportsGateways():
-		n = Need{Health: Unchecked, Why: fmt.Sprintf("The gateways on %s were not checked, because it runs an older version.", host)}
 	}
 	if p.configSum != sum {
 		n.Action = Update

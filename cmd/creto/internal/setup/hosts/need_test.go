@@ -39,7 +39,6 @@ func TestNeedOf(t *testing.T) {
 		"no leader":             {func(p *Probe) { p.Status.Gateways, p.Status.LeaderId = nil, "" }, "same", None, Down},
 		"no tenant":             {fail(doctor.NoTenant), "same", None, Down},
 		"no prices":             {fail(inference.NoPriceBook), "same", None, Unpriced},
-		"release 0.5":           {func(p *Probe) { p.Status = &cretov1.StatusResponse{SupportedLevel: level.V5} }, "same", None, Unchecked},
 	} {
 		p := healthyProbe("same")
 		c.edit(&p)

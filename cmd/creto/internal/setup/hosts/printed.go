@@ -45,7 +45,7 @@ func (d *printed) ExplainStopped() error {
 
 func (d *printed) PlanUpdates(_ context.Context, needs []Need) (plan Plan, _ error) {
 	for _, n := range d.updateOrder(needs, Update) {
-		n.change.restart = n.change.restart || d.runsHere(n.Host) || !d.canReload(n.Host)
+		n.change.restart = n.change.restart || d.runsHere(n.Host) || !d.canReload()
 		plan.ToDo = append(plan.ToDo, n.change.describe(d.File.Hosts[n.Host]))
 	}
 	return plan, nil
@@ -61,9 +61,9 @@ func (d *printed) Finish(needs []Need) (bool, error) {
 	return len(stale) > 0, err
 }
 
-// canReload reports whether `creto cluster update-node` works on host i.
-func (d *printed) canReload(i int) bool {
-	return !d.Probes[i].RunsRelease5() && d.File.Node.Listen.Admin != "off"
+// canReload reports whether `creto cluster update-node` works on the hosts.
+func (d *printed) canReload() bool {
+	return d.File.Node.Listen.Admin != "off"
 }
 
 // printCommands prints a command for each need, and writes the directories that those copy.
@@ -88,7 +88,7 @@ func (d *printed) printCommands(needs []Need, heading string) error {
 		}
 		wroteKeys = true
 		command := "sudo " + d.updateCommand()
-		if !d.canReload(i) {
+		if !d.canReload() {
 			command = "'sudo -u creto tar -x -C /var/lib/creto && sudo systemctl restart creto'   # does not drain or wait"
 		}
 		d.Print("  tar -c -C %s . | ssh %s %s", d.Quote(d.updateDir(i)), host, command)

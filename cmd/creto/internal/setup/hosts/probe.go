@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/inference"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -43,19 +42,14 @@ func (p Probe) Answered() bool { return p.err == nil }
 // Leads reports whether the node is the leader.
 func (p Probe) Leads() bool { return p.Answered() && p.Status.GetLeaderId() == p.Status.GetNodeId() }
 
-// RunsRelease5 reports whether the node is too old to reload or to wait for its calls.
-func (p Probe) RunsRelease5() bool { return p.Answered() && p.Status.GetReload() == nil }
-
-func (p Probe) reportsGateways() bool { return p.Status.GetSupportedLevel() >= level.V6 }
-
 // lacksPrices is no fault of the host: with two admins, a new tenant's prices wait for one of them.
 func lacksPrices(g *cretov1.GatewayStatus) bool {
 	return strings.HasPrefix(g.GetError(), inference.NoPriceBook)
 }
 
-// gatewayProblem says why a running node cannot serve calls. It is empty if it can, or does not say.
+// gatewayProblem says why a running node cannot serve calls. It is empty if it can.
 func (p Probe) gatewayProblem() string {
-	if p.reportsGateways() && len(p.Status.GetGateways()) == 0 {
+	if p.Answered() && len(p.Status.GetGateways()) == 0 {
 		return "it runs no gateway"
 	}
 	for _, g := range p.Status.GetGateways() {

@@ -6,19 +6,33 @@ import (
 	"testing"
 )
 
-func TestEmptySafeguardIsNotSilentlyOff(t *testing.T) {
-	load := func(key string) (*File, error) {
-		const text = "url: https://creto.example.com\nhosts: [10.0.0.1]\nadmins: [ada]\nsandboxes: {hosts: [10.0.0.2], templates: {coder: {image: registry.example.com/coder:1, %s: }}}"
-		return Load(writeTestFile(t.TempDir(), "creto.yaml", fmt.Sprintf(text, key)))
-	}
-	if _, err := load("two_approvals"); !strings.Contains(fmt.Sprint(err), "two_approvals is empty: write true or false") {
-		t.Errorf("got %v, want a refusal", err)
-	}
-	f, err := load("single_repository")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(fmt.Sprint(f.Warnings), "without a value it is off") {
-		t.Errorf("got %q, want a warning", f.Warnings)
+func TestKeyWithoutAValueIsRefused(t *testing.T) {
+	const (
+		start    = "url: https://creto.example.com\nhosts: [10.0.0.1]\nadmins: [ada]\n"
+		team     = "teams:\n  - name: t\n    "
+		template = "sandboxes: {hosts: [10.0.0.2], templates: {\n  coder: {image: registry.example.com/coder:1,\n  %s }}}"
+	)
+	for keys, want := range map[string]string{
+		team + "supervision: record":                   "",
+		team + "supervision:":                          "write off, record or enforce",
+		team + "supervision: null":                     "write off, record or enforce",
+		team + "supervision: ''":                       "write off, record or enforce",
+		team + "approvers:\n#      groups: [a]":        "name groups or people",
+		team + "budget:":                               "teams[0].budget is empty: write an amount",
+		team + "member_budget:":                        "teams[0].member_budget is empty: write an amount",
+		fmt.Sprintf(template, "max_budget: 20USD"):     "",
+		fmt.Sprintf(template, "two_approvals:"):        "two_approvals is empty: write true or false",
+		fmt.Sprintf(template, "single_repository:"):    "single_repository is empty: write true or false",
+		fmt.Sprintf(template, "budget:"):               "write an amount such as 20USD, or remove the key",
+		fmt.Sprintf(template, "max_budget:"):           "write an amount such as 20USD, or remove the key",
+		fmt.Sprintf(template, "max_budget: 20.000USD"): "ambiguous number; write 20 or 20000",
+	} {
+		_, err := Load(writeTestFile(t.TempDir(), "creto.yaml", start+keys+"\n"))
+		if want == "" && err != nil {
+			t.Errorf("%q: got %v, want no error", keys, err)
+		}
+		if got := fmt.Sprint(err); want != "" && !(strings.Contains(got, want) && strings.Contains(got, "line 6")) {
+			t.Errorf("%q: got %v, want line 6 and %q", keys, err, want)
+		}
 	}
 }

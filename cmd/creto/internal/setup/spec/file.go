@@ -18,7 +18,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
-	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/pricebook/litellm"
 )
@@ -123,7 +122,6 @@ func Load(path string) (*File, error) {
 		return nil, err
 	}
 	f.limitWarnings()
-	f.warnOfTemplateBudgets() // after the limit, so that none is omitted
 	return f, nil
 }
 
@@ -161,7 +159,7 @@ func (f *File) requirePrintable(key string, names []string) error {
 
 // Written returns the values of the file's top-level keys, without defaults.
 func (f *File) Written() (values map[string]any, err error) {
-	err = yaml.Unmarshal(textfile.DecodeOrKeep(f.text), &values)
+	err = yaml.Unmarshal(f.text, &values)
 	return values, err
 }
 

@@ -29,20 +29,20 @@ type SignInRule struct {
 	NoBudget   bool     `json:"no_budget,omitempty"`
 }
 
-// SignInRules returns a rule for each team at a feature level, or none without sign_in.
-func (f *File) SignInRules(active uint32) *SignInRules {
+// SignInRules returns a rule for each team, or none without sign_in.
+func (f *File) SignInRules() *SignInRules {
 	all := &SignInRules{InferenceURL: f.URL + "/inference/v1"}
 	if f.SignIn == nil {
 		return all
 	}
 	var scope []string
 	if len(f.MCPServers) > 0 || f.Node.MCP.Enabled() {
-		scope = signinrule.MCPScope(active)
+		scope = signinrule.MCPScope(level.MinServed)
 	}
 	for _, t := range f.Teams {
 		rule := SignInRule{
 			Group: t.Group, Team: t.Name, Scope: t.WithSandboxes(scope),
-			Supervised: t.Supervision != SupervisionOff, Alerts: active >= level.SelfService, NoBudget: t.Budget == "",
+			Supervised: t.Supervision != SupervisionOff, Alerts: true, NoBudget: t.Budget == "",
 		}
 		if t.MemberBudget != "" {
 			rule.Budgets = []string{t.MemberBudget}

@@ -13,7 +13,6 @@ import (
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -101,7 +100,7 @@ func (f *File) validateTeams() error {
 			}
 			errs = append(errs, f.ErrorAt(key+p.Key, "%s", p.Text))
 		}
-		f.warnOfEmptyBudgets(key)
+		errs = append(errs, f.checkEmptyTeamKeys(key))
 		if settings.Unobserved() {
 			f.warnAt(key+"supervision", "the team uses its own logins without supervision, so Creto sees none of its model or tool calls; write record or enforce")
 		}
@@ -188,9 +187,6 @@ func (p *preflight) checkTeams() {
 		if err := seen.Add(t.Name); err != nil && !p.laterRun {
 			p.problem(key+"name", "%v; choose another name", err)
 		}
-		if !p.laterRun {
-			p.problems = append(p.problems, p.CheckEmptyKeys(i, false, false, nil))
-		}
 		if b, missing := money.ParseBudget(t.Budget); missing == nil {
 			b.Account = nhi.ID{1}
 			if err := b.Check(); err != nil {
@@ -198,7 +194,7 @@ func (p *preflight) checkTeams() {
 			}
 		}
 	}
-	if _, err := p.SignInRules(level.Supported).Body(anyAccount); err != nil {
+	if _, err := p.SignInRules().Body(anyAccount); err != nil {
 		p.problem("teams", "%v", err)
 	}
 }

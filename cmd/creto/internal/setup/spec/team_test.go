@@ -83,22 +83,7 @@ teams: [{name: a, group: g, budget: 9USD/day, member_budget: 1USD/day, supervisi
 	want := fmt.Sprintf(`{"inference_url":"https://c.test/inference/v1","rules":[`+
 		`{"group":"g","account":"a","budgets":["1USD/day"],"scope":%[1]s,"supervised":true,"alerts":true},`+
 		`{"group":"h","account":"b","scope":%[1]s,"alerts":true,"no_budget":true}]}`, scope)
-	if got := string(orPanic(json.Marshal(f.SignInRules(level.V6)))); got != want {
+	if got := string(orPanic(json.Marshal(f.SignInRules()))); got != want {
 		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
-func TestEmptyKeysOfANewCluster(t *testing.T) {
-	for keys, want := range map[string]string{
-		"supervision: record": "",
-		"supervision:":        "write off, record or enforce",
-		"supervision: null":   "write off, record or enforce",
-		"supervision: enforce\n    approvers:\n#      groups: [a]": "name groups or people",
-	} {
-		text := "url: https://creto.example.org\nhosts: [10.0.0.1]\nadmins: [ada]\nteams:\n  - name: t\n    " + keys + "\n"
-		_, err := Check(t.Context(), orPanic(Load(writeTestFile(t.TempDir(), "creto.yaml", text))), nil, false)
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: got %v, want %q", keys, err, want)
-		}
 	}
 }

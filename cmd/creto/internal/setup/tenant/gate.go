@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/setuprun"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -69,10 +68,7 @@ func (g *keyGate) allows(kind string) bool {
 }
 
 // readTwoAdmins reports whether the rule of two admins is on.
-func readTwoAdmins(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, active uint32) (bool, error) {
-	if active < level.TwoAdmins {
-		return false, nil
-	}
+func readTwoAdmins(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (bool, error) {
 	settings, err := cretov1.NewChangeServiceClient(conn).GetChangeSettings(ctx, &cretov1.GetChangeSettingsRequest{Tenant: tenant[:]})
 	if err != nil {
 		return false, fmt.Errorf("read the rule of two admins: %w", err)
@@ -93,12 +89,7 @@ func declareEmergency(ctx context.Context, authority *creto.Agent, reason string
 // DeclareException must precede a protected event that authority signs outside a plan. If the rule of
 // two admins is on, it records the reason and returns true. admin has a cluster admin's certificate.
 func DeclareException(ctx context.Context, admin *creto.Client, authority *creto.Agent, reason string) (bool, error) {
-	tenant := authority.Tenant()
-	info, err := cretov1.NewIdentityServiceClient(admin).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
-	if err != nil {
-		return false, err
-	}
-	on, err := readTwoAdmins(ctx, admin, tenant, info.GetActiveLevel())
+	on, err := readTwoAdmins(ctx, admin, authority.Tenant())
 	if !on {
 		return false, err
 	}

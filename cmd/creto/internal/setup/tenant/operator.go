@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -24,7 +23,7 @@ func (t *session) noteInstance(payload []byte, _ *creto.Result) {
 // nameOperator makes the control record name the operator for the plan's changes, if they have an
 // admin's login. Setup does not need that login, so a failure is only a warning.
 func (t *session) nameOperator(ctx context.Context) {
-	if t.Login == nil || t.info.GetActiveLevel() < level.SetupOperators {
+	if t.Login == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimLimit)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/change/request"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -25,10 +24,6 @@ type requestPlanner struct {
 // planRequests allows change requests, and lists the proposers. It must follow planWorkloads, whose
 // steps can replace a proposer's agent.
 func (t *requestPlanner) planRequests(ctx context.Context) ([]*planItem, error) {
-	if t.info.GetActiveLevel() < level.ChangeRequests {
-		return nil, t.File.Require(len(t.File.Proposers) == 0, "proposers",
-			"this needs feature level %d; upgrade every node and run setup with --finalize", level.ChangeRequests)
-	}
 	var people, workloads []string
 	for _, name := range t.File.Proposers {
 		if t.File.HasWorkload(name) {

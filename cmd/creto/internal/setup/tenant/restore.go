@@ -18,7 +18,6 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -109,11 +108,6 @@ func (t *restorePlanner) planLostNumbers(ctx context.Context) ([]*planItem, erro
 	file, err := lost.ReadFile(in)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if len(file.Numbers)+len(file.Usage) > 0 && t.info.GetActiveLevel() < level.LostUsage {
-		t.Warn(fmt.Sprintf("the restore has lost usage or invoices; before any invoice is issued, finalize the cluster at feature level %d, "+
-			"and have a tenant admin run `creto usage restore %s`", level.LostUsage, path))
-		return nil, nil
 	}
 	if len(file.Usage) > 0 {
 		t.printf("The restore has lost %d usage events. Before any invoice is issued, have a tenant admin run `creto usage restore %s`.", len(file.Usage), path)

@@ -9,7 +9,6 @@ import (
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/change/adminkinds"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -41,10 +40,6 @@ func (t *rolePlanner) planRoles(ctx context.Context) ([]*planItem, error) {
 	}}
 	if last := t.state.Applied[item.name]; item.file == "" && last.File == "" && !last.Started && !t.restored {
 		return nil, nil
-	}
-	if item.file != "" && t.info.GetActiveLevel() < level.ReadingRoles {
-		return nil, t.File.ErrorAt("roles", "this needs feature level %d; upgrade every node and run setup with --finalize",
-			level.ReadingRoles)
 	}
 	if err := item.refresh(ctx); err != nil {
 		return nil, fmt.Errorf("read the roles of groups: %w", err)

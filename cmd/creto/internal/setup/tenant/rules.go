@@ -65,7 +65,7 @@ func hasAlerts(b *access.RulesBody) bool {
 	return slices.ContainsFunc(b.Budgets, func(b access.Budget) bool { return b.Alert })
 }
 
-// teamRule describes an account's rules, except for alerts, which depend on the feature level.
+// teamRule describes an account's rules, except for alerts, which older rules lack.
 func teamRule(b *access.RulesBody, account nhi.ID) (text string) {
 	for _, r := range signinrule.OfAccount(b, account).Rules {
 		text += fmt.Sprintf("%q %t %q %v %q", r.Group, signinrule.Supervised(&r), signinrule.UnsupervisedScope(&r), r.Roles, r.DataClass)
@@ -79,7 +79,7 @@ func teamRule(b *access.RulesBody, account nhi.ID) (text string) {
 // planRules changes the rules of only the teams that changed in the file since the last run. It keeps
 // the others, including those of teams from the console.
 func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
-	rules := t.File.SignInRules(t.info.GetActiveLevel())
+	rules := t.File.SignInRules()
 	text, err := json.Marshal(rules)
 	if err != nil {
 		return nil, err
@@ -110,16 +110,14 @@ func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 		item.add(func(context.Context) error { return nil }, format, args...)
 	}
 	read := stored
-	if t.info.GetActiveLevel() >= level.MCPAuthority {
-		var changed int
-		if stored, changed, err = t.removeUsage(ctx, stored, base); err != nil {
-			return nil, err
-		}
-		if changed > 0 {
-			step("change sign-in rules: remove the usage action, which MCP tools no longer need, from %d of them", changed)
-		}
-		base, _ = signinrule.WithoutUsage(base, func(nhi.ID) bool { return true })
+	stored, changed, err := t.removeUsage(ctx, stored, base)
+	if err != nil {
+		return nil, err
 	}
+	if changed > 0 {
+		step("change sign-in rules: remove the usage action, which MCP tools no longer need, from %d of them", changed)
+	}
+	base, _ = signinrule.WithoutUsage(base, func(nhi.ID) bool { return true })
 	var ownTeams map[nhi.ID]bool // after a restore, the state file may have forgotten some
 	if t.restored {
 		if ownTeams, err = t.teamsOfSetup(ctx, stored); err != nil {
@@ -187,19 +185,15 @@ func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 	if onlyBudgetsDiffer(read, merged) {
 		item.exempt = adminkinds.ByBody
 	}
-	merged.SetBase(read, t.info.GetActiveLevel())
+	merged.SetBase(read, level.MinServed)
 	body, err := access.Encode(merged)
 	if err != nil {
 		return nil, t.File.ErrorAt("teams", "with the teams from the console: %v", err)
 	}
-	var addenda []nhi.Addendum
-	if t.info.GetActiveLevel() >= level.SetupOperators {
-		addenda = append(addenda, signin.MergedOrder())
-	}
 	submit := &item.steps[len(item.steps)-1] // one event replaces all rules
 	submit.do = func(ctx context.Context) error {
 		overlap = ""
-		return change.SignedBy(t.authority).Submit(ctx, change.Event{Kind: access.Rules, Body: body, Addenda: addenda})
+		return change.SignedBy(t.authority).Submit(ctx, change.Event{Kind: access.Rules, Body: body, Addenda: []nhi.Addendum{signin.MergedOrder()}})
 	}
 	if last.File != "" {
 		submit.text += "; people who are signed in get their team's supervision and member budget within an hour, or at their next `creto login`"

@@ -13,7 +13,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -34,10 +33,6 @@ func (s *starters) equal(other *starters) bool {
 // is nil for a new workload, which requires a starter by default. An existing one stays as it is.
 func (t *workloadPlanner) planStarters(ctx context.Context, key string, w spec.Workload, binding *cretov1.WorkloadBinding) (*planItem, error) {
 	item := &planItem{name: "starters of the " + workloadItem + w.Name, always: true}
-	if t.info.GetActiveLevel() < level.JobStarters {
-		return item, t.File.Require(w.Starter+w.StarterClaim == "" && len(w.Starters) == 0, key,
-			"starters need feature level %d; upgrade every node and run setup with --finalize", level.JobStarters)
-	}
 	have, err := t.readStarters(ctx, binding.GetStartersIndex())
 	if err != nil {
 		return nil, fmt.Errorf("read the %s: %w", item.name, err)

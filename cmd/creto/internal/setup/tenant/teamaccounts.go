@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -63,7 +62,6 @@ func (t *session) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
 	for _, id := range ids {
 		entry, _ := directory.Get(id)
 		a.byID[id].name = cmp.Or(entry.OriginalName, entry.Name)
-		// For release 0.7's sake, entry.Name can be the original name too.
 		if shown := path.Base(entry.Path); entry.OriginalName != "" && shown != entry.OriginalName {
 			a.byID[id].shown = shown
 		}
@@ -218,8 +216,6 @@ func (t *teamFinder) noteRename(file spec.Team) error {
 		return nil // it is done, or the team is new to this cluster
 	case old == nil:
 		return fmt.Errorf("no team from this file is named %q; correct the name, or remove this key to create a new team", oldName)
-	case t.info.GetActiveLevel() < level.AccountRenames:
-		return fmt.Errorf("renaming a team needs feature level %d; upgrade every node and run setup with --finalize", level.AccountRenames)
 	case old.shown != "" && old.shown != path.Base(file.Name) && !t.Turn.Overwrite && !t.restored:
 		return fmt.Errorf("both this file and the console renamed the team %s, which is now %s; write that name, or pass --overwrite to apply the file's", oldName, old.shown)
 	case old.shown != "" && old.shown != path.Base(file.Name):

@@ -10,28 +10,11 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 )
-
-// checkEmptyKeys refuses a key without a value where it would create or weaken a team.
-func (t *teamPlanner) checkEmptyKeys(teams *team.Tenant) error {
-	var errs []error
-	for i, file := range t.File.Teams {
-		account := t.teams.of(file.Name)
-		have := teams.InEffect(account)
-		isOff := have.Supervision == spec.SupervisionOff
-		approvesItself := len(have.People) == 0 && (len(have.Groups) == 0 || slices.Equal(have.Groups, []string{file.OwnGroup()}))
-		errs = append(errs, t.File.CheckEmptyKeys(i, t.teams.exists(account) && isOff, t.teams.exists(account) && approvesItself, t.Warn))
-	}
-	return errors.Join(errs...)
-}
 
 // checkRenamed looks at each group that the file moves to another team, whose people would escape the
 // rules of the old one. If the old team has left the file, the operator may have meant a rename.
 func (t *rulePlanner) checkRenamed(ctx context.Context, stored, file *access.RulesBody) error {
-	if t.info.GetActiveLevel() < level.Teams { // setup writes the whole policy there
-		return nil
-	}
 	var errs []error
 	for i, next := range file.Rules {
 		old := stored.Find(next.Group)

@@ -32,17 +32,6 @@ func TestNoEditWeakensATeamUnseen(t *testing.T) {
 	r.apply("create the tenant")
 	r.wantPrinted("logs the tool calls of these teams: sales.")
 
-	describe("enforce", "")
-	r.wantRefusal("teams[0].supervision is")
-	describe("{groups: [leads]}", "~")
-	r.wantRefusal("teams[0].approvers is")
-	describe(plain, plain+", {name: new, group: n, budget: 5USD/day, supervision: ''}")
-	r.wantRefusal("teams[2].supervision is")
-	describe("group: s,", "group: s, supervision: , approvers: ,")
-	r.apply()
-	r.wantPrinted("teams[1].supervision is")
-	r.wantPrinted("teams[1].approvers is")
-
 	read := r.reader()
 	forbid := func(teams ...string) {
 		source, epoch, err := read.policyCluster().Published(t.Context())

@@ -8,7 +8,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/pricebook/models"
 	"github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 // planLists adds the teams' models and MCP servers to the next plan of the policy. One publication
@@ -78,16 +77,4 @@ func (t *teamPlanner) announceServers(teams *team.Tenant) (items []*planItem) {
 		items = append(items, item)
 	}
 	return items
-}
-
-// checkListsLevel refuses the keys that only the rules of level.Teams can enforce.
-func (t *teamPlanner) checkListsLevel() error {
-	const upgrade = "this needs feature level %d; upgrade every node and run setup with --finalize"
-	errs := []error{t.File.Require(len(t.File.SecondPersonServers()) == 0, "mcp_servers", "approval: "+upgrade, level.Teams)}
-	for i, file := range t.File.Teams {
-		for _, l := range team.Limits {
-			errs = append(errs, t.File.Require(file.List(l) == nil, fmt.Sprintf("teams[%d].%s", i, l.Key), upgrade, level.Teams))
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -3,13 +3,11 @@ package tenant
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -24,9 +22,6 @@ func (t *teamPlanner) planRecords(ctx context.Context) (items []*planItem, _ err
 	if err != nil {
 		return nil, err
 	}
-	if err := t.checkEmptyKeys(teams); err != nil {
-		return nil, err
-	}
 	plans := []func(context.Context, *team.Tenant, int) (*planItem, error){t.planManagers, t.planRecord, t.planOtherPrograms}
 	for i := range t.File.Teams {
 		for _, plan := range plans {
@@ -38,9 +33,6 @@ func (t *teamPlanner) planRecords(ctx context.Context) (items []*planItem, _ err
 				items = append(items, item)
 			}
 		}
-	}
-	if t.info.GetActiveLevel() < level.Teams {
-		return items, t.checkListsLevel()
 	}
 	templates, err := t.File.SandboxAccess(t.teams.of)
 	if err != nil {
@@ -85,12 +77,6 @@ func describeLogin(r team.Record) string {
 
 func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d]", i)
-	if t.info.GetActiveLevel() < level.Teams {
-		const upgrade = "%s need feature level %d; upgrade every node and run setup with --finalize"
-		return nil, errors.Join(
-			t.File.Require(file.Approvers == nil, key+".approvers", upgrade, "approvers", level.Teams),
-			t.File.Require(!file.OwnLogin, key+".own_login", upgrade, "own logins", level.Teams))
-	}
 	account := t.teams.of(file.Name)
 	want, approvers := team.NewRecord(file.Supervision, nil, nil, file.OwnGroup()), []string{"group " + file.OwnGroup()}
 	if a := file.Approvers; a != nil { // a person who is missing must not leave the whole group to approve
@@ -132,8 +118,8 @@ func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int)
 	return item, nil
 }
 
-// planOtherPrograms has its own item, which release 0.6 does not change. It leaves the setting to the console
-// unless the file has the key or has had it. The file can always turn it off.
+// planOtherPrograms has its own item. It leaves the setting to the console unless the
+// file has the key or has had it. The file can always turn it off.
 func (t *teamPlanner) planOtherPrograms(_ context.Context, teams *team.Tenant, i int) (*planItem, error) {
 	const on = "allowed"
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d].other_programs", i)
@@ -152,9 +138,6 @@ func (t *teamPlanner) planOtherPrograms(_ context.Context, teams *team.Tenant, i
 		return nil, nil
 	}
 	allowed := file.OtherPrograms != nil && *file.OtherPrograms
-	if allowed && t.info.GetActiveLevel() < level.OtherPrograms {
-		return nil, t.File.ErrorAt(key, "other programs need feature level %d; upgrade every node and run setup with --finalize", level.OtherPrograms)
-	}
 	text := "refuse other programs in %s"
 	if item.tightens = !allowed; allowed {
 		item.file, text = on, "let the people of %s run other programs, unsupervised"

@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -48,13 +47,6 @@ func (t *teamPlanner) planTeams(ctx context.Context) ([]*planItem, error) {
 		} else {
 			items = append(items, budget)
 		}
-	}
-	if t.info.GetActiveLevel() < level.Teams {
-		policy, err := t.planCopiedPolicy(ctx)
-		if err != nil {
-			return nil, err
-		}
-		items = append(items, policy...)
 	}
 	rules, err := t.planRules(ctx)
 	if err != nil {

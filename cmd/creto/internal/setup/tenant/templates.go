@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/internal/change/adminkinds"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/internal/sandboxd/image"
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -75,9 +74,6 @@ func (t *templatePlanner) planRemovedTemplates(ctx context.Context) (items []*pl
 
 func (t *templatePlanner) planTemplates(ctx context.Context) (items []*planItem, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(t.File.Sandboxes.Templates)) {
-		if t.info.GetActiveLevel() < level.Runs {
-			return nil, t.File.ErrorAt("sandboxes", "sandboxes need feature level %d; upgrade every node and run setup with --finalize", level.Runs)
-		}
 		item, pool, err := t.readTemplate(ctx, name)
 		if err != nil {
 			return nil, err
@@ -86,9 +82,6 @@ func (t *templatePlanner) planTemplates(ctx context.Context) (items []*planItem,
 		budget, err := file.BudgetBody(name)
 		if err != nil {
 			return nil, t.File.ErrorAt(item.key, "%v", err)
-		}
-		if budget.Initial() != "" && t.info.GetActiveLevel() < level.RunBudgets {
-			return nil, t.File.ErrorAt(item.key, "a budget needs feature level %d; upgrade every node and run setup with --finalize", level.RunBudgets)
 		}
 		reference, digest, err := image.Resolve(ctx, file.Image)
 		if err != nil {

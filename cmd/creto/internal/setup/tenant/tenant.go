@@ -171,7 +171,7 @@ func (p *Plan) connect(ctx context.Context) error {
 	} else if err != nil {
 		return fmt.Errorf("connect to tenant %s: %w", t.id, err)
 	}
-	if t.gate.twoAdmins, err = readTwoAdmins(ctx, t.conn, t.id, t.info.GetActiveLevel()); err != nil {
+	if t.gate.twoAdmins, err = readTwoAdmins(ctx, t.conn, t.id); err != nil {
 		return err
 	}
 	return t.Turn.check(ctx, t, p.merger.state, p.Restore)
@@ -256,7 +256,7 @@ func (p *Plan) Apply(ctx context.Context) error {
 // applyDirect applies the items that the authority's key signs.
 func (p *Plan) applyDirect(ctx context.Context) error {
 	t := p.session
-	twoAdmins, err := readTwoAdmins(ctx, t.conn, t.id, t.info.GetActiveLevel())
+	twoAdmins, err := readTwoAdmins(ctx, t.conn, t.id)
 	if err != nil {
 		return err
 	}

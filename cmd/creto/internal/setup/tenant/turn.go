@@ -17,7 +17,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/setuprun"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -27,7 +26,7 @@ import (
 const turnLimit = 2 * time.Hour
 
 // Turn keeps a run from overlapping with another, and from undoing what another workstation has applied.
-// It does nothing below [level.SetupRuns], or before the tenant exists.
+// It does nothing before the tenant exists.
 type Turn struct {
 	File     *spec.File
 	Recovery *recovery.Data
@@ -58,7 +57,7 @@ func describeWorkstation(path string) string {
 
 // check compares the files with the ledger's record, and takes over the state of later runs.
 func (u *Turn) check(ctx context.Context, t *session, state *State, restore string) error {
-	if u.digests != nil || t.info.GetActiveLevel() < level.SetupRuns {
+	if u.digests != nil {
 		return nil
 	}
 	digests, err := u.File.Inputs()

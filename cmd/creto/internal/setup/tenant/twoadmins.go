@@ -7,7 +7,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/team"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 // twoAdminsItem is "on" in creto.state while the file asks for the rule, and otherwise empty.
@@ -32,9 +31,6 @@ func (t *twoAdminsPlanner) planTwoAdmins(context.Context) ([]*planItem, error) {
 		return nil, nil
 	}
 	want := t.File.WantsTwoAdmins()
-	if want && t.info.GetActiveLevel() < level.TwoAdmins {
-		return nil, t.File.ErrorAt(item.key, "this needs feature level %d; upgrade every node and run setup with --finalize", level.TwoAdmins)
-	}
 	if want && t.restored && !t.gate.twoAdmins {
 		t.Warn("the restored cluster lacks the rule of two admins, so one admin can make any change; turn it on before you let the agents run")
 	}

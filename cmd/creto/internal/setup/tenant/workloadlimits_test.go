@@ -12,7 +12,6 @@ import (
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -93,30 +92,6 @@ func TestSetupKeepsAWorkloadsHigherBudget(t *testing.T) {
 	if c := orPanic(limits.Read(ctx, read.conn, read.id, account, ""))[0]; c.GetLimit() != 250e9 || c.GetEach() != 2e9 {
 		t.Errorf("got %v, want the file's limits", c)
 	}
-}
-
-func TestDoubtfulTemplateBudget(t *testing.T) {
-	lane.Integration(t)
-	r := newTenantRig(t)
-	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day}")
-	r.apply("create the tenant")
-	r.edit("teams:", `sandboxes: {templates: {coder: {max_budget: 20.000USD, image: "registry.invalid/coder@sha256:`+strings.Repeat("a", 64)+`"}}}`+"\nteams:")
-	check := func(limit, warning string) {
-		t.Helper()
-		if got := strings.Join(r.cfg.File.Warnings, "\n"); !strings.Contains(got, warning) {
-			t.Errorf("got the warnings %q, want %q", got, warning)
-		}
-		orPanic(0, r.run(t.Context()))
-		_, pool, err := (&templatePlanner{session: r.reader()}).readTemplate(t.Context(), "coder")
-		if got := sandboxspec.FromAPI(orPanic(pool, err).GetTemplate()).MaxBudget; got != limit {
-			t.Errorf("got the max_budget %q, want %q", got, limit)
-		}
-	}
-	check("20 USD", `max_budget is "20.000USD": ambiguous number; write 20 or 20000; it is read as 20 USD`)
-	r.edit("20.000USD", "null")
-	check("", "write an amount such as 20USD, or remove the key; it is read as no maximum")
-	r.edit("max_budget: null", "budget: null, max_budget: 5USD")
-	check("5 USD", "it is read as no default: a run without --budget gets 5 USD")
 }
 
 // Release 0.7 applies the file if a command has dropped the customers' limit, whatever else has changed.

@@ -13,13 +13,10 @@ import (
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/change/adminkinds"
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -127,31 +124,17 @@ type workloadPlan struct {
 	waits   bool // for an active owner
 }
 
-// planWorkload edits a workload that has changed. Below level.WorkloadEdits it replaces the agent,
-// whose successor keeps its account.
+// planWorkload edits a workload that has changed. It replaces an agent that setup did not create,
+// and the successor keeps its account.
 func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spec.Team, w spec.Workload) (*workloadPlan, error) {
 	item, binding, err := t.planWorkloadRemoval(ctx, key, w.Name)
 	if err != nil {
 		return nil, err
 	}
-	active := t.info.GetActiveLevel()
-	if active < level.WorkloadEdits && (w.Customers != nil || slices.Contains(w.Scope, agents.ActionSubAgent)) {
-		return nil, t.File.ErrorAt(key, "customers and sub-agents need feature level %d; upgrade every node and run setup with --finalize", level.WorkloadEdits)
-	}
 	selector := w.Selector(t.File.URL)
-	if active < workload.ClaimListsLevel && selector.HasList() {
-		return nil, t.File.ErrorAt(key+".claims", "a list of values needs feature level %d; upgrade every node and run setup with --finalize", workload.ClaimListsLevel)
-	}
 	last := t.state.Applied[item.name]
-	if last.Cluster != "" && last.Cluster != item.cluster && !last.Started {
-		// Release 0.6 replaces an agent whose entry it does not understand, and records no run.
-		if last.Started, err = t.revokedBySetup(ctx, last.Cluster); err != nil {
-			return nil, fmt.Errorf("read the %s: %w", item.name, err)
-		}
-		t.state.Applied[item.name] = last
-	}
 	// An upgrade must not widen an existing workload, so only a new one gets MCP servers by default.
-	teamMCP := active >= level.WorkloadEdits && (last.File == "" || strings.HasSuffix(last.File, withTeamMCP))
+	teamMCP := last.File == "" || strings.HasSuffix(last.File, withTeamMCP)
 	p := &workloadPlan{item: item, binding: binding, rights: t.File.Delegation(&team, &w, teamMCP)}
 	// A run that was interrupted while it created the agent has not recorded its ID.
 	own := binding != nil && item.cluster == names.ToID(binding.GetAgent()).String() && (item.cluster == last.Cluster || last.Started)
@@ -189,7 +172,7 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 			"write another owner, or hand the workload over on its page in the console", owner.name))
 		item.file, item.steps = last.File, nil
 		p.waits = true
-	case own && active >= level.WorkloadEdits:
+	case own:
 		item.steps = nil
 		item.expected = new(item.cluster)
 		item.add(func(ctx context.Context) error { return t.editWorkload(ctx, p, selector) },
@@ -202,20 +185,6 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 			"create the %s in team %s, owned by %s, %s", item.name, team.Name, owner.name, describeRights(p.rights))
 	}
 	return p, nil
-}
-
-// revokedBySetup reports whether a run of setup has revoked an agent.
-func (t *workloadPlanner) revokedBySetup(ctx context.Context, agent string) (bool, error) {
-	for e, err := range modelcall.AcceptedEvents(ctx, t.conn, t.id, &cretov1.EventFilter{Kind: registry.KindRevoke}, true) {
-		if err != nil {
-			return false, err
-		}
-		var body registry.StatusBody
-		if event, err := nhi.DecodeEvent(e.Payload); err == nil && canon.Unmarshal(event.Body, &body) == nil && body.ID.String() == agent {
-			return body.Reason == reason, nil
-		}
-	}
-	return false, nil
 }
 
 func describeRights(d agents.Delegation) string {

@@ -2,59 +2,14 @@ package toolcheck
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
-
-// This file serves clusters below feature level 4, whose requests have plain parameters.
-
-// serverIsReleased reports whether the server predates erasable arguments, and so cannot convert them.
-func (c *Checker) serverIsReleased(ctx context.Context) bool {
-	_, err := cretov1.NewToolServiceClient(c.Cluster).FilterOperations(ctx, &cretov1.FilterOperationsRequest{Tenant: c.Tenant[:]})
-	return status.Code(err) == codes.Unimplemented
-}
-
-// plainAction returns the action that a released server accepts.
-func (a *attempt) plainAction(ctx context.Context, arguments []byte) (*cretov1.ApprovalAction, error) {
-	parameters, err := kind.PlainParameters(arguments)
-	if err != nil {
-		return nil, NotRun("policy cannot check its arguments: %v. Until the cluster is upgraded, the limits are %d bytes in total, "+
-			"%d bytes per string, %d values and %d levels of nesting. Change the arguments, or tell the user.",
-			err, kind.MaxParameters, kind.MaxParameterString, kind.MaxParameterValues, kind.MaxParameterDepth)
-	}
-	account, err := a.Account(ctx)
-	return &cretov1.ApprovalAction{Operation: a.Operation, Resource: "account:" + account, Parameters: string(parameters)}, err
-}
-
-// Account returns the account that the token charges.
-func (c *Checker) Account(ctx context.Context) (string, error) {
-	c.mu.Lock()
-	account := c.account
-	c.mu.Unlock()
-	if account != "" {
-		return account, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	// The response names the account even if it has no budget.
-	resp, err := cretov1.NewBudgetServiceClient(c.Cluster).GetBudget(ctx, &cretov1.GetBudgetRequest{Tenant: c.Tenant[:]})
-	if err != nil {
-		return "", err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.account = resp.GetAccount()
-	return c.account, nil
-}
 
 // suggestedArguments returns the arguments that an approver put in place of the original ones.
 func suggestedArguments(d *cretov1.ApprovalDetail, original []byte) (json.RawMessage, error) {
@@ -64,6 +19,7 @@ func suggestedArguments(d *cretov1.ApprovalDetail, original []byte) (json.RawMes
 	case len(d.GetApproval().GetArgumentsDigest()) > 0:
 		return kind.CanonicalArguments([]byte(d.GetSuggestedParameters()))
 	}
+	// The request has plain parameters, as a raise does.
 	return fromPlain(d.GetSuggestedParameters(), original)
 }
 
