@@ -3,7 +3,6 @@ package evidence
 import (
 	"bytes"
 	"os"
-	"strings"
 
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/lib/textfile"
@@ -64,8 +63,11 @@ func Identify(path string) Document {
 }
 
 func identify(b []byte) Document {
-	text := textfile.DecodeOrKeep(b)
-	changed := !bytes.Equal(text, b)
+	if bytes.HasPrefix(b, []byte("\x1f\x8b")) || bytes.HasPrefix(b, []byte("PK\x03\x04")) {
+		return Archive
+	}
+	text, _ := textfile.Decode("", b) // binary evidence starts with a line of text
+	changed := !bytes.HasPrefix(b, text)
 	intact := bytes.HasPrefix(b, []byte(message.Magic))
 	b = bytes.TrimSpace(text)
 	starts := func(s string) bool { return bytes.HasPrefix(b, []byte(s)) }
@@ -75,7 +77,7 @@ func identify(b []byte) Document {
 		return Arguments
 	case starts("{") && has(`"book"`) && has(`"currency"`):
 		return Invoice
-	case !intact && (starts(message.Magic) || starts(strings.Replace(message.Magic, "\n", "\r", 1))):
+	case !intact && starts(message.Magic):
 		return ConvertedDisclosure
 	case starts("creto-invoice/"):
 		return InvoiceEvidence
@@ -85,8 +87,6 @@ func identify(b []byte) Document {
 		return TrustFile
 	case changed && (starts("c2sp.org/tlog-proof") || has("\n\n— ")):
 		return Resaved
-	case starts("\x1f\x8b"), starts("PK\x03\x04"):
-		return Archive
 	}
 	return ""
 }

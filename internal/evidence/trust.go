@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -54,14 +55,15 @@ func ReadTrust(path string) (*Trust, error) {
 // ParseTrust undoes what editors and mail programs do to a text file, then parses it strictly. A
 // trust file is not signed, and its fingerprint covers the parsed contents.
 func ParseTrust(data []byte) (*verify.Trust, error) {
-	text, decodeErr := textfile.Decode("", data)
-	if decodeErr == nil {
-		return verify.ParseTrust(textfile.EndLine(text))
-	}
-	if t, err := verify.ParseTrust(textfile.EndLine(data)); err == nil { // the format allows any bytes in names
+	text := storedtext.Decode(data)
+	t, err := verify.ParseTrust(textfile.EndLine(text))
+	if err == nil {
 		return t, nil
 	}
-	return nil, fmt.Errorf("%w: %w", verify.ErrTrust, decodeErr)
+	if _, notText := textfile.Decode("", text); notText != nil {
+		return nil, fmt.Errorf("%w: %w", verify.ErrTrust, notText)
+	}
+	return nil, err
 }
 
 // ReadBundledTrust reads trust.txt from the directory of a proof, or returns ErrNoTrust.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
 
 	"github.com/creto-systems/creto/ledger/verify"
 )
@@ -31,7 +32,10 @@ func TestReadTrustAsMailed(t *testing.T) {
 	text := string(original)
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	utf16, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(crlf)
+	unmarked, _ := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewEncoder().String(crlf)
+	wide, _ := utf32.UTF32(utf32.LittleEndian, utf32.UseBOM).NewEncoder().String(crlf)
 	for name, text := range map[string]string{
+		"UTF-16 without a mark": unmarked, "UTF-32": wide,
 		"CRLF": crlf, "BOM": "\ufeff" + text, "UTF-16": utf16, "no final newline": strings.TrimSpace(text), "Latin-1 comment": "# Zo\xeb\n" + text,
 	} {
 		if got, err := read(text); err != nil || got.Fingerprint() != want.Fingerprint() {

@@ -1,15 +1,14 @@
 package reconcile
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
 var (
@@ -30,8 +29,11 @@ func checkManifest(name string, files []File) error {
 		DataFiles []string
 		Blobs     []blob
 	}
-	text, err := boundedfile.Read(name, 16<<20)
-	if err != nil || json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &m) != nil {
+	text, err := textfile.Read(name, 16<<20)
+	if err != nil {
+		return &FileError{err}
+	}
+	if json.Unmarshal(text, &m) != nil {
 		return fileError("%s is not a readable manifest; download it again, or leave it out", name)
 	}
 	for _, part := range m.DataFiles {

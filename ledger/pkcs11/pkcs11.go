@@ -13,7 +13,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"github.com/creto-systems/creto/internal/lib/secretfile"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger/keyring"
 )
 
@@ -260,7 +260,7 @@ func readPIN(path string) (string, error) {
 		return "", fmt.Errorf("read pin: %w", err)
 	}
 	if len(b) <= maxPIN { // a longer file was read only in part
-		b = textfile.DecodeOrKeep(b)
+		b = storedtext.Decode(b)
 	}
 	b = bytes.TrimRight(b, "\r\n")
 	if len(b) == 0 || len(b) > maxPIN {

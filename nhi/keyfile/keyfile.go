@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/fips"
 	encryption "github.com/creto-systems/creto/internal/lib/passphrase"
 	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -164,7 +165,7 @@ func Read(path string, passphrase func() (string, error)) (k Key, encrypted bool
 	if len(b) > maxFileBytes {
 		return Key{}, false, fmt.Errorf("read key file %s: %w", path, ErrFormat)
 	}
-	b = textfile.EndLine(bytes.TrimSpace(textfile.DecodeOrKeep(b)))
+	b = textfile.EndLine(bytes.TrimSpace(storedtext.Decode(b)))
 	if rest, ok := strings.CutPrefix(string(b), plainHeader); ok {
 		if runtime.GOOS != "windows" && info.Mode().Perm()&0o077 != 0 {
 			return Key{}, false, fmt.Errorf("read key file %s: %w (chmod 600)", path, ErrPermissions)

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/publish"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -30,7 +31,7 @@ func (s *Server) openWitness() error {
 	if err != nil {
 		return fmt.Errorf("read policy of witnesses: %w", err)
 	}
-	if s.policy, err = witness.ParsePolicy(textfile.EndLine(textfile.DecodeOrKeep(b))); err != nil {
+	if s.policy, err = witness.ParsePolicy(textfile.EndLine(storedtext.Decode(b))); err != nil {
 		return err
 	}
 	s.witness, err = witness.New(witness.Config{

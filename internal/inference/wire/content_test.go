@@ -33,9 +33,8 @@ func inputFile(mediaType, content string) string {
 func TestFilesAreDecodedWhateverTheirType(t *testing.T) {
 	const row = "Müller," + card
 	for name, e := range map[string]encoding.Encoding{
-		"UTF-8": unicode.UTF8, "UTF-8 with a mark": unicode.UTF8BOM, "Windows-1252": charmap.Windows1252,
-		"UTF-16LE": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), "UTF-16BE": unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM),
-		"UTF-32": utf32.UTF32(utf32.LittleEndian, utf32.UseBOM),
+		"UTF-8": unicode.UTF8, "UTF-8 with a mark": unicode.UTF8BOM,
+		"UTF-16LE": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), "UTF-16BE": unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
 	} {
 		for _, mediaType := range []string{"text/csv", "application/vnd.ms-excel", "application/octet-stream"} {
 			for _, text := range []string{row, "BMW," + strings.Repeat(row+"\r\n", 9)} { // a bitmap starts with BM
@@ -44,6 +43,24 @@ func TestFilesAreDecodedWhateverTheirType(t *testing.T) {
 				if got := strings.Join(decodedTexts(c), "\n"); err != nil || !strings.Contains(got, row) || len(c.Gaps) > 0 {
 					t.Errorf("%s as %s: got %q with the gaps %v, %v, want the row and no gap", name, mediaType, got, c.Gaps, err)
 				}
+			}
+		}
+	}
+}
+
+func TestFilesInOtherEncodingsAreUnchecked(t *testing.T) {
+	for name, e := range map[string]encoding.Encoding{
+		"Windows-1252": charmap.Windows1252, "UTF-16 without a mark": unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM),
+		"UTF-32": utf32.UTF32(utf32.LittleEndian, utf32.UseBOM),
+	} {
+		for _, mediaType := range []string{"text/csv", "application/vnd.ms-excel"} {
+			saved, _ := e.NewEncoder().String("Müller," + card)
+			c := contentOf(t, Responses, inputFile(mediaType, saved))
+			if want := (Gaps{GapFile: "input[0]"}); !maps.Equal(c.Gaps, want) {
+				t.Errorf("%s as %s: got the gaps %v, want %v", name, mediaType, c.Gaps, want)
+			}
+			if got := strings.Join(decodedTexts(c), "\n"); e == charmap.Windows1252 && !strings.Contains(got, card) {
+				t.Errorf("%s as %s: got %q, want the file's ASCII", name, mediaType, got)
 			}
 		}
 	}
@@ -58,6 +75,9 @@ func TestGaps(t *testing.T) {
 		inputFile("text/plain", pdf):                                                     file,
 		inputFile(binary, "\n"+pdf):                                                      file,
 		inputFile(binary, "PK\x03\x04\x14\x00"):                                          file,
+		inputFile("text/plain", "a\x00b"):                                                file,
+		inputFile("text/plain", "\xff\xfea\x00\x00\xd8"):                                 file,
+		inputFile(binary, "BMW,M\xfcller"):                                               file,
 		inputFile(binary, `{\rtf1 a}`):                                                   file,
 		inputFile("text/csv", "\xcf\xf0\xe8\xe2\xe5\xf2 in Windows-1251"):                file,
 		strings.Replace(inputFile(binary, "abc"), "base64,", "base64,!", 1):              file,

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-
 	"github.com/creto-systems/creto/internal/lib/textfile"
 )
 
@@ -64,7 +62,7 @@ func (c *collector) fileContent(original value, content []byte, isFile, isText b
 	}
 	switch {
 	case complete || !isFile:
-	case strings.HasPrefix(http.DetectContentType(content), "image/"):
+	case isImage(content):
 		c.add(FieldImages, bytes.Clone(original))
 		c.Gaps.add(GapImage, c.part)
 	default:
@@ -72,49 +70,25 @@ func (c *collector) fileContent(original value, content []byte, isFile, isText b
 	}
 }
 
+// isImage also requires a NUL byte, because text can start like a bitmap, with "BM".
+func isImage(content []byte) bool {
+	return strings.HasPrefix(http.DetectContentType(content), "image/") && bytes.IndexByte(content, 0) >= 0
+}
+
 // fileText returns the readable text of a file, and whether that is all of its content. It goes by
 // the bytes, because Windows calls a CSV file application/vnd.ms-excel.
 func fileText(content []byte, isText bool) (text []byte, complete bool) {
 	const pdfHeaderRoom = 1024 // readers accept other bytes before the header
 	isPDF := bytes.Contains(content[:min(len(content), pdfHeaderRoom)], []byte("%PDF-"))
-	if !isText && bytes.HasPrefix(content, []byte("%PDF-")) {
+	isRTF := bytes.HasPrefix(content, []byte(`{\rtf`)) // its escapes hide text
+	if text, err := textfile.Decode("", content); err == nil && !isPDF && !isRTF {
+		return blankControls(text), true
+	}
+	if !isText && !strings.HasPrefix(http.DetectContentType(content), "text/") {
 		return nil, false
 	}
-	if text, err := textfile.Decode("", content); err == nil {
-		return blankControls(text), !isPDF
-	}
-	hasNUL, format := bytes.IndexByte(content, 0) >= 0, http.DetectContentType(content)
-	if !isText && hasNUL && format != "application/octet-stream" && !strings.HasPrefix(format, "text/") {
-		return nil, false
-	}
-	// Without its zero bytes, much of damaged or unmarked UTF-16 and UTF-32 is readable too.
-	text = bytes.ReplaceAll(content, []byte{0}, nil)
-	controls, longestRun := textStatistics(text)
-	isBinary := controls > 1+len(text)/32 // a tenth of random bytes are controls
-	if isBinary && !isText {
-		return nil, false
-	}
-	if utf8.Valid(text) { // such as RTF
-		return blankControls(text), false
-	}
-	// Every legacy encoding keeps ASCII. Those of other scripts have longer runs of other bytes.
-	const longestWesternRun = 2
-	text, _ = charmap.Windows1252.NewDecoder().Bytes(text) // it replaces undefined bytes
-	return blankControls(text), !isPDF && !isBinary && !hasNUL && longestRun <= longestWesternRun
-}
-
-// textStatistics counts the control characters, and the longest run of bytes that are not ASCII.
-func textStatistics(text []byte) (controls, longestRun int) {
-	run := 0
-	for _, b := range text {
-		if run++; b < utf8.RuneSelf {
-			run = 0
-		}
-		if longestRun = max(longestRun, run); isControl(b) {
-			controls++
-		}
-	}
-	return controls, longestRun
+	// The file counts as unchecked, but the service can still block what its ASCII shows.
+	return blankControls(bytes.ToValidUTF8(content, []byte(" "))), false
 }
 
 func isControl(b byte) bool { return b < ' ' && b != '\t' && b != '\n' && b != '\r' }

@@ -5,7 +5,7 @@ import (
 	"crypto/tls"
 
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 )
 
 // MaxSize limits a file, in bytes. An operating system's list of roots has less than 1 MiB.
@@ -17,7 +17,7 @@ func Read(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return textfile.DecodeOrKeep(data), nil
+	return storedtext.Decode(data), nil
 }
 
 // KeyPair is [tls.LoadX509KeyPair] with the rules of [Read].

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 )
 
 // Access says whom a file's mode may give access. Only Unix systems check it.
@@ -29,7 +30,7 @@ const (
 type Options struct {
 	Limit  int64 // in bytes, after decoding
 	Access Access
-	// AnyEncoding keeps contents that are not Unicode text, and applies Limit before decoding.
+	// AnyEncoding decodes with package storedtext, and applies Limit before decoding.
 	AnyEncoding bool
 	// KeepSpaces removes only the final line ends, because a password can begin or end with a space.
 	KeepSpaces bool
@@ -54,7 +55,7 @@ func Read(path string, o Options) (string, error) {
 		return "", fmt.Errorf("%s is larger than %d bytes", path, o.Limit)
 	}
 	if o.AnyEncoding {
-		data = textfile.DecodeOrKeep(data)
+		data = storedtext.Decode(data)
 	}
 	secret := strings.TrimRight(string(data), "\r\n")
 	if !o.KeepSpaces {

@@ -1,16 +1,17 @@
 // Package textfile reads text that people wrote, saved or mailed, and returns it as UTF-8 with LF
-// line ends and no byte order mark. It reads UTF-8, UTF-16 and UTF-32. It does not guess legacy
-// encodings, because a wrong guess changes names silently.
+// line ends and no byte order mark. It reads UTF-8, and UTF-16 with a byte order mark. It refuses
+// other encodings, because a wrong guess changes names silently.
 //
 // Do not use it for bytes that are signed or hashed as they are.
 package textfile
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"strconv"
+
+	"golang.org/x/text/transform"
 )
 
 // An Error describes a problem in a user's file.
@@ -43,6 +44,12 @@ func Quote(value string) string {
 	return strconv.Quote(value)
 }
 
+// NewReader returns a reader that decodes r as a stream. Invalid text yields an *Error that calls
+// the input name.
+func NewReader(name string, r io.Reader) io.Reader {
+	return transform.NewReader(r, newDecoder(name))
+}
+
 // Read returns the text of a file of at most limit bytes.
 func Read(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
@@ -67,18 +74,10 @@ func ReadAll(name string, r io.Reader, limit int64) ([]byte, error) {
 }
 
 // Decode returns the text of a file that is already in memory. Its errors never quote the
-// contents, so it is safe for secrets.
+// contents, so it is safe for secrets. With an error, it returns the text that precedes it.
 func Decode(name string, data []byte) ([]byte, error) {
-	return io.ReadAll(NewReader(name, bytes.NewReader(data)))
-}
-
-// DecodeOrKeep is Decode for contents that need not be text, such as a password. It returns data
-// unchanged if it cannot be decoded.
-func DecodeOrKeep(data []byte) []byte {
-	if text, err := Decode("", data); err == nil {
-		return text
-	}
-	return data
+	text, _, err := transform.Bytes(newDecoder(name), data)
+	return text, err
 }
 
 // EndLine appends the final newline that editors and mail programs drop.

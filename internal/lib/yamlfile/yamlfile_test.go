@@ -82,7 +82,7 @@ func TestDecodeErrors(t *testing.T) {
 		"name:\u00a0a\non: true":               "line 1: invalid YAML in \"name:\\u00a0a\": replace the no-break space",
 		"tags:\n\ta: b":                        "line 2: invalid YAML in \"\\ta: b\": indent with spaces",
 		"```yaml\nname: a\n```":                "remove the Markdown code fence",
-		"name: a\nname2: Zo\xeb":               "line 2: byte 0xEB is not UTF-8",
+		"name: a\nname2: Zo\xeb":               "line 2: the file is not UTF-8 text",
 		"{\"name\": \"a\",\n\"items\": \"x\"}": `line 2: items is "x": expected a list`,
 	} {
 		_, err := decode(text)

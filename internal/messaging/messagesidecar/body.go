@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/creto-systems/creto/messaging/kind"
 )
@@ -35,7 +35,7 @@ func decodeBody(body []byte, v any) error {
 		return nil
 	}
 	// encoding/json would replace both with U+FFFD.
-	if !utf8.Valid(body) || hasLoneSurrogate(body) {
+	if json.Valid(body) && !jsontext.Value(body).IsValid(jsontext.AllowDuplicateNames(true)) {
 		return invalid("the body has invalid UTF-8 or an unpaired surrogate; send binary data as base64 in \"content\"")
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
@@ -54,36 +54,6 @@ func decodeBody(body []byte, v any) error {
 		return invalid("the body has more than one JSON value")
 	}
 	return nil
-}
-
-// hasLoneSurrogate reports whether JSON text escapes half of a surrogate pair.
-func hasLoneSurrogate(text []byte) bool {
-	for i := 0; i < len(text); i++ {
-		if text[i] != '\\' {
-			continue
-		}
-		r := escapedRune(text[i:])
-		switch {
-		case !utf16.IsSurrogate(r):
-			i++
-		case utf16.DecodeRune(r, escapedRune(text[i+escapeSize:])) == utf8.RuneError:
-			return true
-		default:
-			i += 2*escapeSize - 1
-		}
-	}
-	return false
-}
-
-const escapeSize = len(`\u0000`)
-
-// escapedRune returns the value of the \u escape that text begins with, or 0.
-func escapedRune(text []byte) rune {
-	if len(text) < escapeSize || !bytes.HasPrefix(text, []byte(`\u`)) {
-		return 0
-	}
-	n, _ := strconv.ParseUint(string(text[2:escapeSize]), 16, 16)
-	return rune(n)
 }
 
 // messageID is written as a decimal string, because JavaScript rounds large numbers. Requests can

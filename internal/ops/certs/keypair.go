@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 )
 
 // KeyPair is a certificate chain and its key from another issuer, in PEM files that may change.
@@ -74,7 +74,7 @@ func (p *KeyPair) read() (*tls.Certificate, error) {
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
-	certPEM, keyPEM = textfile.DecodeOrKeep(certPEM), textfile.DecodeOrKeep(keyPEM)
+	certPEM, keyPEM = storedtext.Decode(certPEM), storedtext.Decode(keyPEM)
 	// crypto/tls ignores a truncated intermediate, which would break clients that need it.
 	rest := certPEM
 	for block := new(pem.Block); block != nil; {

@@ -114,7 +114,14 @@ func (q *requirement) find(documents [][]byte) (document []byte, statement strin
 	rank := func(err error) int { return slices.IndexFunc(order, func(e error) bool { return errors.Is(err, e) }) }
 	closest := fmt.Errorf("%w for %s; attach it with `cosign attest`, or put it beside a local image as IMAGE%s", ErrNoProvenance, q.image, provenanceSuffix)
 	for _, document := range documents {
-		values := json.NewDecoder(bytes.NewReader(textfile.DecodeOrKeep(document)))
+		text, err := textfile.Decode("", document)
+		if err != nil {
+			if rank(closest) == 0 {
+				closest = fmt.Errorf("%w: an attestation cannot be read: %w", ErrNoProvenance, err)
+			}
+			continue
+		}
+		values := json.NewDecoder(bytes.NewReader(text))
 		for values.More() {
 			var value struct {
 				dsse.Envelope

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import ipaddress
 import json
 import math
@@ -242,7 +243,11 @@ def _read(
     if private and os.name == "posix" and mode & 0o077:
         raise ConfigurationError(f"key file {path} is accessible to other users; chmod 600 it")
     encoding = "utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig"
-    return data.decode(encoding, errors="replace")
+    with contextlib.suppress(UnicodeDecodeError):  # the error holds the secret
+        text = data.decode(encoding)
+        if "\0" not in text:
+            return text
+    raise ConfigurationError(f"{path} is not UTF-8 text; save it as UTF-8")
 
 
 def _profile(path: Path) -> tuple[str, str, str]:

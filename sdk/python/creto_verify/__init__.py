@@ -45,14 +45,16 @@ def load_trust(path: str | os.PathLike) -> Trust:
         data = file.read(MAX_TRUST_FILE + 1)
     if len(data) > MAX_TRUST_FILE:
         raise OSError(errno.EFBIG, f"a trust file has at most {MAX_TRUST_FILE} bytes", os.fspath(path))
-    return Trust.parse(_plain_text(data))
-
-
-def _plain_text(data: bytes) -> bytes:
-    """Undo what editors and mail programs do to a text file: encoding, line ends, final newline."""
+    # A trust file is not signed, so undo what editors and mail programs do to it.
     encoding = "utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig"
     try:
         data = re.sub(r"\r{0,2}\n|\r", "\n", data.decode(encoding)).encode()
+        is_text = b"\0" not in data
     except UnicodeDecodeError:
-        pass  # the format allows any bytes in names
-    return data if not data or data.endswith(b"\n") else data + b"\n"
+        is_text = False  # it may still be valid: the format allows any bytes in names
+    try:
+        return Trust.parse(data if not data or data.endswith(b"\n") else data + b"\n")
+    except TrustError:
+        if is_text:
+            raise
+        raise TrustError(f"{os.fspath(path)} is not UTF-8 text; save it as UTF-8") from None

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/creto-systems/creto/internal/lib/outproxy"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/rfc3161"
@@ -60,7 +60,7 @@ func LoadAuthority(name, url, roots string) (Authority, error) {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return a, fmt.Errorf("roots of time-stamp authority %s: %w", name, err)
 	}
-	if !a.Roots.AppendCertsFromPEM(textfile.DecodeOrKeep(pem)) {
+	if !a.Roots.AppendCertsFromPEM(storedtext.Decode(pem)) {
 		return a, fmt.Errorf("roots of time-stamp authority %s: %s holds no certificate", name, roots)
 	}
 	return a, nil

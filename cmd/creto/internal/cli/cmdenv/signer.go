@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -121,8 +122,8 @@ func (env *Env) OpenKey(ctx context.Context, path string) (_ keyfile.Key, _ *nhi
 		return passphrase, err
 	})
 	if f := env.Settings.PassphraseFile; f != "" && errors.Is(err, keyfile.ErrPassphrase) {
-		// Earlier releases took a byte order mark or UTF-16 for part of the passphrase.
-		if b, readErr := boundedfile.Read(f, maxPassphraseFile); readErr == nil && firstLine(b) != firstLine(textfile.DecodeOrKeep(b)) {
+		// Some stored keys have the undecoded line as their passphrase, with its byte order mark.
+		if b, readErr := boundedfile.Read(f, maxPassphraseFile); readErr == nil && firstLine(b) != firstLine(storedtext.Decode(b)) {
 			k, _, err = keyfile.Read(path, func() (string, error) { return firstLine(b), nil })
 		}
 	}
@@ -173,7 +174,10 @@ func (env *Env) Passphrase(ctx context.Context, what string, twice bool) (string
 		if err != nil {
 			return "", fmt.Errorf("read passphrase: %w", err)
 		}
-		return firstLine(textfile.DecodeOrKeep(b)), nil
+		if _, notText := textfile.Decode(f, b); twice && notText != nil {
+			env.Settings.Warner(env.Err)(f + " is not UTF-8 text, so typing the passphrase may not work; keep an unchanged copy of the file")
+		}
+		return firstLine(storedtext.Decode(b)), nil
 	}
 	in, ok := env.In.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {

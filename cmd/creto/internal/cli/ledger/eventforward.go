@@ -17,7 +17,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/ocsf"
 	"github.com/creto-systems/creto/meter/kafka"
@@ -131,8 +130,8 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 	c.Brokers, c.Logf = splitList(o.brokers), env.Infof
 	if o.secretFile != "" {
 		c.Token = func() (string, error) {
-			b, err := boundedfile.Read(o.secretFile, 64<<10)
-			return strings.TrimSpace(string(textfile.DecodeOrKeep(b))), err
+			b, err := textfile.Read(o.secretFile, 64<<10)
+			return strings.TrimSpace(string(b)), err
 		}
 		var err error
 		if c.Secret, err = c.Token(); err != nil {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger/monitor"
 	"github.com/creto-systems/creto/ledger/verify"
 )
@@ -122,7 +122,7 @@ func monitorClient(env *cmdenv.Env) (*http.Client, error) {
 			return nil, cmdenv.LocalError(fmt.Errorf("read trust bundle: %w", err))
 		}
 		roots := x509.NewCertPool()
-		if !roots.AppendCertsFromPEM(textfile.DecodeOrKeep(pem)) {
+		if !roots.AppendCertsFromPEM(storedtext.Decode(pem)) {
 			return nil, cmdenv.LocalError(fmt.Errorf("read trust bundle: %s has no certificate", env.Settings.CA))
 		}
 		// A node's certificate names its SPIFFE ID and no host. Which node answers does not matter: what it says is signed.

@@ -11,7 +11,7 @@ import (
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/passphrase"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 )
 
 func newConvertCmd(env *cmdenv.Env) *cobra.Command {
@@ -34,7 +34,7 @@ without a passphrase needs no conversion.`,
 			if err != nil {
 				return cmdenv.LocalError(err)
 			}
-			file, err = passphrase.Convert(textfile.DecodeOrKeep(file), func() (string, error) {
+			file, err = passphrase.Convert(storedtext.Decode(file), func() (string, error) {
 				return env.Passphrase(c.Context(), "passphrase of "+from, false)
 			})
 			if errors.Is(err, passphrase.ErrNotEncrypted) {

@@ -112,7 +112,11 @@ func (d *sshDriver) verifyPackage(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w; put the release's SHA256SUMS and SHA256SUMS.sig beside the package", err)
 	}
-	if !strings.Contains(strings.ToLower(string(textfile.DecodeOrKeep(sums))), d.pkg.sum) {
+	text, err := textfile.Decode(list, sums)
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(strings.ToLower(string(text)), d.pkg.sum) {
 		return fmt.Errorf("%s does not have the checksum of %s; download both again", list, d.Package)
 	}
 	if !Exists(signers) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/nodeupdate"
 	"github.com/creto-systems/creto/internal/inference"
-	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 )
 
@@ -22,7 +21,7 @@ type Include func(name, source string) string
 // even a false or a 0 would override a recommended default.
 func (f *File) GatewayConfig(newDefaults, haveLimits bool, include Include) ([]byte, error) {
 	var written struct{ Providers []map[string]any }
-	if err := yaml.Unmarshal(textfile.DecodeOrKeep(f.text), &written); err != nil {
+	if err := yaml.Unmarshal(f.text, &written); err != nil {
 		return nil, err
 	}
 	deployments := slices.DeleteFunc(written.Providers, func(d map[string]any) bool { return d == nil })

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 )
 
 // FileInput starts the name of an input that is the content of a file.
@@ -44,7 +44,8 @@ func (f *File) Inputs() (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		text = bytes.ReplaceAll(textfile.DecodeOrKeep(text), []byte("\r\n"), []byte("\n"))
+		// The files include keys, and the ledger stores the digests of these texts.
+		text = bytes.ReplaceAll(storedtext.Decode(text), []byte("\r\n"), []byte("\n"))
 		inputs[FileInput+byName.Replace(key)] = string(bytes.TrimSpace(text))
 	}
 	return inputs, nil

@@ -9,7 +9,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
-	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/oversight/mcpgateway"
 )
@@ -38,7 +37,7 @@ func (f *File) MCPConfig(include Include) ([]byte, error) {
 	var written struct {
 		Servers []map[string]any `yaml:"mcp_servers"`
 	}
-	if err := yaml.Unmarshal(textfile.DecodeOrKeep(f.text), &written); err != nil {
+	if err := yaml.Unmarshal(f.text, &written); err != nil {
 		return nil, err
 	}
 	servers := slices.DeleteFunc(written.Servers, func(s map[string]any) bool { return s == nil })

@@ -10,7 +10,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/lib/yamlfile"
 	"github.com/creto-systems/creto/internal/sandboxd/egress"
 	"github.com/creto-systems/creto/internal/sandboxd/secrets"
@@ -50,7 +49,7 @@ func (f *File) SandboxConfig(include Include) ([]byte, error) {
 			Secrets      map[string]map[string]any
 		}
 	}
-	if err := yaml.Unmarshal(textfile.DecodeOrKeep(f.text), &written); err != nil {
+	if err := yaml.Unmarshal(f.text, &written); err != nil {
 		return nil, err
 	}
 	s, config := &f.Sandboxes, map[string]any{}
