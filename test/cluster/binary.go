@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strings"
 
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -42,16 +41,8 @@ func NextBinary(dir string) (string, error) {
 	return build(root, filepath.Join(dir, "creto-next"), "-X main.levels=1")
 }
 
-// The releases in test/compat that the upgrade tests start from. The gate builds only the latest.
-const (
-	LatestRelease = "45d7268e"
-	Level6Release = "42ca1ae8"
-	Level5Release = "7d108d7e"
-	Level4Release = "bd4fdeac"
-	Level3Release = "da41318b"
-	Level2Release = "57c02d2"
-	Level1Release = "v0.1.0"
-)
+// LatestRelease is the release in test/compat that the upgrade tests start from.
+const LatestRelease = "45d7268e"
 
 // ReleaseBinary copies the binary of a released version from the user's cache to dir. If it is missing,
 // it is built from the sources in test/compat: a checkout need not have tags or history.
@@ -121,36 +112,7 @@ func ReleaseSource(dir, tag string) (string, error) {
 	if out, err := exec.Command("tar", "-xzf", archive, "-C", src).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("unpack %s: %w\n%s", tag, err, out)
 	}
-	if err := shareModules(root, src); err != nil {
-		return "", fmt.Errorf("prepare %s: %w", tag, err)
-	}
 	return src, nil
-}
-
-// shareModules has the module in src use root's versions of some modules that Pebble and gRPC import. In other versions they have both compiled
-// a second time, which takes longer than all tests of upgrades. Stores, Raft, gRPC and signatures stay in the versions of the release.
-func shareModules(root, src string) error {
-	list := exec.Command("go", "list", "-m", "-f", "-require={{.Path}}@{{.Version}}",
-		"github.com/klauspost/compress", "golang.org/x/exp", "google.golang.org/genproto/googleapis/rpc", "google.golang.org/genproto/googleapis/api")
-	list.Dir = root
-	versions, err := list.Output()
-	if err != nil {
-		return fmt.Errorf("list modules: %w", err)
-	}
-	edit := exec.Command("go", append([]string{"mod", "edit"}, strings.Fields(string(versions))...)...)
-	edit.Dir = src
-	if out, err := edit.CombinedOutput(); err != nil {
-		return fmt.Errorf("require modules: %w\n%s", err, out)
-	}
-	var sums []byte
-	for _, dir := range []string{root, src} {
-		b, err := os.ReadFile(filepath.Join(dir, "go.sum"))
-		if err != nil {
-			return err
-		}
-		sums = append(sums, b...)
-	}
-	return os.WriteFile(filepath.Join(src, "go.sum"), sums, 0o600)
 }
 
 // build builds the creto of the module in root, as `make build` does. set says what else the linker is told.

@@ -193,9 +193,6 @@ func (c *Cluster) configure(dir string, l datadir.ListenConfig, n datadir.InitNo
 	cfg.Advertise.Peer, cfg.Advertise.GRPC = n.Peer, n.GRPC
 	c.edit(cfg)
 	text, err := cfg.YAML()
-	if err == nil && c.opt.Release != "" {
-		text, err = releasedKeys(text)
-	}
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	accesskind "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/oversight/approvers"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -69,13 +68,6 @@ func (r encodedRules) Encode() ([]byte, error) { return accesskind.Encode(r.Rule
 
 func newLoginTest(t *testing.T) *loginTest {
 	l := &loginTest{provider: idp.Start(t), harness: newHarness(t, Options{})}
-	l.await("the feature level", func(ctx context.Context) error {
-		status, err := l.Status(ctx, 0)
-		if err == nil && status.GetActiveLevel() < uint32(level.Leavers) {
-			err = fmt.Errorf("level %d is active", status.GetActiveLevel())
-		}
-		return err
-	})
 	l.acme = l.tenant()
 	team, err := l.acme.Account(t.Context(), "cost_usd", 1e9)
 	l.ok(err)

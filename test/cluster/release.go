@@ -8,8 +8,6 @@ import (
 	"os/exec"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
@@ -50,20 +48,4 @@ func releaseInit(ctx context.Context, bin string, c datadir.InitConfig) (*datadi
 	id, err := hex.DecodeString(v.LedgerID)
 	copy(r.LedgerID[:], id)
 	return r, err
-}
-
-// releasedKeys drops what a released version does not know from a configuration: a cluster that was founded by one has none of
-// it, and a version reads strictly.
-func releasedKeys(text []byte) ([]byte, error) {
-	all := make(map[string]any)
-	if err := yaml.Unmarshal(text, &all); err != nil {
-		return nil, err
-	}
-	known := make(map[string]any)
-	for _, key := range []string{"listen", "advertise", "peers", "ca_dir", "plain_read", "plain_metrics", "raft"} {
-		if v, ok := all[key]; ok {
-			known[key] = v
-		}
-	}
-	return yaml.Marshal(known)
 }

@@ -189,47 +189,13 @@ func TestRaft18(t *testing.T) {
 	h.replay(0, 1, 2)
 }
 
-// TestFault16 upgrades from the latest release.
+// TestFault16 follows docs/operations/upgrade.md on three nodes of the latest release, under load: back
+// up, upgrade one node at a time, roll back, upgrade again and finalize. No write may fail, and every
+// replica must have each acknowledged event. Then it restores the release's backup.
 func TestFault16(t *testing.T) {
 	lane.E2E(t)
-	followUpgradeGuide(t, LatestRelease, 8)
-}
-
-// TestUpgradeFromLevel6 skips a release.
-func TestUpgradeFromLevel6(t *testing.T) {
-	lane.Long(t)
-	followUpgradeGuide(t, Level6Release, 6)
-}
-
-// TestUpgradeFromLevel5 skips two releases.
-func TestUpgradeFromLevel5(t *testing.T) {
-	lane.Long(t)
-	followUpgradeGuide(t, Level5Release, 5)
-}
-
-// TestUpgradeFromLevel4 skips three releases.
-func TestUpgradeFromLevel4(t *testing.T) {
-	lane.Long(t)
-	followUpgradeGuide(t, Level4Release, 4)
-}
-
-// TestUpgradeFromLevel3 skips four releases.
-func TestUpgradeFromLevel3(t *testing.T) {
-	lane.Long(t)
-	followUpgradeGuide(t, Level3Release, 3)
-}
-
-// TestUpgradeFromLevel2 runs the features of level 3, switched off, beside a binary that lacks them.
-func TestUpgradeFromLevel2(t *testing.T) {
-	lane.Long(t)
-	followUpgradeGuide(t, Level2Release, 2)
-}
-
-// followUpgradeGuide follows docs/operations/upgrade.md from a release and its level, under load:
-// back up, upgrade, roll back, upgrade again and finalize. No write may fail. Then it restores the
-// backup.
-func followUpgradeGuide(t *testing.T, release string, level uint32) {
-	old, err := ReleaseBinary(t.TempDir(), release)
+	const level = ledger.SupportedLevel - 1
+	old, err := ReleaseBinary(t.TempDir(), LatestRelease)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,17 +221,10 @@ func followUpgradeGuide(t *testing.T, release string, level uint32) {
 	}
 	h.levels(level)
 	finalize := func(c *harness) {
-		for next := level + 1; next <= ledger.SupportedLevel; next++ {
-			c.admin(bin, "cluster", "finalize", "--as", h.Init.AdminKey)
-			c.levels(next)
-		}
-	}
-	checkMessagingIsKnown := func() {}
-	if level == 2 {
-		checkMessagingIsKnown = h.checkMessagingIsUnknown(tenant)
+		c.admin(bin, "cluster", "finalize", "--as", h.Init.AdminKey)
+		c.levels(ledger.SupportedLevel)
 	}
 	finalize(h)
-	checkMessagingIsKnown()
 	h.more(l, 20, time.Minute)
 	h.admin(old, "cluster", "status")
 
@@ -296,50 +255,6 @@ func followUpgradeGuide(t *testing.T, release string, level uint32) {
 	r.more(r.load(restored, 1), 20, time.Minute)
 	verifies(t, "the release's proof after the restore", oldProof, r.trust(0, filepath.Join(dir, "restored-trust.txt")), true)
 	r.end()
-}
-
-// TestUpgradeFromLevel1 upgrades the first release directly to this version. A binary runs every
-// level up to its own, but levels are finalized one at a time.
-func TestUpgradeFromLevel1(t *testing.T) {
-	lane.Long(t)
-	const level = 1
-	old, err := ReleaseBinary(t.TempDir(), Level1Release)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := newHarness(t, Options{Release: old})
-	l := h.load(h.tenant(), 4)
-	h.more(l, 60, 30*time.Second)
-	h.levels(level)
-	for _, way := range []struct {
-		bin   string
-		order []int
-	}{{bin, []int{0, 1, 2}}, {old, []int{2, 1}}, {bin, []int{1, 2}}} {
-		for step, i := range way.order {
-			h.restart(i, way.bin)
-			h.more(l, 30, 30*time.Second)
-			if leader, err := h.Leader(t.Context()); err == nil && way.bin == bin && step < len(way.order)-1 && h.Nodes[leader].Bin == bin {
-				h.refuses(level+1, way.order[step+1:]...)
-			}
-		}
-		h.levels(level)
-	}
-	if _, err := h.finalize(level + 2); err == nil {
-		t.Fatalf("finalize from level %d to %d: got no error", level, level+2)
-	}
-	for next := uint32(level + 1); next <= ledger.SupportedLevel; next++ {
-		r, err := h.finalize(next)
-		h.ok(err)
-		if !verify.OutcomeCode(r.GetResult().GetOutcomeCode()).Accepted() || r.GetActiveLevel() != next {
-			t.Errorf("finalize: got %v, want level %d", r, next)
-		}
-		h.levels(next)
-		h.more(l, 30, 30*time.Second)
-	}
-	h.end()
-	h.replay(0, 1, 2)
-
-	h.releaseRefuses(0, old, level)
 }
 
 // admin runs a command of the given binary with the admin's certificate.

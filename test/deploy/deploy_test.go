@@ -5,7 +5,6 @@ package deploy
 import (
 	"cmp"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -75,16 +74,15 @@ func TestRecoveryRunbooks(t *testing.T) {
 		append(files, weed)...)
 }
 
-// TestChangesUnderLoad starts release 0.5, whose nodes cannot drain, from a deb. While clients stream,
-// it upgrades the cluster, replaces a provider's key and the certificate, and rotates the recovery
-// file, each with the documented command. It then lets updates fail, replaces a host, and restores a
-// backup from before the rotation.
+// TestChangesUnderLoad starts the latest release from a deb. While clients stream, it upgrades the
+// cluster, replaces a provider's key and the certificate, and rotates the recovery file, each with the
+// documented command. It then lets updates fail, replaces a host, and restores a backup from before the
+// rotation.
 func TestChangesUnderLoad(t *testing.T) {
 	lane.Long(t)
-	lane.Program(t, "nft")
 	s := newSite(t)
 	s.limit = 30 * time.Minute
-	release, err := cluster.ReleaseBinary(t.TempDir(), cluster.Level5Release)
+	release, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +109,7 @@ func (s *site) prepareGuide() (script string, files []string) {
 	s.run("cp", "-rL", "../../bin/idp", tools+"/bin")
 	s.run("cp", "-r", provider, tools+"/test/internal/idp")
 	file := filepath.Join(t.TempDir(), "creto.yaml")
-	// Nobody here has a passkey to approve prices or the rule of two admins, and release 0.5 lacks that key.
+	// Nobody here has a passkey to approve prices or the rule of two admins.
 	const twoAdmins = "admins: [platform-lead, deputy@example.com]\ntwo_admins: true\n"
 	before, after, found := strings.Cut(commands(t, deployGuide, "yaml"), twoAdmins)
 	if !found {
@@ -140,20 +138,15 @@ func TestManualDeployment(t *testing.T) {
 func TestUpgradeGuide(t *testing.T) {
 	lane.Long(t)
 	s := newSite(t)
-	dir := t.TempDir()
-	release, err := cluster.ReleaseBinary(dir, cluster.LatestRelease)
+	release, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A cached binary comes without the release's sources.
-	unit := filepath.Join(dir, "creto.service")
-	text, err := exec.Command("git", "show", cluster.LatestRelease+":deploy/systemd/creto.service").Output()
-	if err == nil {
-		err = os.WriteFile(unit, text, 0o644)
-	}
+	source, err := cluster.ReleaseSource(t.TempDir(), cluster.LatestRelease)
 	if err != nil {
-		t.Fatalf("read the release's unit file: %v", err)
+		t.Fatal(err)
 	}
+	unit := filepath.Join(source, "deploy/systemd/creto.service")
 	script := "RELEASE=" + filepath.Base(release) + "\n"
 	for _, step := range []string{"install", "migrate", "restart", "rollback", "finalize"} {
 		script += "guide_" + step + "() {\n" + commands(t, upgradePage, "sh "+step) + "}\n"

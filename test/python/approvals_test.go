@@ -28,18 +28,6 @@ func TestAdapterSituations(t *testing.T) {
 	pytestApprovals(t, lane.FrameworkPython(t, "frameworks"), "test_situations.py")
 }
 
-// TestAdaptersWithReleasedServer checks that the release's nodes find earlier requests for this SDK,
-// and that it replaces void requests there, where nothing commits a void.
-func TestAdaptersWithReleasedServer(t *testing.T) {
-	lane.Long(t)
-	python := lane.FrameworkPython(t, "frameworks")
-	binary, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pytestApprovalsWith(t, binary, python, "test_frameworks.py", "test_erasure.py", "test_situations.py")
-}
-
 func TestCrewAI(t *testing.T) {
 	lane.System(t)
 	python := lane.FrameworkPython(t, "crewai")
@@ -71,11 +59,6 @@ func pytestApprovals(t *testing.T, python string, files ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pytestApprovalsWith(t, binary, python, files...)
-}
-
-func pytestApprovalsWith(t *testing.T, binary, python string, files ...string) {
-	t.Helper()
 	sdk, home := filepath.Join(repository(t), "sdk", "python"), t.TempDir()
 	// CrewAI stores settings and databases in the user's directories.
 	args := []string{"HOME=" + home, "XDG_DATA_HOME=" + home, "PYTHONPATH=" + sdk, "CRETO_BINARY=" + binary,

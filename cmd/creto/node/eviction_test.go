@@ -95,22 +95,22 @@ func (a *agingTest) wantLocalSearch(days time.Duration, want int) {
 	}
 }
 
-func (a *agingTest) wantReleaseVerifies(released string, id uint64, want string) {
+func (a *agingTest) wantVerified(bin string, id uint64, want string) {
 	a.t.Helper()
 	dir := a.t.TempDir()
 	trust := must(cretov1.NewLedgerServiceClient(a.admin).GetTrust(a.t.Context(), &cretov1.GetTrustRequest{}))
 	a.check(os.WriteFile(filepath.Join(dir, "trust.txt"), []byte(trust.GetTrust()), 0o600))
 	a.check(os.WriteFile(filepath.Join(dir, "call.creto-approval"), a.fetch(id), 0o600))
-	cmd := exec.CommandContext(a.t.Context(), released, "verify", "--trust", "trust.txt", "call.creto-approval")
+	cmd := exec.CommandContext(a.t.Context(), bin, "verify", "--trust", "trust.txt", "call.creto-approval")
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir}
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
-		a.t.Errorf("request %d: got %v and no %q from the release:\n%s", id, err, want, out)
+		a.t.Errorf("request %d: got %v and no %q from creto verify:\n%s", id, err, want, out)
 	}
 }
 
 func TestOldToolCallLeavesTheNodes(t *testing.T) {
 	lane.E2E(t)
-	released := must(processes.ReleaseBinary(t.TempDir(), processes.LatestRelease))
+	bin := must(processes.Binary(t.TempDir()))
 	a := newAgingTest(t)
 	claude := origin.Origin{Client: "claude-code", Directory: "/src"}
 	unreported, lateToken := a.run(a.toolCall("unreported", claude))
@@ -154,8 +154,8 @@ func TestOldToolCallLeavesTheNodes(t *testing.T) {
 	if found, _ := a.search(a.ReadToken, activity.Search{Outcome: "executed"}); len(found.Calls) != 2 {
 		t.Errorf("got %v, want both executed calls", found.Calls)
 	}
-	a.wantReleaseVerifies(released, hooked, "executed")
-	a.wantReleaseVerifies(released, unreported, "unknown")
+	a.wantVerified(bin, hooked, "executed")
+	a.wantVerified(bin, unreported, "unknown")
 
 	_, err := a.agent.ReportApproval(t.Context(), &cretov1.ReportApprovalRequest{Tenant: a.Tenant[:], RequestId: unreported, FencingToken: lateToken, Result: "executed"})
 	if err == nil || !strings.Contains(err.Error(), "NotFound") {
@@ -166,7 +166,7 @@ func TestOldToolCallLeavesTheNodes(t *testing.T) {
 	}
 
 	a.restore(t)
-	a.wantReleaseVerifies(released, hooked, "executed")
+	a.wantVerified(bin, hooked, "executed")
 }
 
 // renewedToken returns a token under a new delegation, because the first ones have expired.

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"os"
 
@@ -11,29 +10,18 @@ import (
 )
 
 func main() {
-	all := flag.Bool("all", false, "also build the older releases, which the long lane runs")
-	flag.Parse()
-	releases := []string{cluster.LatestRelease}
-	if *all {
-		releases = append(releases, cluster.Level6Release, cluster.Level5Release, cluster.Level4Release,
-			cluster.Level3Release, cluster.Level2Release, cluster.Level1Release)
-	}
-	if err := run(releases); err != nil {
+	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "prebuild:", err)
 		os.Exit(1)
 	}
 }
 
-func run(releases []string) error {
+func run() error {
 	dir, err := os.MkdirTemp("", "creto-prebuild-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	for _, release := range releases {
-		if _, err := cluster.ReleaseBinary(dir, release); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err = cluster.ReleaseBinary(dir, cluster.LatestRelease)
+	return err
 }

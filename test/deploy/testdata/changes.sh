@@ -17,6 +17,7 @@ new_certificate renewed
 cat tls.crt renewed.crt >~/trusted.crt
 export SSL_CERT_FILE=~/trusted.crt
 sed -i '/^drain:/d; s/budget: 5000USD/budget: 90000USD/; s/member_budget: 50USD/member_budget: 50000USD/' creto.yaml
+echo 'drain: {delay: 1s, wait: 100s}' >>creto.yaml
 dpkg-deb -R creto_*.deb ~/tree
 mv "$RELEASE" ~/release
 cp ~/release ~/tree/usr/bin/creto
@@ -29,7 +30,6 @@ bash -e start.sh
 ~/release setup creto.yaml --yes
 register_redirect
 timeout 90 ~/release login https://creto.example.org
-echo 'drain: {delay: 1s, wait: 100s}' >>creto.yaml
 
 # These clients never repeat a call. The long streams outlast the 30 seconds of a shutdown.
 load=()
@@ -49,25 +49,24 @@ test "$(pids)" = "$before"
 
 # A node that does not start with the new package gets the release back.
 cp /usr/bin/creto ~/tree/usr/bin/creto
-sed -i "/^ExecStart=/i ExecStartPre=/bin/sh -c '! creto cluster --help | grep update-node'" ~/tree/usr/lib/systemd/system/creto.service
+only_release="sha256sum /usr/bin/creto | grep $(sha256sum <~/release | cut -c-64)"
+sed -i "/^ExecStart=/i ExecStartPre=/bin/sh -c '$only_release'" ~/tree/usr/lib/systemd/system/creto.service
 repack 0.0.0~1 ~/broken.deb
 fails 'runs again with its previous settings' creto setup creto.yaml --package ~/broken.deb --yes
 test "$(on_hosts creto version | sort -u)" = "$(~/release version | sort -u)"
 no_call_failed
 
-# The upgrade. A client that keeps its connection to the release must repeat a refused request.
-~/release run -- bash streams.sh 35 upgraded --retry 2 &
+# The upgrade. Clients that keep their connections repeat nothing either.
+~/release run -- bash streams.sh 35 upgraded &
 load+=($!)
 prints 'not finalized' guide_setup
-grep -c 'Some clients keep their connections' run.txt
 touch upgraded
-test -z "$(on_hosts sudo nft list tables)"
 prints 'Nothing to do' guide_setup
 fails 'older than the installed' creto setup creto.yaml --package ~/release.deb --yes
-prints 'is at feature level 8' guide_setup-finalize
+prints 'is at feature level 9' guide_setup-finalize
 no_call_failed
 
-# From here on, clients that keep their connections repeat nothing either.
+# More clients keep their connections, with the new CLI.
 for seconds in 1 5; do
 	creto run -- bash streams.sh "$seconds" stop &
 	load+=($!)

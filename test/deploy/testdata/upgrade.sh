@@ -21,7 +21,7 @@ export CRETO_ADDR=${HOSTS[0]}:7401,${HOSTS[1]}:7401,${HOSTS[2]}:7401
 export CRETO_CA=cluster/admin/bundle.pem CRETO_ADMIN=cluster/admin/admin.key
 export CRETO_CERT=cluster/admin/cert.pem CRETO_KEY=cluster/admin/key.pem
 sudo dpkg -i creto_*.deb
-until creto cluster status -o json | jq -e '.active_level == 7'; do sleep 1; done
+until creto cluster status -o json | jq -e '.active_level == 8'; do sleep 1; done
 
 # The release's CLI writes throughout.
 (
@@ -38,7 +38,7 @@ for HOST in "${HOSTS[@]}"; do guide_install; guide_migrate; guide_restart; runs 
 for HOST in "${HOSTS[@]}"; do guide_rollback; guide_restart; runs /usr/local/bin/creto; done
 for HOST in "${HOSTS[@]}"; do guide_migrate; guide_restart; runs /usr/bin/creto; done
 guide_finalize
-until creto cluster status -o json | jq -e '.active_level == 8'; do sleep 1; done
+until creto cluster status -o json | jq -e '.active_level == 9'; do sleep 1; done
 touch stop
 wait
 grep -c ok writes
@@ -47,5 +47,5 @@ test "$(sort -u writes)" = ok
 # The release now stays down and says why.
 guide_rollback
 ssh "$HOST" sudo systemctl restart creto && exit 1
-until ssh "$HOST" sudo journalctl -u creto | grep "active level is 8, this binary knows 7"; do sleep 1; done
+until ssh "$HOST" sudo journalctl -u creto | grep "active level is 9, this binary knows 8"; do sleep 1; done
 test "$(ssh "$HOST" systemctl show -P NRestarts creto)" = 0

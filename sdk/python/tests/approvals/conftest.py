@@ -1,11 +1,8 @@
 """test/python runs these tests in environments that have the agent frameworks."""
 
-import importlib.util
 import json
 import os
 import socket
-import subprocess
-import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -45,24 +42,6 @@ for name in ("ANONYMIZED_TELEMETRY", "CREWAI_TRACING_ENABLED", "LANGSMITH_TRACIN
 def cluster(creto_cluster):
     creto_cluster.publish_policy(SOFT, hard=HARD)
     return creto_cluster
-
-
-@pytest.fixture(scope="session")
-def load_release(tmp_path_factory):
-    """Imports a release's SDK and some of its adapters under another name."""
-
-    def load_release(commit, *adapters):
-        root, name = tmp_path_factory.mktemp("release"), f"creto_{commit}"
-        archive = Path(__file__).parents[4] / f"test/compat/testdata/{commit}/source.tar.gz"
-        subprocess.run(["tar", "-xzf", archive, "-C", root, "sdk/python/creto"], check=True)
-        spec = importlib.util.spec_from_file_location(name, root / "sdk/python/creto/__init__.py")
-        sdk = sys.modules[name] = importlib.util.module_from_spec(spec)
-        spec.loader.exec_module(sdk)
-        for adapter in adapters:
-            importlib.import_module(f"{name}.{adapter}")
-        return sdk
-
-    return load_release
 
 
 @pytest.fixture

@@ -1,6 +1,5 @@
 """Runs sdk/testdata/situations.json, which describes its steps, against an adapter."""
 
-import functools
 import json
 import tempfile
 import threading
@@ -108,14 +107,7 @@ def cases(*drivers):
     )
 
 
-@functools.cache
-def feature_level(cluster):
-    return json.loads(cluster.run("cluster", "status", "-o", "json"))["active_level"]
-
-
 def play(conversation, situation, cluster, bot):
-    if situation.get("level", 0) > feature_level(cluster):
-        pytest.skip(f"this cannot occur below feature level {situation['level']}")
     with bot.client() as client:
         player = _Player(conversation, cluster, bot, client)
         player.publish(500)

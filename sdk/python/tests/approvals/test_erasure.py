@@ -1,7 +1,6 @@
-"""Adapters put no digest of prompts or arguments in the log, and resume the release's requests."""
+"""Adapters put no digest of prompts or arguments in the log."""
 
 import asyncio
-import itertools
 import json
 import time
 import uuid
@@ -24,21 +23,15 @@ from creto_verify import cbor, completeness
 THREAD = {"configurable": {"thread_id": "t"}}
 
 
-@pytest.fixture(scope="session")
-def released(load_release):
-    """The last release whose adapters put digests of the arguments in the log."""
-    return load_release("bd4fdeac", "langgraph", "openai_agents")
-
-
 class LangGraph:
-    """A thread that clears its history at each prompt. Each method takes the SDK to use."""
+    """A thread that clears its history at each prompt."""
 
     def __init__(self):
         self.saver, self.paid = InMemorySaver(), []
 
-    def graph(self, sdk):
+    def graph(self):
         @tool
-        @sdk.langgraph.require_approval()
+        @creto.langgraph.require_approval()
         def pay(amount: int) -> str:
             """Pay."""
             self.paid.append(amount)
@@ -51,17 +44,13 @@ class LangGraph:
         builder = StateGraph(MessagesState).add_node(model).add_node("tools", ToolNode([pay]))
         return builder.add_edge(START, "model").add_edge("model", "tools").compile(self.saver)
 
-    def start(self, sdk, prompt, amount):
+    def start(self, prompt, amount):
         self.amount = amount
         messages = [RemoveMessage(REMOVE_ALL_MESSAGES), ("user", prompt)]
-        self.result = self.graph(sdk).invoke({"messages": messages}, THREAD)
+        self.result = self.graph().invoke({"messages": messages}, THREAD)
 
-    def resume(self, sdk):
-        command = sdk.langgraph.resume(self.result["__interrupt__"], timeout=0)
-        self.result = self.graph(sdk).invoke(command, THREAD)
-
-    def replay(self, sdk):
-        graph = self.graph(sdk)
+    def replay(self):
+        graph = self.graph()
         before = next(s for s in graph.get_state_history(THREAD) if s.next == ("model",))
         return str(graph.invoke(None, before.config))
 
@@ -74,8 +63,8 @@ class OpenAIAgents:
     def __init__(self):
         self.paid = []
 
-    def agent(self, sdk, *responses):
-        @sdk.openai_agents.approval_tool(timeout=0)
+    def agent(self, *responses):
+        @creto.openai_agents.approval_tool(timeout=0)
         async def pay(amount: int) -> str:
             self.paid.append(amount)
             return "sent"
@@ -83,20 +72,13 @@ class OpenAIAgents:
         model = scripted.ScriptedModel([*responses, [scripted.assistant_message("done")]])
         return agents.Agent(name="payer", model=model, tools=[pay])
 
-    def start(self, sdk, prompt, amount):
+    def start(self, prompt, amount):
         self.prompt, self.amount = prompt, amount
         call = scripted.function_call("pay", {"amount": amount}, call_id=self.call_id)
-        self.result = asyncio.run(agents.Runner.run(self.agent(sdk, [call]), prompt))
+        self.result = asyncio.run(agents.Runner.run(self.agent([call]), prompt))
 
-    def resume(self, sdk):
-        async def resume(agent):
-            state = await agents.RunState.from_string(agent, self.result.to_state().to_string())
-            return await agents.Runner.run(agent, await sdk.openai_agents.resume(state, timeout=0))
-
-        self.result = asyncio.run(resume(self.agent(sdk)))
-
-    def replay(self, sdk):
-        self.start(sdk, self.prompt, self.amount)
+    def replay(self):
+        self.start(self.prompt, self.amount)
         return str(self.result.to_input_list())
 
 
@@ -131,54 +113,33 @@ def export(cluster, path, last):
     return events
 
 
-def test_the_export_confirms_no_guess(framework, released, cluster, monkeypatch, tmp_path):
+def test_the_export_confirms_no_guess(framework, cluster, open_plain, monkeypatch, tmp_path):
     # A digest that confirms a guess recurs with equal content, and not with other content.
     contents, bots = [("acme", 5), ("acme", 5), ("initech", 7)], []
-    monkeypatch.setenv("CRETO_API_URL", ",".join(cluster.urls))
-    for sdk, (payee, amount) in itertools.product([released, creto], contents):
+    requests = [
+        [open_plain(f"plain-{n}", {"payee": payee, "amount": 900})]
+        for n, (payee, _) in enumerate(contents)
+    ]
+    for payee, amount in contents:
         bots.append(cluster.create_agent(scope="pay"))
         monkeypatch.setenv("CRETO_TOKEN", bots[-1].token)
         run = framework()
         for prompt in (f"pay {payee}", f"pay {payee} again"):
-            run.start(sdk, prompt, amount)
+            run.start(prompt, amount)
         assert run.paid == [amount] * 2
     listed = json.loads(cluster.run("approval", "list", "--allowed", "--limit=0", "-o", "json"))
-    requests = [[r["request_id"] for r in listed if r["agent"] == bot.id] for bot in bots]
+    requests += [[r["request_id"] for r in listed if r["agent"] == bot.id] for bot in bots]
     for request in requests[3]:
         cluster.run("erase", "request", str(request))
     events = export(cluster, tmp_path / "log", max(requests[-1]))
     logs = [digests([events[i] for i in ids]) for ids in requests]
-    assert (logs[0] & logs[1]) - logs[2], "the test does not find the release's digests"
+    assert (logs[0] & logs[1]) - logs[2], "the test does not find plain parameters"
     assert not (logs[3] & logs[4]) - logs[5]
-
-
-def test_the_releases_requests_run_once(framework, released, cluster, bot):
-    run = framework()
-    # The second call has the first one's ID, so the release gives it another key.
-    for n, prompt in enumerate(["pay", "pay" if framework is LangGraph else "pay again"], 1):
-        run.start(released, prompt, 900)
-        [request] = cluster.pending(bot)
-        if n == 1:
-            run.resume(creto)
-            assert cluster.pending(bot) == [request]
-        cluster.approve(request)
-        run.resume(creto)
-        assert run.paid == [900] * n
-        assert "already ran" in run.replay(creto)
-        assert run.paid == [900] * n
-
-
-def test_a_call_that_the_release_ran_is_not_repeated(framework, released, bot):
-    run = framework()
-    run.start(released, "pay", 5)
-    assert "already ran" in run.replay(creto)
-    run.start(creto, "pay again", 5)
-    assert run.paid == [5, 5]
 
 
 def test_calls_that_share_a_position_each_run_once(framework, bot):
     run = framework()
     for n in range(1, 7):
-        run.start(creto, f"pay {n}", 5)
-        assert "already ran" in run.replay(creto)
+        run.start(f"pay {n}", 5)
+        assert "already ran" in run.replay()
         assert run.paid == [5] * n

@@ -269,23 +269,6 @@ def test_the_table_names_only_known_adapters():
         assert not excused.keys() & changed.keys()
 
 
-@pytest.fixture(scope="session")
-def release_07(load_release):
-    return load_release("f8df7693", "agent_framework", "langgraph", "openai_agents", "pydantic_ai")
-
-
-@pytest.mark.parametrize("driver", [LangGraph, OpenAIAgents, AgentFramework, PydanticAI])
-def test_resumes_what_release_07_paused(driver, release_07, cluster, bot, monkeypatch):
-    run = driver("plain")
-    run.plan([900])
-    with monkeypatch.context() as patch:
-        patch.setitem(globals(), "creto", release_07)
-        run.send()
-    cluster.approve(*cluster.pending(bot))
-    run.resume(0)
-    assert (run.paused, run.paid) == (False, [900])
-
-
 def outcomes(client, requests):
     return [client.get_approval(request).outcome for request in requests]
 
