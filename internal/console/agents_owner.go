@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -61,9 +60,6 @@ func (c ownerPages) checkOwnership(r *request, v *agentView) (o *ownership, err 
 		return nil, errAgentsNotDelegated
 	}
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		if state.Active() < level.HandOvers {
-			return needsLevel(level.HandOvers)
-		}
 		if o = readOwnership(state, v, r.Now); o == nil {
 			return failure(http.StatusBadRequest, "Only a workload that is not revoked can be handed over.")
 		}

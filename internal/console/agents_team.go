@@ -7,7 +7,6 @@ import (
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
@@ -16,7 +15,7 @@ import (
 // unenforcedWarning explains what follows if a new supervised agent is in no team that enforces. It is
 // empty for any other agent. parent is the account above the agent's, or zero.
 func unenforcedWarning(v ledger.View, agent *agents.Issued, parent nhi.ID) string {
-	if v.Active() < level.Teams || len(callerteam.SupervisedAccounts(agent.Link)) == 0 {
+	if len(callerteam.SupervisedAccounts(agent.Link)) == 0 {
 		return ""
 	}
 	account := agent.Account

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/creto-systems/creto/internal/access/seal"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -22,21 +20,12 @@ import (
 const maxAssertion = 16 << 10
 
 var (
-	errNeedsUpgrade    = needsLevel(level.Confirmations)
 	errNeedsDelegation = failure(http.StatusForbidden,
 		"A tenant admin can make changes in the console only after the tenant's authority has run creto tenant set --delegated-admin.")
 	errNeedsPasskey = failure(http.StatusForbidden, "Changes are confirmed with a passkey, and you have none for this console.")
 	errNotConfirmed = failure(http.StatusBadRequest, "This change must be confirmed with your passkey. Enable JavaScript, reload the page and try again.")
 	errPlanExpired  = failure(http.StatusBadRequest, "The confirmation has expired or belongs to another page or session. Reload the page and try again.")
 )
-
-// selfServiceKinds can be confirmed only from level.SelfService on.
-var selfServiceKinds = []string{"access.rules", "book.propose", "book.store", kind.SetManagers}
-
-func needsLevel(needed uint32) error {
-	return failure(http.StatusConflict,
-		"This change requires feature level %d. Ask an operator to upgrade every node and run creto cluster finalize, or use the CLI.", needed)
-}
 
 // proposal is a change that waits for the person's passkey.
 type proposal struct {
@@ -124,11 +113,8 @@ func (c *Console) confirmChecked(r *request, build, recheck func(*proposal) erro
 // propose answers the first post. It returns errResponded if it has sent the prompt.
 func (c *Console) propose(r *request, build func(*proposal) error) error {
 	var ledgerID nhi.Digest
-	var active uint32
 	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		if ledgerID, active = state.LedgerID(), state.Active(); active < level.Confirmations {
-			return errNeedsUpgrade
-		}
+		ledgerID = state.LedgerID()
 		if r.Roles.Has(roles.TenantAdmin) && !ledger.DelegatedAdmin(state.View) {
 			return errNeedsDelegation
 		}
@@ -156,9 +142,6 @@ func (c *Console) propose(r *request, build func(*proposal) error) error {
 	for _, e := range p.Events {
 		if !ledger.ConfirmableOnRequest(e.Kind) && !ledger.ConfirmableUnderTwoAdmins(e.Kind) {
 			return fmt.Errorf("a passkey cannot confirm %s", e.Kind)
-		}
-		if active < level.SelfService && slices.Contains(selfServiceKinds, e.Kind) {
-			return needsLevel(level.SelfService)
 		}
 	}
 	plan, err := p.Bind(ledgerID, r.Tenant, r.Human)

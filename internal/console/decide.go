@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -124,7 +123,7 @@ func (c *Console) decideOne(r *request) error {
 	if len(body.Ballots) != 1 || body.Ballots[0].Request != id {
 		return errBallot
 	}
-	grants, erasable, err := c.alwaysFromForm(r, id, body.Choice)
+	grants, err := c.alwaysFromForm(r, id, body.Choice)
 	if err != nil {
 		return err
 	}
@@ -138,7 +137,7 @@ func (c *Console) decideOne(r *request) error {
 	notice := decisionNotices[body.Choice]
 	for _, grant := range grants {
 		var addenda []nhi.Addendum
-		if erasable && grant.Command != "" {
+		if grant.Command != "" {
 			command, digest := approvalapi.NewAddendum([]byte(grant.Command))
 			grant.SetCommandDigest(digest)
 			addenda = append(addenda, command)
@@ -152,25 +151,23 @@ func (c *Console) decideOne(r *request) error {
 }
 
 // alwaysFromForm returns the grants that the fields "always" name. They must be those that the request
-// offers now. A session signs them, because a passkey would need a prompt for each. erasable is set
-// if every node can read a command from an addendum.
-func (c *Console) alwaysFromForm(r *request, id uint64, choice kind.Choice) (grants []*kind.StandingBody, erasable bool, err error) {
+// offers now. A session signs them, because a passkey would need a prompt for each.
+func (c *Console) alwaysFromForm(r *request, id uint64, choice kind.Choice) (grants []*kind.StandingBody, err error) {
 	if !r.PostForm.Has("always") {
-		return nil, false, nil
+		return nil, nil
 	}
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		state.TakeTurns(r.Context(), r.Human)
 		if a, ok := oversight.GetApproval(state.View, id); ok && a.Owner == r.Human {
 			grants = state.AlwaysOffer(a)
 		}
-		erasable = state.Active() >= level.ErasableAlways
 		return nil
 	})
 	shown := slices.EqualFunc(grants, r.PostForm["always"], func(g *kind.StandingBody, command string) bool { return g.Command == command })
 	if err == nil && (!shown || choice != kind.Approve || r.PostForm.Has(passkeyField)) {
 		err = failure(http.StatusConflict, "What you can always allow has changed. Reload the page.")
 	}
-	return grants, erasable, err
+	return grants, err
 }
 
 func lateVote(state kind.State) string {

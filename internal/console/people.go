@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -51,7 +50,7 @@ func readPerson(state *approvalapi.State, who *registry.Identity) (personEntry, 
 	return personEntry{
 		Approver: entry, ID: who.ID, Roles: own, GroupRoles: signin.RolesOf(state.View, who) &^ own,
 		Unconfirmed: ledger.Unconfirmed(state.View, who.ID), SameAs: same, hasKey: who.HasKey(),
-		Deactivated:      state.Active() >= level.SCIMLinks && registry.Deactivated(ledger.RegistryView(state.View), who, state.NextIndex()),
+		Deactivated:      registry.Deactivated(ledger.RegistryView(state.View), who, state.NextIndex()),
 		ProviderInactive: user != nil && !user.Active,
 	}, ok
 }

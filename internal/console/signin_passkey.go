@@ -13,7 +13,6 @@ import (
 	"github.com/go-webauthn/webauthn/protocol/webauthncose"
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/webauthn"
 	"github.com/creto-systems/creto/oversight/approver"
@@ -30,10 +29,6 @@ var passkeyAlgorithms = []protocol.CredentialParameter{
 }
 
 var errPasskeyRefused = failure(http.StatusForbidden, "This passkey is not enrolled, was revoked or could not be verified. Ask a tenant admin for an invitation.")
-
-var errClientForm = failure(http.StatusBadRequest, "The passkey was not added, because this browser or password manager formats its client data in a way "+
-	"that the cluster accepts only from feature level %d. Try again with an updated or different one, or ask an operator to finalize the upgrade. "+
-	"An invitation stays valid.", level.Access)
 
 func (r *request) respondJSON(v any) error {
 	r.w.Header().Set("Content-Type", "application/json")
@@ -68,38 +63,30 @@ func (c *Console) finishRegistration(r *request, tenant nhi.ID) (webauthn.Creden
 	if err != nil {
 		return webauthn.Credential{}, err
 	}
-	credential, fixedForm, err := verifyRegistration([]byte(r.PostForm.Get(credentialField)), state.Challenge[:], c.origin)
+	credential, err := verifyRegistration([]byte(r.PostForm.Get(credentialField)), state.Challenge[:], c.origin)
 	if err != nil {
 		c.cfg.Logger.Debug("passkey registration was refused", "error", err)
 		return credential, failure(http.StatusBadRequest,
 			"The new passkey could not be verified. Create it at %s, on a device that checks your PIN, face or fingerprint.", c.origin)
 	}
-	if fixedForm {
-		return credential, nil
-	}
-	return credential, c.cfg.Approvals.Current(r.Context(), tenant, func(s *approvalapi.State) error {
-		if s.Active() < level.Access {
-			return errClientForm
-		}
-		return nil
-	})
+	return credential, nil
 }
 
-func verifyRegistration(response, challenge []byte, origin *url.URL) (credential webauthn.Credential, fixedForm bool, err error) {
+func verifyRegistration(response, challenge []byte, origin *url.URL) (credential webauthn.Credential, err error) {
 	parsed, err := protocol.ParseCredentialCreationResponseBytes(response)
 	if err != nil {
-		return credential, false, err
+		return credential, err
 	}
 	const crossOrigin, verified, present = false, true, true
 	_, err = parsed.Verify(base64.RawURLEncoding.EncodeToString(challenge), origin.Hostname(), []string{origin.String()}, nil, nil,
 		protocol.TopOriginExplicitVerificationMode, crossOrigin, verified, present, nil, passkeyAlgorithms, protocol.AttestationPolicy{}, protocol.SignaturePolicy{})
 	if err != nil {
-		return credential, false, err
+		return credential, err
 	}
 	attested := parsed.Response.AttestationObject.AuthData.AttData
 	key, err := webauthncose.ParsePublicKey(attested.CredentialPublicKey)
 	if err != nil {
-		return credential, false, err
+		return credential, err
 	}
 	credential = webauthn.Credential{ID: attested.CredentialID, Origin: origin.String()}
 	switch key := key.(type) {
@@ -110,11 +97,11 @@ func verifyRegistration(response, challenge []byte, origin *url.URL) (credential
 		credential.Algorithm, credential.PublicKey = webauthn.Algorithm(key.Algorithm), key.XCoord
 	case webauthncose.RSAPublicKeyData:
 		if exponent, err := webauthncose.ParseRSAPublicKeyDataExponent(&key); err != nil || exponent != 65537 {
-			return credential, false, errors.New("the RSA exponent is not 65537")
+			return credential, errors.New("the RSA exponent is not 65537")
 		}
 		credential.Algorithm, credential.PublicKey = webauthn.Algorithm(key.Algorithm), bytes.TrimLeft(key.Modulus, "\x00")
 	}
-	return credential, credential.HasFixedForm(challenge, parsed.Raw.AttestationResponse.ClientDataJSON), credential.Check()
+	return credential, credential.Check()
 }
 
 // beginPasskeySignIn answers with the options of navigator.credentials.get.

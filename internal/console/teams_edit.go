@@ -136,7 +136,7 @@ func (c *Console) signInRules(r *request) (rules *access.RulesBody, err error) {
 // saveTeam creates a team, or changes the one in the path.
 func (c budgetPages) saveTeam(r *request) error {
 	p, err := c.confirmChecked(r, func(p *proposal) error { return asInputError(c.planTeam(r, p)) }, func(p *proposal) error {
-		// One event replaces all rules, and the ledger compares them only from level 6. It never compares names.
+		// Changed rules must stop the plan before its first event. The ledger never compares names.
 		rules, err := c.signInRules(r)
 		if err != nil {
 			return err
@@ -212,7 +212,7 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 	}
 	p.Result["account"] = t.Account.String()
 	if r.PathValue("account") != "" && r.PostForm.Has("name") && field("name") != old.Name {
-		if err := c.planRename(r, p, t, supervision.active); err != nil {
+		if err := c.planRename(r, p, t); err != nil {
 			return err
 		}
 	}
@@ -237,7 +237,7 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		return err
 	}
 	if next.Group != old.Group || next.MemberBudget != old.MemberBudget || next.Group != "" && next.supervised() != old.supervised() {
-		if err := c.planRule(r, p, t, supervision.active, old, next); err != nil {
+		if err := c.planRule(r, p, t, old, next); err != nil {
 			return err
 		}
 	}
@@ -247,10 +247,7 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 	return budgets.Set(r.Context(), p, *budget.Remove)
 }
 
-func (c budgetPages) planRename(r *request, p *proposal, t *team, active uint32) error {
-	if active < level.AdminRenames {
-		return needsLevel(level.AdminRenames)
-	}
+func (c budgetPages) planRename(r *request, p *proposal, t *team) error {
 	if err := c.checkTeamName(r, t.Account); err != nil {
 		return err
 	}
@@ -306,7 +303,7 @@ func (c *Console) planManagers(r *request, p *proposal, t *team, s teamSupervisi
 }
 
 // planRule replaces the team's first sign-in rule in place. It keeps what the form does not show.
-func (c *Console) planRule(r *request, p *proposal, t *team, active uint32, old, next teamForm) error {
+func (c *Console) planRule(r *request, p *proposal, t *team, old, next teamForm) error {
 	rules, err := c.signInRules(r)
 	if err != nil {
 		return err
@@ -315,13 +312,13 @@ func (c *Console) planRule(r *request, p *proposal, t *team, active uint32, old,
 		return errTeamChanged
 	}
 	p.Result["rules"] = digestOf(rules)
-	rules.SetBase(rules, active)
+	rules.SetBase(rules, level.MinServed)
 	edit := teamplan.RuleEdit{
 		Account: t.Account, OldGroup: old.Group, Group: next.Group, Supervised: next.supervised(),
 		KeepBudget: next.MemberBudget == old.MemberBudget, Alerts: true,
 	}
 	if r.Tenant == c.cfg.MCPTenant {
-		edit.Scope = signinrule.MCPScope(active)
+		edit.Scope = signinrule.MCPScope(level.MinServed)
 	}
 	if !edit.KeepBudget {
 		if edit.MemberBudget, err = next.parseBudget("member budget", next.MemberBudget); err != nil {

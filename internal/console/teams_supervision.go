@@ -13,7 +13,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/pricebook/models"
 	teamplan "github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -24,7 +23,6 @@ type teamSupervision struct {
 	*teamplan.Tenant
 	record    teamplan.Record // in effect
 	approvers []teamManager   // record.People, with their names
-	active    uint32          // feature level
 }
 
 func (c *Console) readSupervision(r *request, t *team) (s teamSupervision, err error) {
@@ -33,7 +31,6 @@ func (c *Console) readSupervision(r *request, t *team) (s teamSupervision, err e
 	}
 	s.record = s.InEffect(t.Account)
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		s.active = state.Active()
 		for _, id := range s.record.People {
 			s.approvers = append(s.approvers, teamManager{id, identityName(state, id)})
 		}
@@ -88,17 +85,6 @@ func (c *Console) planSupervision(r *request, p *proposal, t *team, s teamSuperv
 	listsChanged := next.Models != old.Models || next.MCPServers != old.MCPServers
 	changed := next.Supervision != old.Supervision || next.ApproverGroups != old.ApproverGroups || next.Approvers != old.Approvers ||
 		next.OwnLogin != s.record.OwnLogin || next.OtherPrograms != old.OtherPrograms || listsChanged
-	if next.OtherPrograms && s.active < level.OtherPrograms {
-		return needsLevel(level.OtherPrograms)
-	}
-	if s.active < level.Teams {
-		// The sign-in rule alone can express only off and record.
-		enforces := next.Supervision == callerteam.Enforce || old.Supervision == callerteam.Enforce
-		if changed && (enforces || listsChanged || next.OwnLogin || next.ApproverGroups+next.Approvers != "") {
-			return needsLevel(level.Teams)
-		}
-		return nil
-	}
 	want, err := c.wantedRecord(r, t, s, old, next)
 	if err != nil {
 		return err

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/kind"
@@ -67,11 +66,8 @@ func CheckID(customerID string) error {
 // Resolve returns the account that a token means by a customer's ID. A billing customer with that
 // external ID comes first if its account is below the token's, because an admin made that choice.
 func Resolve(v ledger.View, token *registry.Token, customerID string) (nhi.ID, *Error) {
-	switch {
-	case !token.HasSubaccounts():
+	if !token.HasSubaccounts() {
 		return nhi.ID{}, refuse("the token cannot name a customer: it lacks %s, which the key customers gives a workload in the set-up file, and a sub-agent must ask for", registry.ActionSubaccounts)
-	case v.Active() < level.CustomerAccounts:
-		return nhi.ID{}, refuse("naming a customer requires feature level %d", level.CustomerAccounts)
 	}
 	if err := CheckID(customerID); err != nil {
 		return nhi.ID{}, refuse("%v", err)

@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -27,9 +26,6 @@ type AssignedAgent struct {
 func (s *Service) AssignedAgents(ctx context.Context, tenant, human nhi.ID) (agents []AssignedAgent, err error) {
 	err = s.cfg.Read(ctx, tenant, func(state State) error {
 		v, now := state.View, state.Info.GetTimeNs()
-		if v.Active() < level.MCPAuthority {
-			return nil
-		}
 		name := func(id nhi.ID) string { return cmp.Or(state.Name(id), id.String()) }
 		for id := range owned.Load(v, human, now).Links {
 			chain, err := registry.ResolveChain(ledger.RegistryView(v), id, v.NextIndex())

@@ -10,20 +10,9 @@ import (
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/refusal"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 )
-
-// BindsClients reports whether an MCP client's sign-in is for one server, which needs every node to
-// understand its tokens.
-func (s *Service) BindsClients(ctx context.Context, tenant nhi.ID) (binds bool, err error) {
-	err = s.cfg.Read(ctx, tenant, func(state State) error {
-		binds = state.Active() >= level.MCPAuthority
-		return nil
-	})
-	return binds, err
-}
 
 // checkClient refuses an MCP client that could do nothing at its server. A kill switch does not refuse
 // a refresh, because the client would then discard its sign-in.

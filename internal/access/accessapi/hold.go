@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -23,8 +22,8 @@ import (
 const holdTimeout = 30 * time.Second
 
 // MatchPeople returns the candidates for whom a first sign-in with some names and addresses is held,
-// ascending. Anybody who is not linked to the provider matches by name or contact address. From
-// level.OneVote, everybody also matches by any of their addresses. Revoked people never match.
+// ascending. Anybody who is not linked to the provider matches by name or contact address.
+// Everybody also matches by any of their addresses. Revoked people never match.
 //
 // An address counts whether or not the provider has verified it, because a hold grants nothing.
 func MatchPeople(state State, candidates []nhi.ID, labels ...string) []nhi.ID {
@@ -38,9 +37,7 @@ func MatchPeople(state State, candidates []nhi.ID, labels ...string) []nhi.ID {
 		if approver.Get(state.View, id).Subject == (nhi.Digest{}) {
 			unlinked.Add(id, state.Name(id), state.Email(id))
 		}
-		if state.Active() >= level.OneVote {
-			everybody.Add(id, state.addressesOf(id)...)
-		}
+		everybody.Add(id, state.addressesOf(id)...)
 	}
 	return oversightkind.Union(unlinked.Match(labels...), everybody.Match(labels...))
 }
@@ -65,9 +62,6 @@ type Account struct {
 func (s *Service) HoldSecondAccount(ctx context.Context, tenant nhi.ID, a Account, record func()) error {
 	var addresses []string
 	err := s.cfg.Read(ctx, tenant, func(state State) error {
-		if state.Active() < level.OneVote {
-			return nil
-		}
 		switch human, linked := approver.Find(state.View, approver.BySubject, a.Subject); {
 		case !linked:
 		case approver.Movable(state.View, human):

@@ -9,7 +9,6 @@ import (
 	"github.com/creto-systems/creto/internal/authn"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
@@ -22,16 +21,14 @@ type Login struct {
 	Issuer, Subject string
 }
 
-// CheckLogin returns a Refusal if a login has ended. tracked is false below the feature level at
-// which the ledger records that.
-func (s *Service) CheckLogin(ctx context.Context, tenant nhi.ID, l Login) (tracked bool, err error) {
-	err = s.cfg.Read(ctx, tenant, func(state State) error {
-		if tracked = state.Active() >= level.Leavers; tracked && signin.LoginEnded(state.View, l.ID) {
+// CheckLogin returns a Refusal if a login has ended.
+func (s *Service) CheckLogin(ctx context.Context, tenant nhi.ID, l Login) error {
+	return s.cfg.Read(ctx, tenant, func(state State) error {
+		if signin.LoginEnded(state.View, l.ID) {
 			return &Refusal{"this login was logged out, or the identity provider refused it"}
 		}
 		return nil
 	})
-	return tracked, err
 }
 
 // TokenEnded reports whether a personal agent's token has lost its delegation, as after a change of
@@ -72,13 +69,13 @@ func supervisionChanged(v ledger.View, agent nhi.ID, chain *registry.Chain) bool
 }
 
 // EndLogin ends a login. If the provider refused it, the person's tokens and console sessions end
-// too, and their decisions do not count until the provider confirms them again. From
-// level.ExpiredLogins, the ledger defers that while another of their logins is in use.
+// too, and their decisions do not count until the provider confirms them again. The ledger
+// defers that while another of their logins is in use.
 func (s *Service) EndLogin(ctx context.Context, tenant nhi.ID, l Login, refused bool) error {
 	b := &kind.EndLoginBody{Login: l.ID, Refused: refused}
 	var live bool
 	err := s.cfg.Read(ctx, tenant, func(state State) error {
-		if state.Active() >= level.Leavers && !signin.LoginEnded(state.View, l.ID) {
+		if !signin.LoginEnded(state.View, l.ID) {
 			b.Human, live = approver.Find(state.View, approver.BySubject, oversightkind.SubjectDigest(tenant, l.Issuer, l.Subject))
 		}
 		return nil

@@ -8,7 +8,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signin"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -41,29 +40,22 @@ func (s *Service) issueRoleToken(ctx context.Context, tenant, human nhi.ID, p Pe
 }
 
 func (s *Service) chooseRoles(state State, human nhi.ID, p Person) (roles.Set, error) {
-	needed := uint32(level.ReadingRoles)
-	if roles.Sending.Has(p.Role) {
-		needed = level.ChangeRequests
-	}
-	available := state.Active() >= needed
 	held := signin.LoginRoles(state.View, human)
 	senderRoles := held & roles.Sending
 	if p.Role == 0 { // a login that refreshes gets only reading roles
 		held &= roles.Reading
 	}
 	switch {
-	case p.Role == 0 && held == 0 && senderRoles != 0 && state.Active() >= level.ChangeRequests:
+	case p.Role == 0 && held == 0 && senderRoles != 0:
 		return 0, &Refusal{fmt.Sprintf("you are in no team, so you have no agent to log in with; run `creto login --role %s` with the same URL",
 			senderRoles.Roles()[0])}
 	case p.Role == 0 && held == 0 && signin.Approves(state.View, p.Groups):
 		return 0, &Refusal{"you are in no team, so you have no agent to log in with; " +
 			"to decide requests, sign in to the console at " + s.cfg.ConsoleURL}
-	case p.Role == 0 && (held == 0 || !available):
+	case p.Role == 0 && held == 0:
 		return 0, noRule(p)
 	case p.Role == 0:
 		return held, nil
-	case !available:
-		return 0, &Refusal{fmt.Sprintf("a login with a role requires feature level %d; ask an operator to run `creto cluster finalize`", needed)}
 	case !held.Has(p.Role) && roles.Sending.Has(p.Role):
 		return 0, &Refusal{fmt.Sprintf("you do not have the %s role; the set-up file lists who has it, under admins and proposers", p.Role)}
 	case !held.Has(p.Role):

@@ -13,7 +13,6 @@ import (
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -77,8 +76,6 @@ type Grant struct {
 
 	// Roles is set for a role token, which has no agent, account or delegation.
 	Roles roles.Set
-
-	Level uint32 // the feature level before the token was issued
 }
 
 // SubAgent is a workload's request for a sub-agent.
@@ -114,9 +111,7 @@ func (s *Service) GetSignInRules(ctx context.Context, req *cretov1.GetSignInRule
 	resp := new(cretov1.GetSignInRulesResponse)
 	err := s.cfg.Read(ctx, nhi.ID(req.GetTenant()), func(state State) error {
 		resp.Body, resp.Read = canon.MustMarshal(signin.Rules(state.View)), state.Info
-		if state.Active() >= level.ReadingRoles {
-			resp.GroupRoles = canon.MustMarshal(signin.GroupRoles(state.View))
-		}
+		resp.GroupRoles = canon.MustMarshal(signin.GroupRoles(state.View))
 		return nil
 	})
 	return resp, err

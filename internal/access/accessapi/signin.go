@@ -16,7 +16,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -108,9 +107,6 @@ func (s *Service) issueToken(ctx context.Context, tenant, human nhi.ID, p Person
 	if g.Token, err = registry.NewToken(rand.Reader, tenant); err != nil {
 		return nil, err
 	}
-	if p.Server == "" && g.Level < level.ExpiredLogins {
-		p.Login = nhi.Digest{}
-	}
 	detail, err := s.submit(ctx, tenant, &kind.TokenBody{
 		Human: g.Person, Agent: g.Agent, Token: sha256.Sum256([]byte(g.Token)), Provider: p.Issuer, Device: p.Device, Refresh: !p.Agent.IsZero(),
 		Login: p.Login, Server: p.Server,
@@ -151,12 +147,9 @@ func noRule(p Person) error {
 // an event where it can, so that people without access cannot grow the log.
 func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*kind.PersonBody, error) {
 	b := &kind.PersonBody{Subject: oversightkind.SubjectDigest(tenant, p.Issuer, p.Subject)}
-	var exists, current, canHold, canRace bool
+	var exists, current bool
 	err := s.cfg.Read(ctx, tenant, func(state State) (err error) {
 		v := state.View
-		if v.Active() < level.Access {
-			return &Refusal{fmt.Sprintf("sign-in requires feature level %d; ask an operator to run `creto cluster finalize`", level.Access)}
-		}
 		if rule := signin.Rules(v).Match(p.Groups); rule != nil {
 			b.Rule = rule.Group
 		} else {
@@ -167,8 +160,6 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 		case !exists && !signin.Admits(v, p.Groups):
 			return noRule(p)
 		case !exists:
-			canHold = v.Active() >= level.JoinedPeople
-			canRace = v.Active() >= level.OneVote
 		case approver.Movable(v, b.Human):
 			return heldRefusal(b.Human, approver.Get(v, b.Human).HeldFor)
 		case !approver.Active(v, b.Human):
@@ -183,15 +174,13 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 	if err != nil || current {
 		return b, err
 	}
-	if canHold { // a first sign-in that matches nobody becomes a new person
+	var addenda []nhi.Addendum
+	if !exists { // a first sign-in that matches nobody becomes a new person
 		matches, err := s.SimilarPeople(ctx, tenant, p.UserName, p.Email, p.Name)
 		if err != nil {
 			return nil, err
 		}
 		b.Matches = matches[:min(len(matches), kind.MaxMatches)]
-	}
-	var addenda []nhi.Addendum
-	if !exists {
 		if b.Human, err = nhi.NewID(rand.Reader); err != nil {
 			return nil, err
 		}
@@ -204,8 +193,8 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 			addenda = nameAddendum(names.Personal{Name: name, SignInEmail: p.Email})
 		}
 		addenda = append(addenda, nameAddendum(names.Personal{Name: name})...)
-	}
-	if canRace { // the person can be committed after the client has left, and must still be checked
+
+		// The person can be committed after the client has left, and must still be checked
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), holdTimeout)
 		defer cancel()
@@ -214,7 +203,7 @@ func (s *Service) recordPerson(ctx context.Context, tenant nhi.ID, p Person) (*k
 	case err != nil:
 	case len(b.Matches) > 0:
 		return nil, heldRefusal(b.Human, b.Matches)
-	case canRace:
+	case !exists:
 		err = s.holdAfterRace(ctx, tenant, b.Subject, names.OnlyAddresses(p.Email, p.UserName))
 	}
 	return b, err
@@ -274,7 +263,6 @@ func (s *Service) ensureAgent(ctx context.Context, tenant, human nhi.ID, p Perso
 			notices = append(notices, state.Limits(rule.Account)...)
 		}
 		g.Notice = strings.Join(notices, "; ")
-		g.Level = state.Active()
 		if !p.Agent.IsZero() && (create || p.Agent != person.Agent) {
 			return &Refusal{"the personal agent of this sign-in is revoked; run `creto login` again"}
 		}

@@ -12,8 +12,6 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -56,14 +54,7 @@ func (s *Service) RedirectURI(tenant nhi.ID, server string) string {
 // Begin returns the authorization server's page where a person consents, and the encrypted attempt
 // that Finish needs. session identifies the person's browser session.
 func (s *Service) Begin(ctx context.Context, a Account, session nhi.Digest) (page, sealed string, err error) {
-	var active uint32
-	if err := s.cfg.View(ctx, a.Tenant, true, func(v ledger.View) { active = v.Active() }); err != nil {
-		return "", "", err
-	}
 	fail := func(err error) (string, string, error) { return "", "", &ConsentError{a.Server.Name, err} }
-	if active < level.Connections {
-		return fail(fmt.Errorf("connections need feature level %d; an operator must finalize the cluster's upgrade", level.Connections))
-	}
 	if err := a.Server.Check(); err != nil {
 		return fail(err)
 	}

@@ -86,7 +86,7 @@ func (s *Server) register(r *request) error {
 // foreign MCP server could name Creto as its authorization server, and a client would send it the token.
 // Such a server can also choose the client's ID, so this applies to the CLI's, which sends no resource.
 //
-// It sets r.server, except at a feature level whose tokens are for the whole API.
+// It sets r.server.
 func (s *Server) bindResource(r *request, required bool) error {
 	if !required && !r.params.Has("resource") {
 		return nil
@@ -97,10 +97,6 @@ func (s *Server) bindResource(r *request, required bool) error {
 	match := gatewayPath.FindStringSubmatch(resource[n:])
 	if match == nil || !strings.EqualFold(resource[:n], origin) {
 		return invalid
-	}
-	binds, err := s.cfg.Ledger.BindsClients(r.Context(), r.tenant)
-	if err != nil || !binds {
-		return err
 	}
 	if r.server = match[1]; r.server == "" {
 		return invalid
@@ -121,11 +117,7 @@ func (s *Server) bindClient(r *request, c *credential) error {
 	if c.Server = cmp.Or(c.Server, r.server); c.Server != "" || !r.isMCPClient() {
 		return nil
 	}
-	binds, err := s.cfg.Ledger.BindsClients(r.Context(), r.tenant)
-	if binds {
-		return invalidGrant("an MCP client's token is now for one server; send resource, or sign in again")
-	}
-	return err
+	return invalidGrant("an MCP client's token is now for one server; send resource, or sign in again")
 }
 
 // clientToken is the content of an MCP client's access token. Only a node can open it, so the client

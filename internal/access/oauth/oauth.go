@@ -36,9 +36,8 @@ type Ledger interface {
 	Extend(ctx context.Context, tenant nhi.ID, p accessapi.Person) (*accessapi.Grant, error)
 	EndToken(ctx context.Context, token string) error
 	TokenEnded(ctx context.Context, token string) (bool, error)
-	CheckLogin(ctx context.Context, tenant nhi.ID, l accessapi.Login) (tracked bool, err error)
+	CheckLogin(ctx context.Context, tenant nhi.ID, l accessapi.Login) error
 	EndLogin(ctx context.Context, tenant nhi.ID, l accessapi.Login, refused bool) error
-	BindsClients(ctx context.Context, tenant nhi.ID) (bool, error)
 }
 
 // Cluster tells a client how to reach and verify the cluster.

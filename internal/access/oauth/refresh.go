@@ -83,11 +83,10 @@ func (s *Server) refreshGrant(r *request, p *openid.Provider) (*tokenResponse, e
 		return nil, s.providerFailed(r, openid.ErrBusy)
 	}
 	login := old.login(p)
-	if tracked, err := s.cfg.Ledger.CheckLogin(r.Context(), r.tenant, login); err != nil {
+	if err := s.cfg.Ledger.CheckLogin(r.Context(), r.tenant, login); err != nil {
 		return nil, err
-	} else if tracked {
-		old.Login = login.ID
 	}
+	old.Login = login.ID
 	var response *tokenResponse
 	who, session, err := p.Refresh(r.Context(), old.Session)
 	current := old

@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/openid"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -201,9 +200,7 @@ func (s *Server) signIn(r *request, p *openid.Provider, who *openid.Identity, c 
 		return response, nil
 	}
 	c.Agent = grant.Agent
-	if grant.Level >= level.V8 {
-		c.Groups = placeOfGroups(who)
-	}
+	c.Groups = placeOfGroups(who)
 	response.RefreshToken, err = newSealer[credential](s, r, p, purposeRefresh).seal(c, refreshLifetime)
 	return response, err
 }

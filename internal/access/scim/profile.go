@@ -3,14 +3,12 @@ package scim
 import (
 	"cmp"
 	"context"
-	"errors"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/openid"
 	"github.com/creto-systems/creto/internal/access/provision"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approver"
 )
@@ -19,13 +17,13 @@ import (
 // SCIM finds the person after a rename. A failure does not stop the sign-in; the next one tries again.
 func (t *tenant) recordProfile(ctx context.Context, who *openid.Identity) {
 	err := t.commitOnce(ctx, func(s State) (event, error) { return t.profileEvent(s, who), nil })
-	if err != nil && !errors.Is(err, errLevel) {
+	if err != nil {
 		t.Logger.Warn("cannot record the user name of a sign-in", "tenant", t.id.String(), "error", err)
 	}
 }
 
 func (t *tenant) profileEvent(s State, who *openid.Identity) event {
-	if s.Active() < level.SCIMLinks || max(len(who.UserName), len(who.Email)) > kind.MaxSCIMText {
+	if max(len(who.UserName), len(who.Email)) > kind.MaxSCIMText {
 		return event{}
 	}
 	human, linked := approver.Find(s, approver.BySubject, t.subject(who.Subject))

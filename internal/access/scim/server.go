@@ -23,7 +23,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -161,8 +160,6 @@ func taken(format string, args ...any) error {
 	return fail(http.StatusConflict, scimerrors.ScimTypeUniqueness, format, args...)
 }
 
-var errLevel = fail(http.StatusNotImplemented, "", "SCIM requires feature level %d; ask an operator to run `creto cluster finalize`", level.Provisioning)
-
 var errUnavailable = fail(http.StatusInternalServerError, "", "the cluster could not complete the request; send it again")
 
 // retry repeats a step while the cluster fails, because providers can wait many minutes before they
@@ -182,16 +179,7 @@ func (t *tenant) retry(ctx context.Context, step func() error) error {
 }
 
 func (t *tenant) read(ctx context.Context, fn func(State) error) error {
-	return t.retry(ctx, func() error { return t.readOnce(ctx, fn) })
-}
-
-func (t *tenant) readOnce(ctx context.Context, fn func(State) error) error {
-	return t.Read(ctx, t.id, func(s State) error {
-		if s.Active() < level.Provisioning {
-			return errLevel
-		}
-		return fn(s)
-	})
+	return t.retry(ctx, func() error { return t.Read(ctx, t.id, fn) })
 }
 
 // event is what a plan wants to commit. Its body is nil if nothing has to change.
@@ -215,7 +203,7 @@ func (t *tenant) commit(ctx context.Context, plan func(State) (event, error)) er
 func (t *tenant) commitOnce(ctx context.Context, plan func(State) (event, error)) error {
 	for attempt := 1; ; attempt++ {
 		var e event
-		err := t.readOnce(ctx, func(s State) (err error) {
+		err := t.Read(ctx, t.id, func(s State) (err error) {
 			e, err = plan(s)
 			return err
 		})

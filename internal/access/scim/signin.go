@@ -62,7 +62,7 @@ func (t *tenant) applyUser(ctx context.Context, who *openid.Identity) (justLinke
 		provisioned, groups = true, groupNames(s, human, nhi.ID{})
 		return e, nil
 	})
-	if errors.Is(err, errLevel) || err == nil && !provisioned {
+	if err == nil && !provisioned {
 		return false, nil
 	}
 	if who.Groups = slices.Compact(slices.Sorted(slices.Values(append(groups, who.Groups...)))); errors.Is(who.GroupsErr, openid.ErrGroupOverage) {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/provision"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approver"
@@ -62,7 +61,7 @@ func (t *tenant) userEvent(s State, b *kind.SCIMUserBody, a userAddendum) (event
 		b.Active = active
 	}
 	addenda := []nhi.Addendum{newAddendum(a)}
-	if b.Create && s.Active() >= level.Teams { // lets evidence show the name without the attributes
+	if b.Create { // lets evidence show the name without the attributes
 		addenda = append(addenda, newAddendum(map[string]string{"name": a.Name}))
 	}
 	return event{b, addenda}, nil

@@ -18,7 +18,6 @@ import (
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -60,9 +59,6 @@ func (s *Service) Exchange(ctx context.Context, tenant nhi.ID, jwt string) (*acc
 	var b *workload.Binding
 	var started *job
 	err = s.cfg.Read(ctx, tenant, func(state accessapi.State) (err error) {
-		if state.Active() < level.Access {
-			return refuse("token exchange requires feature level %d; ask an operator to run `creto cluster finalize`", level.Access)
-		}
 		if b, err = workload.Match(state.View, identity); err != nil {
 			return refuse("%v", err)
 		}

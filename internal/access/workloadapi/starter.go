@@ -10,7 +10,6 @@ import (
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/workload"
 	"github.com/creto-systems/creto/internal/lib/cijob"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -52,13 +51,11 @@ func jobOf(state accessapi.State, name string, identity workload.Identity) *job 
 	if len(settings.Body.Claims) == 0 {
 		user = first(workload.UserClaims...)
 	}
-	if state.Active() < level.JobStarters || user == "" && len(settings.Body.Claims) == 0 {
+	if user == "" && len(settings.Body.Claims) == 0 {
 		return nil
 	}
 	claims := JobClaims{Claims: cijob.Claims{User: user, Repository: first("repository", "project_path"), Run: first("run_id", "pipeline_id")}}
-	if state.Active() >= level.LargeChanges {
-		claims.Commit = first("sha")
-	}
+	claims.Commit = first("sha")
 	return newJob(state, settings, claims)
 }
 

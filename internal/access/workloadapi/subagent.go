@@ -18,7 +18,6 @@ import (
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -74,9 +73,6 @@ func (s *Service) planSubAgent(state accessapi.State, token nhi.Digest, sub acce
 	}
 	if validity, err := authn.ValidityOf(identities, parent, state.NextIndex(), now); err != nil || validity.Status != authn.Live {
 		return nil, errParentToken
-	}
-	if state.Active() < level.SubAgents {
-		return nil, refuse("sub-agents without a key require feature level %d", level.SubAgents)
 	}
 	binding, refused := workload.BindingOf(state.View, parent)
 	if refused != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/console/changereview"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -22,8 +21,6 @@ func checkRoom(state *approvalapi.State, sent *change.Requested, headBytes int) 
 	switch {
 	case len(sent.Chunks) == 0:
 		return nil
-	case state.Active() < level.LargeChanges:
-		return status.Errorf(codes.FailedPrecondition, "a change request of more than 1 MiB requires feature level %d", level.LargeChanges)
 	case len(sent.Chunks) > request.MaxChunks || headBytes+int(sent.ChunkBytes) > request.MaxLargeBytes+announcement:
 		return status.Errorf(codes.InvalidArgument, "a change request has at most %d MiB in %d chunks", request.MaxLargeBytes>>20, request.MaxChunks)
 	}

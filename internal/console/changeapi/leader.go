@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -82,7 +81,7 @@ func (l *Leader) running() (keys []requestKey, _ error) {
 			}
 			for _, t := range tenants {
 				v, err := snap.View(t)
-				if err != nil || v.Active() < level.LargeChanges {
+				if err != nil {
 					return err
 				}
 				for _, r := range request.AllRunning(v) {

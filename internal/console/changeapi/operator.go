@@ -7,9 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/authn"
-	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/setuprun"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -24,16 +22,6 @@ func (s *Service) ClaimSetupRun(ctx context.Context, req *cretov1.ClaimSetupRunR
 	}
 	if !authn.RoleTokenRoles(token).Has(roles.TenantAdmin) {
 		return nil, status.Error(codes.PermissionDenied, "only a tenant admin's login can claim a run of setup")
-	}
-	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
-		if state.Active() < level.SetupOperators {
-			return status.Errorf(codes.FailedPrecondition,
-				"naming setup's operator requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.SetupOperators)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
 	}
 	body := &setuprun.OperatorBody{Human: token.Agent, Instance: [8]byte(req.GetInstance())}
 	_, err = s.submit(ctx, tenant, setuprun.OperatorKind, body)

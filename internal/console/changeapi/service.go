@@ -20,7 +20,6 @@ import (
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -105,19 +104,11 @@ func newCode() string {
 
 // check refuses a request that no admin could confirm.
 func (s *Service) check(state *approvalapi.State, body *request.Body, plan *changereview.Plan) error {
-	if state.Active() < level.ChangeRequests {
-		return status.Errorf(codes.FailedPrecondition,
-			"change requests require feature level %d; upgrade all nodes, then run creto cluster finalize", level.ChangeRequests)
-	}
 	if why := request.Obstacle(state.View, body); why != "" {
 		return status.Error(codes.FailedPrecondition, why)
 	}
-	limit := change.MaxRequested
-	if state.Active() >= level.LargeChanges {
-		limit = request.MaxLargeEvents
-	}
-	if n := len(plan.Events); n == 0 || n > limit {
-		return status.Errorf(codes.InvalidArgument, "a change request has 1 to %d events, not %d", limit, n)
+	if n := len(plan.Events); n == 0 || n > request.MaxLargeEvents {
+		return status.Errorf(codes.InvalidArgument, "a change request has 1 to %d events, not %d", request.MaxLargeEvents, n)
 	}
 	return s.checkEvents(state, body, plan.Events)
 }
@@ -296,7 +287,7 @@ func (s *Service) GetChangeSettings(ctx context.Context, req *cretov1.GetChangeS
 		settings := request.Settings(state.View)
 		resp.Enabled, resp.Read = settings.Enabled, state.Info
 		resp.TwoAdmins = ledger.TwoAdmins(state.View)
-		resp.LargeRequests = state.Active() >= level.LargeChanges
+		resp.LargeRequests = true
 		for _, id := range settings.Proposers {
 			resp.Proposers = append(resp.Proposers, id[:])
 		}

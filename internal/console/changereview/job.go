@@ -4,7 +4,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/workloadapi"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )
@@ -16,11 +15,10 @@ type Job struct {
 	Starters []nhi.ID `cbor:"2,keyasint,omitempty"` // the people who match the job's user
 }
 
-// JobOf returns the CI job that holds a token, or nil. It is nil below level 8, because older nodes
-// could not read a plan that has one.
+// JobOf returns the CI job that holds a token, or nil.
 func JobOf(state *approvalapi.State, token *registry.Token) *Job {
 	p := registry.TokenProvenance(ledger.RegistryView(state.View), token.ID)
-	if state.Active() < level.LargeChanges || p.Job == 0 {
+	if p.Job == 0 {
 		return nil
 	}
 	return &Job{Index: p.Job, Starters: p.Starters}

@@ -12,7 +12,6 @@ import (
 	"github.com/creto-systems/creto/internal/change/request"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -36,9 +35,7 @@ type Plan struct {
 // NewPlan returns the plan of events whose sender has read the log up to a size.
 func NewPlan(state *approvalapi.State, sent change.Requested, seen uint64) *Plan {
 	p := &Plan{Events: sent.Events, Seen: min(seen, state.NextIndex()), Earlier: sent.Earlier, Chunks: sent.Chunks, TwoAdmins: ledger.TwoAdmins(state.View)}
-	if state.Active() >= level.LargeChanges {
-		rand.Read(p.Seed[:]) // never fails
-	}
+	rand.Read(p.Seed[:]) // never fails
 	return p
 }
 

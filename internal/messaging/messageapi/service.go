@@ -10,7 +10,6 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/messaging"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -77,10 +76,6 @@ type state struct {
 
 func (s *Service) read(ctx context.Context, tenant []byte, c cretov1.Consistency, fn func(state) error) error {
 	return s.cfg.Reads.Snapshot(ctx, nhi.ID(tenant), c, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
-		if snap.Active() < level.Messaging {
-			return status.Errorf(codes.FailedPrecondition,
-				"messaging requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.Messaging)
-		}
 		v, err := snap.View(t)
 		if err != nil {
 			return err

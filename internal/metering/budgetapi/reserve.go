@@ -14,7 +14,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/subaccount"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
@@ -37,9 +36,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	// The prefix lets a caller use one key for a reservation and for the usage of the same job.
 	key := kind.Reserve + "\x00" + req.GetIdempotencyKey()
 	var u unit
-	var allNodesCheckTime bool // an older one would refuse the field in a settlement
 	if err := s.view(ctx, tenant, func(v ledger.View) (err error) {
-		allNodesCheckTime = v.Active() >= level.V8
 		if u, err = reserveUnit(v, req); err != nil {
 			return err
 		}
@@ -76,10 +73,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	}
 	resp := &cretov1.ReserveResponse{
 		ReservationId: grant.Lease, Amount: u.format(grant.Granted), Currency: u.currency, Meter: u.meter, ExpiresAtNs: grant.Expires,
-		Duplicate: r.GetState() == cretov1.Result_STATE_DUPLICATE, State: meter.LeaseOpen.String(),
-	}
-	if allNodesCheckTime {
-		resp.GrantedAtNs = r.GetTimeNs()
+		GrantedAtNs: r.GetTimeNs(), Duplicate: r.GetState() == cretov1.Result_STATE_DUPLICATE, State: meter.LeaseOpen.String(),
 	}
 	if resp.Duplicate {
 		lease, _, err := s.lease(ctx, tenant, token, grant.Lease)
@@ -94,7 +88,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 // checkRestore refuses a reservation without using up its key. With a new key, a job that was
 // settled before the restore would be billed twice.
 func (s *service) checkRestore(v ledger.View, token *registry.Token, key string) error {
-	if s.AwaitsRestore == nil || v.Active() < level.LostUsage {
+	if s.AwaitsRestore == nil {
 		return nil
 	}
 	waits, err := s.AwaitsRestore(v, token, key)

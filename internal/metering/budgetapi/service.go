@@ -14,7 +14,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/metering/limits"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
@@ -232,12 +231,9 @@ func (s *service) counter(ctx context.Context, tenant nhi.ID, q *kind.QuotaBody)
 	return own.Find(q), err
 }
 
-// view reads the current state for a write, which requires the feature level of budgets.
+// view reads the current state for a write.
 func (s *service) view(ctx context.Context, tenant nhi.ID, fn func(ledger.View) error) error {
 	return s.Reads.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, _ *cretov1.ReadInfo) error {
-		if v.Active() < level.Budgets {
-			return conflict(fmt.Sprintf("this method requires feature level %d", level.Budgets), "upgrade all nodes, then run creto cluster finalize")
-		}
 		return fn(v)
 	})
 }

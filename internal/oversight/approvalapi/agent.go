@@ -8,10 +8,6 @@ import (
 	"errors"
 	"fmt"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -64,10 +60,6 @@ func (a *agent) readAfter(ctx context.Context, index uint64, fn func(*State) err
 
 func (a *agent) readAs(ctx context.Context, c cretov1.Consistency, fn func(*State) error) error {
 	return a.Read(ctx, a.tenant, c, func(s *State) error {
-		if s.Active() < level.Oversight {
-			return status.Errorf(codes.FailedPrecondition,
-				"approvals with a token require feature level %d; upgrade all nodes, then run creto cluster finalize", level.Oversight)
-		}
 		if !a.token.Covers(kind.Request) {
 			return &Refusal{Outcome: verify.OutcomeUnauthorized, Refusal: kind.Refusal{
 				Reason: kind.ReasonScope, Hint: "the token does not allow approvals; create one with creto token create --kind 'approval.*', or for a login, add the operation to the sign-in rule's scope",
@@ -120,7 +112,7 @@ func (s *Service) CancelApproval(ctx context.Context, req *cretov1.CancelApprova
 	var void bool
 	err = a.read(ctx, func(state *State) (err error) {
 		found, err = state.requestOf(a.token.Agent, req.GetRequestId())
-		void = err == nil && state.Active() >= level.Voids && state.Voided(found)
+		void = err == nil && state.Voided(found)
 		return err
 	})
 	switch {

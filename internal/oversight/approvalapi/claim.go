@@ -7,7 +7,6 @@ import (
 	"errors"
 
 	"github.com/creto-systems/creto/internal/oversight/calltoken"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -41,12 +40,10 @@ func (s *Service) ClaimApproval(ctx context.Context, req *cretov1.ClaimApprovalR
 		if found.State == kind.StatePending && found.RestoredTo() != 0 {
 			e.Key = "" // the refusal must not use up the execution ID, which the agent needs once it is approved again
 		}
-		if state.Active() >= level.WorkloadEdits && a.token.Short { // the agent may have been renewed while it waited
+		if a.token.Short { // the agent may have been renewed while it waited
 			e.Link = found.Link
 		}
-		if state.Active() >= level.ToolControl {
-			body.Call, body.Conversation = kind.CallDigest(req.GetCallId()), kind.CallDigest(req.GetConversation())
-		}
+		body.Call, body.Conversation = kind.CallDigest(req.GetCallId()), kind.CallDigest(req.GetConversation())
 		body.ActionDigest, err = state.claimDigest(p, found)
 		if err == nil && action != nil && body.ActionDigest == found.ActionDigest { // Apply refuses and logs any other
 			err = state.checkLogged(found, action)

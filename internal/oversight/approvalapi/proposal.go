@@ -6,10 +6,6 @@ import (
 	"fmt"
 	"sync"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -119,12 +115,9 @@ func (s *State) plan(p *proposal, key nhi.Digest, supersedes uint64) (plan, erro
 	out, suggested, err := s.planSuggestion(p, supersedes)
 	switch {
 	case err != nil || suggested:
-	case !p.erasable() || s.Active() < level.ToolControl || p.bare.Operation == meterkind.Raise: // Apply reads a raise's parameters
+	case !p.erasable() || p.bare.Operation == meterkind.Raise: // Apply reads a raise's parameters
 		out.action = p.bare
-		if out.action.Parameters, err = p.parameters(); err != nil && p.bare.Operation != meterkind.Raise {
-			return out, status.Errorf(codes.FailedPrecondition,
-				"%v; such arguments require feature level %d, so upgrade all nodes, then run creto cluster finalize", err, level.ToolControl)
-		} else if err != nil {
+		if out.action.Parameters, err = p.parameters(); err != nil {
 			return out, invalid(err)
 		}
 	default:

@@ -10,11 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/internal/oversight/calltoken"
-	"github.com/creto-systems/creto/ledger/level"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -72,13 +68,12 @@ type requester struct {
 	proposal *proposal
 	body     *kind.RequestBody
 	addenda  []nhi.Addendum
-	newKey   nhi.Digest        // replaces body.Key from level.ToolControl, unless it is zero
+	newKey   nhi.Digest        // replaces body.Key, unless it is zero
 	action   *calltoken.Action // set if the caller wants a call token
 
-	plan   plan
-	active uint32                           // the feature level of the plan
-	resp   *cretov1.RequestApprovalResponse // set once there is an answer
-	call   *calltoken.Call                  // set with resp.Claim if there is an action
+	plan plan
+	resp *cretov1.RequestApprovalResponse // set once there is an answer
+	call *calltoken.Call                  // set with resp.Claim if there is an action
 }
 
 func (r *requester) run(ctx context.Context) (*cretov1.RequestApprovalResponse, error) {
@@ -110,7 +105,6 @@ func (r *requester) planLocally(s *State) (err error) {
 	if !r.proposal.erasable() || r.body.Supersedes != 0 || r.newKey != (nhi.Digest{}) {
 		return errNeedCurrent
 	}
-	r.active = s.Active()
 	if r.plan, err = s.plan(r.proposal, r.body.Key, 0); err != nil || !r.plan.action.Erasable() {
 		return errNeedCurrent
 	}
@@ -119,9 +113,8 @@ func (r *requester) planLocally(s *State) (err error) {
 
 // makePlan sets the plan, and also the response if the request is a repeat.
 func (r *requester) makePlan(s *State) (err error) {
-	r.active = s.Active()
 	key := r.body.Key
-	if r.newKey != (nhi.Digest{}) && r.active >= level.ToolControl {
+	if r.newKey != (nhi.Digest{}) {
 		if request, ok := s.findPlain(r.proposal, key); ok {
 			return r.respond(s, request)
 		}
@@ -140,9 +133,6 @@ func (r *requester) submitPlan(ctx context.Context) error {
 	if body.Action.Erasable() {
 		addenda = append(slices.Clip(addenda), r.plan.arguments)
 	}
-	if r.active < level.ToolControl {
-		body.Execution, body.Call, body.Conversation = nhi.Digest{}, nhi.Digest{}, nhi.Digest{}
-	}
 	result, err := r.submit(ctx, Event{Kind: kind.Request, Addenda: addenda}, body.Encode)
 	if err != nil {
 		return r.explain(ctx, r.proposal, err)
@@ -152,10 +142,6 @@ func (r *requester) submitPlan(ctx context.Context) error {
 		return err
 	}
 	if opened.Request == 0 {
-		if r.action != nil {
-			return status.Errorf(codes.FailedPrecondition,
-				"a call token for an allowed action requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.ToolControl)
-		}
 		r.resp = &cretov1.RequestApprovalResponse{Allowed: true}
 		return nil
 	}

@@ -78,7 +78,7 @@ func (l *VoidLeader) dueTenants(scans map[nhi.ID]voidScan) (due []nhi.ID, err er
 		}
 		for _, t := range tenants {
 			v, err := snap.View(t)
-			if err != nil || v.Active() < level.Voids {
+			if err != nil {
 				return due, err
 			}
 			epoch := v.Epochs().Policy

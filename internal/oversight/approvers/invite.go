@@ -14,8 +14,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/internal/suites"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -91,10 +89,7 @@ func (e Editor) Add(ctx context.Context, n Newcomer, ttl time.Duration) (inv Inv
 	if inv.Human, err = nhi.NewID(rand.Reader); err != nil {
 		return inv, err
 	}
-	registration, err := e.newRegistration(ctx, inv.Human)
-	if err != nil {
-		return inv, err
-	}
+	registration := &registry.RegisterBody{ID: inv.Human, Type: registry.Human}
 	personal, err := jsonAddendum(names.Personal{Name: n.Name})
 	if err != nil {
 		return inv, err
@@ -186,23 +181,4 @@ func (e Editor) find(ctx context.Context, name string) (id nhi.ID, known bool, e
 		return id, false, fmt.Errorf("look up %q: %w; use an ID", name, names.ErrPartial)
 	}
 	return id, false, nil
-}
-
-// newRegistration returns the registration of a human without a key. Below level.Access the
-// registry requires a key, so it generates one and discards it.
-func (e Editor) newRegistration(ctx context.Context, id nhi.ID) (*registry.RegisterBody, error) {
-	t, err := cretov1.NewIdentityServiceClient(e.Conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: e.Tenant[:]})
-	if err != nil {
-		return nil, err
-	}
-	if t.GetActiveLevel() >= level.Access {
-		return &registry.RegisterBody{ID: id, Type: registry.Human}, nil
-	}
-	key, err := suites.GenerateKey(ctx, e.Conn, e.Tenant, 0)
-	if err != nil {
-		return nil, err
-	}
-	var ledgerID nhi.Digest
-	copy(ledgerID[:], t.GetLedgerId())
-	return registry.NewRegistration(key, ledgerID, e.Tenant, id, registry.Human)
 }

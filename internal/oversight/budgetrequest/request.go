@@ -13,7 +13,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/owned"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -96,7 +95,7 @@ func Submit(ctx context.Context, approvals *approvalapi.Service, tenant nhi.ID, 
 // for the same amount then replaces it.
 func leftTeam(state *approvalapi.State, a *oversight.Approval) bool {
 	path, _ := meter.Path(state.View, a.Budget.Account, nil)
-	return state.Active() >= level.TeamMoves && !a.Team.IsZero() && !slices.Contains(path, a.Team)
+	return !a.Team.IsZero() && !slices.Contains(path, a.Team)
 }
 
 // MayAsk reports whether an account limits one of a person's agents, or is a team that they manage.
@@ -112,8 +111,6 @@ func MayAsk(state *approvalapi.State, person, account nhi.ID) bool {
 func (ask *Ask) check(state *approvalapi.State) error {
 	c := ask.Budget
 	switch {
-	case state.Active() < level.BudgetRequests:
-		return status.Errorf(codes.FailedPrecondition, "budget requests need feature level %d; ask an operator to run `creto cluster finalize`", level.BudgetRequests)
 	case !c.Link.IsZero():
 		return status.Error(codes.FailedPrecondition, "a delegation's budget cannot be raised; ask its issuer for a new delegation")
 	case !MayAsk(state, ask.Human, c.Account):

@@ -9,7 +9,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -133,7 +132,7 @@ func (w *watcher) survey(ctx context.Context, t ledger.Tenant) (report *Report, 
 // is a day old. Without a channel nothing is recorded, so the first channel gets a digest at once.
 func dueDigest(v ledger.View, r *Report) *DigestBody {
 	last := lastDigest(v)
-	if v.Active() < level.Access || r.Now < last+int64(digestInterval) || !r.changedSince(last) || len(outbox.Channels(v)) == 0 {
+	if r.Now < last+int64(digestInterval) || !r.changedSince(last) || len(outbox.Channels(v)) == 0 {
 		return nil
 	}
 	return newDigest(r)

@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/display"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -110,7 +109,7 @@ func (n *notice) thresholdRecipients(state *approvalapi.State, fixed bool) (peop
 		}
 		return found
 	}
-	add(owned.Owners(state.View, t.Account, state.Info.GetTimeNs()), "/budgets", state.Active() >= level.BudgetRequests && c != nil && !c.FromAbove)
+	add(owned.Owners(state.View, t.Account, state.Info.GetTimeNs()), "/budgets", c != nil && !c.FromAbove)
 	path, _ := meter.Path(state.View, t.Account, nil)
 	for _, team := range path {
 		if add(oversight.Managers(state.View, team), "/teams/"+team.String(), false) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -37,7 +36,7 @@ func (s *Service) reportLink(ctx context.Context, c socketChannel) error {
 	var changed bool // c.row is as old as the last scan
 	err := s.cfg.Approvals.Read(ctx, c.tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *approvalapi.State) error {
 		row, _ := outbox.GetChannel(state.View, c.name)
-		changed = state.Active() >= level.Resilience && row.Index == c.row.Index && row.ConnectionError != problem
+		changed = row.Index == c.row.Index && row.ConnectionError != problem
 		return nil
 	})
 	if err == nil && changed {

@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/gap"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -41,7 +40,7 @@ func (s *Service) ReportSupervisionGap(ctx context.Context, req *cretov1.ReportS
 	if err := body.Check(); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	if err := s.readWithGaps(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) error {
+	if err := s.cfg.Approvals.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) error {
 		if body.Type == gap.OtherProgram && !s.mayRunOtherPrograms(state.View, token) {
 			return status.Error(codes.PermissionDenied, "the agent may run only programs that have a hook")
 		}
@@ -56,7 +55,7 @@ func (s *Service) ReportSupervisionGap(ctx context.Context, req *cretov1.ReportS
 func (s *Service) ReportUncheckedTool(ctx context.Context, req *cretov1.ReportUncheckedToolRequest) (*cretov1.ReportUncheckedToolResponse, error) {
 	tenant, resp := nhi.ID(req.GetTenant()), new(cretov1.ReportUncheckedToolResponse)
 	body := gap.Body{Type: gap.ToolUnchecked, Client: gap.CleanClient(req.GetClient())}
-	if err := s.readWithGaps(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) error {
+	if err := s.cfg.Approvals.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) error {
 		if !s.cfg.IsGateway(ctx) {
 			return status.Error(codes.PermissionDenied, "only an inference gateway can report an unchecked tool")
 		}
@@ -74,15 +73,6 @@ func (s *Service) ReportUncheckedTool(ctx context.Context, req *cretov1.ReportUn
 		body.Type = gap.OtherProgram
 	}
 	return resp, s.recordGap(ctx, tenant, body)
-}
-
-func (s *Service) readWithGaps(ctx context.Context, tenant nhi.ID, c cretov1.Consistency, fn func(*approvalapi.State) error) error {
-	return s.cfg.Approvals.Read(ctx, tenant, c, func(state *approvalapi.State) error {
-		if state.Active() < level.SupervisionGaps {
-			return status.Errorf(codes.FailedPrecondition, "gaps in supervision are recorded from feature level %d", level.SupervisionGaps)
-		}
-		return fn(state)
-	})
 }
 
 // mayRunOtherPrograms is true only for a person's own agent, outside a sandbox, in a team that allows it.
@@ -149,7 +139,7 @@ func (r *recentGaps) add(key tenantAgent, hour int64, body gap.Body) {
 // ListSupervisionGaps implements cretov1.SupervisionServiceServer.
 func (s *Service) ListSupervisionGaps(ctx context.Context, req *cretov1.ListSupervisionGapsRequest) (*cretov1.ListSupervisionGapsResponse, error) {
 	resp := new(cretov1.ListSupervisionGapsResponse)
-	return resp, s.readWithGaps(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) (err error) {
+	return resp, s.cfg.Approvals.Read(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) (err error) {
 		resp.Read = state.Info
 		resp.Gaps, err = s.latestGaps(state)
 		for _, g := range resp.GetGaps() {
@@ -161,7 +151,7 @@ func (s *Service) ListSupervisionGaps(ctx context.Context, req *cretov1.ListSupe
 
 // LocalGaps is ListSupervisionGaps without names, from this node's own state.
 func (s *Service) LocalGaps(ctx context.Context, tenant nhi.ID) (gaps []*cretov1.SupervisionGap, _ error) {
-	err := s.readWithGaps(ctx, tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *approvalapi.State) (err error) {
+	err := s.cfg.Approvals.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *approvalapi.State) (err error) {
 		gaps, err = s.latestGaps(state)
 		return err
 	})

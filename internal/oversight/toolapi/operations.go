@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/calltoken"
 	"github.com/creto-systems/creto/internal/refusal"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -64,7 +63,7 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 			}
 			if chain.RootType == registry.Human {
 				resp.Person = chain.Root.String()
-				resp.Unaccepted = v.Active() >= level.MCPAuthority && state.Delegation(chain) == authn.Assigned
+				resp.Unaccepted = state.Delegation(chain) == authn.Assigned
 			}
 		}
 		if resp.Supervised, err = authn.Supervised(ledger.RegistryView(v), token, v.NextIndex()); err != nil {

@@ -8,7 +8,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/sandbox/mergerule"
 	"github.com/creto-systems/creto/internal/sandbox/runspec"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	approvalkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -85,7 +84,7 @@ func (r *reader) describe(run *sandbox.Info, texts bool, scan int) (*cretov1.Run
 	}
 	r.calls.Describe(box)
 	p := &cretov1.Run{Sandbox: box, State: stateOf(run)}
-	p.Stoppable = r.Active() >= level.RunLists && run.Session.End == "" && sandbox.MayStop(r.View, r.stopBody(run.Claim))
+	p.Stoppable = run.Session.End == "" && sandbox.MayStop(r.View, r.stopBody(run.Claim))
 	r.addApprovals(p, run, texts)
 	if texts {
 		box.Reason = run.Reason

@@ -11,7 +11,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -140,10 +139,6 @@ func (s *Service) Stop(ctx context.Context, tenant nhi.ID, claim uint64) error {
 	err := s.read(ctx, tenant[:], func(r *reader) (err error) {
 		if !sandbox.MayStop(r.View, r.stopBody(claim)) {
 			return status.Errorf(codes.PermissionDenied, "run %d does not exist, or you are neither its owner nor the starter of its CI job", claim)
-		}
-		if r.Active() < level.RunLists {
-			return status.Errorf(codes.FailedPrecondition,
-				"stopping a run requires feature level %d; upgrade all nodes, then run creto cluster finalize", level.RunLists)
 		}
 		if run, _ := sandbox.Get(r.View, claim); run.Session.End == "" {
 			body, err = r.stopBody(claim).Encode()

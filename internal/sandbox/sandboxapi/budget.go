@@ -9,8 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/billing"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -18,23 +16,11 @@ import (
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
-func checkBudgetLevel(st *state) error {
-	if st.Active() < level.RunBudgets {
-		return failure(codes.FailedPrecondition, "feature_level", "%v", sandboxspec.ErrBudgetLevel)
-	}
-	return nil
-}
-
 // checkBudget refuses a budget before a sandbox is started in vain. The ledger enforces the same rules.
 func (c *caller) checkBudget(st *state, body *kind.CreateBody, asked kind.Amount) error {
 	run := kind.IsRun(body.Secrets)
-	if asked != "" {
-		if !run {
-			return failure(codes.InvalidArgument, "invalid", "only a run can have a budget; use creto run --sandbox, or add the secret %s", kind.RunSecret)
-		}
-		if err := checkBudgetLevel(st); err != nil {
-			return err
-		}
+	if asked != "" && !run {
+		return failure(codes.InvalidArgument, "invalid", "only a run can have a budget; use creto run --sandbox, or add the secret %s", kind.RunSecret)
 	}
 	t, ok := sandbox.GetTemplate(st, body.Template)
 	if !ok || !run {

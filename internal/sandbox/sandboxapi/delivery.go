@@ -5,12 +5,9 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/unresolved"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -52,10 +49,6 @@ func (s *Service) runFacts(ctx context.Context, req processRequest, finished boo
 	facts := new(cretov1.RunFacts)
 	var person nhi.ID
 	err = s.read(ctx, c.tenant, current, func(st *state) error {
-		if st.Active() < level.RunDelivery {
-			return failure(codes.FailedPrecondition, "feature_level",
-				"tasks and pull requests require feature level %d; upgrade all nodes, then run creto cluster finalize", level.RunDelivery)
-		}
 		i, err := c.running(st, req.GetClaim())
 		if err != nil {
 			return err

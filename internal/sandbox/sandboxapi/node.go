@@ -47,9 +47,6 @@ func (s *Service) OfferSandboxes(ctx context.Context, req *cretov1.OfferSandboxe
 	if ev, err := nhi.DecodeEvent(payloads[0]); err != nil || ev.Kind != kind.Offer || ev.Agent != node {
 		return nil, status.Error(codes.InvalidArgument, "the event must be the node's own "+kind.Offer)
 	}
-	if err := s.check(ctx, nhi.ID(req.GetTenant()), checkLevel); err != nil {
-		return nil, err
-	}
 	resp, err := s.cfg.Submit(ctx, &cretov1.SubmitRequest{Tenant: req.GetTenant(), Envelopes: []*cretov1.Envelope{req.GetEnvelope()}})
 	if err != nil {
 		return nil, err

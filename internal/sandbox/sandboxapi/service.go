@@ -14,7 +14,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -118,9 +117,6 @@ func (c *caller) submitWithIntent(ctx context.Context, kind, key string, encode 
 	if err != nil {
 		return nil, invalid(err)
 	}
-	if err := c.check(ctx, c.tenant, checkLevel); err != nil {
-		return nil, err
-	}
 	r, err := c.cfg.Approvals.SubmitForToken(ctx, c.tenant, c.token, approvalapi.Event{
 		Key: kind + "\x00" + cmp.Or(key, rand.Text()), Kind: kind, Body: body, Intent: sha256.Sum256(slices.Concat(body, []byte(more))),
 	})
@@ -128,14 +124,6 @@ func (c *caller) submitWithIntent(ctx context.Context, kind, key string, encode 
 		return nil, err
 	}
 	return r, resultError(kind, r)
-}
-
-func checkLevel(st *state) error {
-	if st.Active() < level.Sessions {
-		return failure(codes.FailedPrecondition, "feature_level",
-			"long-lived sandboxes require feature level %d; upgrade all nodes, then run creto cluster finalize", level.Sessions)
-	}
-	return nil
 }
 
 // own returns one of the caller's sessions. Another agent's is reported as missing.

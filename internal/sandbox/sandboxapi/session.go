@@ -19,7 +19,6 @@ import (
 	"github.com/creto-systems/creto/internal/sandbox/runapi"
 	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -112,9 +111,6 @@ func (c *caller) explainDenial(ctx context.Context, template string, r *cretov1.
 // unchecked. If the caller installs no hook after all, the gateway refuses the next call.
 func (c *caller) checkSupervision(st *state, body *kind.CreateBody, hookClient string) error {
 	run := kind.IsRun(body.Secrets)
-	if run && st.Active() < level.Runs {
-		return status.Errorf(codes.FailedPrecondition, "runs require feature level %d; upgrade all nodes, then run creto cluster finalize", level.Runs)
-	}
 	if !slices.Contains(body.Secrets, kind.InferenceSecret) || run && hookClient == "claude" {
 		return nil
 	}

@@ -75,10 +75,7 @@ func (s *Service) SetSandboxTemplate(ctx context.Context, req *cretov1.SetSandbo
 		if t, ok := sandbox.GetTemplate(st, b.Name); ok {
 			old.Default, old.Max = t.Budget.Default, t.Budget.Max
 		}
-		if budget.Initial() == "" {
-			return nil
-		}
-		return checkBudgetLevel(st)
+		return nil
 	}); err != nil {
 		return nil, err
 	}
