@@ -20,9 +20,11 @@ import (
 	"github.com/creto-systems/creto/meter/invoice"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestVerifiersKnowTheSupportedLevel(t *testing.T) {
+	lane.Reads(t, "sdk/python")
 	if verify.MaxFeatureLevel < level.Supported {
 		t.Errorf("verify.MaxFeatureLevel is %d, want %d", verify.MaxFeatureLevel, level.Supported)
 	}

@@ -11,9 +11,11 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestReadTrustAsMailed(t *testing.T) {
+	lane.Reads(t, "sdk/python")
 	original, err := os.ReadFile("../../sdk/python/testdata/dev/trust.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -24,6 +24,7 @@ import (
 // unread events.
 func TestRsyslog(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "docs/guides/siem.md")
 	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
 	rsyslogd := lane.Program(t, "rsyslogd")
 	if drivers, _ := filepath.Glob("/usr/lib/*/rsyslog/lmnsd_gtls.so"); len(drivers) == 0 {

@@ -20,6 +20,7 @@ import (
 // TestBoundsOfTrustFiles shows each count of a trust file at its bound and one above.
 func TestBoundsOfTrustFiles(t *testing.T) {
 	lane.Volume(t)
+	lane.Reads(t, ".")
 	base := []string{"ledger_id " + testLedger, "log " + logSigner(t, testOrigin).VKey().String()}
 	ed := func(i int) string {
 		return VKey{Name: fmt.Sprintf("w%d", i), Type: KeyCosignature, Key: string(edKey(t, i))}.String()

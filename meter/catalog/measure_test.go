@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // measured has two accounts that used two models over two days.
@@ -218,6 +219,7 @@ func TestMeasureRefuses(t *testing.T) {
 
 // The day on which summer time begins has 23 hours. In UTC, Berlin's days begin on the day before.
 func TestDaysOfAQuestionFollowSummerTime(t *testing.T) {
+	lane.Reads(t, "meter/testdata")
 	f := newFixture(t)
 	rules, err := os.ReadFile("../testdata/Europe_Berlin.tzif")
 	if err != nil {

@@ -231,6 +231,7 @@ func pythonExitCode(t *testing.T, file string, trust []byte) int {
 // TestHeadsBetweenRuns shows that a client which starts again notices a cluster that was rolled back or forked meanwhile, keeps evidence,
 // and goes on with one that has only grown, or whose published head lags.
 func TestHeadsBetweenRuns(t *testing.T) {
+	lane.Reads(t, "sdk/python")
 	honest, liar := sealed(t, 6, false), sealed(t, 6, true)
 	r := newRun(t)
 	r.spine.show(honest, 0, 1)

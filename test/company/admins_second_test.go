@@ -22,6 +22,7 @@ type commandsOfTwo struct {
 
 func TestCommandsOfTwoAdmins(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "docs/guides")
 	c := startWithDeputy(t)
 
 	t.Run("without the rule", c.withoutTheRule)

@@ -20,6 +20,7 @@ import (
 // TestAdmins gives two admins only their logins and passkeys. Nobody exports a key.
 func TestAdmins(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "docs/guides")
 	payments := stripe.New(t, time.Now)
 	c := startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t), func(c *company) {
 		c.withoutKeys = true

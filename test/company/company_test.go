@@ -117,6 +117,7 @@ var (
 
 func TestCompany(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "sdk/python")
 	runChapters(t, startCompany(t, size{people: *peopleFlag, teams: *teamsFlag}, trustJobs(t)))
 }
 

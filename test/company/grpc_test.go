@@ -19,6 +19,7 @@ import (
 // of a workload and an engineer. Nobody exports a key.
 func TestGRPCGuide(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "docs/guides/grpc-quota.md", "proto", "sdk/python/creto/__init__.py")
 	lane.Program(t, "curl")
 	lane.Program(t, "grpcurl")
 	python := lane.Python(t)

@@ -17,6 +17,7 @@ import (
 // TestHandbook follows the handbook's pages in order. Nobody exports a key.
 func TestHandbook(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "docs/handbook")
 	h := readHandbook(t, "deploy", "people", "controls", "routine", "audit", "changes")
 	file := h.take(t, "url: ").text
 	h.skip(t, "creto setup creto.yaml --ssh --package", "it needs Debian hosts; test/deploy runs it")

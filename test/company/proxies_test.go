@@ -36,6 +36,7 @@ const (
 // TestProxies runs three nodes behind nginx, with Tinyproxy as their way to outside services.
 func TestProxies(t *testing.T) {
 	lane.Long(t)
+	lane.Reads(t, "docs/operations/proxies.md")
 	t.Setenv("CRETO_BIN", cretoBinary(t))
 	if !lane.Offline(t) {
 		return

@@ -17,6 +17,7 @@ import (
 // TestSecondTenant follows the runbook. The subsidiary has its own identity provider.
 func TestSecondTenant(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "docs/runbooks/second-tenant.md")
 	h := readPage(t, "runbooks/second-tenant")
 	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) { c.withoutKeys = true })
 	o, ada := c.operator, c.people["ada"]

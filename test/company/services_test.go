@@ -37,6 +37,7 @@ type services struct {
 // pod, and nobody exports a key.
 func TestServices(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "docs/guides/frameworks.md", "sdk/python")
 	lane.Program(t, "grpcurl")
 	s := &services{python: lane.FrameworkPython(t, "frameworks")}
 	s.company = startCompany(t, size{people: len(cast), teams: 2}, func(c *company) {

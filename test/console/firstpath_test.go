@@ -51,6 +51,7 @@ type firstPath struct {
 // a passkey, to evidence that verifies without the cluster.
 func TestFirstPath(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "sdk/python")
 	python, inbox := lane.FrameworkPython(t, "frameworks"), mailpit.Start(t)
 	p := startFirstPath(t)
 	invitation := p.configure(t, inbox.SMTP)

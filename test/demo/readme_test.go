@@ -13,6 +13,7 @@ import (
 )
 
 func TestReadmeStartsWithTwoCommands(t *testing.T) {
+	lane.Reads(t, "README.md")
 	if got, want := docs.GuideScript(t, "../../README.md", "sh"), "make demo\nmake test\n"; got != want {
 		t.Errorf("the README's first commands are %q, want %q", got, want)
 	}

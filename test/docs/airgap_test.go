@@ -15,6 +15,7 @@ import (
 // TestAirGap runs the playbook in a network namespace that has only a loopback interface.
 func TestAirGap(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "docs/operations/air-gap.md")
 	lane.Root(t)
 	for _, program := range []string{"unshare", "ip", "jq"} {
 		lane.Program(t, program)

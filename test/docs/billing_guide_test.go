@@ -41,6 +41,7 @@ test "$(creto stripe customers --payments-only -o jsonl | jq -r .stripe_id)" = "
 
 func TestBillingGuideOutput(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "docs/guides/billing.md", "test/fakes/stripe")
 	lane.Program(t, "curl")
 	lane.Program(t, "jq")
 	page := read(t, billingGuide)

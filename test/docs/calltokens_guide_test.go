@@ -41,6 +41,7 @@ pay "$GOOD" '{"amount": 7.0}'
 
 func TestCallTokensGuide(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "docs/guides/call-tokens.md", "sdk/python")
 	lane.Program(t, "curl")
 	lane.Program(t, "jq")
 	sdk, err := filepath.Abs(filepath.Join(root, "sdk", "python"))

@@ -21,6 +21,7 @@ const cloudsGuide = "docs/guides/clouds.md"
 // TestCloudsGuide runs the guide with boto3. It adds the fake provider's URL to each deployment.
 func TestCloudsGuide(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "docs/guides/clouds.md")
 	lane.Program(t, "jq")
 	lane.Program(t, "python3")
 	packages := filepath.Join(os.Getenv("CRETO_MODEL_CLIENTS"), "python")

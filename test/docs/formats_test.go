@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cmd/creto/node/domains"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // constant is one string or number that a package of ours calls by a name.
@@ -79,6 +80,7 @@ var kindName = regexp.MustCompile(`^(system|admin|identity|delegation|time|node|
 // TestFormatsKnowEverythingOnTheLog: whatever can stand on a log (a kind of leaves, a type of commands, a context of signatures) is
 // described in docs/formats.md, which second implementations are written from.
 func TestFormatsKnowEverythingOnTheLog(t *testing.T) {
+	lane.Reads(t, ".")
 	b, err := os.ReadFile(filepath.Join(root, "docs", "formats.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -33,6 +33,7 @@ var optionalProgram = regexp.MustCompile(`\b(curl|grpcurl|jq|python3) `)
 // is named like its file, which is how the gate selects it.
 func TestGuides(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "sdk/python/creto")
 	path := binaryDir(t) + ":" + os.Getenv("PATH")
 	t.Run("README", func(t *testing.T) { runReadme(t, path) })
 	t.Run("archive", func(t *testing.T) { runPage(t, "docs/operations/archive.md", "sh", path) })

@@ -24,6 +24,10 @@ const (
 // takes the place of Claude Code, which test/clients runs.
 func TestInferenceGuide(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t,
+		"docs/guides/coding-agents.md", "docs/guides/inference.md", "docs/guides/reconcile.md",
+		"docs/guides/supervised-agents.md",
+	)
 	for _, program := range []string{"curl", "jq", "python3"} {
 		lane.Program(t, program)
 	}

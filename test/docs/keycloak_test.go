@@ -28,6 +28,7 @@ const (
 // and then steps.sh.
 func TestKeycloak(t *testing.T) {
 	lane.Long(t)
+	lane.Reads(t, "docs/guides/sign-in.md", "docs/operations/manual-deployment.md")
 	home := keycloakHome(t)
 	hosts.Isolate(t, func(t *testing.T) {
 		path := binaryDir(t)

@@ -28,6 +28,7 @@ import (
 // server of both MCP servers, and a load balancer sends each request to the next of three nodes.
 func TestMCPWithKeycloak(t *testing.T) {
 	lane.Long(t)
+	lane.Reads(t, "docs/guides/mcp-oauth.md")
 	home := keycloakHome(t)
 	hosts.Isolate(t, func(t *testing.T) {
 		const issuer = keycloakURL + "/realms/acme"

@@ -16,6 +16,7 @@ const sandboxGuide = "docs/guides/sandboxes.md"
 
 func TestSandboxGuide(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "docs/guides/sandbox*.md", "sdk/python")
 	path := filepath.Dir(sandboxtest.Installed(t)) + ":" + os.Getenv("PATH")
 	out, err := runScript(t, FencedScript(read(t, sandboxGuide), "sh"), path)
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 const scenarioID = `(?:Raft|Tlog|Fault|Identity|Oversight|Sandbox|Messaging)[0-9]{2}`
@@ -14,6 +16,7 @@ const scenarioID = `(?:Raft|Tlog|Fault|Identity|Oversight|Sandbox|Messaging)[0-9
 // TestEveryScenarioIsShown checks test/SCENARIOS.md against the numbered tests in both directions.
 // A scenario without its own test must name the tested scenarios that cover it.
 func TestEveryScenarioIsShown(t *testing.T) {
+	lane.Reads(t, ".")
 	testFunc := regexp.MustCompile(`\nfunc Test(` + scenarioID + `)`)
 	tested := make(map[string]bool)
 	err := fs.WalkDir(os.DirFS(root), ".", func(path string, d fs.DirEntry, err error) error {

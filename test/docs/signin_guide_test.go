@@ -58,6 +58,7 @@ func insertAfter(t *testing.T, script, suffix, command string) string {
 // cluster from setup and on one from the manual steps.
 func TestSignInGuide(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "docs/guides/sign-in.md", "docs/operations/manual-deployment.md")
 	t.Run("setup", func(t *testing.T) {
 		script := "(umask 077 && echo correct horse battery staple >passphrase)\nexport CRETO_PASSPHRASE_FILE=$PWD/passphrase\n" +
 			FencedScript(read(t, signInGuide), "sh")

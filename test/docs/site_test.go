@@ -68,6 +68,7 @@ func htmlName(page string) string {
 
 func TestSite(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "docs", "README.md", "tools/site", ".github")
 	dir := linkedCheckout(t, func(name string) bool { return name != "bin" })
 	if out, err := buildSite(t, dir); err != nil {
 		t.Fatalf("%v\n%s", err, out)

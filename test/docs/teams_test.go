@@ -37,6 +37,7 @@ func TestTeamsGuide(t *testing.T) {
 // test/company runs its commands.
 func TestSeatsGuide(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "docs/guides/seats.md", "docs/reference/teams.md")
 	parts := strings.Split(FencedScript(read(t, seatsGuide), "yaml"), "teams:")
 	if len(parts) != 3 {
 		t.Fatalf("%s has %d lists of teams, want 2", seatsGuide, len(parts)-1)

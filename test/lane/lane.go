@@ -80,6 +80,17 @@ func Long(t testing.TB) {
 // The gate reads the call from the source; it does nothing at run time.
 func Race(testing.TB) {}
 
+// Reads declares inputs that the tests in the calling file read from outside their package, so that
+// the gate selects and repeats those tests when an input changes. Each pattern is a string literal
+// that names a file, a directory or a glob from the repository root.
+// The gate reads the call from the source; it does nothing at run time.
+func Reads(t testing.TB, patterns ...string) {}
+
+// PackageReads is like [Reads], for all tests of the package. Call it in a test file:
+//
+//	var _ = lane.PackageReads("docs/runbooks")
+func PackageReads(patterns ...string) struct{} { return struct{}{} }
+
 func enter(t testing.TB, name string) {
 	t.Helper()
 	if testing.Short() {

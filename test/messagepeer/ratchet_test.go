@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func encode(t *testing.T, body kind.Body) []byte {
@@ -93,6 +94,7 @@ func testRatchet(t *testing.T, py *python, s scenario) {
 
 // TestVectorEvents checks the part of the vectors that package ratchet treats as opaque bytes.
 func TestVectorEvents(t *testing.T) {
+	lane.Reads(t, "internal/messaging/ratchet/testdata")
 	file, err := os.ReadFile("../../internal/messaging/ratchet/testdata/python.json")
 	check(t, err)
 	var vectors []struct {

@@ -56,6 +56,7 @@ func configure(t *testing.T, d *node.Dev, name string, value any) {
 // The page files-run-out: the process has opened more than four fifths of the files that it may; when the limit is raised, it has not.
 func TestDrillPushbackAndFiles(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "docs")
 	d := startDev(t, node.DevConfig{})
 	p := startPrometheus(t, d.Servers())
 	stop := load(t, d)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // A dashboardFile is what Grafana reads of deploy/grafana/creto.json.
@@ -81,6 +83,7 @@ var units = []string{"short", "none", "s", "ops", "bytes", "percentunit"}
 // The dashboard is JSON that Grafana imports: what its format demands, panels that neither overlap nor share an id, each about
 // metrics that exist, within its cluster, from the data source that is chosen on top.
 func TestDashboard(t *testing.T) {
+	lane.Reads(t, "docs")
 	d := dashboard(t)
 	if d.Title == "" || d.UID == "" || len(d.UID) > 40 || d.Time.From == "" || d.Time.To != "now" {
 		t.Errorf("got title %q, uid %q, time %v, want all", d.Title, d.UID, d.Time)

@@ -130,6 +130,7 @@ var drilled = regexp.MustCompile("`([a-z0-9/]+): (Test[A-Za-z0-9]+)`")
 // Every alert has a severity, metrics that exist, and a page that names it; every page
 // of an alert has its alert, and the index lists them all.
 func TestRunbooks(t *testing.T) {
+	lane.Reads(t, "docs")
 	docs := nodeAndGatewayMetrics(t)
 	index := read(t, "docs/runbooks/README.md")
 	pages := make(map[string]bool)

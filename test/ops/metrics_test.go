@@ -60,6 +60,7 @@ func nodeAndGatewayMetrics(t *testing.T) map[string]documented {
 // docs/reference/metrics.md lists each of a node's own metrics with its type and labels, and none that a node lacks.
 func TestMetricsAreDocumented(t *testing.T) {
 	lane.Integration(t)
+	lane.Reads(t, "docs")
 	d := startDev(t, node.DevConfig{})
 	for _, s := range d.Servers() {
 		service(t, d, client(t, d, d.ReadToken, s.GRPCAddr()))

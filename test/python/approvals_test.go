@@ -11,6 +11,7 @@ import (
 // TestOversight22CrashAndResume kills a waiting agent, and restarts it twice on another node.
 func TestOversight22CrashAndResume(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "sdk/testdata")
 	pytestApprovals(t, lane.Python(t), "test_crash.py")
 }
 

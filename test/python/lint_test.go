@@ -17,6 +17,7 @@ var needsFramework = regexp.MustCompile(`^(examples/\w+_refund\.py|creto/(agent_
 // TestLint runs ruff on the files that ruff.toml selects, and mypy on the SDK's source among them.
 func TestLint(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "test/*/testdata")
 	python, root := lane.Python(t), repository(t)
 	run(t, root, python, "-m", "ruff", "check", "--no-cache")
 

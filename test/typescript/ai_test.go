@@ -15,6 +15,7 @@ import (
 // TestVercelAI runs creto/ai and its example with the AI SDK, which needs Node.js 22.
 func TestVercelAI(t *testing.T) {
 	lane.Long(t)
+	lane.Reads(t, "sdk/testdata")
 	installed, err := filepath.Abs("../../bin/ai")
 	check(t, err)
 	node := filepath.Join(installed, "node", "bin", "node")

@@ -59,6 +59,7 @@ func prepareBuild(t *testing.T) (bin string, build shell) {
 
 func TestTypeScriptClient(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "internal/console/static", "test/clients/testdata", "test/console/testdata")
 	bin, build := prepareBuild(t)
 	t.Run("eslint", func(t *testing.T) {
 		t.Parallel()

@@ -150,6 +150,7 @@ func TestGroupOfAChainApproves(t *testing.T) {
 
 func TestPythonVerifiesAChainsApprover(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "sdk/python")
 	python, s, dir := lane.Python(t), newRefundTest(t), t.TempDir()
 	must(0, os.WriteFile(filepath.Join(dir, "refund.creto-approval"), s.approveAsNewcomer(), 0o600))
 	must(0, os.WriteFile(filepath.Join(dir, "trust.txt"), s.trust(s.dial(0, s.ReadToken, false)).Format(), 0o600))

@@ -62,6 +62,7 @@ func documentedListeners(t *testing.T) (names []string) {
 // who sends in time is served beside it.
 func TestSlowCallersAreCutOffEverywhere(t *testing.T) {
 	lane.Integration(t)
+	lane.Reads(t, "docs/reference/ports.md")
 	s, made := startTLS(t)
 	admin, err := tls.LoadX509KeyPair(made.AdminSVID.Cert, made.AdminSVID.Key)
 	if err != nil {

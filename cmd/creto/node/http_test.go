@@ -42,6 +42,7 @@ var varying = []struct {
 // method and path, headers, and a body up to the line that begins with "<"; -update records the answers anew.
 func TestHTTPTranscripts(t *testing.T) {
 	lane.Integration(t)
+	lane.Reads(t, "docs/guides/usage.md")
 	s := openShop(t, DevConfig{Nodes: 1})
 	for _, meter := range []string{"pages", "images"} {
 		s.byAuthority(meterkind.Set, &meterkind.QuotaBody{Account: s.account, Meter: meter, Period: meterkind.Total, Limit: 3, Mode: meterkind.Block})

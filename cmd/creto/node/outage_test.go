@@ -456,6 +456,7 @@ func (c *cluster) cosignRequest(i int) (node int, req *cretov1.CosignRequest) {
 // minutes pass on the ledger's clock.
 func TestOutage(t *testing.T) {
 	lane.Volume(t)
+	lane.Reads(t, "docs/operations/outage.md")
 	testOutage(t, false)
 }
 

@@ -184,6 +184,7 @@ func (e *runPagesTest) serve(t *testing.T, p *person) string {
 
 func TestRunPagesInChromium(t *testing.T) {
 	lane.System(t)
+	lane.Reads(t, "test/console/testdata/runs.mjs")
 	cmd := exec.CommandContext(t.Context(), lane.Program(t, "node"), "../../../test/console/testdata/runs.mjs")
 	chromium := lane.Program(t, "chromium")
 	modules := must(filepath.Abs("../../../bin/browser"))

@@ -19,6 +19,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/inference/wire"
 	"github.com/creto-systems/creto/meter/genai"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func settledCall() *Call {
@@ -117,6 +118,7 @@ func TestFieldLabelIsBounded(t *testing.T) {
 }
 
 func TestMetricsAreDocumented(t *testing.T) {
+	lane.Reads(t, "docs/reference/metrics.md")
 	page, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)

@@ -29,6 +29,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // fake is a mailbox and a name directory.
@@ -175,6 +176,7 @@ func TestErrorCodes(t *testing.T) {
 }
 
 func TestGuideListsEveryCode(t *testing.T) {
+	lane.Reads(t, "docs/guides/messaging-sdks.md")
 	guide, err := os.ReadFile("../../../docs/guides/messaging-sdks.md")
 	if err != nil {
 		t.Fatal(err)

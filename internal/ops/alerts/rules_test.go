@@ -8,6 +8,7 @@ import (
 	"time"
 
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestFullDiskIsMailedTwiceAndNamesNoOtherCause(t *testing.T) {
@@ -82,6 +83,7 @@ func TestMissingKeyLastsThroughARestart(t *testing.T) {
 }
 
 func TestDocsGiveEachReason(t *testing.T) {
+	lane.Reads(t, "docs/operations/alerts.md")
 	page, err := os.ReadFile("../../../docs/operations/alerts.md")
 	if err != nil {
 		t.Fatal(err)

@@ -12,10 +12,12 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/test/clitest"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestPricesPage prices the usage of docs/reference/billing.md by its book, and demands the table that stands there. -update writes it.
 func TestPricesPage(t *testing.T) {
+	lane.Reads(t, "docs/reference/billing.md")
 	const path = "../../../../docs/reference/billing.md"
 	page, err := os.ReadFile(path)
 	if err != nil {

@@ -117,6 +117,7 @@ func (w *honestWitness) cosign(body []byte) (signedLine, int, error) {
 // it, for this program and for the one in Python.
 func TestTrustWitnessedAndAudited(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "sdk/python")
 	w, url := newHonestWitness(t)
 	dir := t.TempDir()
 	policy := filepath.Join(dir, "witnesses.txt")

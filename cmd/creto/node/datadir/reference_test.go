@@ -9,11 +9,14 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestDocumentedDefaults compares the literal defaults in the reference with EnsureDefaults. It
 // does not cover the defaults that other packages apply.
 func TestDocumentedDefaults(t *testing.T) {
+	lane.Reads(t, "docs/reference/node-config.md")
 	page, err := os.ReadFile("../../../../docs/reference/node-config.md")
 	if err != nil {
 		t.Fatal(err)

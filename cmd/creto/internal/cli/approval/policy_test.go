@@ -9,10 +9,12 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/oversight/policy"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestPolicyPage holds the examples of docs/guides/policies.md against the check that publishing makes.
 func TestPolicyPage(t *testing.T) {
+	lane.Reads(t, "docs/guides/policies.md")
 	page, err := os.ReadFile("../../../../../docs/guides/policies.md")
 	if err != nil {
 		t.Fatal(err)

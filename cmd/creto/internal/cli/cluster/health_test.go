@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // What is wrong stands on top of a status, with a page of docs/runbooks that exists; what is well says so.
 func TestFindProblems(t *testing.T) {
+	lane.Reads(t, "docs/runbooks")
 	now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	page := regexp.MustCompile(`\(runbook ([a-z-]+)\)$`)
 	for _, tc := range []struct {

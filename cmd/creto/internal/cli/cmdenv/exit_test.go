@@ -16,9 +16,11 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/clitest"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestExitTable(t *testing.T) {
+	lane.Reads(t, "docs/reference/exit-codes.md")
 	clitest.Golden(t, "../../../../../docs/reference/exit-codes.md", exitTable())
 	seen := make(map[int]bool)
 	for _, e := range exitCodes {

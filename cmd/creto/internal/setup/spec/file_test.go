@@ -8,9 +8,12 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestLoadReportsEveryProblem(t *testing.T) {
+	lane.Reads(t, "docs/guides/kubernetes.md", "deploy/helm")
 	path := filepath.Join(t.TempDir(), "creto.yaml")
 	if err := os.WriteFile(path, []byte(`url: https://10.0.0.1
 hosts: [a, "a:7402"]

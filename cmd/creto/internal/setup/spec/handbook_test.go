@@ -4,10 +4,13 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // --strict refuses a file for which Load has a warning.
 func TestHandbookFileHasNoWarning(t *testing.T) {
+	lane.Reads(t, "docs/handbook")
 	page := orPanic(os.ReadFile("../../../../../docs/handbook/deploy.md"))
 	m := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)
 	if m == nil {

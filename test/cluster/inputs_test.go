@@ -1,0 +1,5 @@
+package cluster
+
+import "github.com/creto-systems/creto/test/lane"
+
+var _ = lane.PackageReads("test/compat/testdata")

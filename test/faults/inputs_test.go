@@ -1,0 +1,5 @@
+package faults
+
+import "github.com/creto-systems/creto/test/lane"
+
+var _ = lane.PackageReads(".")
