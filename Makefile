@@ -154,23 +154,23 @@ vuln: ## check the release's Go and modules for known vulnerabilities (queries V
 #   CI=true       run every test, and remember no pass
 #   RACE          1 runs the concurrent packages and the integration lane under the race detector,
 #                 and "all" every unit test too; both need a C compiler
+#   RACE_SEED     with RACE=1, a text that selects a quarter of the integration lane for the detector
 #   JOBS          test processes to run at once
 #   KEEP_GOING=1  run the tests even if a static check or the compiler fails
-#   SHARD=K/16    add one part of the tests in test/gate/slow.txt; `make test-long` runs only that part
 #   BASE          the commit that `make check` compares with; the default is the upstream branch
 
 JOBS :=
 BASE :=
-SHARD :=
 RACE := 0
+RACE_SEED :=
 LANES         := unit,integration,demo
 CHECKS        :=
 ALL_LANES     := unit,integration,demo,volume,cli
 STATIC_CHECKS := fmt generate-check vet staticcheck wasm
 LANE_TARGETS  := test-unit test-integration test-demo test-volume test-cli test-e2e test-system test-long
-GATE_TARGETS  := check test test-all test-failed $(LANE_TARGETS)
+GATE_TARGETS  := check test test-all test-failed test-slow $(LANE_TARGETS)
 gate = $(GO) run ./test/gate -race $(RACE) $(if $(JOBS),-j $(JOBS)) $(if $(filter 1,$(KEEP_GOING)),-keep-going) \
-	$(if $(SHARD),-shard $(SHARD)) -run '$(value RUN)'
+	-race-seed '$(RACE_SEED)' -run '$(value RUN)'
 
 .PHONY: $(GATE_TARGETS)
 # With the commit in bin/creto, every commit would make the gate forget its passes.
@@ -191,6 +191,9 @@ test-all: ## `make test` with the static checks, the simulator and the CLI scrip
 
 test-failed: ## repeat the checks and tests that failed in the last run
 	@$(gate) -failed
+
+test-slow: ## only the tests in test/gate/slow.txt; needs root
+	@$(gate) -slow $(ALL_LANES),e2e,system $(DIRS)
 
 test-unit: ## unit tests and fuzz seeds
 test-integration: ## in-process clusters
@@ -267,7 +270,7 @@ long-deps: build python-env system-tools coding-agents claude-agent keycloak lla
 	-@tools/pinned.sh pip bin/clients/litellm internal/pricebook/litellm/testdata/requirements.txt
 	-@tools/pinned.sh pip bin/clients/presidio test/docs/testdata/presidio.txt
 	-@tools/pinned.sh pip bin/clients/scim cmd/creto/node/testdata/scim/requirements.txt
-	$(GO) run ./test/cluster/prebuild -all
+	$(GO) run ./test/cluster/prebuild
 
 # Third-party software. If something cannot be installed, its tests report a missing prerequisite.
 

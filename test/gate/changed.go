@@ -12,6 +12,14 @@ import (
 	"strings"
 )
 
+const serverPackage = "cmd/creto/node"
+
+// programs are the packages that tests of the e2e and system lanes may run as binaries.
+var programs = []string{"cmd/creto", "cmd/creto-sandbox-init"}
+
+// everything lists the files that decide how all tests are built and run.
+var everything = []string{"Makefile", "tools/pinned.sh"}
+
 // selectChanged returns the tests that the changes in the working tree can affect.
 func selectChanged(tree fs.FS, tests []test, o options, log io.Writer) ([]test, error) {
 	files, since, err := changedFiles(o.base)
@@ -22,7 +30,7 @@ func selectChanged(tree fs.FS, tests []test, o options, log io.Writer) ([]test, 
 	if err != nil {
 		return nil, err
 	}
-	c := classify(files, g)
+	c := classify(files, tests, g)
 	selected := c.selected(tests, g)
 	fmt.Fprintf(log, "%d files changed since %s; they can affect %d of %d tests\n", len(files), since, len(selected), len(tests))
 	if c.unknown != "" {
@@ -148,7 +156,7 @@ type changes struct {
 	unknown  string          // a file that any test may depend on
 }
 
-func classify(files []string, g *importGraph) changes {
+func classify(files []string, tests []test, g *importGraph) changes {
 	c := changes{files: files, tests: map[string]bool{}, programs: g.closure(programs)}
 	for _, file := range files {
 		pkg, base := g.enclosing(file), path.Base(file)
@@ -161,7 +169,7 @@ func classify(files []string, g *importGraph) changes {
 			c.tests[pkg] = true
 		case path.Ext(file) == ".go":
 			c.packages = append(c.packages, path.Dir(file))
-		case path.Ext(file) == ".md" && (pkg == "" || pkg == path.Dir(file)), pkg == "" && hasReaders(file):
+		case path.Ext(file) == ".md" && (pkg == "" || pkg == path.Dir(file)), pkg == "" && hasReaders(file, tests):
 			// It is no part of a Go package, so it affects only its readers.
 		case pkg != "":
 			c.packages = append(c.packages, pkg)
@@ -188,29 +196,21 @@ func (c changes) affected(tests []test, g *importGraph) []test {
 
 // selected returns the affected tests, less the slow ones that the changes reach only indirectly.
 func (c changes) selected(tests []test, g *importGraph) []test {
-	frozen := changes{programs: c.programs}
-	for _, pkg := range c.packages {
-		if matchAny(pkg, frozenCode) {
-			frozen.packages = append(frozen.packages, pkg)
-		}
-	}
-	return slices.DeleteFunc(c.affected(tests, g), func(t test) bool { return t.slow() && !c.touches(t) && !frozen.affects(t, g) })
+	return slices.DeleteFunc(c.affected(tests, g), func(t test) bool { return t.slow() && !c.touches(t) })
 }
 
-// touches reports whether a test's own package changed, or a file that it reads.
+// touches reports whether a test's own package or product changed, or a file that it reads.
 func (c changes) touches(t test) bool {
-	return c.tests[t.dir] || slices.Contains(c.packages, t.dir) || slices.ContainsFunc(c.files, func(file string) bool {
-		return file == t.file || reads(t, file)
-	})
+	product := productOf(t.dir)
+	isOwn := func(pkg string) bool { return pkg == t.dir || product != "" && productOf(pkg) == product }
+	return c.tests[t.dir] || slices.ContainsFunc(c.packages, isOwn) || slices.ContainsFunc(c.files, t.reads)
 }
 
 // affects reports whether the changes can alter a test's result. The import graph decides for most
 // tests. One that links the server or runs the binary depends on every product by that measure, so
-// the table in products.go narrows it to the products that it exercises.
+// it is narrowed to the products that it exercises.
 func (c changes) affects(t test, g *importGraph) bool {
-	if c.unknown != "" || c.tests[t.dir] || slices.ContainsFunc(c.files, func(file string) bool {
-		return file == t.file || reads(t, file)
-	}) {
+	if c.unknown != "" || c.tests[t.dir] || slices.ContainsFunc(c.files, t.reads) {
 		return true
 	}
 	linked, runsBinary := g.linkedByTests(t.dir), lanes[t.lane].binary
@@ -219,6 +219,6 @@ func (c changes) affects(t test, g *importGraph) bool {
 			return false
 		}
 		product, wholeProgram := productOf(pkg), runsBinary || linked[serverPackage]
-		return product == "" || !wholeProgram || exercises(t, product)
+		return product == "" || !wholeProgram || g.exercises(t.dir, product)
 	})
 }

@@ -12,6 +12,11 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
+const (
+	scripts = "cmd/creto/testdata/"
+	guides  = "docs/guides/"
+)
+
 func repository(t *testing.T) (fs.FS, []test, *importGraph) {
 	t.Helper()
 	tree := os.DirFS("../..")
@@ -36,10 +41,10 @@ func TestChangesSelectTheTestsTheyCanAffect(t *testing.T) {
 		{
 			"internal/billing/invoicing/new.go",
 			[]string{"internal/billing/invoiceapi", scripts + "monthend.txt", guides + "billing.md", "test/arch", "test/compat/goapi_test.go"},
-			[]string{"ledger/publish", "test/sim", "test/messaging", "internal/sandboxd", scripts + "message.txt", serverPackage + "/join_test.go"},
+			[]string{"ledger/publish", "test/messaging", "internal/sandboxd"},
 		},
-		{"internal/inference/wire/new.go", []string{"internal/inference/*_test.go", "test/inference"}, []string{scripts + "bill.txt"}},
-		{"internal/console/templates/new.html", []string{"internal/console/*_test.go", "test/console"}, []string{"test/inference"}},
+		{"internal/inference/wire/new.go", []string{"internal/inference/*_test.go", "test/inference"}, []string{"test/sandboxsdk"}},
+		{"internal/console/templates/new.html", []string{"internal/console/*_test.go", "test/console"}, []string{"ledger/publish"}},
 		{"internal/oversight/policy/starters/mcp/README.md", []string{"internal/oversight/policy", scripts + "starters.txt"}, nil},
 		{"ledger/new.go", []string{"test/sim", "test/messaging", "test/python", serverPackage + "/*_test.go", scripts + "*.txt"}, []string{"nhi/keyfile"}},
 		{"proto/creto/v1/new.proto", []string{"test/compat", "test/cluster", guides + "*.md"}, []string{"consensus/fsm_test.go"}},
@@ -53,32 +58,33 @@ func TestChangesSelectTheTestsTheyCanAffect(t *testing.T) {
 		{"Makefile", []string{"."}, nil},
 		{"test/vectors/ledger.json", []string{"."}, nil},
 	} {
-		selected := map[test]bool{}
-		for _, test := range classify([]string{tt.file}, g).affected(tests, g) {
-			selected[test] = true
+		selected := map[string]bool{}
+		for _, test := range classify([]string{tt.file}, tests, g).affected(tests, g) {
+			selected[test.key()] = true
 		}
 		for _, test := range tests {
-			if matchAny(test.file, tt.selects) && !selected[test] || matchAny(test.file, tt.spares) && selected[test] {
-				t.Errorf("a change to %s: got selected = %t for %s in %s", tt.file, selected[test], test.fullName(), test.file)
+			got := selected[test.key()]
+			if matchAny(test.file, tt.selects) && !got || matchAny(test.file, tt.spares) && got {
+				t.Errorf("a change to %s: got selected = %t for %s in %s", tt.file, got, test.fullName(), test.file)
 			}
 		}
 	}
-	if got := classify(nil, g).affected(tests, g); len(got) > 0 {
+	if got := classify(nil, tests, g).affected(tests, g); len(got) > 0 {
 		t.Errorf("no change: got %d tests, want none", len(got))
 	}
 }
 
-func TestFrozenCodeSelectsItsSlowTests(t *testing.T) {
+func TestProductSelectsItsSlowTests(t *testing.T) {
 	lane.Volume(t)
 	_, tests, g := repository(t)
 	const billing, messaging = "cmd/creto TestScripts/monthend", "test/messaging TestRestartAndAudit"
 	for file, want := range map[string][]string{
-		"internal/billing/invoicing/new.go": {billing},
-		"messaging/new.go":                  {messaging},
-		"ledger/new.go":                     nil,
+		scripts + "monthend.txt": {billing},
+		"messaging/new.go":       {messaging},
+		"ledger/new.go":          nil,
 	} {
 		var got []string
-		for _, test := range classify([]string{file}, g).selected(tests, g) {
+		for _, test := range classify([]string{file}, tests, g).selected(tests, g) {
 			if test.key() == billing || test.key() == messaging {
 				got = append(got, test.key())
 			}
@@ -92,12 +98,11 @@ func TestFrozenCodeSelectsItsSlowTests(t *testing.T) {
 func TestTablesMatchTheTree(t *testing.T) {
 	lane.Volume(t)
 	tree, tests, _ := repository(t)
-	patterns := slices.Concat(programs, everything, coreTests, allProducts, frozenCode)
-	for _, p := range products {
-		patterns = slices.Concat(patterns, p.code, p.tests)
-	}
-	for _, r := range readers {
-		patterns = slices.Concat(patterns, r.files, r.tests)
+	patterns := slices.Concat(programs, everything)
+	for _, product := range products {
+		if !slices.ContainsFunc(tests, func(t test) bool { return productOf(t.dir) == product }) {
+			t.Errorf("no folder with tests belongs to the product %s", product)
+		}
 	}
 	for name := range slowTests {
 		if !slices.ContainsFunc(tests, func(t test) bool { return t.key() == name && t.lane != "long" }) {
@@ -108,28 +113,38 @@ func TestTablesMatchTheTree(t *testing.T) {
 		patterns = append(patterns, file)
 	}
 	for _, pattern := range patterns {
-		for _, alternative := range expand(pattern) {
-			if found, err := fs.Glob(tree, alternative); len(found) == 0 {
-				t.Errorf("%s matches no file (%v); update products.go", alternative, err)
-			}
+		if found, err := fs.Glob(tree, pattern); len(found) == 0 {
+			t.Errorf("%s matches no file (%v); update the gate's tables", pattern, err)
 		}
 	}
+}
 
-	// A test file that names a page or an SDK's file by a relative path must be among its readers.
+func TestDeclaredInputsMatchTheTree(t *testing.T) {
+	lane.Volume(t)
+	tree, tests, _ := repository(t)
+	// A test file that names a page or an SDK's file by a relative path must declare it.
 	relative := regexp.MustCompile(`"(?:\.\./)+((?:docs|sdk|deploy)/[\w./-]*\w)`)
 	seen := map[string]bool{}
 	for _, test := range tests {
-		if seen[test.file] || test.subtest != "" || test.dir == "test/gate" {
+		if seen[test.file] || test.dir == "test/gate" {
 			continue
 		}
 		seen[test.file] = true
+		for _, pattern := range test.inputs {
+			if found, err := fs.Glob(tree, pattern); len(found) == 0 {
+				t.Errorf("%s declares the input %s, which matches no file (%v)", test.key(), pattern, err)
+			}
+		}
+		if test.subtest != "" {
+			continue
+		}
 		src, err := fs.ReadFile(tree, test.file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range relative.FindAllSubmatch(src, -1) {
-			if !reads(test, string(m[1])) {
-				t.Errorf("%s reads %s; add it to readers in products.go", test.file, m[1])
+			if !test.reads(string(m[1])) {
+				t.Errorf("%s reads %s; declare it with lane.Reads", test.file, m[1])
 			}
 		}
 	}

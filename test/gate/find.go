@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -27,6 +28,7 @@ type test struct {
 	name, lane string
 	file       string // its Go file, or the file that the subtest runs
 	subtest    string
+	inputs     []string // the patterns that its file and its package declare; see lane.Reads
 	// raceOptional means that only its lane puts the test under the race detector.
 	raceOptional bool
 }
@@ -41,16 +43,21 @@ var testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
 // findTests returns the tests of every module in the tree, each with one lane and one build.
 func findTests(tree fs.FS, mode raceMode) ([]test, error) {
 	var tests []test
+	packageInputs := map[string][]string{}
 	err := walkGoFiles(tree, func(name string) error {
 		if !strings.HasSuffix(name, "_test.go") {
 			return nil
 		}
-		found, err := testsInFile(tree, name, mode)
+		found, shared, err := testsInFile(tree, name, mode)
+		packageInputs[path.Dir(name)] = append(packageInputs[path.Dir(name)], shared...)
 		for _, t := range found {
 			tests = append(tests, subtests(tree, t)...)
 		}
 		return err
 	})
+	for i, t := range tests {
+		tests[i].inputs = slices.Concat(t.inputs, packageInputs[t.dir])
+	}
 	return tests, err
 }
 
@@ -106,25 +113,29 @@ func ignored(dir string) bool {
 		base[0] == '_' || base[0] == '.' && dir != "."
 }
 
-func testsInFile(tree fs.FS, name string, mode raceMode) ([]test, error) {
+// testsInFile returns a file's tests, and the inputs that it declares for its whole package.
+func testsInFile(tree fs.FS, name string, mode raceMode) (tests []test, packageInputs []string, err error) {
 	src, err := fs.ReadFile(tree, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	inPlain, err := inBuild(name, src, false)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	inRace, err := inBuild(name, src, true)
 	if err != nil || !inPlain && !inRace {
-		return nil, err
+		return nil, nil, err
 	}
 	file, err := parser.ParseFile(token.NewFileSet(), name, src, parser.ParseComments)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	inputs, packageInputs, err := declaredInputs(file)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}
 
-	var tests []test
 	dir := path.Dir(name)
 	module := moduleOf(tree, dir)
 	add := func(function, lane string, declared bool) {
@@ -136,7 +147,7 @@ func testsInFile(tree fs.FS, name string, mode raceMode) ([]test, error) {
 			return // it needs cgo
 		}
 		optional := race && mode == raceListed && !declared && inPlain && lane == "integration"
-		tests = append(tests, test{target: target{module, dir, race}, name: function, lane: lane, file: name, raceOptional: optional})
+		tests = append(tests, test{target: target{module, dir, race}, name: function, lane: lane, file: name, inputs: inputs, raceOptional: optional})
 	}
 	for _, decl := range file.Decls {
 		fn, ok := decl.(*ast.FuncDecl)
@@ -145,7 +156,7 @@ func testsInFile(tree fs.FS, name string, mode raceMode) ([]test, error) {
 		}
 		lane, race, err := declaredLane(fn)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+			return nil, nil, fmt.Errorf("%s: %w", name, err)
 		}
 		add(fn.Name.Name, lane, race)
 	}
@@ -154,7 +165,7 @@ func testsInFile(tree fs.FS, name string, mode raceMode) ([]test, error) {
 			add("Example"+example.Name, "unit", false)
 		}
 	}
-	return tests, nil
+	return tests, packageInputs, nil
 }
 
 // declaredLane reads the calls to package lane among a test's own statements. A declaration that
@@ -185,6 +196,11 @@ func laneCall(stmt ast.Stmt) string {
 	if !ok {
 		return ""
 	}
+	return laneFunction(call)
+}
+
+// laneFunction returns F if the call is lane.F(...).
+func laneFunction(call *ast.CallExpr) string {
 	fn, ok := call.Fun.(*ast.SelectorExpr)
 	if !ok {
 		return ""

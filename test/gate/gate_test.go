@@ -101,6 +101,30 @@ func TestTwoLanesAreRejected(t *testing.T) {
 	}
 }
 
+func TestInputsApplyToTheirFileOrPackage(t *testing.T) {
+	tests, err := findTests(tree(map[string]string{
+		"p/a_test.go": `package p; func TestA(t *testing.T) { lane.Reads(t, "a", "b") }; func TestSameFile(t *testing.T) {}`,
+		"p/b_test.go": `package p; func TestOtherFile(t *testing.T) {}`,
+		"p/c_test.go": `package p; var _ = lane.PackageReads("c")`,
+		"q/a_test.go": `package q; func TestOtherPackage(t *testing.T) {}`,
+	}), raceOff)
+	var got []string
+	for _, test := range tests {
+		got = append(got, fmt.Sprint(test.name, test.inputs))
+	}
+	want := []string{"TestA[a b c]", "TestSameFile[a b c]", "TestOtherFile[c]", "TestOtherPackage[]"}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+}
+
+func TestComputedInputIsRejected(t *testing.T) {
+	_, err := findTests(tree(map[string]string{"a_test.go": "package a; func TestA(t *testing.T) { lane.Reads(t, page) }"}), raceOff)
+	if want := "a_test.go: the input page must be a string literal"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
 const header = `package p; import ("os"; "testing"; "m/lane")` + "\n"
 
 // inModule changes to a new module with the files and package lane. It returns a runner and its log.

@@ -27,7 +27,7 @@ func readDurations(cache string) durations {
 }
 
 func (d durations) of(t test) float64 {
-	return cmp.Or(d[t.key()], lanes[t.lane].typical)
+	return cmp.Or(d[t.key()], float64(slowTests[t.key()]), lanes[t.lane].typical)
 }
 
 func (d durations) save(cache string, results []result) error {

@@ -19,8 +19,8 @@ import (
 //
 //   - its binary, its user and its environment
 //   - the files in its test log
-//   - what it may read before that log starts: its package's test data, the files that the readers
-//     table lists for it, and every common file of the checkout that is not Go source
+//   - what it may read before that log starts: its package's test data, the files that it declares
+//     with lane.Reads, and every common file of the checkout that is not Go source
 //   - if it can start programs: bin/creto, the Go source, and the test data of the packages that it links
 //
 // A file is common unless it is a test, test data or documentation. It reads each file once.
@@ -38,12 +38,12 @@ type inputs struct {
 }
 
 // privateFiles matches the files that few tests can read, besides Go tests, testdata and Markdown.
-var privateFiles = []string{"docs", "sdk/*/{test,tests}", ".ci", ".github", "test/gate"}
+var privateFiles = []string{"docs", "sdk/*/test", "sdk/*/tests", ".ci", ".github", "test/gate"}
 
 // incidental matches the variables that differ between terminals, or that select the tests. They are
 // inputs only if the test log has them.
 var incidental = regexp.MustCompile(`^(_|SHLVL|OLDPWD|COLUMNS|LINES|WINDOWID|STY|INVOCATION_ID|` +
-	`(TERM|TMUX|SSH|SUDO|XDG_SESSION|MAKE).*|MFLAGS|BASE|CHECKS|DIRS|JOBS|KEEP_GOING|LANES|RACE|RUN|SHARD)$`)
+	`(TERM|TMUX|SSH|SUDO|XDG_SESSION|MAKE).*|MFLAGS|BASE|CHECKS|DIRS|JOBS|KEEP_GOING|LANES|RACE|RACE_SEED|RUN)$`)
 
 // readInputs lists the checkout in the current directory.
 func readInputs(out, goCache string) (*inputs, error) {
@@ -178,7 +178,6 @@ func (in *inputs) unlogged(t test, programs bool) []string {
 	if files, ok := in.listed[key]; ok {
 		return files
 	}
-	patterns := readPatterns(t)
 	packages := map[string]bool{t.dir: true}
 	if programs {
 		packages = in.graph.linkedByTests(t.dir)
@@ -186,7 +185,7 @@ func (in *inputs) unlogged(t test, programs bool) []string {
 	var files []string
 	for _, name := range in.private {
 		owner, _, isData := strings.Cut(name, "/testdata/")
-		if name == t.file || isData && packages[owner] || matchAny(name, patterns) {
+		if name == t.file || isData && packages[owner] || matchAny(name, t.inputs) {
 			files = append(files, filepath.Join(in.root, name))
 		}
 	}

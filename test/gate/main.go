@@ -51,10 +51,11 @@ type options struct {
 	lanes, dirs, checks              []string
 	pattern                          *regexp.Regexp
 	race                             raceMode
-	shard                            shard
+	raceSeed                         string
 	jobs                             int
 	base                             string
 	list, changed, failed, keepGoing bool
+	onlySlow                         bool
 }
 
 func main() {
@@ -80,7 +81,8 @@ func parseFlags() (options, error) {
 	race := flag.String("race", "0", "`tests` under the race detector: 0 for none, 1 for the concurrent ones, or all")
 	checks := flag.String("checks", "", "make `targets` to run before the tests, separated by spaces")
 	pattern := flag.String("run", "", "select only tests that match this `regexp`")
-	flag.Var(&o.shard, "shard", "also select part `K/N` of the slow tests; with the long lane, select only that part")
+	flag.StringVar(&o.raceSeed, "race-seed", "", "with -race 1, a `text` that selects a quarter of the integration lane for the detector")
+	flag.BoolVar(&o.onlySlow, "slow", false, "select only the tests in slow.txt")
 	flag.Parse()
 
 	o.checks, o.lanes = strings.Fields(*checks), laneOrder
@@ -149,7 +151,7 @@ func run(o options) error {
 	}
 	r := runner{options: o, all: all, out: out, cache: cache, log: os.Stdout, remember: !inCI()}
 	slowLeftOut := o.countSlow(all) - o.countSlow(tests)
-	raceLeftOut := o.shard.takeRaceTurns(tests)
+	raceLeftOut := takeRaceTurns(tests, o.raceSeed)
 	r.prepare = prerequisites(tests)
 	rep, err := r.run(tests)
 	if err != nil {

@@ -66,15 +66,19 @@ func (m raceMode) covers(dir, lane string, declared bool) bool {
 	return declared || lane == "integration"
 }
 
-// raceTurns is the number of consecutive shards in which each integration test meets the race detector once.
+// raceTurns is the number of groups of integration tests that take turns under the race detector.
 const raceTurns = 4
 
+func raceTurn(text string) int { return int(sha256.Sum256([]byte(text))[0]) % raceTurns }
+
 // takeRaceTurns moves the tests whose turn it is not to the plain build, and returns their number.
-// A slow test has no other turn than its shard.
-func (s *shard) takeRaceTurns(tests []test) (moved int) {
+// The seed selects the turn. Without one, no test moves.
+func takeRaceTurns(tests []test, seed string) (moved int) {
+	if seed == "" {
+		return 0
+	}
 	for i, t := range tests {
-		turn := int(sha256.Sum256([]byte(t.key()))[0]) % raceTurns
-		if s.count >= raceTurns && t.raceOptional && !t.slow() && turn != s.number%raceTurns {
+		if t.raceOptional && raceTurn(t.key()) != raceTurn(seed) {
 			tests[i].race = false
 			moved++
 		}

@@ -59,7 +59,7 @@ func TestAChangedInputRunsItsTestsAgain(t *testing.T) {
 			func TestStat(t *testing.T) { lane.Integration(t); os.Stat("../docs/new.md") }
 			func TestVariable(t *testing.T) { lane.Integration(t); os.Getenv("COLUMNS") }
 			func TestShell(t *testing.T) { lane.Integration(t); exec.Command("sh", "-c", "true").Run() }`,
-		"test/python/p_test.go": header + `func TestPython(t *testing.T) { lane.E2E(t); os.Getpid() }`,
+		"test/python/p_test.go": header + `func TestPython(t *testing.T) { lane.E2E(t); lane.Reads(t, "sdk/python"); os.Getpid() }`,
 		"docs/page.md":          "first",
 	})
 	r.remember = true
@@ -76,7 +76,7 @@ func TestAChangedInputRunsItsTestsAgain(t *testing.T) {
 		{"docs/page.md", "second", "TestRead"},
 		{"docs/new.md", "", "TestList TestStat"},
 		{"bin/creto", "a new build", "TestPython"},
-		{"sdk/python/tests/test_client.py", "", "TestPython"}, // the readers table lists it
+		{"sdk/python/tests/test_client.py", "", "TestPython"}, // the test declares it
 		{"tool/main.go", "package main", "TestShell TestPython"},
 		{"scripts/unknown.sh", "", all}, // TestMain could read it
 		{"c/testdata/package-lock.json", "", all},

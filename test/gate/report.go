@@ -158,10 +158,10 @@ func (r *report) summary() string {
 		b.WriteString("  remembered tests did not run: they passed earlier with the same inputs; CI=true runs them\n")
 	}
 	if r.slowLeftOut > 0 {
-		fmt.Fprintf(&b, "  %d slow tests of these lanes did not run; `make test-long` runs them\n", r.slowLeftOut)
+		fmt.Fprintf(&b, "  %d slow tests of these lanes did not run; `make test-slow` runs them\n", r.slowLeftOut)
 	}
 	if r.raceLeftOut > 0 {
-		fmt.Fprintf(&b, "  %d integration tests ran without the race detector; they have it in another shard\n", r.raceLeftOut)
+		fmt.Fprintf(&b, "  %d integration tests ran without the race detector; RACE_SEED selects the others\n", r.raceLeftOut)
 	}
 	text, _ := r.totals("")
 	fmt.Fprintf(&b, "total: %s\n", text)

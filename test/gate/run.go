@@ -284,7 +284,10 @@ func (r *runner) runPattern(b batch) string {
 		return pattern
 	}
 	parent := "^" + b[0].name + "$"
-	if slices.ContainsFunc(r.all, func(t test) bool { return t.dir == b[0].dir && t.name == b[0].name && !slices.Contains(b, t) }) {
+	leftOut := func(t test) bool {
+		return t.dir == b[0].dir && t.name == b[0].name && !slices.Contains(names, regexp.QuoteMeta(t.subtest))
+	}
+	if slices.ContainsFunc(r.all, leftOut) {
 		return parent + "/" + pattern
 	}
 	return parent

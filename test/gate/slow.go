@@ -1,13 +1,9 @@
 package main
 
 import (
-	"bytes"
-	"crypto/sha256"
 	_ "embed"
-	"errors"
 	"fmt"
 	"log"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,8 +12,8 @@ import (
 //go:embed slow.txt
 var slowList string
 
-// slowTests are the tests that take turns in the gate. They keep the prerequisites and the build
-// of their own lane.
+// slowTests are the tests that cost too much to run for every commit. They keep the prerequisites
+// and the build of their own lane.
 var slowTests = func() slowTable {
 	table, err := parseSlowList(slowList)
 	if err != nil {
@@ -50,70 +46,22 @@ func parseSlowList(text string) (slowTable, error) {
 	return table, nil
 }
 
-// divide assigns each test to one of n shards, numbered from 1, that take about the same time.
-//
-// It orders the tests by a hash of their names and cuts that sequence into n parts. Every shard
-// thus has tests of all kinds, and an edit of the list moves only the tests next to a cut.
-func (table slowTable) divide(n int) map[string]int {
-	names := slices.SortedFunc(maps.Keys(table), func(a, b string) int {
-		hashA, hashB := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
-		return bytes.Compare(hashA[:], hashB[:])
-	})
-	total := 0
-	for _, seconds := range table {
-		total += seconds
-	}
-	shards, before := map[string]int{}, 0
-	for _, name := range names {
-		middle := before + table[name]/2
-		shards[name] = 1 + middle*n/total
-		before += table[name]
-	}
-	return shards
-}
-
-// shard is one part of the slow tests. The zero value means that the run names no shard.
-type shard struct {
-	number, count int
-	numbers       map[string]int // the shard of every slow test
-}
-
-func (s *shard) String() string { return fmt.Sprintf("%d/%d", s.number, s.count) }
-
-// Set parses K/N.
-func (s *shard) Set(text string) error {
-	k, n, _ := strings.Cut(text, "/")
-	number, numberErr := strconv.Atoi(k)
-	count, countErr := strconv.Atoi(n)
-	if numberErr != nil || countErr != nil || number < 1 || number > count {
-		return errors.New("use K/N with K from 1 to N, such as 3/8")
-	}
-	*s = shard{number, count, slowTests.divide(count)}
-	return nil
-}
-
-func (s *shard) named() bool { return s.count > 0 }
-
-func (s *shard) has(t test) bool { return s.numbers[t.key()] == s.number }
-
 func (t test) slow() bool { return slowTests[t.key()] != 0 }
 
 // selects reports whether the arguments select a test.
 //
-// A slow test runs with the long lane. It runs with its own lane if it is in the named shard, or if
-// the arguments narrow a run that names no shard. A shard leaves out the long lane's own tests.
+// A slow test runs with -slow and with the long lane. It runs with its own lane if the arguments
+// narrow the run.
 func (o options) selects(t test) bool {
 	if !o.pattern.MatchString(t.name) || !under(t.dir, o.dirs) {
 		return false
 	}
 	ownLane, long := slices.Contains(o.lanes, t.lane), slices.Contains(o.lanes, "long")
 	switch {
-	case t.lane == "long":
-		return long && !o.shard.named()
+	case o.onlySlow:
+		return ownLane && t.slow()
 	case !t.slow():
 		return ownLane
-	case o.shard.named():
-		return (ownLane || long) && o.shard.has(t)
 	}
 	narrowed := o.changed || len(o.dirs) > 0 || o.pattern.String() != ""
 	return long || narrowed && ownLane

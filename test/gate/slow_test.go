@@ -24,14 +24,13 @@ func TestSlowListNeedsSeconds(t *testing.T) {
 
 func TestSelectionOfSlowTests(t *testing.T) {
 	defer func(saved slowTable) { slowTests = saved }(slowTests)
-	slowTests = slowTable{"p TestSlow": 30, "p TestOther": 30}
-	numbers := slowTests.divide(2)
-	itsShard, otherShard := fmt.Sprint(numbers["p TestSlow"], "/2"), fmt.Sprint(numbers["p TestOther"], "/2")
+	slowTests = slowTable{"p TestSlow": 30}
 	p := target{".", "p", false}
 	for _, c := range []struct {
-		lane, run, shard string
-		dirs             []string
-		want             string
+		lane, run string
+		onlySlow  bool
+		dirs      []string
+		want      string
 	}{
 		{lane: "e2e", want: "TestQuick"},
 		{lane: "long", want: "TestSlow TestSoak"},
@@ -39,18 +38,11 @@ func TestSelectionOfSlowTests(t *testing.T) {
 		{lane: "e2e", run: "Slow", want: "TestSlow"},
 		{lane: "unit", run: "Slow"},
 		{lane: "long", dirs: []string{"q"}},
-		{lane: "e2e", shard: itsShard, want: "TestQuick TestSlow"},
-		{lane: "e2e", shard: otherShard, want: "TestQuick"},
-		{lane: "unit", shard: itsShard},
-		{lane: "long", shard: itsShard, want: "TestSlow"},
-		{lane: "long", shard: otherShard},
+		{lane: "e2e", onlySlow: true, want: "TestSlow"},
+		{lane: "unit", onlySlow: true},
+		{lane: "long", onlySlow: true},
 	} {
-		o := options{lanes: []string{c.lane}, dirs: c.dirs, pattern: regexp.MustCompile(c.run)}
-		if c.shard != "" {
-			if err := o.shard.Set(c.shard); err != nil {
-				t.Fatal(err)
-			}
-		}
+		o := options{lanes: []string{c.lane}, dirs: c.dirs, pattern: regexp.MustCompile(c.run), onlySlow: c.onlySlow}
 		var got []string
 		for _, test := range []test{
 			{target: p, name: "TestQuick", lane: "e2e"},
@@ -83,11 +75,16 @@ func TestEveryIntegrationTestMeetsTheRaceDetector(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	seeds := map[int]string{} // one for each turn
+	for i := range 100 {
+		commit := fmt.Sprintf("%040x", i)
+		seeds[raceTurn(commit)] = commit
+	}
 	turns := map[string]int{}
-	for number := 1; number <= raceTurns; number++ {
+	for _, seed := range seeds {
 		tests := slices.Clone(all)
-		if moved := (&shard{number: number, count: 16}).takeRaceTurns(tests); moved == 0 || new(shard).takeRaceTurns(tests) != 0 {
-			t.Errorf("shard %d moved %d tests, and a run without a shard must move none", number, moved)
+		if takeRaceTurns(tests, "") != 0 || takeRaceTurns(tests, seed) == 0 {
+			t.Errorf("the seed %s must move tests, and a run without a seed must move none", seed)
 		}
 		for _, test := range tests {
 			if test.race {
@@ -97,63 +94,13 @@ func TestEveryIntegrationTestMeetsTheRaceDetector(t *testing.T) {
 	}
 	for _, test := range all {
 		want := 0
-		if test.raceOptional && !test.slow() {
+		if test.raceOptional {
 			want = 1
 		} else if test.race {
 			want = raceTurns
 		}
 		if got := turns[test.file+test.key()]; got != want {
-			t.Errorf("%s has the race detector in %d shards, want %d", test.key(), got, want)
+			t.Errorf("%s has the race detector in %d turns, want %d", test.key(), got, want)
 		}
-	}
-}
-
-func TestInvalidShardIsRefused(t *testing.T) {
-	for _, text := range []string{"", "3", "0/8", "9/8", "1/0", "-1/8", "1/8/2", "a/8"} {
-		if err := new(shard).Set(text); err == nil {
-			t.Errorf("%q: got no error", text)
-		}
-	}
-}
-
-// The gate runs four processes on two cores, so this many seconds of tests add about four minutes.
-const maxShardSeconds = 960
-
-func TestRotationCoversEveryTestInTime(t *testing.T) {
-	text, err := os.ReadFile("../../.ci/shard")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var current shard
-	if err := current.Set(strings.TrimSpace(string(text))); err != nil {
-		t.Fatalf(".ci/shard: %v", err)
-	}
-	seconds := map[int]int{}
-	for name, s := range slowTests {
-		seconds[current.numbers[name]] += s
-	}
-	for number := 1; number <= current.count; number++ {
-		if s := seconds[number]; s == 0 || s > maxShardSeconds {
-			t.Errorf("shard %d has %d s of tests, want 1 to %d; shorten tests or change the count in .ci/shard", number, s, maxShardSeconds)
-		}
-		delete(seconds, number)
-	}
-	if len(seconds) > 0 {
-		t.Errorf("got tests outside the %d shards: %v", current.count, seconds)
-	}
-}
-
-// A test that changes its shard during a rotation can miss its turn.
-func TestNewTestMovesFewOthers(t *testing.T) {
-	table := slowTable{}
-	for i := range 200 {
-		table[fmt.Sprint("p Test", i)] = 10 + i%20
-	}
-	before := table.divide(8)
-	table["p TestNew"] = 20
-	after := table.divide(8)
-	moved := slices.DeleteFunc(slices.Collect(maps.Keys(before)), func(name string) bool { return before[name] == after[name] })
-	if len(moved) > 7 {
-		t.Errorf("got %d tests in another shard, want at most one for each cut: %v", len(moved), moved)
 	}
 }
