@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,6 +30,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/creto-systems/creto/deploy/kubernetes/internal/creto"
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 )
 
 const (
@@ -242,8 +242,10 @@ func (c *controller) list(resource schema.GroupVersionResource, namespace string
 	return objects
 }
 
+const maxTokenFileSize = 1 << 20
+
 func (c *controller) adminToken() (string, error) {
-	token, err := os.ReadFile(c.TokenFile)
+	token, err := boundedfile.Read(c.TokenFile, maxTokenFileSize)
 	if err != nil {
 		return "", fmt.Errorf("read the controller's token: %w", err)
 	}

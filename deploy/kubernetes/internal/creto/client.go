@@ -15,13 +15,17 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/creto-systems/creto/internal/lib/boundedfile"
 )
 
-const maxResponse = 4 << 20
+const (
+	maxResponse        = 4 << 20
+	maxTrustBundleSize = 16 << 20
+)
 
 // Client is safe for concurrent use.
 type Client struct {
@@ -36,7 +40,7 @@ func New(urls, tenant, caFile string) (*Client, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = 64
 	if caFile != "" {
-		pem, err := os.ReadFile(caFile)
+		pem, err := boundedfile.Read(caFile, maxTrustBundleSize)
 		if err != nil {
 			return nil, fmt.Errorf("read trust bundle: %w", err)
 		}
