@@ -31,7 +31,7 @@ func TestLinks(t *testing.T) {
 	for _, dir := range []string{"meter/enforce", "sdk/go", "ledger/verify", "nhi", "meter/kind", "oversight/kind", "sandbox/kind", "sandbox/node", "sandbox/bubblewrap", "sandbox/oci"} {
 		t.Run(dir, func(t *testing.T) {
 			if files, err := filepath.Glob(filepath.Join(root, dir, "*.go")); err != nil || len(files) == 0 {
-				t.Skipf("%s holds no Go", dir)
+				t.Fatalf("%s has no Go files; update this test's list", dir)
 			}
 			cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "./"+dir)
 			cmd.Dir = root

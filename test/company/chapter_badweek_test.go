@@ -16,12 +16,11 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 // badWeek: the clocks, the disks, the identity provider and a node fail in turn. The admin gets one mail
@@ -35,10 +34,14 @@ func badWeek(t *testing.T, c *company) {
 		c.modelsAt(c.hosts[0], ada.token).postOnce(t, "/messages", hello).want(t, http.StatusServiceUnavailable, cause)
 	}
 	t.Run("clocks", func(t *testing.T) {
-		if state, err := unix.Adjtimex(new(unix.Timex)); err != nil || state != unix.TIME_ERROR {
-			t.Skip("a node cannot be made to distrust a clock that the kernel reports as synchronized")
+		setUnsynchronized := func(on bool) {
+			for _, h := range c.hosts {
+				h.unsynchronized = on
+			}
 		}
 		c.wantOneAlert(t, "clock", "model calls", func() {
+			setUnsynchronized(true)
+			defer setUnsynchronized(false)
 			c.restartWith(t, `max_error: 1ms`, "max_error: 0s")
 			c.awaitReadiness(t, "time_not_certified")
 			wantText(t, ada.tryLogin(t).stderr, "clocks are not synchronized")
@@ -54,7 +57,7 @@ func badWeek(t *testing.T, c *company) {
 	})
 	t.Run("disks", func(t *testing.T) {
 		if out, err := exec.Command("unshare", "-rm", "mount", "-t", "tmpfs", "tmpfs", t.TempDir()).CombinedOutput(); err != nil {
-			t.Skipf("a small disk needs a user namespace: %v: %s", err, out)
+			lane.Missing(t, "a small disk needs a user namespace: %v: %s", err, out)
 		}
 		setSmallDisks := func(small bool) {
 			for _, h := range c.hosts {

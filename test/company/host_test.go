@@ -28,8 +28,9 @@ type host struct {
 	addr string // as in the set-up file
 	api  string // where it serves the company's URL
 
-	server    *exec.Cmd // nil while the node is stopped
-	smallDisk bool      // the node starts on a disk of 200 MiB, in the directory small
+	server         *exec.Cmd // nil while the node is stopped
+	smallDisk      bool      // the node starts on a disk of 200 MiB, in the directory small
+	unsynchronized bool      // the node cannot confirm that its clock is synchronized
 }
 
 func (c *company) newHost(name, addr, api string) *host {
@@ -86,7 +87,11 @@ func (h *host) start(t testing.TB) {
 		expect.NoError(t, err)
 	}
 	server.Stdout, server.Stderr = log, log
-	expect.NoError(t, server.Start())
+	if h.unsynchronized {
+		expect.NoError(t, startUnsynchronized(t, server))
+	} else {
+		expect.NoError(t, server.Start())
+	}
 	h.server = server
 }
 

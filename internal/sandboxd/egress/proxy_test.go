@@ -98,6 +98,9 @@ func TestUnverifiedServerGetsNoRequest(t *testing.T) {
 	f := newFixture(t)
 	f.mapTo("api.test:443", f.serveHTTP("other.test:443", nil).Listener)
 	f.open(permitAPI, forbidDelete).do(f.client(true), "GET https://api.test/", 502, "cannot verify the certificate of api.test")
+	if _, _, received := f.seen(); len(received) != 0 {
+		t.Errorf("the server got %d requests, want none", len(received))
+	}
 }
 
 func TestEachSandboxHasItsOwnAuthority(t *testing.T) {
