@@ -3,7 +3,6 @@ package activity
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -44,7 +43,7 @@ type Call struct {
 	Agent     string   `json:"agent"`
 	AgentID   string   `json:"agent_id" table:"-"`
 	Outcome   string   `json:"outcome"`
-	Decision  string   `json:"decision,omitempty"` // one of Decisions; empty from a node of release 0.6
+	Decision  string   `json:"decision,omitempty"` // one of Decisions
 	DecidedBy []string `json:"decided_by,omitempty"`
 	Rules     []string `json:"rules,omitempty" table:"-"`
 	Operation string   `json:"operation"`
@@ -115,13 +114,7 @@ func (s *Search) Step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !res.HasDecisions && (s.Decision+s.Rule != "" || s.Decider != nil) { // the node has ignored the filter
-		return errors.New("this node cannot search by decision or rule; upgrade the cluster")
-	}
 	for _, c := range res.Calls {
-		if s.Where != "" && c.Client == "" { // the node has ignored the filter
-			return errors.New("this node cannot search by where a call ran; upgrade the cluster")
-		}
 		s.Calls = append(s.Calls, newCall(c))
 	}
 	s.Cursor, s.Last = res.NextCursor, res
@@ -129,7 +122,6 @@ func (s *Search) Step(ctx context.Context) error {
 	s.noteIf(s.Cursor != "", "Not searched yet: the oldest %d of the period's %d events.", res.TotalEvents-res.ReachedEvents, res.TotalEvents)
 	s.noteIf(res.OwnOnly, "Not searched: agents other than your own. The investigator role can search them.")
 	s.noteUnrecorded(res.UnrecordedTeams)
-	s.noteIf(!res.HasDecisions && s.Outcome == approved, "This node also counts the owner's confirmations and prompts as approved. Upgrade the cluster.")
 	s.noteIf(s.Where != "", "Calls from the MCP gateway, or from a hook of release 0.6 or earlier, do not say where they ran, so they never match.")
 	s.noteIf(res.Hidden > 0, "Not searched: %d that you may not read.", res.Hidden)
 	s.noteIf(res.Erased > 0, "Not searched: %d whose arguments were erased, expired or not stored.", res.Erased)

@@ -87,7 +87,7 @@ func (m *Manager) Create(ctx context.Context, spec Spec) (_ *Profile, err error)
 			return nil, err
 		}
 	}
-	accounts, err := names.Describe(ctx, m.conn(), m.Tenant, names.Account, []nhi.ID{p.Account}, names.MaxEntries)
+	accounts, err := names.Describe(ctx, m.conn(), m.Tenant, names.Account, []nhi.ID{p.Account})
 	if err != nil {
 		return nil, fmt.Errorf("read account: %w", err)
 	}

@@ -188,7 +188,7 @@ func (m *Manager) addDelegation(ctx context.Context, info *Info, held *cretov1.L
 	}
 	if !last.Origin.SignIn() && !info.Account.IsZero() {
 		// An administrator can also delegate to a personal agent, so the account decides.
-		accounts, err := names.Describe(ctx, m.conn(), m.Tenant, names.Account, []nhi.ID{info.Account}, names.MaxEntries)
+		accounts, err := names.Describe(ctx, m.conn(), m.Tenant, names.Account, []nhi.ID{info.Account})
 		if err != nil {
 			return fmt.Errorf("read the account of agent %s: %w", info.ID, err)
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lib/durable"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -45,7 +45,7 @@ func (f MailboxFiles) Exists() bool {
 // Key returns the store's key. It creates one only if there is no store yet.
 func (f MailboxFiles) Key() ([]byte, error) {
 	exists := f.Exists() // first, because another process creates the key before the store
-	text, err := textfile.Read(f.KeyFile, 1024)
+	text, err := storedtext.Read(f.KeyFile, 1024)
 	if errors.Is(err, fs.ErrNotExist) {
 		if exists {
 			return nil, fmt.Errorf("mailbox store %s: %w: %s", f.Dir, ErrNoMailboxKey, f.KeyFile)
@@ -53,7 +53,7 @@ func (f MailboxFiles) Key() ([]byte, error) {
 		if err := createMailboxKey(f.KeyFile); err != nil {
 			return nil, fmt.Errorf("create mailbox key %s: %w", f.KeyFile, err)
 		}
-		text, err = textfile.Read(f.KeyFile, 1024)
+		text, err = storedtext.Read(f.KeyFile, 1024)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read mailbox key: %w", err)

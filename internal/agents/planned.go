@@ -47,7 +47,7 @@ func (m *Manager) CreateKeyless(ctx context.Context, to change.Submitter, spec S
 		return nil, err
 	}
 	p.DataClass = spec.DataClass
-	accounts, err := names.Describe(ctx, m.conn(), m.Tenant, names.Account, []nhi.ID{p.Account, parent}, names.MaxEntries)
+	accounts, err := names.Describe(ctx, m.conn(), m.Tenant, names.Account, []nhi.ID{p.Account, parent})
 	if err != nil {
 		return nil, fmt.Errorf("read account: %w", err)
 	}

@@ -34,10 +34,9 @@ func unenforcedWarning(v ledger.View, agent *agents.Issued, parent nhi.ID) strin
 	}
 }
 
-// checkTeamChoice refuses an agent with a warning, unless the admin has accepted that. Programs that post
-// an earlier release's form lack the field check_team, and get the warning only with the result.
+// checkTeamChoice refuses an agent with a warning, unless the admin has accepted that.
 func checkTeamChoice(r *request, warning string) error {
-	if warning == "" || !r.PostForm.Has("check_team") || r.PostForm.Has("unenforced") {
+	if warning == "" || r.PostForm.Has("unenforced") {
 		return nil
 	}
 	return failure(http.StatusBadRequest, "%s Enter a team that enforces, or select Allow without an enforcing team.", warning)

@@ -21,7 +21,7 @@ const maxSuggestions = 20
 
 // describe returns a directory of some objects. Their labels are IDs if the person cannot read names.
 func (c *Console) describe(r *request, kind names.Kind, ids []nhi.ID) (*names.Directory, error) {
-	d, err := names.Describe(r.Context(), c.cfg.Conn, r.Tenant, kind, ids, names.MaxEntries)
+	d, err := names.Describe(r.Context(), c.cfg.Conn, r.Tenant, kind, ids)
 	if status.Code(err) == codes.PermissionDenied {
 		return names.NewDirectory(kind, r.Tenant, nil), nil
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/creto-systems/creto/internal/metering/budgets"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	teamplan "github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -312,13 +311,13 @@ func (c *Console) planRule(r *request, p *proposal, t *team, old, next teamForm)
 		return errTeamChanged
 	}
 	p.Result["rules"] = digestOf(rules)
-	rules.SetBase(rules, level.MinServed)
+	rules.SetBase(rules)
 	edit := teamplan.RuleEdit{
 		Account: t.Account, OldGroup: old.Group, Group: next.Group, Supervised: next.supervised(),
 		KeepBudget: next.MemberBudget == old.MemberBudget, Alerts: true,
 	}
 	if r.Tenant == c.cfg.MCPTenant {
-		edit.Scope = signinrule.MCPScope(level.MinServed)
+		edit.Scope = signinrule.MCPScope()
 	}
 	if !edit.KeepBudget {
 		if edit.MemberBudget, err = next.parseBudget("member budget", next.MemberBudget); err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	teamplan "github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -97,7 +96,7 @@ func (c orderPages) readTeamOrder(r *request) (*teamOrder, error) {
 			return asInputError(err)
 		}
 		o.Changes = o.next.Version() != rules.Version()
-		o.next.SetBase(rules, level.MinServed)
+		o.next.SetBase(rules)
 		o.Moves = describeMoves(state, rules, teamplan.Moves(rules, o.next, signin.GroupsByPerson(state.View)))
 		o.Version = digestOf([]any{rules.Version(), o.Moves})
 		return nil

@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/oversight/policy"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -78,7 +77,7 @@ func (p *Plan) planSignIn(ctx context.Context, cfg Config, spec *Manifest) ([]Ch
 			if err != nil {
 				return nil, err
 			}
-			b.SetBase(stored, level.MinServed)
+			b.SetBase(stored)
 			return access.Encode(b)
 		}
 	}

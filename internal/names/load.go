@@ -54,7 +54,7 @@ func Fill(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kin
 	for i, e := range entries {
 		ids[i] = e.ID
 	}
-	d, err := getNames(ctx, conn, tenant, kind, ids)
+	d, err := Describe(ctx, conn, tenant, kind, ids)
 	if err != nil {
 		return false, err
 	}

@@ -38,11 +38,7 @@ func lookup(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, k
 }
 
 // Describe returns a directory that can get and label the given IDs.
-func Describe(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, ids []nhi.ID, _ int) (*Directory, error) {
-	return getNames(ctx, conn, tenant, kind, ids)
-}
-
-func getNames(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, ids []nhi.ID) (*Directory, error) {
+func Describe(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind Kind, ids []nhi.ID) (*Directory, error) {
 	d := newDirectory(kind)
 	d.labels = make(map[nhi.ID]string)
 	for page := range slices.Chunk(ids, pageSize) {

@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -37,19 +36,4 @@ func FetchBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 		return nil, fmt.Errorf("the server returned a text that does not match price book %x", hash)
 	}
 	return price.ParseBook([]byte(r.GetText()))
-}
-
-// CheckLevel refuses a book that some of the cluster's nodes may be unable to read.
-func CheckLevel(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, book *price.Book) error {
-	if book == nil || !book.HasFamilies() && book.Approval == "" {
-		return nil
-	}
-	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
-	if err == nil && book.Approval != "" && t.GetActiveLevel() < level.PriceApproval {
-		return fmt.Errorf("price book %q has one-person pricing, which needs feature level %d; upgrade the gateways and nodes and run `creto cluster finalize`, or remove approval", book.ID, level.PriceApproval)
-	}
-	if err == nil && t.GetActiveLevel() < level.FallbackPrices {
-		return fmt.Errorf("price book %q has fallback prices, which need feature level %d; upgrade the gateways and nodes and run `creto cluster finalize`, or remove model_table.families", book.ID, level.FallbackPrices)
-	}
-	return err
 }

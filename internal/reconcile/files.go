@@ -36,6 +36,7 @@ type File struct {
 	Format string `json:"format"`
 
 	digest nhi.Digest
+	inPack bool
 	// export is the same for the parts of one export, and 0 for a file that is not a part.
 	export       int
 	manifestRows int // 0 if no manifest states the file's rows
@@ -153,7 +154,7 @@ func (f *File) read(ctx context.Context, zone *time.Location, v1 bool, visit fun
 	}
 	defer in.Close()
 	sum := sha256.New()
-	r, err := providerfile.Open(f.Name, io.TeeReader(in, sum), zone, v1)
+	r, err := providerfile.Open(f.Name, io.TeeReader(in, sum), providerfile.Options{Zone: zone, InPack: f.inPack, V1: v1})
 	if err != nil {
 		return &FileError{err}
 	}

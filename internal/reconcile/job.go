@@ -76,7 +76,6 @@ func (j *Job) Run(ctx context.Context) (*Result, error) {
 	if b.From, b.To, err = p.period(j.From, j.To); err != nil {
 		return nil, err
 	}
-	// An older server refuses this to the finance and billing roles.
 	p.gaps, err = modelcall.Gaps(ctx, j.Client, j.Tenant, b.From, b.To)
 	gapsHidden := status.Code(err) == codes.PermissionDenied
 	if err != nil && !gapsHidden {

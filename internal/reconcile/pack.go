@@ -264,6 +264,9 @@ func (v *packVerifier) readInputs(ctx context.Context) (index uint64, b *kind.Re
 	for i := range min(len(files), len(m.Exports)) {
 		files[i].export = m.Exports[i]
 	}
+	for i := range files {
+		files[i].inPack = true
+	}
 	p, err := load(ctx, files, b.TimeZone, m.Format == packFormatV1)
 	if err == nil && m.Format == packFormatPrices {
 		p.prices, err = readPrices(v.dir, m.Approvals)

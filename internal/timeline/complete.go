@@ -289,7 +289,7 @@ func (r *Reader) loadAccountName(ctx context.Context, a *action) error {
 	if !ok || err != nil || id == r.Tenant || in.OwnAccount && in.Operation != meter.Raise {
 		return nil
 	}
-	d, err := names.Describe(ctx, r.Conn, r.Tenant, names.Account, []nhi.ID{id}, names.MaxEntries)
+	d, err := names.Describe(ctx, r.Conn, r.Tenant, names.Account, []nhi.ID{id})
 	if err != nil {
 		return unlessWithheld(err)
 	}

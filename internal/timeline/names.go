@@ -59,7 +59,7 @@ func (r *Reader) nameParts(ctx context.Context, kind names.Kind, parts []*Part) 
 	for _, p := range parts {
 		unknown[p.ID] = true
 	}
-	d, err := names.Describe(ctx, r.Conn, r.Tenant, kind, slices.Collect(maps.Keys(unknown)), names.MaxEntries)
+	d, err := names.Describe(ctx, r.Conn, r.Tenant, kind, slices.Collect(maps.Keys(unknown)))
 	if err != nil {
 		r.NamesHidden = r.NamesHidden || status.Code(err) == codes.PermissionDenied
 		return nil, unlessWithheld(err)

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/nhi"
-	oversight "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
@@ -139,12 +138,6 @@ func (q *Query) filter() *cretov1.EventFilter {
 	return f
 }
 
-// inSession guards against an older node, which ignores the filter's session.
-func (q *Query) inSession(e *event) bool {
-	return q.Session == "" || e.hiddenRequest() || e.reserve != nil && e.reserve.Session == q.Session ||
-		e.request != nil && e.request.Conversation == oversight.CallDigest(q.Session)
-}
-
 // page skips names and arguments unless words is set.
 func (r *Reader) page(ctx context.Context, q Query, words bool) (*Page, error) {
 	if q.Identity.IsZero() && q.Session == "" {
@@ -154,9 +147,6 @@ func (r *Reader) page(ctx context.Context, q Query, words bool) (*Page, error) {
 	var events []*event
 	rows := 0
 	resume, err := r.scan(ctx, q.filter(), backward, 3*limit+1, func(e *event) bool {
-		if !q.inSession(e) {
-			return true
-		}
 		if !e.continues() && e.countedOperation() == "" {
 			rows++
 		}

@@ -13,10 +13,10 @@ import (
 // job is a due message with the state that decides what happens to it.
 type job struct {
 	Delivery
-	ref       Ref
-	class     class
-	now       int64
-	disabled  bool
+	ref      Ref
+	class    class
+	now      int64
+	disabled bool
 }
 
 // newJob returns the part of a job that all messages of a channel share.

@@ -35,9 +35,9 @@ type pause struct {
 
 // pace is what the leader remembers about a channel's provider. A new leader learns it again.
 type pace struct {
-	config   uint64 // Channel.Index
-	limits   [classes]pause
-	timeout  pause
+	config  uint64 // Channel.Index
+	limits  [classes]pause
+	timeout pause
 }
 
 // reset forgets everything if the channel's configuration has changed.

@@ -13,12 +13,6 @@ const (
 	maxNesting    = 8
 )
 
-// HasFixedForm reports whether a registration's client data starts with its members in the order
-// and spelling that [Credential.Verify] needs of the same client's assertions.
-func (c *Credential) HasFixedForm(challenge, clientData []byte) bool {
-	return c.checkClientData("webauthn.create", string(clientData), challenge) == nil
-}
-
 // checkClientJSON is checkClientData for members in any order and spelling.
 func (c *Credential) checkClientJSON(data string, challenge []byte) error {
 	members, ok := parseClientData(data)

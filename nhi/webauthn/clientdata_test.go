@@ -38,9 +38,8 @@ func TestClientJSON(t *testing.T) {
 		if got := c.checkClientJSON(form.data, challenge); got != form.want {
 			t.Errorf("%s: got %v, want %v", form.data, got, form.want)
 		}
-		created := strings.Replace(form.data, "webauthn.get", "webauthn.create", 1)
-		if got := c.HasFixedForm(challenge, []byte(created)); got != form.fixed {
-			t.Errorf("%s: got fixed form %t, want %t", created, got, form.fixed)
+		if got := c.checkClientData(form.data, challenge) == nil; got != form.fixed {
+			t.Errorf("%s: got fixed form %t, want %t", form.data, got, form.fixed)
 		}
 	}
 }

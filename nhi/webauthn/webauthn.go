@@ -94,7 +94,7 @@ func (c *Credential) verify(challenge []byte, a *Assertion, anyForm bool) error 
 	if len(a.AuthenticatorData) < minAuthData || !bytes.Equal(a.CredentialID, c.ID) {
 		return ErrMalformed
 	}
-	err := c.checkClientData("webauthn.get", string(a.ClientData), challenge)
+	err := c.checkClientData(string(a.ClientData), challenge)
 	if err != nil && anyForm {
 		err = c.checkClientJSON(string(a.ClientData), challenge)
 	}
@@ -116,8 +116,8 @@ func (c *Credential) verify(challenge []byte, a *Assertion, anyForm bool) error 
 
 // checkClientData follows the limited verification algorithm of WebAuthn Level 3, section 5.8.1.2,
 // which relies on the fixed order of the first members. Safari can omit crossOrigin.
-func (c *Credential) checkClientData(ceremony, data string, challenge []byte) error {
-	rest, ok := strings.CutPrefix(data, `{"type":"`+ceremony+`","challenge":"`)
+func (c *Credential) checkClientData(data string, challenge []byte) error {
+	rest, ok := strings.CutPrefix(data, `{"type":"webauthn.get","challenge":"`)
 	if !ok {
 		return ErrMalformed
 	}

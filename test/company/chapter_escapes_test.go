@@ -164,7 +164,7 @@ func (s *escapeStory) redirectSignInRule(t *testing.T) {
 // createAgent has the admin create a supervised agent in the console, and returns its API key.
 func (s *escapeStory) createAgent(t *testing.T, name string, owner *person, team string) string {
 	t.Helper()
-	form := url.Values{"name": {name}, "owner": {address(owner.name)}, "team": {team}, "supervised": {"on"}, "days": {"90"}}
+	form := url.Values{"name": {name}, "owner": {address(owner.name)}, "team": {team}, "supervised": {"on"}, "unenforced": {"on"}, "days": {"90"}}
 	return find(t, s.admin.browser.Confirm(t, s.console("/agents"), form).Body, `creto-api-[\w-]+`)
 }
 

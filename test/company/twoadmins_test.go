@@ -135,7 +135,7 @@ func (s *adminPair) turnOn(t *testing.T) {
 }
 
 func (s *adminPair) createAgent(name, team string) url.Values {
-	return url.Values{"name": {name}, "owner": {address("ada")}, "team": {team}, "supervised": {"on"}, "days": {"90"}}
+	return url.Values{"name": {name}, "owner": {address("ada")}, "team": {team}, "supervised": {"on"}, "unenforced": {"on"}, "days": {"90"}}
 }
 
 func (s *adminPair) aloneIsEnough(t *testing.T) {

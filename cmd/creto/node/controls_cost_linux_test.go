@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/ledger/level"

@@ -30,7 +30,7 @@ func TestCustomerNames(t *testing.T) {
 
 	t.Run("finance reads only the name", func(t *testing.T) {
 		conn := s.dial(0, finance.session, false)
-		d := must(names.Describe(t.Context(), conn, s.Tenant, names.Customer, []nhi.ID{customer}, 1))
+		d := must(names.Describe(t.Context(), conn, s.Tenant, names.Customer, []nhi.ID{customer}))
 		if got := d.Label(customer); got != details.Name {
 			t.Errorf("got the name %q, want %q", got, details.Name)
 		}

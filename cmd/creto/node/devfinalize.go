@@ -51,7 +51,7 @@ func (d *Dev) raiseLevel(ctx context.Context, target uint32) error {
 		}
 		var r ledger.ActivateResult
 		if r, err = leader.activate(ctx, active+1, order); err == nil && r.Active == active {
-			return fmt.Errorf("the admin's order was refused: %s, %s (%s)", r.Event.State, r.Event.Outcome, r.Event.Reason)
+			return fmt.Errorf("the admin's order was refused: %s, %s", r.Event.State, r.Event.Outcome)
 		}
 		active = r.Active
 	}

@@ -281,7 +281,7 @@ func (s *memberTenant) testLists(t *testing.T) {
 		t.Errorf("an agent reading its owner's other agent: got %v, want permission denied", err)
 	}
 
-	d := must(names.Describe(ctx, ada, s.Tenant, names.Identity, []nhi.ID{s.me.id, s.other.id, s.bob.id}, 0))
+	d := must(names.Describe(ctx, ada, s.Tenant, names.Identity, []nhi.ID{s.me.id, s.other.id, s.bob.id}))
 	if got, want := []string{d.Label(s.me.id), d.Label(s.other.id), d.Label(s.bob.id)}, []string{"ada_l-agent", s.other.id.String(), s.bob.id.String()}; !slices.Equal(got, want) {
 		t.Errorf("got names %q, want %q", got, want)
 	}

@@ -1,14 +1,12 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"math"
 
 	"github.com/creto-systems/creto/internal/access/signin"
 	"github.com/creto-systems/creto/internal/authn/credentialapi"
-	"github.com/creto-systems/creto/internal/authn/tokentext"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/names/nameapi"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
@@ -39,8 +37,7 @@ func newCredentialService(s *Server) *credentialapi.Service {
 // identity.read to check keys and tokens, which needs no names.
 func nameAccess(ctx context.Context) nameapi.Access {
 	if allows(ctx, roles.EventAddenda) {
-		hasReadToken := bytes.HasPrefix(callerOf(ctx).token, []byte(tokentext.ReadPrefix))
-		return nameapi.Access{Agents: true, People: true, Customers: true, LikeSetup: hasReadToken}
+		return nameapi.Access{Agents: true, People: true, Customers: true}
 	}
 	if viewerOf(ctx) != nil {
 		return nameapi.Access{Agents: true, People: true} // the viewer limits the request or the response

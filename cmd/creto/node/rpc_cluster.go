@@ -63,7 +63,6 @@ func (c *clusterService) Status(ctx context.Context, _ *cretov1.StatusRequest) (
 		return nil, err
 	}
 	defer snap.Close()
-	sendFoundingLevel(ctx, snap)
 	hash := snap.StateHash()
 	resp.Epoch, resp.StateHash, resp.TimeNs, resp.ActiveLevel = snap.Epoch(), hash[:], snap.Time(), snap.Active()
 	resp.Tenants = snap.Slots() - 1

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/ledger/level"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -46,12 +45,8 @@ func (b *RulesBody) Version() nhi.Digest {
 	return sha256.Sum256(canon.MustMarshal(&rules))
 }
 
-// SetBase makes b replace only the rules that it was planned from, if the active level allows that.
-func (b *RulesBody) SetBase(read *RulesBody, active uint32) {
-	if active >= level.RulesBase {
-		b.Base = read.Version()
-	}
-}
+// SetBase makes b replace only the rules that it was planned from.
+func (b *RulesBody) SetBase(read *RulesBody) { b.Base = read.Version() }
 
 // Rule says what the members of a provider's group get.
 type Rule struct {

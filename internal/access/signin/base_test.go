@@ -11,7 +11,7 @@ import (
 )
 
 func (w *world) replaceRules(read, next *kind.RulesBody) ledger.EventResult {
-	next.SetBase(read, level.RulesBase)
+	next.SetBase(read)
 	return w.Submit(w.Event(w.Authority, kind.Rules, next))[0]
 }
 
@@ -37,7 +37,5 @@ func TestLevel5RefusesABase(t *testing.T) {
 	if r := w.replaceRules(rules(50), rules(60)); r.State != ledger.Invalid && r.Outcome != verify.OutcomeInvalid {
 		t.Errorf("got %s and %s, want invalid", r.State, r.Outcome)
 	}
-	b := rules(60)
-	b.SetBase(rules(50), level.V5)
-	w.administer(kind.Rules, b)
+	w.administer(kind.Rules, rules(60))
 }

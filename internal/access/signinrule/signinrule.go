@@ -10,8 +10,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/agents"
 	"github.com/creto-systems/creto/internal/authn"
-	"github.com/creto-systems/creto/ledger/level"
-	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -28,13 +26,8 @@ func New(group string, account nhi.ID, scope []string, supervised bool) kind.Rul
 	return kind.Rule{Group: group, Account: account, Actions: slices.Compact(slices.Sorted(slices.Values(scope))), Roles: []roles.Role{roles.Member}}
 }
 
-// MCPScope returns the scope of people who can call models and the MCP gateway's tools, at a feature level.
-func MCPScope(active uint32) []string {
-	if active < level.MCPAuthority { // the gateway needs usage to count a call
-		return WithImplied([]string{"inference.*", "mcp.*", meter.Usage})
-	}
-	return WithImplied([]string{"inference.*", "mcp.*"})
-}
+// MCPScope returns the scope of people who can call models and the MCP gateway's tools.
+func MCPScope() []string { return WithImplied([]string{"inference.*", "mcp.*"}) }
 
 // WithImplied adds the actions that a scope needs, if they fit.
 func WithImplied(scope []string) []string {

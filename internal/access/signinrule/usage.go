@@ -8,7 +8,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/lib/paging"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -20,7 +19,7 @@ import (
 
 // HasOldMCPScope reports whether a rule has exactly the scope that they gave.
 func HasOldMCPScope(r *kind.Rule) bool {
-	return slices.Equal(r.Actions, New(r.Group, r.Account, MCPScope(level.V5), Supervised(r)).Actions)
+	return slices.Equal(r.Actions, New(r.Group, r.Account, OldMCPScope(), Supervised(r)).Actions)
 }
 
 // WithoutUsage returns a copy of the rules in which the chosen ones with the old MCP scope have the
@@ -30,7 +29,7 @@ func WithoutUsage(b *kind.RulesBody, chosen func(account nhi.ID) bool) (_ *kind.
 	next.Rules = slices.Clone(b.Rules)
 	for i := range next.Rules {
 		if r := &next.Rules[i]; HasOldMCPScope(r) && chosen(r.Account) {
-			r.Actions = New(r.Group, r.Account, MCPScope(level.MCPAuthority), Supervised(r)).Actions
+			r.Actions = New(r.Group, r.Account, MCPScope(), Supervised(r)).Actions
 			changed++
 		}
 	}
@@ -67,3 +66,6 @@ func UsageFromConsole(ctx context.Context, conn grpc.ClientConnInterface, tenant
 	}
 	return fromConsole, nil
 }
+
+// OldMCPScope is MCPScope as stored rules from below level.MCPAuthority have it.
+func OldMCPScope() []string { return WithImplied([]string{"inference.*", "mcp.*", meter.Usage}) }

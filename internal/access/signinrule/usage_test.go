@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -42,13 +41,13 @@ func (h *history) add(t *testing.T, byConsole bool, rules ...kind.Rule) {
 
 func TestUsageStaysInRulesThatAnAdminWrote(t *testing.T) {
 	old := func(group string, account byte) kind.Rule {
-		return New(group, nhi.ID{account}, MCPScope(level.V5), true)
+		return New(group, nhi.ID{account}, OldMCPScope(), true)
 	}
 	written, console, restored, widened := old("written", 1), old("console", 2), old("restored", 3), old("widened", 4)
 	h := new(history)
 	h.add(t, false, written)
 	h.add(t, true, written, console, restored, widened)
-	widened = New("widened", widened.Account, append(MCPScope(level.V5), "sandbox.create"), true)
+	widened = New("widened", widened.Account, append(OldMCPScope(), "sandbox.create"), true)
 	h.add(t, false, written, console, New("restored", restored.Account, nil, true), widened)
 	h.add(t, false, written, console, restored, widened)
 

@@ -3,16 +3,12 @@
 package chaincost
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
-
-// ErrUnsupported means that the server is too old to report costs by chain and product.
-var ErrUnsupported = errors.New("the server does not support costs by delegation chain")
 
 // FromQuery returns the table for the result of a cost query.
 func FromQuery(r *cretov1.QueryCostResponse) (*Table, error) {
@@ -32,9 +28,6 @@ func FromQuery(r *cretov1.QueryCostResponse) (*Table, error) {
 			}
 			b.add(id, p.GetProduct(), amount)
 		}
-	}
-	if len(b.links) > 0 && len(b.costs) == 0 {
-		return nil, ErrUnsupported
 	}
 	for _, p := range r.GetProducts() {
 		for _, c := range p.GetCharges() {

@@ -1,7 +1,6 @@
 package chaincost
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -65,17 +64,5 @@ func TestFromQueryRejects(t *testing.T) {
 		if table, err := FromQuery(&cretov1.QueryCostResponse{Links: links}); err == nil {
 			t.Errorf("%s: got %+v, want an error", name, table)
 		}
-	}
-	old := &cretov1.QueryCostResponse{Links: []*cretov1.LinkCost{linkCost(1, 0, 'a', 'b')}}
-	if _, err := FromQuery(old); !errors.Is(err, ErrUnsupported) {
-		t.Errorf("result without products: got %v, want %v", err, ErrUnsupported)
-	}
-}
-
-func TestLongAmountsAreRoundedWithANote(t *testing.T) {
-	table := Table{Currency: "USD", Total: Amounts{Sandbox: "0.0000014001", Other: "0.0000014", Total: "0.0000028001"}}
-	want := []string{"        -  0.000001         -  0.000001  0.000003            total in USD", noteLink, noteRounded}
-	if diff := cmp.Diff(want, table.Lines()[1:]); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/billing"
@@ -46,9 +45,7 @@ type allowances struct {
 }
 
 func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowancesRequest, res *cretov1.ListAllowancesResponse) error {
-	if res.Read = s.info; s.view.Active() < level.Allowances {
-		return nil
-	}
+	res.Read = s.info
 	a, err := s.newAllowances(ctx, nhi.ID(req.GetCustomer()))
 	if err != nil {
 		return err

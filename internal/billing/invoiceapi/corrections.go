@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -34,9 +33,7 @@ type corrections struct {
 }
 
 func (s *session) listCorrections(ctx context.Context, req *cretov1.ListCorrectionsRequest, res *cretov1.ListCorrectionsResponse) error {
-	if res.Read, res.SettlesChanges = s.info, s.view.Active() >= level.Allowances; !res.SettlesChanges {
-		return nil
-	}
+	res.Read, res.SettlesChanges = s.info, true
 	a, err := s.newAllowances(ctx, nhi.ID(req.GetCustomer()))
 	if err != nil {
 		return err

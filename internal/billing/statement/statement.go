@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -22,9 +21,6 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
-
-// ErrUnsupported means that the server is too old to make statements.
-var ErrUnsupported = errors.New("the server does not support statements")
 
 var header = []string{
 	"day", "team", "person", "agent", "provider", "model", "input_tokens", "output_tokens", "cached_tokens", "cache_write_tokens",
@@ -66,9 +62,6 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.Quer
 				progress(news.GetDone(), news.GetTotal())
 			}
 			continue
-		}
-		if res.GetStatement() == nil {
-			return nil, ErrUnsupported
 		}
 		if err := w.write(ctx, res.GetStatement().GetRows()); err != nil {
 			return nil, err
@@ -147,7 +140,7 @@ func (w *writer) load(ctx context.Context, kind names.Kind, list [][]byte) error
 			w.names[o], missing = o.id.String(), append(missing, o.id)
 		}
 	}
-	d, err := names.Describe(ctx, w.conn, w.tenant, kind, missing, names.MaxEntries)
+	d, err := names.Describe(ctx, w.conn, w.tenant, kind, missing)
 	if status.Code(err) == codes.PermissionDenied {
 		return nil
 	} else if err != nil {

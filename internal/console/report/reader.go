@@ -68,7 +68,7 @@ func (r *Reader) describeAll(ctx context.Context, kind names.Kind, ids []nhi.ID)
 	if len(missing) == 0 {
 		return
 	}
-	d, err := names.Describe(ctx, r.conn, r.tenant, kind, missing, names.MaxEntries)
+	d, err := names.Describe(ctx, r.conn, r.tenant, kind, missing)
 	for _, id := range missing {
 		var e names.Entry
 		if err != nil {

@@ -137,8 +137,7 @@ func (d *Document) IsEmpty(path string) bool {
 	return n != nil && n.Kind == yaml.ScalarNode && (n.Value == "" || n.ShortTag() == "!!null")
 }
 
-// CheckLimit returns an error if the key of a limit has no value, or a number that Count refuses. Use it
-// to warn about a key that earlier releases accepted in that form.
+// CheckLimit returns an error if the key of a limit has no value, or a number that Count refuses.
 func (d *Document) CheckLimit(path string, warn func(string)) error {
 	n := d.nodes[path]
 	switch {

@@ -132,7 +132,7 @@ func codeOf(err error) string {
 		return "denied"
 	case codes.Unauthenticated:
 		return "unauthenticated"
-	case codes.FailedPrecondition, codes.Unimplemented:
+	case codes.FailedPrecondition:
 		return "unsupported"
 	}
 	return "internal"

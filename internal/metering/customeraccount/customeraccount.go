@@ -62,7 +62,7 @@ func find(ctx context.Context, conn grpc.ClientConnInterface, tenant, parent nhi
 	}
 	a.ID = subaccount.ID(parent, customerID)
 	entry := func(id nhi.ID) (names.Entry, bool, error) {
-		d, err := names.Describe(ctx, conn, tenant, names.Account, []nhi.ID{id}, names.MaxEntries)
+		d, err := names.Describe(ctx, conn, tenant, names.Account, []nhi.ID{id})
 		if err != nil {
 			return names.Entry{}, false, fmt.Errorf("read account %s: %w", id, err)
 		}

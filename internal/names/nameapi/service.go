@@ -43,8 +43,6 @@ type Access struct {
 	Customers bool // customers and their own accounts
 	// PeopleByID is People for GetNames only: the caller cannot search for a name.
 	PeopleByID bool
-	// LikeSetup means that the caller has the kind of token with which setup reads.
-	LikeSetup bool
 }
 
 // Config connects the service to a node.

@@ -32,8 +32,6 @@ const (
 	day           = 24 * time.Hour
 )
 
-
-
 // Cluster is the node that an Archiver runs on.
 type Cluster interface {
 	Leading() bool

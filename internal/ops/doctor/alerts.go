@@ -1,7 +1,5 @@
 package doctor
 
-import "github.com/creto-systems/creto/ledger/level"
-
 // checkAlerts checks that the nodes can mail their failures, if they are set up to.
 func (r *Report) checkAlerts(up []Node) {
 	var configured, failing, fromSetup bool
@@ -21,7 +19,7 @@ func (r *Report) checkAlerts(up []Node) {
 		c.ok("no node mails its failures; that needs `mail` in creto.yaml, and alerts that are not disabled")
 	case !configured:
 	case recipients == 0:
-		c.addedIn(level.V6).warn("list an e-mail address under `admins` in creto.yaml and run `creto setup`, or give an admin one with `creto approver set`",
+		c.warn("list an e-mail address under `admins` in creto.yaml and run `creto setup`, or give an admin one with `creto approver set`",
 			"no tenant admin has an e-mail address, so nobody is told of failures")
 	case !failing:
 		c.ok("admins who are told of failures by e-mail: %d", recipients)

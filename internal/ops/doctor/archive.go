@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -66,10 +65,10 @@ func (r *Report) checkArchive(up []Node, view *cretov1.StatusResponse) {
 		c.fail("remove the lifecycle rule, restore the objects, copy them to a class such as STANDARD, and run `creto ledger archive`",
 			"objects in %s that need a restore before a read: %d, including %s", st.GetUrl(), st.GetColdObjects(), st.GetFirstCold())
 	case st.GetLostObjects() > 0:
-		c.addedIn(level.V8).warn("if a copy turns up, put the objects back and run `creto ledger archive`",
+		c.warn("if a copy turns up, put the objects back and run `creto ledger archive`",
 			"objects lost from %s, as an admin has accepted: %d; their events or signatures cannot be read", st.GetUrl(), st.GetLostObjects())
 	case st.GetCheckedNs() == 0:
-		c.skip("the leader has not confirmed yet that the archived objects exist, or is too old to do so")
+		c.skip("the leader has not confirmed yet that the archived objects exist")
 	default:
 		complete = true
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/ops/backups"
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -69,7 +68,7 @@ func (r *Report) checkBackupPlaces(up []Node, view *cretov1.StatusResponse) {
 	case !scheduled && slices.ContainsFunc(up, current):
 		c.warn(fixNoSchedule, "no responding node takes scheduled backups")
 	case onDataDisk && !elsewhere:
-		c.addedIn(level.V6).warn(fixOffHost, "backups are only on the data disks, so losing the hosts loses them too")
+		c.warn(fixOffHost, "backups are only on the data disks, so losing the hosts loses them too")
 	}
 }
 
@@ -121,11 +120,11 @@ func (r *Report) checkRemoteBackup(n Node) {
 		c.ok("%s: %s; %s", url, newest, kept)
 	}
 	if damaged := b.GetDamagedLogs(); len(damaged) > 0 {
-		c.about("log").addedIn(level.V8).warn("find out what has changed it at the `backups` URL, and then put it back or delete it",
+		c.about("log").warn("find out what has changed it at the `backups` URL, and then put it back or delete it",
 			"damaged log objects: %d, such as %s; a restore to a time between one and the next base stops before it", len(damaged), damaged[0])
 	}
 	if b.GetSlow() {
-		c.about("interval").failing().addedIn(level.V7).warn(fixGrowth+"; or give the nodes a faster connection to the `backups` URL",
+		c.about("interval").failing().warn(fixGrowth+"; or give the nodes a faster connection to the `backups` URL",
 			"backups are no longer hourly: they take so long that one starts every %s, and a restore can lose that much", span(every))
 	}
 	if count := b.GetOverdueKeyrings(); count > 0 {
@@ -171,7 +170,7 @@ func (r *Report) checkBackup(n Node) {
 	}
 	// A disk that is still too small evicts again within two intervals, or has a warning of its own.
 	if at := time.Unix(0, b.GetEvictedNs()); b.GetEvictedNs() != 0 && r.Now.Sub(at)+n.ClockOffset < 2*max(every, time.Hour) {
-		r.check("backup", "disk-filling", n).about("space").failing().addedIn(level.V7).warn(
+		r.check("backup", "disk-filling", n).about("space").failing().warn(
 			"grow the volume, lower `backup.keep`, or move `backup.dir` to another volume",
 			"deleted local backups to leave room for the ledger, last on %s", date(at))
 	}

@@ -2,8 +2,6 @@ package doctor
 
 import (
 	"strings"
-
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 // CheckBuckets reports how a node's buckets behaved when it last tried them with its own credentials.
@@ -19,9 +17,9 @@ func (r *Report) CheckBuckets(n Node) {
 func (c check) bucket(setting string, problem *string) {
 	switch {
 	case problem == nil:
-		c.skip("%s: the node is stopped, still trying the bucket, or too old to try it", setting)
+		c.skip("%s: the node is stopped, or still trying the bucket", setting)
 	case *problem != "":
-		c.addedIn(level.V6).warn("fix the cause in the message; the node tries again within an hour, and when it restarts", "%s: %s", setting, *problem)
+		c.warn("fix the cause in the message; the node tries again within an hour, and when it restarts", "%s: %s", setting, *problem)
 	default:
 		c.ok("%s: writes, conditional writes and reads worked at the last check", setting)
 	}

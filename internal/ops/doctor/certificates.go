@@ -60,11 +60,7 @@ func (r *Report) checkNodeCertificate(n Node, issued, expires time.Time) {
 
 func (r *Report) checkCertificates(n Node) {
 	if ns := n.Status.GetCertificateExpiresNs(); ns != 0 {
-		issued := time.Unix(0, ns).Add(-30 * day) // older versions do not report it
-		if ns := n.Status.GetCertificateIssuedNs(); ns != 0 {
-			issued = time.Unix(0, ns)
-		}
-		r.checkNodeCertificate(n, issued, time.Unix(0, ns))
+		r.checkNodeCertificate(n, time.Unix(0, n.Status.GetCertificateIssuedNs()), time.Unix(0, ns))
 	}
 	if ns := n.Status.GetCaExpiresNs(); ns != 0 { // nodes with the same CA produce one finding
 		r.check("ca", "certificate-expires", Node{}).failing().checkExpiry("the CA", time.Unix(0, ns), caNotice, fixCA)

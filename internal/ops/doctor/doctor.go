@@ -42,8 +42,6 @@ type Finding struct {
 	Failing bool `json:"-"`
 	// Consequence marks a finding that only follows from another one in the report.
 	Consequence bool `json:"-"`
-
-	since uint32 // the feature level of the release that added the warning; see check.addedIn
 }
 
 // Report collects findings.
@@ -52,8 +50,6 @@ type Report struct {
 	// CAStatus is a node's report of the CAs that the members use. It is nil if unknown.
 	CAStatus *cretov1.GetCAStatusResponse
 	Findings []Finding
-
-	foundingLevel uint32 // the feature level at which the cluster was created; 0 if unknown
 }
 
 // Count returns the number of findings of a level.

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -14,7 +13,7 @@ const NoTenant = "its tenant does not exist yet"
 // checkGateways checks the gateways that run in a node.
 func (r *Report) checkGateways(n Node) {
 	c, gateways := r.check("gateway", "gateway", n), n.Status.GetGateways()
-	if awaitsFinalize(n.Status) { // checkServed reports that
+	if AwaitsFinalize(n.Status) { // checkServed reports that
 		return
 	}
 	for _, g := range gateways {
@@ -40,7 +39,7 @@ func (r *Report) checkGateways(n Node) {
 // checkMissingGateways reports a voter that lacks a gateway that another voter runs. Setup runs the
 // same ones everywhere. In a manual cluster the difference can be deliberate, so it is a warning.
 func (r *Report) checkMissingGateways(n Node, up []Node, view *cretov1.StatusResponse) {
-	if awaitsFinalize(view) || !member(view, n.ID).GetVoter() {
+	if AwaitsFinalize(view) || !member(view, n.ID).GetVoter() {
 		return
 	}
 	severity, fix := Warning, "copy the gateway's section of node.yaml and its files from another voter, and run `systemctl restart creto`; or send this node no calls"
@@ -51,7 +50,7 @@ func (r *Report) checkMissingGateways(n Node, up []Node, view *cretov1.StatusRes
 		for _, g := range other.Status.GetGateways() {
 			same := func(own *cretov1.GatewayStatus) bool { return own.GetName() == g.GetName() }
 			if member(view, other.ID).GetVoter() && !slices.ContainsFunc(n.Status.GetGateways(), same) {
-				r.check("gateway", "gateway", n).addedIn(level.V6).add(severity, fix, "has no %s gateway, but other voters do", g.GetName())
+				r.check("gateway", "gateway", n).add(severity, fix, "has no %s gateway, but other voters do", g.GetName())
 			}
 		}
 	}

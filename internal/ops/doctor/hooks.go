@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/oversight/gap"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -57,7 +56,7 @@ func (r *Report) CheckHooks(gaps []*cretov1.SupervisionGap, err error) {
 		case f.fix == "":
 			c.ok("in the last 24 hours, %s: %s", f.what, describeGaps(found))
 		default:
-			c.addedIn(level.V7).warn(f.fix, "in the last 24 hours, %s: %s", f.what, describeGaps(found))
+			c.warn(f.fix, "in the last 24 hours, %s: %s", f.what, describeGaps(found))
 		}
 	}
 }

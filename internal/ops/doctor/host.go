@@ -3,7 +3,6 @@ package doctor
 import (
 	"time"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/timecert"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -23,7 +22,6 @@ func (r *Report) checkHost(n Node, view *cretov1.StatusResponse) {
 	r.checkVaultTokens(n)
 	r.CheckKEKs(n)
 	r.checkBackup(n)
-	r.learnFoundingLevel(n.FoundingLevel)
 	r.CheckBuckets(n)
 }
 
@@ -92,7 +90,7 @@ func (r *Report) checkCapacity(n Node) {
 	switch c := r.check("capacity", "disk-filling", n); {
 	case growth == 0:
 	case days < capacityDays:
-		c.addedIn(level.V7).warn(fixGrowth+"; or move to a larger disk",
+		c.warn(fixGrowth+"; or move to a larger disk",
 			"the disk will be full by %s: it fills by %s a day", r.Now.UTC().AddDate(0, 0, int(days)+1).Format(time.DateOnly), size(growth))
 	default:
 		c.ok("the disk lasts %d more days at %s a day", days, size(growth))

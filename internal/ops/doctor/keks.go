@@ -3,8 +3,6 @@ package doctor
 import (
 	"maps"
 	"slices"
-
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 const fixMissingKEK = "do not destroy that key; put it back in `keks`, where the default is `file: keys/kek`, and restart the node; " +
@@ -20,7 +18,7 @@ func (r *Report) CheckKEKs(n Node) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(st.GetMissing())) {
 		if id != st.GetMissingCurrent() {
-			c.addedIn(level.V8).warn(fixMissingKEK, "lacks the key-encryption key %s; addenda that cannot be read without it: %d", id, st.GetMissing()[id])
+			c.warn(fixMissingKEK, "lacks the key-encryption key %s; addenda that cannot be read without it: %d", id, st.GetMissing()[id])
 		}
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/paging"
 	"github.com/creto-systems/creto/internal/names"
 	"github.com/creto-systems/creto/internal/oversight/policy"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -91,7 +90,7 @@ func (r *Report) CheckOverlaps(o Overlaps) {
 		return
 	}
 	if len(o.Unattended) > 0 {
-		c.addedIn(level.V7).warn("have an approver sign in, or change the team's approvers in the set-up file",
+		c.warn("have an approver sign in, or change the team's approvers in the set-up file",
 			"no active person is an approver for the team of group %s, so its calls that need a second person are refused", firstNames(o.Unattended))
 	} else if len(o.People) == 0 {
 		c.ok("no group of a person's last sign-in has stricter supervision than their team")
@@ -100,7 +99,7 @@ func (r *Report) CheckOverlaps(o Overlaps) {
 		return cmp.Or(strings.Compare(a.Group, b.Group), strings.Compare(a.StricterGroup, b.StricterGroup))
 	}
 	for _, overlap := range slices.SortedFunc(maps.Keys(o.People), byGroups) {
-		c.addedIn(level.V7).warn("list the stricter team first in the set-up file or on the console's Teams page, or remove them from one of the groups",
+		c.warn("list the stricter team first in the set-up file or on the console's Teams page, or remove them from one of the groups",
 			"%s: in the team of group %.64q, whose supervision is %s, although their group %.64q has %s",
 			firstNames(o.People[overlap]), overlap.Group, overlap.Supervision, overlap.StricterGroup, overlap.StricterSupervision)
 	}

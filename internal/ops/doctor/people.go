@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/internal/names"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -61,11 +60,11 @@ func (r *Report) checkPeople(t *Tenant) {
 	shared := slices.DeleteFunc(slices.Clone(t.Check.GetPairs()), func(p *cretov1.PeoplePair) bool { return reported[[2]string{p.First, p.Second}] })
 	for _, pair := range shared[:min(len(shared), maxNamed)] {
 		a, b := pair.First, pair.Second
-		c.addedIn(level.V8).warn(joinFix(a, b), "%.64q (%s) and %.64q (%s) have the same e-mail address, but count as two people",
+		c.warn(joinFix(a, b), "%.64q (%s) and %.64q (%s) have the same e-mail address, but count as two people",
 			byID[a].GetName(), a, byID[b].GetName(), b)
 	}
 	if len(shared) > maxNamed || t.Check.GetMorePairs() {
-		c.addedIn(level.V8).warn(fixMorePairs, "more pairs of people have the same e-mail address")
+		c.warn(fixMorePairs, "more pairs of people have the same e-mail address")
 	}
 	switch {
 	case found+len(shared) == 0:

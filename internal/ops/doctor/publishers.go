@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/nhi"
@@ -17,25 +16,21 @@ type Publishing struct {
 	Tenant *cretov1.GetTenantResponse
 	Policy authz.Bundle
 	Err    error // why the rest could not be read
-
-	foundingLevel uint32
 }
 
 // SurveyPublishing reads a tenant's settings and policy.
 func SurveyPublishing(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) *Publishing {
-	var header metadata.MD
-	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]}, grpc.Header(&header))
+	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
 	if err != nil {
 		return &Publishing{Err: err}
 	}
 	p, err := cretov1.NewOversightServiceClient(conn).GetPolicy(ctx, &cretov1.GetPolicyRequest{Tenant: tenant[:]})
 	bundle := authz.Bundle{Hard: []byte(p.GetHard()), Soft: []byte(p.GetSoft())}
-	return &Publishing{Tenant: t, Policy: bundle, Err: err, foundingLevel: FoundingLevel(header, t.GetActiveLevel())}
+	return &Publishing{Tenant: t, Policy: bundle, Err: err}
 }
 
 // CheckPublishing warns if any person with a key can replace the tenant's policy.
 func (r *Report) CheckPublishing(p *Publishing) {
-	r.learnFoundingLevel(p.foundingLevel)
 	c := r.check("policy", "", Node{})
 	if p.Err != nil {
 		c.notChecked("cannot read the tenant's policy", p.Err)

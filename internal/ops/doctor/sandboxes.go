@@ -2,8 +2,6 @@ package doctor
 
 import (
 	"strings"
-
-	"github.com/creto-systems/creto/ledger/level"
 )
 
 // checkSandboxes warns about templates that no node can run. It reports nothing without templates.
@@ -19,7 +17,7 @@ func (r *Report) checkSandboxes(t *Tenant) {
 		}
 	}
 	if len(unserved) > 0 {
-		c.addedIn(level.V6).warn("start the sandbox hosts; `creto sandbox template list` shows the problems of those that run",
+		c.warn("start the sandbox hosts; `creto sandbox template list` shows the problems of those that run",
 			"no sandbox node serves these templates: %s", strings.Join(unserved, ", "))
 	} else if len(t.Pools) > 0 {
 		c.ok("a sandbox node serves each template")

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -36,7 +35,7 @@ func (r *Report) checkSCIM(people []*cretov1.Approver) {
 	}
 	c := r.check("scim", "", Node{})
 	if len(missed) > 0 {
-		c.addedIn(level.V6).warn("provision each at the identity provider; if SCIM has created them as a second person, run "+
+		c.warn("provision each at the identity provider; if SCIM has created them as a second person, run "+
 			"`creto identity join ID OTHER`; suspend those who have left",
 			"SCIM does not manage these people who have signed in, so a deactivation does not stop them: %s", listPeople(missed))
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -34,13 +33,13 @@ func (r *Report) checkModelCalls(up []Node) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(failing)) {
-		r.check("deployment", "deployment-fails", Node{}).about(name).addedIn(level.V7).warn(
+		r.check("deployment", "deployment-fails", Node{}).about(name).warn(
 			"correct the key, the account or the setting if the message names one, and otherwise check the provider's status page; the nodes' logs have the provider's reason",
 			"calls to deployment %q fail: %s", name, failing[name])
 	}
 	switch c := r.check("calls", "gateway", Node{}); {
 	case unresolved.GetCount() > 0:
-		warnUnresolved(c.addedIn(level.V7), unresolved, r.Now)
+		warnUnresolved(c, unresolved, r.Now)
 	case unresolved == nil && hasGateway:
 		c.skip("no gateway has listed the unresolved model calls yet")
 	}
@@ -61,7 +60,7 @@ func (r *Report) checkIdentityProviders(up []Node) {
 		}
 	}
 	for _, issuer := range slices.Sorted(maps.Keys(worst)) {
-		p, c := worst[issuer], r.check("sign_in", "identity-provider", Node{}).about(issuer).addedIn(level.V7)
+		p, c := worst[issuer], r.check("sign_in", "identity-provider", Node{}).about(issuer)
 		effect := "logins end within an hour"
 		if grace := time.Duration(p.GetOutageGraceNs()); grace > 0 {
 			effect = "logins last up to " + span(grace) + " from their last refresh"

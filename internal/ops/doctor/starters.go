@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/lib/paging"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -27,7 +26,7 @@ func (r *Report) CheckStarters(workloads []*cretov1.WorkloadBinding, err error) 
 	for _, w := range workloads {
 		if index := w.GetUnidentifiedJobIndex(); index != 0 {
 			fix := fmt.Sprintf("`creto event get %d --addenda` shows the CI user; have them sign in, or map them under `starters` in the set-up file", index)
-			c.addedIn(level.V7).warn(fix, "starter not identified for a job of the workload %s, so its requests are refused if it requires a starter, and otherwise that person can approve them", w.GetName())
+			c.warn(fix, "starter not identified for a job of the workload %s, so its requests are refused if it requires a starter, and otherwise that person can approve them", w.GetName())
 		}
 	}
 }

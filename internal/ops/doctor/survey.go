@@ -27,8 +27,6 @@ type Node struct {
 	// ClockOffset is how far the node's clock is at least ahead of this machine's, or behind it.
 	ClockOffset time.Duration
 	FromSetup   bool // `creto setup` wrote its node.yaml
-	// FoundingLevel is the feature level at which the node's cluster was created.
-	FoundingLevel uint32
 
 	Err error // why there is no status
 	// Certificate is the unverified certificate of a node without a status, if it presented one.
@@ -134,7 +132,6 @@ func (n *Node) query(ctx context.Context, timeout time.Duration, status StatusFu
 		return
 	}
 	n.ID, n.Status, n.FromSetup = st.GetNodeId(), st, slices.Contains(header.Get(SetupHeader), "true")
-	n.FoundingLevel = FoundingLevel(header, st.GetActiveLevel())
 	if ns := st.GetSystemTimeNs(); ns != 0 { // the node read its clock between sent and received
 		at := time.Unix(0, ns)
 		n.ClockOffset = max(0, at.Sub(received)) + min(0, at.Sub(sent))

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
@@ -81,9 +80,6 @@ func (r *Report) CheckTenant(t *Tenant, only bool) {
 	switch {
 	case t.Err != nil && only:
 		fix := "check `--addr` and `--tenant`, and pass a read token or connection token that has not expired with `--token-file`"
-		if status.Code(t.Err) == codes.FailedPrecondition { // the cluster is below level.MinServed
-			fix = fixFinalize
-		}
 		r.check("access", "", Node{}).fail(fix, "cannot read the tenant: %s", status.Convert(t.Err).Message())
 		return
 	case t.Err != nil:

@@ -8,7 +8,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -95,9 +94,6 @@ func (l *VoidLeader) dueTenants(scans map[nhi.ID]voidScan) (due []nhi.ID, err er
 func (s *Service) commitVoids(ctx context.Context, tenant nhi.ID) error {
 	var void []uint64
 	err := s.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_STALE, func(state *State) error {
-		if state.Active() < level.Voids {
-			return nil
-		}
 		for _, id := range oversight.RequestsUnderEarlierPolicies(state.View) {
 			if a, ok := oversight.GetApproval(state.View, id); ok && state.Voided(a) {
 				void = append(void, id)

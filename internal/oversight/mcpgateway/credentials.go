@@ -50,7 +50,7 @@ func (c *credentials) signedToken(ctx context.Context, out *outgoing) (string, e
 	}
 	resp, err := out.caller.filter(ctx, c.server.Name, operation)
 	if err == nil && resp.GetIdentityToken() == "" {
-		err = errors.New("the cluster issued no token for the MCP server; ask an operator to upgrade it")
+		err = errors.New("the cluster issued no token for the MCP server")
 	}
 	return resp.GetIdentityToken(), err
 }

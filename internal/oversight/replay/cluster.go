@@ -217,13 +217,6 @@ func (l *clusterLookup) read(v *cretov1.EventView) (*entry, error) {
 	if digest == (nhi.Digest{}) || v.GetAddendaState() != "present" {
 		return e, nil
 	}
-	if len(v.GetAddenda()) == 0 { // an older server ignores with_addenda in a list
-		r, err := l.events.GetEvent(l.ctx, &cretov1.GetEventRequest{Tenant: l.tenant.GetTenant(), Index: e.Index, WithAddenda: true, WithoutSignature: true})
-		if err != nil {
-			return nil, err
-		}
-		v = r.GetEvent()
-	}
 	for _, p := range v.GetAddenda() {
 		a := nhi.Addendum{Data: p.GetData()}
 		if copy(a.Salt[:], p.GetSalt()); nhi.AddendumDigest(a) == digest {

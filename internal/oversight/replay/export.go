@@ -12,9 +12,7 @@ import (
 	"os"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
+	"github.com/creto-systems/creto/internal/lib/textfile"
 	"github.com/creto-systems/creto/internal/oversight/policy"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -82,7 +80,7 @@ type argumentsReader struct {
 
 func readArguments(r io.Reader, tenant nhi.ID) (*argumentsReader, error) {
 	a := &argumentsReader{next: new(argumentsRecord)}
-	a.limit = io.LimitedReader{R: transform.NewReader(r, unicode.BOMOverride(transform.Nop)), N: 64 << 10}
+	a.limit = io.LimitedReader{R: textfile.NewReader("", r), N: 64 << 10}
 	a.in = json.NewDecoder(&a.limit)
 	switch err := a.in.Decode(&a.argumentsHeader); {
 	case err == nil && a.Format != ArgumentsFormat && strings.HasPrefix(a.Format, "creto-arguments/v"):

@@ -17,6 +17,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/lib/table"
 	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
 )
 
 // A Record is one call, or a total of calls, as the provider reports it.
@@ -99,16 +100,25 @@ type Reader struct {
 	err     error
 	records int
 
-	v1        bool     // see Open
+	v1        bool     // see Options
 	others    []string // the identifying columns of a CSV file that its layout does not name
 	pages     int      // of an API's response
 	continued int      // pages that announce another one
 }
 
+// Options say how to read a file.
+type Options struct {
+	// Zone is that of times without an offset, unless the provider documents them as UTC. If it is
+	// nil, such a time is an error.
+	Zone *time.Location
+	// InPack is set for a file of an evidence pack, which can have any encoding of package storedtext.
+	InPack bool
+	// V1 reads a cloud's bill as the first format of evidence packs requires.
+	V1 bool
+}
+
 // Open detects the format of r, which can be compressed with gzip. Errors call the input name.
-// Times without an offset are in zone, unless the provider documents them as UTC. If zone is nil,
-// such a time is an error. v1 reads a cloud's bill as the first format of evidence packs requires.
-func Open(name string, r io.Reader, zone *time.Location, v1 bool) (*Reader, error) {
+func Open(name string, r io.Reader, o Options) (*Reader, error) {
 	src := bufio.NewReaderSize(r, headSize)
 	// A download can be compressed twice.
 	for range 2 {
@@ -119,6 +129,9 @@ func Open(name string, r io.Reader, zone *time.Location, v1 bool) (*Reader, erro
 			}
 			src = bufio.NewReaderSize(gunzipped{name, plain}, headSize)
 		}
+	}
+	if o.InPack {
+		src = bufio.NewReaderSize(storedtext.NewReader(name, src), headSize)
 	}
 	raw, err := src.Peek(headSize)
 	if err != nil && err != io.EOF {
@@ -132,7 +145,7 @@ func Open(name string, r io.Reader, zone *time.Location, v1 bool) (*Reader, erro
 	if err != nil && len(head) == 0 {
 		return nil, err
 	}
-	reader := &Reader{name: name, zone: zone, v1: v1}
+	reader := &Reader{name: name, zone: o.Zone, v1: o.V1}
 	switch text := strings.TrimSpace(string(head)); {
 	case jsonStart.MatchString(text):
 		reader.openJSON(src)

@@ -29,7 +29,7 @@ var (
 )
 
 func readAll(text string, zone *time.Location) (*Reader, []Record, error) {
-	r, err := Open("f", strings.NewReader(text), zone, false)
+	r, err := Open("f", strings.NewReader(text), Options{Zone: zone})
 	var records []Record
 	for err == nil {
 		var record Record
@@ -206,7 +206,7 @@ func TestModelsOfCharges(t *testing.T) {
 	for _, line := range lines {
 		text += "1,USD,2026-03-14,2026-03-15," + line + "\n"
 	}
-	r, err := Open("f", strings.NewReader(text), nil, false)
+	r, err := Open("f", strings.NewReader(text), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,7 +294,7 @@ func (e *endless) Read(p []byte) (int, error) {
 
 func TestReaderStreams(t *testing.T) {
 	entry := `{"modelId":"m","requestId":"r","timestamp":"2026-03-14T12:00:00Z","input":{"inputBodyJson":"` + strings.Repeat("x", 4000) + `"}},`
-	r, err := Open("f", io.MultiReader(strings.NewReader(`{"events":[`), &endless{text: entry}), nil, false)
+	r, err := Open("f", io.MultiReader(strings.NewReader(`{"events":[`), &endless{text: entry}), Options{})
 	for i := 0; i < 8000 && err == nil; i++ {
 		_, err = r.Next()
 	}
@@ -304,7 +304,7 @@ func TestReaderStreams(t *testing.T) {
 	if runtime.KeepAlive(r); err != nil || memory.HeapAlloc > 8<<20 {
 		t.Errorf("got the error %v and %d bytes in use after 32 MB, want at most 8 MiB", err, memory.HeapAlloc)
 	}
-	_, err = Open("f", io.MultiReader(strings.NewReader(`{"modelId":"`), &endless{text: strings.Repeat("x", 4096)}), nil, false)
+	_, err = Open("f", io.MultiReader(strings.NewReader(`{"modelId":"`), &endless{text: strings.Repeat("x", 4096)}), Options{})
 	if err == nil || !strings.Contains(err.Error(), "line 1: the entry is larger than") {
 		t.Errorf("got the error %v for an endless entry, want one about its size", err)
 	}

@@ -5,7 +5,6 @@ package sandboxspec
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/pem"
@@ -13,9 +12,6 @@ import (
 	"fmt"
 	"strings"
 
-	"google.golang.org/grpc"
-
-	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -80,12 +76,6 @@ func (t *Template) Body(name string) (*kind.TemplateBody, error) {
 		return nil, err
 	}
 	return b, b.Check()
-}
-
-// SupportsWritable reports whether a cluster accepts templates with a writable image.
-func SupportsWritable(ctx context.Context, conn grpc.ClientConnInterface, tenant []byte) (bool, error) {
-	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant})
-	return t.GetActiveLevel() >= level.WritableImages, err
 }
 
 const publicKeyBlock = "PUBLIC KEY"

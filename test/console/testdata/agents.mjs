@@ -175,7 +175,7 @@ await browse(async (newPage) => {
   assert.match(await page.locator("#result .notice.warning").innerText(), /in no supervised team.*will not wait for anybody/);
 
   const prepare = (fields) => post(page, "agents", { name: "coder", days: "90", supervised: "on", passkey: "prepare", ...fields });
-  assert.equal((await prepare({})).status(), 200, "the form of release 0.7");
+  assert.equal((await prepare({})).status(), 400, "no team");
   for (const supervision of ["record", "enforce"]) {
     await page.goto(url("teams/new"));
     await fill(page, { Name: `to-${supervision}`, Group: supervision, "Team budget": "100" });
@@ -183,7 +183,7 @@ await browse(async (newPage) => {
     await click(page, "Create team");
     await page.getByText("of 100.00 USD per month").waitFor();
   }
-  const recorded = await prepare({ check_team: "on", team: "to-record" });
+  const recorded = await prepare({ team: "to-record" });
   assert.equal(recorded.status(), 400);
   assert.match(await recorded.text(), /is set to record.*will not wait for anybody/);
   const warnings = (team) => spawnSync("creto", ["agent", "create", `cli-${team}`, "--supervised", "--account", team], { encoding: "utf8" }).stderr;

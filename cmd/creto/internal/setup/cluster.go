@@ -16,7 +16,6 @@ import (
 	"github.com/creto-systems/creto/internal/lib/boundedfile"
 	"github.com/creto-systems/creto/internal/lib/durable"
 	"github.com/creto-systems/creto/internal/lib/passphrase"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -110,8 +109,6 @@ func (c *cluster) awaitLeader(ctx context.Context) (leader hosts.Probe, err erro
 			return errNoLeader
 		case st.GetDraining():
 			return errors.New("the leader accepts no change until it restarts")
-		case st.GetActiveLevel() < level.V5:
-			return fmt.Errorf("the cluster is at feature level %d; install this version of Creto on every host", st.GetActiveLevel())
 		case st.GetTimeQuality() != "GOOD" && len(probes) > 1 && slices.ContainsFunc(probes, hosts.Probe.ClockUnsure):
 			return errClockUnsure
 		case st.GetTimeQuality() != "GOOD" && st.GetTimeQuality() != "SINGLE":

@@ -130,7 +130,7 @@ type Config struct {
 	// configured as for `archive`. Use the same URL on every node. Independent of `backup`.
 	Backups string `yaml:"backups,omitempty"`
 	// Upload the committed commands to `backups` every minute, and a full backup only when they have
-	// grown as large, or weekly. It takes effect at feature level 8. Use the same value on every node.
+	// grown as large, or weekly. Use the same value on every node.
 	// If it is omitted, the node keeps its last value, which is false at first.
 	ContinuousBackups *bool `yaml:"continuous_backups,omitempty"`
 	// Where the cluster archives sealed history: `s3://BUCKET/PREFIX`, or `file:///DIR` on storage
@@ -142,7 +142,7 @@ type Config struct {
 	KeepLocal time.Duration `yaml:"keep_local,omitempty"`
 	// Time that nodes keep the signatures of archived usage and approval events. From `2d` to
 	// `keep_local`. With it, coding clients' allowed tool calls also leave the nodes once their arguments
-	// have expired. Requires feature level 7. Default: `2d` in a cluster that was founded at that level;
+	// have expired. Default: `2d` in a cluster that was founded at feature level 7 or later;
 	// in an older one, neither leaves early.
 	KeepSignatures time.Duration `yaml:"keep_signatures,omitempty"`
 }

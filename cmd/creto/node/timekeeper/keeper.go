@@ -273,7 +273,7 @@ func (k *Keeper) round(ctx context.Context, term uint64) (certified bool, err er
 	if err != nil {
 		return false, err
 	}
-	// Older binaries expect a certificate every second, and a test ledger's clock jumps.
+	// Below level 3, replicas expect a certificate every second, and a test ledger's clock jumps.
 	mayHold := routine && active >= level.V3 && !k.cfg.Test && len(dissenters) == 0 &&
 		k.now()-k.result.Load().Certificate.High < int64(idleInterval)
 	wait, err := k.idle.submit(data, mayHold)

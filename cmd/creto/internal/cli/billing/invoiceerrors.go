@@ -87,10 +87,10 @@ var invoiceHints = map[invoicing.Code][]string{
 	invoicing.SettledFund:         {"restore credit with `creto wallet create`, or bill a true-up with --add"},
 	invoicing.WrongIncluded: {
 		"the issuer corrects it with `creto invoice void NUMBER --reason TEXT`, and bills the period again with `creto invoice run --period MONTH --issue`",
-		"if it is paid, see \"Invoices by calendar month\" in docs/reference/billing.md; upgrade every CLI that runs `creto invoice make --log`",
+		"if it is paid, see \"Invoices by calendar month\" in docs/reference/billing.md",
 	},
 	invoicing.UnsettledChange:   {"if it is paid, or its usage is gone, bill the difference with `creto invoice make --add`, or refund it with `creto invoice credit`"},
-	invoicing.UncheckedIncluded: {"the issuer gets the exact figure from `creto invoice verify` with a connection to a cluster at feature level 8"},
+	invoicing.UncheckedIncluded: {"the issuer gets the exact figure from `creto invoice verify` with a connection to the cluster"},
 }
 
 // invoiceError adds the exit code and hints to an invoicing error. Other errors are unchanged.

@@ -38,7 +38,7 @@ func (v doctorView) QuietID() string { return string(v.Result) }
 // NewDoctorCmd returns the `creto doctor` command.
 func NewDoctorCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
-	var strict, strictAll, tenantOnly bool
+	var strict, tenantOnly bool
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check clocks, disks, certificates and backups", Args: cmdenv.NoArgs,
 		Long: `Check the quorum, gateways, versions, clocks, disks, certificates, backups and the archive, and print
@@ -55,8 +55,7 @@ read token, or the connection of a tenant admin or registrar. Without an admin c
 --tenant-only. Otherwise the access check fails, because the cluster was not checked.
 
 The exit code is 0 if there are at most warnings, 1 if a check failed, and 6 if no node could be
-reached. --strict also exits with 1 on a warning, except on advice that is newer than the release
-that created the cluster. --strict-all makes no exception.`,
+reached. --strict also exits with 1 on a warning.`,
 		Example: "  creto doctor\n  creto doctor -o json --strict\n  creto doctor --tenant-only --token-file acme/read-token\n  sudo -u creto creto doctor --dir /var/lib/creto",
 		RunE: func(c *cobra.Command, _ []string) error {
 			report := &doctor.Report{Now: time.Now()}
@@ -98,14 +97,7 @@ that created the cluster. --strict-all makes no exception.`,
 				}
 			}
 			v, err := printFindings(env, report)
-			ignored := 0
-			if !strictAll {
-				ignored = report.CountNewerWarnings()
-			}
-			if strict && ignored > 0 {
-				env.Infof("note: --strict ignores %d of the warnings, which are newer than this cluster; use --strict-all to count them", ignored)
-			}
-			if err == nil && (v.Failures > 0 || (strict || strictAll) && v.Warnings > ignored) {
+			if err == nil && (v.Failures > 0 || strict && v.Warnings > 0) {
 				return &cmdenv.Failure{Code: code, Err: errors.New("a check failed"), Silent: true}
 			}
 			return err
@@ -113,8 +105,8 @@ that created the cluster. --strict-all makes no exception.`,
 	}
 	c.Flags().StringVar(&dir, "dir", "", "check the node in this directory instead of the cluster")
 	c.Flags().BoolVar(&tenantOnly, "tenant-only", false, "check only the tenant, which needs no admin certificate")
-	c.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too, except those that are newer than the cluster")
-	c.Flags().BoolVar(&strictAll, "strict-all", false, "exit with 1 on any warning")
+	c.Flags().BoolVar(&strict, "strict", false, "exit with 1 on warnings too")
+	c.Flags().BoolVar(&strict, "strict-all", false, "same as --strict")
 	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return dir != "" })
 }
 
@@ -138,8 +130,8 @@ func surveyCluster(ctx context.Context, env *cmdenv.Env) ([]doctor.Node, error) 
 	return nodes, ctx.Err()
 }
 
-// askCAStatus asks a responding node, if possible one with a leader. It returns nil for an older
-// binary and for a cluster that uses a SPIFFE Workload API.
+// askCAStatus asks a responding node, if possible one with a leader. It returns nil for a
+// cluster that uses a SPIFFE Workload API.
 func askCAStatus(ctx context.Context, env *cmdenv.Env, nodes []doctor.Node) *cretov1.GetCAStatusResponse {
 	i := slices.IndexFunc(nodes, func(n doctor.Node) bool { return n.Status.GetLeaderId() != "" })
 	if i < 0 {
@@ -201,9 +193,7 @@ func checkTenant(parent context.Context, env *cmdenv.Env, report *doctor.Report,
 	}
 	defer cl.Close()
 	tenant := doctor.SurveyTenant(ctx, cl, env.Settings.Tenant)
-	if !report.SkipOnOlderNodes(ctx, cl, env.Settings.Tenant, tenant) {
-		report.CheckTenant(tenant, only)
-	}
+	report.CheckTenant(tenant, only)
 	if tenant.Err == nil {
 		// A node has answered, and these checks take longer in a large tenant.
 		ctx, cancel := context.WithTimeout(parent, env.Settings.Timeout)

@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
@@ -44,9 +43,7 @@ func readNodeDirectory(c *cobra.Command, env *cmdenv.Env, dir string) (doctor.Di
 		return d, nil
 	}
 	d.Node.Dir, d.Quarantine = cfg.DataDir, node.QuarantineFile(cfg)
-	var header metadata.MD
-	d.Node.Status, d.Node.Err = askAdminSocket(c.Context(), cfg, &header)
-	d.Node.FoundingLevel = doctor.FoundingLevel(header, d.Node.Status.GetActiveLevel())
+	d.Node.Status, d.Node.Err = askAdminSocket(c.Context(), cfg)
 
 	st := &cretov1.StatusResponse{SystemTimeNs: time.Now().UnixNano()}
 	d.Stored = st
@@ -89,7 +86,7 @@ func readNodeDirectory(c *cobra.Command, env *cmdenv.Env, dir string) (doctor.Di
 	return d, c.Context().Err()
 }
 
-func askAdminSocket(ctx context.Context, cfg *datadir.Config, header *metadata.MD) (*cretov1.StatusResponse, error) {
+func askAdminSocket(ctx context.Context, cfg *datadir.Config) (*cretov1.StatusResponse, error) {
 	path, ok := strings.CutPrefix(cfg.Listen.Admin, "unix:")
 	if !ok {
 		return nil, errors.New("the admin socket is switched off (listen.admin)")
@@ -111,7 +108,7 @@ func askAdminSocket(ctx context.Context, cfg *datadir.Config, header *metadata.M
 	defer cc.Close()
 	ctx, cancel := context.WithTimeout(ctx, doctorTimeout)
 	defer cancel()
-	st, err := cretov1.NewClusterServiceClient(cc).Status(ctx, &cretov1.StatusRequest{}, grpc.Header(header))
+	st, err := cretov1.NewClusterServiceClient(cc).Status(ctx, &cretov1.StatusRequest{})
 	if err != nil {
 		return nil, fmt.Errorf("ask the admin socket: %w", err)
 	}

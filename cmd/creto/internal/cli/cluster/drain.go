@@ -49,9 +49,6 @@ shows it as healthy.`,
 				if err != nil {
 					return err
 				}
-				if wait != 0 && st.GetReload() == nil {
-					env.Infof("warning: the node runs an older version, which does not wait for model and MCP calls")
-				}
 				r, err := cc.Drain(ctx, req)
 				if err != nil {
 					return err

@@ -23,11 +23,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// Names in output are a convenience. Beyond these bounds a command prints IDs instead of waiting.
-const (
-	maxLabelEntries = 2000 // with a server that lacks NameService
-	labelTimeout    = 10 * time.Second
-)
+// Names in output are a convenience. After this time a command prints IDs instead of waiting.
+const labelTimeout = 10 * time.Second
 
 // nameCache holds the names that one command has read.
 type nameCache struct {
@@ -97,7 +94,7 @@ func (env *Env) lookup(ctx context.Context, kind names.Kind, name string) (*name
 func ownNames(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, kind names.Kind, id nhi.ID) (*names.Directory, error) {
 	var entries []names.Entry
 	for !id.IsZero() && id != tenant && !slices.ContainsFunc(entries, func(e names.Entry) bool { return e.ID == id }) {
-		d, err := names.Describe(ctx, conn, tenant, kind, []nhi.ID{id}, maxLabelEntries)
+		d, err := names.Describe(ctx, conn, tenant, kind, []nhi.ID{id})
 		if err != nil {
 			return nil, err
 		}
@@ -270,7 +267,7 @@ func (env *Env) enableLabels(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, labelTimeout)
 			defer cancel()
 			d, err := env.readNames(ctx, kind, func(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (*names.Directory, error) {
-				return names.Describe(ctx, conn, tenant, kind, slices.Collect(maps.Keys(missing)), maxLabelEntries)
+				return names.Describe(ctx, conn, tenant, kind, slices.Collect(maps.Keys(missing)))
 			})
 			if cache.failed[kind] = err != nil; err == nil { // on failure, IDs are printed
 				for id := range missing {

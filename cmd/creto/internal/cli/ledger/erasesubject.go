@@ -59,7 +59,7 @@ Erasure runs in the background; see creto erase status.`,
 func isCustomerAccount(ctx context.Context, env *cmdenv.Env, id nhi.ID) bool {
 	var account names.Entry
 	err := env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error {
-		d, err := names.Describe(ctx, client, nhi.ID(tenant), names.Account, []nhi.ID{id}, names.MaxEntries)
+		d, err := names.Describe(ctx, client, nhi.ID(tenant), names.Account, []nhi.ID{id})
 		if err == nil {
 			account, _ = d.Get(id)
 		}

@@ -131,9 +131,7 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 					return err
 				}
 				if current == nil && !c.Flags().Changed("writable") {
-					if given.Writable, err = sandboxspec.SupportsWritable(ctx, w.Client, tenant[:]); err != nil {
-						return err
-					}
+					given.Writable = true
 				}
 				body, err := templateBody(env, args[0], current, &given, c.Flags())
 				if err != nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/sandboxnode"
-	"github.com/creto-systems/creto/internal/sandbox/sandboxspec"
 	"github.com/creto-systems/creto/internal/sandboxd"
 	"github.com/creto-systems/creto/internal/sandboxd/image"
 	"github.com/creto-systems/creto/ledger"
@@ -85,9 +84,7 @@ func (s *devSandbox) start(ctx context.Context, d *node.Dev, r *node.ReadyFile, 
 		return nil, err
 	}
 	defer client.Close()
-	if s.template.Writable, err = sandboxspec.SupportsWritable(starting, client, d.Tenant[:]); err != nil {
-		return nil, err
-	}
+	s.template.Writable = true
 	if err := s.setTemplate(starting, d, client); err != nil {
 		return nil, err
 	}

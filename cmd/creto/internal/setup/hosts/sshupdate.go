@@ -109,8 +109,7 @@ func (d *sshDriver) updateHost(ctx context.Context, i int) error {
 	if err := d.installPackageOn(ctx, i); err != nil {
 		return err
 	}
-	const hasCommand = `creto cluster --help | grep -q update-node || fail "its version of Creto is too old for --ssh; upgrade it with --package FILE"`
-	_, err = d.ssh(ctx, i, d.asRoot(hasCommand, "exec "+d.updateCommand()), archive)
+	_, err = d.ssh(ctx, i, d.asRoot("exec "+d.updateCommand()), archive)
 	return err
 }
 

@@ -49,7 +49,7 @@ func (f *File) GatewayConfig(newDefaults, haveLimits bool, include Include) ([]b
 	if len(f.Providers) == 0 {
 		config["no_provider"] = true
 	}
-	if f.LabelRepositories { // older nodes refuse the key
+	if f.LabelRepositories {
 		config["label_repositories"] = true
 	}
 	return yamlfile.MarshalConfig(config)

@@ -6,7 +6,6 @@ import (
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/team"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -37,7 +36,7 @@ func (f *File) SignInRules() *SignInRules {
 	}
 	var scope []string
 	if len(f.MCPServers) > 0 || f.Node.MCP.Enabled() {
-		scope = signinrule.MCPScope(level.MinServed)
+		scope = signinrule.MCPScope()
 	}
 	for _, t := range f.Teams {
 		rule := SignInRule{

@@ -231,7 +231,7 @@ func (t *adminPlanner) findUnlistedAdmins(ctx context.Context, listed map[string
 		if err != nil {
 			return nil, err
 		}
-		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
+		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id})
 		if err != nil {
 			return nil, err
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/internal/setup/spec"
 	"github.com/creto-systems/creto/internal/access/signinrule"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -177,7 +176,7 @@ func TestTeamsAndModelsInConsole(t *testing.T) {
 func TestRulesOfAnOlderStateFile(t *testing.T) {
 	got := orPanic(lastRules("https://a.test; eng=Domain Users [50 USD/month] supervised=true mcp; b=c [] supervised=false, with alerts"))
 	want := []spec.SignInRule{
-		{Team: "eng", Group: "Domain Users", Budgets: []string{"50 USD/month"}, Supervised: true, Scope: signinrule.MCPScope(level.V5)},
+		{Team: "eng", Group: "Domain Users", Budgets: []string{"50 USD/month"}, Supervised: true, Scope: signinrule.OldMCPScope()},
 		{Team: "b", Group: "c"},
 	}
 	if diff := cmp.Diff(want, got.Rules); diff != "" {

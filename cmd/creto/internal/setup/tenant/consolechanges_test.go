@@ -60,7 +60,7 @@ func TestSetupKeepsANameFromTheConsole(t *testing.T) {
 	}
 	entry := func() names.Entry {
 		id := spec.TeamAccount(r.cfg.Recovery.Tenant, "eng")
-		e, _ := orPanic(names.Describe(t.Context(), r.reader().conn, r.cfg.Recovery.Tenant, names.Account, []nhi.ID{id}, 1)).Get(id)
+		e, _ := orPanic(names.Describe(t.Context(), r.reader().conn, r.cfg.Recovery.Tenant, names.Account, []nhi.ID{id})).Get(id)
 		return e
 	}
 	created := entry().Index

@@ -96,7 +96,7 @@ func (l *leftovers) tenantAdmins(ctx context.Context) error {
 
 // label returns an identity's name, or else its ID.
 func (l *leftovers) label(ctx context.Context, id nhi.ID) string {
-	directory, err := names.Describe(ctx, l.conn, l.id, names.Identity, []nhi.ID{id}, 1)
+	directory, err := names.Describe(ctx, l.conn, l.id, names.Identity, []nhi.ID{id})
 	if err != nil {
 		return id.String()
 	}

@@ -72,7 +72,7 @@ func (t *rulePlanner) teamsOfSetup(ctx context.Context, rules *access.RulesBody)
 	for _, r := range rules.Rules {
 		accounts = append(accounts, r.Account)
 	}
-	directory, err := names.Describe(ctx, t.conn, t.id, names.Account, accounts, len(accounts))
+	directory, err := names.Describe(ctx, t.conn, t.id, names.Account, accounts)
 	if err != nil {
 		return nil, fmt.Errorf("read the teams' names: %w", err)
 	}

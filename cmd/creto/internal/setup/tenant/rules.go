@@ -17,7 +17,6 @@ import (
 	"github.com/creto-systems/creto/internal/access/signinrule"
 	"github.com/creto-systems/creto/internal/change"
 	"github.com/creto-systems/creto/internal/change/adminkinds"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -39,7 +38,7 @@ func lastRules(text string) (*spec.SignInRules, error) {
 			rule.Budgets = []string{m[3]}
 		}
 		if m[5] != "" {
-			rule.Scope = signinrule.MCPScope(level.V5)
+			rule.Scope = signinrule.OldMCPScope()
 		}
 		s.Rules = append(s.Rules, rule)
 	}
@@ -185,7 +184,7 @@ func (t *rulePlanner) planRules(ctx context.Context) (*planItem, error) {
 	if onlyBudgetsDiffer(read, merged) {
 		item.exempt = adminkinds.ByBody
 	}
-	merged.SetBase(read, level.MinServed)
+	merged.SetBase(read)
 	body, err := access.Encode(merged)
 	if err != nil {
 		return nil, t.File.ErrorAt("teams", "with the teams from the console: %v", err)

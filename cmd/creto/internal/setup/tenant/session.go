@@ -50,7 +50,7 @@ func (t *session) identity(ctx context.Context, conn *creto.Client, id nhi.ID) (
 
 func (t *session) matchIdentities(ctx context.Context, name string) ([]names.Entry, error) {
 	if id, notID := nhi.ParseID(name); notID == nil {
-		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
+		directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id})
 		if err != nil {
 			return nil, err
 		}

@@ -55,7 +55,7 @@ func (t *session) readTeamAccounts(ctx context.Context) (*teamAccounts, error) {
 			a.byID[id] = &teamAccount{parent: names.ToID(account.GetParent()), open: account.GetClosedIndex() == 0}
 		}
 	}
-	directory, err := names.Describe(ctx, t.conn, t.id, names.Account, ids, len(ids))
+	directory, err := names.Describe(ctx, t.conn, t.id, names.Account, ids)
 	if err != nil {
 		return nil, fmt.Errorf("read the teams' names: %w", err)
 	}

@@ -144,7 +144,7 @@ func (t *workloadPlanner) planPlacement(ctx context.Context, team spec.Team, w s
 		if len(p.item.steps) == 0 {
 			return account, item, nil
 		}
-		found, err := names.Describe(ctx, t.conn, t.id, names.Account, []nhi.ID{account}, names.MaxEntries)
+		found, err := names.Describe(ctx, t.conn, t.id, names.Account, []nhi.ID{account})
 		if err != nil {
 			return account, nil, err
 		}

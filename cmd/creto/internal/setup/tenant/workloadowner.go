@@ -98,7 +98,7 @@ func (t *workloadPlanner) boundOwner(ctx context.Context, b *cretov1.WorkloadBin
 }
 
 func (t *workloadPlanner) readOwner(ctx context.Context, id nhi.ID) (workloadOwner, error) {
-	directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id}, 1)
+	directory, err := names.Describe(ctx, t.conn, t.id, names.Identity, []nhi.ID{id})
 	if err != nil {
 		return workloadOwner{}, err
 	}

@@ -238,7 +238,7 @@ func (t *workloadPlanner) planRenewal(ctx context.Context, workload *planItem, r
 }
 
 func (t *workloadPlanner) isInEnforcingTeam(ctx context.Context, account nhi.ID) (bool, error) {
-	found, err := names.Describe(ctx, t.conn, t.id, names.Account, []nhi.ID{account}, names.MaxEntries)
+	found, err := names.Describe(ctx, t.conn, t.id, names.Account, []nhi.ID{account})
 	if err != nil {
 		return false, err
 	}
