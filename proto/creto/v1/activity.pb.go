@@ -211,7 +211,7 @@ type SearchToolCallsResponse struct {
 	Read    *ReadInfo `protobuf:"bytes,11,opt,name=read,proto3" json:"read,omitempty"`
 	// The selected teams whose supervision was off in the time range, so that hooks recorded no calls.
 	UnrecordedTeams []*UnrecordedTeam `protobuf:"bytes,12,rep,name=unrecorded_teams,json=unrecordedTeams,proto3" json:"unrecorded_teams,omitempty"`
-	// False on a node of release 0.6 or earlier, which ignores decision, decided_by and rule.
+	// Always true.
 	HasDecisions  bool `protobuf:"varint,13,opt,name=has_decisions,json=hasDecisions,proto3" json:"has_decisions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -35,7 +35,7 @@ type ApprovalAction struct {
 	// Optional name of the agent's run. Up to 64 characters of the same kind.
 	Run string `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
 	// Keep only a salted digest of the parameters in the log, so that they can be erased. They can
-	// then be any JSON object up to 1 MiB. Below feature level 4 they are logged, with the limits above.
+	// then be any JSON object up to 1 MiB.
 	Erasable      bool `protobuf:"varint,5,opt,name=erasable,proto3" json:"erasable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -196,7 +196,7 @@ type RequestApprovalRequest struct {
 	// If true, the key finds only requests that needed approval. An action that policy allows then runs,
 	// and is recorded, once for each execution_id. It has no effect with supersedes.
 	Repeatable bool `protobuf:"varint,13,opt,name=repeatable,proto3" json:"repeatable,omitempty"`
-	// Optional. From feature level 4, it is the key of a new request, and idempotency_key only finds
+	// Optional. It is the key of a new request, and idempotency_key only finds
 	// earlier requests with plain parameters. A client that changes its keys can thus resume those.
 	NewIdempotencyKey string `protobuf:"bytes,14,opt,name=new_idempotency_key,json=newIdempotencyKey,proto3" json:"new_idempotency_key,omitempty"`
 	// If true, claim has a call token. It has no effect without execution_id.
@@ -364,7 +364,7 @@ type RequestApprovalResponse struct {
 	// request, and nothing is reserved.
 	Allowed bool            `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
 	Detail  *ApprovalDetail `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Set if the allowed action was recorded for execution_id, which requires feature level 4.
+	// Set if the allowed action was recorded for execution_id.
 	// detail then has at least the request's ID and outcome.
 	Claim         *ClaimApprovalResponse `protobuf:"bytes,3,opt,name=claim,proto3" json:"claim,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -480,7 +480,7 @@ type ApprovalDetail struct {
 	ArgumentsSalt []byte `protobuf:"bytes,30,opt,name=arguments_salt,json=argumentsSalt,proto3" json:"arguments_salt,omitempty"`
 	// True if the action's parameters were erased. They are then empty.
 	ArgumentsErased bool `protobuf:"varint,31,opt,name=arguments_erased,json=argumentsErased,proto3" json:"arguments_erased,omitempty"`
-	// True if a policy change would refuse the request's claim. From feature level 8, the leader then
+	// True if a policy change would refuse the request's claim. The leader then
 	// cancels it, and this stays true. Request the action again, with a key that is derived from this request.
 	Voided bool `protobuf:"varint,32,opt,name=voided,proto3" json:"voided,omitempty"`
 	// A short link to console_url.
@@ -2512,7 +2512,7 @@ type ListApproversResponse struct {
 	Read       *ReadInfo   `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	// The console's address, ending in /console/. Empty if the node has none configured.
 	ConsoleUrl string `protobuf:"bytes,4,opt,name=console_url,json=consoleUrl,proto3" json:"console_url,omitempty"`
-	// Only on request. Release 0.7 omits it.
+	// Only on request.
 	Check         *PeopleCheck `protobuf:"bytes,5,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -962,7 +962,7 @@ type ReserveResponse struct {
 	Duplicate bool `protobuf:"varint,6,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// One of open, expired, closed or written_off. Spend only if it is open.
 	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	// The reservation's commit time, from feature level 8. Pass it to Settle unless it is 0.
+	// The reservation's commit time. Pass it to Settle.
 	GrantedAtNs   int64 `protobuf:"varint,8,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

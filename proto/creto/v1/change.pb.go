@@ -25,7 +25,7 @@ const (
 type RequestChangeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most 1 MiB, as docs/formats.md specifies them. Below feature level 8, at most 99 events.
+	// At most 1 MiB, as docs/formats.md specifies them.
 	Events []byte `protobuf:"bytes,2,opt,name=events,proto3" json:"events,omitempty"`
 	// Size of the log when the caller began to read. A later change to the same thing makes the
 	// request stale.

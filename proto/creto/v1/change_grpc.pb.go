@@ -30,7 +30,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // ChangeService takes administrative events from an admin's login or from a proposer. They are
-// committed only when a tenant admin confirms them with a passkey. It needs feature level 7.
+// committed only when a tenant admin confirms them with a passkey.
 type ChangeServiceClient interface {
 	// RequestChange stores events for confirmation in the console.
 	RequestChange(ctx context.Context, in *RequestChangeRequest, opts ...grpc.CallOption) (*RequestChangeResponse, error)
@@ -96,7 +96,7 @@ func (c *changeServiceClient) GetChangeSettings(ctx context.Context, in *GetChan
 // for forward compatibility.
 //
 // ChangeService takes administrative events from an admin's login or from a proposer. They are
-// committed only when a tenant admin confirms them with a passkey. It needs feature level 7.
+// committed only when a tenant admin confirms them with a passkey.
 type ChangeServiceServer interface {
 	// RequestChange stores events for confirmation in the console.
 	RequestChange(context.Context, *RequestChangeRequest) (*RequestChangeResponse, error)
@@ -258,7 +258,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LargeChangeService takes the events that do not fit into ChangeService.RequestChange. It needs feature level 8.
+// LargeChangeService takes the events that do not fit into ChangeService.RequestChange.
 type LargeChangeServiceClient interface {
 	// StoreChangeChunk adds further events to one of the caller's requests.
 	StoreChangeChunk(ctx context.Context, in *StoreChangeChunkRequest, opts ...grpc.CallOption) (*StoreChangeChunkResponse, error)
@@ -286,7 +286,7 @@ func (c *largeChangeServiceClient) StoreChangeChunk(ctx context.Context, in *Sto
 // All implementations must embed UnimplementedLargeChangeServiceServer
 // for forward compatibility.
 //
-// LargeChangeService takes the events that do not fit into ChangeService.RequestChange. It needs feature level 8.
+// LargeChangeService takes the events that do not fit into ChangeService.RequestChange.
 type LargeChangeServiceServer interface {
 	// StoreChangeChunk adds further events to one of the caller's requests.
 	StoreChangeChunk(context.Context, *StoreChangeChunkRequest) (*StoreChangeChunkResponse, error)
@@ -366,7 +366,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SetupService records who runs setup. It needs feature level 8.
+// SetupService records who runs setup.
 type SetupServiceClient interface {
 	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
 	// of one process. It needs a tenant admin's login.
@@ -395,7 +395,7 @@ func (c *setupServiceClient) ClaimSetupRun(ctx context.Context, in *ClaimSetupRu
 // All implementations must embed UnimplementedSetupServiceServer
 // for forward compatibility.
 //
-// SetupService records who runs setup. It needs feature level 8.
+// SetupService records who runs setup.
 type SetupServiceServer interface {
 	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
 	// of one process. It needs a tenant admin's login.

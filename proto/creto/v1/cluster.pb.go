@@ -326,7 +326,7 @@ type StatusResponse struct {
 	Audit      *AuditStatus `protobuf:"bytes,52,opt,name=audit,proto3" json:"audit,omitempty"`
 	// The machine's clock, in Unix nanoseconds.
 	SystemTimeNs int64 `protobuf:"varint,70,opt,name=system_time_ns,json=systemTimeNs,proto3" json:"system_time_ns,omitempty"`
-	// When the node's process started. Binaries without feature level 8 report 0.
+	// When the node's process started.
 	StartedNs int64 `protobuf:"varint,69,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"`
 	// Free space below which this node rejects events while it leads.
 	DiskReserveBytes uint64 `protobuf:"varint,71,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"`
@@ -344,15 +344,14 @@ type StatusResponse struct {
 	VaultTokens []*VaultTokenStatus `protobuf:"bytes,77,rep,name=vault_tokens,json=vaultTokens,proto3" json:"vault_tokens,omitempty"`
 	// Unset if the node has no archive setting.
 	Archive *ArchiveStatus `protobuf:"bytes,78,opt,name=archive,proto3" json:"archive,omitempty"`
-	// The gateways that run in this node. Binaries without feature level 6 report none.
+	// The gateways that run in this node.
 	Gateways []*GatewayStatus `protobuf:"bytes,79,rep,name=gateways,proto3" json:"gateways,omitempty"`
 	// Unset if the node has no backups setting.
 	RemoteBackup *RemoteBackupStatus `protobuf:"bytes,80,opt,name=remote_backup,json=remoteBackup,proto3" json:"remote_backup,omitempty"`
 	// Unset if the node sends no mail about the cluster's failures.
-	Alerts *AlertStatus `protobuf:"bytes,81,opt,name=alerts,proto3" json:"alerts,omitempty"`
-	// Unset in binaries without feature level 6.
+	Alerts *AlertStatus  `protobuf:"bytes,81,opt,name=alerts,proto3" json:"alerts,omitempty"`
 	Reload *ReloadStatus `protobuf:"bytes,82,opt,name=reload,proto3" json:"reload,omitempty"`
-	// The identity providers that this node has checked. Binaries without feature level 7 report none.
+	// The identity providers that this node has checked.
 	IdentityProviders []*IdentityProviderStatus `protobuf:"bytes,83,rep,name=identity_providers,json=identityProviders,proto3" json:"identity_providers,omitempty"`
 	// When the cluster last recovered from quorum loss. 0 if it never has, or was restored since.
 	RecoveredNs int64 `protobuf:"varint,84,opt,name=recovered_ns,json=recoveredNs,proto3" json:"recovered_ns,omitempty"`
@@ -360,8 +359,7 @@ type StatusResponse struct {
 	// during the node's first three days.
 	DiskGrowthBytes uint64 `protobuf:"varint,85,opt,name=disk_growth_bytes,json=diskGrowthBytes,proto3" json:"disk_growth_bytes,omitempty"`
 	// Days until the free space reaches the reserve at that rate. Valid if disk_growth_bytes is not 0.
-	DiskDaysLeft uint64 `protobuf:"varint,86,opt,name=disk_days_left,json=diskDaysLeft,proto3" json:"disk_days_left,omitempty"`
-	// Unset in binaries without feature level 8.
+	DiskDaysLeft  uint64               `protobuf:"varint,86,opt,name=disk_days_left,json=diskDaysLeft,proto3" json:"disk_days_left,omitempty"`
 	KeyEncryption *KeyEncryptionStatus `protobuf:"bytes,87,opt,name=key_encryption,json=keyEncryption,proto3" json:"key_encryption,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2787,7 +2785,7 @@ func (x *TransferLeadershipResponse) GetLeaderId() string {
 type DrainRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If set, the node first closes its HTTP API to new connections, and waits this long for running
-	// model and MCP calls. Binaries without feature level 6 do not.
+	// model and MCP calls.
 	WaitNs int64 `protobuf:"varint,1,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
 	// With wait_ns: how long the node fails readiness checks before it refuses connections.
 	DelayNs       int64 `protobuf:"varint,2,opt,name=delay_ns,json=delayNs,proto3" json:"delay_ns,omitempty"`

@@ -29,7 +29,7 @@ type StateControlRecordRequest struct {
 	ToTimeNs int64 `protobuf:"varint,2,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
 	// Start of the period. The statement is later, if that time has passed.
 	FromTimeNs int64 `protobuf:"varint,3,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
-	// The newest version of the record that the caller reads. 0 means 1.
+	// Ignored. The record always has the newest version.
 	MaxVersion    uint32 `protobuf:"varint,4,opt,name=max_version,json=maxVersion,proto3" json:"max_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -101,7 +101,7 @@ type StateControlRecordResponse struct {
 	TimeNs int64 `protobuf:"varint,2,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	// Its detail.
 	Statement []byte `protobuf:"bytes,3,opt,name=statement,proto3" json:"statement,omitempty"`
-	// Version of the record. 0 means 1, and 2 needs feature level 8.
+	// Version of the record.
 	Version       uint32 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,7 +28,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // ControlService serves the control record: what needed a second person, and whether the rule was in
-// force. It needs feature level 7, and the permissions ledger.proof, event.payload and event.addenda.
+// force. It needs the permissions ledger.proof, event.payload and event.addenda.
 type ControlServiceClient interface {
 	// StateControlRecord has the ledger state what it has counted, unless a recent statement still holds.
 	StateControlRecord(ctx context.Context, in *StateControlRecordRequest, opts ...grpc.CallOption) (*StateControlRecordResponse, error)
@@ -69,7 +69,7 @@ func (c *controlServiceClient) ReadControlRecord(ctx context.Context, in *ReadCo
 // for forward compatibility.
 //
 // ControlService serves the control record: what needed a second person, and whether the rule was in
-// force. It needs feature level 7, and the permissions ledger.proof, event.payload and event.addenda.
+// force. It needs the permissions ledger.proof, event.payload and event.addenda.
 type ControlServiceServer interface {
 	// StateControlRecord has the ledger state what it has counted, unless a recent statement still holds.
 	StateControlRecord(context.Context, *StateControlRecordRequest) (*StateControlRecordResponse, error)

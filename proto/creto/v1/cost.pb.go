@@ -299,7 +299,7 @@ type QueryCostResponse struct {
 	ModelUsage *ModelUsage `protobuf:"bytes,16,opt,name=model_usage,json=modelUsage,proto3" json:"model_usage,omitempty"`
 	// Accounts that moved after their usage, so that at_time_of_use gives another result.
 	MovedAccounts uint32 `protobuf:"varint,17,opt,name=moved_accounts,json=movedAccounts,proto3" json:"moved_accounts,omitempty"`
-	// True if the request had at_time_of_use. Older servers ignore that field.
+	// True if the request had at_time_of_use.
 	AtTimeOfUse bool `protobuf:"varint,18,opt,name=at_time_of_use,json=atTimeOfUse,proto3" json:"at_time_of_use,omitempty"`
 	// With at_time_of_use: a reversal or a backdated price book crosses an end of the time range, so
 	// the statement can have another total.

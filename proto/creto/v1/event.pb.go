@@ -143,7 +143,7 @@ func (Result_State) EnumDescriptor() ([]byte, []int) {
 type Addendum struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Salt  []byte                 `protobuf:"bytes,1,opt,name=salt,proto3" json:"salt,omitempty"`
-	// At most 128 KiB for all addenda of an event together. From feature level 4, the arguments of an
+	// At most 128 KiB for all addenda of an event together. The arguments of an
 	// approval request or decision can have another 1 MiB.
 	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -897,12 +897,12 @@ type EventFilter struct {
 	ToTimeNs   int64  `protobuf:"varint,10,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
 	FromIndex  uint64 `protobuf:"varint,11,opt,name=from_index,json=fromIndex,proto3" json:"from_index,omitempty"`
 	ToIndex    uint64 `protobuf:"varint,12,opt,name=to_index,json=toIndex,proto3" json:"to_index,omitempty"`
-	// Widens agent to the events of its sub-agents. From feature level 4, it also selects the events
+	// Widens agent to the events of its sub-agents. It also selects the events
 	// that a node signed for the identity, and changes to its status, keys, roles and delegations.
 	WithRelated bool `protobuf:"varint,13,opt,name=with_related,json=withRelated,proto3" json:"with_related,omitempty"`
-	// Matches the model calls and approval requests that name this session; feature level 4.
+	// Matches the model calls and approval requests that name this session.
 	Session string `protobuf:"bytes,14,opt,name=session,proto3" json:"session,omitempty"`
-	// Matches any of these kinds. Older servers ignore it.
+	// Matches any of these kinds.
 	Kinds         []string `protobuf:"bytes,15,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -92,7 +92,7 @@ type GetTenantResponse struct {
 	Suites     *SuitePolicy `protobuf:"bytes,17,opt,name=suites,proto3" json:"suites,omitempty"`
 	// True if tenant admins can sign in place of the authority.
 	DelegatedAdmin bool `protobuf:"varint,18,opt,name=delegated_admin,json=delegatedAdmin,proto3" json:"delegated_admin,omitempty"`
-	// The cluster's active feature level. Older servers send 0.
+	// The cluster's active feature level.
 	ActiveLevel uint32 `protobuf:"varint,19,opt,name=active_level,json=activeLevel,proto3" json:"active_level,omitempty"`
 	// True if member is the default role of people.
 	MemberDefault bool `protobuf:"varint,20,opt,name=member_default,json=memberDefault,proto3" json:"member_default,omitempty"`
@@ -278,7 +278,7 @@ type TenantLimits struct {
 	BytesPerSecond int64 `protobuf:"varint,3,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	// Maximum concurrent calls per node.
 	Calls int64 `protobuf:"varint,4,opt,name=calls,proto3" json:"calls,omitempty"`
-	// Bytes that an agent and its sub-agents can store per UTC day, from feature level 5.
+	// Bytes that an agent and its sub-agents can store per UTC day.
 	AgentBytesPerDay int64 `protobuf:"varint,5,opt,name=agent_bytes_per_day,json=agentBytesPerDay,proto3" json:"agent_bytes_per_day,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

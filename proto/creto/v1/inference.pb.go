@@ -320,7 +320,7 @@ type OpenCall struct {
 	// The largest possible quantity of each meter.
 	Bounds     map[string]uint64 `protobuf:"bytes,14,rep,name=bounds,proto3" json:"bounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	ReservedNs int64             `protobuf:"varint,15,opt,name=reserved_ns,json=reservedNs,proto3" json:"reserved_ns,omitempty"`
-	// From feature level 5, a gateway extends it while the call runs.
+	// A gateway extends it while the call runs.
 	DeadlineNs int64 `protobuf:"varint,16,opt,name=deadline_ns,json=deadlineNs,proto3" json:"deadline_ns,omitempty"`
 	// True if the gateway reported that it does not know the usage, or the deadline has passed.
 	Unresolved bool `protobuf:"varint,17,opt,name=unresolved,proto3" json:"unresolved,omitempty"`

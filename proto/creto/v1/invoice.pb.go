@@ -141,10 +141,8 @@ type InvoiceOptions struct {
 	LeaveUnpriced bool `protobuf:"varint,15,opt,name=leave_unpriced,json=leaveUnpriced,proto3" json:"leave_unpriced,omitempty"`
 	// Prefix of the invoice number. Default: INV.
 	Series string `protobuf:"bytes,16,opt,name=series,proto3" json:"series,omitempty"`
-	// Always state the subscription's periods (terms.allowances) if they are not calendar months, so
-	// that included units can be verified offline. Release 0.7 cannot read such an invoice. By default,
-	// an invoice applies included units by calendar month, and a line corrects its amount. It states
-	// the periods only if no such line gives the right balances of wallets and contracts.
+	// Ignored. An invoice always states the subscription's periods (terms.allowances) if they are not
+	// calendar months, so that included units can be verified offline.
 	StateAllowances bool `protobuf:"varint,17,opt,name=state_allowances,json=stateAllowances,proto3" json:"state_allowances,omitempty"`
 	// Continue if the archive has lost events that the invoice depends on, and an admin has accepted
 	// the loss. Their usage is not billed, and the invoice's note says so.
@@ -1435,7 +1433,7 @@ type ListCorrectionsResponse struct {
 	// The differences that no line settles.
 	Warnings []*InvoiceProblem `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	Read     *ReadInfo         `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
-	// False below feature level 8, where no invoice settles a subscription change.
+	// Always true.
 	SettlesChanges bool `protobuf:"varint,4,opt,name=settles_changes,json=settlesChanges,proto3" json:"settles_changes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -37,7 +37,7 @@ type InvoiceServiceClient interface {
 	PreviewInvoice(ctx context.Context, in *InvoiceRequest, opts ...grpc.CallOption) (*InvoiceResult, error)
 	// IssueInvoice computes and issues a customer's invoice for a period that has ended. If the
 	// period is already billed, it returns the last invoice, so it is safe to retry. It requires a
-	// token for the event kind invoice.issue, and feature level 3.
+	// token for the event kind invoice.issue.
 	IssueInvoice(ctx context.Context, in *InvoiceRequest, opts ...grpc.CallOption) (*InvoiceResult, error)
 	// DraftInvoices computes the invoices of many customers in one pass over the log. Each customer
 	// gets at least one result. A problem with one customer does not end the stream.
@@ -146,7 +146,7 @@ type InvoiceServiceServer interface {
 	PreviewInvoice(context.Context, *InvoiceRequest) (*InvoiceResult, error)
 	// IssueInvoice computes and issues a customer's invoice for a period that has ended. If the
 	// period is already billed, it returns the last invoice, so it is safe to retry. It requires a
-	// token for the event kind invoice.issue, and feature level 3.
+	// token for the event kind invoice.issue.
 	IssueInvoice(context.Context, *InvoiceRequest) (*InvoiceResult, error)
 	// DraftInvoices computes the invoices of many customers in one pass over the log. Each customer
 	// gets at least one result. A problem with one customer does not end the stream.
@@ -351,11 +351,10 @@ const (
 // AllowanceService reports the included units of plans, for invoices that are made from a log.
 type AllowanceServiceClient interface {
 	// ListAllowances returns the units that a customer's plans include in a period, with how many
-	// were used before it. It returns none below feature level 8.
+	// were used before it.
 	ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error)
 	// ListCorrections returns the lines that a new invoice needs because subscriptions have changed
-	// since other invoices were issued, except those that depend on usage. It returns none below
-	// feature level 8.
+	// since other invoices were issued, except those that depend on usage.
 	ListCorrections(ctx context.Context, in *ListCorrectionsRequest, opts ...grpc.CallOption) (*ListCorrectionsResponse, error)
 }
 
@@ -394,11 +393,10 @@ func (c *allowanceServiceClient) ListCorrections(ctx context.Context, in *ListCo
 // AllowanceService reports the included units of plans, for invoices that are made from a log.
 type AllowanceServiceServer interface {
 	// ListAllowances returns the units that a customer's plans include in a period, with how many
-	// were used before it. It returns none below feature level 8.
+	// were used before it.
 	ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error)
 	// ListCorrections returns the lines that a new invoice needs because subscriptions have changed
-	// since other invoices were issued, except those that depend on usage. It returns none below
-	// feature level 8.
+	// since other invoices were issued, except those that depend on usage.
 	ListCorrections(context.Context, *ListCorrectionsRequest) (*ListCorrectionsResponse, error)
 	mustEmbedUnimplementedAllowanceServiceServer()
 }

@@ -30,7 +30,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // MessageService reads the key directory and the mailboxes of encrypted messaging. Every change is
-// a signed event. All methods are linearizable and require feature level 3.
+// a signed event. All methods are linearizable.
 type MessageServiceClient interface {
 	// GetMailboxKeys returns an agent's directory entry.
 	GetMailboxKeys(ctx context.Context, in *GetMailboxKeysRequest, opts ...grpc.CallOption) (*GetMailboxKeysResponse, error)
@@ -97,7 +97,7 @@ func (c *messageServiceClient) GetMessageProof(ctx context.Context, in *GetMessa
 // for forward compatibility.
 //
 // MessageService reads the key directory and the mailboxes of encrypted messaging. Every change is
-// a signed event. All methods are linearizable and require feature level 3.
+// a signed event. All methods are linearizable.
 type MessageServiceServer interface {
 	// GetMailboxKeys returns an agent's directory entry.
 	GetMailboxKeys(context.Context, *GetMailboxKeysRequest) (*GetMailboxKeysResponse, error)

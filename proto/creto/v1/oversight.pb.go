@@ -595,12 +595,12 @@ type Approval struct {
 	ArgumentsDigest []byte `protobuf:"bytes,30,opt,name=arguments_digest,json=argumentsDigest,proto3" json:"arguments_digest,omitempty"`
 	// True if policy allowed the action, so that nobody was asked.
 	Allowed bool `protobuf:"varint,31,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	// Set if policy left the action to the agent's owner, who alone is asked. From feature level 5.
+	// Set if policy left the action to the agent's owner, who alone is asked.
 	Owner []byte `protobuf:"bytes,32,opt,name=owner,proto3" json:"owner,omitempty"`
 	// True if the client reported that it asks the owner with its own prompt. There is then no vote.
 	Prompted bool `protobuf:"varint,33,opt,name=prompted,proto3" json:"prompted,omitempty"`
 	// True if any current member of a step's groups can vote. The eligible fields then list only a few
-	// of them. From feature level 6.
+	// of them.
 	AnyMember bool `protobuf:"varint,34,opt,name=any_member,json=anyMember,proto3" json:"any_member,omitempty"`
 	// The account of the team whose approvers or managers the request asks, if any.
 	Team          []byte `protobuf:"bytes,35,opt,name=team,proto3" json:"team,omitempty"`

@@ -29,7 +29,7 @@ const (
 // ReconciliationService records comparisons of model calls with a provider's files.
 type ReconciliationServiceClient interface {
 	// RecordReconciliation commits an inference.reconcile event in the caller's name. It requires the
-	// token of a `creto login` with the finance role, and feature level 6. Repeating it with the same
+	// token of a `creto login` with the finance role. Repeating it with the same
 	// body returns the first event. If the ledger refuses the event, the error is FAILED_PRECONDITION.
 	RecordReconciliation(ctx context.Context, in *RecordReconciliationRequest, opts ...grpc.CallOption) (*RecordReconciliationResponse, error)
 }
@@ -59,7 +59,7 @@ func (c *reconciliationServiceClient) RecordReconciliation(ctx context.Context, 
 // ReconciliationService records comparisons of model calls with a provider's files.
 type ReconciliationServiceServer interface {
 	// RecordReconciliation commits an inference.reconcile event in the caller's name. It requires the
-	// token of a `creto login` with the finance role, and feature level 6. Repeating it with the same
+	// token of a `creto login` with the finance role. Repeating it with the same
 	// body returns the first event. If the ledger refuses the event, the error is FAILED_PRECONDITION.
 	RecordReconciliation(context.Context, *RecordReconciliationRequest) (*RecordReconciliationResponse, error)
 	mustEmbedUnimplementedReconciliationServiceServer()

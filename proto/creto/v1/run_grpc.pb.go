@@ -38,7 +38,7 @@ type RunServiceClient interface {
 	// GetRun returns one run. The approvers of its requests can also read it, but not with a login.
 	GetRun(ctx context.Context, in *GetRunRequest, opts ...grpc.CallOption) (*GetRunResponse, error)
 	// StopRun ends a run for its owner or for the starter of its CI job, and waits up to ten seconds
-	// for the end. It requires feature level 7.
+	// for the end.
 	StopRun(ctx context.Context, in *StopRunRequest, opts ...grpc.CallOption) (*StopRunResponse, error)
 }
 
@@ -94,7 +94,7 @@ type RunServiceServer interface {
 	// GetRun returns one run. The approvers of its requests can also read it, but not with a login.
 	GetRun(context.Context, *GetRunRequest) (*GetRunResponse, error)
 	// StopRun ends a run for its owner or for the starter of its CI job, and waits up to ten seconds
-	// for the end. It requires feature level 7.
+	// for the end.
 	StopRun(context.Context, *StopRunRequest) (*StopRunResponse, error)
 	mustEmbedUnimplementedRunServiceServer()
 }

@@ -111,7 +111,7 @@ type BeginRunRequest struct {
 	Base string `protobuf:"bytes,11,opt,name=base,proto3" json:"base,omitempty"`
 	// Posts the agent's answer also in a public repository.
 	PublicAnswer bool `protobuf:"varint,12,opt,name=public_answer,json=publicAnswer,proto3" json:"public_answer,omitempty"`
-	// True if the caller saves the work that does not reach the git host. Release 0.7 does not.
+	// True if the caller saves the work that does not reach the git host.
 	SavesWork     bool `protobuf:"varint,13,opt,name=saves_work,json=savesWork,proto3" json:"saves_work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -248,8 +248,7 @@ type BeginRunResponse struct {
 	// For the user.
 	Notices []string  `protobuf:"bytes,4,rep,name=notices,proto3" json:"notices,omitempty"`
 	Facts   *RunFacts `protobuf:"bytes,5,opt,name=facts,proto3" json:"facts,omitempty"`
-	// The branch from which the run's own starts, if the request has branch, review or base. A node of
-	// release 0.7 leaves it empty, and ignores the last two.
+	// The branch from which the run's own starts, if the request has branch, review or base.
 	Start string `protobuf:"bytes,6,opt,name=start,proto3" json:"start,omitempty"`
 	// The number of the open pull request that the run continues, or 0.
 	Review        uint32 `protobuf:"varint,7,opt,name=review,proto3" json:"review,omitempty"`
@@ -433,8 +432,7 @@ type FinishRunResponse struct {
 	PullRequest string `protobuf:"bytes,4,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"`
 	// One sentence for each push or pull request that did not reach the git host.
 	Undelivered []string `protobuf:"bytes,5,rep,name=undelivered,proto3" json:"undelivered,omitempty"`
-	// True if the run's record keeps the exit code of the last command before this call. A node of
-	// release 0.7 takes that of any later command.
+	// True if the run's record keeps the exit code of the last command before this call.
 	KeepsExitCode bool `protobuf:"varint,6,opt,name=keeps_exit_code,json=keepsExitCode,proto3" json:"keeps_exit_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,8 +28,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RunDeliveryService has a run's node read a task from the git host, and deliver the work there. It
-// needs feature level 7. Its calls are authorized and relayed like those of SandboxProcessService.
+// RunDeliveryService has a run's node read a task from the git host, and deliver the work there.
+// Its calls are authorized and relayed like those of SandboxProcessService.
 // Repeat a call until its response says done.
 type RunDeliveryServiceClient interface {
 	// BeginRun reads and records the task. The run must have cloned its repository.
@@ -83,8 +83,8 @@ func (c *runDeliveryServiceClient) FailRun(ctx context.Context, in *FailRunReque
 // All implementations must embed UnimplementedRunDeliveryServiceServer
 // for forward compatibility.
 //
-// RunDeliveryService has a run's node read a task from the git host, and deliver the work there. It
-// needs feature level 7. Its calls are authorized and relayed like those of SandboxProcessService.
+// RunDeliveryService has a run's node read a task from the git host, and deliver the work there.
+// Its calls are authorized and relayed like those of SandboxProcessService.
 // Repeat a call until its response says done.
 type RunDeliveryServiceServer interface {
 	// BeginRun reads and records the task. The run must have cloned its repository.

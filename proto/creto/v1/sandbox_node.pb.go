@@ -533,7 +533,7 @@ type NodeState struct {
 	PolicyEpoch  uint64 `protobuf:"varint,5,opt,name=policy_epoch,json=policyEpoch,proto3" json:"policy_epoch,omitempty"`
 	HardPolicies []byte `protobuf:"bytes,6,opt,name=hard_policies,json=hardPolicies,proto3" json:"hard_policies,omitempty"`
 	SoftPolicies []byte `protobuf:"bytes,7,opt,name=soft_policies,json=softPolicies,proto3" json:"soft_policies,omitempty"`
-	// The cluster's active feature level. Servers before level 6 omit it.
+	// The cluster's active feature level.
 	FeatureLevel  uint32 `protobuf:"varint,8,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

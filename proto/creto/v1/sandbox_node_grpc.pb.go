@@ -36,8 +36,8 @@ type SandboxNodeServiceClient interface {
 	// Attach sends the node its state whenever it changes, and relays process calls. A node attaches
 	// to every server. Its first message names the tenant.
 	Attach(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[AttachRequest, AttachResponse], error)
-	// ApproveEgress asks for approval of an egress action in the name of a sandbox's agent. From
-	// feature level 6, the node also presents the sandbox's token for actions.
+	// ApproveEgress asks for approval of an egress action in the name of a sandbox's agent.
+	// The node also presents the sandbox's token for actions.
 	ApproveEgress(ctx context.Context, in *ApproveEgressRequest, opts ...grpc.CallOption) (*ApproveEgressResponse, error)
 }
 
@@ -94,8 +94,8 @@ type SandboxNodeServiceServer interface {
 	// Attach sends the node its state whenever it changes, and relays process calls. A node attaches
 	// to every server. Its first message names the tenant.
 	Attach(grpc.BidiStreamingServer[AttachRequest, AttachResponse]) error
-	// ApproveEgress asks for approval of an egress action in the name of a sandbox's agent. From
-	// feature level 6, the node also presents the sandbox's token for actions.
+	// ApproveEgress asks for approval of an egress action in the name of a sandbox's agent.
+	// The node also presents the sandbox's token for actions.
 	ApproveEgress(context.Context, *ApproveEgressRequest) (*ApproveEgressResponse, error)
 	mustEmbedUnimplementedSandboxNodeServiceServer()
 }

@@ -46,10 +46,10 @@ type CreateSandboxRequest struct {
 	Network string `protobuf:"bytes,9,opt,name=network,proto3" json:"network,omitempty"`
 	// Names of the node's secrets that the sandbox may use.
 	Secrets []string `protobuf:"bytes,10,rep,name=secrets,proto3" json:"secrets,omitempty"`
-	// The secret creto.run makes the sandbox a run; feature level 6. This is the coding agent whose hook
+	// The secret creto.run makes the sandbox a run. This is the coding agent whose hook
 	// the caller will install in it: claude, or empty. A supervised agent must name one.
 	HookClient string `protobuf:"bytes,11,opt,name=hook_client,json=hookClient,proto3" json:"hook_client,omitempty"`
-	// The most that a run's model calls may cost, such as 5USD; feature level 7. Default: the template's.
+	// The most that a run's model calls may cost, such as 5USD. Default: the template's.
 	Budget string `protobuf:"bytes,12,opt,name=budget,proto3" json:"budget,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
@@ -809,9 +809,9 @@ type SandboxTemplate struct {
 	ProvenanceKey []byte `protobuf:"bytes,8,opt,name=provenance_key,json=provenanceKey,proto3" json:"provenance_key,omitempty"`
 	// If set, each receipt needs an attestation result (EAR) signed with this PKIX DER public key.
 	VerifierKey []byte `protobuf:"bytes,9,opt,name=verifier_key,json=verifierKey,proto3" json:"verifier_key,omitempty"`
-	// Sandboxes on gVisor or runc can change the image's files, in a private layer. Needs feature level 4.
+	// Sandboxes on gVisor or runc can change the image's files, in a private layer.
 	Writable bool `protobuf:"varint,10,opt,name=writable,proto3" json:"writable,omitempty"`
-	// Needs feature level 7. SetSandboxTemplate keeps the current budget if this is absent, and removes
+	// SetSandboxTemplate keeps the current budget if this is absent, and removes
 	// it if this is empty.
 	Budget        *SandboxTemplateBudget `protobuf:"bytes,11,opt,name=budget,proto3" json:"budget,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -81,7 +81,7 @@ type GetSignInRulesResponse struct {
 	Body []byte    `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
 	Read *ReadInfo `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
 	// The body of the last accepted access.group_roles event, in canonical CBOR. It maps groups to the
-	// auditor, finance and investigator roles. Empty below feature level 6.
+	// auditor, finance and investigator roles.
 	GroupRoles    []byte `protobuf:"bytes,3,opt,name=group_roles,json=groupRoles,proto3" json:"group_roles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

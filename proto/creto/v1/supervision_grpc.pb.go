@@ -31,12 +31,12 @@ const (
 // SupervisionService records and lists the signs that an agent's tool calls were not checked.
 type SupervisionServiceClient interface {
 	// ReportSupervisionGap records that a session of the token's agent is not checked, or may not be.
-	// For the type other_program, it is denied unless the agent's team allows that. It needs feature level 7.
+	// For the type other_program, it is denied unless the agent's team allows that.
 	ReportSupervisionGap(ctx context.Context, in *ReportSupervisionGapRequest, opts ...grpc.CallOption) (*ReportSupervisionGapResponse, error)
 	// ReportUncheckedTool records that a gateway got a tool's result without a decision. It needs the
-	// role inference and feature level 7.
+	// role inference.
 	ReportUncheckedTool(ctx context.Context, in *ReportUncheckedToolRequest, opts ...grpc.CallOption) (*ReportUncheckedToolResponse, error)
-	// ListSupervisionGaps returns the gaps of the last 24 hours. It needs feature level 7.
+	// ListSupervisionGaps returns the gaps of the last 24 hours.
 	ListSupervisionGaps(ctx context.Context, in *ListSupervisionGapsRequest, opts ...grpc.CallOption) (*ListSupervisionGapsResponse, error)
 }
 
@@ -85,12 +85,12 @@ func (c *supervisionServiceClient) ListSupervisionGaps(ctx context.Context, in *
 // SupervisionService records and lists the signs that an agent's tool calls were not checked.
 type SupervisionServiceServer interface {
 	// ReportSupervisionGap records that a session of the token's agent is not checked, or may not be.
-	// For the type other_program, it is denied unless the agent's team allows that. It needs feature level 7.
+	// For the type other_program, it is denied unless the agent's team allows that.
 	ReportSupervisionGap(context.Context, *ReportSupervisionGapRequest) (*ReportSupervisionGapResponse, error)
 	// ReportUncheckedTool records that a gateway got a tool's result without a decision. It needs the
-	// role inference and feature level 7.
+	// role inference.
 	ReportUncheckedTool(context.Context, *ReportUncheckedToolRequest) (*ReportUncheckedToolResponse, error)
-	// ListSupervisionGaps returns the gaps of the last 24 hours. It needs feature level 7.
+	// ListSupervisionGaps returns the gaps of the last 24 hours.
 	ListSupervisionGaps(context.Context, *ListSupervisionGapsRequest) (*ListSupervisionGapsResponse, error)
 	mustEmbedUnimplementedSupervisionServiceServer()
 }

@@ -199,7 +199,7 @@ type FilterOperationsResponse struct {
 	// It allows no tool call. Its scope has the server's methods among operations that are not forbidden.
 	IdentityToken string `protobuf:"bytes,8,opt,name=identity_token,json=identityToken,proto3" json:"identity_token,omitempty"`
 	// True if an administrator assigned the agent to person, who has not accepted it. The agent then
-	// cannot use that person's connections. False below feature level 6.
+	// cannot use that person's connections.
 	Unaccepted bool `protobuf:"varint,9,opt,name=unaccepted,proto3" json:"unaccepted,omitempty"`
 	// True if the team of the token's account has own_login.
 	OwnLogin bool `protobuf:"varint,10,opt,name=own_login,json=ownLogin,proto3" json:"own_login,omitempty"`
