@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/creto-systems/creto/internal/lib/segment"
@@ -159,11 +158,6 @@ func (s *Snapshot) SegmentManifest(t Tenant, archived *ArchivedSegment, at Ancho
 	}
 	f.Hashes = f.Hashes[seg.From%store.TileWidth*sha256.Size:]
 	return f.Encode()
-}
-
-// EvictionDue is StepDue for an ArchiveEvict of all archived events.
-func (s *Snapshot) EvictionDue(t Tenant, at int64, days uint64) (next *ArchivedSegment, due bool, err error) {
-	return s.StepDue(t, at, ArchiveStep{Op: ArchiveEvict, To: math.MaxUint64, Days: days})
 }
 
 // StepDue reports whether a step of eviction has work at a time, and returns the next segment if that

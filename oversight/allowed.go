@@ -42,16 +42,7 @@ func (o *Oversight) recordAllowed(v ledger.View, ev *ledger.Event, at ledger.Sta
 	}
 }
 
-// IsAllowed reports whether a request is a recorded action that needed no approval.
-func IsAllowed(v ledger.View, request uint64) bool {
-	if loadCompact(v, request) != nil {
-		return true
-	}
-	s, ok := loadStatus(v, request)
-	return ok && s.Allowed != nil
-}
-
-// NeededApproval reports whether a request was sent to approvers. Unlike [IsAllowed], it decodes no row.
+// NeededApproval reports whether a request was sent to approvers. It decodes no row.
 func NeededApproval(v ledger.View, request uint64) bool {
 	_, asked := v.Get(TableRequest, requestKey(request))
 	return asked

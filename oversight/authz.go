@@ -17,22 +17,17 @@ import (
 // leaf, because there is no question that a policy could be asked about it.
 var ErrNoRequest = errors.New("approval request does not exist")
 
-// Judges says whether events of a kind are judged as the action that they are about, so that the edge asks AuthzRequest what
+// Judges says whether events of a kind are judged as the action that they are about, so that the edge asks ArgumentsAuthz what
 // to ask, instead of asking about the event itself.
 func Judges(kindName string) bool { return kindName == kind.Request || kindName == kind.Claim }
 
-// AuthzRequest returns what policies are asked about an event of a kind that Judges: not whether its signer may ask or claim,
+// ArgumentsAuthz returns what policies are asked about an event of a kind that Judges: not whether its signer may ask or claim,
 // but whether it may do the action. For a claim that is the stored action, and satisfied names the soft policies that its
 // request would satisfy if it is approved, which Apply checks. chain is nil for a signer who acts for itself. Guards of the
 // chain are the caller's to add.
 //
-// It returns an error for an erasable action; see ArgumentsAuthz.
-func (o *Oversight) AuthzRequest(v ledger.View, ev *nhi.Event, chain *registry.Chain) (req authz.Request, satisfied []string, err error) {
-	return o.ArgumentsAuthz(v, ev, chain, nil)
-}
-
-// ArgumentsAuthz is AuthzRequest for any action. arguments are those of an erasable action, and the
-// caller has checked their form and digest. They are nil for a plain action.
+// arguments are those of an erasable action, and the caller has checked their form and digest. They are
+// nil for a plain action.
 func (o *Oversight) ArgumentsAuthz(v ledger.View, ev *nhi.Event, chain *registry.Chain, arguments []byte) (req authz.Request, satisfied []string, err error) {
 	switch ev.Kind {
 	case kind.Request:
@@ -49,13 +44,9 @@ func (o *Oversight) ArgumentsAuthz(v ledger.View, ev *nhi.Event, chain *registry
 	return authz.Request{}, nil, fmt.Errorf("kind %q is not judged as an action", ev.Kind)
 }
 
-// ClaimAuthz is AuthzRequest for a claim. The approval satisfies those of its soft policies that are
+// claimAuthz is ArgumentsAuthz for a claim. The approval satisfies those of its soft policies that are
 // unchanged, while its chains are unchanged too. Hard policies are evaluated again. If another soft policy
 // matches, the claim is refused as one that needs approval.
-func (o *Oversight) ClaimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Chain) (req authz.Request, satisfied []string, err error) {
-	return o.claimAuthz(v, ev, chain, nil)
-}
-
 func (o *Oversight) claimAuthz(v ledger.View, ev *nhi.Event, chain *registry.Chain, arguments []byte) (req authz.Request, satisfied []string, err error) {
 	b, err := kind.DecodeClaimBody(ev.Body)
 	if err != nil {

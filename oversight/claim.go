@@ -14,7 +14,7 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-// decideClaim lets the executor begin, once. The edge has judged the stored action afresh, see AuthzRequest; here the grant
+// decideClaim lets the executor begin, once. The edge has judged the stored action afresh, see ArgumentsAuthz; here the grant
 // is held against the claim and the quota is reserved in the same step. What the ledger does itself is done by it, and needs no
 // report. A refusal leaves the grant as it was.
 func (o *Oversight) decideClaim(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {

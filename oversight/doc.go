@@ -2,7 +2,7 @@
 // votes, quorum, deadlines, grants, claims and reports, as handlers of the ledger and as queries over its state.
 //
 // The two calls most programs need are [New], whose [Oversight.Kinds] the server gives to the ledger, and
-// [Oversight.RegisterService], which answers queries over gRPC. The edge asks [Oversight.AuthzRequest] what to judge about
+// [Oversight.RegisterService], which answers queries over gRPC. The edge asks [Oversight.ArgumentsAuthz] what to judge about
 // an event of this package, and [CurrentPolicy] which policy to judge it by. Clients build bodies with oversight/kind.
 //
 // Invariants, true at every index:

@@ -53,7 +53,7 @@ func checkAddendum(ev *nhi.Event, d nhi.Digest) error {
 	return nil
 }
 
-// decideRequest opens a request. The edge has judged the action itself, not the asking: see AuthzRequest.
+// decideRequest opens a request. The edge has judged the action itself, not the asking: see ArgumentsAuthz.
 func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeRequestBody(ev.Body)
 	if err == nil {

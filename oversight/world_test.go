@@ -149,7 +149,7 @@ func (w *world) verdict(s ledgertest.Signed) (out ledger.Verdict, err error) {
 				return
 			}
 		}
-		req, satisfied, aerr := w.o.AuthzRequest(v, s.Event, chain)
+		req, satisfied, aerr := w.o.ArgumentsAuthz(v, s.Event, chain, nil)
 		if aerr != nil {
 			err = fmt.Errorf("%w: %w", errEdge, aerr)
 			return

@@ -54,9 +54,6 @@ func NodeKeyName(cluster string, node nhi.ID, alg string) string {
 	return cluster + "/node/" + node.String() + "/" + alg
 }
 
-// AuditKeyName returns the name of a node's audit key: "<cluster>/audit/<id>".
-func AuditKeyName(cluster string, node nhi.ID) string { return cluster + "/audit/" + node.String() }
-
 // ClusterOf returns the cluster of a spine origin, and false if origin is not one.
 func ClusterOf(spineOrigin string) (string, bool) {
 	c, ok := strings.CutSuffix(spineOrigin, "/spine")

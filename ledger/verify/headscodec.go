@@ -7,9 +7,6 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
-// MaxHeadLeafSize bounds the encoding of a head leaf, a spine leaf and a receipt.
-const MaxHeadLeafSize = 512
-
 // Check reports the first field of the head that is out of bounds, as a *FieldError.
 func (h *HeadLeaf) Check() error {
 	bad := func(field, reason string) error { return &FieldError{"head", field, reason} }

@@ -214,9 +214,6 @@ func (v VKey) String() string {
 		base64.StdEncoding.EncodeToString(append([]byte{byte(v.Type)}, v.Key...))
 }
 
-// WithName returns the verifier key of the same key pair under another name, as a log that signs several origins has it.
-func (v VKey) WithName(name string) (VKey, error) { return NewVKey(name, v.Type, []byte(v.Key)) }
-
 // Matches says whether the signature line claims to be by this key.
 func (v VKey) Matches(s NoteSignature) bool { return s.Name == v.Name && s.KeyID == v.ID() }
 

@@ -46,12 +46,6 @@ func readEvent(e *ledger.StoredEvent) (map[string]string, int64, error) {
 	return dims, ev.ClientTime, nil
 }
 
-// Dimensions returns the dimensions that a meter's filters see in an event.
-func Dimensions(e *ledger.StoredEvent) (map[string]string, error) {
-	dims, _, err := readEvent(e)
-	return dims, err
-}
-
 // Part is a sample with the dimensions that apply to it.
 type Part struct {
 	aggregate.Sample

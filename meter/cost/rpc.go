@@ -38,13 +38,8 @@ type Exports interface {
 	Export(req *cretov1.ExportRequest, stream grpc.ServerStreamingServer[cretov1.ExportChunk]) error
 }
 
-// RegisterService registers CostService.
-func RegisterService(r grpc.ServiceRegistrar, logs Logs, exports Exports, scans *scan.Queue) {
-	RegisterServiceWith(r, logs, exports, scans, Options{Books: new(Books)})
-}
-
-// RegisterServiceWith is RegisterService with options for every query.
-func RegisterServiceWith(r grpc.ServiceRegistrar, logs Logs, exports Exports, scans *scan.Queue, o Options) {
+// RegisterService registers CostService, with options for every query.
+func RegisterService(r grpc.ServiceRegistrar, logs Logs, exports Exports, scans *scan.Queue, o Options) {
 	cretov1.RegisterCostServiceServer(r, &service{logs: logs, exports: exports, scans: scans, options: o})
 }
 

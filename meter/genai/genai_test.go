@@ -185,3 +185,14 @@ func TestAttributesInPlaceOfAnAnswer(t *testing.T) {
 		t.Errorf("got %+v, %v, want %+v", c, err, want)
 	}
 }
+
+// Parse reads the tokens in the usage object of a provider's response: OpenAI's and compatible
+// ones, Anthropic's, Gemini's or Bedrock's. Use [ParseResponse] to get everything that affects the
+// price. An error is ErrUnknown, an *InconsistentError, an *UnknownCountError, or about the JSON.
+func Parse(usage []byte) (Tokens, error) {
+	c, err := oneCall(parseUsage(usage, new(response)))
+	if err != nil {
+		return Tokens{}, err
+	}
+	return c.Tokens, nil
+}

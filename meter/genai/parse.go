@@ -20,17 +20,6 @@ const (
 // ErrUnknown says that a usage object has none of the known shapes.
 var ErrUnknown = errors.New("usage object is of no known provider")
 
-// Parse reads the tokens in the usage object of a provider's response: OpenAI's and compatible
-// ones, Anthropic's, Gemini's or Bedrock's. Use [ParseResponse] to get everything that affects the
-// price. An error is ErrUnknown, an *InconsistentError, an *UnknownCountError, or about the JSON.
-func Parse(usage []byte) (Tokens, error) {
-	c, err := oneCall(parseUsage(usage, new(response)))
-	if err != nil {
-		return Tokens{}, err
-	}
-	return c.Tokens, nil
-}
-
 // oneCall refuses several models, because a usage event has one.
 func oneCall(calls []Call, err error) (*Call, error) {
 	if err != nil {

@@ -66,17 +66,6 @@ func (a *Adjustment) Lapsed(funds []Fund) []Return {
 	})
 }
 
-// Adjust returns the line that corrects an earlier invoice: what that comes to without the reversed leaves, less what it comes to with
-// them. So units are given back at the tier, the minimum and the prices that they were billed at. compute makes an invoice of the
-// earlier one's log and book.
-func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*Invoice, error)) (Fee, error) {
-	f, err := Adjustment{Before: before, Reversed: reversed}.Line(earlier, compute)
-	if err != nil {
-		return Fee{}, err
-	}
-	return f.AsReleased(), nil
-}
-
 // Line is Adjust with the allowances of a. Reversing their earlier use leaves more units for the
 // invoice. It ignores the fields that it computes: SHA256, To, Funds and Meters. Pass the result to
 // Terms.Restate before it goes on an invoice.

@@ -100,3 +100,14 @@ func TestAdjustmentsAndFunds(t *testing.T) {
 		}
 	}
 }
+
+// Adjust returns the line that corrects an earlier invoice: what that comes to without the reversed leaves, less what it comes to with
+// them. So units are given back at the tier, the minimum and the prices that they were billed at. compute makes an invoice of the
+// earlier one's log and book.
+func Adjust(earlier *Invoice, before, reversed []uint64, compute func(*Terms) (*Invoice, error)) (Fee, error) {
+	f, err := Adjustment{Before: before, Reversed: reversed}.Line(earlier, compute)
+	if err != nil {
+		return Fee{}, err
+	}
+	return f.AsReleased(), nil
+}

@@ -5,7 +5,6 @@ import (
 	"math/big"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -79,10 +78,6 @@ func NegativeAmount(dims map[string]string, quantity string) (n uint64, ok bool)
 	n, err := strconv.ParseUint(text, 10, 63)
 	return n, err == nil
 }
-
-// IsNegativeDim reports whether a dimension name is reserved for NegativeDim. A sender's property
-// of such a name must not become a dimension.
-func IsNegativeDim(name string) bool { return strings.HasPrefix(name, negativePrefix) }
 
 // AllowsNegative reports whether the meter subtracts negative amounts. A weighted sum always does.
 func (b *MeterBody) AllowsNegative() bool { return b.Negative || b.Aggregation == WeightedSum }

@@ -272,14 +272,3 @@ type bookHash struct {
 	rest []byte // canonical encoding of the book without the table
 	sum  [sha256.Size]byte
 }
-
-// InForce returns the book that holds at an instant: the latest that is effective by then, nil if none is. Of two with the same
-// instant the later one in the list holds.
-func InForce(books []*Book, at time.Time) (now *Book) {
-	for _, b := range books {
-		if !b.Effective.After(at) && (now == nil || !b.Effective.Before(now.Effective)) {
-			now = b
-		}
-	}
-	return now
-}

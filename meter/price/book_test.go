@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/gowebpki/jcs"
@@ -152,18 +151,5 @@ func TestRateWithoutUsage(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"gpu 500", "least 20", "support 90"}, got); err != nil || diff != "" {
 		t.Errorf("%v (-want +got):\n%s", err, diff)
-	}
-}
-
-func TestInForce(t *testing.T) {
-	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
-	books := []*Book{{ID: "b", Effective: day(10)}, {ID: "a", Effective: day(1)}, {ID: "c", Effective: day(10)}}
-	for at, want := range map[int]string{1: "a", 9: "a", 10: "c", 30: "c"} {
-		if got := InForce(books, day(at)); got == nil || got.ID != want {
-			t.Errorf("on day %d: got %v, want %s", at, got, want)
-		}
-	}
-	if got := InForce(books, day(0)); got != nil {
-		t.Errorf("before the first: got %v, want none", got)
 	}
 }

@@ -31,19 +31,6 @@ func (r *rating) commit(cost Decimal) (Decimal, error) {
 	return r.to(StepOverage, cost, agreed.Add(over)), nil
 }
 
-// Rest returns the charge for usage that follows an amount billed in the same period, where only that amount is known: the minimum
-// and the maximum are what is left of them. Where the usage before is known as well, Less is exact for every charge.
-func (c *Charge) Rest(billed Decimal) Charge {
-	rest := *c
-	for _, bound := range []**Decimal{&rest.Minimum, &rest.Maximum} {
-		if *bound != nil {
-			left := Shortfall(**bound, billed)
-			*bound = &left
-		}
-	}
-	return rest
-}
-
 // Shortfall returns what is missing from a floor that was agreed on, 0 if nothing is: a plan's minimum commitment, or the least
 // that a charge brings in.
 func Shortfall(floor Decimal, spent ...Decimal) Decimal {

@@ -2,7 +2,6 @@ package price
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 )
@@ -10,8 +9,7 @@ import (
 // A Grant is something that usage draws on before anything is owed: prepaid credits, included units, a committed amount. Units and
 // money are both plain numbers here; one list of grants has one of them.
 type Grant struct {
-	ID   string
-	Left Decimal
+	ID string
 	// Priority: lower ones are drawn first.
 	Priority int
 	// Effective and Expires bound when it can be drawn; a zero time is no bound.
@@ -20,17 +18,6 @@ type Grant struct {
 	Meters []string
 	// Rolled marks what a former period left over, Gift what nobody paid for: both go first.
 	Rolled, Gift bool
-	// Renews is what the grant is worth again each time it recurs; nil if it does not.
-	Renews *Decimal
-}
-
-// at reports whether the grant can be drawn on at an instant.
-func (g *Grant) at(t time.Time) bool {
-	return !g.Effective.After(t) && (g.Expires.IsZero() || g.Expires.After(t))
-}
-
-func (g *Grant) covers(meter string) bool {
-	return len(g.Meters) == 0 || slices.Contains(g.Meters, meter)
 }
 
 // BurnOrder is in which grants are drawn: what is rolled over, then by priority, then gifts, then what fewer meters can use, then what
@@ -72,43 +59,6 @@ func end(t time.Time) int64 {
 	return t.Unix()
 }
 
-// Draw takes an amount that a meter used from the grants that can be drawn on at an instant. It returns all grants in the order in
-// which they are drawn, and what none of them covers. The list given is not changed.
-func Draw(grants []Grant, at time.Time, meter string, amount Decimal) (left []Grant, over Decimal) {
-	left = slices.SortedStableFunc(slices.Values(grants), BurnOrder)
-	over = amount
-	for i := range left {
-		g := &left[i]
-		if !g.at(at) || !g.covers(meter) || g.Left.Sign() <= 0 || over.Sign() <= 0 {
-			continue
-		}
-		taken := Min(g.Left, over)
-		g.Left, over = g.Left.Sub(taken), over.Sub(taken)
-	}
-	return left, over
-}
-
-// Balance returns what can be drawn at an instant.
-func Balance(grants []Grant, at time.Time) (total Decimal) {
-	for _, g := range grants {
-		if g.at(at) {
-			total = total.Add(g.Left)
-		}
-	}
-	return total
-}
-
-// Renew makes recurring grants whole again and lets them repay what was drawn beyond them.
-func Renew(grants []Grant, at time.Time, over Decimal) (renewed []Grant, still Decimal) {
-	renewed = slices.Clone(grants)
-	for i := range renewed {
-		if g := &renewed[i]; g.Renews != nil && g.at(at) {
-			g.Left = *g.Renews
-		}
-	}
-	return Draw(renewed, at, "", over)
-}
-
 // A Rollover says how much of a grant is left when a new period begins: what was left, but at least Least and at most Most.
 type Rollover struct {
 	Least Decimal
@@ -127,18 +77,6 @@ func (r Rollover) Of(left Decimal) Decimal {
 		left = Min(left, *r.Most)
 	}
 	return left
-}
-
-// Roll carries grants into a new period that begins at an instant. What was drawn beyond them in the old one, if it is to be
-// preserved, is taken from them at once.
-func Roll(grants []Grant, at time.Time, r Rollover, over Decimal) (rolled []Grant, still Decimal) {
-	for _, g := range grants {
-		if g.at(at) {
-			g.Left, g.Rolled = r.Of(g.Left), true
-			rolled = append(rolled, g)
-		}
-	}
-	return Draw(rolled, at, "", over)
 }
 
 // A TopUp buys credits when few are left.

@@ -1,6 +1,7 @@
 package price
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -9,56 +10,22 @@ import (
 
 var now = time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)
 
-func left(grants []Grant) map[string]string {
-	out := map[string]string{}
-	for _, g := range grants {
-		out[g.ID] = g.Left.String()
-	}
-	return out
-}
-
-func TestDrawOrder(t *testing.T) {
+func TestBurnOrder(t *testing.T) {
 	grants := []Grant{
-		{ID: "forever", Left: d("10")},
-		{ID: "ends late", Left: d("10"), Expires: now.AddDate(1, 0, 0)},
-		{ID: "ends soon", Left: d("10"), Expires: now.AddDate(0, 1, 0)},
-		{ID: "one meter", Left: d("10"), Meters: []string{"gpu"}},
-		{ID: "gift", Left: d("10"), Gift: true},
-		{ID: "later", Left: d("10"), Priority: 1, Gift: true},
-		{ID: "rolled over", Left: d("10"), Priority: 9, Rolled: true},
-		{ID: "over", Left: d("10"), Expires: now},
-		{ID: "not yet", Left: d("10"), Effective: now.Add(1)},
+		{ID: "forever"},
+		{ID: "ends late", Expires: now.AddDate(1, 0, 0)},
+		{ID: "ends soon", Expires: now.AddDate(0, 1, 0)},
+		{ID: "one meter", Meters: []string{"gpu"}},
+		{ID: "gift", Gift: true},
+		{ID: "later", Priority: 1, Gift: true},
+		{ID: "rolled over", Priority: 9, Rolled: true},
 	}
-	want := []string{"rolled over", "gift", "one meter", "ends soon", "ends late", "forever", "later"}
-	for i, id := range want {
-		after, over := Draw(grants, now, "gpu", Int(int64(10*i+5)))
-		if got := left(after)[id]; got != "5" || !over.IsZero() {
-			t.Errorf("after %d: got %s of %q left, want 5", 10*i+5, got, id)
-		}
+	var got []string
+	for _, g := range slices.SortedFunc(slices.Values(grants), BurnOrder) {
+		got = append(got, g.ID)
 	}
-	after, over := Draw(grants, now, "cpu", Int(100))
-	if !over.Equal(Int(40)) || left(after)["one meter"] != "10" || left(after)["over"] != "10" || left(after)["not yet"] != "10" {
-		t.Errorf("of 100 for another meter: got %s over and %v left, want 40 over", over, left(after))
-	}
-	if !Balance(grants, now).Equal(Int(70)) || left(grants)["gift"] != "10" {
-		t.Error("drawing changed the grants it was given")
-	}
-}
-
-func TestNewPeriods(t *testing.T) {
-	used, over := Draw([]Grant{{ID: "daily", Left: d("100"), Renews: p("100")}}, now, "", d("120"))
-	renewed, over := Renew(used, now, over)
-	if diff := cmp.Diff(map[string]string{"daily": "80"}, left(renewed)); diff != "" || !over.IsZero() {
-		t.Errorf("renewed after an overage of 20, still %s over (-want +got):\n%s", over, diff)
-	}
-	for _, c := range []struct{ left, over, want string }{{"90", "0", "50"}, {"10", "0", "20"}, {"0", "5", "15"}} {
-		rolled, _ := Roll([]Grant{{ID: "g", Left: d(c.left)}}, now, Rollover{Least: d("20"), Most: p("50")}, d(c.over))
-		if got := left(rolled)["g"]; got != c.want {
-			t.Errorf("%s left and %s over, rolled into 20 to 50: got %s, want %s", c.left, c.over, got, c.want)
-		}
-	}
-	if rolled, _ := Roll([]Grant{{ID: "ended", Left: d("9"), Expires: now}}, now, Rollover{}, Decimal{}); len(rolled) != 0 {
-		t.Errorf("a grant that has ended: got %v, want none", rolled)
+	if diff := cmp.Diff([]string{"rolled over", "gift", "one meter", "ends soon", "ends late", "forever", "later"}, got); diff != "" {
+		t.Errorf("order (-want +got):\n%s", diff)
 	}
 }
 
@@ -81,28 +48,6 @@ func TestDue(t *testing.T) {
 	}
 }
 
-func TestAggregations(t *testing.T) {
-	values := []Decimal{d("3"), d("9"), d("1.5")}
-	for a, want := range map[Aggregation]string{
-		AggregateSum: "13.5", AggregateCount: "3", AggregateMax: "9", AggregateMin: "1.5", AggregateLatest: "1.5",
-	} {
-		if got, known := a.Of(values); !known || !got.Equal(d(want)) {
-			t.Errorf("%s: got %s, want %s", a, got, want)
-		}
-	}
-	if _, known := Aggregation("median").Of(values); known {
-		t.Error("median: got known")
-	}
-	seats := Unique([]Presence{{"a", false}, {"a", false}, {"b", false}, {"a", true}, {"a", true}, {"a", false}})
-	if got := sum(seats); !got.Equal(Int(2)) {
-		t.Errorf("present in the end: got %s, want 2", got)
-	}
-	// Half of the period at 2, half at 6; what comes after the end does not count.
-	if got := WeightedSum(d("2"), []Change{{5, d("4")}, {12, d("100")}}, 10); !got.Equal(Int(4)) {
-		t.Errorf("weighted sum: got %s, want 4", got)
-	}
-}
-
 func TestTopUp(t *testing.T) {
 	for _, c := range []struct {
 		rule          TopUp
@@ -115,17 +60,6 @@ func TestTopUp(t *testing.T) {
 	} {
 		if got := c.rule.Due(d(c.balance)); !got.Equal(d(c.want)) {
 			t.Errorf("%+v at %s: got %s, want %s", c.rule, c.balance, got, c.want)
-		}
-	}
-}
-
-func TestRest(t *testing.T) {
-	b, c := book(t, `{"tiers": [{"price": 10}], "minimum": 100, "maximum": 200}`)
-	for _, line := range []struct{ billed, units, want string }{{"50", "3", "50"}, {"90", "3", "30"}, {"190", "3", "10"}, {"250", "3", "0"}} {
-		rest := c.Rest(d(line.billed))
-		bill, err := b.Price(&rest, Total(d(line.units)), Ended)
-		if err != nil || !bill.Amount.Equal(d(line.want)) {
-			t.Errorf("%s billed before, %s units at 10, 100 to 200: got %s, %v, want %s", line.billed, line.units, bill.Amount, err, line.want)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package spiffe
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/nhi"
@@ -162,36 +163,9 @@ func clip(s string) string {
 // AllowRoles returns an authorization that admits principals of a trust
 // domain that belong to the cluster itself and have one of the roles.
 func AllowRoles(trustDomain string, roles ...Role) func(Principal) error {
-	return allow(trustDomain, true, roles)
-}
-
-// AllowTenantRoles is AllowRoles for identities of tenants, of any tenant:
-// the caller compares Principal.Tenant where it matters.
-func AllowTenantRoles(trustDomain string, roles ...Role) func(Principal) error {
-	return allow(trustDomain, false, roles)
-}
-
-// AllowAny admits what one of the given authorizations admits.
-func AllowAny(of ...func(Principal) error) func(Principal) error {
 	return func(p Principal) error {
-		err := fmt.Errorf("%w: %v", ErrNotAuthorized, p)
-		for _, f := range of {
-			if err = f(p); err == nil {
-				return nil
-			}
-		}
-		return err
-	}
-}
-
-func allow(trustDomain string, system bool, roles []Role) func(Principal) error {
-	return func(p Principal) error {
-		if p.TrustDomain == trustDomain && p.System == system {
-			for _, r := range roles {
-				if p.Role == r {
-					return nil
-				}
-			}
+		if p.TrustDomain == trustDomain && p.System && slices.Contains(roles, p.Role) {
+			return nil
 		}
 		return fmt.Errorf("%w: %v", ErrNotAuthorized, p)
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/meter/price"
@@ -74,9 +75,16 @@ var models = map[string]func(c *Case) (answer, error){
 	"orb":       tiered,
 	"zuplo":     openmeter,
 	"litellm":   tokens,
-	"autumn":    prepaid,
-	"zuora":     prepaid,
 }
+
+// otherModels describe balances and aggregations, which the price engine does not compute.
+var otherModels = []string{
+	"aggregation_weighted_sum", "credit_rollover", "entitlement_grant_burn", "entitlement_grant_rollover", "entitlement_reset",
+	"prepaid_rollover", "wallet_drawdown", "wallet_ongoing_balance",
+}
+
+// IsAboutPrices reports whether Check can compute the case.
+func (c *Case) IsAboutPrices() bool { return !slices.Contains(otherModels, c.Model) }
 
 // Check computes the case and reports a difference from what its peer published, or why it cannot be computed.
 func (c *Case) Check() error {

@@ -148,11 +148,11 @@ func (c *Case) invoice(book *price.Book, use []price.Usage) (answer, error) {
 
 // uniqueCount prices one coming or going, "add id_1", after those that the case tells of.
 func (c *Case) uniqueCount(book *price.Book, ch *price.Charge) (answer, error) {
-	var list []price.Presence
+	var list []presence
 	var active []string
 	c.usage.into("active_set", &active)
 	for _, id := range active {
-		list = append(list, price.Presence{ID: id})
+		list = append(list, presence{ID: id})
 	}
 	text, remark, _ := strings.Cut(c.usage.text("event"), "(")
 	words := strings.Fields(text)
@@ -160,7 +160,7 @@ func (c *Case) uniqueCount(book *price.Book, ch *price.Charge) (answer, error) {
 		return answer{}, fmt.Errorf("event %q is not a word and an id", text)
 	}
 	id := words[1]
-	p := price.Presence{ID: id}
+	p := presence{ID: id}
 	switch words[0] {
 	case "add":
 	case "re-add":
@@ -171,12 +171,35 @@ func (c *Case) uniqueCount(book *price.Book, ch *price.Charge) (answer, error) {
 		return answer{}, fmt.Errorf("event %q neither adds nor removes", text)
 	}
 	if !p.Gone && strings.Contains(remark, "already") {
-		list = append(list, price.Presence{ID: id}, price.Presence{ID: id, Gone: true})
+		list = append(list, presence{ID: id}, presence{ID: id, Gone: true})
 	}
-	events := price.Unique(append(list, p))
+	events := unique(append(list, p))
 	if err := book.Check(); err != nil {
 		return answer{}, err
 	}
 	n := len(events) - 1
 	return amount(less(book, ch, []price.Part{{Events: events}}, price.Running, []price.Part{{Events: events[:n]}}, price.Running))
+}
+
+// A presence says that something came (a seat was taken) or went.
+type presence struct {
+	ID   string
+	Gone bool
+}
+
+// unique returns the events of counting what is present: 1 for what comes, -1 for what goes, 0 for what changes nothing.
+func unique(list []presence) []price.Event {
+	present := map[string]bool{}
+	out := make([]price.Event, len(list))
+	for i, p := range list {
+		if present[p.ID] != p.Gone {
+			continue
+		}
+		present[p.ID] = !p.Gone
+		out[i].Units = price.Int(1)
+		if p.Gone {
+			out[i].Units = price.Int(-1)
+		}
+	}
+	return out
 }

@@ -2,28 +2,19 @@ package conformance
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/creto-systems/creto/meter/price"
 )
 
-// lagoOthers are Lago's models that are no charges: aggregations, minimums, progressive billing and wallets.
+// lagoOthers are Lago's models that are no charges: rounding, minimums, progressive billing and top-ups.
 var lagoOthers = map[string]func(c *Case) (answer, error){
 	"aggregation_rounding":         rounding,
-	"aggregation_weighted_sum":     weightedSum,
-	"aggregation_sum":              aggregation,
-	"aggregation_count":            aggregation,
-	"aggregation_max":              aggregation,
-	"aggregation_latest":           aggregation,
-	"aggregation_unique_count":     aggregation,
 	"spending_minimum_true_up":     shortfall,
 	"minimum_commitment_true_up":   shortfall,
 	"minimum_commitment_proration": prorated,
 	"flat_fee_proration":           prorated,
 	"progressive_billing":          progressive,
 	"progressive_billing_final":    progressiveFinal,
-	"wallet_ongoing_balance":       wallet,
-	"wallet_drawdown":              wallet,
 	"wallet_topup_rounding":        topUp,
 }
 
@@ -89,22 +80,6 @@ func progressiveFinal(c *Case) (answer, error) {
 	due := sumCents(c.params.numbers("plan_fee_cents")).Add(sumCents(c.usage.numbers("usage_fees_cents"))).
 		Add(sumCents(c.usage.numbers("period_fees_cents")))
 	return sumOf(newBook(), price.Shortfall(due, sumCents(c.usage.numbers("progressive_credit_cents"))))
-}
-
-// wallet is what credits are worth after everything that draws on them, billed or not.
-func wallet(c *Case) (answer, error) {
-	rate := price.Int(1)
-	if r := c.params.maybe("rate_amount"); r != nil {
-		rate = *r
-	}
-	credits := c.usage.number(c.usage.first("balance", "balance_credits"))
-	left := []price.Grant{{ID: "wallet", Left: credits.Mul(rate)}}
-	var over, all price.Decimal
-	for _, key := range []string{"invoice", "draft_invoices", "current_usage"} {
-		left, over = price.Draw(left, time.Time{}, "", c.usage.number(key))
-		all = all.Add(over)
-	}
-	return sumOf(newBook(), price.Balance(left, time.Time{}).Sub(all))
 }
 
 // topUp is an amount paid for credits, in a currency with so many places.

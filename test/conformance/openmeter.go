@@ -7,12 +7,9 @@ import (
 	"github.com/creto-systems/creto/meter/price"
 )
 
-// openmeter translates OpenMeter's prices, and hands entitlements to their own functions.
+// openmeter translates OpenMeter's prices.
 func openmeter(c *Case) (answer, error) {
 	p := c.params
-	if strings.HasPrefix(c.Model, "entitlement_") {
-		return entitlement(c)
-	}
 	switch c.Model {
 	case "llm_token_cost":
 		return tokens(c)

@@ -2,15 +2,16 @@ package conformance
 
 import (
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/creto-systems/creto/test/shared"
 )
 
-// published is how many cases the shared file holds at least.
-const published = 238
+// published is how many cases about prices the shared file holds at least.
+const published = 222
 
-// TestPricingCases computes every case of the file that CRETO_PRICING_CASES names, by default the shared one.
+// TestPricingCases computes the prices in the file that CRETO_PRICING_CASES names, by default the shared one.
 func TestPricingCases(t *testing.T) {
 	path := os.Getenv("CRETO_PRICING_CASES")
 	if path == "" {
@@ -20,6 +21,7 @@ func TestPricingCases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	cases = slices.DeleteFunc(cases, func(c *Case) bool { return !c.IsAboutPrices() })
 	if len(cases) == 0 || os.Getenv("CRETO_PRICING_CASES") == "" && len(cases) < published {
 		t.Errorf("%s: got %d cases, want %d", path, len(cases), published)
 	}

@@ -40,8 +40,8 @@ func (c *Case) bill(book *price.Book, ch *price.Charge) (answer, error) {
 	}
 	if billed := u.money("previously_billed"); billed != nil {
 		if before == nil { // the usage is this line's alone
-			rest := ch.Rest(*billed)
-			return amount(book.Price(&rest, all, when))
+			remaining := rest(ch, *billed)
+			return amount(book.Price(&remaining, all, when))
 		}
 		now, err := book.Price(ch, all, when)
 		return amount(book.Less(now, price.Bill{Exact: *billed, Amount: *billed}), err)
@@ -212,4 +212,17 @@ func sameParams(a, b *Case) bool {
 		}
 	}
 	return true
+}
+
+// rest returns the charge for usage that follows an amount billed in the same period, where only that amount is known: the minimum
+// and the maximum are what is left of them. Where the usage before is known as well, Less is exact for every charge.
+func rest(c *price.Charge, billed price.Decimal) price.Charge {
+	rest := *c
+	for _, bound := range []**price.Decimal{&rest.Minimum, &rest.Maximum} {
+		if *bound != nil {
+			left := price.Shortfall(**bound, billed)
+			*bound = &left
+		}
+	}
+	return rest
 }

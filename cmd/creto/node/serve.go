@@ -214,7 +214,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	s.domains.Customers.RegisterService(g, s)
 	s.domains.Billing.RegisterService(g, s.domains.Meter, s)
 	s.domains.Stripe.RegisterService(g, s)
-	cost.RegisterServiceWith(g, snapshots{s}, &ledgerService{s: s, exportTime: maxExport}, s.domains.Scans, s.domains.CostOptions())
+	cost.RegisterService(g, snapshots{s}, &ledgerService{s: s, exportTime: maxExport}, s.domains.Scans, s.domains.CostOptions())
 	watch.RegisterService(g, s.domains.Meter, snapshots{s})
 	s.domains.Oversight.RegisterService(g, s, s)
 	s.domains.Sandbox.RegisterService(g, sandbox.ServiceConfig{

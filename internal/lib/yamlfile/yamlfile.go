@@ -17,15 +17,6 @@ const MaxSize = 4 << 20
 // Read returns the text of a file of at most MaxSize bytes.
 func Read(name string) ([]byte, error) { return textfile.Read(name, MaxSize) }
 
-// ToJSON converts one YAML or JSON document to JSON.
-func ToJSON(text []byte) ([]byte, error) {
-	d, err := Parse(text)
-	if err != nil {
-		return nil, err
-	}
-	return d.JSON()
-}
-
 func nodeJSON(out *bytes.Buffer, n *yaml.Node) error {
 	switch n.Kind {
 	case yaml.MappingNode:

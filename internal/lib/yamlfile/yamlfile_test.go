@@ -120,3 +120,12 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+// ToJSON converts one YAML or JSON document to JSON.
+func ToJSON(text []byte) ([]byte, error) {
+	d, err := Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return d.JSON()
+}
