@@ -94,6 +94,7 @@ nfpms:
       - {src: bin/package/share/proto, dst: /usr/share/creto/proto, type: tree}
       - {src: bin/package/share/verify.html, dst: /usr/share/creto/verify.html}
       - {src: bin/package/share/docs, dst: /usr/share/doc/creto, type: tree}
+      - {src: bin/package/share/CHANGELOG.md, dst: /usr/share/doc/creto/CHANGELOG.md}
       # Minimal systems drop /usr/share/doc, so the notices are elsewhere.
       - {src: bin/package/LICENSE, dst: /usr/share/creto/LICENSE}
       - {src: "bin/package/notices/{{ .Os }}_{{ .Arch }}", dst: /usr/share/creto/THIRD_PARTY_NOTICES}

@@ -27,7 +27,7 @@ work=bin/package
 # stage copies the files that accompany the programs, with modes that do not depend on the checkout.
 stage() {
 	mkdir -p $work/{share/{prometheus,grafana,systemd},units,notices}
-	cp -R docs $work/share
+	cp -R docs CHANGELOG.md $work/share
 	cp --parents proto/creto/v1/*.proto proto/buf/validate/* $work/share
 	cp deploy/prometheus/{prometheus,creto.rules}.yaml $work/share/prometheus
 	cp deploy/grafana/*.json $work/share/grafana

@@ -16,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 const root = "../.."
@@ -167,15 +169,9 @@ func declaresLong(fn *ast.FuncDecl) bool {
 	return ok && strings.HasPrefix(types.ExprString(first.X), "lane.Long(")
 }
 
-// stubs are pages that only link to their new location. They stay because released programs and
-// packages may name them.
-var stubs = []string{
-	"docs/guides/audit.md", "docs/guides/deploy.md", "docs/guides/teams.md",
-	"docs/policies.md", "docs/stripe.md", "docs/witness.md",
-}
-
-// TestLinks checks that each relative link leads to an existing file and heading, and not to a stub.
+// TestLinks checks that each relative link leads to an existing file and heading.
 func TestLinks(t *testing.T) {
+	lane.Reads(t, ".")
 	for _, page := range pages(t) {
 		for _, link := range mdLink.FindAllStringSubmatch(proseOf(read(t, page)), -1) {
 			u, err := url.Parse(link[1])
@@ -193,9 +189,6 @@ func TestLinks(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(root, filepath.FromSlash(target))); err != nil {
 				t.Errorf("%s: link %q leads to no file", page, link[1])
 				continue
-			}
-			if slices.Contains(stubs, target) {
-				t.Errorf("%s: link %q leads to a stub; link to the page that the stub names", page, link[1])
 			}
 			if u.Fragment != "" && strings.HasSuffix(target, ".md") && !headings(read(t, target))[u.Fragment] {
 				t.Errorf("%s: link %q leads to no heading", page, link[1])

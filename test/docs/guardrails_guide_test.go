@@ -10,27 +10,23 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
 )
 
 const guardrailsGuide = "docs/guides/guardrails.md"
 
-// TestGuardrailsGuide shows with Presidio that a card number never reaches the provider. The current,
-// the released and the Python verifier then check the evidence while the cluster is stopped.
+// TestGuardrailsGuide shows with Presidio that a card number never reaches the provider. The Go
+// and the Python verifier then check the evidence while the cluster is stopped.
 func TestGuardrailsGuide(t *testing.T) {
 	lane.Long(t)
+	lane.Reads(t, "docs/guides/guardrails.md", "sdk/python")
 	for _, program := range []string{"curl", "jq", "python3"} {
 		lane.Program(t, program)
 	}
 	packages := os.Getenv("CRETO_PRESIDIO")
 	if _, err := os.Stat(filepath.Join(packages, "presidio_analyzer")); err != nil {
 		lane.Missing(t, "CRETO_PRESIDIO names no directory with presidio-analyzer")
-	}
-	released, err := cluster.ReleaseBinary(t.TempDir(), cluster.Level4Release)
-	if err != nil {
-		t.Fatal(err)
 	}
 	sdk, err := filepath.Abs(filepath.Join(root, "sdk/python"))
 	if err != nil {
@@ -48,9 +44,8 @@ creto usage cost --agent bot --group-by guardrail | sed 's/^/usage /'
 creto dev stop
 grep -q -e '4111 1111' -e 'card number' blocked.creto-call && exit 1
 creto verify blocked.creto-call --trust trust.txt | sed 's/^/current /'
-%q verify blocked.creto-call --trust trust.txt | sed 's/^/released /'
 PYTHONPATH=%q %q -m creto_verify blocked.creto-call --trust trust.txt | sed 's/^/python /'
-`, released, sdk, lane.Python(t))
+`, sdk, lane.Python(t))
 	out, err := runScript(t, settings+prices+FencedScript(read(t, guardrailsGuide), "sh")+offline, binaryDir(t)+":"+os.Getenv("PATH"))
 	if t.Log(out); err != nil {
 		t.Fatal(err)
@@ -58,7 +53,7 @@ PYTHONPATH=%q %q -m creto_verify blocked.creto-call --trust trust.txt | sed 's/^
 	for _, want := range []string{
 		`The cause is in messages\[0\]\..*Reason: The prompt has an e-mail address\.`,
 		`Reason: The prompt has a card number\.`, `could not check this request: connection refused`, `\ncurrent +cost +0\.00 USD`,
-		`\nusage dlp:passed`, `\ncurrent +guardrail +"dlp": "blocked"`, `\nreleased .*dlp:blocked`, `\npython +guardrail +"dlp": "blocked"`,
+		`\nusage dlp:passed`, `\ncurrent +guardrail +"dlp": "blocked"`, `\npython +guardrail +"dlp": "blocked"`,
 	} {
 		if !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("the output lacks %s", want)

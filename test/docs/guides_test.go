@@ -44,7 +44,7 @@ func TestGuides(t *testing.T) {
 	for _, guide := range guides {
 		name := filepath.Base(guide)
 		page := "docs/guides/" + name
-		if !slices.Contains(testedSeparately, page) && !slices.Contains(stubs, page) {
+		if !slices.Contains(testedSeparately, page) {
 			t.Run(strings.TrimSuffix(name, ".md"), func(t *testing.T) { runPage(t, page, "sh", path) })
 		}
 	}
