@@ -36,7 +36,7 @@ func TestOwnersConfirmationIsNoApproval(t *testing.T) {
 	prompt := f.add("approval.claim", body{1: prompted, claimPrompted: true})
 	f.add("system.approval.unknown", body{1: prompted}, system)
 
-	dir, summary := f.build(packOfAll())
+	dir, _ := f.build(packOfAll())
 	owner := "owner:" + f.owner.String()
 	for _, c := range []struct {
 		list, column string

@@ -18,7 +18,6 @@ import (
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -56,36 +55,28 @@ func newCredential(t *testing.T, clientData string) string {
 		encode(id), encode([]byte(clientData)), encode(object))
 }
 
-func TestRegistrationRefusesClientsThatCouldNotSignIn(t *testing.T) {
+func TestRegistrationAcceptsEveryFormOfClientData(t *testing.T) {
 	const (
 		fixed   = `{"type":"webauthn.create","challenge":%q,"origin":"https://a.test","crossOrigin":false}`
 		sorted  = `{"challenge":%q,"crossOrigin":false,"origin":"https://a.test","type":"webauthn.create"}`
 		android = `{"type":"webauthn.create","challenge":%q,"origin":"https:\/\/a.test","androidPackageName":"com.android.chrome"}`
 	)
-	for active, want := range map[uint32]map[string]error{
-		level.V3:     {fixed: nil, sorted: errClientForm, android: errClientForm},
-		level.Access: {fixed: nil, sorted: nil, android: nil},
-	} {
-		f := ledgertest.NewWith(t, ledgertest.Options{Level: active})
-		c, err := New(Config{
-			URL: "https://a.test", Secret: func() []byte { return make([]byte, 32) }, Logger: slog.New(slog.DiscardHandler),
-			Approvals: approvalapi.New(approvalapi.Config{Reads: fixtureReads{f: f}}),
-		})
-		if err != nil {
-			t.Fatal(err)
+	c, err := New(Config{URL: "https://a.test", Secret: func() []byte { return make([]byte, 32) }, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tenant := nhi.ID{2}
+	for _, form := range []string{fixed, sorted, android} {
+		w := httptest.NewRecorder()
+		r := &request{Request: httptest.NewRequest("POST", "/", nil), w: w}
+		var options struct{ Challenge string }
+		if err := c.beginRegistration(r, tenant, nhi.ID{1}, "ada", nil); err != nil || json.Unmarshal(w.Body.Bytes(), &options) != nil {
+			t.Fatalf("got options %s, %v", w.Body, err)
 		}
-		for form, want := range want {
-			w := httptest.NewRecorder()
-			r := &request{Request: httptest.NewRequest("POST", "/", nil), w: w}
-			var options struct{ Challenge string }
-			if err := c.beginRegistration(r, f.Tenant, nhi.ID{1}, "ada", nil); err != nil || json.Unmarshal(w.Body.Bytes(), &options) != nil {
-				t.Fatalf("got options %s, %v", w.Body, err)
-			}
-			r.AddCookie(w.Result().Cookies()[0])
-			r.PostForm = url.Values{credentialField: {newCredential(t, fmt.Sprintf(form, options.Challenge))}}
-			if _, got := c.finishRegistration(r, f.Tenant); got != want {
-				t.Errorf("level %d, %s: got %v, want %v", active, form, got, want)
-			}
+		r.AddCookie(w.Result().Cookies()[0])
+		r.PostForm = url.Values{credentialField: {newCredential(t, fmt.Sprintf(form, options.Challenge))}}
+		if _, err := c.finishRegistration(r, tenant); err != nil {
+			t.Errorf("%s: %v", form, err)
 		}
 	}
 }

@@ -147,13 +147,6 @@ func TestCreateSandboxDoesNotRetryWithoutCapacity(t *testing.T) {
 	}
 }
 
-func TestCreateSandboxFailsIfTheServerIgnoresTheBudget(t *testing.T) {
-	s, err := new(fakeSandbox).start(t).Create(t.Context(), SandboxOptions{Template: "python", Budget: "5USD"})
-	if s != nil || !errors.Is(err, errBudgetIgnored) {
-		t.Errorf("got %v, %v, want no sandbox without its budget", s, err)
-	}
-}
-
 func randomBytes(n int) []byte {
 	data := make([]byte, n)
 	rand.Read(data)

@@ -41,7 +41,7 @@ var Rooms = []Room{
 	// Key, PIN and certificate files are read below the application layer.
 	{Path: "internal/lib/tartree", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/cgroups", Own: []string{}, External: []string{}},
-	{Path: "internal/lib/textfile", Own: []string{}, External: []string{}},
+	{Path: "internal/lib/textfile", Own: []string{}, External: []string{"golang.org/x/text"}},
 	{Path: "internal/lib/boundedfile", Own: []string{}, External: []string{}},
 	{Path: "internal/lib/pemfile", Own: []string{"internal/lib/boundedfile", "internal/lib/textfile"}, External: []string{}},
 	{Path: "internal/lib/secretfile", Own: []string{"internal/lib/textfile"}, External: []string{}},

@@ -200,7 +200,7 @@ func TestEveryAdminActIsALeafFirst(t *testing.T) {
 // level is the active level that a node has applied.
 func (c *cluster) level(s *Server) uint32 {
 	c.t.Helper()
-	n, err := s.activeLevel()
+	n, err := s.levelGate.active()
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 
 	"github.com/creto-systems/creto/internal/lib/ctxtime"
@@ -17,8 +18,8 @@ import (
 func (d *Dev) finalize(ctx context.Context) error {
 	for _, s := range d.Servers() {
 		for target := min(level.MinServed, s.opt.Level); ; {
-			active, err := s.activeLevel()
-			if err != nil {
+			active, err := s.levelGate.active()
+			if err != nil && !errors.Is(err, ledger.ErrNoLedger) { // a new node is ready before its genesis is applied
 				return err
 			}
 			if active >= target {
@@ -43,7 +44,7 @@ func (d *Dev) raiseLevel(ctx context.Context, target uint32) error {
 		return nil
 	}
 	leader := d.Servers()[i]
-	active, err := leader.activeLevel()
+	active, err := leader.levelGate.active()
 	for err == nil && active < target {
 		var order []byte
 		if order, err = d.finalizeOrder(active + 1); err != nil {

@@ -23,18 +23,23 @@ type levelGate struct {
 	open atomic.Bool // the active level never falls
 }
 
+// active returns the feature level of the node's state.
+func (g *levelGate) active() (uint32, error) {
+	snap, err := g.log.Read()
+	if err != nil {
+		return 0, err
+	}
+	return snap.Active(), snap.Close()
+}
+
 // check returns nil if the node serves clients. Its error is a temporary one, so that senders keep
 // their events, and because a node that replays its log passes through the earlier levels.
 func (g *levelGate) check() error {
 	if g.open.Load() {
 		return nil
 	}
-	snap, err := g.log.Read()
+	active, err := g.active()
 	if err != nil {
-		return err
-	}
-	active := snap.Active()
-	if err := snap.Close(); err != nil {
 		return err
 	}
 	if active < level.MinServed {

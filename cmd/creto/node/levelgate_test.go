@@ -115,7 +115,7 @@ func TestDevFinalizesAnOldDirectory(t *testing.T) {
 	}
 	c := startDev(t, DevConfig{Dir: first.Dir})
 	for i, s := range c.Servers() {
-		if got := must(s.activeLevel()); got != level.MinServed {
+		if got := must(s.levelGate.active()); got != level.MinServed {
 			t.Errorf("node %d: got level %d, want %d", i, got, level.MinServed)
 		}
 	}

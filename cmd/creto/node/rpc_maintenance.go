@@ -47,7 +47,7 @@ func (m *maintenanceService) Finalize(ctx context.Context, req *cretov1.Finalize
 	if err := s.barrier(ctx); err != nil {
 		return nil, err
 	}
-	active, err := s.activeLevel()
+	active, err := s.levelGate.active()
 	if err != nil {
 		return nil, err
 	}
@@ -108,15 +108,6 @@ func checkVoterLevels(voters []*cretov1.VoterLevel, level uint32) error {
 		Kind: KindConflict, Message: fmt.Sprintf("not every voter supports level %d: %s", level, strings.Join(missing, "; ")),
 		Hint: "upgrade and start those nodes, then retry",
 	}
-}
-
-func (s *Server) activeLevel() (uint32, error) {
-	snap, err := s.ledger.Read()
-	if err != nil {
-		return 0, err
-	}
-	active := snap.Active()
-	return active, snap.Close()
 }
 
 // finalizeOrder reads the one event. Whether its signature holds is decided where it is applied.

@@ -10,10 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/internal/oversight/approvalapi"
 	"github.com/creto-systems/creto/internal/oversight/toolcheck"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
@@ -84,44 +82,44 @@ func TestVoidRequestStaysVoid(t *testing.T) {
 func TestCallRunsOnceThroughRuleEdits(t *testing.T) {
 	lane.Integration(t)
 	a := newApprovalTestOn(t, DevConfig{Nodes: 1})
-		client := must(creto.Dial(t.Context(), creto.Options{Addrs: []string{a.Servers()[0].GRPCAddr()}, CA: a.AdminSVID.Bundle, Token: a.bot.token}))
-		t.Cleanup(func() { client.Close() })
-		checker := &toolcheck.Checker{Cluster: client, Tenant: a.Tenant, StateDir: t.TempDir(), Timeout: time.Minute}
-		var runs int
-		callers := map[string]func() error{
-			"Go SDK": func() error {
-				r := creto.Request{Operation: "pay", Resource: "account:" + a.bot.account.String(), Parameters: map[string]int{"amount": 500}, Key: "call"}
-				return must(client.Approvals()).Run(t.Context(), r, nil, func(context.Context, *creto.Execution) error {
-					runs++
-					return nil
-				})
-			},
-			"hook and MCP gateway": func() error {
-				e, err := checker.Authorize(t.Context(), toolcheck.Call{Operation: "pay", Arguments: []byte(`{"amount":500}`), ID: "call", Wait: time.Minute})
-				if err != nil {
-					return err
-				}
+	client := must(creto.Dial(t.Context(), creto.Options{Addrs: []string{a.Servers()[0].GRPCAddr()}, CA: a.AdminSVID.Bundle, Token: a.bot.token}))
+	t.Cleanup(func() { client.Close() })
+	checker := &toolcheck.Checker{Cluster: client, Tenant: a.Tenant, StateDir: t.TempDir(), Timeout: time.Minute}
+	var runs int
+	callers := map[string]func() error{
+		"Go SDK": func() error {
+			r := creto.Request{Operation: "pay", Resource: "account:" + a.bot.account.String(), Parameters: map[string]int{"amount": 500}, Key: "call"}
+			return must(client.Approvals()).Run(t.Context(), r, nil, func(context.Context, *creto.Execution) error {
 				runs++
-				return checker.Report(t.Context(), e, true)
-			},
+				return nil
+			})
+		},
+		"hook and MCP gateway": func() error {
+			e, err := checker.Authorize(t.Context(), toolcheck.Call{Operation: "pay", Arguments: []byte(`{"amount":500}`), ID: "call", Wait: time.Minute})
+			if err != nil {
+				return err
+			}
+			runs++
+			return checker.Report(t.Context(), e, true)
+		},
+	}
+	for name, call := range callers {
+		runs = 0
+		a.holdAbove(100)
+		done := make(chan error, 1)
+		go func() { done <- call() }()
+		id := a.onlyPendingAfter(0)
+		for _, amount := range []int{200, 100} {
+			a.holdAbove(amount)
+			id = a.onlyPendingAfter(id)
 		}
-		for name, call := range callers {
-			runs = 0
-			a.holdAbove(100)
-			done := make(chan error, 1)
-			go func() { done <- call() }()
-			id := a.onlyPendingAfter(0)
-			for _, amount := range []int{200, 100} {
-				a.holdAbove(amount)
-				id = a.onlyPendingAfter(id)
-			}
-			a.approve(0, 0, id)
-			if err := <-done; err != nil {
-				t.Errorf("%s: %v", name, err)
-			}
-			if err := call(); err == nil || runs != 1 {
-				t.Errorf("%s: got %d runs and %v after a restart, want 1 and a refusal", name, runs, err)
-			}
+		a.approve(0, 0, id)
+		if err := <-done; err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if err := call(); err == nil || runs != 1 {
+			t.Errorf("%s: got %d runs and %v after a restart, want 1 and a refusal", name, runs, err)
+		}
 	}
 }
 
@@ -139,6 +137,7 @@ func TestEvidenceOfVoidRequest(t *testing.T) {
 
 func TestPythonVerifiesAVoidRequest(t *testing.T) {
 	lane.E2E(t)
+	lane.Reads(t, "sdk/python")
 	python, e, dir := lane.Python(t), newEvidenceTest(t), t.TempDir()
 	id := e.open("one")
 	e.decide(e.bob, kind.AssuranceSession, kind.Approve, id)

@@ -1,18 +1,13 @@
 package oauth
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/creto-systems/creto/nhi"
 )
-
-func (f *fixture) BindsClients(context.Context, nhi.ID) (bool, error) { return f.binds, nil }
 
 // consentRequest opens the consent page, and returns its form's hidden field.
 func (f *fixture) consentRequest(client string) string {
@@ -42,7 +37,6 @@ func (f *fixture) wantBound(r *response) *response {
 
 func TestClientNeedsConsentInTheSameBrowser(t *testing.T) {
 	f := newFixture(t)
-	f.binds = true
 	request := f.consentRequest(mcpClientID)
 	for _, choice := range []string{"deny", ""} {
 		if q := f.post("consent", "request", request, "choice", choice).location.Query(); q.Get("error") != "access_denied" || q.Get("state") != "mine" {
@@ -72,7 +66,6 @@ func TestClientTokenStaysWithItsServer(t *testing.T) {
 	const other = "https://creto.test/mcp/wiki"
 	for _, client := range []string{mcpClientID, ClientID} {
 		f := newFixture(t)
-		f.binds = true
 		code := f.clientCode(client)
 		f.want(f.redeem(code, "resource", other), 400, "invalid_target", "tickets")
 		f.want(f.redeem(code, "role", "auditor"), 400, "invalid_request", "role")
@@ -92,7 +85,6 @@ func TestClientTokenStaysWithItsServer(t *testing.T) {
 func TestReleasedClientIsBoundAtItsNextRefresh(t *testing.T) {
 	f := newFixture(t)
 	refresh := []string{"grant_type", "refresh_token", "refresh_token", f.want(f.redeem(f.code()), 200, "", "").RefreshToken, "client_id", mcpClientID}
-	f.binds = true
 	f.want(f.post("token", refresh...), 400, "invalid_grant", "send resource")
 	f.wantBound(f.renew(f.wantBound(f.post("token", append(refresh, "resource", mcpServer)...)).RefreshToken))
 }

@@ -43,10 +43,8 @@ type fixture struct {
 	signIns      []accessapi.Person
 	signInLogins []nhi.Digest
 	ended        []string
-	logins       map[nhi.Digest]bool // the ended ones, and whether they were refused; nil at level 4
-	level        uint32              // of the ledger
+	logins       map[nhi.Digest]bool // the ended ones, and whether they were refused; nil if the test ignores them
 	ledgerErr    error
-	binds        bool           // MCP clients to a server, as at level 6
 	cookies      []*http.Cookie // that the browser has
 
 	mu        sync.Mutex // held by the provider while it answers, and by set
@@ -134,7 +132,7 @@ func (f *fixture) SignIn(_ context.Context, tenant nhi.ID, p accessapi.Person) (
 		p.Login = nhi.Digest{} // it depends on the provider's token
 	}
 	f.signIns = append(f.signIns, p)
-	return &accessapi.Grant{Token: "SECRET-creto", Lifetime: time.Hour, Tenant: tenant, Agent: agent, Level: f.level}, f.ledgerErr
+	return &accessapi.Grant{Token: "SECRET-creto", Lifetime: time.Hour, Tenant: tenant, Agent: agent}, f.ledgerErr
 }
 
 func (f *fixture) EndToken(_ context.Context, token string) error {

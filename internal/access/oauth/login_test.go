@@ -13,11 +13,11 @@ import (
 
 func (f *fixture) TokenEnded(context.Context, string) (bool, error) { return false, f.ledgerErr }
 
-func (f *fixture) CheckLogin(_ context.Context, _ nhi.ID, l accessapi.Login) (bool, error) {
+func (f *fixture) CheckLogin(_ context.Context, _ nhi.ID, l accessapi.Login) error {
 	if _, ended := f.logins[l.ID]; ended {
-		return true, &accessapi.Refusal{Message: "logged out"}
+		return &accessapi.Refusal{Message: "logged out"}
 	}
-	return f.logins != nil, nil
+	return nil
 }
 
 func (f *fixture) EndLogin(_ context.Context, _ nhi.ID, l accessapi.Login, refused bool) error {

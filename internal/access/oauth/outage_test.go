@@ -8,7 +8,6 @@ import (
 
 	"github.com/creto-systems/creto/internal/access/accessapi"
 	"github.com/creto-systems/creto/internal/access/openid"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -104,7 +103,7 @@ func TestLoginKnowsWhereItsGroupsAreAfterARestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.logins, f.level = map[nhi.Digest]bool{}, level.V8
+			f.logins = map[nhi.Digest]bool{}
 			f.set(func() { f.claims, f.userInfo = c.claims, object{"sub": "ada", "groups": "eng"} })
 			token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
 			f.set(func() { f.claims, f.userInfo = object{"sub": "ada"}, nil })
@@ -119,7 +118,7 @@ func TestLoginKnowsWhereItsGroupsAreAfterARestart(t *testing.T) {
 // The node has seen only this person's tokens, which no longer have groups.
 func TestRefusedLeaverIsNotExtendedOnceUserInfoIsDown(t *testing.T) {
 	f := newFixture(t)
-	f.logins, f.level = map[nhi.Digest]bool{}, level.V8
+	f.logins = map[nhi.Digest]bool{}
 	token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
 	f.restartNode()
 	f.set(func() { f.claims, f.userInfo, f.refresh = object{"sub": "ada"}, object{"sub": "ada"}, "SECRET-2" })
@@ -128,17 +127,4 @@ func TestRefusedLeaverIsNotExtendedOnceUserInfoIsDown(t *testing.T) {
 	f.ledgerErr = nil
 	f.set(func() { f.userInfo = nil })
 	f.want(f.renew(token), 503, "temporarily_unavailable", "identity provider")
-}
-
-func TestOlderNodesCanReadACredentialBelowLevel8(t *testing.T) {
-	f := newFixture(t)
-	f.level = level.V7
-	token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken
-	type released struct {
-		Session openid.Session `cbor:"1,keyasint"`
-		Agent   nhi.ID         `cbor:"2,keyasint"`
-	}
-	if _, err := newSealer[released](f.server, &request{tenant: tenant}, f.server.cfg.Providers[tenant], purposeRefresh).open(token); err != nil {
-		t.Error(err)
-	}
 }

@@ -30,12 +30,11 @@ type credential struct {
 	// Agent is the personal agent of the sign-in. Revoking that agent ends the credential. It is
 	// zero if the sign-in has role tokens.
 	Agent nhi.ID `cbor:"2,keyasint"`
-	// Login keeps the login's ID after the provider has rotated its token. Older nodes cannot read
-	// it, so it is set only once the ledger tracks logins.
+	// Login keeps the login's ID after the provider has rotated its token.
 	Login nhi.Digest `cbor:"3,keyasint,omitzero"`
 	// Server is the only MCP server for which the credential gets tokens, or empty for `creto login`.
 	Server string `cbor:"4,keyasint,omitempty"`
-	// Groups is from the last sign-in or refresh that gave access. Older nodes cannot read it either.
+	// Groups is from the last sign-in or refresh that gave access.
 	Groups groupsPlace `cbor:"5,keyasint,omitzero"`
 }
 

@@ -223,7 +223,7 @@ func TestAdoptTakesOnlyAbandonedCalls(t *testing.T) {
 func TestOnlyARetryDerivesItsID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := new(recordingLedger)
-		c, _ := l.start(t, t.TempDir(), 4)
+		c, _ := l.start(t, t.TempDir())
 		var attempts Attempts
 		for _, refuse := range []bool{true, true, false, false} {
 			l.mu.Lock()

@@ -124,7 +124,7 @@ func (r *Report) checkVersions(up []Node, view *cretov1.StatusResponse) {
 			parts = append(parts, v+" on "+strings.Join(versions[v], ", "))
 		}
 		c.warn("install the same version on every node, with `systemctl restart creto` on one at a time", "versions differ: %s", strings.Join(parts, "; "))
-	case AwaitsFinalize(view): // checkServed reports that
+	case awaitsFinalize(view): // checkServed reports that
 	case active > 0 && supported > active && len(up) >= len(view.GetMembers()):
 		c.warn("run `creto cluster finalize` once you no longer need to roll back", "every node supports feature level %d, but level %d is active", supported, active)
 	default:

@@ -11,11 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/test/lane"
 )
 
 var now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
@@ -61,6 +63,7 @@ func problems(t *testing.T, r *Report) (out []string) {
 }
 
 func TestCheckCluster(t *testing.T) {
+	lane.Reads(t, "docs/runbooks")
 	type nodes = []Node
 	all := func(edit func(*cretov1.StatusResponse)) func(nodes) {
 		return func(ns nodes) {

@@ -13,7 +13,7 @@ const NoTenant = "its tenant does not exist yet"
 // checkGateways checks the gateways that run in a node.
 func (r *Report) checkGateways(n Node) {
 	c, gateways := r.check("gateway", "gateway", n), n.Status.GetGateways()
-	if AwaitsFinalize(n.Status) { // checkServed reports that
+	if awaitsFinalize(n.Status) { // checkServed reports that
 		return
 	}
 	for _, g := range gateways {
@@ -39,7 +39,7 @@ func (r *Report) checkGateways(n Node) {
 // checkMissingGateways reports a voter that lacks a gateway that another voter runs. Setup runs the
 // same ones everywhere. In a manual cluster the difference can be deliberate, so it is a warning.
 func (r *Report) checkMissingGateways(n Node, up []Node, view *cretov1.StatusResponse) {
-	if AwaitsFinalize(view) || !member(view, n.ID).GetVoter() {
+	if awaitsFinalize(view) || !member(view, n.ID).GetVoter() {
 		return
 	}
 	severity, fix := Warning, "copy the gateway's section of node.yaml and its files from another voter, and run `systemctl restart creto`; or send this node no calls"

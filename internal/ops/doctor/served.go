@@ -5,15 +5,15 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// AwaitsFinalize reports whether a node refuses clients because its cluster's feature level is too low.
+// awaitsFinalize reports whether a node refuses clients because its cluster's feature level is too low.
 // A node without a ledger has level 0, and one of release 0.8 serves every level.
-func AwaitsFinalize(st *cretov1.StatusResponse) bool {
+func awaitsFinalize(st *cretov1.StatusResponse) bool {
 	return st.GetActiveLevel() != 0 && st.GetActiveLevel() < level.MinServed && st.GetSupportedLevel() > level.MinServed
 }
 
 // checkServed reports whether the cluster serves clients. If not, it names the checks that cannot run.
 func (r *Report) checkServed(view *cretov1.StatusResponse) bool {
-	if !AwaitsFinalize(view) {
+	if !awaitsFinalize(view) {
 		return true
 	}
 	r.check("version", "", Node{}).fail("run `creto cluster finalize` once every node runs this version",

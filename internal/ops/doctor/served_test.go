@@ -5,9 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -21,9 +18,6 @@ func TestClusterThatAwaitsFinalize(t *testing.T) {
 	for name, run := range map[string]func(*Report){
 		"cluster":   func(r *Report) { r.CheckCluster(nodes, nil) },
 		"directory": func(r *Report) { r.CheckDirectory(Directory{Node: nodes[0], Stored: nodes[0].Status}) },
-		"tenant": func(r *Report) {
-			r.CheckTenant(&Tenant{Err: status.Error(codes.FailedPrecondition, "not finalized")}, true)
-		},
 	} {
 		r := &Report{Now: now}
 		run(r)

@@ -22,17 +22,14 @@ func compileHard(t *testing.T, rules string) *Policy {
 	return p
 }
 
-// A released policy decides erasable arguments as it decided their conversion to plain parameters.
-func TestErasableAndPlainActionsAgree(t *testing.T) {
+func TestPolicyReadsArgumentsAsPlainParameters(t *testing.T) {
 	const arguments = `{"purpose": "x", "none": null, "n": [1.50, 2.0, -0, 1e3, 1e21, 1e-7, 9007199254740992, 0.10000000000000001], "r": {"a": null, "b": "<\u00e9>"}}`
 	p := compileHard(t, `@id("r") @reason("as expected") forbid (principal, action == Action::"x", resource) when {
 		context.purpose_ == "x" && !(context has none) && context.r == {b: "<é>"} &&
 		context.n == ["1.5", 2, 0, 1000, "1e+21", "1e-7", "9007199254740992", "0.1"] };`)
-	for _, plain := range []bool{false, true} {
-		r, err := p.Evaluate(AnyAgent(), Action{Operation: "x", Resource: "r", Parameters: json.RawMessage(arguments), plain: plain})
-		if want := "forbidden by r: as expected"; err != nil || r.Why() != want {
-			t.Errorf("plain %t: got %+v, %v, want %q", plain, r, err, want)
-		}
+	r, err := p.Evaluate(AnyAgent(), Action{Operation: "x", Resource: "r", Parameters: json.RawMessage(arguments)})
+	if want := "forbidden by r: as expected"; err != nil || r.Why() != want {
+		t.Errorf("got %+v, %v, want %q", r, err, want)
 	}
 }
 

@@ -337,3 +337,20 @@ func TestOpenAIExportWithoutUsage(t *testing.T) {
 		t.Errorf("got %+v, %v, want one row without usage", records, err)
 	}
 }
+
+func TestFileInAPackKeepsItsEncoding(t *testing.T) {
+	var utf16WithoutMark []byte
+	for _, c := range []byte(plainHeader + "r1,2026-03-14T12:00:00Z,gpt-5,10,2,0.5\n") {
+		utf16WithoutMark = append(utf16WithoutMark, c, 0)
+	}
+	if _, err := Open("f", bytes.NewReader(utf16WithoutMark), Options{}); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+		t.Errorf("a new file: got %v, want the advice to save it as UTF-8", err)
+	}
+	r, err := Open("f", bytes.NewReader(utf16WithoutMark), Options{InPack: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if record, err := r.Next(); err != nil || record.Model != "gpt-5" {
+		t.Errorf("a file of a pack: got %+v, %v, want its call", record, err)
+	}
+}

@@ -99,7 +99,7 @@ func (s *Setup) prepare(ctx context.Context, leader hosts.Probe) error {
 		return err
 	}
 	if s.Finalize && s.Package == "" {
-		if _, err := s.finalize(ctx); err != nil {
+		if _, err := (upgrade{s.cluster}).finalize(ctx); err != nil {
 			return err
 		}
 	}
@@ -171,7 +171,7 @@ func (s *Setup) applyToHosts(ctx context.Context, p *plan) error {
 			return err
 		}
 	}
-	if raised, err := s.finalize(ctx); err != nil || !raised {
+	if raised, err := (upgrade{s.cluster}).finalize(ctx); err != nil || !raised {
 		return err
 	}
 	leader, err := s.awaitLeader(ctx)

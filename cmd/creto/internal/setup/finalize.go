@@ -11,6 +11,9 @@ import (
 	"github.com/creto-systems/creto/ledger/level"
 )
 
+// upgrade raises the cluster's feature level.
+type upgrade struct{ *cluster }
+
 // featureLevels returns the cluster's active level, and the level that each host supports. A host that
 // does not answer supports 0.
 func featureLevels(probes []hosts.Probe) (active uint32, supported []uint32) {
@@ -22,7 +25,7 @@ func featureLevels(probes []hosts.Probe) (active uint32, supported []uint32) {
 
 // finalize raises the feature level if every host supports a higher one and the user agrees. It
 // reports whether it did.
-func (s *Setup) finalize(ctx context.Context) (bool, error) {
+func (s upgrade) finalize(ctx context.Context) (bool, error) {
 	active, supported := featureLevels(s.hosts.Probes)
 	target := slices.Min(supported)
 	if target <= active {
@@ -47,7 +50,7 @@ func (s *Setup) finalize(ctx context.Context) (bool, error) {
 
 // reachServedLevel finalizes a cluster below [level.MinServed], or refuses it. Setup cannot read such
 // a cluster's tenant, and a host that it upgraded would stop serving.
-func (s *Setup) reachServedLevel(ctx context.Context) error {
+func (s upgrade) reachServedLevel(ctx context.Context) error {
 	if active, _ := featureLevels(s.hosts.Probes); !needsFinalizing(active) {
 		return nil
 	}
@@ -87,12 +90,12 @@ func (s *Setup) reachServedLevel(ctx context.Context) error {
 // needsFinalizing is false for 0, which a node reports until it has applied the genesis.
 func needsFinalizing(active uint32) bool { return active != 0 && active < level.MinServed }
 
-func (s *Setup) confirmLevel(target uint32) error {
+func (s upgrade) confirmLevel(target uint32) error {
 	id := consent.ID{Verb: consent.Finalize, Object: fmt.Sprint(target)}
 	return s.confirm(id.Describe("finalize feature level %d", target))
 }
 
-func (s *Setup) raiseLevel(ctx context.Context, target uint32) error {
+func (s upgrade) raiseLevel(ctx context.Context, target uint32) error {
 	err := s.atLeader(ctx, "a leader", func(l *leaderConn) error {
 		_, err := finalize.Raise(ctx, l.client, l.admin, l.Status.GetActiveLevel(), target)
 		return err

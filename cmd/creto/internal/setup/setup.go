@@ -163,7 +163,7 @@ func (s *Setup) start(ctx context.Context, isNew bool) error {
 	if err := s.reach(ctx); err != nil {
 		return err
 	}
-	if err := s.reachServedLevel(ctx); err != nil {
+	if err := (upgrade{s.cluster}).reachServedLevel(ctx); err != nil {
 		return err
 	}
 	if err := s.checkArchiveRemoval(); err != nil {
