@@ -15,25 +15,12 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/creto-systems/creto/test/compat"
 	"github.com/creto-systems/creto/test/lane"
 )
 
 // releasedScripts is testdata as of the latest release.
-const releasedScripts = "../../test/compat/testdata/f8df7693/scripts.tar.gz"
-
-// exception replaces text in a released script because the release's result was wrong.
-type exception struct {
-	script      string // file name, such as "quota.txt"
-	old, new    string // old must occur exactly once
-	wrongResult string // what the release did, and why that was wrong
-}
-
-// exceptions lists the corrected results. Any other failure of a released script is a break.
-var exceptions = []exception{{
-	script: "price_fallback.txt", old: "exec creto budget get bot\nstdout '4\\.988'\n",
-	new:         "exec timeout 60 sh -c 'until creto budget get bot | grep -q 4.9955; do sleep 0.1; done'\n",
-	wrongResult: "a budget kept a call's estimated price after the real one was approved",
-}}
+const releasedScripts = "../../test/compat/testdata/45d7268e/scripts.tar.gz"
 
 // TestReleasedScripts runs the latest release's scripts against this binary, without their checks
 // of wording. Their clusters are new, so they run at the current feature level. A script that
@@ -41,11 +28,14 @@ var exceptions = []exception{{
 func TestReleasedScripts(t *testing.T) {
 	lane.CLI(t)
 	scripts := readReleasedScripts(t)
-	for _, e := range exceptions {
-		if e.wrongResult == "" || strings.Count(scripts[e.script], e.old) != 1 {
-			t.Fatalf("exception %+v must name a wrong result and match exactly once", e)
+	for _, b := range compat.Breaks {
+		if b.Test != t.Name() {
+			continue
 		}
-		scripts[e.script] = strings.Replace(scripts[e.script], e.old, e.new, 1)
+		if strings.Count(scripts[b.Report], b.Old) != 1 {
+			t.Fatalf("test/compat/breaks.go: %s must contain %q exactly once", b.Report, b.Old)
+		}
+		scripts[b.Report] = strings.Replace(scripts[b.Report], b.Old, b.New, 1)
 	}
 	for name, script := range scripts {
 		current, err := os.ReadFile(filepath.Join("testdata", name))

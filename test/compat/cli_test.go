@@ -1,10 +1,9 @@
 package compat
 
 import (
-	"compress/gzip"
 	"fmt"
-	"io"
 	"maps"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,15 +14,11 @@ import (
 // keeps equal to the full help. Every command and flag must remain, with its shorthand, type and
 // default. Wording and additions are free.
 func TestCommandsAndFlags(t *testing.T) {
-	archive, err := gzip.NewReader(strings.NewReader(readText(t, "testdata", baseline, "cli.md.gz")))
+	const reference = "docs/reference/cli.md"
+	old, err := exec.Command("tar", "-xzOf", fixture(baseline, "docs.tar.gz"), reference).Output()
 	check(t, err)
-	old, err := io.ReadAll(archive)
-	check(t, err)
-	released, current := flagTables(t, string(old)), flagTables(t, readText(t, moduleRoot, "docs/reference/cli.md"))
-	t.Logf("%d released commands, %d current", len(released), len(current))
-	for _, change := range cliBreaks(released, current) {
-		t.Error(change)
-	}
+	released, current := flagTables(t, string(old)), flagTables(t, readText(t, moduleRoot, reference))
+	failOnBreaks(t, cliBreaks(released, current))
 
 	const command = "creto restore prepare"
 	planted := maps.Clone(released)

@@ -1,8 +1,12 @@
 package compat
 
 import (
+	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,7 +15,7 @@ import (
 
 const (
 	// baseline is the release whose interfaces must keep working.
-	baseline   = level7
+	baseline   = cluster.LatestRelease
 	moduleRoot = "../.."
 )
 
@@ -21,6 +25,70 @@ func releaseSource(t *testing.T) string {
 	dir, err := cluster.ReleaseSource(t.TempDir(), baseline)
 	check(t, err)
 	return dir
+}
+
+// releaseDocs returns the text of the baseline's user docs and examples.
+func releaseDocs(t *testing.T) docs {
+	t.Helper()
+	dir := t.TempDir()
+	check(t, exec.Command("tar", "-xzf", fixture(baseline, "docs.tar.gz"), "-C", dir).Run())
+	check(t, os.Remove(filepath.Join(dir, "docs/architecture.md"))) // for contributors
+	var text strings.Builder
+	check(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			text.WriteString(readText(t, path))
+		}
+		return err
+	}))
+	return docs(text.String())
+}
+
+// docs is the text that decides which names of a release are promised.
+type docs string
+
+// show reports whether the text has name as a whole word.
+func (d docs) show(name string) bool {
+	return strings.Contains(string(d), name) && regexp.MustCompile(`\b`+regexp.QuoteMeta(name)+`\b`).MatchString(string(d))
+}
+
+// failOnBreaks fails the test unless it found exactly its entries in Breaks.
+func failOnBreaks(t *testing.T, found []string) {
+	t.Helper()
+	for _, problem := range unexpected(t.Name(), found, Breaks) {
+		t.Error(problem)
+	}
+}
+
+func unexpected(test string, found []string, deliberate []Break) (problems []string) {
+	for _, b := range deliberate {
+		if b.Test != test {
+			continue
+		}
+		if i := slices.Index(found, b.Report); i >= 0 {
+			found = slices.Concat(found[:i], found[i+1:])
+		} else {
+			problems = append(problems, "breaks.go lists a break that did not occur: "+b.Report)
+		}
+	}
+	return append(problems, found...)
+}
+
+func TestOnlyListedBreaksPass(t *testing.T) {
+	got := unexpected("TestA", []string{"listed", "unlisted"}, []Break{
+		{Test: "TestA", Report: "listed"}, {Test: "TestA", Report: "stale"}, {Test: "TestB", Report: "unlisted"},
+	})
+	if want := []string{"breaks.go lists a break that did not occur: stale", "unlisted"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestBreaksAreAnnounced(t *testing.T) {
+	for _, b := range Breaks {
+		changelog := strings.Join(strings.Fields(readText(t, moduleRoot, "CHANGELOG.md")), " ")
+		if b.Changelog == "" || !strings.Contains(changelog, b.Changelog) {
+			t.Errorf("%s: CHANGELOG.md does not say %q", b.Report, b.Changelog)
+		}
+	}
 }
 
 // currentBinary returns the creto binary of this checkout.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,6 +14,12 @@ import (
 
 // bufConfig selects buf's strictest rules, which protect generated code as well as the wire format.
 const bufConfig = "{version: v2, breaking: {use: [FILE], ignore: [buf]}}"
+
+// bufFoundBreaks is buf's exit code when it has findings.
+const bufFoundBreaks = 100
+
+// bufPosition matches a finding's line and column, which change with unrelated edits.
+var bufPosition = regexp.MustCompile(`:\d+:\d+:`)
 
 // protovalidate is the module that holds the imported .proto files, as in tools/generate.sh.
 const protovalidate = "github.com/bufbuild/protovalidate@v1.2.2"
@@ -46,16 +53,18 @@ func TestProtobufAPI(t *testing.T) {
 		if err == nil {
 			return nil
 		}
-		return append(strings.Split(strings.TrimSpace(string(out)), "\n"), "buf: "+err.Error())
+		if cmd.ProcessState.ExitCode() != bufFoundBreaks {
+			t.Fatalf("buf: %v\n%s", err, out)
+		}
+		return strings.Split(bufPosition.ReplaceAllString(strings.TrimSpace(string(out)), ": "), "\n")
 	}
-	for _, change := range breaks(workspace(moduleRoot)) {
-		t.Error(change)
-	}
+	failOnBreaks(t, breaks(workspace(moduleRoot)))
 
 	for _, e := range []edit{
 		{"bool thaw = 3;", "bool thaw = 3; bool added = 99;", ""},
 		{"bool thaw = 3;", "bool thaw = 99;", `"thaw" on message "SetClockRequest" was deleted`},
 		{"bool thaw = 3;", "string thaw = 3;", "changed type"},
+		{"rpc SetClock(", "rpc Added(SetClockRequest) returns (SetClockResponse); rpc SetClock(", ""},
 		{"rpc SetClock(", "rpc MoveClock(", `RPC "SetClock"`},
 	} {
 		dir := workspace(source)

@@ -28,7 +28,7 @@ import (
 
 const restRules = "proto/creto/v1/rest.yaml"
 
-// The routes that the release registers in Go code instead of rest.yaml, by listener.
+// The routes that the release's docs show and that are not in rest.yaml, by listener.
 // GET /spine/witnessed answers 404 until a witness has cosigned, so test/witness covers it.
 var (
 	apiRoutes = []string{
@@ -60,46 +60,8 @@ var (
 		"POST " + emailPage,
 		"GET /oauth/tenants/{tenant}/jwks",
 	}
-	consoleRoutes = slices.Concat(
-		under("/console",
-			"GET /", "GET /static/console.css", "GET /signin", "POST /signin/dev", "POST /signout",
-			"POST /signin/passkey/options", "POST /signin/passkey",
-			"GET /invitation", "POST /invitation", "POST /invitation/open", "POST /invitation/options",
-			"GET /emergency", "POST /emergency",
-			"GET /r/2222222222222222", // the start of a tenant's ID, and a request
-		),
-		under("/console/t/{tenant}",
-			"GET /", "GET /spend", "GET /budgets", "GET /cluster",
-			"GET /account", "POST /account/away", "POST /account/passkeys",
-			"POST /account/passkeys/options", "POST /account/passkeys/revoke",
-			"GET /approvals", "POST /approvals", "GET /approvals/{id}", "GET /approvals/{id}/evidence",
-			"POST /approvals/{id}/decide", "POST /approvals/{id}/comment", "POST /approvals/{id}/review",
-			"GET /controls", "POST /controls/kill-switch", "POST /controls/grants", "POST /controls/grants/{id}/revoke",
-			"GET /events", "GET /events/{index}", "GET /events/{index}/proof",
-			"GET /invoices", "GET /invoices/{number}", "GET /invoices/{number}/pdf",
-			"GET /sandboxes", "GET /sandboxes/{id}",
-			"GET /overview", "GET /changes", "GET /timeline", "GET /timeline/totals",
-			"GET /budgets/{id}/edit", "POST /budgets/{id}/edit", "GET /calls", "POST /calls/review", "POST /calls/resolve",
-			"GET /agents", "GET /agents/new", "POST /agents", "GET /agents/{id}", "POST /agents/{id}/stop",
-			"POST /agents/{id}/resume", "POST /agents/{id}/renew", "POST /agents/{id}/key", "POST /agents/{id}/revoke",
-			"GET /people", "GET /people/new", "POST /people/new", "GET /people/{id}", "POST /people/{id}/roles",
-			"POST /people/{id}/details", "POST /people/{id}/invite", "POST /people/{id}/confirm",
-			"POST /people/{id}/passkeys/revoke", "POST /people/{id}/suspend", "POST /people/{id}/reinstate",
-			"GET /policy", "GET /policy/history", "GET /policy/try", "POST /policy/try",
-			"GET /policy/edit", "POST /policy/review", "POST /policy/publish",
-			"GET /denials", "GET /budgets/{id}/request", "POST /budgets/{id}/request",
-			"GET /calls/{id}", "GET /calls/{id}/proof", "GET /events/{index}/evidence",
-			"GET /connections", "POST /connections/{server}/connect", "GET /connections/{server}/callback",
-			"POST /connections/{server}/disconnect",
-			"GET /models", "GET /models/show", "POST /models/access", "POST /models/price",
-			"GET /prices", "POST /prices/{hash}/approve",
-			"GET /teams", "GET /teams/new", "POST /teams", "GET /teams/{account}", "POST /teams/{account}",
-			"GET /verify", "GET /verify/trust.txt", "GET /verify/verify.html",
-			"GET /activity", "POST /activity", "GET /sessions", "GET /suggest",
-			"POST /account/agents", "POST /account/clients/end",
-			"GET /record", "GET /record/download", "GET /record/style.css", "GET /runs", "POST /runs/{id}/stop",
-			"GET /requests", "GET /requests/{id}", "POST /requests/{id}/confirm", "POST /requests/{id}/reject",
-		),
+	consoleRoutes = under("/console",
+		"GET /", "GET /signin", "GET /t/{tenant}/", "GET /t/{tenant}/requests/{id}", "GET /t/{tenant}/connections/{server}/callback",
 	)
 	oidcRoutes = slices.Concat(
 		under("/console/oidc/{tenant}", "GET /signin", "GET /callback"),
@@ -142,6 +104,9 @@ var (
 
 const vertexModel = "/v1/projects/{project}/locations/{location}/publishers/anthropic/models/{id}"
 
+// routeFixture is the cluster that the probed nodes open.
+var routeFixture = releases[len(releases)-1]
+
 // emailPage answers every method.
 const emailPage = "/hooks/email/{tenant}/{channel}/{request}/{human}"
 
@@ -166,9 +131,7 @@ func TestRouteBindings(t *testing.T) {
 		}
 		return out
 	}
-	for _, change := range breaks(readText(t, moduleRoot, restRules)) {
-		t.Error(change)
-	}
+	failOnBreaks(t, breaks(readText(t, moduleRoot, restRules)))
 	for _, e := range []edit{
 		{"  rules:\n", "  rules:\n    - {selector: Added, get: /v1/added}\n", ""},
 		{"get: /v1/trust", "get: /v1/keys", "GET /v1/trust"},
@@ -202,19 +165,19 @@ func bindings(t *testing.T, text string) map[string]string {
 	return routes
 }
 
-// TestNodeRoutes requests every released route from a running node.
+// TestNodeRoutes requests those routes, and every route of rest.yaml, from a running node.
 func TestNodeRoutes(t *testing.T) {
 	lane.Integration(t)
-	dir := unpack(t, baseline)
+	dir := unpack(t, routeFixture)
 	renew(t, dir)
 	enableStripeHook(t, dir)
-	c := start(t, dir, resumeClock(t, baseline))
+	c := start(t, dir, resumeClock(t, routeFixture))
 	defer c.stop()
 	ready, err := c.Ready()
 	check(t, err)
 
 	api := apiRoutes
-	for route := range bindings(t, readText(t, releaseSource(t), restRules)) {
+	for route := range bindings(t, readText(t, moduleRoot, restRules)) {
 		api = append(api, route)
 	}
 	// Without a token or a session, no request changes state or opens a stream.
@@ -228,13 +191,13 @@ func TestNodeRoutes(t *testing.T) {
 // development console's sign-in. SCIM and the MCP gateway's metadata need the provider too.
 func TestOIDCRoutes(t *testing.T) {
 	lane.Integration(t)
-	dir := unpack(t, baseline)
+	dir := unpack(t, routeFixture)
 	renew(t, dir)
 	configure(t, dir, func(c *datadir.Config) { c.Console = sso.Console(tenantOf(t, dir)) })
 	enableSCIMAndMCP(t, dir, dir)
-	c := start(t, dir, resumeClock(t, baseline))
+	c := start(t, dir, resumeClock(t, routeFixture))
 	defer c.stop()
-	url, vars := c.Servers()[0].APIURL(), readAbout(t, baseline).Vars
+	url, vars := c.Servers()[0].APIURL(), readAbout(t, routeFixture).Vars
 	c.serves(url, "", oidcRoutes)
 
 	// These handlers own a whole prefix, so only the exact status shows that a route exists. The
@@ -276,9 +239,9 @@ func TestOIDCRoutes(t *testing.T) {
 // TestGatewayRoutes requests every released route from a running inference gateway.
 func TestGatewayRoutes(t *testing.T) {
 	lane.E2E(t)
-	dir := unpack(t, baseline)
+	dir := unpack(t, routeFixture)
 	renew(t, dir)
-	u := &user{start(t, dir, resumeClock(t, baseline)), cli{currentBinary(t), dir, readAbout(t, baseline).Vars}}
+	u := &user{start(t, dir, resumeClock(t, routeFixture)), cli{currentBinary(t), dir, readAbout(t, routeFixture).Vars}}
 	defer u.stop()
 	g := u.startGateway()
 	defer g.stop()

@@ -5,10 +5,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/test/lane"
 )
+
+// sampleDocs shows every name of the samples, except the undocumented calls.
+const sampleDocs = " sample.api LIMIT Base DeniedError connect Budget Client spend watch Options key Result index "
 
 // The samples define some names a second time in another file, so that one edit can move them.
 var pythonSample = map[string]string{
@@ -31,6 +37,7 @@ class Client:
         self.url = url
     def spend(self, meter, amount, *, key=None): ...
     def _send(self): ...
+    def undocumented_call(self): ...
 `,
 }
 
@@ -38,8 +45,11 @@ class Client:
 func TestPythonAPI(t *testing.T) {
 	lane.E2E(t)
 	const connect = "def connect(url, timeout=1): ..."
+	d, docsFile := releaseDocs(t)+sampleDocs, filepath.Join(t.TempDir(), "docs")
+	writeText(t, docsFile, string(d))
 	sdkCheck{
-		command: []string{lane.Python(t), "testdata/python_api.py"},
+		command: []string{lane.Python(t), "testdata/python_api.py", docsFile},
+		docs:    d,
 		sdk:     "sdk/python",
 		copied:  []string{"creto", "creto_verify", "pytest_creto.py"},
 		file:    "creto/client.py",
@@ -48,6 +58,7 @@ func TestPythonAPI(t *testing.T) {
 		edits: []edit{
 			{"key=None", "key=None, note=None", ""},
 			{"_send", "_post", ""},
+			{"undocumented_call", "renamed", ""},
 			{"self.url = url", "self.url = url.strip()", ""},
 			{connect, "from ._impl import connect", ""},
 			{"class Base(Exception): ...", "from ._impl import Base", ""},
@@ -69,7 +80,7 @@ func TestPythonAPI(t *testing.T) {
 }
 
 var typeScriptSample = map[string]string{
-	"package.json": `{"type": "module"}`,
+	"package.json": `{"type": "module", "exports": {".": {"types": "./dist/index.d.ts"}}}`,
 	"tsconfig.json": `{"include": ["src"], "compilerOptions": {"rootDir": "src", "module": "nodenext", "lib": ["es2023"],
 		"types": [], "strict": true, "declaration": true, "stripInternal": true}}`,
 	"src/impl.ts": "export class Base extends Error {}\n",
@@ -82,6 +93,7 @@ var typeScriptSample = map[string]string{
 			#token = "";
 			/** @internal */ send(): void {}
 			async spend(meter: string, options?: Options): Promise<Result[]> { return []; }
+			undocumentedCall(): void {}
 			watch(listener: (r: Result) => void): void {}
 		}`,
 }
@@ -97,6 +109,7 @@ func TestTypeScriptAPI(t *testing.T) {
 	const base = "export class Base extends Error {}"
 	sdkCheck{
 		command: []string{lane.Program(t, "node"), "testdata/typescript_api.mjs", modules},
+		docs:    releaseDocs(t) + sampleDocs,
 		sdk:     "sdk/typescript",
 		copied:  []string{"src", "package.json", "tsconfig.json"},
 		file:    "src/types.ts",
@@ -109,6 +122,7 @@ func TestTypeScriptAPI(t *testing.T) {
 			{"options?: Options", "options?: Options, more?: number", ""},
 			{"(r: Result)", "(r: Result, last: boolean)", ""},
 			{"send()", "post()", ""},
+			{"undocumentedCall", "renamed", ""},
 			{base, `export { Base } from "./impl.js";`, ""},
 			{base, `export type { Base } from "./impl.js";`, "Base: is now only a type"},
 			{base, `export type * from "./impl.js";`, "Base: is now only a type"},
@@ -132,6 +146,7 @@ func TestTypeScriptAPI(t *testing.T) {
 // JSON. One process compares the SDK and all planted changes.
 type sdkCheck struct {
 	command []string
+	docs    docs
 	sdk     string   // directory, relative to the module
 	copied  []string // the SDK's files and directories that the script reads
 
@@ -141,6 +156,17 @@ type sdkCheck struct {
 	sample     map[string]string // a small package, by file name
 	sampleFile string
 	edits      []edit // in sampleFile
+}
+
+// declaration finds the name that a change is about: "spend" in "Client.spend(key): removed", and the
+// class for a special method such as __init__.
+var declaration = regexp.MustCompile(`^(?:[^:(\[]*?\.)??([^.:(\[]+)(?:\.__\w+__)?\.?[:(\[]`)
+
+// isUndocumented reports whether a change is about a name that the docs do not show. "Client().send"
+// is a member of the constructor's result, so that change is about "send".
+func (c sdkCheck) isUndocumented(change string) bool {
+	name := declaration.FindStringSubmatch(strings.ReplaceAll(change, "()", ""))
+	return name != nil && !c.docs.show(name[1])
 }
 
 func (c sdkCheck) run(t *testing.T) {
@@ -164,9 +190,10 @@ func (c sdkCheck) run(t *testing.T) {
 	if len(reports) != len(dirs)/2 {
 		t.Fatalf("got %d reports, want %d", len(reports), len(dirs)/2)
 	}
-	for _, change := range reports[0] {
-		t.Error(change)
+	for i := range reports {
+		reports[i] = slices.DeleteFunc(reports[i], c.isUndocumented)
 	}
+	failOnBreaks(t, reports[0])
 	for i, e := range append([]edit{c.planted}, c.edits...) {
 		e.expect(t, reports[i+1])
 	}

@@ -1,12 +1,14 @@
 """Print the incompatible changes between versions of Python packages.
 
-Usage: python_api.py RELEASED CURRENT [RELEASED CURRENT ...]
+Usage: python_api.py DOCS RELEASED CURRENT [RELEASED CURRENT ...]
 
-Each argument is a directory with top-level packages and modules, which are read but not imported.
+DOCS is a text file; a submodule is public only if it has the dotted name. Each other argument is a
+directory with top-level packages and modules, which are read but not imported.
 The output is a JSON array with one list of changes for each pair.
 """
 
 import json
+import re
 import sys
 from collections.abc import Iterator
 from functools import cache
@@ -16,11 +18,14 @@ import griffe
 
 
 @cache
-def load(root: Path) -> griffe.ModulesCollection:
+def load(root: Path, docs: str) -> griffe.ModulesCollection:
     loader = griffe.GriffeLoader(search_paths=[root], allow_inspection=False)
     for path in sorted(root.iterdir()):
         if path.suffix == ".py" or (path / "__init__.py").exists():
-            loader.load(path.stem, try_relative_path=False)
+            package = loader.load(path.stem, try_relative_path=False)
+            for module in package.members.values():
+                if not module.is_alias and module.is_module:
+                    module.public = bool(re.search(rf"\b{re.escape(module.path)}\b", docs))
     loader.resolve_aliases(implicit=True, external=False)
     return loader.modules_collection
 
@@ -54,6 +59,8 @@ def other_breaks(old: griffe.Object, new: griffe.Object) -> Iterator[str]:
             continue
         if after is None:
             yield f"{path}: Imported name cannot be resolved"
+        elif before.kind is not after.kind:  # griffe reports this under the name of an import's target
+            yield f"{path}: Name is now a different kind of object"
         elif ("async" in before.labels) != ("async" in after.labels):
             yield f"{path}: Function changed between sync and async"
         elif isinstance(before, griffe.Class) and isinstance(after, griffe.Class):
@@ -82,11 +89,12 @@ def ancestors(cls: griffe.Class) -> set[str]:
     return {name for path in paths if not (name := path.rpartition(".")[2]).startswith("_")}
 
 
-def main(roots: list[str]) -> None:
-    versions = [load(Path(root).resolve()) for root in roots]
+def main(docs_file: str, *roots: str) -> None:
+    docs = Path(docs_file).read_text(encoding="utf-8")
+    versions = [load(Path(root).resolve(), docs) for root in roots]
     pairs = zip(versions[::2], versions[1::2], strict=True)
     json.dump([sorted(set(breaks(old, new))) for old, new in pairs], sys.stdout)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    main(*sys.argv[1:])

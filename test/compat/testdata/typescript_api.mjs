@@ -3,7 +3,7 @@
 //
 // Usage: node typescript_api.mjs NODE_MODULES RELEASED CURRENT [RELEASED CURRENT ...]
 //
-// Each version is a directory with package.json, tsconfig.json and src/index.ts. The output is a
+// Each version is a directory with package.json, tsconfig.json and src. The output is a
 // JSON array with one list of changes for each pair.
 //
 // The compiler's assignability is not enough: it accepts the removal of an optional property or of a
@@ -57,20 +57,21 @@ function emit(root) {
   return options;
 }
 
-/** @param {string} root */
-const entryPoint = (root) => path.join(root, "dist", "index.d.ts");
+/** Returns the declaration files that package.json exports. @param {string} root */
+const entryPoints = (root) => Object.values(ts.readConfigFile(path.join(root, "package.json"), ts.sys.readFile).config.exports)
+  .map(({ types }) => path.join(root, types));
 const [options] = [...new Set(roots)].map(emit);
-const program = compile(roots.map(entryPoint), options);
+const program = compile(roots.flatMap(entryPoints), options);
 const checker = program.getTypeChecker();
 
 /**
- * Returns what a version exports, by name. `isValue` is false if only the type can be imported.
- * @param {string} root
+ * Returns what an entry point exports, by name. `isValue` is false if only the type can be imported.
+ * @param {string} entryPoint
  */
-function exportsOf(root) {
-  const file = program.getSourceFile(entryPoint(root));
+function exportsOf(entryPoint) {
+  const file = program.getSourceFile(entryPoint);
   const module = file && checker.getSymbolAtLocation(file);
-  if (!module) throw new Error(`${root} exports nothing`);
+  if (!module) throw new Error(`${entryPoint} exports nothing`);
   const values = checker.getTypeOfSymbol(module);
   return new Map(checker.getExportsOfModule(module).map((s) => [s.name, {
     symbol: s.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(s) : s,
@@ -238,5 +239,7 @@ function breaks(released, current) {
 }
 
 const reports = [];
-for (let i = 0; i < roots.length; i += 2) reports.push(breaks(roots[i], roots[i + 1]));
+for (let i = 0; i < roots.length; i += 2) {
+  reports.push(entryPoints(roots[i]).flatMap((file) => breaks(file, path.join(roots[i + 1], path.relative(roots[i], file)))));
+}
 console.log(JSON.stringify(reports));
