@@ -31,7 +31,7 @@ import (
 // TestCorpus replays what a release applied: after every command the state hash is the release's, one at a time and in batches
 // of another size, and the level stays where it was.
 func TestCorpus(t *testing.T) {
-	for _, release := range append([]string{level5Setup, level6Setup, level7Setup}, releases...) {
+	for _, release := range append([]string{level5Setup, level6Setup, level7Setup, level8Setup, level8Invoices}, releases...) {
 		a, steps := readAbout(t, release), corpus(t, release)
 		if len(steps) != a.Commands {
 			t.Fatalf("%s: got %d commands, want %d", release, len(steps), a.Commands)
@@ -108,7 +108,7 @@ func TestFiles(t *testing.T) {
 }
 
 // TestDirectory opens a copy of the directory as a running node would: everything is there, new events are taken, the level
-// stays, and all of it is so after another start.
+// is the lowest that is served, and all of it is so after another start.
 func TestDirectory(t *testing.T) {
 	lane.Volume(t)
 	for _, release := range releases {
@@ -136,7 +136,7 @@ func TestDirectory(t *testing.T) {
 				c.reads(a)
 				c.receipts(release)
 				c.writes()
-				c.level(a.level())
+				c.level(a.servedLevel())
 				c.stop()
 				// What a release has signed binds the versions after it.
 				now := signed(t, dir)

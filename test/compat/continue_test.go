@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
@@ -31,7 +32,7 @@ import (
 // directory finalized to the current level, and on a cluster restored from its backup.
 func TestContinue(t *testing.T) {
 	lane.E2E(t)
-	continueRelease(t, level7)
+	continueRelease(t, level8)
 }
 
 // The earlier releases have a test each, so that they can take turns in the gate.
@@ -61,9 +62,18 @@ func TestContinueLevel6(t *testing.T) {
 	continueRelease(t, level6)
 }
 
+func TestContinueLevel7(t *testing.T) {
+	lane.E2E(t)
+	continueRelease(t, level7)
+}
+
 func continueRelease(t *testing.T, release string) {
 	bin := currentBinary(t)
-	for _, mode := range []string{"opened", "finalized", "restored"} {
+	modes := []string{"finalized", "restored"}
+	if readAbout(t, release).level() >= level.MinServed {
+		modes = append(modes, "opened")
+	}
+	for _, mode := range modes {
 		t.Run(mode, func(t *testing.T) { testContinue(t, bin, release, mode) })
 	}
 }
@@ -87,21 +97,20 @@ func testContinue(t *testing.T, bin, release, mode string) {
 	func() {
 		u := &user{start(t, dir, clock), cli{bin, files, a.Vars}}
 		defer u.stop()
-		level := a.level()
-		for ; mode == "finalized" && level < ledger.SupportedLevel; level++ {
-			u.run("cluster finalize --as admin/admin.key")
+		active := a.servedLevel()
+		if mode == "finalized" {
+			u.finalize()
+			active = ledger.SupportedLevel
 		}
 		u.reads(a)
-		// From level 4, a restore restarts the deadlines of open requests, and their approvers decide again.
-		reopened := mode == "restored" && level >= 4
-		u.compareOutputs(release, reopened)
+		u.compareOutputs(release, mode == "restored")
 		u.run("verify state.creto-backup state.creto-keyring --trust trust.txt")
 		u.writes()
-		u.continueApproval(mode == "restored" && !reopened)
+		u.continueApproval()
 		u.continueTokens()
 		u.continueBilling()
 		if release == level3 {
-			u.continueOversight()
+			u.continueOversight(mode == "restored")
 			u.continueCalls()
 			u.continueMessages()
 			u.continueSandboxes()
@@ -126,7 +135,7 @@ func testContinue(t *testing.T, bin, release, mode string) {
 		if release == level3 {
 			u.closeMarch()
 		}
-		u.level(level)
+		u.level(active)
 	}()
 	s, err := invariants.Open(mode, filepath.Join(dir, "node1"))
 	check(t, err)
@@ -151,7 +160,7 @@ func checkerLimit(release string, err error) bool {
 		return is("I6", "cost_usd (total, link false): stored")
 	case level4:
 		return personalAccount
-	case level5, level6, level7: // Nor does it know the delegation from sign-in under which frank's agent calls tools.
+	case level5, level6, level7, level8: // Nor does it know the delegation from sign-in under which frank's agent calls tools.
 		return personalAccount || is("I7", "(approval.request): link ")
 	}
 	return false
@@ -275,12 +284,19 @@ func (u *user) await(line, field, value string) {
 	}))
 }
 
-// compareOutputs repeats the read commands whose JSON output the release recorded.
-func (u *user) compareOutputs(release string, reopened bool) {
+// finalize raises the cluster to the current level.
+func (u *user) finalize() {
+	u.t.Helper()
+	u.expect("cluster finalize --as "+filepath.Join(u.Dir, "admin/admin.key"), "active_level", fmt.Sprint(ledger.SupportedLevel))
+}
+
+// compareOutputs repeats the read commands whose JSON output the release recorded. It leaves out the
+// requests of a restored cluster: their deadlines restart, and their approvers decide again.
+func (u *user) compareOutputs(release string, restored bool) {
 	var outputs map[string]any
 	check(u.t, json.Unmarshal(read(u.t, release, "outputs.json"), &outputs))
 	for line, want := range outputs {
-		if reopened && strings.HasPrefix(line, "approval show") {
+		if restored && strings.HasPrefix(line, "approval show") {
 			continue
 		}
 		var got any
@@ -327,23 +343,13 @@ func volatile(name string, value any) bool {
 	}
 }
 
-// continueApproval ends the release's pending request. After a restore below level 4 it cannot be
-// claimed, because its action may have run since the backup.
-func (u *user) continueApproval(restored bool) {
+// continueApproval approves and executes the release's pending request.
+func (u *user) continueApproval() {
 	u.expect("approval approve $PENDING --as bob.key --yes", "state", "approved")
-	const claim = "approval claim $PENDING -q $AS_AGENT"
-	outcome := "executed"
-	if restored {
-		if out, err := u.connected(claim).CombinedOutput(); err == nil || !strings.Contains(string(out), "may already have run") {
-			u.t.Errorf("creto %s: got %v, want a refusal because of the restore:\n%s", claim, err, out)
-		}
-		u.run("approval cancel $PENDING $AS_AGENT")
-		outcome = "cancelled"
-	} else {
-		u.expect("approval report $PENDING --result executed $AS_AGENT --token "+u.run(claim), "state", outcome)
-	}
+	token := u.run("approval claim $PENDING -q $AS_AGENT")
+	u.expect("approval report $PENDING --result executed $AS_AGENT --token "+token, "state", "executed")
 	u.run("ledger trust --out current-trust.txt")
-	u.expect("verify --trust current-trust.txt "+u.run("approval evidence $PENDING -q"), "outcome", outcome)
+	u.expect("verify --trust current-trust.txt "+u.run("approval evidence $PENDING -q"), "outcome", "executed")
 }
 
 // call sends an API request with one of the release's tokens and checks the status.

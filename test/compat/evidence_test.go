@@ -16,7 +16,7 @@ import (
 func TestEvidence(t *testing.T) {
 	lane.E2E(t)
 	bin := currentBinary(t)
-	for _, release := range append([]string{level6Setup, level7Setup}, releases[2:]...) {
+	for _, release := range append([]string{level6Setup, level7Setup, level8Setup, level8Invoices}, releases[2:]...) {
 		t.Run(release, func(t *testing.T) { testEvidence(t, bin, release) })
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 )
 
-// features are used in this order on the cluster of TestReleasedCLI, with the current version.
+// features are used in this order on the cluster of TestExports.
 // Add a line for each new feature that leaves something in the log.
 var features = []func(*site) exports{
 	useGroupApprover,
@@ -31,10 +31,6 @@ var features = []func(*site) exports{
 	useReconciliation,
 	useMessages,
 	useInvoice,
-}
-
-// featuresOfLevel7 follow features for the releases from 0.7 on.
-var featuresOfLevel7 = []func(*site) exports{
 	useDelivery,
 	useEscape,
 	useVoid,
@@ -140,8 +136,8 @@ func (s *site) recordAction(run *kind.Assignment, operation, arguments string) {
 	check(s.t, err)
 }
 
-// useDelivery records a run that adds to a branch and its pull request. On the level-7 fixture, they
-// are those of the release's run.
+// useDelivery records a run that adds to a branch and its pull request. On a fixture, they are
+// those of the release's run.
 func useDelivery(s *site) exports {
 	const repository = "https://git.example.com/acme/app"
 	const pull = repository + "/pulls/1"
@@ -165,7 +161,7 @@ func useEscape(s *site) exports {
 	return nil
 }
 
-// useControlRecord exports the record of the earlier features. Release 0.7 writes version 1.
+// useControlRecord exports the record of the earlier features.
 func useControlRecord(*site) exports {
 	return exports{"controls": "audit controls --out"}
 }

@@ -17,11 +17,12 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
 // releases are those whose data today's code must read.
-var releases = []string{"v0.1.0", level2, level3, level4, level5, level6, level7}
+var releases = []string{"v0.1.0", level2, level3, level4, level5, level6, level7, level8}
 
 // The releases that introduced feature levels.
 const (
@@ -31,6 +32,7 @@ const (
 	level5 = "7d108d7e"
 	level6 = "42ca1ae8"
 	level7 = "f8df7693"
+	level8 = "45d7268e"
 )
 
 // These releases have a second fixture, which "creto setup" made.
@@ -38,9 +40,17 @@ const (
 	level5Setup = level5 + "/setup"
 	level6Setup = level6 + "/setup"
 	level7Setup = level7 + "/setup"
+	level8Setup = level8 + "/setup"
 )
 
-// about is what a release's make.go noted.
+// Release 0.8 has three more fixtures.
+const (
+	level8Invoices    = level8 + "/invoices"
+	level8Keys        = level8 + "/keys"
+	level8Unfinalized = level8 + "/unfinalized"
+)
+
+// about is what the generator noted.
 type about struct {
 	Release   string            `json:"release"`
 	StateHash string            `json:"state_hash"`
@@ -64,10 +74,13 @@ type about struct {
 // level is the feature level that a release wrote.
 func (a *about) level() uint32 {
 	return map[string]uint32{
-		"v0.1.0": 1, level2: 2, level3: 3, level4: 4, level5: 5, level6: 6, level7: 7,
-		level5Setup: 5, level6Setup: 6, level7Setup: 7,
+		"v0.1.0": 1, level2: 2, level3: 3, level4: 4, level5: 5, level6: 6, level7: 7, level8: 8,
+		level5Setup: 5, level6Setup: 6, level7Setup: 7, level8Setup: 8, level8Invoices: 8, level8Unfinalized: 7,
 	}[a.Release]
 }
+
+// servedLevel is the level at which a development cluster runs the fixture. It finalizes an earlier one.
+func (a *about) servedLevel() uint32 { return max(a.level(), level.MinServed) }
 
 func fixture(release, name string) string { return filepath.Join("testdata", release, name) }
 
@@ -86,7 +99,7 @@ func readAbout(t *testing.T, release string) *about {
 	if err := json.Unmarshal(read(t, release, "about.json"), a); err != nil {
 		t.Fatal(err)
 	}
-	if a.Release != release || a.Commands == 0 || a.level() == 0 {
+	if a.Release != release || a.level() == 0 {
 		t.Fatalf("about %s: got %+v", release, a)
 	}
 	return a
@@ -167,7 +180,7 @@ func unpack(t *testing.T, release string) string {
 // openData decompresses the archive of a release's cluster directory.
 func openData(t *testing.T, release string) io.ReadCloser {
 	t.Helper()
-	if readAbout(t, release).level() < 3 {
+	if _, err := os.Stat(fixture(release, "data.tar.gz")); err == nil {
 		z, err := gzip.NewReader(bytes.NewReader(read(t, release, "data.tar.gz")))
 		check(t, err)
 		return z

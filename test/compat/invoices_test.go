@@ -2,91 +2,49 @@ package compat
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
-	"strings"
+	"net/http"
 	"testing"
+	"time"
 
-	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/lane"
 )
 
-const tokenPrices = `id: standard
-currency: EUR
-effective: 2026-01-01
-charges:
-  - {id: input tokens, meter: llm_tokens_input, tiers: [{price: 2, per: 1000}]}
-`
-
-// Two customers subscribe on the 20th, with 10,000 tokens in each period. Both use that many on the
-// 1st of the next month, but Busy has used up its period before.
-func TestReleasedCLIInvoicesPeriodsFromMidMonth(t *testing.T) {
+// TestContinueInvoices issues May's invoices after three months of invoices that applied included
+// units by calendar month. A subscription costs 10 EUR and includes 100 tokens from the 28th. Each
+// customer used 100 tokens on 29 April, and another 100 for 5 EUR on 2 May.
+func TestContinueInvoices(t *testing.T) {
 	lane.E2E(t)
-	released, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
-	check(t, err)
-	current, home := currentBinary(t), t.TempDir()
-	env := []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")}
-	run := func(bin, line string, code int, patterns ...string) string {
-		t.Helper()
-		cmd := exec.Command(bin, strings.Fields(line)...)
-		cmd.Dir, cmd.Env = home, env
-		out, _ := cmd.CombinedOutput()
-		if got := cmd.ProcessState.ExitCode(); got != code {
-			t.Fatalf("%s %s: got the exit code %d, want %d:\n%s", bin, line, got, code, out)
-		}
-		for _, pattern := range patterns {
-			if !regexp.MustCompile(pattern).Match(out) {
-				t.Errorf("%s %s: got no match for %q:\n%s", bin, line, pattern, out)
-			}
-		}
-		return string(out)
+	dir := unpack(t, level8Invoices)
+	renew(t, dir)
+	u := &user{start(t, dir, resumeClock(t, level8Invoices)), cli{bin: currentBinary(t), files: dir}}
+	defer u.stop()
+	u.Clock.Advance(22 * 24 * time.Hour)
+	u.run("account create --type project") // commits an event in June
+
+	for customer, want := range map[string]string{
+		"Plain":    "15.00",
+		"Adjusted": "15.00", // April's invoice has credited its reversal
+		"Reversed": "10.00", // March's 5 EUR were reversed in May
+		"Interim":  "10.00", // an interim invoice has billed the tokens
+		"Canceled": "5.00",  // it has no subscription left
+		"Prepaid":  "5.00",  // its wallet has 10 EUR left
+	} {
+		number := u.issueByAPI(customer, "2024-05")
+		u.run("invoice download " + number + " --out may")
+		u.expect("invoice verify may/"+number+".json --trust trust.txt", "total", want)
 	}
-	writeText(t, filepath.Join(home, "prices.yaml"), tokenPrices)
-	run(current, "dev --detach --port 0 --prices prices.yaml", 0)
-	t.Cleanup(func() { run(current, "dev stop", 0) })
-	run(current, "meter define llm_tokens_input --unit token", 0)
-	run(current, "plan set pro --currency EUR --fee base=10 --included llm_tokens_input=10000 --book prices.yaml", 0)
-	run(current, "dev clock advance next-month", 0)
-	run(current, "dev clock advance 456h", 0)
-	for _, name := range []string{"Busy", "Calm"} {
-		run(current, "customer create --currency EUR --name "+name, 0)
-		run(current, "subscription create "+name+" pro", 0)
+}
+
+// issueByAPI issues a customer's invoice with the release's token, and returns its number.
+func (u *user) issueByAPI(customer, period string) string {
+	t := u.t
+	t.Helper()
+	url := u.Servers()[0].APIURL() + "/v1/tenants/-/customers/" + u.run("customer show -q "+customer) + "/invoices"
+	code, text := request(t, "POST", url, readText(t, u.files, "invoice.token"), `{"period": "`+period+`"}`)
+	if code != http.StatusOK {
+		t.Fatalf("invoice of %s: got %d %s", customer, code, text)
 	}
-	const (
-		use   = "usage add llm_tokens_input=10000 --as dev-owner --account "
-		issue = "invoice run --period last --issue --as dev-owner --out invoices"
-	)
-	first := regexp.MustCompile(`(?m)^\d+$`).FindString(run(current, use+"Busy -q", 0))
-	run(current, "dev clock advance next-month", 0)
-	run(released, issue, 0, `Busy +issued +INV-000001 +10\.00`, `Calm +issued +INV-000002 +10\.00`)
-
-	run(current, use+"Busy", 0)
-	run(current, use+"Calm", 0)
-	run(current, "dev clock advance next-month", 0)
-	run(released, issue+" --customer Calm", 0, `Calm +issued +INV-000003 +10\.00`)
-	run(released, "ledger trust --out trust.txt", 0)
-	run(released, "invoice verify invoices/INV-000003.json --trust trust.txt", 0)
-
-	// The release computes this one itself, by calendar month.
-	for _, variable := range regexp.MustCompile(`(CRETO_\w+)='?([^'\n]*)`).FindAllStringSubmatch(run(current, "env", 0), -1) {
-		env = append(env, variable[1]+"="+variable[2])
-	}
-	var month struct{ From, To string }
-	check(t, json.Unmarshal([]byte(readText(t, filepath.Join(home, "invoices/INV-000003.json"))), &month))
-	run(current, "ledger export --payloads --out month.log --from "+month.From+" --to "+month.To, 0)
-	run(released, "invoice make --customer Busy --log month.log --book prices.yaml --trust trust.txt --out busy.json", 0, `total +10\.00`)
-	run(released, "invoice issue busy.json --as dev-owner", 2, "wrong included units")
-
-	run(released, issue, 0, `Busy +issued +INV-000004 +30\.00`)
-	run(released, "invoice verify invoices/INV-000004.json --trust trust.txt", 0)
-	run(current, "invoice verify invoices/INV-000004.json --trust trust.txt", 0, "its correction gives the right amount")
-
-	// Reversing the first month's usage frees the units that the correction has billed.
-	run(current, "usage reverse "+first+" --reason test", 0)
-	run(current, "dev clock advance next-month", 0)
-	run(released, issue+" --customer Busy", 0, `Busy +issued +INV-000005 +0\.00`, `exceeds this invoice by 10 EUR`)
-	run(released, "invoice verify invoices/INV-000005.json --trust trust.txt --adjust invoices/INV-000004.json,invoices/INV-000004.creto-invoice", 0,
-		`the amount of "reversed usage of INV-000004" is not checked`)
+	var invoice struct{ Issued struct{ Number string } }
+	check(t, json.Unmarshal([]byte(text), &invoice))
+	return invoice.Issued.Number
 }

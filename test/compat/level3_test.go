@@ -6,10 +6,15 @@ import (
 )
 
 // continueOversight reports a claimed action, uses up a standing grant and clears a kill switch.
-func (u *user) continueOversight() {
+// After a restore, the grant no longer votes.
+func (u *user) continueOversight(restored bool) {
 	u.expect("approval report $APPROVED --result executed $AS_AGENT --token $CLAIM_TOKEN", "state", "executed")
 	u.expect("verify --trust current-trust.txt "+u.run("approval evidence $APPROVED -q"), "outcome", "executed")
-	for _, want := range []string{"approved", "pending"} { // the release used the first of two
+	states := []string{"approved", "pending"} // the release used the first of two
+	if restored {
+		states = []string{"pending"}
+	}
+	for _, want := range states {
 		id := u.run(`approval request pay rent:2 --params {"amount":150} -q $AS_AGENT`)
 		u.expect("approval show "+id, "state", want)
 	}

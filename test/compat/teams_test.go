@@ -32,30 +32,20 @@ func (s *site) wantSupervision(chain string) {
 	t.Helper()
 	s.run("authority", "policy explain tool.Bash account:coder --agent coder --params @push.json -o json", `"decision": "approval"`, `"chain": "`+chain+`"`, s.vars["EVE"])
 	s.run("authority", "policy explain tool.Bash account:coder --agent coder --params @docker.json -o json", `"decision": "allow"`)
-	released, err := cluster.ReleaseBinary(t.TempDir(), cluster.LatestRelease)
-	check(t, err)
-	for _, bin := range []string{released, s.bin} {
-		s.wantEnforcerHolds(bin, chain)
+	if got := s.askEnforcer(`{"operation": "tool.Bash"}`); !strings.Contains(got, `"needs_approval"`) || !strings.Contains(got, chain) {
+		t.Errorf("creto enforce: got %s, want it to need approval by %s", got, chain)
 	}
 }
 
-// wantEnforcerHolds checks that a binary's sidecar leaves a shell command of the agent to a chain.
-func (s *site) wantEnforcerHolds(bin, chain string) {
-	s.t.Helper()
-	if got := s.askEnforcer(bin, `{"operation": "tool.Bash"}`); !strings.Contains(got, `"needs_approval"`) || !strings.Contains(got, chain) {
-		s.t.Errorf("%s enforce: got %s, want it to need approval by %s", bin, got, chain)
-	}
-}
-
-// askEnforcer runs a binary's sidecar for the agent, and returns its answer about an action.
-func (s *site) askEnforcer(bin, action string) (answer string) {
+// askEnforcer runs the sidecar for the agent, and returns its answer about an action.
+func (s *site) askEnforcer(action string) (answer string) {
 	t := s.t
 	t.Helper()
 	dir, err := os.MkdirTemp("", "enforcer") // t.TempDir is too long for a socket
 	check(t, err)
 	defer os.RemoveAll(dir)
 	sidecar := s.command("authority", "enforce --agent coder --log-level warn --dir "+dir)
-	sidecar.Path, sidecar.Stderr = bin, t.Output()
+	sidecar.Stderr = t.Output()
 	check(t, sidecar.Start())
 	defer func() { check(t, errors.Join(sidecar.Process.Signal(os.Interrupt), sidecar.Wait())) }()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) {

@@ -4,9 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"maps"
 	"regexp"
-	"slices"
 	"time"
 
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -46,36 +44,11 @@ func useVoid(s *site) exports {
 		}))
 	}
 	s.host.endRun(run)
-	s.vars["VOID_RUN"] = fmt.Sprint(run.Claim)
-	return voidExports("released-")
+	return exports{
+		"void-pending.creto-approval":  "approval evidence $PENDING --out",
+		"void-approved.creto-approval": "approval evidence $APPROVED --out",
+		"void.creto-run":               fmt.Sprintf("sandbox evidence %d --run --out", run.Claim),
+	}
 }
 
 var isCancelled = regexp.MustCompile(`"outcome": *"cancelled"`)
-
-func voidExports(prefix string) exports {
-	return exports{
-		prefix + "void-pending.creto-approval":  "approval evidence $PENDING --out",
-		prefix + "void-approved.creto-approval": "approval evidence $APPROVED --out",
-		prefix + "void.creto-run":               "sandbox evidence $VOID_RUN --run --out",
-	}
-}
-
-// wantVoidsReadable checks that a release shows the requests of useVoid, and verifies the evidence
-// that the current version writes of them.
-func (s *site) wantVoidsReadable(released, python, source string) {
-	old := *s
-	old.bin = released
-	old.run("authority", "approval show $PENDING", `outcome +cancelled`, `voided +the policy has changed`)
-	old.run("authority", "approval list", `(?m)^`+s.vars["PENDING"]+` +expired `, `(?m)^`+s.vars["APPROVED"]+` +lapsed `)
-	// A run's file passes without the votes of a request whose evidence could not be built.
-	old.run("", "verify released-void.creto-run"+trustFlags, `"lee"`)
-
-	wanted := voidExports("current-")
-	wanted["current-sample"] = "audit sample population-approvals --size 100 --seed compat --out"
-	for file, line := range wanted {
-		s.run("authority", line+" "+file)
-	}
-	files := slices.Sorted(maps.Keys(wanted))
-	limits{}.compare(s.t, releasedGo, s.verifyWithGo(released, files))
-	limits{}.compare(s.t, releasedPython, s.verifyWithPython(python, source, files))
-}

@@ -1,4 +1,4 @@
-# The cluster of TestReleasedCLI. The test fills in the variables.
+# The cluster of TestExports. The test fills in the variables.
 url: https://creto.test
 hosts: [$HOST]
 sign_in: {issuer: $MOCKS/provider, client_id: creto, client_secret_file: secret}

@@ -15,33 +15,43 @@ import (
 	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// TestContinueSetupCluster finishes the work that release 0.7 left open in its cluster from setup, as
+// TestContinueSetupCluster finishes the work that the release left open in its cluster from setup, as
 // opened and after finalizing. It resumes the ledger's clock, because by the wall clock the change
 // request has expired and the customers' month is over.
 func TestContinueSetupCluster(t *testing.T) {
 	lane.E2E(t)
-	startMocks(t)
-	for _, mode := range []string{"opened", "finalized"} {
-		t.Run(mode, func(t *testing.T) {
-			s := openSite(t, level7Setup)
-			s.writeKeys()
-			clock := resumeClock(t, level7Setup)
-			s.startInProcess(clock)
-			level := s.level
-			for ; mode == "finalized" && level < ledger.SupportedLevel; level++ {
-				s.run("admin", "cluster finalize")
-			}
-			s.run("admin", "cluster status -o json", fmt.Sprintf(`"active_level": %d\b`, level))
+	continueSetupCluster(t, level8Setup, "opened", "finalized")
+}
 
-			s.compareOutputs(level7Setup)
+func TestContinueSetupClusterLevel7(t *testing.T) {
+	lane.E2E(t)
+	continueSetupCluster(t, level7Setup, "finalized")
+}
+
+func continueSetupCluster(t *testing.T, release string, modes ...string) {
+	startMocks(t)
+	for _, mode := range modes {
+		t.Run(mode, func(t *testing.T) {
+			s := openSite(t, release)
+			s.writeKeys()
+			clock := resumeClock(t, release)
+			s.startInProcess(clock)
+			s.awaitLevel(s.level)
+			if mode == "finalized" {
+				s.run("admin", "cluster finalize")
+				s.awaitLevel(ledger.SupportedLevel)
+			}
+
+			s.compareOutputs(release)
 			s.exportDeliveredRun()
 			s.continueCustomers()
 			s.continueChangeRequest()
-			s.continueControlRecord(level)
+			s.continueControlRecord()
 			s.continueSubscription(clock)
 		})
 	}
@@ -129,7 +139,7 @@ func (s *site) continueCustomers() {
 	s.printPages("fourth", "hooli", 1, "its limit of 3 accounts")
 }
 
-// useCustomerCall charges a model call to a customer of the level-7 fixture.
+// useCustomerCall charges a model call to a customer of a fixture from level 7 on.
 func useCustomerCall(s *site) exports {
 	call := s.callFor("globex", s.printerToken(), modelRequest)
 	s.run("authority", "inference proof "+call+" --wait 1m --out "+call+".creto-call") // waits for the settlement
@@ -147,13 +157,13 @@ func (s *site) continueChangeRequest() {
 	s.run("authority", quota, `"limit": "?80\b`)
 }
 
-// continueControlRecord adds an approval. The new record must have the rows of both versions. After
-// finalizing, it must also say that the release counted no escapes.
-func (s *site) continueControlRecord(level uint32) {
+// continueControlRecord adds an approval. The new record must have the rows of both versions. It must
+// also say if the release counted no escapes.
+func (s *site) continueControlRecord() {
 	push := s.forcePush(s.person("eve").Login().Token, "lee")
 	s.run("authority", "audit controls --out controls")
 	want := `"complete": true`
-	if level > s.level {
+	if countedEscapes := s.level >= level.V8; !countedEscapes {
 		want = `"warnings": \[\s*"which dangerous calls were allowed without a second person[^"]*"(,\s*"who was outside the rule[^"]*")?\s*\]`
 	}
 	s.run("", "verify controls"+trustFlags, want)
