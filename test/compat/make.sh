@@ -32,7 +32,6 @@ cp -R "$work"/out/* "$here/"
 git archive --format=tar "$release" -- . ':!*_test.go' ':!**/testdata/**' ':!docs' ':!test' ':!tools' ':!*.md' \
 	':!sdk/*/examples' ':!sdk/python/tests' ':!sdk/typescript/test' | gzip -9n >"$here/source.tar.gz"
 git archive --format=tar "$release" cmd/creto/testdata | gzip -9n >"$here/scripts.tar.gz"
-git show "$release:docs/reference/cli.md" | gzip -9n >"$here/cli.md.gz"
 git archive --format=tar "$release" README.md deploy/README.md 'docs/*.md' 'sdk/*/README.md' 'sdk/*/examples/*' \
 	'sdk/go/*example*_test.go' ':!sdk/python/testdata' | gzip -9n >"$here/docs.tar.gz"
 ls -lR "$here"
