@@ -135,7 +135,7 @@ func (w *wrapper) serve(ctx context.Context, srv any, ss grpc.ServerStream, info
 		w.denials.of(ctx, c, info.FullMethod, nil, err)
 		return err
 	}
-	if err := w.level.allow(info.FullMethod); err != nil {
+	if err := w.level.admitCall(ctx, info.FullMethod); err != nil {
 		return err
 	}
 	if !drained(info.FullMethod) && !c.inference { // the gateway must settle its running calls

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cmd/creto/node/rest"
+	"github.com/creto-systems/creto/internal/lib/ctxtime"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -19,9 +21,14 @@ import (
 // service needs to know an earlier level. Until the cluster is finalized, a node only replicates, keeps
 // time, publishes checkpoints and answers its operators.
 type levelGate struct {
-	log  *ledger.Log
-	open atomic.Bool // the active level never falls
+	log *ledger.Log
+	// barrier returns when the node has applied every acknowledged write.
+	barrier func(context.Context) error
+	open    atomic.Bool // the active level never falls
 }
+
+// catchUpTimeout is how long a request waits for a node that replays its log or looks for the leader.
+const catchUpTimeout = 10 * time.Second
 
 // active returns the feature level of the node's state.
 func (g *levelGate) active() (uint32, error) {
@@ -33,7 +40,7 @@ func (g *levelGate) active() (uint32, error) {
 }
 
 // check returns nil if the node serves clients. Its error is a temporary one, so that senders keep
-// their events, and because a node that replays its log passes through the earlier levels.
+// their events.
 func (g *levelGate) check() error {
 	if g.open.Load() {
 		return nil
@@ -53,12 +60,31 @@ func (g *levelGate) check() error {
 	return nil
 }
 
-// allow is check for a gRPC method.
-func (g *levelGate) allow(method string) error {
+// admit is check for a request. A new node replays the earlier levels of any cluster, so the request
+// waits until the node has caught up.
+func (g *levelGate) admit(ctx context.Context) error {
+	if g.check() == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	for {
+		err := g.barrier(ctx)
+		if refusal := g.check(); refusal == nil || err == nil {
+			return refusal
+		}
+		if ctxtime.Sleep(ctx, edge.RetryAfter) != nil {
+			return edge.Unavailable("this node has not caught up with a leader", err)
+		}
+	}
+}
+
+// admitCall is admit for a gRPC method.
+func (g *levelGate) admitCall(ctx context.Context, method string) error {
 	if g.open.Load() || servedAtEveryLevel(method) {
 		return nil
 	}
-	return g.check()
+	return g.admit(ctx)
 }
 
 // servedAtEveryLevel reports whether a method is needed to operate, back up or finalize a cluster.
@@ -83,7 +109,7 @@ func servedAtEveryLevel(method string) bool {
 // handler refuses every request while the gate is closed.
 func (g *levelGate) handler(next http.Handler, log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := g.check(); err != nil {
+		if err := g.admit(r.Context()); err != nil {
 			rest.WriteError(w, toStatus(r.Context(), log, "check the feature level", err))
 			return
 		}

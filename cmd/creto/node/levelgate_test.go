@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -103,6 +106,22 @@ func TestNodeServesOnlyOperatorsUntilFinalized(t *testing.T) {
 		code, _ := get("http://" + s.MetricsAddr() + "/readyz")
 		return code == http.StatusOK && health() == healthpb.HealthCheckResponse_SERVING
 	})
+}
+
+func TestRequestWaitsForANodeThatReplaysEarlierLevels(t *testing.T) {
+	f := ledgertest.NewWith(t, ledgertest.Options{Level: level.V7})
+	attempts := 0
+	g := &levelGate{log: f.Log, barrier: func(context.Context) error {
+		if attempts++; attempts == 1 {
+			return errors.New("no leader")
+		}
+		order := f.Sign(f.SystemEvent(f.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.MinServed}))
+		f.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.MinServed, Order: order})
+		return nil
+	}}
+	if err := errors.Join(g.admit(t.Context()), g.admit(t.Context())); err != nil || attempts != 2 {
+		t.Errorf("got %v after %d barriers, want both requests served after 2", err, attempts)
+	}
 }
 
 func TestDevFinalizesAnOldDirectory(t *testing.T) {

@@ -316,7 +316,7 @@ func (s *Server) open() error {
 		return err
 	}
 	s.opened.Store(s.ledger)
-	s.levelGate = &levelGate{log: s.ledger}
+	s.levelGate = &levelGate{log: s.ledger, barrier: s.barrier}
 	s.levelGate.open.Store(s.opt.serveEveryLevel)
 	if objects != nil {
 		s.archiver = archive.New(archive.Config{
