@@ -59,7 +59,7 @@ func TestFilesInOtherEncodingsAreUnchecked(t *testing.T) {
 			if want := (Gaps{GapFile: "input[0]"}); !maps.Equal(c.Gaps, want) {
 				t.Errorf("%s as %s: got the gaps %v, want %v", name, mediaType, c.Gaps, want)
 			}
-			if got := strings.Join(decodedTexts(c), "\n"); e == charmap.Windows1252 && !strings.Contains(got, card) {
+			if got := strings.Join(decodedTexts(c), "\n"); !strings.Contains(got, card) {
 				t.Errorf("%s as %s: got %q, want the file's ASCII", name, mediaType, got)
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/creto-systems/creto/internal/lib/textfile"
 )
@@ -55,7 +54,7 @@ func (c *collector) file(original value, rule textRule, isText bool) bool {
 // fileContent adds what can be read of decoded bytes. Unless isFile is set, they may be no file at all.
 func (c *collector) fileContent(original value, content []byte, isFile, isText bool) {
 	text, complete := fileText(content, isText)
-	if len(text) > 0 && (complete || isFile || isText || utf8.Valid(content)) {
+	if len(text) > 0 {
 		quoted := quoteBytes(text)
 		c.add(FieldTexts, quoted)
 		c.files = append(c.files, quoted)
@@ -84,11 +83,13 @@ func fileText(content []byte, isText bool) (text []byte, complete bool) {
 	if text, err := textfile.Decode("", content); err == nil && !isPDF && !isRTF {
 		return blankControls(text), true
 	}
-	if !isText && !strings.HasPrefix(http.DetectContentType(content), "text/") {
+	// The file counts as unchecked, but the service can still block what its ASCII shows. Without its
+	// NUL bytes, UTF-16 and UTF-32 have that too.
+	text = bytes.ReplaceAll(content, []byte{0}, nil)
+	if !isText && !strings.HasPrefix(http.DetectContentType(text), "text/") {
 		return nil, false
 	}
-	// The file counts as unchecked, but the service can still block what its ASCII shows.
-	return blankControls(bytes.ToValidUTF8(content, []byte(" "))), false
+	return blankControls(bytes.ToValidUTF8(text, []byte(" "))), false
 }
 
 func isControl(b byte) bool { return b < ' ' && b != '\t' && b != '\n' && b != '\r' }
