@@ -57,7 +57,9 @@ func (s upgrade) reachServedLevel(ctx context.Context) error {
 	var active uint32
 	var supported []uint32
 	isSilent := func(p hosts.Probe) bool { return !p.Answered() }
-	stillStarting := func(error) bool { return s.recovery.Restored && slices.ContainsFunc(s.hosts.Probes, isSilent) }
+	stillStarting := func(error) bool {
+		return s.recovery.RestoredAfterRelease8 && slices.ContainsFunc(s.hosts.Probes, isSilent)
+	}
 	err := s.hosts.Await(ctx, "every host", stillStarting, func() error {
 		s.hosts.Observe(ctx)
 		active, supported = featureLevels(s.hosts.Probes)
@@ -71,7 +73,7 @@ func (s upgrade) reachServedLevel(ctx context.Context) error {
 	}
 	oldest := slices.Min(supported)
 	// Nobody wants to roll back a restore to a version that has never run on its hosts.
-	restoredByThisVersion := s.recovery.Restored && oldest > level.MinServed
+	restoredByThisVersion := s.recovery.RestoredAfterRelease8 && oldest > level.MinServed
 	switch {
 	case oldest < level.MinServed:
 		return fmt.Errorf("the cluster is at feature level %d, where this version serves no clients, and %s cannot be finalized to level %d; "+

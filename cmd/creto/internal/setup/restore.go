@@ -78,7 +78,7 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: staged.path(), Nodes: s.File.Nodes(), Archive: s.File.Archive, Trust: b.trust, OtherTrusts: b.otherTrusts}, scratch)
 	if err == nil {
 		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
-		s.recovery.Restored = true
+		s.recovery.Restored, s.recovery.RestoredAfterRelease8 = true, true
 		s.recovery.KeepTrust()
 		if len(s.recovery.Retired) > 0 { // the backup can have any of those keys
 			s.recovery.Rotation = &recovery.Rotation{KEKs: b.retiredKEKs}

@@ -36,6 +36,8 @@ type Data struct {
 	Voters    []string             `json:"voters,omitempty"`  // gRPC addresses, if they are no longer the founders'
 	// Restored is set by a restore, but not by one of release 0.5.
 	Restored bool `json:"restored,omitempty"`
+	// RestoredAfterRelease8 is set by a restore whose nodes have run no release that serves every feature level.
+	RestoredAfterRelease8 bool `json:"restored_after_release_8,omitempty"`
 	// NewDefaults is set if the cluster was created after release 0.5. An older one keeps its behavior
 	// unless its file asks for hosted search, strict routing or TLS 1.2.
 	NewDefaults bool `json:"new_defaults,omitempty"`
