@@ -20,7 +20,7 @@ func TestDirectoryOfNewerRelease(t *testing.T) {
 			file, old, new string
 			newer          bool
 		}{
-			{manifestFile, "/v2", "/v5", true},
+			{manifestFile, "/v4", "/v5", true},
 			{manifestFile, "{", `{"future": 1,`, true},
 			{manifestFile, `"approvals"`, `"payments"`, true},
 			{manifestFile, `"to": "2026`, `"to": "2027`, false},

@@ -138,11 +138,11 @@ func TestRequestsAfterARestore(t *testing.T) {
 	reopened := fmt.Sprintf("yes (entry %d),0", historyFixture(f))
 	dir, s := f.build(packOfAll())
 	equal(t, "requests", columnsOf(dir, "entries/approvals.csv", slices.Concat(requestColumns, historyColumns)...),
-		fmt.Sprintf("approved,%s,no,not_claimed,%s", f.owner, reopened),
+		fmt.Sprintf("owner_confirmed,owner:%s,no,not_claimed,%s", f.owner, reopened),
 		"pending,,no,,"+reopened,
 		fmt.Sprintf("approved,%s,no,claimed,no,0", f.approver),
 		"pending,,yes (not reviewed),,"+reopened,
-		fmt.Sprintf("approved,%s,no,not_claimed,no,0", f.owner),
+		fmt.Sprintf("owner_confirmed,owner:%s,no,not_claimed,no,0", f.owner),
 		"pending,,no,,no,1", "pending,,no,,no,0")
 	equal(t, "exceptions", []string{s.Pack.ExceptionText()}, "restores (1), approved-after-restore (1), steps-ended-early (1), break-glass-unreviewed (1)")
 }

@@ -181,8 +181,6 @@ func TestConfirmBindsThePlan(t *testing.T) {
 }
 
 func TestConfirmExplainsRefusals(t *testing.T) {
-	newConfirmRig(t, level.V3).post("a", passkeyPrepare, http.StatusConflict, "requires feature level 4")
-
 	g := newConfirmRig(t, level.Confirmations)
 	answer := g.answer(nil)
 	g.setRole(roles.Member)

@@ -3,6 +3,7 @@ package evidence
 import (
 	"bytes"
 	"os"
+	"unicode"
 
 	"github.com/creto-systems/creto/internal/evidence/message"
 	"github.com/creto-systems/creto/internal/lib/textfile"
@@ -69,7 +70,7 @@ func identify(b []byte) Document {
 	text, _ := textfile.Decode("", b) // binary evidence starts with a line of text
 	changed := !bytes.HasPrefix(b, text)
 	intact := bytes.HasPrefix(b, []byte(message.Magic))
-	b = bytes.TrimSpace(text)
+	b = bytes.TrimLeftFunc(text, unicode.IsSpace)
 	starts := func(s string) bool { return bytes.HasPrefix(b, []byte(s)) }
 	has := func(s string) bool { return bytes.Contains(b, []byte(s)) }
 	switch {

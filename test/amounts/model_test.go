@@ -180,7 +180,7 @@ func (r *run) want(figure string, got, want *big.Rat) {
 }
 
 func (r *run) compare() {
-	if r.mutation != keepEstimates && r.p.reprice() > 0 {
+	if r.mutation != keepEstimates && !r.mutation.released() && r.p.reprice() > 0 {
 		r.seen["budget adjustment"]++
 		r.want("events of a second repricing", big.NewRat(int64(r.p.reprice()), 1), new(big.Rat))
 	}

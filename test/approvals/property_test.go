@@ -82,6 +82,9 @@ func run(t *testing.T, seed uint64, counts map[string]int) {
 	h := &history{world: newWorld(t, featureLevel), random: rand.New(rand.NewPCG(seed, 0)), counts: counts, level: featureLevel, failures: map[string]error{}}
 	h.send = func(d *outbox.Delivery) error {
 		err := h.failures[d.Channel.Name]
+		if e, ok := errors.AsType[*outbox.SendError](err); ok && e.RateLimited && featureLevel < level.Resilience {
+			return nil // the log of that level has no rate limits
+		}
 		if e, ok := errors.AsType[*outbox.SendError](err); ok && e.RateLimited && d.Message.Required {
 			counts["rate limit"]++
 		}

@@ -32,7 +32,9 @@ func TestContinuousBackup(t *testing.T) {
 	if got, want := s.provedLeaf("restored.creto-proof"), s.provedLeaf("evidence/last.creto-proof"); got != want {
 		t.Errorf("the last event: got %s, want %s", got, want)
 	}
-	s.exportDeliveredRun()
+	// By the wall clock, retention is already erasing the run's branch and pull request.
+	s.run("authority", "sandbox evidence $DELIVERED --run --out delivered.creto-run")
+	s.run("", "verify delivered.creto-run"+trustFlags)
 }
 
 var verifiedEvents = regexp.MustCompile(`Verified its signatures, (\d+) events`)

@@ -28,6 +28,22 @@ var Breaks = []Break{
 		Old:       "exec " + addModel + "soon",
 		New:       "! exec " + addModel + "soon",
 	},
+	{
+		Changelog: "An ambiguous `max_budget`, such as `20.000USD`, is an error too.",
+		Test:      "TestReleasedScripts",
+		Report:    "strict_files.txt",
+		Old:       "exec creto apply -f doubtful --yes\n",
+		New:       "exit 1 creto apply -f doubtful --yes\n",
+	},
+	{
+		Changelog: "`creto account create --name customer:ID` fails if that customer's account is closed.",
+		Test:      "TestReleasedScripts",
+		Report:    "quota_customer.txt",
+		Old:       "exec " + createGone + "stderr 'charged to account '$GONE', not to the one'\n! stdout $GONE\n",
+		New:       "exit 2 " + createGone + "stderr 'creto account reopen '$GONE\n",
+	},
 }
+
+const createGone = "creto account create --parent bot --name customer:gone -q\n"
 
 const addModel = "creto price add-model claude-opus-5-6 --input 5 --output 25 --replace --effective "

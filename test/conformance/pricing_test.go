@@ -21,7 +21,7 @@ func TestPricingCases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cases = slices.DeleteFunc(cases, func(c *Case) bool { return !c.IsAboutPrices() })
+	cases = slices.DeleteFunc(slices.Clone(cases), func(c *Case) bool { return !c.IsAboutPrices() })
 	if len(cases) == 0 || os.Getenv("CRETO_PRICING_CASES") == "" && len(cases) < published {
 		t.Errorf("%s: got %d cases, want %d", path, len(cases), published)
 	}

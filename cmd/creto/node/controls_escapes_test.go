@@ -1,14 +1,11 @@
 package node
 
 import (
-	"context"
 	"crypto/rand"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc"
 
 	access "github.com/creto-systems/creto/internal/access/kind"
 	"github.com/creto-systems/creto/internal/access/signinrule"
@@ -27,16 +24,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/lane"
 )
-
-// release07Conn sends what release 0.7 knows of a request for a statement.
-type release07Conn struct{ grpc.ClientConnInterface }
-
-func (c release07Conn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
-	if r, ok := req.(*cretov1.StateControlRecordRequest); ok {
-		req = &cretov1.StateControlRecordRequest{Tenant: r.GetTenant(), ToTimeNs: r.GetToTimeNs()}
-	}
-	return c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
-}
 
 func TestACutNeverHidesTheDangerousPart(t *testing.T) {
 	lane.Integration(t)
@@ -300,5 +287,6 @@ func TestRecordFollowsARevocationByATimer(t *testing.T) {
 	})
 	admin := c.dial(0, c.ReadToken, false)
 	record := &evidenceTest{cluster: c.cluster, admin: admin}
-	record.writeRecord(record.withRole(roles.Auditor), controls.Request{})
+	record.auditor = record.withRole(roles.Auditor)
+	record.controlRecord(controls.Request{})
 }

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -78,20 +77,9 @@ type controlRecord struct {
 
 func (e *evidenceTest) controlRecord(r controls.Request) controlRecord {
 	e.t.Helper()
-	return e.writeRecord(e.auditor, r)
-}
-
-// firstVersion returns the record that release 0.7 gets.
-func (e *evidenceTest) firstVersion(r controls.Request) controlRecord {
-	e.t.Helper()
-	return e.writeRecord(release07Conn{e.auditor}, r)
-}
-
-func (e *evidenceTest) writeRecord(conn grpc.ClientConnInterface, r controls.Request) controlRecord {
-	e.t.Helper()
 	r.Tenant = e.Tenant
 	dir := filepath.Join(e.t.TempDir(), "record")
-	s, err := controls.Write(e.t.Context(), conn, r, e.trust(e.admin), dir)
+	s, err := controls.Write(e.t.Context(), e.auditor, r, e.trust(e.admin), dir)
 	e.check(err)
 	return controlRecord{s, e.t, dir}
 }
@@ -152,7 +140,7 @@ func TestControlRecord(t *testing.T) {
 	e.decide(e.bob, kind.AssuranceSession, kind.Approve, late)
 	e.approvedPush()
 
-	r := e.firstVersion(controls.Request{From: from, To: to})
+	r := e.controlRecord(controls.Request{From: from, To: to})
 	r.want(controls.ApprovalsFile, "person agent arguments repository rules decision decided_by method outcome",
 		`ada|bot|'=git push --force\n"origin";' -main \u202e|example.test/shop|push|approved|bob|session|executed`,
 		`ada|bot|{"amount":500}||rule-one|approved|bob|session|approved`,
@@ -163,16 +151,12 @@ func TestControlRecord(t *testing.T) {
 	r.want(controls.ChangesFile, "author weakens",
 		"the authority's key|lowered supervision", "the authority's key|widened the approvers", "the authority's key|added an admin")
 	r.want(controls.GapsFile, "type agent", "break-glass|bot", "hook_missing|bot")
-	if page := string(r.read(controls.ReportFile)); r.Unenforced.Count != 1 || !strings.Contains(page, "<i>record</i> for ") {
+	if page := string(r.read(controls.ReportFile)); r.Unenforced.Count != 1 || !strings.Contains(page, `<b class="flag">record</b>`) {
 		t.Errorf("got %d times without enforcement, want the one with the supervision record in:\n%s", r.Unenforced.Count, page)
 	}
 	if !r.Complete || bytes.Contains(r.read(controls.RecordFile), []byte("git push earlier")) {
 		t.Errorf("got %v, want a complete record without the earlier request", r.Warnings)
 	}
-	e.keepRecord(r, "controls")
-
-	r = e.controlRecord(controls.Request{From: from, To: to})
-	r.want(controls.ApprovalsFile, "decision", "approved", "approved", "denied", "break-glass")
 	r.want(controls.EscapesFile, "request")
 	for range 100 {
 		e.shell("ls")
@@ -231,7 +215,6 @@ func TestControlRecordAfterEvictionErasureAndRetention(t *testing.T) {
 		t.Errorf("got %q, want warnings about the restore and retention", r.Warnings)
 	}
 	r.want(controls.EscapesFile, "arguments_state rules", "removed by retention|infrastructure-and-data")
-	a.keepRecord(a.firstVersion(controls.Request{}), "controls-aged")
 }
 
 func TestControlRecordOfAnUpgradedCluster(t *testing.T) {
@@ -250,7 +233,7 @@ func TestControlRecordOfAnUpgradedCluster(t *testing.T) {
 	r := e.controlRecord(controls.Request{From: from})
 	r.want(controls.PeriodsFile, "supervision approvers", "|", "enforce|group group299", "off|group group299")
 	r.want(controls.ChangesFile, "weakens", control.LoweredSupervision)
-	if r.want(controls.GapsFile, "type", "not counted"); r.Complete {
+	if r.want(controls.GapsFile, "type", "not counted", "not counted"); r.Complete {
 		t.Error("the record is complete for a time before level 7")
 	}
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"slices"
 	"testing"
 
@@ -15,17 +14,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/lane"
 )
-
-// olderServer ignores with_addenda in lists.
-type olderServer struct{ grpc.ClientConnInterface }
-
-func (c olderServer) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
-	if r, ok := req.(*cretov1.ListEventsRequest); ok {
-		r = proto.CloneOf(r)
-		r.WithAddenda, req = false, r
-	}
-	return c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
-}
 
 func TestListEventsWithAddenda(t *testing.T) {
 	lane.Integration(t)
@@ -58,9 +46,9 @@ func TestListEventsWithAddenda(t *testing.T) {
 	}
 
 	o := replay.Options{Draft: &kind.PublishBody{Hard: `@id("x") permit (principal, action, resource) when { context.amount > 1 };`}}
-	r, err := replay.FromCluster(t.Context(), policy.Cluster{Conn: olderServer{a.reader}, Tenant: a.Tenant}, o)
+	r, err := replay.FromCluster(t.Context(), policy.Cluster{Conn: a.reader, Tenant: a.Tenant}, o)
 	if a.check(err); r.Total != 4 || r.Changed != 4 {
-		t.Errorf("replay on an older server: got %d of %d calls changed, want 4 of 4", r.Changed, r.Total)
+		t.Errorf("replay: got %d of %d calls changed, want 4 of 4", r.Changed, r.Total)
 	}
 	o.Sample = 1
 	r, err = replay.FromCluster(t.Context(), policy.Cluster{Conn: a.reader, Tenant: a.Tenant}, o)

@@ -168,7 +168,6 @@ func (e *runPagesTest) countsMerges(t *testing.T) {
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: e.pull})
 	record = e.controlRecord(controls.Request{})
 	e.contains(string(record.read(controls.ReportFile)), counts, "Merge: "+runspec.SelfApproval+"<")
-	e.lacks(string(e.firstVersion(controls.Request{}).read(controls.ReportFile)), "Merge")
 }
 
 // serve returns the URL under which a browser reads the tenant's pages as a person.

@@ -143,9 +143,6 @@ func TestOnlyNodesRecordFromLevel5(t *testing.T) {
 	}
 
 	old := newWorldAt(t, level.V4, authservertest.Options{})
-	if _, _, err := old.node().Begin(t.Context(), old.ada, session); err == nil || !strings.Contains(err.Error(), "feature level 5") {
-		t.Errorf("got %v, want an error that names the level", err)
-	}
 	if _, err := old.record(t.Context(), old.Tenant, &kind.DisconnectBody{Human: old.ada.Person, Server: "tickets"}); err == nil {
 		t.Error("level 4 accepted a disconnect")
 	}

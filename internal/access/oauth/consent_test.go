@@ -10,9 +10,9 @@ import (
 )
 
 // consentRequest opens the consent page, and returns its form's hidden field.
-func (f *fixture) consentRequest(client string) string {
+func (f *fixture) consentRequest(client string, pairs ...string) string {
 	f.t.Helper()
-	page := f.want(f.authorize("client_id", client, "resource", mcpServer), 200, "", "use tickets as you")
+	page := f.want(f.authorize(append(pairs, "client_id", client, "resource", mcpServer)...), 200, "", "use tickets as you")
 	return regexp.MustCompile(`name="request" value="([^"]+)"`).FindStringSubmatch(page.body)[1]
 }
 

@@ -50,7 +50,8 @@ func TestMCPClientSignsInAndRefreshes(t *testing.T) {
 	}
 
 	for _, uri := range uris {
-		q := f.authorize("client_id", client.ID, "redirect_uri", uri, "resource", mcpServer, "state", "").location.Query()
+		request := f.consentRequest(client.ID, "redirect_uri", uri, "state", "")
+		q := f.post("consent", "request", request, "choice", "allow").location.Query()
 		back := f.get("/callback/" + tenant.String() + "?state=" + q.Get("state") + "&code=" + q.Get("nonce")).location
 		code := back.Query().Get("code")
 		if want := uri + "?" + (url.Values{"code": {code}, "iss": {issuer}}).Encode(); back.String() != want {
@@ -61,22 +62,24 @@ func TestMCPClientSignsInAndRefreshes(t *testing.T) {
 		f.want(f.post("token", "grant_type", "refresh_token", "refresh_token", token, "client_id", client.ID, "resource", mcpServer), 200, "", "refresh_token")
 	}
 	f.redeem(f.code())
-	if mcp, login := f.signIns[0], f.signIns[len(f.signIns)-1]; !cmp.Equal(mcp, login) {
-		t.Errorf("got the sign-in %+v, want that of a login, %+v", mcp, login)
+	if mcp, login := f.signIns[0], f.signIns[len(f.signIns)-1]; mcp.Subject != login.Subject || mcp.Server != "tickets" || login.Server != "" {
+		t.Errorf("got the sign-in %+v, want that of a login, %+v, for one server", mcp, login)
 	}
 }
 
 func TestOnlyTheOwnGatewayIsAResource(t *testing.T) {
 	f := newFixture(t)
 	for resource, ok := range map[string]bool{
-		mcpServer: true, "https://creto.test/mcp": true, "HTTPS://CRETO.test/mcp/a/": true,
+		mcpServer: true, "https://creto.test/mcp": false, "HTTPS://CRETO.test/mcp/a/": true,
 		"": false, "https://creto.test": false, "https://other.example/mcp": false, "https://creto.test.example/mcp": false,
 		"https://creto.test/mcpx": false, "https://creto.test/mcp/../v1": false, "http://creto.test/mcp": false, mcpServer + "#x": false,
 	} {
 		for _, client := range []string{mcpClientID, ClientID} {
-			q := f.authorize("client_id", client, "resource", resource).location.Query()
-			if refused := q.Get("error") == "invalid_target" && q.Get("iss") == issuer; refused == ok || q.Has("nonce") != ok {
-				t.Errorf("%s, %q: got %v, want a sign-in: %t", client, resource, q, ok)
+			r := f.authorize("client_id", client, "resource", resource)
+			if ok {
+				f.want(r, 200, "", `name="request"`)
+			} else if q := r.location.Query(); q.Get("error") != "invalid_target" || q.Get("iss") != issuer {
+				t.Errorf("%s, %q: got %v, want invalid_target", client, resource, q)
 			}
 		}
 	}

@@ -10,27 +10,17 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/creto-systems/creto/internal/access/accessapi"
-	"github.com/creto-systems/creto/internal/access/openid"
-	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 )
 
-type level4 struct{ ledger.View }
-
-func (level4) Active() uint32 { return level.Access }
-
-// newLevel4Server has one tenant for each token. It appends the tenants that it reads to read.
-func newLevel4Server(t testing.TB, read *[]nhi.ID, tokens ...string) *Server {
+// newServerWithoutLedger has one tenant for each token. It appends the tenants that it reads to read,
+// and answers each read with status 501.
+func newServerWithoutLedger(t testing.TB, read *[]nhi.ID, tokens ...string) *Server {
 	cfg := Config{Providers: make(map[nhi.ID]Provider), Logger: slog.New(slog.DiscardHandler)}
-	cfg.Read = func(_ context.Context, tenant nhi.ID, fn func(State) error) error {
+	cfg.Read = func(_ context.Context, tenant nhi.ID, _ func(State) error) error {
 		*read = append(*read, tenant)
-		return fn(State{View: level4{}})
+		return fail(http.StatusNotImplemented, "", "no ledger")
 	}
-	cfg.Access = accessapi.New(accessapi.Config{Read: func(_ context.Context, _ nhi.ID, fn func(accessapi.State) error) error {
-		return fn(accessapi.State{View: level4{}})
-	}})
 	for i, token := range tokens {
 		cfg.Providers[nhi.ID{byte(i + 1)}] = Provider{Token: func() (string, error) { return token, nil }}
 	}
@@ -51,7 +41,7 @@ func serve(s *Server, token string, r *http.Request) *httptest.ResponseRecorder 
 func TestTokenSelectsTenant(t *testing.T) {
 	var read []nhi.ID
 	first, second, shared := strings.Repeat("a", minToken), strings.Repeat("b", minToken), strings.Repeat("c", minToken)
-	s := newLevel4Server(t, &read, first, second, shared, shared, first[1:], "")
+	s := newServerWithoutLedger(t, &read, first, second, shared, shared, first[1:], "")
 	for _, token := range []string{shared, first[1:], "", "unknown"} {
 		// Reading this body would give status 400.
 		r := httptest.NewRequest("POST", Prefix+"Users", iotest.ErrReader(context.Canceled))
@@ -60,15 +50,8 @@ func TestTokenSelectsTenant(t *testing.T) {
 		}
 	}
 	w := serve(s, second, httptest.NewRequest("GET", Prefix+"Users", nil))
-	if len(read) != 1 || read[0] != (nhi.ID{2}) || w.Code != 501 || !strings.Contains(w.Body.String(), "cluster finalize") {
+	if len(read) != 1 || read[0] != (nhi.ID{2}) || w.Code != 501 || !strings.Contains(w.Body.String(), "no ledger") {
 		t.Errorf("got reads of %v and %d %s, want the second tenant and 501", read, w.Code, w.Body)
-	}
-}
-
-func TestSignInAtLevel4IsUnchanged(t *testing.T) {
-	who := &openid.Identity{Subject: "ada", GroupsErr: openid.ErrGroupOverage}
-	if err := newLevel4Server(t, new([]nhi.ID), "").BeforeSignIn(t.Context(), nhi.ID{1}, who); err != nil || who.GroupsErr == nil {
-		t.Errorf("got %v and %+v, want no error and no change", err, who)
 	}
 }
 
@@ -82,7 +65,7 @@ func FuzzPatch(f *testing.F) {
 	}
 	token := strings.Repeat("a", minToken)
 	f.Fuzz(func(t *testing.T, op string) {
-		s := newLevel4Server(t, new([]nhi.ID), token)
+		s := newServerWithoutLedger(t, new([]nhi.ID), token)
 		for _, path := range []string{"Users/1", "Groups/1"} {
 			body := `{"schemas":["urn:ietf:params:scim:api:messages:2.0:PatchOp"],"Operations":[` + op + `]}`
 			w := serve(s, token, httptest.NewRequest("PATCH", Prefix+path, strings.NewReader(body)))
@@ -95,7 +78,7 @@ func FuzzPatch(f *testing.F) {
 
 func TestLimitsApplyBeforeParsing(t *testing.T) {
 	token := strings.Repeat("a", minToken)
-	s := newLevel4Server(t, new([]nhi.ID), token)
+	s := newServerWithoutLedger(t, new([]nhi.ID), token)
 	patch := func(n int, op string) string {
 		return `{"schemas":["urn:ietf:params:scim:api:messages:2.0:PatchOp"],"Operations":[` + strings.Repeat(op+",", n-1) + op + `]}`
 	}
@@ -106,7 +89,7 @@ func TestLimitsApplyBeforeParsing(t *testing.T) {
 		status             int
 		want               string
 	}{
-		{"PATCH", "Groups/1", patch(maxOperations, remove), 501, "feature level"}, // reaches the handler
+		{"PATCH", "Groups/1", patch(maxOperations, remove), 501, "no ledger"}, // reaches the handler
 		{"PATCH", "Groups/1", patch(maxOperations+1, remove), 413, "5000 operations"},
 		{"PATCH", "Groups/1", patch(85_000, remove), 413, "more than"},
 		{"PATCH", "Users/1", patch(maxOperations/2+1, `{"op":"add","value":{"active":true,"displayName":"a"}}`), 413, "operations"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/billing"
@@ -45,7 +46,9 @@ type allowances struct {
 }
 
 func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowancesRequest, res *cretov1.ListAllowancesResponse) error {
-	res.Read = s.info
+	if res.Read = s.info; s.view.Active() < level.Allowances {
+		return nil
+	}
 	a, err := s.newAllowances(ctx, nhi.ID(req.GetCustomer()))
 	if err != nil {
 		return err

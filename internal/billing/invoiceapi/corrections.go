@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -33,7 +34,9 @@ type corrections struct {
 }
 
 func (s *session) listCorrections(ctx context.Context, req *cretov1.ListCorrectionsRequest, res *cretov1.ListCorrectionsResponse) error {
-	res.Read, res.SettlesChanges = s.info, true
+	if res.Read, res.SettlesChanges = s.info, s.view.Active() >= level.Allowances; !res.SettlesChanges {
+		return nil
+	}
 	a, err := s.newAllowances(ctx, nhi.ID(req.GetCustomer()))
 	if err != nil {
 		return err

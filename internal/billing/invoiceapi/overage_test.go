@@ -61,9 +61,9 @@ func TestReversalRefundsLaterOverageOnce(t *testing.T) {
 		t.Run(of.String(), func(t *testing.T) {
 			acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
 				x := newExceeded(t, contract(of, 300))
-				x.recorded = recorded
 				x.reverse(x.january, "counted twice")
 				x.goToDay(time.April, 2)
+				x.recorded = linkToEarlier(t, recorded, x.preview(x.who, "2026-03"))
 				march, _ := x.bill(x.who, "2026-03")
 				wantRefund(t, march, refunds[0], "2")
 				hash := march.Terms.Fees[0].Adjusts.SHA256

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/invoice"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -24,7 +25,7 @@ func (s *session) newInvoicing(warnings *[]*cretov1.InvoiceProblem) *invoicing.S
 // units by calendar month. inv is its document, or nil. A failed review is a warning too, so that it stops no other work.
 func (s *session) review(ctx context.Context, record *cretov1.Invoice, inv *invoice.Invoice) (warnings []*cretov1.InvoiceProblem) {
 	// The invoice that follows an interim one bills the whole month again, less what was billed.
-	if inv == nil || len(inv.Terms.Allowances) > 0 || record.GetInterim() || record.GetState() == billing.Void.String() {
+	if inv == nil || len(inv.Terms.Allowances) > 0 || record.GetInterim() || record.GetState() == billing.Void.String() || s.view.Active() < level.Allowances {
 		return nil
 	}
 	src := invoicing.Source{Invoice: inv}

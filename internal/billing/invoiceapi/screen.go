@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/billing/invoicing"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/billing"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/invoice"
@@ -44,6 +45,9 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 	progress, end := s.Scans.Begin(ctx, ev.Tenant, func(uint64, uint64) error { return nil })
 	defer end()
 	_ = s.withSession(ctx, ev.Tenant[:], progress, func(x *session) error {
+		if x.view.Active() < level.Allowances {
+			return nil
+		}
 		warnings := x.reviewAdjustments(ctx, body, inv)
 		src, periods := x.periodsFor(ctx, body, inv)
 		if (src.Book != nil && !body.Interim && invoicing.IsStale(src, periods) || x.hasStaleTerms(ctx, body, inv)) && !x.isIssued(ctx, body) {

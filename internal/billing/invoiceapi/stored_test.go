@@ -72,3 +72,20 @@ func (w *world) issueRecorded(req *cretov1.InvoiceRequest) (*invoice.Invoice, *c
 	}
 	return inv, r
 }
+
+// linkToEarlier makes recorded drafts adjust this test's earlier invoices, which were not recorded and
+// have other hashes. current is the first draft as it is now.
+func linkToEarlier(t *testing.T, recorded []json.RawMessage, current *invoice.Invoice) (linked []json.RawMessage) {
+	if len(recorded) == 0 {
+		return nil
+	}
+	var pairs []string
+	for i, f := range must(invoicing.Parse(recorded[0]))(t).Terms.Fees {
+		old, now := strings.ToLower(f.Adjusts.SHA256), current.Terms.Fees[i].Adjusts.SHA256
+		pairs = append(pairs, old, now, strings.ToUpper(old), strings.ToUpper(now))
+	}
+	for _, draft := range recorded {
+		linked = append(linked, json.RawMessage(strings.NewReplacer(pairs...).Replace(string(draft))))
+	}
+	return linked
+}

@@ -367,32 +367,27 @@ func TestWhatWasNotCheckedIsAWarning(t *testing.T) {
 }
 
 func TestJob(t *testing.T) {
-	for _, active := range []uint32{level.V7, level.V8} {
-		w := newTenant(t, active)
-		w.commit(w.createAgent("config", "ada", "treasury")...)
-		w.bind("config", w.link("ada", "config"))
-		token := &registry.Token{ID: nhi.Digest{7}}
-		exchange := &workload.ExchangeBody{Name: "config", Token: token.ID}
-		w.WithView(w.Tenant, func(v ledger.View) { exchange.Index = v.NextIndex() - 1 })
-		claims, digest := approvalapi.NewAddendum([]byte(`{"user":"octo","repository":"acme/config","commit":"4f2a"}`))
-		job := access.JobBody{Name: "config", Agent: idOf("config"), Token: token.ID, Claims: digest, Starters: []nhi.ID{idOf("ben")}}
-		w.commitAs(w.Node, w.event(workload.KindExchange, exchange), w.event(access.Job, job, claims))
+	w := newTenant(t, level.Supported)
+	w.commit(w.createAgent("config", "ada", "treasury")...)
+	w.bind("config", w.link("ada", "config"))
+	token := &registry.Token{ID: nhi.Digest{7}}
+	exchange := &workload.ExchangeBody{Name: "config", Token: token.ID}
+	w.WithView(w.Tenant, func(v ledger.View) { exchange.Index = v.NextIndex() - 1 })
+	claims, digest := approvalapi.NewAddendum([]byte(`{"user":"octo","repository":"acme/config","commit":"4f2a"}`))
+	job := access.JobBody{Name: "config", Agent: idOf("config"), Token: token.ID, Claims: digest, Starters: []nhi.ID{idOf("ben")}}
+	w.commitAs(w.Node, w.event(workload.KindExchange, exchange), w.event(access.Job, job, claims))
 
-		w.withState(func(state *approvalapi.State) error {
-			j := JobOf(state, token)
-			if (j != nil) != (active == level.V8) {
-				t.Fatalf("level %d: got the job %v", active, j)
-			}
-			if j == nil {
-				return nil
-			}
-			d := newDescriber(state, w.Now, nil)
-			facts := d.jobFacts(j, idOf("ben"))
-			wantTexts(t, "facts", append([]string{facts.Repository, facts.Commit, facts.User}, facts.Starters...), "acme/config", "4f2a", "octo", "ben")
-			if !facts.StartedByAdmin || d.jobFacts(j, w.admin.ID).StartedByAdmin {
-				t.Error("want only ben to be told that he started the job")
-			}
-			return nil
-		})
-	}
+	w.withState(func(state *approvalapi.State) error {
+		j := JobOf(state, token)
+		if j == nil {
+			t.Fatal("got no job")
+		}
+		d := newDescriber(state, w.Now, nil)
+		facts := d.jobFacts(j, idOf("ben"))
+		wantTexts(t, "facts", append([]string{facts.Repository, facts.Commit, facts.User}, facts.Starters...), "acme/config", "4f2a", "octo", "ben")
+		if !facts.StartedByAdmin || d.jobFacts(j, w.admin.ID).StartedByAdmin {
+			t.Error("want only ben to be told that he started the job")
+		}
+		return nil
+	})
 }

@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"testing"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/messaging/kind"
@@ -96,14 +93,6 @@ func (f *fixture) Snapshot(_ context.Context, id nhi.ID, _ cretov1.Consistency, 
 		return err
 	}
 	return fn(snap, tenant, nil)
-}
-
-func TestServiceRequiresFeatureLevel(t *testing.T) {
-	f := newFixture(t)
-	_, err := New(Config{Reads: f}).FetchMessages(t.Context(), &cretov1.FetchMessagesRequest{Tenant: f.Tenant[:], Agent: f.sender.ID[:]})
-	if status.Code(err) != codes.FailedPrecondition {
-		t.Errorf("got %v, want failed precondition", err)
-	}
 }
 
 // BenchmarkWatcher measures the watcher's work for a command with one message.

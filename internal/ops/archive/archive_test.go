@@ -167,7 +167,7 @@ func TestIdleTenantGetsNoNewSegments(t *testing.T) {
 }
 
 func TestReadsWithoutTheBucket(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, level.Archive) // it reads signatures with their events
 	w.work(6)
 	request := w.request(0)
 	w.pass(11 * day)
@@ -189,9 +189,9 @@ func TestReadsWithoutTheBucket(t *testing.T) {
 		_, eventErr := s.Event(w.Slot, 20)
 		_, signatureErr := s.Event(w.Slot, request)
 		_, listErr := s.List(w.Slot, ledger.Query{Kind: "usage"})
-		for _, err := range []error{eventErr, signatureErr, listErr} {
+		for name, err := range map[string]error{"event": eventErr, "signature": signatureErr, "list": listErr} {
 			if !errors.Is(err, ledger.ErrArchive) || errors.Is(err, ledger.ErrNotFound) {
-				t.Errorf("got %v, want ErrArchive", err)
+				t.Errorf("%s: got %v, want ErrArchive", name, err)
 			}
 		}
 	})

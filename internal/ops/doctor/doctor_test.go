@@ -107,9 +107,6 @@ func TestCheckCluster(t *testing.T) {
 		}, "failure kek b"},
 		{"version skew", func(n nodes) { n[1].Status.Version = "v2" }, "warning version"},
 		{"not finalized", all(func(s *cretov1.StatusResponse) { s.SupportedLevel++ }), "warning version"},
-		{"older binaries", all(func(s *cretov1.StatusResponse) {
-			s.SystemTimeNs, s.DiskReserveBytes, s.CertificateIssuedNs, s.CaExpiresNs, s.HasCa, s.Backup = 0, 0, 0, 0, false, nil
-		}), ""},
 		{"outvoted clock", func(n nodes) { n[0].Status.Time.Clocks[1].State = "outvoted" }, "failure clock b"},
 		{"replaced key, seen by the leader", func(n nodes) { n[0].Status.Time.Clocks[1].State = "wrong_key" }, "failure key b"},
 		{"replaced key, seen by the node", func(n nodes) {

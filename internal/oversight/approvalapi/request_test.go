@@ -11,9 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -345,55 +342,38 @@ func TestRepeatableCall(t *testing.T) {
 }
 
 func TestNewKeyStillFindsPlainRequests(t *testing.T) {
-	w := newWorld(t, level.V3)
+	w := newWorld(t, level.Supported)
 	request := func(arguments, key string) uint64 {
 		return must(w.RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
 			Tenant: w.Tenant[:], Action: erasable("pay", arguments), IdempotencyKey: "k", NewIdempotencyKey: key,
 		})).GetDetail().GetApproval().GetRequestId()
 	}
-	old := request(`{"n":1}`, "a")
-	w.finalize()
+	old := w.open(plain("pay", `{"n":1}`))
 	if got := request(`{"n":1}`, "b"); got != old {
-		t.Errorf("got request %d, want %d from before the upgrade", got, old)
+		t.Errorf("got request %d, want the plain request %d", got, old)
 	}
 	if a, b, again := request(`{"n":2}`, "a"), request(`{"n":2}`, "b"), request(`{"n":2}`, "a"); a == b || again != a {
 		t.Errorf("got the requests %d, %d and %d, want one for each new key", a, b, again)
 	}
 }
 
-func TestErasableActionAcrossFinalize(t *testing.T) {
-	w := newWorld(t, level.V3)
-	if r := must(w.request(erasable("read", `{}`), "1", 0)); !r.GetAllowed() || r.GetClaim() != nil {
-		t.Errorf("got %v, want an allowed action without a claim", r)
-	}
+// A cluster from below level 4 has stored erasable actions in their plain form.
+func TestErasableActionContinuesItsPlainForm(t *testing.T) {
+	w := newWorld(t, level.Supported)
 	large := erasable("pay", `{"text":"`+strings.Repeat("x", 5000)+`"}`)
-	if _, err := w.request(large, "1", 0); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "feature level 4") {
-		t.Errorf("got %v, want the required level", err)
-	}
-	action, early := erasable("pay", `{"n":1.50,"note":null,"purpose":"rent"}`), erasable("pay", `{"n":3}`)
-	id, edited, claimed := w.open(action), w.open(erasable("pay", `{"n":2}`)), w.open(early)
-	if got := w.describe(id).GetAction(); got.GetErasable() || got.GetParameters() != `{"n":"1.5","purpose_":"rent"}` {
-		t.Errorf("got %v, want plain parameters", got)
-	}
+	action := erasable("pay", `{"n":1.50,"note":null,"purpose":"rent"}`)
+	id, edited := w.open(plain("pay", `{"n":"1.5","purpose_":"rent"}`)), w.open(plain("pay", `{"n":2}`))
 	w.decide(id, &kind.DecideBody{Choice: kind.Approve})
-	w.decide(claimed, &kind.DecideBody{Choice: kind.Approve})
 	w.decide(edited, &kind.DecideBody{Choice: kind.Edit, Parameters: []byte(`{"n":1}`)})
-	must(w.claim(claimed, early))
 
-	w.finalize()
 	if got := w.open(action); got != id {
-		t.Errorf("got request %d after the upgrade, want %d", got, id)
+		t.Errorf("got request %d, want %d", got, id)
 	}
-	must(w.claim(id, action))
+	must(w.ClaimApproval(t.Context(), &cretov1.ClaimApprovalRequest{Tenant: w.Tenant[:], RequestId: id, Action: action, ExecutionId: rand.Text(), Conversation: "chat"}))
 	if got := must(w.request(erasable("pay", `{"n":1}`), "1", edited)).GetDetail().GetSupersedes(); got != edited {
 		t.Errorf("the new request supersedes %d, want %d", got, edited)
 	}
 	if !w.describe(w.open(large)).GetAction().GetErasable() {
 		t.Error("a new request is not erasable")
 	}
-}
-
-func (w *world) finalize() {
-	order := w.Sign(w.SystemEvent(w.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.ToolControl}))
-	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.ToolControl, Order: order})
 }

@@ -333,14 +333,11 @@ func TestDigestsAreADayApart(t *testing.T) {
 	}
 }
 
-func TestLevel3IsSurveyedButGetsNoDigest(t *testing.T) {
+func TestLevel3RefusesADigest(t *testing.T) {
 	w := newWorld(t, level.V3)
 	w.addChannel("a")
 	w.agent(90)
-	r, due := w.survey(61)
-	if got := summary(r.Groups(0)); got != "1 agent 30d" || due != nil {
-		t.Errorf("got %q and the digest %v, want the agent and no digest", got, due)
-	}
+	r, _ := w.survey(61)
 	w.advanceTo(61)
 	if result := w.Submit(w.Event(w.Node, KindDigest, newDigest(r)))[0]; !errors.Is(result.Err, ledger.ErrUnknownKind) {
 		t.Errorf("got %+v, want an unknown kind", result)

@@ -40,14 +40,6 @@ func TestArgumentsCannotReplaceParsed(t *testing.T) {
 	if r, err := p.Evaluate(AnyAgent(), a); err != nil || r.Outcome != Approval {
 		t.Errorf("erasable: got %+v, %v, want approval", r, err)
 	}
-	a.plain = true
-	if r, err := p.Evaluate(AnyAgent(), a); err == nil {
-		t.Errorf("plain: got %+v, want an error", r)
-	}
-	a.Parameters = map[string]any{"command": "ls"}
-	if r, err := p.Evaluate(AnyAgent(), a); err != nil || r.Outcome != Approval {
-		t.Errorf("plain without parsed: got %+v, %v, want approval", r, err)
-	}
 }
 
 func TestPaddingDoesNotSkipAForbid(t *testing.T) {

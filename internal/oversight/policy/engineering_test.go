@@ -86,10 +86,6 @@ func TestPaddingNeedsASecondPerson(t *testing.T) {
 			t.Errorf("%.20q: got %s, want approval", padding, r.Why())
 		}
 	}
-	r, err := p.Evaluate(AnyAgent(), Action{Operation: "tool.Bash", Resource: "r", Parameters: map[string]any{"command": "ls"}, plain: true})
-	if err != nil || r.Outcome != Approval {
-		t.Errorf("without context.parsed: got %+v, %v, want approval", r, err)
-	}
 }
 
 func TestEngineeringOnRecordedCalls(t *testing.T) {

@@ -246,7 +246,7 @@ func TestErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                       "f: the file is empty",
 		"[]":                     "f: the file has no entries",
-		"PK\x03\x04":             "xlsx",
+		"PK\x03\x04\x14\x00":     "export a spreadsheet as CSV",
 		"PAR1\x15\x00":           "Parquet",
 		"a,b\n1,2\n":             "needs the columns request_id, time, model, input_tokens, output_tokens",
 		"// March\n{}":           `line 1: found "// March" before the JSON data`,
@@ -266,7 +266,7 @@ func TestErrors(t *testing.T) {
 		compress(bedrock)[:200]:                                  "f: the gzip data is truncated",
 		bedrock + "\n{oops}":                                     `line 6: invalid JSON at "oops}"`,
 		bedrock + `{"modelId":"a","modelId":"b"}`:                "line 5: field \"modelId\" occurs twice",
-		bedrock + "{\"modelId\":\"\xe9\"}":                       "f: line 5: byte 0xE9 is not UTF-8",
+		bedrock + "{\"modelId\":\"\xe9\"}":                       "f: line 5: the file is not UTF-8",
 		bedrock + usage:                                          "OpenAI usage format in a file of the Bedrock invocation log format",
 		strings.Replace(bedrock, `Count":11`, `Count":1.5`, 1):   `line 1: field input.inputTokenCount: "1.5"`,
 		strings.Replace(usage, `_tokens":5000`, `_tokens":5`, 1): "5 is less than the cached and uncached tokens",

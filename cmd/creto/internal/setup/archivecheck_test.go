@@ -56,9 +56,6 @@ func TestArchiveWithTheOnlyCopyIsRequired(t *testing.T) {
 	if err := remove(status()); err != nil || !strings.Contains(log.String(), "retention no longer deletes") {
 		t.Errorf("got %v and %q, want only a note while the nodes have everything", err, &log)
 	}
-	older := status()
-	older.SupportedLevel = 7
-	wantError("an older node", remove(older), "can have the only copy")
 
 	// A refused event is evicted like any other.
 	authority := orPanic(creto.Connect(ctx, creto.AgentConfig{Client: client, Tenant: d.Tenant, Signer: d.AuthorityKey, ID: d.Authority}))

@@ -66,7 +66,7 @@ func TestSetupKeepsANameFromTheConsole(t *testing.T) {
 	created := entry().Index
 	ada.confirm(eng, form("platform"))
 	if got := entry(); got.Index != created || got.Name != "platform" {
-		t.Errorf("got %+v, want the new name with the index %d, by which release 0.7's setup knows the team", got, created)
+		t.Errorf("got %+v, want the new name with the index %d, by which setup knows the team", got, created)
 	}
 	ada.see(200, eng, nil, `<h1 class="name"><bdi>platform<`)
 	r.apply()
@@ -89,8 +89,8 @@ func TestSetupKeepsANameFromTheConsole(t *testing.T) {
 	r.wantKept()
 
 	ada.confirm(eng, form("core")) // after setup's own rename
-	if got := entry(); got.Index == created || got.Name != "platform" || got.Path != "/core" {
-		t.Errorf("got %+v, want the name from setup, by which release 0.7's setup now finds the team", got)
+	if got := entry(); got.Index == created || got.Name != "core" || got.OriginalName != "platform" {
+		t.Errorf("got %+v, want the console's name, and setup's as the original one", got)
 	}
 	r.apply()
 	r.wantKept("name of the team platform: changed to core")

@@ -1,10 +1,8 @@
 package tenant
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -94,32 +92,13 @@ func TestUpgradeGivesNoWorkloadMCPServers(t *testing.T) {
 	r.apply("change sign-in rule eng", "change the workload new")
 }
 
-func TestWorkloadThatAnUnrecordedRunReplacedIsRestored(t *testing.T) {
+func TestRevokedWorkloadStaysRevoked(t *testing.T) {
 	lane.Integration(t)
 	r := newTenantRig(t)
-	const team = "{name: eng, group: eng, budget: 5USD/day, workloads: [{name: ci, owner: ada, %sclaims: {repository_id: 1, event_name: push}}]}"
-	const customers = "customers: {budget: 1USD/day}, "
 	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day}")
 	r.apply("create the tenant")
-	r.describe("ada", fmt.Sprintf(team, customers))
+	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day, workloads: [{name: ci, owner: ada, claims: {repository_id: 1, event_name: push}}]}")
 	orPanic(0, r.run(t.Context()))
-	recorded := orPanic(LoadState(r.cfg.File, r.cfg.Recovery.Tenant))
-
-	// Like release 0.6, these runs replace the agent, and the next one does not know of them.
-	r.describe("ada", "{name: eng, group: eng, budget: 5USD/day}")
-	r.apply("revoke the agent ci", "unbind the workload ci")
-	r.describe("ada", fmt.Sprintf(team, ""))
-	orPanic(0, r.run(t.Context()))
-	state := orPanic(LoadState(r.cfg.File, r.cfg.Recovery.Tenant))
-	state.Applied["workload ci"] = recorded.Applied["workload ci"]
-	orPanic(0, state.Write())
-
-	r.describe("ada", fmt.Sprintf(team, customers))
-	orPanic(0, r.run(t.Context()))
-	if plan := strings.Join(r.planned, "\n"); !regexp.MustCompile(`change the workload ci: .* subaccount.charge`).MatchString(plan) {
-		t.Fatalf("got the plan %q and %q, want the workload's customers back", plan, r.printed)
-	}
-	r.apply()
 
 	read := r.reader()
 	agent := orPanic(read.matchIdentities(t.Context(), "ci"))[0].ID
