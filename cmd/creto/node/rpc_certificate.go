@@ -90,9 +90,8 @@ func (c *certificateService) peerTrust(ctx context.Context, id nhi.ID) *cretov1.
 	ctx, cancel := context.WithTimeout(ctx, peerTrustTimeout)
 	defer cancel()
 	var resp *cretov1.GetCAStatusResponse
-	cc, err := c.s.conns.to(id)
-	if err == nil {
-		resp, err = cretov1.NewCertificateServiceClient(cc).GetCAStatus(ctx, &cretov1.GetCAStatusRequest{}, grpc.WaitForReady(true))
+	if cc, err := c.s.conns.to(id); err == nil { // without an answer, the peer is unreachable
+		resp, _ = cretov1.NewCertificateServiceClient(cc).GetCAStatus(ctx, &cretov1.GetCAStatusRequest{}, grpc.WaitForReady(true))
 	}
 	peer := &cretov1.MemberTrust{NodeId: id.String(), Problem: "is unreachable"}
 	for _, m := range resp.GetMembers() {
