@@ -5,6 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/creto-systems/creto/ledger/level"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -18,6 +22,10 @@ func TestClusterThatAwaitsFinalize(t *testing.T) {
 	for name, run := range map[string]func(*Report){
 		"cluster":   func(r *Report) { r.CheckCluster(nodes, nil) },
 		"directory": func(r *Report) { r.CheckDirectory(Directory{Node: nodes[0], Stored: nodes[0].Status}) },
+		"tenant": func(r *Report) {
+			refusal, _ := status.New(codes.Unavailable, "at feature level 7").WithDetails(&errdetails.ErrorInfo{Metadata: map[string]string{"hint": "run `creto cluster finalize`"}})
+			r.CheckTenant(&Tenant{Err: refusal.Err()}, true)
+		},
 	} {
 		r := &Report{Now: now}
 		run(r)

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,7 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/evidence/modelcall"
@@ -80,7 +83,7 @@ func (r *Report) CheckTenant(t *Tenant, only bool) {
 	switch {
 	case t.Err != nil && only:
 		fix := "check `--addr` and `--tenant`, and pass a read token or connection token that has not expired with `--token-file`"
-		r.check("access", "", Node{}).fail(fix, "cannot read the tenant: %s", status.Convert(t.Err).Message())
+		r.check("access", "", Node{}).fail(cmp.Or(nodeAdvice(t.Err), fix), "cannot read the tenant: %s", status.Convert(t.Err).Message())
 		return
 	case t.Err != nil:
 		c.notChecked("cannot read the tenant's identities and tokens", t.Err)
@@ -168,4 +171,15 @@ func warnUnresolved(c check, u *cretov1.UnresolvedCalls, now time.Time) {
 	}
 	c.warn("list them with `creto inference calls --unresolved`, compare with the provider's bill, and run `creto inference resolve`; or use the console's page Unresolved calls",
 		"unresolved model calls: %d, holding %s; the oldest began %s ago", u.GetCount(), strings.Join(amounts, " and "), span(now.Sub(time.Unix(0, u.GetOldestNs()))))
+}
+
+// nodeAdvice returns the hint of a node that answers, but cannot serve. It is empty for any other error.
+func nodeAdvice(err error) string {
+	st := status.Convert(err)
+	for _, detail := range st.Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok && st.Code() == codes.Unavailable {
+			return info.GetMetadata()["hint"]
+		}
+	}
+	return ""
 }
