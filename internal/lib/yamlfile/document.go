@@ -2,12 +2,15 @@ package yamlfile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -135,6 +138,19 @@ func (d *Document) IsEmpty(path string) bool {
 		n = n.Alias
 	}
 	return n != nil && n.Kind == yaml.ScalarNode && (n.Value == "" || n.ShortTag() == "!!null")
+}
+
+// EmptyPaths returns the paths for which IsEmpty holds, in the order of their lines.
+func (d *Document) EmptyPaths() []string {
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(d.nodes)), func(path string) bool { return !d.IsEmpty(path) })
+	slices.SortStableFunc(paths, func(a, b string) int { return cmp.Compare(d.nodes[a].Line, d.nodes[b].Line) })
+	return paths
+}
+
+// IsNull reports whether the key at path is written with no value at all, not even "".
+func (d *Document) IsNull(path string) bool {
+	n := d.nodes[path]
+	return n != nil && n.ShortTag() == "!!null"
 }
 
 // CheckLimit returns an error if the key of a limit has no value, or a number that Count refuses.

@@ -117,8 +117,11 @@ func Load(path string) (*File, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),
-		f.validateTeams(), f.validateSandboxes(), f.checkEmptySafeguards(), f.validateWorkloads(), f.validateProposers(),
+		f.validateTeams(), f.validateSandboxes(), f.checkTemplateBudgets(), f.validateWorkloads(), f.validateProposers(),
 		f.validateOtherTenants(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
+		return nil, err
+	}
+	if err := f.checkEmptyKeys(); err != nil { // last, because the checks above say what their keys need
 		return nil, err
 	}
 	f.limitWarnings()

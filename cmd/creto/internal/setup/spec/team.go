@@ -100,7 +100,6 @@ func (f *File) validateTeams() error {
 			}
 			errs = append(errs, f.ErrorAt(key+p.Key, "%s", p.Text))
 		}
-		errs = append(errs, f.checkEmptyTeamKeys(key))
 		if settings.Unobserved() {
 			f.warnAt(key+"supervision", "the team uses its own logins without supervision, so Creto sees none of its model or tool calls; write record or enforce")
 		}

@@ -121,9 +121,6 @@ func (f *File) validateRights(key string, team *Team, w *Workload) error {
 			f.Require(!registry.Administrative(action), key+".scope", "%q covers an administrative action; name the operations that the agent performs", action),
 			f.Require(!strings.HasPrefix(action, "subaccount."), key+".scope", "use the key customers instead of %q", action))
 	}
-	for _, name := range []string{"budget", "quotas", "customers", "customers.budget", "customers.quotas"} {
-		errs = append(errs, f.Require(!f.doc.IsEmpty(key+"."+name), key+"."+name, "give this key a value, or remove it"))
-	}
 	own, err := f.validateLimits(key, w.Limits)
 	errs = append(errs, err)
 	if c := w.Customers; c != nil {
