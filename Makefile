@@ -77,7 +77,7 @@ demo: build ## build, then run the demo on a local three-node cluster
 
 generate: ## regenerate code from proto/, and the reference pages
 	tools/generate.sh
-	$(GO) test ./cmd/creto/internal/cli ./cmd/creto/internal/cli/cmdenv -run 'CLIReference|ExitTable' -update
+	$(GO) test ./cli ./cli/cmdenv -run 'CLIReference|ExitTable' -update
 
 clean: ## remove build and demo output
 	rm -rf bin dist demo-out
@@ -149,7 +149,7 @@ vuln: ## check the release's Go and modules for known vulnerabilities (queries V
 # The test gate. test/gate runs the static checks, makes LANE-deps for the lanes that it selected,
 # compiles the tests and runs those that have not passed with the same inputs.
 #
-#   RUN, DIRS     narrow the tests: make test-integration RUN=Restart DIRS=cmd/creto/node
+#   RUN, DIRS     narrow the tests: make test-integration RUN=Restart DIRS=server
 #   LANES, CHECKS the lanes and static checks of `make test`
 #   CI=true       run every test, and remember no pass
 #   RACE          1 runs the concurrent packages and the integration lane under the race detector,
@@ -267,9 +267,9 @@ system-tools: tools usage-clients model-clients message-peer python-frameworks b
 
 long-deps: build python-env system-tools coding-agents claude-agent keycloak llama seaweedfs vault vde vercel-ai vm-kernel
 	-$(MAKE) fips
-	-@tools/pinned.sh pip bin/clients/litellm internal/pricebook/litellm/testdata/requirements.txt
+	-@tools/pinned.sh pip bin/clients/litellm billing/pricebook/litellm/testdata/requirements.txt
 	-@tools/pinned.sh pip bin/clients/presidio test/docs/testdata/presidio.txt
-	-@tools/pinned.sh pip bin/clients/scim cmd/creto/node/testdata/scim/requirements.txt
+	-@tools/pinned.sh pip bin/clients/scim server/testdata/scim/requirements.txt
 	$(GO) run ./test/cluster/prebuild
 
 # Third-party software. If something cannot be installed, its tests report a missing prerequisite.
@@ -312,9 +312,9 @@ mcp-packages: ## install the official MCP clients and servers in bin/mcp
 
 # The clients of OpenMeter and Lago, and Schemathesis.
 usage-clients:
-	-@tools/pinned.sh npm bin/clients cmd/creto/node/testdata/clients
-	-@tools/pinned.sh pip bin/clients/schemathesis cmd/creto/node/testdata/clients/requirements.txt
-	-@tools/pinned.sh pip bin/clients/python cmd/creto/node/testdata/pyclients/requirements.txt
+	-@tools/pinned.sh npm bin/clients server/testdata/clients
+	-@tools/pinned.sh pip bin/clients/schemathesis server/testdata/clients/requirements.txt
+	-@tools/pinned.sh pip bin/clients/python server/testdata/pyclients/requirements.txt
 
 # The official clients of OpenAI, Anthropic, AWS and Google.
 model-clients:
@@ -421,7 +421,7 @@ clients: build usage-clients model-clients coding-agents idp ## coding agents (L
 	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^Test(AgentRefusals|CloudAgents|CloudClients|CodingAgents|Copilot|CopilotWatchdog|EmbeddingAndAzureClients|Engineering|KeepAlives|Libraries|MCPGateway|RepositoryLabels|ServedHook|SupervisedAgents|SupervisedSignIn)$$' ./test/clients
 	CRETO_REQUIRE_ALL=1 CRETO_LANE=long $(GO) test -count=1 -timeout 1h -v -run '^TestSeats(KeepTheirHook)?$$' ./test/company
 	CRETO_REQUIRE_ALL=1 CRETO_SCHEMATHESIS_LONG=1 \
-		$(GO) test -count=1 -timeout 1h -v -run '^Test(PublishedClients|PythonClients|Schemathesis)$$' ./cmd/creto/node
+		$(GO) test -count=1 -timeout 1h -v -run '^Test(PublishedClients|PythonClients|Schemathesis)$$' ./server
 
 .PHONY: bin/peers bench-details
 bin/peers:
@@ -457,7 +457,7 @@ bench-scale: build ## compare the nodes' CPU time for pages and commands at 300 
 
 .PHONY: bench-audit
 bench-audit: build ## measure the time and memory of creto audit on 50,000 and 500,000 events (Linux)
-	CRETO_BIN=$(CURDIR)/bin/creto $(GO) test -run '^$$' -bench '^BenchmarkScale$$' -benchtime 1x -timeout 0 ./internal/audit
+	CRETO_BIN=$(CURDIR)/bin/creto $(GO) test -run '^$$' -bench '^BenchmarkScale$$' -benchtime 1x -timeout 0 ./evidence/audit
 
 .PHONY: bench-inference bench-gateways
 bench-inference: build bin/peers bench-gateways ## run only the model call rows of `make bench`

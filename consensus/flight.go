@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/durable"
 )
 
 // flightFile holds the ranges that arrived here otherwise than the leader wrote them, in the log's directory: it goes when the log does.

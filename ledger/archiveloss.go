@@ -9,9 +9,9 @@ import (
 	"math"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/segment"
 	"github.com/creto-systems/creto/ledger/internal/store"
+	"github.com/creto-systems/creto/ledger/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/canon"
 )

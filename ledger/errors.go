@@ -3,7 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
-	"github.com/creto-systems/creto/internal/lib/fips"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/internal/store"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/ctxtime"
+	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/ledger/internal/store"
 )
 

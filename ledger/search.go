@@ -1,6 +1,6 @@
 package ledger
 
-import "github.com/creto-systems/creto/internal/lib/segment"
+import "github.com/creto-systems/creto/ledger/segment"
 
 // search merges the matches on the node with those in the archive.
 type search struct {

@@ -1,7 +1,7 @@
 package ledger
 
 import (
-	"github.com/creto-systems/creto/internal/lib/fips"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"

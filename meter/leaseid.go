@@ -1,10 +1,10 @@
 package meter
 
 import (
-	"github.com/creto-systems/creto/internal/lib/leaseid"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/leaseid"
 )
 
 var _ ledger.Restorer = (*Meter)(nil)

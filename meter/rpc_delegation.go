@@ -5,9 +5,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/scan"
+	"github.com/creto-systems/creto/nhi/rpcarg"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/creto-systems/creto/internal/lib/fips"
+	"github.com/creto-systems/creto/internal/fips"
 )
 
 // KeyCache holds unpacked public keys, because unpacking one costs two to three

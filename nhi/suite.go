@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/lib/fips"
+	"github.com/creto-systems/creto/internal/fips"
 )
 
 // Suite is a signature suite. Suites are ordered by strength, so that a ledger's

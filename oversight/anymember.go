@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -81,7 +81,7 @@ func (r *requestRow) memberships(v ledger.View, human nhi.ID) (held []membership
 	if !r.AnyMember || r.substituted(human) || !mayBeAsked(v, human) {
 		return nil
 	}
-	entry := approver.Get(v, human)
+	entry := people.Get(v, human)
 	for _, group := range r.groups() {
 		if index := entry.Membership(group); index != 0 {
 			held = append(held, membership{group, index})
@@ -95,7 +95,7 @@ func (one *vote) stillHeld(v ledger.View) []membership {
 	if len(one.Memberships) == 0 {
 		return nil
 	}
-	entry := approver.Get(v, one.human)
+	entry := people.Get(v, one.human)
 	return slices.DeleteFunc(slices.Clone(one.Memberships), func(m membership) bool {
 		return entry.Membership(m.Group) == 0
 	})

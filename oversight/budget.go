@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -158,7 +158,7 @@ func (o *Oversight) requestBudget(v ledger.View, ev *ledger.Event, b *kind.Budge
 	}
 	r.Chains = []kind.Chain{kind.AskManagers(managers, admins)}
 	if b.Reason != (nhi.Digest{}) {
-		replaced.Writes = append(replaced.Writes, approver.NotePersonalData(v, b.Human))
+		replaced.Writes = append(replaced.Writes, people.NotePersonalData(v, b.Human))
 	}
 	if v.Active() >= level.TeamMoves { // for EndBudgetRequests
 		replaced.Writes = append(replaced.Writes, ledger.Write{Table: TableByAgent, Key: agentKey(b.Raise.Account, v.NextIndex())})
@@ -189,7 +189,7 @@ func (o *Oversight) finishBudgetRequest(v ledger.View, r *request, at int64) {
 
 // decideTeamEvent handles the kinds of teams and of budget requests.
 func (o *Oversight) decideTeamEvent(v ledger.View, ev *ledger.Event, at int64) ledger.Decision {
-	body, err := approver.DecodeBody(ev.Event)
+	body, err := people.DecodeBody(ev.Event)
 	if err != nil {
 		return refuseInvalid(err)
 	}

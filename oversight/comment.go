@@ -3,11 +3,11 @@ package oversight
 import (
 	"fmt"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -29,7 +29,7 @@ func Comments(v ledger.View, request uint64) (comments []Comment) {
 }
 
 // decideComment adds to a pending request's thread. Deadlines keep running.
-func (o *Oversight) decideComment(v ledger.View, by *approver.Actor, b *kind.CommentBody, at int64) ledger.Decision {
+func (o *Oversight) decideComment(v ledger.View, by *people.Actor, b *kind.CommentBody, at int64) ledger.Decision {
 	r, ok := load(v, b.Request)
 	if !ok {
 		return noRequest()

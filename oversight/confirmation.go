@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -58,7 +58,7 @@ func (r *request) promptable() bool {
 }
 
 // decideAlways records an owner's confirmation in advance.
-func decideAlways(v ledger.View, by *approver.Actor, b *kind.StandingBody, at int64) ledger.Decision {
+func decideAlways(v ledger.View, by *people.Actor, b *kind.StandingBody, at int64) ledger.Decision {
 	grants := usableGrants(v, by.ID)
 	same := slices.IndexFunc(grants, func(g *StandingGrant) bool { return g.Terms.Operation == b.Operation && g.Terms.Command == b.Command })
 	switch {

@@ -3,18 +3,18 @@ package oversight
 import (
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
 // decideAct handles the kinds that a person signs, or that a node signs for a person.
 func (o *Oversight) decideAct(v ledger.View, ev *ledger.Event, at int64) ledger.Decision {
-	body, err := approver.DecodeBody(ev.Event)
+	body, err := people.DecodeBody(ev.Event)
 	if err != nil {
 		return refuseInvalid(err)
 	}
@@ -22,7 +22,7 @@ func (o *Oversight) decideAct(v ledger.View, ev *ledger.Event, at int64) ledger.
 	if !ok {
 		return refuse(verify.OutcomeUnsupported, kind.Refusal{Reason: kind.ReasonInvalid, Hint: "oversight has no such kind"})
 	}
-	by, refused := approver.Authenticate(v, ev, at, act)
+	by, refused := people.Authenticate(v, ev, at, act)
 	if refused != nil {
 		return *refused
 	}
@@ -50,7 +50,7 @@ func (o *Oversight) decideAct(v ledger.View, ev *ledger.Event, at int64) ledger.
 
 // decideBallots casts one person's choice on several requests. The requests share no rows but
 // budgets, so their writes can be concatenated.
-func (o *Oversight) decideBallots(v ledger.View, by *approver.Actor, b *kind.DecideBody, at int64) ledger.Decision {
+func (o *Oversight) decideBallots(v ledger.View, by *people.Actor, b *kind.DecideBody, at int64) ledger.Decision {
 	if !by.IsHuman() {
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{Reason: kind.ReasonNotSigner, Hint: "only humans can decide, and not under a delegation"})
 	}
@@ -80,7 +80,7 @@ func (o *Oversight) decideBallots(v ledger.View, by *approver.Actor, b *kind.Dec
 	return all
 }
 
-func (o *Oversight) castBallot(v ledger.View, by *approver.Actor, b *kind.DecideBody, ballot *kind.Ballot, earlier []ledger.Write, at int64) ledger.Decision {
+func (o *Oversight) castBallot(v ledger.View, by *people.Actor, b *kind.DecideBody, ballot *kind.Ballot, earlier []ledger.Write, at int64) ledger.Decision {
 	r, ok := load(v, ballot.Request)
 	if !ok {
 		return noRequest()
@@ -155,7 +155,7 @@ func (r *request) byBreakGlass() bool {
 }
 
 // breakGlass approves a pending request without its quorum or hold period, and opens a review.
-func (o *Oversight) breakGlass(v ledger.View, r *request, by *approver.Actor, row voteRow, at int64) ledger.Decision {
+func (o *Oversight) breakGlass(v ledger.View, r *request, by *people.Actor, row voteRow, at int64) ledger.Decision {
 	if refused := checkDecider(v, by.ID); refused != nil {
 		return *refused
 	}
@@ -175,9 +175,9 @@ func (o *Oversight) breakGlass(v ledger.View, r *request, by *approver.Actor, ro
 				Reason: kind.ReasonReviewDue, Index: r.id, Hint: "the earlier break-glass approval of this request must first be reviewed",
 			})
 		}
-	case approver.Unreviewed(v, by.ID) != 0:
+	case people.Unreviewed(v, by.ID) != 0:
 		return refuse(verify.OutcomeConflict, kind.Refusal{
-			Reason: kind.ReasonReviewDue, Index: approver.Unreviewed(v, by.ID), Hint: "another person must first review your last break-glass approval",
+			Reason: kind.ReasonReviewDue, Index: people.Unreviewed(v, by.ID), Hint: "another person must first review your last break-glass approval",
 		})
 	}
 	if r.settle(v, at); r.status.State != kind.StatePending {

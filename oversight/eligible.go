@@ -4,10 +4,10 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -29,7 +29,7 @@ func (b *Basis) holds(v ledger.View) bool {
 			return false
 		}
 	}
-	return b.Group == "" || approver.Get(v, member).Membership(b.Group) != 0
+	return b.Group == "" || people.Get(v, member).Membership(b.Group) != 0
 }
 
 // freeze returns the chains with only the humans who can vote: groups are expanded, absent people
@@ -87,12 +87,12 @@ func freeze(v ledger.View, chains []kind.Chain, excluded []nhi.ID, at int64, ran
 }
 
 // isAway reports whether a person has an absence that a chain accepts.
-func isAway(entry *approver.Approver, c *kind.Chain, at int64) bool {
+func isAway(entry *people.Approver, c *kind.Chain, at int64) bool {
 	return at < entry.AwayUntil && entry.AwayAssurance >= c.Minimum()
 }
 
 // groupOf returns the first of a step's groups that a person is in, or "".
-func groupOf(entry *approver.Approver, s *kind.Step) string {
+func groupOf(entry *people.Approver, s *kind.Step) string {
 	for _, group := range s.Groups {
 		if entry.Membership(group) != 0 {
 			return group
@@ -113,7 +113,7 @@ func stepCandidates(v ledger.View, s *kind.Step, ranked func(ledger.View, *kind.
 			}
 		}
 		for _, id := range ranked(v, s) {
-			entry := approver.Get(v, id)
+			entry := people.Get(v, id)
 			group := groupOf(entry, s)
 			if group != "" && !yield(Basis{Human: id, Group: group, GroupIndex: entry.Membership(group)}) {
 				return
@@ -135,8 +135,8 @@ func candidates(v ledger.View, s *kind.Step) (out []Basis) {
 		if len(out) >= maxCandidates {
 			break
 		}
-		for _, id := range approver.Members(v, group, maxCandidates-len(out)) {
-			out = append(out, Basis{Human: id, Group: group, GroupIndex: approver.Get(v, id).Membership(group)})
+		for _, id := range people.Members(v, group, maxCandidates-len(out)) {
+			out = append(out, Basis{Human: id, Group: group, GroupIndex: people.Get(v, id).Membership(group)})
 		}
 	}
 	return out
@@ -149,11 +149,11 @@ func groupsTooLarge(v ledger.View, chains []kind.Chain) bool {
 	})
 }
 
-func entryOf(v ledger.View, human nhi.ID) *approver.Approver {
+func entryOf(v ledger.View, human nhi.ID) *people.Approver {
 	if v.Active() < level.Oversight {
-		return new(approver.Approver)
+		return new(people.Approver)
 	}
-	return approver.Get(v, human)
+	return people.Get(v, human)
 }
 
 // lostSeats returns a bit for each chain that asked a human only for reasons that no longer hold.

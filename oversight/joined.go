@@ -4,10 +4,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -16,7 +16,7 @@ const allChains = math.MaxUint32
 
 // samePerson reports whether a human is one of ids, or can act as one of them.
 func samePerson(v ledger.View, human nhi.ID, ids ...nhi.ID) bool {
-	return approver.SameHuman(v, human, ids...)
+	return people.SameHuman(v, human, ids...)
 }
 
 // seatOwner returns the absent person, if a request asks a human only as that person's substitute.

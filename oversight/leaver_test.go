@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -17,10 +17,10 @@ type refuseSigner struct{ ledger.Handler }
 
 func (refuseSigner) Name() string { return "refuse" }
 
-func (refuseSigner) Tables() []ledger.Table { return approver.Tables() }
+func (refuseSigner) Tables() []ledger.Table { return people.Tables() }
 
 func (refuseSigner) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
-	return ledger.Decision{Writes: []ledger.Write{approver.RecordRefusal(v, ev.Agent)}}
+	return ledger.Decision{Writes: []ledger.Write{people.RecordRefusal(v, ev.Agent)}}
 }
 
 func TestRefusedByProvider(t *testing.T) {
@@ -36,7 +36,7 @@ func TestRefusedByProvider(t *testing.T) {
 	wantSession := func(token byte, want bool) {
 		t.Helper()
 		w.f.WithView(w.f.Tenant, func(v ledger.View) {
-			if _, got := approver.GetSession(v, nhi.Digest{token}, w.f.Now); got != want {
+			if _, got := people.GetSession(v, nhi.Digest{token}, w.f.Now); got != want {
 				t.Errorf("session %d: got valid %t, want %t", token, got, want)
 			}
 		})

@@ -7,15 +7,15 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/lib/eventbody"
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/eventbody"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -128,7 +128,7 @@ func (o *Oversight) Kinds() []ledger.Kind {
 	act := func(name string) ledger.Kind {
 		return ledger.Kind{
 			Name: name, Since: level.Oversight, Handler: o, InApply: true, Nodes: true, Object: registry.ClassApproval,
-			Open: openAct, Check: approver.CheckBody,
+			Open: openAct, Check: people.CheckBody,
 		}
 	}
 	decide := act(kind.Decide)
@@ -151,12 +151,12 @@ func (o *Oversight) Kinds() []ledger.Kind {
 		{Name: kind.Void, Since: level.Voids, Class: ledger.Ask, Handler: o, InApply: true, Nodes: true, Open: open, Check: eventbody.Check(kind.DecodeRefBody)},
 		forTokens(act(kind.Comment)), decide, act(kind.Review), standing, act(kind.RevokeStanding), act(kind.Stop),
 		{
-			Name: kind.BudgetRequest, Since: level.BudgetRequests, Handler: o, InApply: true, Nodes: true, DiscardRefused: true, Check: approver.CheckBody,
+			Name: kind.BudgetRequest, Since: level.BudgetRequests, Handler: o, InApply: true, Nodes: true, DiscardRefused: true, Check: people.CheckBody,
 			Open: func(v ledger.View, leaf *verify.Leaf, _ []byte) bool { return isOpen(v, leaf.Index) },
 		},
-		{Name: kind.SetManagers, Since: level.BudgetRequests, Handler: o, InApply: true, Check: approver.CheckBody},
-		{Name: kind.SetTeam, Since: level.Teams, Right: publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Check: approver.CheckBody},
-	}, approver.Kinds()...))
+		{Name: kind.SetManagers, Since: level.BudgetRequests, Handler: o, InApply: true, Check: people.CheckBody},
+		{Name: kind.SetTeam, Since: level.Teams, Right: publish, Class: ledger.Ask, Handler: o, Cedar: true, InApply: true, Check: people.CheckBody},
+	}, people.Kinds()...))
 }
 
 // open says whether a leaf belongs to a request that can still change: all that was asked, voted and claimed stays until then.

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/webauthn"
 	"github.com/creto-systems/creto/nhi/webauthn/webauthntest"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -89,7 +89,7 @@ func TestSessions(t *testing.T) {
 	want := func(token byte, valid bool) {
 		t.Helper()
 		w.f.WithView(w.f.Tenant, func(v ledger.View) {
-			if _, ok := approver.GetSession(v, nhi.Digest{token}, w.f.Now); ok != valid {
+			if _, ok := people.GetSession(v, nhi.Digest{token}, w.f.Now); ok != valid {
 				t.Errorf("session %d: got valid %t, want %t", token, ok, valid)
 			}
 		})

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
@@ -14,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/webauthn/webauthntest"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -88,8 +88,8 @@ func (w *world) assert(who string, p *webauthntest.Passkey, act kind.Act) {
 	by.Assertion = p.Sign(kind.Challenge(w.f.LedgerID, w.f.Tenant, act))
 }
 
-func (w *world) entry(who string) (a *approver.Approver) {
-	w.f.WithView(w.f.Tenant, func(v ledger.View) { a = approver.Get(v, w.id[who].ID) })
+func (w *world) entry(who string) (a *people.Approver) {
+	w.f.WithView(w.f.Tenant, func(v ledger.View) { a = people.Get(v, w.id[who].ID) })
 	return a
 }
 

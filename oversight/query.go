@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -253,7 +253,7 @@ type ListQuery struct {
 // listing is a ListQuery with what its page reads only once.
 type listing struct {
 	ListQuery
-	involved *approver.Approver // the entry of Involving
+	involved *people.Approver // the entry of Involving
 	groups   groupMembers
 }
 

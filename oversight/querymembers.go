@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -27,7 +27,7 @@ type groupMembers map[string][]nhi.ID
 
 func (g groupMembers) of(v ledger.View, group string) []nhi.ID {
 	if _, ok := g[group]; !ok {
-		g[group] = approver.Members(v, group, math.MaxInt)
+		g[group] = people.Members(v, group, math.MaxInt)
 	}
 	return g[group]
 }
@@ -118,7 +118,7 @@ func queuesOf(v ledger.View, human nhi.ID) []nhi.ID {
 
 // mayInvolve reports whether a request can involve a person who has an entry. Searching rows is
 // cheaper than decoding them.
-func mayInvolve(v ledger.View, request uint64, person nhi.ID, entry *approver.Approver) bool {
+func mayInvolve(v ledger.View, request uint64, person nhi.ID, entry *people.Approver) bool {
 	if mentions(v, request, person) {
 		return true
 	}

@@ -3,9 +3,9 @@ package oversight
 import (
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -52,11 +52,11 @@ func (r *requestRow) preferred(v ledger.View, s *kind.Step) []nhi.ID {
 
 // sample returns some members of a step's groups. Each request starts at another member, so that the
 // same people are not always notified.
-func (r *requestRow) sample(v ledger.View, s *kind.Step) (people []nhi.ID) {
+func (r *requestRow) sample(v ledger.View, s *kind.Step) (sampled []nhi.ID) {
 	for _, group := range s.Groups {
-		people = append(people, approver.MembersFrom(v, group, nhi.ID(r.Payload[:]), maxSampled/len(s.Groups))...)
+		sampled = append(sampled, people.MembersFrom(v, group, nhi.ID(r.Payload[:]), maxSampled/len(s.Groups))...)
 	}
-	return people
+	return sampled
 }
 
 // rankedMembers returns the people from whom a step lists its few members, in order of preference.
@@ -92,7 +92,7 @@ func (r *request) pickRecipients(v ledger.View, chain int, at int64, skip []nhi.
 
 // awaits reports whether a step itself asks a human who is present and can still vote.
 func (r *request) awaits(v ledger.View, c *kind.Chain, s *kind.Step, human nhi.ID, at int64) bool {
-	entry := approver.Get(v, human)
+	entry := people.Get(v, human)
 	asked := kind.HasID(s.Eligible, human) || groupOf(entry, s) != ""
 	return asked && !isAway(entry, c, at) && !r.hasVoted(human) && mayBeAsked(v, human) && r.asks(v, human)
 }

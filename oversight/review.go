@@ -1,9 +1,9 @@
 package oversight
 
 import (
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -24,7 +24,7 @@ func (r *request) requireReview() {
 // decideReview closes the review of a break-glass approval or an unknown outcome. An approver of
 // the request or a tenant admin reviews it, but never the person who broke the glass. The
 // requester's humans can also review an unknown outcome.
-func (o *Oversight) decideReview(v ledger.View, by *approver.Actor, b *kind.ReviewBody, at int64) ledger.Decision {
+func (o *Oversight) decideReview(v ledger.View, by *people.Actor, b *kind.ReviewBody, at int64) ledger.Decision {
 	r, ok := load(v, b.Request)
 	if !ok {
 		return noRequest()
@@ -45,7 +45,7 @@ func (o *Oversight) decideReview(v ledger.View, by *approver.Actor, b *kind.Revi
 	}
 	r.status.ReviewDue, r.status.Review, r.status.Reviewer, r.status.ReviewNote = false, v.NextIndex(), by.ID, b.Note
 	r.writes = append(r.writes, ledger.Write{Table: TableReview, Key: requestKey(r.id), Delete: true})
-	if entry := approver.Get(v, breaker); entry.Unreviewed == r.id {
+	if entry := people.Get(v, breaker); entry.Unreviewed == r.id {
 		entry.Unreviewed = 0
 		r.writes = append(r.writes, entry.Writes(v, breaker)...)
 	}

@@ -1,13 +1,13 @@
 package oversight
 
 import (
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/authz/roles"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -29,7 +29,7 @@ func barred(v ledger.View, id nhi.ID) string {
 		return ""
 	}
 	switch who, ok := human(v, id); {
-	case approver.Held(v, id):
+	case people.Held(v, id):
 		return "this person's first sign-in is held; a tenant admin resolves it with `creto identity join`"
 	case !ok || !ledger.LeastPrivilege(v, who):
 		return ""
@@ -47,13 +47,13 @@ func mayBeAsked(v ledger.View, id nhi.ID) bool { return active(v, id) && barred(
 
 // mayDecide reports whether a human's votes, break-glass approvals and standing grants count now.
 func mayDecide(v ledger.View, id nhi.ID) bool {
-	return mayBeAsked(v, id) && !approver.RefusedByProvider(v, id)
+	return mayBeAsked(v, id) && !people.RefusedByProvider(v, id)
 }
 
 // checkDecider refuses a decision by a human who is barred or must sign in again.
 func checkDecider(v ledger.View, id nhi.ID) *ledger.Decision {
 	why := barred(v, id)
-	if why == "" && approver.RefusedByProvider(v, id) {
+	if why == "" && people.RefusedByProvider(v, id) {
 		why = "the identity provider refused this person's login; sign in again in the console or with `creto login`"
 	}
 	if why != "" {

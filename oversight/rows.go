@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -38,7 +38,7 @@ func Tables() []ledger.Table {
 	return append([]ledger.Table{
 		TablePolicy, TableText, TableRequest, TableStatus, TableVote, TableByState, TableByHuman, TableByAgent, TablePending,
 		TableByKey, TableComment, TableStanding, TableStandingByAgent, TableStop, TableReview, TableTotal, TableManagers,
-	}, approver.Tables()...)
+	}, people.Tables()...)
 }
 
 // CorruptRowError is what oversight panics with when a row of its own cannot be read: the store is damaged or was written by

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -71,7 +71,7 @@ func (g *StandingGrant) writes() []ledger.Write {
 }
 
 // longestStanding returns the longest standing grant that any published chain accepts from a person.
-func longestStanding(v ledger.View, by *approver.Actor) (longest int64) {
+func longestStanding(v ledger.View, by *people.Actor) (longest int64) {
 	policy, index := currentPolicy(v)
 	for _, c := range policy.chains(index) {
 		if c.MaxStanding <= longest || by.Assurance < c.Minimum() {
@@ -88,7 +88,7 @@ func longestStanding(v ledger.View, by *approver.Actor) (longest int64) {
 }
 
 // decideStanding refuses a grant that no published chain would accept, so that it is not silently useless.
-func decideStanding(v ledger.View, by *approver.Actor, b *kind.StandingBody, at int64) ledger.Decision {
+func decideStanding(v ledger.View, by *people.Actor, b *kind.StandingBody, at int64) ledger.Decision {
 	if refused := checkDecider(v, by.ID); refused != nil {
 		return *refused
 	}
@@ -117,7 +117,7 @@ func decideStanding(v ledger.View, by *approver.Actor, b *kind.StandingBody, at 
 	return ledger.Decision{Writes: g.writes(), Timers: []ledger.Timer{{Due: g.End, Name: timerStanding, Ref: agentKey(b.Agent, g.ID)}}}
 }
 
-func decideRevokeStanding(v ledger.View, by *approver.Actor, b *kind.RevokeStandingBody) ledger.Decision {
+func decideRevokeStanding(v ledger.View, by *people.Actor, b *kind.RevokeStandingBody) ledger.Decision {
 	g, ok := GetStandingGrant(v, b.Grant)
 	switch {
 	case !ok || g.Revoked != 0:
@@ -151,7 +151,7 @@ func (r *request) applyStandingGrants(v ledger.View, matched []uint64, at int64)
 		_, voted := r.voteOf(g.Human)
 		voted = voted || len(r.rivals(v, g.Human)) > 0
 		tooLong := slices.ContainsFunc(r.chainsOf(v, g.Human), func(c *kind.Chain) bool { return g.Terms.Duration > c.MaxStanding })
-		if r.status.State != kind.StatePending || voted || tooLong || at >= g.End || approver.RefusedByProvider(v, g.Human) ||
+		if r.status.State != kind.StatePending || voted || tooLong || at >= g.End || people.RefusedByProvider(v, g.Human) ||
 			!r.asks(v, g.Human) || g.Assurance < r.minimum(v, g.Human) || !g.Terms.Matches(&r.Action) && !(r.Action.Erasable() && slices.Contains(matched, g.ID)) {
 			continue
 		}

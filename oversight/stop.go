@@ -3,6 +3,7 @@ package oversight
 import (
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -10,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -107,7 +107,7 @@ func registered(v ledger.View, id nhi.ID) bool {
 // decideStop lets any approver stop an agent, because waiting for an admin can be costly. Stopping
 // the tenant requires an admin, and so does clearing another person's switch. A member has an
 // approver's rights over their own agents.
-func decideStop(v ledger.View, by *approver.Actor, b *kind.StopBody, at int64) ledger.Decision {
+func decideStop(v ledger.View, by *people.Actor, b *kind.StopBody, at int64) ledger.Decision {
 	set := StopOf(v, b.Agent)
 	approver, member := by.Has(v, roles.Approver), v.Active() >= level.Access && by.Has(v, roles.Member)
 	mayStop := !b.Agent.IsZero() && (approver || member && OwnsAgent(v, by.ID, b.Agent, at))

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/jsonedit"
+	"github.com/creto-systems/creto/internal/jsonedit"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight/kind"

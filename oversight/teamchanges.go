@@ -3,12 +3,12 @@ package oversight
 import (
 	"slices"
 
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -42,7 +42,7 @@ func (r *request) removedFrom(v ledger.View, human nhi.ID) (chains uint32) {
 		return 0
 	}
 	seat := r.seatOwner(human)
-	entry := approver.Get(v, seat)
+	entry := people.Get(v, seat)
 	if kind.HasID(team.People, seat) || slices.ContainsFunc(team.Groups, func(group string) bool { return entry.Membership(group) != 0 }) {
 		return 0
 	}

@@ -18,6 +18,6 @@
 //     the ledger knows that it used nothing.
 //   - A report of a run that happened is recorded, however late: expiry frees the node's capacity, it does not forget.
 //
-// It runs nothing: nodes do (package sandbox/node). It charges nothing itself: a Charger, wired by whoever assembles the
+// It runs nothing: nodes do (package sandbox/batch). It charges nothing itself: a Charger, wired by whoever assembles the
 // server, reserves and counts in the same step.
 package sandbox

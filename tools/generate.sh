@@ -47,6 +47,6 @@ if [[ $mode == --check ]]; then
 else
 	bin/tools/protos proto
 fi
-rest=cmd/creto/node/rest
+rest=server/rest
 emit $rest/openapi3.json bin/tools/openapi3 proto/creto/v1/openapi.swagger.json $rest/openapi3.overlay.yaml
-emit docs/reference/node-config.md bin/tools/nodeconfig cmd/creto/node/datadir/config.go
+emit docs/reference/node-config.md bin/tools/nodeconfig server/datadir/config.go

@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"syscall"
 
-	"github.com/creto-systems/creto/internal/sandboxd/guest"
+	"github.com/creto-systems/creto/sandbox/daemon/guest"
 )
 
 func run(fd, oomFD int, processes uint64) error {

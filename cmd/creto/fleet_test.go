@@ -15,16 +15,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/internal/cli"
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/internal/agents"
-	"github.com/creto-systems/creto/internal/names"
+	"github.com/creto-systems/creto/access/agents"
+	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/cli"
+	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
 )
 
 var fleetSize = flag.Int("fleet", 1000, "number of agents that BenchmarkFleet compares with 100")
@@ -89,7 +89,7 @@ func newFleet(b *testing.B, size int) *fleet {
 		}
 	}
 	dir := b.TempDir()
-	dev, err := node.StartDev(b.Context(), node.DevConfig{Dir: filepath.Join(dir, "data"), Nodes: 1, Version: "test"})
+	dev, err := server.StartDev(b.Context(), server.DevConfig{Dir: filepath.Join(dir, "data"), Nodes: 1, Version: "test"})
 	check(err)
 	b.Cleanup(func() { dev.Close() })
 	ready, err := dev.Ready()
@@ -97,7 +97,7 @@ func newFleet(b *testing.B, size int) *fleet {
 	f := &fleet{env: map[string]string{
 		"HOME": dir, "CRETO_READY": filepath.Join(dir, "ready.json"), "CRETO_KEY_DIR": filepath.Join(dir, "keys"), "CRETO_HEADS": filepath.Join(dir, "heads"),
 	}}
-	check(node.WriteReady(f.env["CRETO_READY"], ready))
+	check(server.WriteReady(f.env["CRETO_READY"], ready))
 	f.run(b, "identity create --type human --name owner --plain")
 
 	client, err := creto.Dial(b.Context(), creto.Options{Addrs: ready.GRPC, CA: ready.CA, Token: ready.ReadToken})

@@ -7,9 +7,9 @@ import (
 	"syscall"
 	_ "time/tzdata" // a machine may have no time zones
 
-	"github.com/creto-systems/creto/cmd/creto/internal/cli"
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/cli"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/server"
 )
 
 // levels is set by the linker (-X main.levels=1) to simulate a later release in upgrade tests.
@@ -22,7 +22,7 @@ func main() { os.Exit(mainCode()) }
 
 // mainCode runs the program and returns its exit code. Tests run it as a command of their scripts.
 func mainCode() int {
-	node.PoolBuffers()
+	server.PoolBuffers()
 	cmdenv.ExtraLevels = levels
 	cmdenv.Packaged = cmdenv.Build{Version: version, Commit: commit, Time: commitTime}
 

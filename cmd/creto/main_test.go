@@ -19,10 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/creto-systems/creto/cmd/creto/internal/cli"
-	"github.com/creto-systems/creto/cmd/creto/internal/cli/cmdenv"
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/internal/readyfile"
+	"github.com/creto-systems/creto/cli"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/readyfile"
 	"github.com/creto-systems/creto/test/clitest"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
@@ -232,23 +232,23 @@ func scriptParams(t *testing.T) testscript.Params {
 // devCluster is a development cluster for all scripts.
 type devCluster struct {
 	once  sync.Once
-	dev   *node.Dev
-	ready *node.ReadyFile
+	dev   *server.Dev
+	ready *server.ReadyFile
 	dir   string
 	err   error
 }
 
-func (d *devCluster) start(context.Context) (*node.ReadyFile, string, error) {
+func (d *devCluster) start(context.Context) (*server.ReadyFile, string, error) {
 	d.once.Do(func() {
 		if d.dir, d.err = os.MkdirTemp("", "creto-test-"); d.err != nil {
 			return
 		}
 		// The cluster outlives the script that starts it; close ends it.
-		if d.dev, d.err = node.StartDev(context.Background(), node.DevConfig{Dir: filepath.Join(d.dir, "data"), Version: "test"}); d.err != nil {
+		if d.dev, d.err = server.StartDev(context.Background(), server.DevConfig{Dir: filepath.Join(d.dir, "data"), Version: "test"}); d.err != nil {
 			return
 		}
 		if d.ready, d.err = d.dev.Ready(); d.err == nil {
-			d.err = node.WriteReady(filepath.Join(d.dir, "ready.json"), d.ready)
+			d.err = server.WriteReady(filepath.Join(d.dir, "ready.json"), d.ready)
 		}
 	})
 	return d.ready, filepath.Join(d.dir, "ready.json"), d.err

@@ -37,6 +37,6 @@ func TestHookStartUp(t *testing.T) {
 		}
 	}
 	if total == 0 || total > maxBytes {
-		t.Errorf("Creto's initializers allocate %d bytes, want 1 to %d; use internal/lib/lazy/regexp or sync.OnceValue", total, maxBytes)
+		t.Errorf("Creto's initializers allocate %d bytes, want 1 to %d; use internal/lazy/regexp or sync.OnceValue", total, maxBytes)
 	}
 }

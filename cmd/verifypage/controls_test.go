@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/oversight/control"
+	"github.com/creto-systems/creto/oversight/control"
 )
 
 // testControlRecord checks that the page lists a record's escapes, and fails a changed record.
 func testControlRecord(t *testing.T, c *chromium, write func(string, []byte) string) {
-	const dir = "../../internal/evidence/testdata/controls-v2"
+	const dir = "../../evidence/testdata/controls-v2"
 	const file, trust = dir + "/record.creto-control", dir + "-trust.txt"
 	if verdict := c.verify(trust, file); !strings.HasPrefix(verdict, "PASS") {
 		t.Errorf("got %q, want PASS", verdict)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -125,7 +125,7 @@ func testSharedSet(t *testing.T, c *chromium, stride int) {
 
 // testSummaries checks that the page shows each kind of evidence with the lines that the CLI prints.
 func testSummaries(t *testing.T, c *chromium) {
-	const recorded = "../../internal/evidence/testdata/"
+	const recorded = "../../evidence/testdata/"
 	const causes = "../../test/vectors/evidence/causes/" // from the company's chapter "two people"
 	for _, tt := range []struct{ file, trust string }{
 		{causes + "suggestion.creto-approval", causes + "trust.txt"},

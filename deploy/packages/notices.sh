@@ -42,7 +42,7 @@ echo "Creto includes the following third-party software. The source of each Go m
 echo "with \`go mod download MODULE@VERSION\`."
 # Distributions move Go's own LICENSE file. The golang.org/x modules have the same text.
 notice "Go standard library" "$(go list -m -f '{{.Dir}}' golang.org/x/mod)/LICENSE"
-notice htmx internal/console/static/htmx.LICENSE.txt
+notice htmx console/static/htmx.LICENSE.txt
 while IFS=$'\t' read -r module name file; do
 	notice "$module: $name" "$file"
 done <<<"$files"

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
-	"github.com/creto-systems/creto/internal/lib/percent"
+	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/percent"
 )
 
 // A Body is what a command line shows of a request's parameters. Text that the shell computes has a

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
-	"github.com/creto-systems/creto/internal/lib/percent"
+	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/percent"
 )
 
 // A Risk is a set of dangerous results.

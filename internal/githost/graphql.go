@@ -3,7 +3,7 @@ package githost
 import (
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/lazy/regexp"
 )
 
 var (

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/lazy/regexp"
+	"github.com/creto-systems/creto/internal/lazy/regexp"
 )
 
 // A route is a group of URLs whose writes do the same.

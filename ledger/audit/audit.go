@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/durable"
-	"github.com/creto-systems/creto/internal/lib/fips"
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"

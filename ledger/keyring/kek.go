@@ -11,9 +11,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/creto-systems/creto/internal/lib/durable"
-	"github.com/creto-systems/creto/internal/lib/fips"
-	"github.com/creto-systems/creto/internal/lib/secretfile"
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/fips"
+	"github.com/creto-systems/creto/internal/secretfile"
 )
 
 // KEK is a key-encryption key: it wraps the record keys of addenda. The key lies in a file, a token or a service; whoever has it

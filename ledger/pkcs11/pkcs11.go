@@ -12,8 +12,8 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"github.com/creto-systems/creto/internal/lib/secretfile"
-	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
+	"github.com/creto-systems/creto/internal/secretfile"
+	"github.com/creto-systems/creto/internal/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger/keyring"
 )
 

@@ -8,5 +8,5 @@
 // another admin's key. An approver is an admin who is in the genesis record, or whom two approvers
 // have enrolled, and who has signed every later rotation of their own key.
 //
-// Package internal/ops/update reads and writes the bundles that carry manifests and their files.
+// Package ops/update reads and writes the bundles that carry manifests and their files.
 package update

@@ -17,8 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/pemfile"
-	"github.com/creto-systems/creto/internal/lib/secretfile"
+	"github.com/creto-systems/creto/internal/pemfile"
+	"github.com/creto-systems/creto/internal/secretfile"
 	"github.com/creto-systems/creto/ledger/keyring"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/fips"
+	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/nhi"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/creto-systems/creto/internal/lib/outproxy"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )

@@ -4,5 +4,5 @@
 //
 // Invariants: results are exact, or say that they are not; samples can be added up in parts, in any order, and merged.
 //
-// It reads no ledger, so that a server's queries (meter/catalog) and an invoice that is verified offline (meter/invoice) run the same code.
+// It reads no ledger, so that a server's queries (meter/catalog) and an invoice that is verified offline (billing/invoice) run the same code.
 package aggregate

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/lib/rpcarg"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi/rpcarg"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

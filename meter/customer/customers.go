@@ -3,7 +3,6 @@ package customer
 import (
 	"slices"
 
-	"github.com/creto-systems/creto/internal/lib/eventbody"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -12,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/eventbody"
 )
 
 // Customers decides about customers, plans and subscriptions, and about usage that names them. It holds nothing of its own.

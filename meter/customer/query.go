@@ -5,8 +5,8 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/internal/rows"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/rows"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 )

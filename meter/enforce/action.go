@@ -8,9 +8,9 @@ import (
 	"math"
 	"strings"
 
-	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/callerteam"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 

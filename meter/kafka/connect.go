@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/creto-systems/creto/internal/lib/pemfile"
+	"github.com/creto-systems/creto/internal/pemfile"
 )
 
 // SASL mechanisms.

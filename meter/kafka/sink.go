@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/durable"
 )
 
 // IndexHeader has the index of a record's leaf, in decimal.

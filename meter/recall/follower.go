@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/creto-systems/creto/internal/lib/leaseid"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/leaseid"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 )

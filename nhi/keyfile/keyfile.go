@@ -13,11 +13,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/creto-systems/creto/internal/lib/durable"
-	"github.com/creto-systems/creto/internal/lib/fips"
-	encryption "github.com/creto-systems/creto/internal/lib/passphrase"
-	"github.com/creto-systems/creto/internal/lib/textfile"
-	"github.com/creto-systems/creto/internal/lib/textfile/storedtext"
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/fips"
+	encryption "github.com/creto-systems/creto/internal/passphrase"
+	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/internal/textfile/storedtext"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/boundedfile"
+	"github.com/creto-systems/creto/internal/boundedfile"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/boundedfile"
+	"github.com/creto-systems/creto/internal/boundedfile"
 )
 
 // Life of certificates.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/boundedfile"
+	"github.com/creto-systems/creto/internal/boundedfile"
 )
 
 // Source holds the SVID and the trust bundle of a process and hands them to

@@ -2,8 +2,8 @@ package kind
 
 import (
 	"fmt"
-	"github.com/creto-systems/creto/internal/lib/callerteam"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/callerteam"
 )
 
 // SetTeam is the kind that replaces a team's record. It needs feature level 6.

@@ -23,8 +23,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/lib/outproxy"
-	"github.com/creto-systems/creto/internal/lib/pemfile"
+	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/pemfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/grpcweb"
-	"github.com/creto-systems/creto/internal/lib/outproxy"
-	"github.com/creto-systems/creto/internal/lib/textfile"
+	"github.com/creto-systems/creto/internal/grpcweb"
+	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/lib/paging"
+	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"

@@ -6,7 +6,7 @@ import (
 	"crypto/rand"
 	"io"
 
-	"github.com/creto-systems/creto/internal/lib/tartree"
+	"github.com/creto-systems/creto/internal/tartree"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/internal/lib/grpcweb"
+	"github.com/creto-systems/creto/internal/grpcweb"
 )
 
 // IsURL reports whether an entry of [Options.Addrs] is a URL instead of a gRPC address.

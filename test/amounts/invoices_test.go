@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/meter/kind"
 )
 

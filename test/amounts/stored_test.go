@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/billing/invoicing"
-	"github.com/creto-systems/creto/internal/lib/gzipbytes"
-	"github.com/creto-systems/creto/meter/invoice"
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/internal/gzipbytes"
 	"github.com/creto-systems/creto/test/lane"
 )
 

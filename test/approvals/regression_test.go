@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/evidence/approval"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/authz/roles"

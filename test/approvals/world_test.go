@@ -13,10 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/creto-systems/creto/internal/evidence/approval"
-	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/internal/oversight/channel"
-	"github.com/creto-systems/creto/internal/oversight/notify"
+	"github.com/creto-systems/creto/access/people"
+	"github.com/creto-systems/creto/evidence/approval"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -25,8 +23,10 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/webauthn/webauthntest"
+	"github.com/creto-systems/creto/notify"
+	"github.com/creto-systems/creto/notify/channel"
 	"github.com/creto-systems/creto/oversight"
-	"github.com/creto-systems/creto/oversight/approver"
+	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -179,7 +179,7 @@ func (w *world) act(p person, how kind.Assurance, act kind.Act, texts ...nhi.Add
 	}
 	by := act.Actor()
 	if *by = (kind.Actor{Human: p.ID, Assurance: how}); how == kind.AssurancePasskey {
-		w.WithView(w.Tenant, func(v ledger.View) { by.Previous = approver.Get(v, p.ID).Previous })
+		w.WithView(w.Tenant, func(v ledger.View) { by.Previous = people.Get(v, p.ID).Previous })
 		by.NotAfter = w.Now + int64(time.Minute)
 		by.Assertion = p.passkey.Sign(kind.Challenge(w.LedgerID, w.Tenant, act))
 	}

@@ -25,8 +25,8 @@ var applyExceptions = []exception{
 	{"ledger/internal/store.Failure.Err", anything, "it reports that the disk has failed, which stops the node"},
 	{"ledger.apply.recovered", "runtime/debug.Stack", "the stack goes into the error that stops the node"},
 	{"ledger.Snapshot.evicted", anything, "only the view of a snapshot reads the archive, and Apply's has none"},
-	{"internal/lib/callerteam.Ancestors", anything, "Apply sets this field itself, in oversight.CallerTeam; clients store RPCs in it"},
-	{"internal/lib/callerteam.Supervision", anything, "as for Ancestors"},
+	{"nhi/callerteam.Ancestors", anything, "Apply sets this field itself, in oversight.CallerTeam; clients store RPCs in it"},
+	{"nhi/callerteam.Supervision", anything, "as for Ancestors"},
 	{"ledger.apply.commit", "select", "it wakes a worker after the commit"},
 	{"ledger.Log.noteReclaim", "select", "it wakes a worker after the commit"},
 	{"ledger.Log.trim", "map order", "it evicts from a cache, by age"},
@@ -52,10 +52,10 @@ func TestApplyIsDeterministic(t *testing.T) {
 
 	// The check finds these by itself. The list only shows that it still works.
 	for pkg := range strings.FieldsSeq(`
-		internal/access/consent internal/access/provision internal/access/sandboxtoken internal/access/signin
-		internal/access/workload internal/change/request internal/oversight/control/counter
-		internal/oversight/expiry internal/oversight/gap internal/oversight/notify internal/setuprun
-		internal/subaccount cmd/creto/node/domains ledger messaging meter nhi/registry oversight sandbox`) {
+		access/consent access/provision access/sandboxtoken access/signin
+		access/workload access/change/request oversight/control/counter
+		notify/expiry oversight/gap notify access/setuprun
+		meter/subaccount server/domains ledger messaging meter nhi/registry oversight sandbox`) {
 		if !r.packages[pkg] {
 			t.Errorf("the check reached no function of %s", pkg)
 		}

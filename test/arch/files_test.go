@@ -12,22 +12,22 @@ import (
 
 // readsOwnFiles lists the source files that read only what Creto, its tools or the operating system wrote.
 var readsOwnFiles = strings.Fields(`
-	cmd/creto/internal/bootstrap/kubernetes.go cmd/creto/internal/cli/demo/audit.go
-	cmd/creto/internal/cli/demo/demo.go cmd/creto/internal/cli/demo/messages.go
-	cmd/creto/internal/cli/demo/sandbox.go cmd/creto/internal/cli/server/devsandbox.go
-	cmd/creto/internal/cli/server/devwelcome.go cmd/creto/internal/devcluster/crashed.go
-	cmd/creto/internal/devcluster/registry.go cmd/creto/internal/session/store.go
-	cmd/creto/internal/setup/create.go cmd/creto/node/bundle/bundle.go cmd/creto/node/bundle/redact.go
-	cmd/creto/node/datadir/layout.go cmd/creto/node/dev.go cmd/creto/node/logkey.go
-	cmd/creto/node/peers.go cmd/creto/node/prove.go cmd/creto/node/server.go cmd/creto/node/transfer.go
-	consensus/verify.go internal/agents/store.go internal/inference/accounting/spool.go
-	internal/lib/cgroups/cgroups.go internal/oversight/hook/running.go
-	internal/oversight/toolcheck/keys.go internal/sandboxd/driver/cgroup.go
-	internal/sandboxd/driver/containerd/containerd.go internal/sandboxd/image/host.go
-	internal/sandboxd/image/store.go internal/sandboxd/image/workdir.go internal/sandboxd/memory.go
+	setup/bootstrap/kubernetes.go cli/demo/audit.go
+	cli/demo/demo.go cli/demo/messages.go
+	cli/demo/sandbox.go cli/server/devsandbox.go
+	cli/server/devwelcome.go cli/devcluster/crashed.go
+	cli/devcluster/registry.go cli/session/store.go
+	setup/create.go server/bundle/bundle.go server/bundle/redact.go
+	server/datadir/layout.go server/dev.go server/logkey.go
+	server/peers.go server/prove.go server/server.go server/transfer.go
+	consensus/verify.go access/agents/store.go gateway/accounting/spool.go
+	internal/cgroups/cgroups.go oversight/hook/running.go
+	oversight/toolcheck/keys.go sandbox/daemon/driver/cgroup.go
+	sandbox/daemon/driver/containerd/containerd.go sandbox/daemon/image/host.go
+	sandbox/daemon/image/store.go sandbox/daemon/image/workdir.go sandbox/daemon/memory.go
 	ledger/audit/audit.go ledger/audit/cpu_linux.go ledger/monitor/monitor.go ledger/witness/read.go
-	meter/cost/rollupstore.go meter/kafka/sink.go nhi/spiffe/ca.go sdk/go/receipts.go
-	sandbox/backend/cgroup_linux.go sandbox/hello/main.go sandbox/node/spool.go sandbox/oci/run_linux.go
+	billing/cost/rollupstore.go meter/kafka/sink.go nhi/spiffe/ca.go sdk/go/receipts.go
+	sandbox/batch/backend/cgroup_linux.go sandbox/batch/hello/main.go sandbox/batch/spool.go sandbox/batch/oci/run_linux.go
 	cmd/verifypage/main.go`)
 
 var unlimitedRead = regexp.MustCompile(`os\.ReadFile\(|tls\.LoadX509KeyPair\(`)

@@ -6,7 +6,7 @@ import (
 )
 
 // serverPackage links Raft, Pebble and every product, which slows the build of all that imports it.
-const serverPackage = "cmd/creto/node"
+const serverPackage = "server"
 
 // raftPackage is the part of the server that links Raft.
 const raftPackage = "consensus"

@@ -10,7 +10,7 @@ import (
 // Every command group links envPackage, so its Env has only what most of them need.
 const envPackage = cliRoot + "/cmdenv"
 
-const setupPackage = "cmd/creto/internal/setup"
+const setupPackage = "setup"
 
 // everyType, as the typeName of a limit, applies it to each type of the package.
 const everyType = ""
@@ -30,9 +30,9 @@ var sizeLimits = map[string]struct {
 		"put the code in the package or the step that it belongs to; see " + setupPackage + "/DESIGN.md"},
 	setupPackage + "/tenant": {everyType, typeSize{fields: 15, methods: 25, functions: 10},
 		"give the items their own planner, with only the fields that it needs; see " + setupPackage + "/DESIGN.md"},
-	"internal/console": {"Console", typeSize{methods: 245},
+	"console": {"Console", typeSize{methods: 245},
 		"give the pages their own type, as budgetPages has"},
-	"internal/inference": {"Gateway", typeSize{methods: 62},
+	"gateway": {"Gateway", typeSize{methods: 62},
 		"give the work its own type, with only the fields that it needs"},
 }
 

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/readyfile"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/server/readyfile"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/internal/devtest"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/ports"
 )

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/creto-systems/creto/internal/inference"
+	inference "github.com/creto-systems/creto/gateway"
 )
 
 // gatewayEnv has a configuration file, and makes this program a gateway with the ready file in its argument.

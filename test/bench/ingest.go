@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 )
 

@@ -13,12 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
+	"github.com/creto-systems/creto/billing/cost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/cost"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/server/domains"
 	"github.com/creto-systems/creto/test/invariants"
 )
 

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/sandboxd/driver"
-	"github.com/creto-systems/creto/internal/sandboxd/image"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/daemon/driver"
+	"github.com/creto-systems/creto/sandbox/daemon/image"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/cluster"

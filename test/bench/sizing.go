@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 )
 

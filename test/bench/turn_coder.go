@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/internal/oversight/hook"
-	"github.com/creto-systems/creto/internal/oversight/toolcheck"
+	"github.com/creto-systems/creto/oversight/hook"
+	"github.com/creto-systems/creto/oversight/toolcheck"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 

@@ -18,7 +18,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/bucket"
+	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 

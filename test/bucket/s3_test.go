@@ -22,8 +22,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"github.com/creto-systems/creto/internal/lib/bucket"
-	"github.com/creto-systems/creto/internal/ops/backups"
+	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/ops/backups"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/internal/seaweed"
 	"github.com/creto-systems/creto/test/lane"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/lib/bucket"
-	"github.com/creto-systems/creto/internal/lib/bucket/buckettest"
+	"github.com/creto-systems/creto/internal/bucket"
+	"github.com/creto-systems/creto/internal/bucket/buckettest"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/internal/seaweed"
 	"github.com/creto-systems/creto/test/lane"

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/readyfile"
+	"github.com/creto-systems/creto/server/readyfile"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/cloud"
 )

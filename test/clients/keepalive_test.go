@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/inference/wire"
+	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/cloud"
 	"github.com/creto-systems/creto/test/lane"

@@ -18,15 +18,15 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	accesskind "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/oversight/approvers"
+	accesskind "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approvers"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/internal/idp"
 	"github.com/creto-systems/creto/test/lane"
 )

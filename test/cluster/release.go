@@ -8,9 +8,9 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/server/datadir"
 )
 
 // releaseInit runs "creto init" of a released binary, so that an upgrade starts from that

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/server/offline"
 )
 
 // CLI runs a client command of the binary and returns what it printed. Command and output go to the log as a transcript.

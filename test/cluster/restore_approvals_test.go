@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/offline"
-	"github.com/creto-systems/creto/internal/refusal"
+	"github.com/creto-systems/creto/ledger/refusal"
 	mkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server/offline"
 	"github.com/creto-systems/creto/test/lane"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/lib/passphrase"
+	"github.com/creto-systems/creto/internal/passphrase"
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 

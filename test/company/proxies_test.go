@@ -18,7 +18,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/creto-systems/creto/internal/authn/tokentext"
+	"github.com/creto-systems/creto/access/authn/tokentext"
 	"github.com/creto-systems/creto/test/fakes/guardrail"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/fakes/wiki"

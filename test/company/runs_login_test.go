@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/access/oauth"
-	"github.com/creto-systems/creto/internal/access/signin"
+	"github.com/creto-systems/creto/access/oauth"
+	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/evidence/container"
-	"github.com/creto-systems/creto/internal/evidence/run"
+	"github.com/creto-systems/creto/evidence/container"
+	"github.com/creto-systems/creto/evidence/run"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/test/internal/expect"
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/evidence/run"
+	"github.com/creto-systems/creto/evidence/run"
 	"github.com/creto-systems/creto/test/fakes/githost"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/expect"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/sandboxd/forge"
+	"github.com/creto-systems/creto/sandbox/daemon/forge"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/internal/gitea"
 	"github.com/creto-systems/creto/test/lane"

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/creto-systems/creto/internal/oversight/toolcheck"
+	"github.com/creto-systems/creto/oversight/toolcheck"
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 

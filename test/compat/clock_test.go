@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/server/timekeeper"
 )
 
 // resumeClock returns a ledger clock that continues where the release stopped, so that tokens and

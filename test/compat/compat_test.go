@@ -14,8 +14,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/publish"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -24,6 +22,8 @@ import (
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/timekeeper"
 	"github.com/creto-systems/creto/test/invariants"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -166,7 +166,7 @@ func signed(t *testing.T, dir string) publish.Height {
 
 // running is a node of today on the directory of a release.
 type running struct {
-	*node.Dev
+	*server.Dev
 	t      *testing.T
 	client *creto.Client // with the tenant's read token
 	admin  *creto.Client
@@ -174,7 +174,7 @@ type running struct {
 
 func start(t *testing.T, dir string, clock *timekeeper.TestClock) *running {
 	t.Helper()
-	d, err := node.StartDev(t.Context(), node.DevConfig{Dir: dir, Nodes: 1, Clock: clock})
+	d, err := server.StartDev(t.Context(), server.DevConfig{Dir: dir, Nodes: 1, Clock: clock})
 	if err != nil {
 		t.Fatal(err)
 	}

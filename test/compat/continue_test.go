@@ -15,12 +15,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/cmd/creto/node/offline"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/server/offline"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
 	"github.com/creto-systems/creto/test/fakes/stripe"
@@ -222,7 +222,7 @@ func (u *user) connected(line string) *exec.Cmd {
 	u.t.Helper()
 	ready, err := u.Ready()
 	check(u.t, err)
-	check(u.t, node.WriteReady(filepath.Join(u.files, "ready.json"), ready))
+	check(u.t, server.WriteReady(filepath.Join(u.files, "ready.json"), ready))
 	cmd := u.command(u.t, line)
 	cmd.Env = append(cmd.Env, "CRETO_READY=ready.json", "CRETO_AS="+ready.AuthorityKey)
 	return cmd

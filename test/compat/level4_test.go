@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 	"github.com/creto-systems/creto/test/fakes/stripe"
 )

@@ -20,10 +20,10 @@ backdate() {
 	git show "$release:$1" | sed "s/^import (/&fixture \"time\";/; $2" >"$work/tree/$1"
 }
 founded='fixture.Date(2024, 2, 28, 9, 0, 0, 0, fixture.UTC)'
-backdate cmd/creto/internal/setup/create.go "s/datadir.InitConfig{/&Now: $founded, /"
-backdate cmd/creto/internal/setup/tenant/session.go "s/creto.AgentConfig{/&Now: func() fixture.Time { return $founded }, /"
-backdate internal/sandboxd/node.go "s/creto.AgentConfig{/&Now: func() fixture.Time { return $founded.AddDate(0, 0, 3) }, /"
-backdate internal/inference/accounting/client.go 's/ClientTime: time.Now()/ClientTime: FixtureClock()/; $a var FixtureClock = fixture.Now'
+backdate setup/create.go "s/datadir.InitConfig{/&Now: $founded, /"
+backdate setup/tenant/session.go "s/creto.AgentConfig{/&Now: func() fixture.Time { return $founded }, /"
+backdate sandbox/daemon/node.go "s/creto.AgentConfig{/&Now: func() fixture.Time { return $founded.AddDate(0, 0, 3) }, /"
+backdate gateway/accounting/client.go 's/ClientTime: time.Now()/ClientTime: FixtureClock()/; $a var FixtureClock = fixture.Now'
 (cd "$work/tree" && CGO_ENABLED=0 go build -trimpath -ldflags=-w -o "$work/" ./cmd/creto* ./test/compat/generator)
 PATH=$PWD/bin/tools:$PATH CRETO_BIN=$work/creto "$work/generator" "$release" "$previous" "$work/out" "$@"
 cp -R "$work"/out/* "$here/"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	creto "github.com/creto-systems/creto/sdk/go"

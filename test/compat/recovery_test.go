@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/lib/passphrase"
+	"github.com/creto-systems/creto/internal/passphrase"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/server/datadir"
 )
 
 func (s *site) readRecoveryFile() string {

@@ -16,11 +16,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/messaging/messagesidecar"
+	"github.com/creto-systems/creto/messaging/messagesidecar"
 	"github.com/creto-systems/creto/meter/enforce/sidecar"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 	"github.com/creto-systems/creto/test/lane"

@@ -11,12 +11,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/creto-systems/creto/cmd/creto/sandboxnode"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server/sandboxnode"
 )
 
 // sandboxHost signs a sandbox node's events with a directory from setup. It runs no program, because

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/timekeeper"
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -62,7 +62,7 @@ func (s *site) startInProcess(clock *timekeeper.TestClock) {
 	t := s.t
 	t.Helper()
 	logger := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	server, err := node.New(*s.config(), node.Options{Clock: clock, Logger: logger})
+	server, err := server.New(*s.config(), server.Options{Clock: clock, Logger: logger})
 	check(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

@@ -24,8 +24,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/evidence/approval"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/fakes/mailpit"
 	"github.com/creto-systems/creto/test/invariants"

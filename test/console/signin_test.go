@@ -14,8 +14,8 @@ import (
 
 	"github.com/oauth2-proxy/mockoidc"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/ports"

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/change"
-	changerequest "github.com/creto-systems/creto/internal/change/request"
+	"github.com/creto-systems/creto/access/change"
+	changerequest "github.com/creto-systems/creto/access/change/request"
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -189,7 +189,7 @@ func (c *company) eventsOf(edits []edit) (events []change.Event) {
 func (c *company) sign(a actor, act kind.Act) {
 	by := act.Actor()
 	*by = kind.Actor{Human: a.member.id, Assurance: kind.AssurancePasskey, NotAfter: c.p.Now + int64(time.Minute)}
-	c.p.WithView(c.p.Tenant, func(v ledger.View) { by.Previous = approver.Get(v, a.member.id).Previous })
+	c.p.WithView(c.p.Tenant, func(v ledger.View) { by.Previous = people.Get(v, a.member.id).Previous })
 	by.Assertion = a.passkey().Sign(kind.Challenge(c.p.LedgerID, c.p.Tenant, act))
 }
 

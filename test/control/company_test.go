@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	changerequest "github.com/creto-systems/creto/internal/change/request"
+	changerequest "github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/access/accessapi"
-	access "github.com/creto-systems/creto/internal/access/kind"
+	"github.com/creto-systems/creto/access/accessapi"
+	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/webauthn/webauthntest"
-	"github.com/creto-systems/creto/oversight/approver"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -43,7 +43,7 @@ func (c *company) inviteEdit(by sender, m *member, s step) edit {
 	}}
 	mailed := s.a%5 == 0 && by.route != withOwnKey
 	if mailed || c.fault.forgetsInviter {
-		e.addenda = []nhi.Addendum{approver.MailedInvitation()}
+		e.addenda = []nhi.Addendum{people.MailedInvitation()}
 	}
 	if !mailed {
 		invited.sawIt = by.human
@@ -141,7 +141,7 @@ func (c *company) newProviderAccount(holder human, addressOf *member) *providerA
 // personOf returns as whom the product signs an account in, or nil if it is unknown or held.
 func (c *company) personOf(account *providerAccount) (m *member) {
 	c.p.WithView(c.p.Tenant, func(v ledger.View) {
-		if id, ok := approver.Find(v, approver.BySubject, account.subject); ok && !approver.Held(v, id) {
+		if id, ok := people.Find(v, people.BySubject, account.subject); ok && !people.Held(v, id) {
 			m = c.memberOf(id)
 		}
 	})
@@ -152,7 +152,7 @@ func (c *company) personOf(account *providerAccount) (m *member) {
 func (c *company) matches(v ledger.View, address string) []nhi.ID {
 	var candidates []nhi.ID
 	for _, m := range c.members {
-		if !c.fault.skipsLinkedPeople || approver.Get(v, m.id).Subject == (nhi.Digest{}) {
+		if !c.fault.skipsLinkedPeople || people.Get(v, m.id).Subject == (nhi.Digest{}) {
 			candidates = append(candidates, m.id)
 		}
 	}
@@ -170,7 +170,7 @@ func (c *company) signInWith(account *providerAccount) *member {
 	var known bool
 	var matches []nhi.ID
 	c.p.WithView(c.p.Tenant, func(v ledger.View) {
-		if _, known = approver.Find(v, approver.BySubject, account.subject); !known {
+		if _, known = people.Find(v, people.BySubject, account.subject); !known {
 			matches = c.matches(v, account.owner.address)
 		}
 	})

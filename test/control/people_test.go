@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	access "github.com/creto-systems/creto/internal/access/kind"
+	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/nhi"

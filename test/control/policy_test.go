@@ -10,13 +10,13 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/lib/callerteam"
-	"github.com/creto-systems/creto/internal/oversight/policy"
-	"github.com/creto-systems/creto/internal/team"
+	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/callerteam"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/policy"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

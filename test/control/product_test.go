@@ -15,10 +15,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
-	"github.com/creto-systems/creto/internal/evidence/controls"
-	"github.com/creto-systems/creto/internal/oversight/approvalapi"
-	"github.com/creto-systems/creto/internal/oversight/control/controlapi"
+	"github.com/creto-systems/creto/evidence/controls"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -26,7 +23,10 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/control/controlapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/server/domains"
 )
 
 // product is one tenant of a ledger, with the services that its control record needs.

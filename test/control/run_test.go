@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/access/signinrule"
+	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/signinrule"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"

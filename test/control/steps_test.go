@@ -6,13 +6,13 @@ import (
 	"slices"
 	"testing"
 
-	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/access/workload"
-	"github.com/creto-systems/creto/internal/change/adminkinds"
-	"github.com/creto-systems/creto/internal/oversight/control"
-	"github.com/creto-systems/creto/internal/timeline/kinds"
+	"github.com/creto-systems/creto/access/change/adminkinds"
+	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/workload"
+	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	access "github.com/creto-systems/creto/internal/access/kind"
-	"github.com/creto-systems/creto/internal/access/signinrule"
-	"github.com/creto-systems/creto/internal/team"
+	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/signinrule"
+	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
+	"github.com/creto-systems/creto/server/domains"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -91,7 +91,7 @@ func TestFormatsKnowEverythingOnTheLog(t *testing.T) {
 		kinds[k.Name] = "the binary"
 	}
 	types, contexts := 0, 0
-	for _, c := range constants(t, "internal/access/kind", "internal/change/request", "internal/lib/segment", "internal/subaccount", "ledger", "nhi", "messaging", "meter", "oversight", "sandbox") {
+	for _, c := range constants(t, "access/kind", "access/change/request", "ledger/segment", "meter/subaccount", "ledger", "nhi", "messaging", "meter", "oversight", "sandbox") {
 		switch {
 		case c.typ == "" && kindName.MatchString(c.value), c.typ == "" && strings.HasPrefix(c.name, "Kind") && !strings.ContainsAny(c.value, " /") && strings.Contains(c.value, "."):
 			kinds[c.value] = c.file

@@ -94,7 +94,7 @@ mutation asks-need-no-authority ./ledger TestAskAndFactWhenAuthorityIsGone ledge
 mutation stamps-repeat ./ledger TestStampsRiseWhateverIsProposed ledger/apply.go \
 	'	if proposed <= a.meta.Last || proposed > timecert.MaxStamp {' '	if proposed < a.meta.Last || proposed > timecert.MaxStamp {'
 
-mutation level-rises-unasked ./test/cluster TestRaft18 cmd/creto/node/rpc_maintenance.go \
+mutation level-rises-unasked ./test/cluster TestRaft18 server/rpc_maintenance.go \
 	'case v.GetSupportedLevel() < level:' 'case false:'
 mutation level-rises-without-an-order ./ledger TestFinalize ledger/begin.go \
 	' || len(c.Order) == 0 && a.meta.Active >= level.SignedFinalize {' ' {'
@@ -104,21 +104,21 @@ mutation unknown-level-is-passed-over ./ledger 'TestRaft19|TestActivate' ledger/
 # --- edges
 mutation operators-read-payloads ./nhi/authz/roles TestOperatorReadsNoPayloads nhi/authz/roles/roles.cedar \
 	'forbid (principal in Role::"operator", action, resource is Tenant)' 'permit (principal in Role::"operator", action, resource is Tenant)'
-mutation operators-read-commands ./cmd/creto/node TestOperatorReadsNoCommands sandbox/rpc.go \
+mutation operators-read-commands ./server TestOperatorReadsNoCommands sandbox/rpc.go \
 	'	if !payloads {' '	if false {'
-mutation acts-are-not-recorded ./cmd/creto/node TestEveryAdminActIsALeafFirst cmd/creto/node/intercept.go \
+mutation acts-are-not-recorded ./server TestEveryAdminActIsALeafFirst server/intercept.go \
 	'methods[s.method].act != actRecord {' 'methods[s.method].act < 99 {'
 mutation roles-do-not-bind-keys ./ledger TestAdminsActInTheirRoles ledger/roles.go \
 	'	return RolesOf(v, signer).Has(need)' '	return RolesOf(v, signer).Has(need) || true'
-mutation unknown-tenants-are-quick ./cmd/creto/node TestRaft30NoTimingOracle cmd/creto/node/auth.go \
+mutation unknown-tenants-are-quick ./server TestRaft30NoTimingOracle server/auth.go \
 	$'	h, ok, err = g.permits(ctx, r.action, on, look)\n' $'	if on == roles.Tenant && !g.exists(nhi.ID(raw)) {\n		return held{}, on, notFound()\n	}\n	h, ok, err = g.permits(ctx, r.action, on, look)\n'
-mutation connections-outlive-svids ./cmd/creto/node TestRaft32RotationUnderLoad cmd/creto/node/peers.go \
+mutation connections-outlive-svids ./server TestRaft32RotationUnderLoad server/peers.go \
 	'old.address == address && old.svid == svid {' 'old.address == address {'
-mutation raft-outlives-certificates ./cmd/creto/node TestFault19CertificatesUnderLoad cmd/creto/node/standing.go \
+mutation raft-outlives-certificates ./server TestFault19CertificatesUnderLoad server/standing.go \
 	$'		for _, c := range all {\n			if ended' $'		for _, c := range all[:0] {\n			if ended'
-mutation slow-party-takes-all ./cmd/creto/node/admission TestSlowPartyLeavesRoom cmd/creto/node/admission/room.go \
+mutation slow-party-takes-all ./server/admission TestSlowPartyLeavesRoom server/admission/room.go \
 	'share: max(bytes/2, largest),' 'share: max(bytes, largest),'
-mutation rates-are-not-kept ./cmd/creto/node/admission TestTenantRates cmd/creto/node/admission/limiter.go \
+mutation rates-are-not-kept ./server/admission TestTenantRates server/admission/limiter.go \
 	'	if wait > 0 {' '	if wait > 0 && l == nil {'
 
 # --- time
@@ -136,7 +136,7 @@ mutation who-answers-is-a-majority ./ledger 'TestFault12Clocks' ledger/certify.g
 	'timecert.Agree(intervals, len(voters)/2+1)' 'timecert.Agree(intervals, len(intervals)/2+1)'
 mutation certificates-outlive-their-term ./ledger 'TestStampsOfANewLeaderAreCarried' ledger/certify.go \
 	'	if c.Term != a.entry.Term || a.time' '	if c.Term > a.entry.Term || a.time'
-mutation wrong-clock-keeps-leading ./cmd/creto/node 'TestRaft26LeaderClockAhead' cmd/creto/node/timekeeper/keeper.go \
+mutation wrong-clock-keeps-leading ./server 'TestRaft26LeaderClockAhead' server/timekeeper/keeper.go \
 	'	case len(voters) < 2:' '	case len(voters) < 2 || true:'
 
 # --- quotas, approvals
@@ -272,24 +272,24 @@ mutation diverged-node-goes-on ./ledger/publish 'TestLyingVoter' ledger/publish/
 	'	if contradict*2 > len(voters) {' '	if contradict > len(voters) {'
 mutation diverged-node-starts-again ./ledger/publish 'TestLyingVoter' ledger/publish/publisher.go \
 	'if ok, err := p.store.get(keyDiverged, &diverged); err != nil || ok {' 'if ok, err := p.store.get(keyDiverged, &diverged); err != nil && ok {'
-mutation log-sink-is-waited-for ./cmd/creto/node 'TestBlockedLogDoesNotKeepANodeThatMustStop' consensus/hclog.go \
+mutation log-sink-is-waited-for ./server 'TestBlockedLogDoesNotKeepANodeThatMustStop' consensus/hclog.go \
 	$'	select {\n	case q.queue <- logRecord{q.sink, r}:\n	default:\n		q.dropped.Add(1)\n	}\n	return nil' \
 	'	return q.sink.Handle(noContext{}, r)'
 mutation peers-speak-for-others ./consensus 'TestRaft31PeersAreBoundToTheirIdentity|TestFilterPassesTheLibrary' consensus/frame.go \
 	'if f.id != "" && string(f.value[:f.valLen]) != f.id {' 'if f.id != "" && f.valLen == 0 {'
 
-mutation members-that-come-and-go-are-stable ./cmd/creto/node 'TestStability' cmd/creto/node/stable.go \
+mutation members-that-come-and-go-are-stable ./server 'TestStability' server/stable.go \
 	$'		if !h.healthy {\n			delete(s.since, p.ID)\n		} else' $'		if !h.healthy {\n			h.since = time.Time{}\n		} else'
-mutation least-quorum-is-not-kept ./cmd/creto/node 'TestSpares' cmd/creto/node/stable.go \
+mutation least-quorum-is-not-kept ./server 'TestSpares' server/stable.go \
 	'	case left < least:' '	case left < least && left < 0:'
-mutation retake-passes-over-the-mark ./cmd/creto/node 'TestRetakeInPlace' cmd/creto/node/retake.go \
+mutation retake-passes-over-the-mark ./server 'TestRetakeInPlace' server/retake.go \
 	'		if snap.Epoch() < mark.Epoch {
 ' '		if snap.Epoch() < mark.Epoch {
 			return nil
 		}
 		if snap.Epoch() == 0 {
 '
-mutation retake-signs-beside ./cmd/creto/node 'TestRetakeInPlace' cmd/creto/node/retake.go \
+mutation retake-signs-beside ./server 'TestRetakeInPlace' server/retake.go \
 	'if err == nil && root != mark.Root {' 'if err == nil && root != mark.Root && mark.Epoch == 0 {'
 mutation one-admin-skips ./ledger 'TestSkip' ledger/continue.go \
 	'	if uint64(len(signatures)) < g.Threshold {' '	if len(signatures) == 0 {'
@@ -355,9 +355,9 @@ mutation old-nodes-keep-their-vote ./ledger 'TestRestoredLedgerGoesOn' ledger/co
 ' ''
 mutation recovery-goes-on-from-anywhere ./ledger 'TestRecoveredLedgerGoesOn' ledger/continue.go \
 	'	case c.How == Recovered && (m.Applied < c.Applied ||' '	case c.How == Recovered && m.Slots == 0 && (m.Applied < c.Applied ||'
-mutation log-below-the-mark-goes-on ./cmd/creto/node 'TestRecoveryRefusesALogBelowTheMark' cmd/creto/node/offline/recover.go \
+mutation log-below-the-mark-goes-on ./server 'TestRecoveryRefusesALogBelowTheMark' server/offline/recover.go \
 	'	if done, err = o.reached(mark); err == nil && !done {' '	if done, err = o.reached(mark); err == nil && !done && mark.Size == 0 {'
-mutation log-beside-the-mark-goes-on ./cmd/creto/node 'TestRecoveryRefusesALogBelowTheMark' cmd/creto/node/offline/recover.go \
+mutation log-beside-the-mark-goes-on ./server 'TestRecoveryRefusesALogBelowTheMark' server/offline/recover.go \
 	'	if err == nil && mark.Size > 0 && root != mark.Root {' '	if err == nil && mark.Size == 0 && root != mark.Root {'
 mutation signs-past-its-mark-another-way ./ledger/publish 'TestForkBeyondMark' ledger/publish/publisher.go \
 	'		if root != last.Root {' '		if root != last.Root && last.Size == 0 {'
@@ -367,9 +367,9 @@ mutation recovered-log-keeps-its-term ./consensus 'TestOfflineLogGoesOn' consens
 	'	term = max(term, current) + 1' '	term = max(term, current)'
 mutation running-nodes-are-opened ./consensus 'TestOfflineLogRefuses' consensus/lock.go \
 	'case !locked:' 'case !locked && dir == "":'
-mutation any-key-opens-the-keyring ./cmd/creto/node 'TestRestoreRefuses' cmd/creto/node/offline/restorekeys.go \
+mutation any-key-opens-the-keyring ./server 'TestRestoreRefuses' server/offline/restorekeys.go \
 	'		if !slices.Contains(held, u.KEK) && !c.PartialKeys {' '		if !slices.Contains(held, u.KEK) && c.PartialKeys {'
-mutation half-a-restore-is-left ./cmd/creto/node 'TestRestoreRefuses' cmd/creto/node/offline/restore.go \
+mutation half-a-restore-is-left ./server 'TestRestoreRefuses' server/offline/restore.go \
 	'			err = errors.Join(err, datadir.ClearDir(c.Dir))' '			err = errors.Join(err)'
 
 # --- what verifiers and clients hold a cluster to
@@ -381,7 +381,7 @@ mutation heads-need-no-quorum ./sdk/go TestHeadsAreEndorsed sdk/go/heads.go \
 	'if _, err := k.trust.Endorse(note); err != nil {' 'if _, err := k.trust.Endorse(note); false && err != nil {'
 mutation faster-process-is-overwritten ./sdk/go TestHeadStore sdk/go/headstore.go \
 	'if err != nil || string(now) != string(before) {' 'if err != nil || string(now) == "?" {'
-mutation commands-forget ./cmd/creto/internal/cli TestCommandsNoticeARollback cmd/creto/internal/cli/cmdenv/client.go \
+mutation commands-forget ./cli TestCommandsNoticeARollback cli/cmdenv/client.go \
 	'if err := env.checkHead(ctx, c); err != nil {' 'if err := env.checkHead(ctx, c); false && err != nil {'
 mutation withheld-is-pending ./sdk/go TestWithheldLeaf sdk/go/check.go \
 	'GetPublishedTreeSize()); late != nil {' 'GetPublishedTreeSize()); false && late != nil {'
@@ -401,19 +401,19 @@ mutation sequenced-is-said-invalid ./ledger/edge TestWhatIsSequencedStaysSo ledg
 	'if !slices.ContainsFunc(results, func' 'if results == nil || !slices.ContainsFunc(results[:0], func'
 mutation passed-heads-are-no-evidence ./ledger/publish TestLieAboutAHeadThatIsPassed ledger/publish/publisher.go \
 	'p.passed(last.Size)' 'error(nil)'
-mutation giver-confirms ./cmd/creto/node TestGiverDoesNotConfirm cmd/creto/node/prove.go \
+mutation giver-confirms ./server TestGiverDoesNotConfirm server/prove.go \
 	'if len(others) == 0 {' 'if len(others) >= 0 {'
-mutation floods-keep-out-withdrawals ./cmd/creto/node/admission TestWithdrawalsPassAFlood cmd/creto/node/admission/limiter.go \
+mutation floods-keep-out-withdrawals ./server/admission TestWithdrawalsPassAFlood server/admission/limiter.go \
 	'b.withdrawals >= 1 && withdraws()' 'b.withdrawals >= 1 && false'
 
 # A run's delivery.
-mutation push-is-tried-once ./internal/sandboxd/delivery TestDeliveryFollowsTheModel internal/sandboxd/delivery/send.go \
+mutation push-is-tried-once ./sandbox/daemon/delivery TestDeliveryFollowsTheModel sandbox/daemon/delivery/send.go \
 	'if !passing || left < pause {' 'if !passing || left < pause || true {'
-mutation outdated-submodule-is-committed ./internal/sandboxd/delivery TestDeliveryFollowsTheModel internal/sandboxd/delivery/nested.go \
+mutation outdated-submodule-is-committed ./sandbox/daemon/delivery TestDeliveryFollowsTheModel sandbox/daemon/delivery/nested.go \
 	'if recorded != "" {' 'if recorded != "" && false {'
-mutation unpushed-work-is-deleted ./internal/sandboxd/delivery TestDeliveryFollowsTheModel internal/sandbox/savedwork/save.go \
+mutation unpushed-work-is-deleted ./sandbox/daemon/delivery TestDeliveryFollowsTheModel sandbox/savedwork/save.go \
 	'if len(r.tips) == 0 {' 'if len(r.tips) == 0 || !s.incomplete {'
-mutation last-checkout-is-proposed ./internal/sandboxd/delivery TestDeliveryFollowsTheModel internal/sandboxd/delivery/head.go \
+mutation last-checkout-is-proposed ./sandbox/daemon/delivery TestDeliveryFollowsTheModel sandbox/daemon/delivery/head.go \
 	'if err != nil || commit == own && own != "" {' 'if err != nil || commit != "" {'
 
 if [[ -n $places ]]; then

@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-const serverPackage = "cmd/creto/node"
+const serverPackage = "server"
 
 // programs are the packages that tests of the e2e and system lanes may run as binaries.
 var programs = []string{"cmd/creto", "cmd/creto-sandbox-init"}

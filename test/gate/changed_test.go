@@ -39,13 +39,13 @@ func TestChangesSelectTheTestsTheyCanAffect(t *testing.T) {
 		selects, spares []string // patterns of test files
 	}{
 		{
-			"internal/billing/invoicing/new.go",
-			[]string{"internal/billing/invoiceapi", scripts + "monthend.txt", guides + "billing.md", "test/arch", "test/compat/goapi_test.go"},
-			[]string{"ledger/publish", "test/messaging", "internal/sandboxd"},
+			"billing/invoicing/new.go",
+			[]string{"billing/invoiceapi", scripts + "monthend.txt", guides + "billing.md", "test/arch", "test/compat/goapi_test.go"},
+			[]string{"ledger/publish", "test/messaging", "sandbox/daemon"},
 		},
-		{"internal/inference/wire/new.go", []string{"internal/inference/*_test.go", "test/inference"}, []string{"test/sandboxsdk"}},
-		{"internal/console/templates/new.html", []string{"internal/console/*_test.go", "test/console"}, []string{"ledger/publish"}},
-		{"internal/oversight/policy/starters/mcp/README.md", []string{"internal/oversight/policy", scripts + "starters.txt"}, nil},
+		{"gateway/wire/new.go", []string{"gateway/*_test.go", "test/inference"}, []string{"test/sandboxsdk"}},
+		{"console/templates/new.html", []string{"console/*_test.go", "test/console"}, []string{"ledger/publish"}},
+		{"oversight/policy/starters/mcp/README.md", []string{"oversight/policy", scripts + "starters.txt"}, nil},
 		{"ledger/new.go", []string{"test/sim", "test/messaging", "test/python", serverPackage + "/*_test.go", scripts + "*.txt"}, []string{"nhi/keyfile"}},
 		{"proto/creto/v1/new.proto", []string{"test/compat", "test/cluster", guides + "*.md"}, []string{"consensus/fsm_test.go"}},
 		{"test/fakes/provider/new.go", []string{"test/inference", "test/clients"}, []string{"test/sim"}},

@@ -9,7 +9,7 @@ import (
 var products = []string{"billing", "inference", "messaging", "oversight", "sandbox"}
 
 // productOf returns the product of a package, or "" for the core. The outermost folder whose name
-// starts with a product's decides, as in internal/sandboxd/egress and test/sandboxsdk.
+// starts with a product's decides, as in sandbox/egress and test/sandboxsdk.
 func productOf(dir string) string {
 	for folder := range strings.SplitSeq(dir, "/") {
 		for _, product := range products {

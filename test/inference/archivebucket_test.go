@@ -15,7 +15,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/creto-systems/creto/internal/lib/segment"
+	"github.com/creto-systems/creto/ledger/segment"
 	"github.com/creto-systems/creto/test/internal/seaweed"
 )
 

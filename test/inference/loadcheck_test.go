@@ -14,9 +14,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/creto-systems/creto/internal/evidence"
-	"github.com/creto-systems/creto/internal/evidence/approval"
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/evidence/approval"
+	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/oversight/kind"

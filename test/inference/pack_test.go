@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/fakes/provider"

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
+	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/metering/trace"
+	"github.com/creto-systems/creto/meter/trace"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/shared"

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/internal/kube"
 	"github.com/creto-systems/creto/test/lane"

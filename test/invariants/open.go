@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/server/domains"
 )
 
 // Stopped is the state store of a node that is not running.

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -18,13 +17,14 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/test/lane"
 )
 
 // keeper acts in a development cluster and keeps what was promised.
 type keeper struct {
 	t      *testing.T
-	d      *node.Dev
+	d      *server.Dev
 	client *creto.Client
 
 	mu   sync.Mutex
@@ -96,7 +96,7 @@ func (k *keeper) restart(i int) {
 func TestPrunedLogsUnderFaults(t *testing.T) {
 	lane.Volume(t)
 	dir := t.TempDir()
-	d, err := node.StartDev(context.WithoutCancel(t.Context()), node.DevConfig{Dir: dir, Version: "test"})
+	d, err := server.StartDev(context.WithoutCancel(t.Context()), server.DevConfig{Dir: dir, Version: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}

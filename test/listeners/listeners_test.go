@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	node   = "cmd/creto/node/"
-	launch = "cmd/creto/internal/launch/"
+	node   = "server/"
+	launch = "cli/launch/"
 )
 
 // listeners has a row for every listener. docs/reference/ports.md states their limits.
@@ -36,10 +36,10 @@ var listeners = []struct {
 	gate   bool // the flood is cheap enough for every run
 	inNode bool // the flood goes to the node of startNode
 }{
-	{name: "MCP gateway", file: "internal/oversight/mcpgateway/listen.go", flood: floodMCPCalls, gate: true},
+	{name: "MCP gateway", file: "oversight/mcpgateway/listen.go", flood: floodMCPCalls, gate: true},
 	{name: "MCP gateway, responses", flood: floodMCPResponses},
 	{name: "MCP gateway, stalled server", flood: floodMCPQueue},
-	{name: "MCP gateway, relay", file: "internal/oversight/mcpgateway/relay.go", reason: "voters only, and it shares the MCP gateway's limits"},
+	{name: "MCP gateway, relay", file: "oversight/mcpgateway/relay.go", reason: "voters only, and it shares the MCP gateway's limits"},
 	{name: "api, JSON", file: node + "api.go", flood: floodJSONAPI, inNode: true},
 	{name: "api, other routes", flood: floodConsole, inNode: true},
 	{name: "api, SCIM", flood: floodSCIM, inNode: true},
@@ -51,20 +51,20 @@ var listeners = []struct {
 	{name: "metrics", file: node + "serve.go", reason: "reads no bodies"},
 	{name: "health", file: node + "serve.go", reason: "reads no bodies"},
 	{name: "peer", file: "consensus/transport.go", reason: "mutual TLS, voters only"},
-	{name: "inference gateway", file: "internal/inference/listen.go", flood: floodInference, inNode: true},
+	{name: "inference gateway", file: "gateway/listen.go", flood: floodInference, inNode: true},
 	{name: "inference gateway, guardrail", flood: floodGuardrail, inNode: true},
 	{name: "inference gateway, metrics", reason: "reads no bodies"},
-	{name: "enforcer", file: "cmd/creto/internal/cli/meter/enforce.go", flood: floodEnforcer},
+	{name: "enforcer", file: "cli/meter/enforce.go", flood: floodEnforcer},
 	{name: "enforcer, messages", flood: floodMessages},
 	{name: "creto run, model proxy", file: launch + "proxy.go", flood: floodRunProxy},
 	{name: "creto run, API relay", file: launch + "relay.go", reason: "streams bodies"},
 	{name: "creto run, Bedrock relay", file: launch + "bedrock_tls.go", reason: "streams bodies"},
 	{name: "creto run, hook", file: launch + "hook_serve.go", reason: "on loopback, and reads a bounded body only from the holder of the run's key"},
-	{name: "creto login", file: "cmd/creto/internal/session/flows.go", reason: "reads no bodies"},
-	{name: "creto demo, provider", file: "cmd/creto/internal/cli/demo/provider.go", reason: "a mock on loopback, for the demo's own calls"},
-	{name: "creto dev --sample, provider", file: "cmd/creto/internal/sample/provider.go", reason: "a mock on loopback that reads at most 1 MiB"},
-	{name: "sandbox egress", file: "internal/sandboxd/egress/proxy.go", reason: "streams bodies, 256 at a time for a sandbox"},
-	{name: "sandbox tunnels", file: "internal/sandboxd/guest/tunnels_linux.go", reason: "streams, within the sandbox's own memory"},
+	{name: "creto login", file: "cli/session/flows.go", reason: "reads no bodies"},
+	{name: "creto demo, provider", file: "cli/demo/provider.go", reason: "a mock on loopback, for the demo's own calls"},
+	{name: "creto dev --sample, provider", file: "cli/sample/provider.go", reason: "a mock on loopback that reads at most 1 MiB"},
+	{name: "sandbox egress", file: "sandbox/egress/proxy.go", reason: "streams bodies, 256 at a time for a sandbox"},
+	{name: "sandbox tunnels", file: "sandbox/daemon/guest/tunnels_linux.go", reason: "streams, within the sandbox's own memory"},
 }
 
 func TestFlood(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/oauth2-proxy/mockoidc"
 
-	"github.com/creto-systems/creto/internal/readyfile"
+	"github.com/creto-systems/creto/server/readyfile"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/internal/expect"

@@ -8,8 +8,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
+	"github.com/creto-systems/creto/messaging/ratchet"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/test/lane"
@@ -94,8 +94,8 @@ func testRatchet(t *testing.T, py *python, s scenario) {
 
 // TestVectorEvents checks the part of the vectors that package ratchet treats as opaque bytes.
 func TestVectorEvents(t *testing.T) {
-	lane.Reads(t, "internal/messaging/ratchet/testdata")
-	file, err := os.ReadFile("../../internal/messaging/ratchet/testdata/python.json")
+	lane.Reads(t, "messaging/ratchet/testdata")
+	file, err := os.ReadFile("../../messaging/ratchet/testdata/python.json")
 	check(t, err)
 	var vectors []struct {
 		Event    struct{ Ledger, Tenant, Agent, Link, Account []byte }

@@ -14,13 +14,13 @@ import (
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/sys/unix"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/lane"
 )
 
 // configure changes a setting in the node.yaml of every node, and restarts one after the other.
-func configure(t *testing.T, d *node.Dev, name string, value any) {
+func configure(t *testing.T, d *server.Dev, name string, value any) {
 	t.Helper()
 	for i := range d.Servers() {
 		path := filepath.Join(d.Dir, "node"+strconv.Itoa(i+1), datadir.ConfigFile)
@@ -57,7 +57,7 @@ func configure(t *testing.T, d *node.Dev, name string, value any) {
 func TestDrillPushbackAndFiles(t *testing.T) {
 	lane.System(t)
 	lane.Reads(t, "docs")
-	d := startDev(t, node.DevConfig{})
+	d := startDev(t, server.DevConfig{})
 	p := startPrometheus(t, d.Servers())
 	stop := load(t, d)
 	defer stop()

@@ -13,10 +13,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/ports"
 )
@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 }
 
 // startDev starts a development cluster that ends with the test.
-func startDev(t *testing.T, cfg node.DevConfig) *node.Dev {
+func startDev(t *testing.T, cfg server.DevConfig) *server.Dev {
 	t.Helper()
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()
@@ -51,7 +51,7 @@ func startDev(t *testing.T, cfg node.DevConfig) *node.Dev {
 	if cfg.Port == 0 {
 		cfg.Port = ports.Block(t)
 	}
-	d, err := node.StartDev(context.WithoutCancel(t.Context()), cfg)
+	d, err := server.StartDev(context.WithoutCancel(t.Context()), cfg)
 	if err != nil {
 		t.Fatalf("start: %v", err)
 	}
@@ -90,7 +90,7 @@ type metric struct {
 }
 
 // scrape reads the metrics of a node: the text format, of which nothing but what client_golang writes is understood.
-func scrape(t *testing.T, s *node.Server) map[string]*metric {
+func scrape(t *testing.T, s *server.Server) map[string]*metric {
 	t.Helper()
 	code, text, err := get(t.Context(), "http://"+s.MetricsAddr()+"/metrics")
 	if err != nil || code != http.StatusOK {
@@ -170,7 +170,7 @@ func read(t *testing.T, name string) string {
 }
 
 // client dials nodes of a cluster with a tenant's read token, or, without one, with the admin's SVID.
-func client(t *testing.T, d *node.Dev, token string, addrs ...string) *creto.Client {
+func client(t *testing.T, d *server.Dev, token string, addrs ...string) *creto.Client {
 	t.Helper()
 	opt := creto.Options{Addrs: addrs, CA: d.AdminSVID.Bundle, Token: token}
 	if token == "" {
@@ -185,7 +185,7 @@ func client(t *testing.T, d *node.Dev, token string, addrs ...string) *creto.Cli
 }
 
 // actor is somebody of the demo tenant who acts.
-func actor(t *testing.T, d *node.Dev, c *creto.Client, key nhi.Signer, id, account nhi.ID) *creto.Agent {
+func actor(t *testing.T, d *server.Dev, c *creto.Client, key nhi.Signer, id, account nhi.ID) *creto.Agent {
 	t.Helper()
 	a, err := creto.NewAgent(creto.AgentConfig{Client: c, Signer: key, ID: id, Account: account, Tenant: d.Tenant, LedgerID: d.LedgerID})
 	if err != nil {
@@ -195,13 +195,13 @@ func actor(t *testing.T, d *node.Dev, c *creto.Client, key nhi.Signer, id, accou
 }
 
 // authority is the demo tenant's identity authority.
-func authority(t *testing.T, d *node.Dev, c *creto.Client) *creto.Agent {
+func authority(t *testing.T, d *server.Dev, c *creto.Client) *creto.Agent {
 	t.Helper()
 	return actor(t, d, c, d.AuthorityKey, d.Authority, nhi.ID{})
 }
 
 // service registers a service of the demo tenant and returns it as somebody who acts.
-func service(t *testing.T, d *node.Dev, c *creto.Client) *creto.Agent {
+func service(t *testing.T, d *server.Dev, c *creto.Client) *creto.Agent {
 	t.Helper()
 	key, err := nhi.GenerateKey(rand.Reader)
 	if err != nil {

@@ -9,17 +9,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/lane"
 )
 
 // value is a metric without labels of a node.
-func value(t *testing.T, s *node.Server, name string) float64 {
+func value(t *testing.T, s *server.Server, name string) float64 {
 	t.Helper()
 	m := scrape(t, s)[name]
 	if m == nil {
@@ -48,7 +48,7 @@ func spend(t *testing.T, a *creto.Agent, meter string) error {
 // pages say to look at shows it; starting the nodes again, as they say, ends it, and what was acknowledged is there.
 func TestDrillMajorityDown(t *testing.T) {
 	lane.Integration(t)
-	d := startDev(t, node.DevConfig{})
+	d := startDev(t, server.DevConfig{})
 	all := d.Servers()
 	var addrs []string
 	for _, s := range all {
@@ -56,7 +56,7 @@ func TestDrillMajorityDown(t *testing.T) {
 	}
 	a := service(t, d, client(t, d, d.ReadToken, addrs...))
 	eventually(t, "a write", func() bool { return usage(t, a) == nil })
-	leading := func(nodes ...*node.Server) (n float64) {
+	leading := func(nodes ...*server.Server) (n float64) {
 		for _, s := range nodes {
 			n += value(t, s, "creto_consensus_leading")
 		}
@@ -120,7 +120,7 @@ func TestDrillMajorityDown(t *testing.T) {
 // submissions cost is in the histogram that submit-slow looks at.
 func TestDrillLeaderChanges(t *testing.T) {
 	lane.Integration(t)
-	d := startDev(t, node.DevConfig{})
+	d := startDev(t, server.DevConfig{})
 	var addrs []string
 	for _, s := range d.Servers() {
 		addrs = append(addrs, s.GRPCAddr())
@@ -155,7 +155,7 @@ func TestDrillLeaderChanges(t *testing.T) {
 // looks at moves.
 func TestDrillCertificate(t *testing.T) {
 	lane.Integration(t)
-	d := startDev(t, node.DevConfig{Nodes: 1})
+	d := startDev(t, server.DevConfig{Nodes: 1})
 	before := value(t, d.Servers()[0], "creto_svid_expires_seconds")
 	if left := time.Until(time.Unix(int64(before), 0)); left < 7*24*time.Hour {
 		t.Fatalf("a new node's certificate has %v left, less than the alert wants", left)

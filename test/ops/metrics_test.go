@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
+	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -61,7 +61,7 @@ func nodeAndGatewayMetrics(t *testing.T) map[string]documented {
 func TestMetricsAreDocumented(t *testing.T) {
 	lane.Integration(t)
 	lane.Reads(t, "docs")
-	d := startDev(t, node.DevConfig{})
+	d := startDev(t, server.DevConfig{})
 	for _, s := range d.Servers() {
 		service(t, d, client(t, d, d.ReadToken, s.GRPCAddr()))
 	}

@@ -19,9 +19,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -42,7 +42,7 @@ type sample struct {
 
 // startPrometheus starts a server that ends with the test. Of the shipped configuration the addresses and the interval are changed,
 // and that a development cluster is scraped in plain.
-func startPrometheus(t *testing.T, nodes []*node.Server) *prometheus {
+func startPrometheus(t *testing.T, nodes []*server.Server) *prometheus {
 	t.Helper()
 	path := tool(t, "prometheus", "prometheus")
 	var cfg map[string]any
@@ -214,7 +214,7 @@ var neverHere = map[string]string{}
 // cluster that is well no alert is firing or pending.
 func TestDashboardAndRulesOnACluster(t *testing.T) {
 	lane.System(t)
-	d := startDev(t, node.DevConfig{})
+	d := startDev(t, server.DevConfig{})
 	p := startPrometheus(t, d.Servers())
 	stop := load(t, d)
 	defer stop()
@@ -314,7 +314,7 @@ func legendIsThere(legend string, labels map[string]string) bool {
 }
 
 // load has a service record events, some of them refused, and calls that fail, until it is stopped.
-func load(t *testing.T, d *node.Dev) (stop func()) {
+func load(t *testing.T, d *server.Dev) (stop func()) {
 	t.Helper()
 	var addrs []string
 	for _, s := range d.Servers() {

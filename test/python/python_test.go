@@ -22,7 +22,7 @@ var alteredFileTests = []string{"tests/test_differential.py", "tests/test_files.
 
 func TestPythonVerifier(t *testing.T) {
 	lane.E2E(t)
-	lane.Reads(t, "internal/evidence/testdata")
+	lane.Reads(t, "evidence/testdata")
 	files, err := fs.Glob(os.DirFS("../../sdk/python"), "tests/test_*.py")
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/lib/cgroups"
+	"github.com/creto-systems/creto/internal/cgroups"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"

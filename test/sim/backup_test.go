@@ -16,11 +16,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/creto-systems/creto/internal/lib/bucket"
-	"github.com/creto-systems/creto/internal/ops/backups"
+	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/ops/backups"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/invariants"
 	"github.com/creto-systems/creto/test/lane"

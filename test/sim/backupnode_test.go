@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/consensus"
-	"github.com/creto-systems/creto/internal/lib/bucket"
-	"github.com/creto-systems/creto/internal/ops/backups"
-	"github.com/creto-systems/creto/internal/ops/lineage"
+	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/ops/backups"
+	"github.com/creto-systems/creto/ops/lineage"
 )
 
 const keyringLifetime = 35 * 24 * time.Hour

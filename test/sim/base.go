@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -18,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	okind "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/server/domains"
 	"github.com/creto-systems/creto/test/invariants"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	mkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/server/domains"
 	"github.com/creto-systems/creto/test/invariants"
 )
 

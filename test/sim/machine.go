@@ -14,8 +14,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -23,6 +21,8 @@ import (
 	"github.com/creto-systems/creto/ledger/publish"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/server/domains"
+	"github.com/creto-systems/creto/server/timekeeper"
 	"github.com/creto-systems/creto/test/invariants"
 )
 

@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/test/invariants"
 )
 
@@ -166,7 +166,7 @@ func (p *process) reconcile(ctx context.Context) {
 	if err := errors.Join(err, snap.Close()); err != nil {
 		return
 	}
-	if changed, err := node.Reconcile(ctx, p.raft, ms, p.m.id); err == nil && changed != nil {
+	if changed, err := server.Reconcile(ctx, p.raft, ms, p.m.id); err == nil && changed != nil {
 		p.m.w.trace("node %s has changed the configuration about %s", p.m.name, changed.ID)
 	}
 }

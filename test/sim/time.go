@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/timecert"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/server/timekeeper"
 )
 
 // clockError is what every clock says it is off by at most.

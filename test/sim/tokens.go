@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/creto-systems/creto/internal/authn"
+	"github.com/creto-systems/creto/access/authn"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	mkind "github.com/creto-systems/creto/meter/kind"

@@ -19,10 +19,10 @@ import (
 	"github.com/anishathalye/porcupine"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
+	"github.com/creto-systems/creto/server/domains"
 	"github.com/creto-systems/creto/test/invariants"
 )
 

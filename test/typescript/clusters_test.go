@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/ports"

@@ -59,13 +59,13 @@ func prepareBuild(t *testing.T) (bin string, build shell) {
 
 func TestTypeScriptClient(t *testing.T) {
 	lane.System(t)
-	lane.Reads(t, "internal/console/static", "test/clients/testdata", "test/console/testdata")
+	lane.Reads(t, "console/static", "test/clients/testdata", "test/console/testdata")
 	bin, build := prepareBuild(t)
 	t.Run("eslint", func(t *testing.T) {
 		t.Parallel()
 		// This is the repository's only eslint installation, so it also checks other tests' scripts.
 		for pattern, dir := range map[string]string{
-			"../clients/testdata/*.mjs": ".", "../console/testdata/*.mjs": "console", "../../internal/console/static/*.js": "browser",
+			"../clients/testdata/*.mjs": ".", "../console/testdata/*.mjs": "console", "../../console/static/*.js": "browser",
 		} {
 			scripts, err := filepath.Glob(pattern)
 			check(t, err)

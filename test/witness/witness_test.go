@@ -15,20 +15,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/witness"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/ports"
 )
 
 // party is a development cluster with witnesses.
 type party struct {
-	*node.Dev
+	*server.Dev
 	t     *testing.T
 	agent *creto.Agent
 }
@@ -49,7 +49,7 @@ func newParty(t *testing.T, ws ...*litewitness) *party {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	d, err := node.StartDev(context.WithoutCancel(ctx), node.DevConfig{
+	d, err := server.StartDev(context.WithoutCancel(ctx), server.DevConfig{
 		Dir: t.TempDir(), Port: ports.Block(t), Witness: datadir.WitnessConfig{Policy: path, Interval: 200 * time.Millisecond, Refresh: time.Hour},
 	})
 	if err != nil {

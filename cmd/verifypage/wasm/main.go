@@ -15,7 +15,7 @@ import (
 	"syscall/js"
 
 	"github.com/creto-systems/creto/cmd/verifypage/internal/check"
-	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
+	"github.com/creto-systems/creto/messaging/ratchet"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/creto-systems/creto/internal/messaging/disclosure"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/messaging/disclosure"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"

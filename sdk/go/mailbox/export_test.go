@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/creto-systems/creto/internal/messaging/ratchet"
+	"github.com/creto-systems/creto/messaging/ratchet"
 	"github.com/creto-systems/creto/nhi"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
+	"github.com/creto-systems/creto/messaging/ratchet"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )

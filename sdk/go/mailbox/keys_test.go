@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
+	"github.com/creto-systems/creto/messaging/ratchet"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sdk/go/mailbox"

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/messaging/disclosure"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/messaging/disclosure"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

@@ -1,8 +1,8 @@
 package mailbox
 
 import (
-	"github.com/creto-systems/creto/internal/messaging/ratchet"
 	"github.com/creto-systems/creto/messaging/kind"
+	"github.com/creto-systems/creto/messaging/ratchet"
 	"github.com/creto-systems/creto/nhi"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/gofrs/flock"
 	"go.etcd.io/bbolt"
 
-	"github.com/creto-systems/creto/internal/lib/durable"
+	"github.com/creto-systems/creto/internal/durable"
 )
 
 const (

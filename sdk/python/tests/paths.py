@@ -34,10 +34,10 @@ def vectors(test: unittest.TestCase, name: str) -> Path:
 
 
 def evidence_testdata(test: unittest.TestCase, name: str) -> Path:
-    """A file of the project's internal/evidence/testdata."""
-    path = _above("internal", "evidence", "testdata", name)
+    """A file of the project's evidence/testdata."""
+    path = _above("evidence", "testdata", name)
     if path is None:
-        missing(test, f"no internal/evidence/testdata/{name} above this folder")
+        missing(test, f"no evidence/testdata/{name} above this folder")
     return path
 
 

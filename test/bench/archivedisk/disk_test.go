@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/ops/archive"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/ops/archive"
 )
 
 const day = 24 * time.Hour

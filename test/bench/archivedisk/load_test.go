@@ -8,9 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/domains"
-	"github.com/creto-systems/creto/internal/lib/bucket"
-	"github.com/creto-systems/creto/internal/ops/archive"
+	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -18,7 +16,9 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/ops/archive"
 	approval "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/server/domains"
 )
 
 // An engineer makes 500 calls in eight hours. Each agent makes an hour's share a day, which keeps

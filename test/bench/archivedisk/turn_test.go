@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/oversight/origin"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	approval "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/origin"
 )
 
 var turnTime = flag.Duration("turns", 30*time.Minute, "time on the test clock for which BenchmarkTurn makes turns")

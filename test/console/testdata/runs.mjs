@@ -1,5 +1,5 @@
 // Checks the pages of the run RUN, whose push REQUEST is pending. OWNER_URL and APPROVER_URL serve the
-// tenant's pages as those people. TestRunPagesInChromium in cmd/creto/node runs it.
+// tenant's pages as those people. TestRunPagesInChromium in server runs it.
 
 import assert from "node:assert/strict";
 import { browse, checkPage } from "./harness.mjs";

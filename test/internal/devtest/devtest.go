@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/readyfile"
+	"github.com/creto-systems/creto/server/readyfile"
 )
 
 // patience bounds the start and the stop of a cluster on a busy machine.

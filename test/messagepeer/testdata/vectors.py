@@ -1,4 +1,4 @@
-"""Prints new test vectors in the format of internal/messaging/ratchet/testdata/python.json.
+"""Prints new test vectors in the format of messaging/ratchet/testdata/python.json.
 
 The committed file fixes version 1 of the protocol. Do not replace it.
 """

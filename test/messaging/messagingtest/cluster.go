@@ -24,7 +24,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 )
 

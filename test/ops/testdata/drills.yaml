@@ -32,19 +32,19 @@ alerts:
   CretoFilesRunOut: test/ops.TestAlertDrills
   CretoEquivocation: test/ops.TestAlertDrills
   CretoBadSignature: test/ops.TestAlertDrills
-  CretoAuditBehind: cmd/creto/node.TestAuditLagLimit
+  CretoAuditBehind: server.TestAuditLagLimit
   CretoPublishingHeld: test/ops.TestAlertDrills
   CretoErasureOverdue: test/ops.TestAlertDrills
-  CretoRemoteBackupOld: cmd/creto/node.TestRemoteBackupRestores
+  CretoRemoteBackupOld: server.TestRemoteBackupRestores
   CretoBackupOld: test/ops.TestAlertDrills
   CretoPruningStuck: test/ops.TestAlertDrills
-  CretoArchiveFailing: cmd/creto/node.TestFailingArchiveIsReported
-  CretoArchiveBehind: cmd/creto/node.TestFailingArchiveIsReported
+  CretoArchiveFailing: server.TestFailingArchiveIsReported
+  CretoArchiveBehind: server.TestFailingArchiveIsReported
   CretoHoldOld: test/ops.TestAlertDrills
-  CretoAccessExpires: cmd/creto/node.TestExpiryIsAnnounced
-  CretoAccessExpiresToday: cmd/creto/node.TestExpiryIsAnnounced
-  CretoVaultTokenExpires: cmd/creto/node.TestEndingVaultTokenIsReported
-  CretoVaultTokenExpired: cmd/creto/node.TestEndingVaultTokenIsReported
+  CretoAccessExpires: server.TestExpiryIsAnnounced
+  CretoAccessExpiresToday: server.TestExpiryIsAnnounced
+  CretoVaultTokenExpires: server.TestEndingVaultTokenIsReported
+  CretoVaultTokenExpired: server.TestEndingVaultTokenIsReported
   CretoStripeBehind: test/ops.TestAlertDrills
   CretoStripeGraceEnding: test/ops.TestAlertDrills
   CretoStripeProblems: test/ops.TestAlertDrills
@@ -52,53 +52,53 @@ alerts:
   CretoGatewayNotReady: test/inference.TestGateway
   CretoGatewayTokenExpires: test/inference.TestGateway
   CretoGatewayReloadFailed: test/inference.TestGateway
-  CretoGatewayFallbackPrice: internal/inference.TestFallbackPriceOnEachPlatform
+  CretoGatewayFallbackPrice: gateway.TestFallbackPriceOnEachPlatform
   CretoGatewayUncheckedToolCall: test/inference.TestGateway
   CretoGatewayUnresolvedCalls: test/inference.TestGateway
 
 runbooks:
   access-expires.md:
-    - cmd/creto/node.TestExpiryIsAnnounced
+    - server.TestExpiryIsAnnounced
     - cmd/creto.TestScripts # testdata/connection_expiry.txt
   archive.md:
-    - cmd/creto/node.TestFailingArchiveIsReported
-    - internal/ops/archive.TestEventsStayUntilTheArchiveIsVerified
+    - server.TestFailingArchiveIsReported
+    - ops/archive.TestEventsStayUntilTheArchiveIsVerified
     - test/company.TestDataLoss
   audit-behind.md:
-    - cmd/creto/node.TestAuditLagLimit
+    - server.TestAuditLagLimit
   backup-old.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestRemoteBackupRestores
-    - cmd/creto/node.TestScheduledBackupRestores
-    - internal/ops/backups.TestFailedBackupKeepsOlderOnes
+    - server.TestRemoteBackupRestores
+    - server.TestScheduledBackupRestores
+    - ops/backups.TestFailedBackupKeepsOlderOnes
   backup.md:
     - test/cluster.TestRaft33
     - cmd/creto.TestScripts # testdata/backup.txt
-    - cmd/creto/node.TestRemoteBackupRestores
+    - server.TestRemoteBackupRestores
     - test/bucket.TestSeaweedFS
-    - cmd/creto/node.TestScheduledBackupRestores
+    - server.TestScheduledBackupRestores
     - ledger/backup.TestBackupDamage
-    - cmd/creto/node.TestAddendaAreCiphertextEverywhere
+    - server.TestAddendaAreCiphertextEverywhere
   bad-signature.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestLeaderThatLiesIsDisputed
+    - server.TestLeaderThatLiesIsDisputed
     - ledger/audit.TestBadSignatureIsDisputed
     - ledger.TestDispute
   certificate-expires.md:
     - test/ops.TestRunbooksUnderSystemd
     - test/ops.TestDrillCertificate
-    - cmd/creto/node.TestRenewSandboxSVID
+    - server.TestRenewSandboxSVID
     - test/cluster.TestCertificatesUnderLoad
   clock-disagrees.md:
     - test/ops.TestRunbooksUnderSystemd
-    - cmd/creto/node.TestRaft26LeaderClockAhead
-    - cmd/creto/node.TestSteppedClock
+    - server.TestRaft26LeaderClockAhead
+    - server.TestSteppedClock
   command-stops-all.md:
-    - cmd/creto/node.TestSkipCommandThatStopsEveryNode
+    - server.TestSkipCommandThatStopsEveryNode
     - ledger.TestSkip
   deployment-fails.md:
     - test/company.TestCompany
-    - internal/inference.TestNewKeyMakesAFailureObsolete
+    - gateway.TestNewKeyMakesAFailureObsolete
   disk-filling.md:
     - test/ops.TestRunbooksUnderSystemd
     - consensus.TestReserve
@@ -108,7 +108,7 @@ runbooks:
     - consensus.TestImpairedLeaderGivesWay
     - consensus.TestRaft08NearlyFullDisk
     - consensus.TestFault05NoSpaceOnExt4
-    - cmd/creto/node.TestPushbackOverGRPC
+    - server.TestPushbackOverGRPC
   disk-slow.md:
     - test/ops.TestAlertDrills
     - consensus.TestRaft06HungDiskOfLeader
@@ -118,29 +118,29 @@ runbooks:
     - consensus.TestReadErrorIsNoDamage
   equivocation.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestEquivocationIsPackaged
+    - server.TestEquivocationIsPackaged
     - ledger/verify.TestTlog08ForkEvidence
   erasure-overdue.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestErasureAndRotationOfACluster
-    - cmd/creto/node.TestErasedBytesLeaveEveryStore
+    - server.TestErasureAndRotationOfACluster
+    - server.TestErasedBytesLeaveEveryStore
   files-run-out.md:
     - test/ops.TestAlertDrills
     - test/ops.TestDrillPushbackAndFiles
-    - cmd/creto/node.TestListenerYields
+    - server.TestListenerYields
     - consensus.TestListenerBoundsConnections
   gateway.md:
     - test/inference.TestGateway
-    - internal/inference.TestFallbackPriceOnEachPlatform
+    - gateway.TestFallbackPriceOnEachPlatform
   hold-old.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestRetentionOfACluster
+    - server.TestRetentionOfACluster
   identity-provider.md:
     - test/company.TestCompany
-    - internal/access/openid.TestWatch
+    - access/openid.TestWatch
   internal-errors.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestInternalErrorsAreCounted
+    - server.TestInternalErrorsAreCounted
   leader-changes.md:
     - test/ops.TestRunbooksUnderSystemd
     - test/ops.TestDrillLeaderChanges
@@ -155,17 +155,17 @@ runbooks:
     - consensus.TestDamageInFlightIsRemembered
   log-records-dropped.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestFault23BlockedLogHoldsUpNothing
+    - server.TestFault23BlockedLogHoldsUpNothing
     - consensus.TestFault23BlockedLogSink
   lost-passkey.md:
     - test/company.TestTwoAdmins
-    - cmd/creto/internal/setup/tenant.TestEmergency
+    - setup/tenant.TestEmergency
   lost-passphrase.md:
     - test/deploy.TestDeployGuide # replaces a provider's key; no test moves to a new cluster
   lost-quorum.md:
     - test/cluster.TestRaft34
     - test/cluster.TestRestoreStopsAgentsAndAsksAgain
-    - cmd/creto/node.TestRecoveryRefusesALogBelowTheMark
+    - server.TestRecoveryRefusesALogBelowTheMark
     - consensus.TestOfflineLogRefuses
   no-leader.md:
     - test/ops.TestRunbooksUnderSystemd
@@ -176,8 +176,8 @@ runbooks:
     - test/ops.TestDrillMajorityDown
   node-behind.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestJoinAndReplace
-    - cmd/creto/node.TestStateTransfer
+    - server.TestJoinAndReplace
+    - server.TestStateTransfer
     - test/cluster.TestPartition
   node-down.md:
     - test/ops.TestRunbooksUnderSystemd
@@ -187,16 +187,16 @@ runbooks:
     - test/cluster.TestRaft14DifferingStateHalts
   node-not-ready.md:
     - test/ops.TestRunbooksUnderSystemd
-    - cmd/creto/node.TestMixedLeapModes
+    - server.TestMixedLeapModes
     - test/ops.TestDrillMajorityDown
     - test/cluster.TestPartition
   peers-refused.md:
     - test/ops.TestRunbooksUnderSystemd
     - consensus.TestRaft31PeersAreBoundToTheirIdentity
-    - cmd/creto/node.TestFault24GarbageOnPorts
+    - server.TestFault24GarbageOnPorts
   pruning-stuck.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestRetentionOfACluster
+    - server.TestRetentionOfACluster
     - ledger.TestRetentionPrunesAPrefix
   publishing-held.md:
     - test/ops.TestAlertDrills
@@ -210,7 +210,7 @@ runbooks:
   pushback.md:
     - test/ops.TestAlertDrills
     - test/ops.TestDrillPushbackAndFiles
-    - cmd/creto/node.TestPushbackOverGRPC
+    - server.TestPushbackOverGRPC
     - ledger/edge.TestFloodDelaysOthersByOneCommand
     - ledger/edge.TestRefusalsAreBounded
     - ledger/edge.TestOverloadIsRefusedAndNotQueued
@@ -219,8 +219,8 @@ runbooks:
     - test/deploy.TestRecoveryRunbooks
     - test/ops.TestRunbooksUnderSystemd
     - test/cluster.TestRaft16ReplaceNode
-    - cmd/creto/node.TestJoinAndReplace
-    - cmd/creto/node.TestAddressOfAMemberIsRefused
+    - server.TestJoinAndReplace
+    - server.TestAddressOfAMemberIsRefused
   restore.md:
     - test/company.TestCompany
     - test/company.TestLostBilling
@@ -233,24 +233,24 @@ runbooks:
     - test/cluster.TestRestoreDoesNotRepeatAPayment
     - test/cluster.TestRestoreKeepsErasuresAndTotals
     - test/cluster.TestRestoreStopsAgentsAndAsksAgain
-    - cmd/creto/node.TestRestoreWithVault
-    - cmd/creto/node.TestRestoreRefuses
-    - cmd/creto/node.TestRestoredStateIsNotForTheOldLog
+    - server.TestRestoreWithVault
+    - server.TestRestoreRefuses
+    - server.TestRestoredStateIsNotForTheOldLog
   retake-state.md:
-    - cmd/creto/node.TestRetakeInPlace
+    - server.TestRetakeInPlace
   rotate-recovery.md:
     - test/company.TestCompany
     - test/deploy.TestChangesUnderLoad
-    - cmd/creto/internal/setup.TestRotateAndRestore
+    - setup.TestRotateAndRestore
   second-tenant.md:
     - test/company.TestSecondTenant
   state-unproven.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestStateTransfer
+    - server.TestStateTransfer
   stripe.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestStripeOverAChangeOfLeader
-    - cmd/creto/node.TestStripeWithoutKey
+    - server.TestStripeOverAChangeOfLeader
+    - server.TestStripeWithoutKey
   submit-slow.md:
     - test/ops.TestAlertDrills
     - consensus.TestSlowDiskOfLeaderMovesLeadershipOnly
@@ -259,14 +259,14 @@ runbooks:
     - test/ops.TestAlertDrills
     - ledger.TestFault12Clocks
     - ledger.TestFault12MajorityStep
-    - cmd/creto/node.TestUnsureClocks
+    - server.TestUnsureClocks
   time-tainted.md:
     - test/ops.TestAlertDrills
-    - cmd/creto/node.TestRaft27MajorityOfClocksWrong
-    - cmd/creto/node.TestFault21AuthoritiesHang
+    - server.TestRaft27MajorityOfClocksWrong
+    - server.TestFault21AuthoritiesHang
     - ledger.TestAnchors
   vault-token.md:
-    - cmd/creto/node.TestEndingVaultTokenIsReported
+    - server.TestEndingVaultTokenIsReported
     - ledger/vault.TestRealServer
   witness-fails.md:
     - test/ops.TestAlertDrills

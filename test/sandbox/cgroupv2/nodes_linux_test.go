@@ -20,9 +20,9 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"github.com/creto-systems/creto/internal/lib/cgroups"
-	"github.com/creto-systems/creto/internal/sandboxd/driver/drivertest"
-	"github.com/creto-systems/creto/sandbox/backend"
+	"github.com/creto-systems/creto/internal/cgroups"
+	"github.com/creto-systems/creto/sandbox/batch/backend"
+	"github.com/creto-systems/creto/sandbox/daemon/driver/drivertest"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/sandbox/sandboxtest"

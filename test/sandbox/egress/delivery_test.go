@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/internal/sandbox/runspec"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/runspec"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/fakes/githost"
 	"github.com/creto-systems/creto/test/lane"

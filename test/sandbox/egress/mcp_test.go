@@ -22,11 +22,11 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	runevidence "github.com/creto-systems/creto/internal/evidence/run"
-	"github.com/creto-systems/creto/internal/readyfile"
+	runevidence "github.com/creto-systems/creto/evidence/run"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/server/readyfile"
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/lane"
 	"github.com/creto-systems/creto/test/sandbox/sandboxtest"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/readyfile"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server/readyfile"
 )
 
 // Options configure a cluster.

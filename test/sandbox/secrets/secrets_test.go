@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/evidence"
-	"github.com/creto-systems/creto/internal/sandboxd/attest/attesttest"
+	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/sandbox/daemon/attest/attesttest"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/docs"
 	"github.com/creto-systems/creto/test/internal/expect"

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/internal/evidence/approval"
-	"github.com/creto-systems/creto/internal/evidence/modelcall"
-	"github.com/creto-systems/creto/internal/pricebook"
+	"github.com/creto-systems/creto/billing/pricebook"
+	"github.com/creto-systems/creto/evidence/approval"
+	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 

@@ -3,8 +3,8 @@ package evidence
 import (
 	"slices"
 
-	"github.com/creto-systems/creto/internal/evidence/approval"
-	"github.com/creto-systems/creto/internal/evidence/container"
+	"github.com/creto-systems/creto/evidence/approval"
+	"github.com/creto-systems/creto/evidence/container"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 

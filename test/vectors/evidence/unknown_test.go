@@ -5,7 +5,7 @@ import (
 	"os"
 	"path"
 
-	"github.com/creto-systems/creto/internal/evidence/approval"
+	"github.com/creto-systems/creto/evidence/approval"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/verify/verifytest"
 	"github.com/creto-systems/creto/nhi"

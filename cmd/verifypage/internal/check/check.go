@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/internal/evidence"
+	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 

@@ -30,7 +30,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/creto-systems/creto/deploy/kubernetes/internal/creto"
-	"github.com/creto-systems/creto/internal/lib/boundedfile"
+	"github.com/creto-systems/creto/internal/boundedfile"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/creto-systems/creto/internal/lib/boundedfile"
+	"github.com/creto-systems/creto/internal/boundedfile"
 )
 
 const (

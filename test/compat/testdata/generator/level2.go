@@ -13,12 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/server/timekeeper"
 )
 
 const prices = `id: standard
@@ -41,7 +41,7 @@ func must[T any](v T, err error) T {
 
 // startInThePast founds a ledger in 2024. By the wall clock, its tokens and deadlines have
 // already expired, so a test that depends on the date fails at once instead of years later.
-func startInThePast(ctx context.Context, dir string) (*node.Dev, error) {
+func startInThePast(ctx context.Context, dir string) (*server.Dev, error) {
 	clock := new(timekeeper.TestClock)
 	clock.Advance(time.Until(time.Date(2024, 2, 28, 9, 0, 0, 0, time.UTC)))
 	// StartDev replaces these addresses with those of its own listeners.
@@ -53,7 +53,7 @@ func startInThePast(ctx context.Context, dir string) (*node.Dev, error) {
 	for _, svid := range []string{"node1/svid", "admin"} {
 		must(datadir.RenewSVID(filepath.Join(dir, "ca"), filepath.Join(dir, svid), 0, time.Now()))
 	}
-	return node.StartDev(ctx, node.DevConfig{Dir: dir, Nodes: 1, Clock: clock})
+	return server.StartDev(ctx, server.DevConfig{Dir: dir, Nodes: 1, Clock: clock})
 }
 
 // command returns a command of the released binary, with $NAME taken from the fixture's variables.
@@ -61,7 +61,7 @@ func (m *maker) command(line string) *exec.Cmd {
 	home := filepath.Join(m.work, "home")
 	check(os.MkdirAll(home, 0o700))
 	ready := filepath.Join(home, "ready.json")
-	check(node.WriteReady(ready, must(m.dev.Ready())))
+	check(server.WriteReady(ready, must(m.dev.Ready())))
 	log.Print("creto ", line)
 	line = os.Expand(line, func(name string) string { return m.about.Vars[name] })
 	cmd := exec.CommandContext(m.ctx, m.bin, strings.Fields(line)...)

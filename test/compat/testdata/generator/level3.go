@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/creto-systems/creto/internal/agents"
+	"github.com/creto-systems/creto/access/agents"
 )
 
 const listPrices = `id: list

@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/internal/evidence/controls"
-	"github.com/creto-systems/creto/internal/ops/backups"
+	"github.com/creto-systems/creto/evidence/controls"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/ops/backups"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )

@@ -13,8 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 )
@@ -66,7 +66,7 @@ func (m *maker) makeDevCluster() {
 	cfg.Listen.API = "127.0.0.1:0"
 	cfg.MCP = datadir.MCPConfig{Tenant: d.Tenant, Config: m.path("mcp.yaml")}
 	m.save(config, string(must(cfg.YAML())))
-	m.dev = must(node.StartDev(m.ctx, node.DevConfig{Dir: dir, Nodes: 1, Clock: d.Clock}))
+	m.dev = must(server.StartDev(m.ctx, server.DevConfig{Dir: dir, Nodes: 1, Clock: d.Clock}))
 	m.fillLevel5(mocks)
 	check(errors.Join(m.close(), m.dev.Close()))
 	m.save(config, string(original)) // tests configure their own mocks

@@ -19,7 +19,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	meter "github.com/creto-systems/creto/meter/kind"
@@ -28,6 +27,7 @@ import (
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/test/invariants"
 )
 
@@ -59,7 +59,7 @@ type about struct {
 
 type maker struct {
 	ctx     context.Context
-	dev     *node.Dev
+	dev     *server.Dev
 	out     string // the fixture's directory
 	work    string // a temporary directory
 	bin     string

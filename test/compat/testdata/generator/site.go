@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/server/timekeeper"
 )
 
 const setupPrices = `{"small": {"litellm_provider": "openai", "mode": "chat", "max_input_tokens": 8000,

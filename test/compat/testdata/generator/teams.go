@@ -14,11 +14,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/internal/inference"
-	"github.com/creto-systems/creto/internal/inference/accounting"
-	"github.com/creto-systems/creto/internal/inference/embedded"
+	inference "github.com/creto-systems/creto/gateway"
+	"github.com/creto-systems/creto/gateway/accounting"
+	"github.com/creto-systems/creto/gateway/embedded"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
 	"github.com/creto-systems/creto/test/compat/internal/sso"
 )
@@ -32,7 +32,7 @@ func (s *site) startWithGateway() (stop func()) {
 	c := cfg.Inference
 	at := inference.Node{Tenant: c.Tenant, KeyFile: cfg.Path(c.KeyFile), DataDir: cfg.Path(datadir.GatewayDir)}
 	gateway := embedded.New(cfg.Path(c.Config), at, slog.Default())
-	server := must(node.New(*cfg, node.Options{Clock: &s.clock, Inference: gateway}))
+	server := must(server.New(*cfg, server.Options{Clock: &s.clock, Inference: gateway}))
 	ctx, cancel := context.WithCancel(s.ctx)
 	go gateway.Run(ctx)
 	done := make(chan error)

@@ -12,13 +12,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/cmd/creto/node"
-	"github.com/creto-systems/creto/cmd/creto/node/datadir"
-	"github.com/creto-systems/creto/cmd/creto/node/timekeeper"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/server/timekeeper"
 )
 
 // serveCommand makes the generator a node's process, because "creto server" would use the wall clock.
@@ -28,8 +28,8 @@ const serveCommand = "serve"
 func serveUntilKilled(ctx context.Context, dir, from string) {
 	clock := new(timekeeper.TestClock)
 	clock.Advance(time.Until(must(time.Parse(time.RFC3339, from))))
-	d := must(node.StartDev(ctx, node.DevConfig{Dir: dir, Nodes: 1, Clock: clock}))
-	check(node.WriteReady(filepath.Join(dir, "..", "ready.json"), must(d.Ready())))
+	d := must(server.StartDev(ctx, server.DevConfig{Dir: dir, Nodes: 1, Clock: clock}))
+	check(server.WriteReady(filepath.Join(dir, "..", "ready.json"), must(d.Ready())))
 	log.Fatal(d.Wait())
 }
 
@@ -55,22 +55,22 @@ func (m *maker) makeUnfinalized(previous string) {
 
 	started := time.Now()
 	resumed := before.Time.Add(time.Minute)
-	server := exec.Command(must(os.Executable()), serveCommand, dir, resumed.Format(time.RFC3339))
-	server.Stderr = os.Stderr
-	check(server.Start())
-	defer server.Process.Kill()
+	srv := exec.Command(must(os.Executable()), serveCommand, dir, resumed.Format(time.RFC3339))
+	srv.Stderr = os.Stderr
+	check(srv.Start())
+	defer srv.Process.Kill()
 	readyFile := filepath.Join(m.work, "ready.json")
 	eventually("the node", func() bool {
 		_, err := os.Stat(readyFile)
 		return err == nil
 	})
-	ready := readJSON[node.ReadyFile](readyFile)
+	ready := readJSON[server.ReadyFile](readyFile)
 	backup := exec.Command(m.bin, "cluster", "backup", "--ready", readyFile, "--out", "state.creto-backup", "--keyring", "state.creto-keyring")
 	backup.Dir, backup.Stderr, backup.Env = dir, os.Stderr, []string{"HOME=" + m.work}
 	check(backup.Run())
 
-	acks := m.loadUntilKilled(dir, ready, before.Vars, server.Process)
-	log.Print("node: ", server.Wait())
+	acks := m.loadUntilKilled(dir, ready, before.Vars, srv.Process)
+	log.Print("node: ", srv.Wait())
 	m.about.Time = resumed.Add(time.Since(started)).UTC()
 	m.json("acknowledged.json", acks)
 	m.json("about.json", m.about)
@@ -79,7 +79,7 @@ func (m *maker) makeUnfinalized(previous string) {
 
 // loadUntilKilled has several workers record usage until the node is gone. It kills the node after
 // the team's quota has refused some events.
-func (m *maker) loadUntilKilled(dir string, ready node.ReadyFile, vars map[string]string, server *os.Process) (acks []ack) {
+func (m *maker) loadUntilKilled(dir string, ready server.ReadyFile, vars map[string]string, server *os.Process) (acks []ack) {
 	const workers, events, tokensPerEvent = 4, 120, 8
 	file, _, err := keyfile.Read(filepath.Join(dir, "agent.key"), nil)
 	check(err)

@@ -220,7 +220,7 @@ CretoBadSignature() {
 CretoInternalErrors() {
 	begin
 	fault "the memory of a node is bad: the code that answers GetEvent is not what it was"
-	bin/ops fault poke /usr/local/bin/creto "$(pid creto3)" 'github.com/creto-systems/creto/cmd/creto/node.(*eventService).GetEvent' 31c0488b00 >/dev/null
+	bin/ops fault poke /usr/local/bin/creto "$(pid creto3)" 'github.com/creto-systems/creto/server.(*eventService).GetEvent' 31c0488b00 >/dev/null
 	for ((i = 0; i < 3; i++)); do show creto event get 0 --addr 127.0.0.1:7421; done
 	fires
 	about creto3 127.0.0.1:7421
@@ -573,7 +573,7 @@ CretoPruningStuck() {
 	until_ spend
 	about "$(leader)" "$(addr "$(leader)")"
 	fault "the memory of the leader is bad: it does not propose what is due; five days go by, and usage is kept for two"
-	bin/ops fault poke /usr/local/bin/creto "$(pid "$UNIT")" 'github.com/creto-systems/creto/cmd/creto/node.(*Server).retain' 31c031db31c9c3 >/dev/null
+	bin/ops fault poke /usr/local/bin/creto "$(pid "$UNIT")" 'github.com/creto-systems/creto/server.(*Server).retain' 31c031db31c9c3 >/dev/null
 	advance 120h "${all[@]}"
 	fires
 	page 0 pruning-stuck "creto retention show"

@@ -1,0 +1,132 @@
+package manifest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// Book is a price book that should be in force: its file, or all that the ledger knows of one.
+type Book struct {
+	File string `json:"file,omitempty"` // below the folder
+
+	ID        string `json:"id,omitempty"`
+	Currency  string `json:"currency,omitempty"`
+	Effective string `json:"effective,omitempty"` // RFC 3339
+	SHA256    string `json:"sha256,omitempty"`
+
+	body      *kind.BookBody // set by read
+	content   *price.Book    // set by read if there is a file
+	ambiguous error          // about a value with two readings; it stops only a book that the cluster lacks
+}
+
+func (b *Book) read(dir string, warn yamlfile.Option) error {
+	if b.File == "" {
+		hash, err := parseDigest(b.SHA256)
+		if err != nil {
+			return fmt.Errorf("file or sha256 is required: %w", err)
+		}
+		t, err := time.Parse(time.RFC3339Nano, b.Effective)
+		if err != nil || !time.Unix(0, t.UnixNano()).Equal(t) {
+			return fmt.Errorf("effective %q is not an RFC 3339 time, or is out of range", b.Effective)
+		}
+		b.body = &kind.BookBody{SHA256: hash, ID: b.ID, Currency: b.Currency, Effective: t.UnixNano()}
+		return b.body.Check()
+	}
+	if *b != (Book{File: b.File}) || !filepath.IsLocal(b.File) {
+		return errors.New("file must be inside the configuration directory and cannot be combined with other fields")
+	}
+	b.File = filepath.Join(dir, b.File)
+	text, err := yamlfile.Read(b.File)
+	if err != nil {
+		return err
+	}
+	_, b.ambiguous = invoicing.ParseBook(text)
+	if b.content, err = invoicing.ParseBook(text, warn, yamlfile.Lenient()); err == nil {
+		b.body, err = invoicing.BookBody(b.content)
+	}
+	return err
+}
+
+// bookName tells books apart: of two with one name, the one approved later takes the other's place entirely.
+func bookName(id string, effective int64) string {
+	return id + "@" + time.Unix(0, effective).UTC().Format(time.RFC3339Nano)
+}
+
+func bookText(currency string, hash []byte) string {
+	return fmt.Sprintf("%s, sha256 %.6x", currency, hash)
+}
+
+// replaced says whether another book has taken the place of one from its very beginning.
+func replaced(b *cretov1.PriceBook) bool {
+	return b.UntilNs != nil && b.GetUntilNs() <= b.GetEffectiveNs()
+}
+
+func listBooks(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) ([]*cretov1.PriceBook, error) {
+	req := &cretov1.ListBooksRequest{Tenant: tenant[:], PageSize: 1000}
+	return paging.All(ctx, cretov1.NewBillingServiceClient(conn).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
+}
+
+// planPrices proposes books. It never activates one: that takes a second person.
+func planPrices(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, spec *Manifest) (plan []Change, err error) {
+	if len(spec.Prices) == 0 {
+		return nil, nil
+	}
+	current, err := listBooks(ctx, conn, tenant)
+	if err != nil {
+		return nil, err
+	}
+	for _, book := range spec.Prices {
+		b := book.body
+		var old *cretov1.PriceBook
+		if i := slices.IndexFunc(current, func(o *cretov1.PriceBook) bool { return bytes.Equal(o.GetSha256(), b.SHA256[:]) }); i >= 0 {
+			old = current[i]
+			current = slices.Delete(current, i, i+1)
+		} else if book.ambiguous != nil {
+			return nil, fmt.Errorf("price book %s: %w", book.File, book.ambiguous)
+		}
+		step := Change{Diff: Diff{Resource: "price book", Name: bookName(b.ID, b.Effective), To: bookText(b.Currency, b.SHA256[:])}}
+		same := old.GetId() == b.ID && old.GetCurrency() == b.Currency && old.GetEffectiveNs() == b.Effective
+		switch active := old.GetActivatedIndex() != 0; {
+		case active && !same:
+			step.Action, step.From = Extra, "approved as "+bookName(old.GetId(), old.GetEffectiveNs())+" in "+old.GetCurrency()
+		case active && replaced(old):
+			step.Action, step.From = Extra, "replaced by another book"
+		case active:
+			continue
+		case same:
+			step.Action, step.From = Pending, "proposed"
+		default:
+			step.Action, step.kind, step.body, step.book = Propose, kind.BookPropose, b.Encode, book.content
+			step.options = []creto.EventOption{creto.WithLink(nhi.LinkID{}), creto.WithAccount(tenant)}
+		}
+		if step.Action != Extra {
+			step.Approval = &Approval{BookID: b.ID, Source: cmp.Or(book.File, book.SHA256)}
+		}
+		plan = append(plan, step)
+	}
+	for _, b := range current {
+		// A book that another follows is history, unless it has ended one of the files.
+		cuts := func(o *Book) bool { return o.body.ID == b.GetId() && o.body.Effective < b.GetEffectiveNs() }
+		if b.ActivatedIndex != nil && !replaced(b) && (b.UntilNs == nil || slices.ContainsFunc(spec.Prices, cuts)) {
+			plan = append(plan, Change{Diff: Diff{Extra, "price book", bookName(b.GetId(), b.GetEffectiveNs()), bookText(b.GetCurrency(), b.GetSha256()), ""}})
+		}
+	}
+	return plan, nil
+}

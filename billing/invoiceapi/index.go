@@ -1,0 +1,170 @@
+package invoiceapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+)
+
+const (
+	blockSize    = 1 << 14  // leaves
+	maxIndexSize = 64 << 20 // estimated bytes of all cached blocks
+	keySize      = 192      // estimated bytes of one key and its list in a block
+)
+
+// key groups the accepted leaves that have the same origin and shape.
+type key struct {
+	origin invoice.Origin
+	shape  shape
+}
+
+// shape is what decides whether a meter reads a leaf.
+type shape struct {
+	kind       string
+	quantities string // their names, separated by spaces
+}
+
+func shapeOf(leaf *verify.Leaf) shape {
+	s := shape{kind: leaf.Kind}
+	for i, q := range leaf.Quantities {
+		if i > 0 {
+			s.quantities += " "
+		}
+		s.quantities += q.Meter
+	}
+	return s
+}
+
+// example returns an accepted leaf of the shape, from the earliest time.
+func (s shape) example() *verify.Leaf {
+	leaf := &verify.Leaf{Kind: s.kind}
+	for name := range strings.FieldsSeq(s.quantities) {
+		leaf.Quantities = append(leaf.Quantities, verify.Quantity{Meter: name, N: 1})
+	}
+	return leaf
+}
+
+// reversal is a leaf that reverses another or makes it void.
+type reversal struct {
+	index, target uint64
+	origin        invoice.Origin // of the target; zero if that is pruned or lost
+}
+
+// block indexes blockSize consecutive leaves, or fewer at the end of the log. It never changes.
+type block struct {
+	start     uint64
+	offsets   map[key][]uint16 // from start, ascending
+	reversals []reversal
+}
+
+func (b *block) size() int { return 2*blockSize + keySize*(len(b.offsets)+len(b.reversals)) }
+
+type blockID struct {
+	tenant nhi.ID
+	start  uint64
+}
+
+// blockCache keeps complete blocks between calls. The index is not replicated: each node builds a
+// block from the log when it first needs it. It is safe for concurrent use.
+type blockCache struct {
+	mu     sync.Mutex
+	blocks map[blockID]*block
+	order  []blockID // oldest first
+	size   int
+}
+
+func (c *blockCache) get(id blockID) *block {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.blocks[id]
+}
+
+func (c *blockCache) put(id blockID, b *block) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.blocks == nil {
+		c.blocks = make(map[blockID]*block)
+	}
+	if c.blocks[id] != nil {
+		return
+	}
+	c.blocks[id], c.order, c.size = b, append(c.order, id), c.size+b.size()
+	for ; c.size > maxIndexSize; c.order = c.order[1:] {
+		c.size -= c.blocks[c.order[0]].size()
+		delete(c.blocks, c.order[0])
+	}
+}
+
+// hasPayload reports whether a draft may need a leaf's event.
+func hasPayload(leaf *verify.Leaf) bool {
+	return leaf.Kind == kind.Usage || leaf.Kind == kind.ImportUsage || kind.IsCallUsage(leaf.Kind) || needsPayloadForOrigin(leaf)
+}
+
+func needsPayloadForOrigin(leaf *verify.Leaf) bool { return leaf.Kind == kind.ExternalUsage }
+
+// block returns the block that starts at a multiple of blockSize. It omits pruned and lost leaves.
+func (s *session) block(ctx context.Context, start uint64) (*block, error) {
+	id := blockID{s.tenant.ID, start}
+	b, shared := s.blocks[start], !s.mayLack(start, start+blockSize)
+	if b == nil && shared {
+		b = s.cache.get(id)
+	}
+	if b != nil {
+		s.blocks[start] = b
+		return b, nil
+	}
+	b = &block{start: start, offsets: make(map[key][]uint16)}
+	end := min(start+blockSize, s.info.GetTreeSize())
+	first := min(max(start, s.wholeFrom), end)
+	s.total += end - first
+	err := s.snap.Walk(s.tenant.Slot, first, end, needsPayloadForOrigin, func(leaf *verify.Leaf, payload, _ []byte) error {
+		if err := s.step(ctx); err != nil || !leaf.Outcome.Code.Accepted() {
+			return err
+		}
+		if target, ok := invoice.TakenBack(leaf); ok {
+			origin, err := s.originAt(target)
+			b.reversals = append(b.reversals, reversal{leaf.Index, target, origin})
+			return err
+		}
+		origin, err := invoice.OriginOf(leaf, payload)
+		k := key{origin, shapeOf(leaf)}
+		b.offsets[k] = append(b.offsets[k], uint16(leaf.Index-start))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if s.blocks[start] = b; end == start+blockSize && shared {
+		s.cache.put(id, b)
+	}
+	return b, nil
+}
+
+func (s *session) originAt(index uint64) (invoice.Origin, error) {
+	e, err := s.snap.Event(s.tenant.Slot, index)
+	if errors.Is(err, ledger.ErrPruned) || errors.Is(err, ledger.ErrLost) {
+		return invoice.Origin{}, nil
+	}
+	if err != nil {
+		return invoice.Origin{}, err
+	}
+	return invoice.OriginOf(e.Leaf, e.Payload)
+}
+
+// between returns the offsets of a key's leaves with indices in [first, end).
+func (b *block) between(k key, first, end uint64) []uint16 {
+	offsets := b.offsets[k]
+	position := func(index uint64) int {
+		i, _ := slices.BinarySearch(offsets, uint16(min(max(index, b.start)-b.start, blockSize)))
+		return i
+	}
+	return offsets[position(first):max(position(first), position(end))]
+}

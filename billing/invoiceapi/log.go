@@ -1,0 +1,134 @@
+package invoiceapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// indexedLog is one customer's part of a period. It implements invoicing.IndexedLog.
+type indexedLog struct {
+	s        *session
+	span     *span
+	header   *verify.CompletenessHeader
+	customer nhi.ID  // for Sources
+	reader   *reader // for Verify
+}
+
+func (l *indexedLog) Header() *verify.CompletenessHeader { return l.header }
+
+func (l *indexedLog) Sources(ctx context.Context, draft *invoice.Draft, carry *invoice.Carry) (*invoice.Sources, error) {
+	used := l.span.newSources()
+	l.span.addSources(used, l.span.origins[l.customer], draft.Concerns)
+	if carry == nil {
+		return used, nil
+	}
+	all, err := l.history(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all.addSources(used, all.origins[l.customer], carry.Reads)
+	return used, nil
+}
+
+func (l *indexedLog) ReadHistory(ctx context.Context, terms *invoice.Terms, carry *invoice.Carry) error {
+	all, err := l.history(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := all.reader(terms, carry.Reads)
+	if err != nil {
+		return err
+	}
+	r.visit = func(leaf *verify.Leaf, _, payload []byte) error { return carry.Add(leaf, payload) }
+	if err := l.s.walk(ctx, []*reader{r}); err != nil || r.err == nil {
+		return err
+	}
+	return problem(invoicing.Invalid, "compute the levels of recurring meters: %w", r.err)
+}
+
+// history returns the index of the whole log up to the end of the period.
+func (l *indexedLog) history(ctx context.Context) (*span, error) {
+	if l.s.wholeFrom > 0 {
+		return nil, problem(invoicing.Pruned, "the price book has a recurring meter, and retention has removed events that its level depends on")
+	}
+	all, err := l.s.span(ctx, 0, l.span.to)
+	if err != nil {
+		return nil, err
+	}
+	l.s.missed.add(all.lost)
+	return all, l.s.assign(ctx, all)
+}
+
+// Verify reads the node's own store, so there is no proof to check.
+func (l *indexedLog) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) error) (*verify.Report, error) {
+	l.reader.visit = func(leaf *verify.Leaf, _, payload []byte) error { return visit(leaf, payload) }
+	err := l.s.walk(ctx, []*reader{l.reader})
+	return &verify.Report{OK: true, Period: &verify.Period{Leaves: l.span.end - l.span.first}}, cmp.Or(err, l.reader.err)
+}
+
+// logOf selects the leaves that an existing invoice was computed from.
+func (s *session) logOf(ctx context.Context, inv *invoice.Invoice, src *invoicing.Source) (l *indexedLog, err error) {
+	l = &indexedLog{s: s}
+	header, book, err := invoicing.Inputs(inv)
+	if err != nil {
+		return nil, err
+	}
+	if inv.Terms == nil || header.Tenant != s.tenant.ID || header.To <= header.From {
+		return nil, problem(invoicing.NoCustomer, "the invoice is not for a period and a customer of this tenant")
+	}
+	if src.Book == nil {
+		if src.Book, err = s.book(book); err != nil {
+			return nil, err
+		}
+	}
+	draft := invoice.NewDraft(src.Book)
+	if err := draft.Define(inv.Meters); err != nil {
+		return nil, problem(invoicing.Invalid, "%w", err)
+	}
+	if l.span, err = s.span(ctx, header.From, header.To); err != nil {
+		return nil, err
+	}
+	if s.lostSinceIssue(inv, l.span) {
+		return nil, problem(invoicing.ArchiveLoss, "the archive has lost events of the invoice's period, %s; use the evidence that was downloaded earlier", l.span.lost)
+	}
+	l.header = header
+	l.reader, err = l.span.reader(inv.Terms, draft.Concerns)
+	return l, err
+}
+
+// earlier returns an issued invoice with its inputs, or nil if the cluster no longer has them all.
+func (s *session) earlier(ctx context.Context, record *cretov1.Invoice) (*invoicing.Source, error) {
+	inv, err := s.document(record)
+	if err != nil || inv == nil {
+		return nil, err
+	}
+	src := &invoicing.Source{Invoice: inv}
+	src.Log, err = s.logOf(ctx, inv, src)
+	if _, ok := errors.AsType[*invoicing.Error](err); ok {
+		return nil, nil
+	}
+	return src, err
+}
+
+// sealedSize returns the size of the tenant's log in an epoch. Epoch 0 is before the first.
+func (s *session) sealedSize(epoch uint64) (uint64, error) {
+	if epoch == 0 {
+		return 0, nil
+	}
+	_, head, err := s.snap.SealedHead(s.tenant.Slot, epoch)
+	if errors.Is(err, ledger.ErrNotFound) { // the tenant was created later
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return head.Size, nil
+}

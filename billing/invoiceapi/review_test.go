@@ -1,0 +1,244 @@
+package invoiceapi
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// failingClient answers one kind of request with an error.
+type failingClient[Request any] struct {
+	invoicing.Client
+	code codes.Code
+}
+
+func (c failingClient[Request]) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
+	if _, ok := request.(*Request); ok {
+		return status.Error(c.code, "not found")
+	}
+	return c.Client.Invoke(ctx, method, request, reply)
+}
+
+// withoutAllowances answers that a customer has no allowances.
+type withoutAllowances struct{ invoicing.Client }
+
+func (c withoutAllowances) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
+	if _, ok := request.(*cretov1.ListAllowancesRequest); ok {
+		return nil
+	}
+	return c.Client.Invoke(ctx, method, request, reply)
+}
+
+// online runs fn with a service whose client wrap returns, and returns its warnings.
+func (w *world) online(wrap func(invoicing.Client) invoicing.Client, fn func(*invoicing.Service)) (warnings string) {
+	w.T.Helper()
+	must(0, w.service.withSession(w.T.Context(), w.Tenant[:], nil, func(s *session) error {
+		cfg := invoicing.Config{Warn: func(e *invoicing.Error) { warnings += e.Error() }}
+		if wrap != nil {
+			cfg.Call = func(ctx context.Context, fn func(context.Context, invoicing.Client) error) error {
+				return fn(ctx, wrap(s.client))
+			}
+		}
+		fn(invoicing.New(cfg))
+		return nil
+	}))(w.T)
+	return warnings
+}
+
+// issueByCalendar issues a month's invoice as release 0.7 does, which never asks for allowances. It
+// also returns the refusal that the edge would have given.
+func (w *world) issueByCalendar(who nhi.ID, month time.Month) (inv *invoice.Invoice, refusal string) {
+	w.T.Helper()
+	log := w.export(day(month, 1), day(month+1, 1))
+	w.online(func(cl invoicing.Client) invoicing.Client { return withoutAllowances{cl} }, func(s *invoicing.Service) {
+		inv = must(s.Draft(w.T.Context(), invoicing.DraftRequest{Log: log, Book: w.book, Customer: &who, FindEarlier: w.findEarlier}))(w.T)
+	})
+	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)
+	event := &nhi.Event{Tenant: w.Tenant, Kind: kind.InvoiceIssue, Body: must(body.Encode())(w.T)}
+	addenda := []nhi.Addendum{{Data: invoicing.Pack(inv)}}
+	if err := w.service.Screen(w.T.Context(), event, addenda); err != nil {
+		refusal = err.Error()
+	}
+	r := must(w.issueEvent(w.T.Context(), event.Body, addenda[0].Data))(w.T)
+	if err := w.service.Screen(w.T.Context(), event, addenda); err != nil {
+		w.T.Errorf("the repetition of a committed event is refused: %v", err)
+	}
+	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, r.Detail, r.Index, r.TimeNs))(w.T))
+	return inv, refusal
+}
+
+// findEarlier returns an issued invoice with its export.
+func (w *world) findEarlier(record *cretov1.Invoice) (*invoicing.Source, error) {
+	inv := w.parse(w.service.GetInvoiceDocument(w.T.Context(), &cretov1.GetInvoiceDocumentRequest{Tenant: w.Tenant[:], Number: record.GetNumber()}))
+	return &invoicing.Source{Invoice: inv, Log: w.export(record.GetFromNs(), record.GetToNs()), Book: w.book}, nil
+}
+
+// verifyWith returns the warnings of a successful check against evidence, and what it left unchecked.
+func (w *world) verifyWith(inv *invoice.Invoice, wrap func(invoicing.Client) invoicing.Client) (warnings, unchecked string) {
+	w.T.Helper()
+	e := must(invoicing.OpenEvidence(bytes.NewReader(w.evidence(inv)), inv, w.Trust()))(w.T)
+	warnings = w.online(wrap, func(s *invoicing.Service) {
+		unchecked = strings.Join(must(s.Check(w.T.Context(), invoicing.Source{Invoice: inv, Log: e, Book: e.Book}, nil))(w.T).Unverified, "; ")
+	})
+	return warnings, unchecked
+}
+
+func TestInvoiceByCalendarMonth(t *testing.T) {
+	const (
+		tooLittle = "it has a total of 31.00 EUR (100 tokens included), but the subscription's periods give a total of 36.00 EUR (0 tokens included)"
+		between   = "between a total of 31.00 EUR (100 tokens included) and a total of 36.00 EUR (0 tokens included)"
+		tooMuch   = "it has a total of 5.00 EUR (0 tokens included), but the subscription's periods give a total of 0.00 EUR (100 tokens included)"
+	)
+	for name, c := range map[string]struct {
+		start, used     int    // days of January and February
+		january         uint64 // usage
+		cancel          bool
+		online, offline string // parts of warnings; none if empty
+	}{
+		"units were used":         {start: 20, january: 100, used: 2, online: tooLittle, offline: between},
+		"units were left":         {start: 20, used: 2, offline: between},
+		"usage in the new period": {start: 20, january: 100, used: 25},
+		"calendar months":         {start: 1, january: 100, used: 2},
+		"last period":             {start: 20, used: 2, cancel: true, online: tooMuch, offline: "may be wrong: it has a total of 5.00 EUR"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			want := func(what, got, part string) {
+				t.Helper()
+				if !strings.Contains(got, part) || part == "" && got != "" {
+					t.Errorf("%s: got %q, want %q", what, got, part)
+				}
+			}
+			text := func(r *cretov1.InvoiceResult, err error) (all string) {
+				for _, warning := range must(r, err)(t).GetWarnings() {
+					all += fmt.Sprint(warning.GetCode(), ": ", warning.GetMessage())
+				}
+				return all
+			}
+			w, ctx := newWorld(t), t.Context()
+			who := w.addCustomer("acme")
+			w.goToDay(time.January, c.start)
+			w.subscribeTo(who, "first", "pro")
+			if c.january > 0 {
+				w.use(who, "tokens", c.january)
+			}
+			if c.cancel {
+				w.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ledgertest.ID("first"), Change: kind.ChangeNext})
+			}
+			w.goToDay(time.February, c.used)
+			w.use(who, "tokens", 100)
+			w.goToDay(time.April, 2)
+			inv, refusal := w.issueByCalendar(who, time.February)
+			want("refusal", refusal, c.online)
+
+			for mode, wrap := range map[string]func(invoicing.Client) invoicing.Client{"offline": nil, "online": func(cl invoicing.Client) invoicing.Client { return cl }} {
+				part := map[string]string{"offline": c.offline, "online": c.online}[mode]
+				warnings, unchecked := w.verifyWith(inv, wrap)
+				if want(mode, warnings, part); strings.Contains(unchecked, "included units") != (part != "") {
+					t.Errorf("%s: got the unchecked inputs %q with the warnings %q", mode, unchecked, warnings)
+				}
+			}
+			document := &cretov1.GetInvoiceDocumentRequest{Tenant: w.Tenant[:], Number: inv.Details.Number}
+			want("document", text(w.service.GetInvoiceDocument(ctx, document)), c.online)
+			want("repeated run", text(w.service.IssueInvoice(ctx, w.request(who, "2026-02"))), c.online)
+			want("next month", text(w.service.PreviewInvoice(ctx, w.request(who, "2026-03"))), c.online)
+
+			w.do(kind.InvoiceVoid, kind.MoveBody{Number: inv.Details.Number, Reason: "included units"})
+			want("void", text(w.service.GetInvoiceDocument(ctx, document)), "")
+			w.issue(who, "2026-02")
+			want("after the correction", text(w.service.PreviewInvoice(ctx, w.request(who, "2026-03"))), "")
+		})
+	}
+}
+
+func TestOfflineVerifierDerivesAFirstPeriod(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.goToDay(time.January, 10)
+	w.use(who, "tokens", 100) // before the subscription
+	w.goToDay(time.January, 20)
+	w.subscribeTo(who, "first", "pro")
+	w.goToDay(time.February, 2)
+	inv, _ := w.issueByCalendar(who, time.January)
+	warnings, _ := w.verifyWith(inv, nil)
+	if want := "(100 tokens included), but the subscription's periods give a total of 36.00 EUR (0 tokens included)"; !strings.Contains(warnings, want) {
+		t.Errorf("got %q, want %q", warnings, want)
+	}
+
+	warnings, _ = w.verifyWith(inv, func(cl invoicing.Client) invoicing.Client {
+		return failingClient[cretov1.ListDefinitionsRequest]{cl, codes.NotFound}
+	})
+	if want := "catalog: the cluster does not show the invoice's tenant; sign in"; !strings.Contains(warnings, want) {
+		t.Errorf("got %q, want %q", warnings, want)
+	}
+}
+
+func TestScreenSeesANewSubscription(t *testing.T) {
+	w := newWorld(t)
+	first, second := w.addCustomer("acme"), w.addCustomer("beta")
+	w.goToDay(time.January, 1)
+	w.subscribeTo(first, "first", "pro")
+	w.goToDay(time.February, 2)
+	if _, refusal := w.issueByCalendar(first, time.January); refusal != "" {
+		t.Errorf("got the refusal %q of calendar months", refusal)
+	}
+	w.use(second, "tokens", 100) // before the subscription
+	w.goToDay(time.February, 20)
+	w.subscribeTo(second, "second", "pro")
+	w.goToDay(time.March, 2)
+	if _, refusal := w.issueByCalendar(second, time.February); !strings.Contains(refusal, "wrong included units") {
+		t.Errorf("got the refusal %q, want one of the included units", refusal)
+	}
+}
+
+// The period from 20 February has 100 units. February's invoice is by calendar month.
+func TestInvoiceAfterOneByCalendarMonth(t *testing.T) {
+	for name, c := range map[string]struct {
+		january, early, late uint64 // usage on 21 January, 10 February and 25 February
+		want                 string // of 100 units on 10 March, those that are included
+	}{
+		"the earlier period covers it":      {early: 90, want: "100"},
+		"both periods cover a part":         {early: 60, late: 30, want: "70"},
+		"the earlier period was used up":    {january: 100, early: 90, want: "10"},
+		"the earlier period covers a part":  {january: 50, early: 90, want: "60"},
+		"the invoice billed included units": {early: 90, late: 90, want: "90"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorldAt(t, level.V7)
+			who := w.addCustomer("acme")
+			use := func(month time.Month, day int, units uint64) {
+				if w.goToDay(month, day); units > 0 {
+					w.use(who, "tokens", units)
+				}
+			}
+			w.goToDay(time.January, 20)
+			w.subscribeTo(who, "first", "pro")
+			use(time.January, 21, c.january)
+			use(time.February, 10, c.early)
+			use(time.February, 25, c.late)
+			use(time.March, 10, 100)
+			w.goToDay(time.April, 2)
+			w.issueByCalendar(who, time.January)
+			w.issueByCalendar(who, time.February)
+			w.finalize()
+			march := must(invoicing.Parse([]byte(must(w.service.PreviewInvoice(t.Context(), w.request(who, "2026-03")))(t).GetDocument())))(t)
+			if got := march.Items[0].Included; got != c.want {
+				t.Errorf("got %s included units, want %s", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,91 @@
+package invoiceapi
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/internal/gzipbytes"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Without state_allowances, release 0.8 made invoices by calendar month, with correcting lines.
+// testdata/calendarmonth.json.gz has its drafts for each test, in order. Nothing writes that form any
+// more, so a test that reads them must keep its events.
+var readRecordedDrafts = sync.OnceValues(func() (byTest map[string][]json.RawMessage, err error) {
+	data, err := os.ReadFile("testdata/calendarmonth.json.gz")
+	if err == nil {
+		data, err = gzipbytes.Decompress(data, 1<<24)
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &byTest)
+	}
+	return byTest, err
+})
+
+// recordedDrafts returns release 0.8's drafts for a test.
+func recordedDrafts(t *testing.T) []json.RawMessage {
+	t.Helper()
+	drafts := must(readRecordedDrafts())(t)[t.Name()]
+	if len(drafts) == 0 {
+		t.Fatal("the test has no recorded drafts")
+	}
+	return drafts
+}
+
+// acrossUpgrade runs a test with each number of its first invoices from release 0.8, from none to all.
+func acrossUpgrade(t *testing.T, test func(t *testing.T, recorded []json.RawMessage)) {
+	drafts := recordedDrafts(t)
+	for n := range len(drafts) + 1 {
+		t.Run(fmt.Sprint(n, " recorded"), func(t *testing.T) { test(t, drafts[:n]) })
+	}
+}
+
+// nextRecorded returns the recorded draft for a request, and the result that replaces it now. Both
+// must have the same total.
+func (w *world) nextRecorded(req *cretov1.InvoiceRequest) (*invoice.Invoice, *cretov1.InvoiceResult) {
+	w.T.Helper()
+	r := must(w.service.PreviewInvoice(w.T.Context(), req))(w.T)
+	inv := must(invoicing.Parse(w.recorded[0]))(w.T)
+	w.recorded = w.recorded[1:]
+	if current := w.parse(r, nil); current.Total != inv.Total {
+		w.T.Errorf("invoice from %s: got a total of %s, want the recorded %s", inv.From, current.Total, inv.Total)
+	}
+	return inv, r
+}
+
+// issueRecorded issues the next recorded draft with its document.
+func (w *world) issueRecorded(req *cretov1.InvoiceRequest) (*invoice.Invoice, *cretov1.InvoiceResult) {
+	w.T.Helper()
+	inv, r := w.nextRecorded(req)
+	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)
+	done := must(w.issueEvent(w.T.Context(), must(body.Encode())(w.T), invoicing.Pack(inv)))(w.T)
+	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, done.Detail, done.Index, done.TimeNs))(w.T))
+	document := &cretov1.GetInvoiceDocumentRequest{Tenant: w.Tenant[:], Number: inv.Details.Number}
+	if warnings := fmt.Sprint(must(w.service.GetInvoiceDocument(w.T.Context(), document))(w.T).GetWarnings()); strings.Contains(warnings, "wrong") {
+		w.T.Errorf("got the warnings %s with a recorded invoice", warnings)
+	}
+	return inv, r
+}
+
+// linkToEarlier makes recorded drafts adjust this test's earlier invoices, which were not recorded and
+// have other hashes. current is the first draft as it is now.
+func linkToEarlier(t *testing.T, recorded []json.RawMessage, current *invoice.Invoice) (linked []json.RawMessage) {
+	if len(recorded) == 0 {
+		return nil
+	}
+	var pairs []string
+	for i, f := range must(invoicing.Parse(recorded[0]))(t).Terms.Fees {
+		old, now := strings.ToLower(f.Adjusts.SHA256), current.Terms.Fees[i].Adjusts.SHA256
+		pairs = append(pairs, old, now, strings.ToUpper(old), strings.ToUpper(now))
+	}
+	for _, draft := range recorded {
+		linked = append(linked, json.RawMessage(strings.NewReplacer(pairs...).Replace(string(draft))))
+	}
+	return linked
+}

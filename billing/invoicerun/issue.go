@@ -1,0 +1,109 @@
+package invoicerun
+
+import (
+	"context"
+	"slices"
+
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// batchSize is how many invoices share one signature and one commit.
+const batchSize = 64
+
+// pending is an invoice in the batch that is being built.
+type pending struct {
+	outcome *Outcome
+	body    *kind.InvoiceBody
+}
+
+// issue records the drafts among the outcomes on the ledger.
+func (r *run) issue(ctx context.Context, outcomes []*Outcome) error {
+	drafts := slices.DeleteFunc(slices.Clone(outcomes), func(o *Outcome) bool { return o.invoice == nil || o.Number != "" })
+	if len(drafts) == 0 {
+		return nil
+	}
+	progress, batch := r.Stage("issuing"), r.Signer.NewBatch()
+	var waiting []pending
+	var addenda int // bytes in the batch
+	send := func() error {
+		if len(waiting) == 0 {
+			return nil
+		}
+		results, err := batch.Send(ctx)
+		if err != nil {
+			return err
+		}
+		for i, p := range waiting {
+			if err := p.finish(results[i]); err != nil {
+				p.outcome.fail(err)
+			}
+		}
+		waiting, addenda = nil, 0
+		return nil
+	}
+	options := r.request.GetOptions()
+	for i, o := range drafts {
+		progress(uint64(i), uint64(len(drafts)))
+		body, err := invoicing.IssueRequest{Invoice: o.invoice, Series: options.GetSeries(), LeaveUnpriced: options.GetLeaveUnpriced()}.Body()
+		if err != nil {
+			o.fail(err)
+			continue
+		}
+		packed, err := r.keep(ctx, o, body.Book)
+		if err != nil {
+			return err
+		}
+		if len(waiting) == batchSize || addenda+len(packed) > nhi.MaxAddendumBytes {
+			if err := send(); err != nil {
+				return err
+			}
+		}
+		opts := []creto.EventOption{creto.WithAccount(r.Tenant)}
+		if packed != nil {
+			opts = append(opts, creto.WithAddendum(packed))
+		}
+		raw, err := body.Encode()
+		if err == nil {
+			err = batch.Add(kind.InvoiceIssue, raw, opts...)
+		}
+		if err != nil {
+			return err
+		}
+		waiting, addenda = append(waiting, pending{o, body}), addenda+len(packed)
+	}
+	return send()
+}
+
+// keep makes sure that a draft survives a crash after it is issued. It returns the addendum that
+// stores the draft on the cluster. If the cluster cannot store it, keep writes it to a file.
+func (r *run) keep(ctx context.Context, o *Outcome, book nhi.Digest) (packed []byte, err error) {
+	stored, known := r.stored[book]
+	if !known {
+		if stored, err = invoicing.BookStored(ctx, r.Conn, r.Tenant, book); err != nil {
+			return nil, err
+		}
+		r.stored[book] = stored
+	}
+	if stored {
+		if packed = invoicing.Pack(o.invoice); packed != nil {
+			return packed, nil
+		}
+	}
+	return nil, writeInvoice(r.draftBase(o)+".json", o.invoice)
+}
+
+func (p pending) finish(result *creto.Result) error {
+	if result.Err() != nil {
+		return &creto.RefusedError{Kind: kind.InvoiceIssue, Result: result}
+	}
+	record, err := invoicing.RecordOf(p.body, result.Detail, result.Index, result.Time.UnixNano())
+	if err != nil {
+		return err
+	}
+	invoicing.SetIssued(p.outcome.invoice, record)
+	p.outcome.State, p.outcome.Number = invoicing.Issued, record.GetNumber()
+	return nil
+}

@@ -1,0 +1,222 @@
+package invoicing
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// DraftRequest holds the inputs of a new invoice. Log and Book are required.
+type DraftRequest struct {
+	Log     Log
+	Book    *price.Book
+	Details invoice.Details // Buyer defaults to the customer's name, address and tax ID
+	Taxes   []price.Tax
+	TaxHook TaxHook
+	// OnePeriod treats the log as one billing period even if it spans several months.
+	OnePeriod bool
+
+	// Customer selects whom to bill. If nil, all of the tenant's usage is priced and the invoice
+	// cannot be issued. The remaining fields need a customer.
+	Customer      *nhi.ID
+	Discounts     []invoice.Discount
+	ExtraFees     []invoice.Fee
+	Earlier       []Source // issued invoices whose usage this period reverses
+	Interim       bool     // the billing period continues after this invoice
+	LeaveReversed bool     // report a missing adjustment as a warning
+	LeaveLost     bool     // the cluster bills without the events that its archive has lost
+	// FindEarlier, if set, is asked for an invoice that needs an adjustment and is not in Earlier.
+	// It returns nil if it does not have the invoice.
+	FindEarlier func(*cretov1.Invoice) (*Source, error)
+
+	creditNotes creditNotes // Prepare sets it
+}
+
+// TaxHook returns additional taxes for a computed invoice.
+type TaxHook func(context.Context, *invoice.Invoice) ([]price.Tax, error)
+
+// Apply adds the hook's taxes to an invoice. A nil hook does nothing.
+func (hook TaxHook) Apply(ctx context.Context, inv *invoice.Invoice, book *price.Book) error {
+	if hook == nil {
+		return nil
+	}
+	more, err := hook(ctx, inv)
+	if err != nil {
+		return err
+	}
+	taxes, err := taxesOf(inv)
+	if err != nil {
+		return err
+	}
+	if err := inv.Tax(book, slices.Concat(taxes, more)); err != nil {
+		return newError(Invalid, "apply taxes: %w", err)
+	}
+	return nil
+}
+
+// Draft verifies a log and computes its invoice.
+func (s *Service) Draft(ctx context.Context, req DraftRequest) (*invoice.Invoice, error) {
+	draft, err := s.Prepare(ctx, &req)
+	if err != nil {
+		return nil, err
+	}
+	leaves, err := feed(ctx, req.Log, draft)
+	if err != nil {
+		return nil, err
+	}
+	return s.Finish(ctx, &req, draft, leaves)
+}
+
+// Prepare is the first step of Draft, for callers that read the log once for many invoices. It
+// collects the terms and returns a draft, to which the caller adds leaves before calling Finish.
+func (s *Service) Prepare(ctx context.Context, req *DraftRequest) (*invoice.Draft, error) {
+	meters, err := s.fetchMeters(ctx, req.Log, req.Book, nil)
+	if err != nil {
+		return nil, err
+	}
+	var terms *invoice.Terms
+	if req.Customer != nil {
+		if terms, err = s.fetchTerms(ctx, req, meters); err != nil {
+			return nil, err
+		}
+		if terms.Opening, err = opening(ctx, req.Log, req.Book, meters, terms); err != nil {
+			return nil, err
+		}
+		terms.Discounts = req.Discounts
+		terms.Fees = append(terms.Fees, req.ExtraFees...)
+		if err := s.addAdjustments(ctx, req, terms); err != nil {
+			return nil, err
+		}
+	} else if len(req.ExtraFees)+len(req.Earlier)+len(req.Discounts) > 0 || req.Interim {
+		return nil, newError(NoCustomer, "extra lines, adjustments, discounts and interim invoices require a customer")
+	}
+	return openDraft(ctx, req.Log, req.Book, meters, terms)
+}
+
+// Finish prices a prepared draft. leaves is the number of leaves that the tenant has in the period.
+func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.Draft, leaves uint64) (*invoice.Invoice, error) {
+	inv, err := finish(req.Log.Header(), draft, req.Taxes, leaves)
+	if err != nil {
+		return nil, err
+	}
+	if req.Customer == nil {
+		if err := s.checkTenantMonth(req); err != nil {
+			return nil, err
+		}
+	}
+	inv.Details = req.Details
+	inv.Details.Salt = rand.Text()
+	if req.Customer != nil {
+		if err := s.noteRestores(ctx, req.Log.Header(), inv); err != nil {
+			return nil, err
+		}
+	}
+	if err := req.TaxHook.Apply(ctx, inv, req.Book); err != nil {
+		return nil, err
+	}
+	s.warnRemainders(inv, req.creditNotes)
+	s.warnUnreturned(inv)
+	if err := s.warnLaterUse(ctx, req, inv); err != nil {
+		return nil, err
+	}
+	for _, u := range inv.Unpriced {
+		why := "no charge in the price book matches it"
+		if strings.HasPrefix(u.Units, "-") {
+			why = "it reverses usage from an earlier period and belongs on that customer's invoice as an adjustment"
+		}
+		s.warn(Notice, "not in the total: %s: %s", u, why)
+	}
+	for _, item := range inv.Items {
+		if price.IsEstimate(item.Charge) {
+			s.warn(EstimatedPrice, "%s of %s cost %s %s at a model family's fallback price, so the invoice cannot be issued", item.Units, item.Meter, invoice.Short(item.Amount), inv.Currency)
+		} else if item.Events > 0 && len(req.Book.Ceilings(item.Charge)) > 0 {
+			s.warn(Ceiling, "%s of %s matched no specific charge and cost %s %s at the ceiling price %q", item.Units, item.Meter, invoice.Short(item.Amount), inv.Currency, item.Charge)
+		}
+	}
+	return inv, nil
+}
+
+// Simulate prices all usage in a log, without customer terms or taxes.
+func (s *Service) Simulate(ctx context.Context, log Log, book *price.Book) (price.Invoice, error) {
+	meters, err := s.fetchMeters(ctx, log, book, nil)
+	if err != nil {
+		return price.Invoice{}, err
+	}
+	inv, err := compute(ctx, log, book, meters, nil, nil)
+	if err != nil {
+		return price.Invoice{}, err
+	}
+	return inv.Rated(book)
+}
+
+// compute verifies a log and prices it. The invoice is one only if the log's proof holds.
+func compute(ctx context.Context, log Log, book *price.Book, meters []aggregate.Meter, taxes []price.Tax, terms *invoice.Terms) (*invoice.Invoice, error) {
+	draft, err := openDraft(ctx, log, book, meters, terms)
+	if err != nil {
+		return nil, err
+	}
+	leaves, err := feed(ctx, log, draft)
+	if err != nil {
+		return nil, err
+	}
+	return finish(log.Header(), draft, taxes, leaves)
+}
+
+// openDraft returns a draft that is ready for leaves. A customer's opening state is in its terms.
+// An invoice of the whole tenant has no terms, so its log must provide that state.
+func openDraft(ctx context.Context, log Log, book *price.Book, meters []aggregate.Meter, terms *invoice.Terms) (*invoice.Draft, error) {
+	draft, err := newDraft(book, meters, terms)
+	if err != nil || terms != nil {
+		return draft, err
+	}
+	state, err := opening(ctx, log, book, meters, nil)
+	if err != nil {
+		return nil, err
+	}
+	return draft, draft.Open(state)
+}
+
+func newDraft(book *price.Book, meters []aggregate.Meter, terms *invoice.Terms) (*invoice.Draft, error) {
+	draft := invoice.NewDraft(book)
+	err := draft.Define(meters)
+	if err == nil && terms != nil {
+		err = draft.Bill(terms)
+	}
+	if err != nil {
+		return nil, newError(Invalid, "%w", err)
+	}
+	return draft, nil
+}
+
+// feed adds a log's leaves to a draft and returns how many leaves the period has.
+func feed(ctx context.Context, log Log, draft *invoice.Draft) (uint64, error) {
+	for {
+		r, err := log.Verify(ctx, draft.Add)
+		if err != nil {
+			return 0, err
+		}
+		if !draft.Again() {
+			return r.Period.Leaves, nil
+		}
+	}
+}
+
+func finish(h *verify.CompletenessHeader, draft *invoice.Draft, taxes []price.Tax, leaves uint64) (*invoice.Invoice, error) {
+	p := invoice.Period{
+		Tenant: h.Tenant.String(), From: time.Unix(0, h.From), To: time.Unix(0, h.To), Log: invoice.Interval{First: h.A, End: h.B, Leaves: leaves},
+	}
+	inv, err := draft.Finish(p, taxes)
+	if err != nil {
+		return nil, newError(Invalid, "price the log: %w", err)
+	}
+	return inv, nil
+}

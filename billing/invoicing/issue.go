@@ -1,0 +1,196 @@
+package invoicing
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// Submitter signs and submits events for one tenant. [creto.Agent] implements it.
+type Submitter interface {
+	Tenant() nhi.ID
+	Do(ctx context.Context, kind string, body []byte, opts ...creto.EventOption) (*creto.Result, error)
+}
+
+// IssueRequest asks the ledger to number a drafted invoice.
+type IssueRequest struct {
+	Invoice *invoice.Invoice
+	Series  string // prefix of the number; empty for the default
+	// LeaveUnpriced allows usage without a price. No later invoice will bill that usage.
+	LeaveUnpriced bool
+}
+
+// Validate runs the checks of Issue that need no connection.
+func (r IssueRequest) Validate() error {
+	_, err := r.Body()
+	return err
+}
+
+// Body checks the request and returns the body of its invoice.issue event.
+func (r IssueRequest) Body() (*kind.InvoiceBody, error) {
+	d := r.Invoice.Details
+	if d.Preview {
+		return nil, newError(IsPreview, "cannot issue a preview: its period had not ended when it was made")
+	}
+	if usage := UnpricedUsage(r.Invoice); usage != "" && !r.LeaveUnpriced {
+		return nil, newError(Unpriced, "some usage has no price, and no later invoice would bill it: %s", usage)
+	}
+	if err := checkNoEstimate(r.Invoice); err != nil {
+		return nil, err
+	}
+	body, err := issueBody(r.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	if d.Salt == "" && d.Seller+d.Buyer+d.Note != "" {
+		return nil, newError(NoSalt, "the invoice has no salt, so its hash could reveal the names in it")
+	}
+	body.Series = r.Series
+	if err := body.Check(); err != nil {
+		return nil, newError(Invalid, "%w", err)
+	}
+	return body, nil
+}
+
+// Issue records an invoice on the ledger and sets the number and date in req.Invoice. It is
+// idempotent: an invoice that is already issued keeps its number.
+func Issue(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter, req IssueRequest) (*cretov1.Invoice, error) {
+	body, err := req.Body()
+	if err != nil {
+		return nil, err
+	}
+	record, err := issueOnce(ctx, conn, signer, body, req.Invoice)
+	if err != nil {
+		return nil, err
+	}
+	SetIssued(req.Invoice, record)
+	return record, nil
+}
+
+// SetIssued writes the number and date that the ledger assigned into an invoice.
+func SetIssued(inv *invoice.Invoice, record *cretov1.Invoice) {
+	inv.Details.Number, inv.Details.Issued = record.GetNumber(), issueDate(record.GetIssuedNs())
+}
+
+// checkNoEstimate refuses to bill usage at a family's fallback price, which is deliberately too high.
+func checkNoEstimate(inv *invoice.Invoice) error {
+	for _, item := range inv.Items {
+		if price.IsEstimate(item.Charge) {
+			return newError(EstimatedPrice, "item %q is for a model that the price book does not list, and an invoice cannot bill an estimate", item.Charge)
+		}
+	}
+	return nil
+}
+
+// maxNamed is how many kinds of unpriced usage are named one by one: a book may know none of thousands of models.
+const maxNamed = 20
+
+// UnpricedUsage summarizes the billable usage that has no price. It returns "" if there is none.
+func UnpricedUsage(inv *invoice.Invoice) string {
+	var list []string
+	for _, u := range inv.Unpriced {
+		if u.Owed() {
+			list = append(list, u.String())
+		}
+	}
+	return summarize(list)
+}
+
+// summarize joins the first maxNamed items and counts the rest.
+func summarize(list []string) string {
+	if more := len(list) - maxNamed; more > 0 {
+		list = append(list[:maxNamed], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(list, "; ")
+}
+
+// issueOnce issues an invoice unless it is: a command that ended before it wrote its file can be run again.
+func issueOnce(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter, body *kind.InvoiceBody, inv *invoice.Invoice) (*cretov1.Invoice, error) {
+	tenant, rpc := signer.Tenant(), cretov1.NewBillingServiceClient(conn)
+	billed := &cretov1.GetInvoiceRequest_Billed{Billed: &cretov1.BilledMoment{Customer: body.Customer[:], TimeNs: body.From}}
+	r, err := rpc.GetInvoice(ctx, &cretov1.GetInvoiceRequest{Tenant: tenant[:], Which: billed})
+	if err == nil && string(r.GetInvoice().GetSha256()) == string(body.SHA256[:]) {
+		return r.GetInvoice(), nil
+	}
+	if err != nil && status.Code(err) != codes.NotFound {
+		return nil, err
+	}
+	b, err := body.Encode()
+	if err != nil {
+		return nil, newError(Invalid, "%w", err)
+	}
+	opts := []creto.EventOption{creto.WithAccount(tenant)}
+	stored, err := BookStored(ctx, conn, tenant, body.Book)
+	if err != nil {
+		return nil, err
+	}
+	if packed := Pack(inv); stored && packed != nil {
+		opts = append(opts, creto.WithAddendum(packed))
+	}
+	done, err := signer.Do(ctx, kind.InvoiceIssue, b, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return RecordOf(body, done.Detail, done.Index, done.Time.UnixNano())
+}
+
+// RecordOf returns the ledger's record of an invoice from the result of its accepted event.
+func RecordOf(body *kind.InvoiceBody, detail []byte, index uint64, timeNs int64) (*cretov1.Invoice, error) {
+	n, err := kind.DecodeNumbered(detail)
+	if err != nil {
+		return nil, fmt.Errorf("decode response: %w", err)
+	}
+	r := UnnumberedRecord(body)
+	r.Number, r.IssuedNs, r.IssuedIndex, r.SinceIndex = n.Number, timeNs, index, index
+	return r, nil
+}
+
+// UnnumberedRecord is RecordOf without what the ledger adds to a body.
+func UnnumberedRecord(body *kind.InvoiceBody) *cretov1.Invoice {
+	return &cretov1.Invoice{
+		Sha256: body.SHA256[:], Customer: body.Customer[:], FromNs: body.From, ToNs: body.To, Currency: body.Currency, Total: body.Total,
+		Interim: body.Interim, Refund: body.Refund, State: "issued", FirstIndex: body.First, EndIndex: body.End, Book: body.Book[:],
+	}
+}
+
+// issueBody is what the ledger has to know of an invoice.
+func issueBody(inv *invoice.Invoice) (*kind.InvoiceBody, error) {
+	ref, err := parseRef(inv)
+	if err != nil {
+		return nil, err
+	}
+	if inv.Terms == nil {
+		return nil, newError(NoCustomer, "the invoice has no customer: it covers all of the tenant's usage")
+	}
+	customer, err := nhi.ParseID(inv.Terms.Customer)
+	if err != nil {
+		return nil, newError(Invalid, "read invoice: customer: %w", err)
+	}
+	funds, err := inv.Drawdowns()
+	if err != nil {
+		return nil, newError(Invalid, "%w", err)
+	}
+	amount, refund := strings.CutPrefix(inv.Total, "-")
+	total, err := ParseMoney(amount, inv.Currency)
+	if err != nil {
+		return nil, newError(Invalid, "total of the invoice: %w", err)
+	}
+	return &kind.InvoiceBody{
+		SHA256: inv.Hash(), Customer: customer, From: ref.from, To: ref.to, First: inv.Log.First, End: inv.Log.End, Book: ref.book, Currency: inv.Currency, Total: total,
+		Funds: funds, Interim: inv.Terms.Interim, Refund: refund,
+	}, nil
+}
+
+func issueDate(ns int64) string { return time.Unix(0, ns).UTC().Format(time.DateOnly) }

@@ -1,0 +1,158 @@
+package billing
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// bookRow is what the ledger knows of a price book. JSON names are a contract.
+type bookRow struct {
+	ID        string         `json:"id"`
+	Currency  string         `json:"currency"`
+	Standing  string         `json:"standing"` // proposed, active
+	Effective cmdenv.Instant `json:"effective"`
+	Until     cmdenv.Instant `json:"until,omitzero"` // when the next book of this id takes its place
+	Proposed  string         `json:"proposed_by" table:"identity"`
+	Activated string         `json:"activated_by,omitempty" table:"identity"`
+	Since     cmdenv.Count   `json:"since_index"`
+	SHA256    string         `json:"sha256"`
+	Stored    bool           `json:"stored" table:"-"` // the cluster has the prices
+	Sales     bool           `json:"sales,omitempty"`
+}
+
+func (r bookRow) QuietID() string { return r.SHA256 }
+
+func bookRowOf(b *cretov1.PriceBook) bookRow {
+	r := bookRow{
+		ID: b.GetId(), Currency: b.GetCurrency(), Standing: "proposed", Effective: cmdenv.InstantNs(b.GetEffectiveNs()), Proposed: cmdenv.IDOf(b.GetProposedBy()),
+		Since: cmdenv.Count(b.GetProposedIndex()), SHA256: cmdenv.HexOf(b.GetSha256()), Stored: b.GetStored(), Sales: b.GetSales(),
+	}
+	if b.ActivatedIndex != nil {
+		r.Standing, r.Activated, r.Since = "active", cmdenv.IDOf(b.GetActivatedBy()), cmdenv.Count(b.GetActivatedIndex())
+	}
+	if b.UntilNs != nil {
+		r.Until = cmdenv.InstantNs(b.GetUntilNs())
+	}
+	return r
+}
+
+func proposedRow(book *price.Book, by *cmdenv.Actor, r *creto.Result, stored bool) bookRow {
+	hash := book.Hash()
+	return bookRow{
+		ID: book.ID, Currency: book.Currency, Standing: "proposed", Effective: cmdenv.Instant(book.Effective), Proposed: by.Key.ID.String(),
+		Since: cmdenv.Count(r.Index), SHA256: cmdenv.HexOf(hash[:]), Stored: stored,
+	}
+}
+
+func newPricePublishCmd(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "publish FILE", Short: "Propose a price book for approval",
+		Long: `Propose a price book. Once a second person approves it, the book applies from its effective time
+until a later book with the same ID replaces it. The cluster stores the book, and the approver can
+read it with "creto price show". Publishing an active book again stores its prices if the cluster
+has only its hash.
+
+Signed by a human with the billing role or by the tenant's authority (--as).`,
+		Example: "  creto price publish prices.yaml --as ada", Args: cmdenv.ExactArgs("FILE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			book, err := env.ReadBook(args[0])
+			if err != nil {
+				return err
+			}
+			body, err := invoicing.BookBody(book)
+			if err != nil {
+				return err
+			}
+			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+				tenant := w.Tenant()
+				known, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: body.SHA256[:]})
+				if b := known.GetBook(); err == nil && b.ActivatedIndex != nil && !b.GetStored() {
+					err := w.Together(func() error { return invoicing.StoreBook(ctx, w, book) })
+					if b.Stored = err == nil; b.Stored {
+						return env.PrintObject(bookRowOf(b))
+					} else if env.Settings.SendsRequests(cmdenv.ByActor) {
+						return err
+					}
+				}
+				var r *creto.Result
+				stored := known.GetBook().GetStored()
+				err = w.Together(func() (err error) {
+					if r, err = invoicing.SignBook(ctx, w, kind.BookPropose, body); err == nil && !stored {
+						stored = cmdenv.StoreBook(ctx, env, w, book)
+					}
+					return err
+				})
+				if err != nil {
+					return err
+				}
+				warnSecondBook(ctx, env, w, body)
+				env.Infof("proposed but not in force yet; a second person with the billing role must review the file and run `creto price approve FILE`")
+				return env.PrintObject(proposedRow(book, w, r, stored))
+			})
+		},
+	}
+}
+
+func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
+	var limit uint32
+	c := &cobra.Command{
+		Use: "books", Short: "List proposed and active price books", Example: "  creto price books\n  creto price books -o json", Args: cmdenv.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+				rpc := cretov1.NewBillingServiceClient(cl)
+				return cmdenv.PrintPages(env, limit, func(size uint32, cursor string) ([]bookRow, string, error) {
+					r, err := rpc.ListBooks(ctx, &cretov1.ListBooksRequest{Tenant: tenant, PageSize: size, Cursor: cursor})
+					if err != nil {
+						return nil, "", err
+					}
+					return cmdenv.Map(r.GetBooks(), bookRowOf), r.GetNextCursor(), nil
+				})
+			})
+		},
+	}
+	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
+	return c
+}
+
+func newPriceShowCmd(env *cmdenv.Env) *cobra.Command {
+	var diff bool
+	c := &cobra.Command{
+		Use: "show ID|HASH...", Short: "Print a stored price book",
+		Long: `Print a price book that the cluster stores, as YAML. An ID selects the version in force now.
+
+With --diff, print only how it differs from the version that it would replace: the one in force at
+its effective time. --diff also takes several versions, such as those of a correction, and then adds
+each one's effective time to its rows.`,
+		Example: "  creto price show standard > prices.yaml\n  creto price show HASH --diff", Args: cmdenv.MinOneArg("ID|HASH"),
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if len(args) > 1 && !diff {
+				return cmdenv.UsageError(errors.New("only --diff takes several versions"), "pass --diff, or one ID or hash")
+			}
+			books := make([]*price.Book, len(args))
+			for i, arg := range args {
+				if books[i], err = env.LoadBook(c.Context(), arg); err != nil {
+					return err
+				}
+			}
+			if diff {
+				return showChanges(c.Context(), env, books)
+			}
+			book := books[0]
+			if env.Settings.Output == "json" {
+				return cmdenv.WriteJSON(env.Out, book, "  ")
+			}
+			return cmdenv.WriteYAML(env.Out, book)
+		},
+	}
+	c.Flags().BoolVar(&diff, "diff", false, "show the models and prices that this version adds, changes and removes")
+	return cmdenv.NoDiscoveryIf(c, func(args []string) bool { return !diff && cmdenv.IsBookFile(args[0]) })
+}

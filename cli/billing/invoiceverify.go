@@ -1,0 +1,133 @@
+package billing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/ledger/verify"
+)
+
+func newInvoiceVerifyCmd(env *cmdenv.Env) *cobra.Command {
+	var files sourceFlags
+	var evidencePath string
+	var adjust []string
+	c := &cobra.Command{
+		Use: "verify INVOICE", Short: "Recompute an invoice and report any difference",
+		Long: `Recompute an invoice from its evidence file, offline. The command checks that the ledger issued
+exactly this document, that every billed event is in the log, and that the meter definitions, plan
+fees, wallet balances and prices are the recorded ones. It reports the first figure that does not
+match, and lists under "unchecked" what rests on the issuer's statement.
+
+An auditor can pass the period's exported log and the price book instead. That also shows that no
+event is missing, but it checks the issue record only with a connection to the cluster.`,
+		Example: "  creto invoice verify INV-000001.json --evidence INV-000001.creto-invoice --trust trust.txt\n" +
+			"  creto invoice verify november.json --log november.creto-complete --book prices.yaml --trust trust.txt",
+		Args: cmdenv.ExactArgs("INVOICE"),
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			var src invoicing.Source
+			var verdict func() evidence.Verdict
+			var newerCluster bool // it can record usage that this release does not count
+			if files.log == "" {
+				var file *evidenceFile
+				if src, file, err = readWithEvidence(env, args[0], evidencePath, files.book); err != nil {
+					return err
+				}
+				defer file.Close()
+				verdict, newerCluster = func() evidence.Verdict { return file.verdict }, file.newerCluster
+			} else {
+				if evidencePath != "" {
+					return cmdenv.UsageError(errors.New("--evidence and --log cannot be combined"))
+				}
+				var log *logFile
+				if src, log, err = files.read(c.Context(), env, args[0]); err != nil {
+					return err
+				}
+				verdict = func() evidence.Verdict { return log.verdict }
+				src.Log = levelNoter{src.Log, &newerCluster}
+			}
+			earlier, closeEarlier, err := readEarlier(env, adjust, src.Book)
+			if err != nil {
+				return err
+			}
+			defer closeEarlier()
+			r, err := newInvoicing(env).Check(c.Context(), src, earlier)
+			if err != nil {
+				if e, ok := errors.AsType[*invoicing.Error](err); ok && newerCluster && cmdenv.Explain(invoiceError(e)).Code == cmdenv.ExitMalformed {
+					err = fmt.Errorf("%w; the cluster's feature level %w", err, verify.ErrNewerVersion)
+				}
+				return invoiceError(err)
+			}
+			view := viewInvoice(args[0], r.Invoice, verdict(), r.BookStatus, r.State)
+			view.Unchecked = r.Unverified
+			return env.PrintObject(view)
+		},
+	}
+	files.register(c)
+	c.Flags().StringVar(&evidencePath, "evidence", "", "the invoice's evidence `file` (default: the .creto-invoice file beside it)")
+	c.Flags().StringArrayVar(&adjust, "adjust", nil, adjustUsage)
+	return cmdenv.NoDiscovery(c)
+}
+
+// levelNoter is a log that records whether it comes from a newer cluster.
+type levelNoter struct {
+	invoicing.Log
+	newerCluster *bool
+}
+
+func (l levelNoter) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) error) (*verify.Report, error) {
+	report, err := l.Log.Verify(ctx, visit)
+	*l.newerCluster = err == nil && report.FromNewerCluster()
+	return report, err
+}
+
+// evidenceFile is an open evidence file whose signatures are verified.
+type evidenceFile struct {
+	*os.File
+	verdict      evidence.Verdict
+	newerCluster bool
+}
+
+// readWithEvidence loads an invoice and opens its evidence. bookPath, if set, replaces the price
+// book in the evidence, so that a customer can check the invoice against the agreed prices.
+func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src invoicing.Source, _ *evidenceFile, err error) {
+	if src.Invoice, err = readInvoice(path); err != nil {
+		return src, nil, err
+	}
+	if evidencePath == "" {
+		evidencePath = strings.TrimSuffix(path, filepath.Ext(path)) + invoicing.EvidenceExtension
+		if _, err := os.Stat(evidencePath); err != nil {
+			return src, nil, cmdenv.UsageError(fmt.Errorf("%s does not exist: --evidence, or --log and --book are required", evidencePath),
+				"`creto invoice run` and `creto invoice download` write evidence files")
+		}
+	}
+	trust, err := env.ReadTrustFile([]string{evidencePath})
+	if err != nil {
+		return src, nil, err
+	}
+	f, err := os.Open(evidencePath)
+	if err != nil {
+		return src, nil, cmdenv.LocalError(fmt.Errorf("read evidence: %w", err))
+	}
+	proof, err := invoicing.OpenEvidence(f, src.Invoice, trust.Trust)
+	if err != nil {
+		err = invoiceError(fmt.Errorf("%s: %w", evidencePath, err))
+	} else if src.Log, src.Book = proof, proof.Book; bookPath != "" {
+		src.Book, err = cmdenv.ReadStoredBook(env, bookPath)
+	}
+	if err != nil {
+		return src, nil, errors.Join(err, f.Close())
+	}
+	if trust.Bundled {
+		env.Infof("warning: %s", cmdenv.TrustCaution(trust))
+	}
+	return src, &evidenceFile{f, trust.Verdict(proof.Report), proof.Report.FromNewerCluster()}, nil
+}

@@ -1,0 +1,107 @@
+package cmdenv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/ledger/verify"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// EvidenceError adds an exit code and hints to the typed errors of package evidence. It returns
+// other errors unchanged.
+func EvidenceError(err error) error {
+	switch {
+	case errors.Is(err, evidence.ErrNoTrust):
+		return UsageError(err, "pass --trust FILE; download the file with `creto ledger trust` and confirm its fingerprint with the operator")
+	case errors.Is(err, evidence.ErrDirectory):
+		return LocalError(err, "pass the files in the directory instead")
+	case errors.Is(err, evidence.ErrNeedsFile):
+		return LocalError(err, "write it to a file first")
+	case errors.As(err, new(*evidence.TrustError)):
+		return &Failure{Code: ExitUntrusted, Err: err, Hints: []string{"ask the operator to send it again as an attachment, or download it with `creto ledger trust`; then confirm its fingerprint"}}
+	case errors.As(err, new(*evidence.HeaderError)):
+		return &Failure{Code: ExitMalformed, Err: err, Hints: []string{"expected a completeness file, as written by `creto ledger export`"}}
+	case errors.As(err, new(*evidence.FutureError)):
+		return UsageError(err, "omit --to to include everything until now, or wait for the period to end")
+	}
+	return err
+}
+
+// ReadLogHeader returns the header of a completeness file.
+func ReadLogHeader(path string) (*verify.CompletenessHeader, error) {
+	h, err := evidence.ReadHeader(path)
+	return h, EvidenceError(err)
+}
+
+type exportView struct {
+	File   string `json:"file"`
+	Bytes  Count  `json:"bytes"`
+	Leaves Count  `json:"leaves"`
+	First  Count  `json:"first_leaf"`
+}
+
+func (e exportView) QuietID() string { return e.File }
+
+// FetchExport downloads a completeness file with a progress bar.
+func FetchExport(ctx context.Context, env *Env, cl *creto.Client, req *cretov1.ExportRequest, out string) (exportView, error) {
+	p := env.Progress("exporting", "leaves")
+	defer p.Done()
+	e, err := evidence.FetchExport(ctx, cl, req, out, p.Set)
+	if err != nil {
+		return exportView{}, EvidenceError(err)
+	}
+	return exportView{File: out, Bytes: Count(e.Bytes), Leaves: Count(e.Header.B - e.Header.A), First: Count(e.Header.A)}, nil
+}
+
+// TrustCaution returns the warning for a bundled trust file, or "" for one that the user chose.
+func TrustCaution(t *evidence.Trust) string {
+	if !t.Bundled {
+		return ""
+	}
+	return fmt.Sprintf("the keys came with the file, in %s, so they could be forged too. Confirm this fingerprint with the operator over a separate channel: %s. "+
+		"If it matches, store the trust file where only you can change it, and pass --trust FILE or set CRETO_TRUST", t.Path, t.Fingerprint())
+}
+
+// ReadTrust reads the trust file.
+func (env *Env) ReadTrust(files []string) (*verify.Trust, error) {
+	t, err := env.ReadTrustFile(files)
+	if err != nil {
+		return nil, err
+	}
+	return t.Trust, nil
+}
+
+// ReadTrustFile reads the configured trust file, or else trust.txt next to the first file.
+func (env *Env) ReadTrustFile(files []string) (*evidence.Trust, error) {
+	if env.Settings.Trust != "" {
+		t, err := evidence.ReadTrust(env.Settings.Trust)
+		return t, EvidenceError(err)
+	}
+	if len(files) == 0 {
+		return nil, EvidenceError(evidence.ErrNoTrust)
+	}
+	t, err := evidence.ReadBundledTrust(files[0])
+	if err != nil {
+		return nil, EvidenceError(err)
+	}
+	env.Infof("using %s", t.Path)
+	return t, nil
+}
+
+// Verify verifies a file, or standard input for "-", with a progress bar.
+func (env *Env) Verify(ctx context.Context, name string, t *verify.Trust, o evidence.Options) (res evidence.Result, err error) {
+	p := env.Progress("verifying "+filepath.Base(name), "MB")
+	defer p.Done()
+	o.Progress = func(done, total uint64) { p.Set(done>>20, total>>20) }
+	if name == "-" {
+		res, err = evidence.VerifyStream(ctx, env.In, t, o)
+	} else {
+		res, err = evidence.VerifyFile(ctx, name, t, o)
+	}
+	return res, EvidenceError(err)
+}

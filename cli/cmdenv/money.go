@@ -1,0 +1,117 @@
+package cmdenv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// BudgetHint shows the syntax of a budget.
+const BudgetHint = "write a budget as AMOUNT CURRENCY/PERIOD, such as 5USD/day or 0.50EUR/hour"
+
+// enableCurrencies lets the command find out which meters count money. It asks the cluster at most
+// once per meter, and only about names such as cost_usd.
+func (env *Env) enableCurrencies(ctx context.Context) {
+	var known sync.Map
+	env.currencies = func(meter string) string {
+		code, ok := money.Currency(meter)
+		if !ok {
+			return ""
+		}
+		lookup, _ := known.LoadOrStore(meter, sync.OnceValue(func() bool {
+			ctx, cancel := context.WithTimeout(ctx, labelTimeout)
+			defer cancel()
+			client, err := env.dial(ctx)
+			if err != nil {
+				return false
+			}
+			defer client.Close()
+			return CheckMoneyMeter(ctx, client, env.Settings.Tenant, meter) == nil
+		}))
+		if !lookup.(func() bool)() {
+			return ""
+		}
+		return code
+	}
+}
+
+// Currency returns the currency of a standard money meter. It returns "" for any other meter, and
+// if the definition cannot be read.
+func (env *Env) Currency(meter string) string {
+	if env.currencies == nil {
+		return ""
+	}
+	return env.currencies(meter)
+}
+
+// Quantity formats a stored integer for people: as money if the meter counts money.
+func (env *Env) Quantity(meter string, n uint64) string {
+	if code := env.Currency(meter); code != "" {
+		return money.Format(n, code)
+	}
+	return strconv.FormatUint(n, 10)
+}
+
+// CheckMoneyMeter returns an error unless a name such as cost_usd is a standard money meter in the
+// tenant.
+func CheckMoneyMeter(ctx context.Context, client *creto.Client, tenant nhi.ID, meter string) error {
+	r, err := cretov1.NewCatalogServiceClient(client).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: meter})
+	switch {
+	case status.Code(err) == codes.NotFound || r.GetMeter().GetRetired():
+		return &Failure{Code: ExitRefused, Err: fmt.Errorf("money meter %s is not available", meter), Hints: []string{
+			"budgets require that meter, and permission to read the tenant's meters",
+		}}
+	case err != nil:
+		return fmt.Errorf("read meter %s: %w", meter, err)
+	case !r.GetMeter().GetStandard():
+		return &Failure{Code: ExitRefused, Err: fmt.Errorf("budgets in this currency are unavailable because the tenant has defined its own meter %s", meter), Hints: []string{
+			"limit that meter with `creto quota set`, or retire it with `creto meter retire " + meter + "`",
+		}}
+	}
+	return nil
+}
+
+// CheckBudget is CheckMoneyMeter for a new budget. It also warns if no usage has a price in the
+// budget's currency.
+func CheckBudget(ctx context.Context, env *Env, client *creto.Client, tenant nhi.ID, meter string) error {
+	if err := CheckMoneyMeter(ctx, client, tenant, meter); err != nil || env.Settings.Quiet {
+		return err
+	}
+	code, _ := kind.MoneyCurrency(meter)
+	req := &cretov1.ListBooksRequest{Tenant: tenant[:], PageSize: 1000}
+	for r, err := range paging.Pages(ctx, cretov1.NewBillingServiceClient(client).ListBooks, req) {
+		now := r.GetRead().GetTimeNs()
+		if err != nil || slices.ContainsFunc(r.GetBooks(), func(b *cretov1.PriceBook) bool {
+			return b.GetCurrency() == code && b.GetStored() && !b.GetSales() && b.ActivatedIndex != nil && b.GetEffectiveNs() <= now && (b.UntilNs == nil || now < b.GetUntilNs())
+		}) {
+			return nil // the warning is optional, so a failed read is no error
+		}
+	}
+	env.Infof("warning: no stored price book in %s is in force, so usage does not draw on this budget, and it cannot pay for model calls", code)
+	env.Infof("  hint: see `creto price books`; add one with `creto price publish FILE`")
+	return nil
+}
+
+// ExplainBudget replaces the hints of a refusal by a budget with hints in money.
+func (env *Env) ExplainBudget(f *Failure) {
+	r, ok := errors.AsType[*creto.RefusedError](f.Err)
+	if !ok || f.Code != ExitQuota {
+		return
+	}
+	if q, err := kind.DecodeRefusal(r.Result.Detail); err == nil && env.Currency(q.Meter) != "" {
+		f.Hints = describeQuota(q, env.Currency(q.Meter))
+	}
+}

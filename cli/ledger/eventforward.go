@@ -1,0 +1,229 @@
+package ledger
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/evidence/ocsf"
+	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/meter/kafka"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// flushGrace is how long the brokers have to acknowledge the last leaves when the command ends.
+const flushGrace = 10 * time.Second
+
+type forwardOptions struct {
+	kafka                      kafka.Config
+	brokers, secretFile, kinds string
+	syslog                     ocsf.SyslogConfig
+	file                       string
+	system, parameters         bool
+}
+
+// log returns the tenant whose log is forwarded, or zero for the system log.
+func (o *forwardOptions) log(env *cmdenv.Env) (nhi.ID, error) {
+	if o.system {
+		return nhi.ID{}, nil
+	}
+	return env.Tenant()
+}
+
+func newEventForwardCmd(env *cmdenv.Env) *cobra.Command {
+	var o forwardOptions
+	cmd := &cobra.Command{
+		Use: "forward", Short: "Stream events to Kafka, syslog or a file",
+		Long: `Send every event to one destination, and keep following the log. The --cursor file stores the
+position, and a restart resumes from it.
+
+--syslog and --file write OCSF ` + ocsf.Version + ` JSON. A file gets each event exactly once, one per line.
+Syslog uses TLS and is at least once: discard duplicates by metadata.uid.
+
+--kafka publishes each event to a topic in the format of creto event tail -o jsonl. Usage and its
+reversals also have the payer, which is the account that was charged, and the dimensions. Messages
+are keyed by payer, or else by account, so each account's events stay in order.
+
+Usage has the kind usage if it names an account, and usage.external if it names an external ID.
+Reversals have the kind usage.reverse.
+
+Delivery to Kafka is at least once: use the creto-index header to discard duplicates after a crash.`,
+		Example: `  creto event forward --kafka broker1:9092,broker2:9092 --topic usage --cursor usage.cursor --kind usage,usage.external,usage.reverse
+  creto event forward --syslog siem.example.org:6514 --syslog-ca siem-ca.pem --cursor siem.cursor
+  creto event forward --system --file system.jsonl --cursor system.cursor`,
+		Args: cmdenv.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkDestination(cmd.Flags(), &o); err != nil {
+				return err
+			}
+			if o.file != "" || o.syslog.Addr != "" {
+				return runForwardOCSF(cmd.Context(), env, &o)
+			}
+			return runForward(cmd.Context(), env, &o)
+		},
+	}
+	f, c := cmd.Flags(), &o.kafka
+	f.StringVar(&o.brokers, "kafka", "", "comma-separated broker addresses (host:port)")
+	f.StringVar(&c.Topic, "topic", "", "destination topic; must exist unless the brokers create topics automatically")
+	f.StringVar(&c.Cursor, "cursor", "", "file that stores the stream position")
+	f.StringVar(&o.kinds, "kind", "", "forward only these event kinds, separated by commas (default: all)")
+	f.BoolVar(&c.TLS, "kafka-tls", false, "connect to the brokers with TLS")
+	f.StringVar(&c.CAFile, "kafka-ca", "", "PEM file with the brokers' CA certificates, instead of the system's; implies --kafka-tls")
+	f.StringVar(&c.CertFile, "kafka-cert", "", "PEM file with a client certificate for the brokers; implies --kafka-tls")
+	f.StringVar(&c.KeyFile, "kafka-key", "", "PEM file with the private key of --kafka-cert")
+	f.StringVar(&c.Mechanism, "kafka-mechanism", "", "SASL mechanism: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER (default with --kafka-user: SCRAM-SHA-512)")
+	f.StringVar(&c.User, "kafka-user", "", "SASL user name")
+	f.StringVar(&o.secretFile, "kafka-password-file", "", "file containing the SASL password, or the OAUTHBEARER token, which is read for each connection")
+	f.StringVar(&o.file, "file", "", "append OCSF events to this file")
+	f.StringVar(&o.syslog.Addr, "syslog", "", "send OCSF events to this syslog receiver over TLS (host:port)")
+	f.StringVar(&o.syslog.CAFile, "syslog-ca", "", "PEM file with the receiver's CA certificates, instead of the system's")
+	f.StringVar(&o.syslog.CertFile, "syslog-cert", "", "PEM file with a client certificate for the receiver")
+	f.StringVar(&o.syslog.KeyFile, "syslog-key", "", "PEM file with the private key of --syslog-cert")
+	f.BoolVar(&o.parameters, "parameters", false, "add erasable arguments to OCSF events as action.parameters; Creto cannot erase that copy")
+	f.BoolVar(&o.system, "system", false, "forward the system log instead of a tenant's; requires an admin certificate")
+	return cmd
+}
+
+// checkDestination rejects the flags of destinations other than the chosen one.
+func checkDestination(flags *pflag.FlagSet, o *forwardOptions) (err error) {
+	chosen := "kafka"
+	if o.file != "" {
+		chosen = "file"
+	} else if o.syslog.Addr != "" {
+		chosen = "syslog"
+	} else if o.parameters {
+		return cmdenv.UsageError(errors.New("--parameters applies only to --syslog and --file"))
+	}
+	flags.Visit(func(f *pflag.Flag) {
+		destination, _, _ := strings.Cut(f.Name, "-")
+		if f.Name == "topic" {
+			destination = "kafka"
+		}
+		if destination != chosen && (destination == "kafka" || destination == "syslog") && f.Value.String() != "" {
+			err = cmdenv.UsageError(fmt.Errorf("--%s applies only if --%s is the one destination", f.Name, destination),
+				"pass one of --kafka, --syslog and --file; run one forwarder for each destination")
+		}
+	})
+	return err
+}
+
+func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
+	c := o.kafka
+	if o.brokers == "" || c.Topic == "" || c.Cursor == "" {
+		return cmdenv.UsageError(errors.New("--kafka, --topic and --cursor are required"), "for OCSF events, pass --cursor with --syslog or --file instead")
+	}
+	c.Brokers, c.Logf = splitList(o.brokers), env.Infof
+	if o.secretFile != "" {
+		c.Token = func() (string, error) {
+			b, err := textfile.Read(o.secretFile, 64<<10)
+			return strings.TrimSpace(string(b)), err
+		}
+		var err error
+		if c.Secret, err = c.Token(); err != nil {
+			return cmdenv.LocalError(fmt.Errorf("read password: %w", err))
+		}
+	}
+	tenant, err := o.log(env)
+	if err != nil {
+		return err
+	}
+	sink, err := kafka.Open(c)
+	if err != nil {
+		return cmdenv.LocalError(err)
+	}
+	defer sink.Close()
+	return env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) error {
+		if _, err := cretov1.NewLedgerServiceClient(cl).GetHeads(ctx, &cretov1.GetHeadsRequest{Tenant: tenant[:]}); err != nil {
+			return err // a wrong address is no outage to wait for
+		}
+		if err := sink.Ping(ctx); err != nil {
+			return cmdenv.LocalError(err, "check --kafka, and that --kafka-tls, --kafka-mechanism and the credentials match the brokers' listener")
+		}
+		kinds := splitList(o.kinds)
+		if slices.Contains(kinds, kind.Usage) && !slices.Contains(kinds, kind.ExternalUsage) {
+			env.Infof("warning: --kind usage leaves out usage that names an external ID; add %s to forward it", kind.ExternalUsage)
+		}
+		if slices.Contains(kinds, kind.CallSettle) && !slices.Contains(kinds, kind.CallResolved) {
+			env.Infof("warning: --kind %s leaves out calls that were resolved by hand; add %s to forward them", kind.CallSettle, kind.CallResolved)
+		}
+		env.Infof("forwarding from index %d to %s on %s", sink.Next(), c.Topic, o.brokers)
+		g, gctx := errgroup.WithContext(ctx)
+		g.Go(func() error { return cmdenv.LocalOr(sink.Run(gctx)) })
+		g.Go(func() error { return forward(gctx, env, cl, tenant[:], kinds, sink) })
+		if err := g.Wait(); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushGrace)
+		defer cancel()
+		return cmdenv.LocalOr(sink.Flush(ctx))
+	})
+}
+
+// splitList returns the non-empty entries of a comma-separated flag.
+func splitList(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }
+
+// forward puts events into the sink until ctx ends.
+func forward(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, kinds []string, sink *kafka.Sink) error {
+	fetch := func(index uint64) (*cretov1.EventView, error) {
+		resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index, WithoutSignature: true})
+		return resp.GetEvent(), err
+	}
+	return followKinds(ctx, env, cl, tenant, sink.Next(), kinds, "records have no payer and no dimensions", func(p *cretov1.EventView, e eventView, withPayload bool) error {
+		r := forwardRecord{eventView: e}
+		if withPayload {
+			if err := r.addUsage(p, fetch); err != nil {
+				return err
+			}
+		}
+		var b bytes.Buffer
+		if err := cmdenv.WriteJSON(&b, r, ""); err != nil {
+			return err
+		}
+		err := sink.Put(ctx, uint64(e.Index), []byte(cmp.Or(r.Payer, e.Account)), bytes.TrimSuffix(b.Bytes(), []byte("\n")))
+		if ctx.Err() != nil {
+			return nil
+		}
+		return cmdenv.LocalOr(err)
+	})
+}
+
+// followKinds passes the events of the given kinds, or all, to add until ctx ends. If the caller
+// may not read payloads, it warns with the consequence and continues without them.
+func followKinds(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, from uint64, kinds []string, consequence string,
+	add func(p *cretov1.EventView, e eventView, withPayload bool) error,
+) error {
+	req := &cretov1.TailEventsRequest{Tenant: tenant, Filter: &cretov1.EventFilter{FromIndex: from}, WithPayload: true, WithoutSignatures: true}
+	if len(kinds) == 1 { // the server filters by one kind at most
+		req.Filter.Kind = kinds[0]
+	}
+	put := func(p *cretov1.EventView, e eventView) error {
+		if len(kinds) > 0 && !slices.Contains(kinds, e.Kind) {
+			return nil
+		}
+		return add(p, e, req.WithPayload)
+	}
+	return env.RetryStream(ctx, req.Filter.GetFromIndex, func() error {
+		err := followViews(ctx, cl, req, put)
+		if req.WithPayload && status.Code(err) == codes.PermissionDenied {
+			env.Infof("warning: without the permission event.payload, %s", consequence)
+			req.WithPayload = false
+			return followViews(ctx, cl, req, put)
+		}
+		return err
+	})
+}

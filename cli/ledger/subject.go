@@ -1,0 +1,101 @@
+package ledger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/customeraccount"
+	"github.com/creto-systems/creto/meter/subaccount"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// resolveSubject is findSubject, and also finds a workload's customer whose name was erased.
+func resolveSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, error) {
+	id, err := findSubject(ctx, env, text)
+	if !errors.Is(err, errUnknownSubject) || !strings.Contains(text, "/"+subaccount.Prefix) {
+		return id, err
+	}
+	account, findErr := customeraccount.Resolve(ctx, env, strings.TrimPrefix(text, "account:"))
+	if findErr == nil && !account.Exists {
+		return id, err
+	}
+	return account.ID, findErr
+}
+
+// errUnknownSubject matches the error of findSubject for a name that nothing has.
+var errUnknownSubject = errors.New("not an id or a known name")
+
+// findSubject returns the identity, account or customer that an ID, NAME or KIND:NAME refers to.
+// customer:NAME can also be the account of a workload's customer. Erasure cannot be undone, so the
+// name must be unique, even among revoked identities.
+func findSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, error) {
+	kinds := []names.Kind{names.Identity, names.Account, names.Customer}
+	if kind, name, ok := strings.Cut(text, ":"); ok && slices.Contains(kinds, names.Kind(kind)) {
+		kinds, text = []names.Kind{names.Kind(kind)}, name
+	}
+	var accounts []names.Entry
+	if kinds[0] == names.Customer {
+		// A caller who cannot read the names of accounts can still erase a billing customer.
+		accounts, _ = env.SubjectsNamed(ctx, names.Account, subaccount.Prefix+text)
+	}
+	if id, err := nhi.ParseID(text); err == nil && len(accounts) == 0 {
+		return id, nil
+	}
+	var id nhi.ID
+	var candidates []string
+	for _, kind := range kinds {
+		matches, err := env.SubjectsNamed(ctx, kind, text)
+		if err != nil {
+			return nhi.ID{}, fmt.Errorf("subject %q is not an id, and looking up %s names failed: %w", text, kind, err)
+		}
+		for _, e := range matches {
+			if !paysForOneOf(ctx, env, e.ID, accounts) { // otherwise the account's erasure includes it
+				id, candidates = e.ID, append(candidates, fmt.Sprintf("candidate: %s:%s", kind, e))
+			}
+		}
+	}
+	if len(candidates) > 0 && len(accounts) > 0 { // customer:NAME has always meant the billing customer
+		env.Infof("warning: a workload has another customer named %q, who is not erased; for that one, write account:%s%s", text, subaccount.Prefix, text)
+		accounts = nil
+	}
+	for _, e := range accounts {
+		id, candidates = e.ID, append(candidates, fmt.Sprintf("candidate: %s:%s", names.Account, e))
+	}
+	switch len(candidates) {
+	case 0:
+		hints := []string{"see `creto identity list`, `creto account list` or `creto customer list`"}
+		if kinds[0] == names.Customer {
+			hints = append(hints, "if the name of a workload's customer was erased, write WORKLOAD/"+subaccount.Prefix+text)
+		}
+		return nhi.ID{}, cmdenv.LocalError(fmt.Errorf("subject %q is %w", text, errUnknownSubject), hints...)
+	case 1:
+		return id, nil
+	}
+	return nhi.ID{}, cmdenv.LocalError(fmt.Errorf("subject name %q is ambiguous: %d matches", text, len(candidates)), candidates...)
+}
+
+// paysForOneOf reports whether one of the accounts is known to be a billing customer's own.
+func paysForOneOf(ctx context.Context, env *cmdenv.Env, customer nhi.ID, accounts []names.Entry) bool {
+	if len(accounts) == 0 {
+		return false
+	}
+	own := accountOfCustomer(ctx, env, customer) // a failure makes the name ambiguous
+	return slices.ContainsFunc(accounts, func(e names.Entry) bool { return e.ID == own })
+}
+
+// accountOfCustomer is zero for an ID that is no billing customer's, or that the caller cannot read.
+func accountOfCustomer(ctx context.Context, env *cmdenv.Env, customer nhi.ID) (account nhi.ID) {
+	_ = env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error {
+		r, err := cretov1.NewCustomerServiceClient(client).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: tenant, Id: customer[:]})
+		account = names.ToID(r.GetCustomer().GetAccount())
+		return err
+	})
+	return account
+}

@@ -1,0 +1,30 @@
+package message
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/messaging/kind"
+	"github.com/creto-systems/creto/sdk/go/mailbox"
+)
+
+func TestExplain(t *testing.T) {
+	pending := cmdenv.LocalError(fmt.Errorf("%w: %w", mailbox.ErrPending, context.DeadlineExceeded), "repeat it")
+	for _, c := range []struct {
+		err          error
+		code         int
+		reason, hint string
+	}{
+		{pending, cmdenv.ExitUnavailable, "pending", "repeat it"},
+		{&mailbox.KeyError{Reason: mailbox.ErrKeyChanged}, cmdenv.ExitUntrusted, "key_changed", hintAccept},
+		{kind.ReasonSenderLimit, cmdenv.ExitQuota, "sender_limit", hintFull},
+	} {
+		got := cmdenv.ViewError(cmdenv.Explain(explain(fmt.Errorf("send: %w", c.err))))
+		if got.Code != c.code || got.Reason != c.reason || !slices.Contains(got.Hints, c.hint) {
+			t.Errorf("%v: got %+v, want code %d, reason %q and hint %q", c.err, got, c.code, c.reason, c.hint)
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"context"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/server"
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// A client that saw writes after the backup refuses the restored cluster, and the command in the
+// hint makes it accept the cluster again.
+func TestRestoreHintWorks(t *testing.T) {
+	lane.Integration(t)
+	dir := t.TempDir()
+	t.Chdir(dir)
+	const heads = "saved heads" // the space tests the quoting in the hint
+	r := &rolledCluster{t: t, dir: dir, env: map[string]string{
+		"CRETO_READY": "ready.json", "CRETO_HEADS": heads, "CRETO_TIMEOUT": "5m",
+	}}
+	must := func(args ...string) {
+		t.Helper()
+		if code, out := r.run(args...); code != cmdenv.ExitOK {
+			t.Fatalf("%v: exit code %d: %s", args, code, out)
+		}
+	}
+	// A command skips the comparison if the cluster is slow, so these helpers repeat it.
+	const attempts = 50
+	accepted := func() {
+		t.Helper()
+		size := r.published()
+		for range attempts {
+			must("account", "list")
+			if savedSize(t, heads) >= size {
+				return
+			}
+		}
+		t.Fatal("the client did not save the checkpoint")
+	}
+	refusal := func() (code int, out string) {
+		for i := 0; i < attempts && code == cmdenv.ExitOK; i++ {
+			code, out = r.run("account", "list")
+		}
+		return code, out
+	}
+
+	var backedUp uint64
+	r.up(func() {
+		must("cluster", "backup", "--out", "backup", "--keyring", "keyring")
+		backedUp = r.published()
+		r.grow(backedUp + 4)
+		accepted()
+	})
+	saved := savedSize(t, heads)
+	copyFolder(t, heads, "before restore")
+
+	peer, api := freeAddrs(t)
+	must("restore", "prepare", "backup", "--keyring", "keyring", "--kek", "data/node1/keys/kek", "--dir", "new", "--node", peer+","+api)
+	must("recover", "sign", "new/statement.cbor", "--as", "data/admin/admin.key", "--out", "admin.sig")
+	must("restore", "finish", "--dir", "new", "--signature", "admin.sig")
+	startNode(t, filepath.Join(dir, "new", "node1"))
+	r.env["CRETO_ADDR"], r.env["CRETO_CA"] = api, "new/admin/bundle.pem"
+	r.env["CRETO_CERT"], r.env["CRETO_KEY"] = "new/admin/cert.pem", "new/admin/key.pem"
+
+	// The hint must also work once the new history is longer than the old one.
+	for _, size := range []uint64{backedUp + 2, saved + 1} {
+		r.grow(size)
+		copyFolder(t, "before restore", heads)
+		code, out := refusal()
+		hint := regexp.MustCompile(`run: (rm .*)`).FindStringSubmatch(out)
+		if code != cmdenv.ExitUntrusted && code != cmdenv.ExitConsistency || hint == nil {
+			t.Fatalf("at size %d: got exit code %d, want a refusal with a command: %s", size, code, out)
+		}
+		must("ledger", "trust")
+		if out, err := exec.Command("sh", "-c", hint[1]).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", hint[1], err, out)
+		}
+		accepted()
+	}
+}
+
+// savedSize returns the size of the checkpoint in a head store, or 0 if there is none.
+func savedSize(t *testing.T, dir string) uint64 {
+	t.Helper()
+	files, _ := filepath.Glob(filepath.Join(dir, "*.checkpoint"))
+	if len(files) == 0 {
+		return 0
+	}
+	b, err := os.ReadFile(files[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	note, err := verify.ParseNote(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkpoint, err := verify.ParseCheckpoint(note.Text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return checkpoint.Size
+}
+
+// freeAddrs returns two different unused loopback addresses.
+func freeAddrs(t *testing.T) (string, string) {
+	t.Helper()
+	var addrs [2]string
+	for i := range addrs {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		addrs[i] = l.Addr().String()
+	}
+	return addrs[0], addrs[1]
+}
+
+// startNode runs the node in dir until the test ends.
+func startNode(t *testing.T, dir string) {
+	t.Helper()
+	cfg, err := datadir.LoadConfig(filepath.Join(dir, "node.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := server.New(*cfg, server.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stopped, stop := context.WithCancelCause(context.Background())
+	go func() { stop(s.Run(t.Context())) }()
+	t.Cleanup(func() {
+		<-stopped.Done()
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	select {
+	case <-s.Ready():
+	case <-stopped.Done():
+		t.Fatal(context.Cause(stopped))
+	}
+}

@@ -1,0 +1,199 @@
+package sandbox
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/launch"
+	"github.com/creto-systems/creto/oversight/origin"
+	"github.com/creto-systems/creto/sandbox/daemon/guest"
+	"github.com/creto-systems/creto/sandbox/egress"
+	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/runspec"
+)
+
+const runDir = guest.Home + "/work"
+
+// Flags of "creto run" that apply only with --sandbox, and only without it.
+var (
+	sandboxedRunFlags = append([]string{"repo", "secret", "upload", "download", "evidence", "env", "workdir", "tty", "budget"}, taskFlags...)
+	localRunFlags     = []string{"platform", "inference-url", "approval-wait", "hook", "own-login"}
+)
+
+// jobVariables are set by CI systems, or for a workload's identity.
+var jobVariables = []string{"CI", "TF_BUILD", "CRETO_IDENTITY_TOKEN_FILE", "CRETO_IDENTITY_AUDIENCE"}
+
+// WithRuns adds --sandbox and its flags to the "creto run" command.
+func WithRuns(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
+	r := &agentRun{env: env, timeout: time.Hour}
+	var command commandOptions
+	c.Long += `
+
+With --sandbox, the program runs in a new sandbox instead, without your files, variables or own
+MCP servers. Its model calls and pushes are checked and recorded, and so are Claude Code's tool calls.
+The run ends with the program, at an interrupt, or after --timeout, whose default is then 1h.`
+	c.Example += "\n  creto run --sandbox coder --upload . --download result --evidence run.creto-run -- claude -p 'Fix the test'" +
+		"\n  creto run --sandbox coder --repo https://git.example.com/acme/app.git --secret git-token \\" +
+		"\n    --issue 12 --pull-request --budget 5USD -- claude -p 'Fix the issue'"
+	f := c.Flags()
+	f.StringVar(&r.options.Template, "sandbox", "", "run the program in a new sandbox of this template")
+	f.StringVar(&r.repo, "repo", "", "clone this https URL into the working directory")
+	f.StringSliceVar(&r.options.Secrets, "secret", nil, "name of a node's secret that the run may use; repeatable")
+	r.task.flags(f)
+	f.StringVar(&r.options.Budget, "budget", "", "the most that the run's model calls may cost, such as 5USD (default: the template's)")
+	f.StringVar(&r.upload, "upload", "", "copy this directory's contents into the working directory")
+	f.StringVar(&r.download, "download", "", "copy the working directory to this new or empty directory at the end")
+	f.StringVar(&r.evidence, "evidence", "", "write the run's evidence to this new file")
+	f.StringArrayVarP(&command.env, "env", "e", nil, "environment variable, as NAME=VALUE; repeatable")
+	f.StringVarP(&command.dir, "workdir", "w", runDir, "working directory")
+	f.BoolVarP(&command.tty, "tty", "t", false, "use a terminal (default: if standard input and output are terminals)")
+	for _, name := range sandboxedRunFlags {
+		f.Lookup(name).Usage = "with --sandbox: " + f.Lookup(name).Usage
+	}
+	runLocally := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if !f.Changed("sandbox") {
+			if i := slices.IndexFunc(sandboxedRunFlags, f.Changed); i >= 0 {
+				return cmdenv.UsageError(fmt.Errorf("--%s requires --sandbox TEMPLATE", sandboxedRunFlags[i]))
+			}
+			return runLocally(c, args)
+		}
+		if err := cmp.Or(r.parse(c, command, args), r.checkPaths()); err != nil {
+			return err
+		}
+		return asAgent(c.Context(), env, func(a *agentClient) error { return r.run(c.Context(), a) })
+	}
+	return c
+}
+
+func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err error) {
+	env, given := r.env, c.Flags().Changed
+	if i := slices.IndexFunc(localRunFlags, given); i >= 0 {
+		return cmdenv.UsageError(fmt.Errorf("--%s does not apply with --sandbox, where the node provides the gateway and the hook", localRunFlags[i]))
+	}
+	for _, name := range []string{"sandbox", "repo", "upload", "download", "evidence", "budget"} {
+		if value := c.Flag(name).Value.String(); given(name) && (value == "" || value == "-") {
+			return cmdenv.UsageError(fmt.Errorf("--%s cannot be %q", name, value))
+		}
+	}
+	if !path.IsAbs(o.dir) {
+		return cmdenv.UsageError(fmt.Errorf("--workdir %q must be an absolute path in the sandbox", o.dir))
+	}
+	if given("timeout") {
+		r.timeout, env.Settings.Timeout = env.Settings.Timeout, minCallTimeout
+	}
+	if r.repo, err = cloneURL(r.repo); err != nil {
+		return err
+	}
+	if err := cmp.Or(checkLifetime("--timeout", r.timeout), r.task.parse(c.Flags(), r.repo, args)); err != nil {
+		return err
+	}
+	if env.Settings.From["output"] != "--output" { // CRETO_OUTPUT must not hold back the program's output
+		env.Settings.Output = "table"
+	}
+	if !given("tty") {
+		o.tty = cmdenv.IsTerminal(env.In) && cmdenv.IsTerminal(env.Out) && env.Settings.Output == "table"
+	}
+	o.env = slices.Concat(gitDefaults, o.env)
+	if r.command, err = o.parse(env, args); err != nil {
+		return err
+	}
+	inside := launch.Guest{Home: guest.Home, Dir: path.Clean(o.dir), InferenceHost: egress.InferenceHost}
+	inside.Repository = origin.RepositoryLabel(r.repo) // the node's gateway decides whether to record it
+	if r.repo == "" && r.upload != "" {
+		inside.Repository = origin.RepositoryLabel(launch.Remote(c.Context(), r.upload))
+	}
+	if r.program, err = launch.PrepareSandboxed(inside, c.Flag("client").Value.String(), &r.command); err != nil {
+		return cmdenv.UsageError(err)
+	}
+	r.program.Infof = env.Infof
+	r.options.Dir, r.options.HookClient = inside.Dir, r.program.HookClient
+	r.options.Timeout = min(r.timeout+runspec.Grace, time.Duration(kind.MaxWall))
+	if isJob(env) {
+		r.options.IdleTimeout, r.command.Daemon = abandonedAfter, true
+	}
+	r.cloneHints = []string{"the template's destinations, and the hosts and paths of the secret, must cover the repository"}
+	if !given("secret") {
+		r.cloneHints = []string{"a private repository needs --secret NAME"}
+	}
+	r.options.Secrets = append(r.options.Secrets, kind.InferenceSecret, kind.RunSecret)
+	slices.Sort(r.options.Secrets)
+	r.options.Secrets = slices.Compact(r.options.Secrets)
+	return nil
+}
+
+// isJob reports whether a CI job runs the command. Its run ends without the command, whereas a
+// person's must outlast the sleep of their machine.
+func isJob(env *cmdenv.Env) bool {
+	return slices.ContainsFunc(jobVariables, func(name string) bool { return env.Getenv(name) != "" && env.Getenv(name) != "false" })
+}
+
+// cloneURL checks --repo. It drops a user name, which some hosts' pages put in the URL.
+func cloneURL(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.Contains(u.User.String(), ":") || strings.ContainsAny(text, "?#") {
+		// The URL is not shown because it may contain a password.
+		return "", cmdenv.UsageError(errors.New("--repo must look like https://HOST/PATH, without credentials or a query"),
+			"name the repository's credential with --secret; for a local directory, use --upload")
+	}
+	if u.User == nil {
+		return text, nil
+	}
+	u.User = nil
+	return u.String(), nil
+}
+
+// checkPaths finds the mistakes that would otherwise lose a run's results after it has been paid for.
+func (r *agentRun) checkPaths() error {
+	if r.upload != "" {
+		if _, err := os.ReadDir(r.upload); err != nil {
+			return cmdenv.LocalError(fmt.Errorf("--upload: %w", err))
+		}
+	}
+	if r.evidence != "" {
+		if err := cmdenv.CreateFile(r.evidence, nil); err != nil {
+			return cmdenv.LocalError(fmt.Errorf("--evidence: %w", err))
+		}
+		// It exists during the next check, which so refuses a path that the download could write.
+		defer os.Remove(r.evidence)
+	}
+	if r.download != "" {
+		if err := checkEmptyDir(r.download); err != nil {
+			return cmdenv.LocalError(fmt.Errorf("--download: %w", err),
+				"choose a new or empty directory whose parent exists, and keep --evidence outside it")
+		}
+	}
+	return nil
+}
+
+// checkEmptyDir returns an error unless dir can be created, or is empty and writable.
+func checkEmptyDir(dir string) error {
+	probe := filepath.Join(dir, ".creto-probe")
+	switch entries, err := os.ReadDir(dir); {
+	case errors.Is(err, fs.ErrNotExist):
+		probe = dir
+	case err != nil:
+		return err
+	case len(entries) > 0:
+		return fmt.Errorf("%s is not empty", dir)
+	}
+	if err := os.Mkdir(probe, 0o700); err != nil {
+		return err
+	}
+	return os.Remove(probe)
+}

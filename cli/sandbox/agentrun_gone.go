@@ -1,0 +1,83 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+var errRunEnded = errors.New("the run ended while this command could not reach it")
+
+// probeTime limits each question about whether a run is still there.
+const probeTime = 20 * time.Second
+
+// A goneRun has ended while this command was away, or is out of reach of its token.
+type goneRun struct {
+	record *cretov1.Run // nil if the command cannot read it
+	ended  bool         // false if it may still be running
+}
+
+// readEnded returns the record of a run that has ended, or nil. It uses the newest login, which can read
+// a run that it cannot reach.
+func (r *agentRun) readEnded(ctx context.Context, a *agentClient, s *creto.Sandbox) *cretov1.Run {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	conn := a.conn
+	if holder := r.env.Settings.TokenHolder(); holder != nil {
+		var err error
+		options := creto.Options{Addrs: r.env.Settings.Addrs, CA: r.env.Settings.CA, Token: holder.Newest(ctx)}
+		if conn, err = creto.Dial(ctx, options); err != nil {
+			return nil
+		}
+		defer conn.Close()
+	}
+	resp, err := cretov1.NewRunServiceClient(conn).GetRun(ctx, &cretov1.GetRunRequest{Tenant: a.tenant[:], Claim: s.ID()})
+	if err != nil || slices.Contains([]string{"queued", "starting", "running", "stopping"}, resp.GetRun().GetState()) {
+		return nil
+	}
+	return resp.GetRun()
+}
+
+// findGone returns nil if the command may still be able to deliver and save the run's work.
+func (r *agentRun) findGone(ctx context.Context, a *agentClient, s *creto.Sandbox) *goneRun {
+	if run := r.readEnded(ctx, a, s); run != nil {
+		return &goneRun{run, true}
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	if _, err := s.Dir(ctx); err != nil && ctx.Err() == nil && !creto.Unavailable(err) {
+		return &goneRun{ended: errors.Is(err, creto.ErrSandboxIdle)}
+	}
+	return nil
+}
+
+// explainGone says where the work is. tokenFailure can be nil.
+func (r *agentRun) explainGone(tokenFailure error) error {
+	failure := &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errRunEnded}
+	switch {
+	case r.gone.record.GetStoppedBy() != "":
+		failure.Err = fmt.Errorf("%w: %s stopped it", errRunEnded, oneLine(r.gone.record.GetStoppedBy()))
+	case r.gone.ended:
+	case tokenFailure != nil:
+		failure = cmdenv.Explain(tokenFailure)
+	default:
+		failure.Err = errors.New("this command can no longer reach the run")
+	}
+	switch branches := r.gone.record.GetBranches(); {
+	case !r.task.delivers():
+		failure.Hints = append(failure.Hints, "work that the agent has not pushed is lost; with --repo and --wait, the node pushes it")
+	case len(branches) > 0:
+		failure.Hints = append(failure.Hints, "its work is on "+oneLine(strings.Join(branches, ", ")))
+	case r.gone.ended || tokenFailure == nil:
+		failure.Hints = append(failure.Hints, "`creto sandbox runs` shows the run's branch, if the node has pushed its work")
+	}
+	failure.Hints = append(failure.Hints, cmdenv.Map(r.gone.record.GetUndelivered(), oneLine)...)
+	return failure
+}

@@ -1,0 +1,118 @@
+package sandbox
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/sandbox/runspec"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// trailerHook names the run and its person in every commit, also with --no-verify.
+const trailerHook = `#!/bin/sh
+echo >>"$1" # the message of a merge has no final newline
+exec git interpret-trailers --in-place --if-exists addIfDifferent \
+	--trailer "Creto-Run: $CRETO_RUN_ID" --trailer "Requested-by: $CRETO_RUN_PERSON" "$1"
+`
+
+// git runs a command of git in the working directory, and shows its messages.
+func (r *agentRun) git(ctx context.Context, s *creto.Sandbox, args ...string) (output string, _ error) {
+	var stdout bytes.Buffer
+	code, err := s.Exec(ctx, creto.Command{Args: args, Env: r.command.Env, Stdout: &stdout, Stderr: &cmdenv.VisibleWriter{W: r.env.Err}})
+	if err == nil && code != 0 {
+		err = gitFailure(code)
+	}
+	return stdout.String(), err
+}
+
+// gitFailure is git's exit code.
+type gitFailure int
+
+func (f gitFailure) Error() string { return fmt.Sprintf("git exited with code %d", int(f)) }
+
+// explainGit says what a command was for. The hints apply if git itself has failed.
+func explainGit(err error, purpose string, hints ...string) error {
+	if _, ok := err.(gitFailure); ok {
+		return cmdenv.LocalError(fmt.Errorf("%s: %w", purpose, err), hints...)
+	} else if err != nil {
+		return fmt.Errorf("%s: %w", purpose, err)
+	}
+	return nil
+}
+
+// checkOut clones the repository, reads the task, and completes the files of the task's branch.
+func (r *agentRun) checkOut(ctx context.Context, a *agentClient, s *creto.Sandbox) error {
+	if _, err := r.git(ctx, s, runspec.CloneCommand(r.repo, r.options.Dir)...); err != nil {
+		return explainGit(err, "clone "+r.repo, r.cloneHints...)
+	}
+	if err := r.beginTask(ctx, a, s); err != nil {
+		return err
+	}
+	// The rest is not needed for every task, so the program starts without it.
+	if _, err := s.Stat(ctx, ".gitmodules"); err == nil {
+		if err := r.fetchSubmodules(ctx, s); err != nil {
+			r.env.Infof("warning: submodules are missing: %v; the template's destinations and the secret must cover them", err)
+		}
+	}
+	if files, _ := r.git(ctx, s, "git", "ls-files", "--", ":(attr:filter=lfs)"); files != "" || tracksLFS(ctx, s) {
+		_, err := r.git(ctx, s, "git", "lfs", "install", "--local")
+		if err == nil {
+			_, err = r.git(ctx, s, "git", "lfs", "pull")
+		}
+		if err != nil {
+			r.env.Infof("warning: the files in Git LFS are missing: %v; the image needs git-lfs, and the destinations must include the host of the objects; "+
+				"if an earlier run could not upload them, push them from its saved work", err)
+		}
+	}
+	return nil
+}
+
+// tracksLFS finds the patterns of a repository that has no files in Git LFS yet.
+func tracksLFS(ctx context.Context, s *creto.Sandbox) bool {
+	var attributes strings.Builder
+	return s.Download(ctx, ".gitattributes", &attributes) == nil && strings.Contains(attributes.String(), "filter=lfs")
+}
+
+// fetchSubmodules makes git use HTTPS for the SSH URLs of the repository's host, for the agent too.
+func (r *agentRun) fetchSubmodules(ctx context.Context, s *creto.Sandbox) error {
+	u, _ := url.Parse(r.repo) // cloneURL has checked it
+	for _, prefix := range []string{"git@" + u.Hostname() + ":", "ssh://git@" + u.Hostname() + "/"} {
+		if _, err := r.git(ctx, s, "git", "config", "--global", "--add", "url.https://"+u.Host+"/.insteadOf", prefix); err != nil {
+			return err
+		}
+	}
+	_, err := r.git(ctx, s, "git", "submodule", "--quiet", "update", "--init", "--recursive")
+	return err
+}
+
+// configureCommits adds the trailers to commits, and keeps untracked uploads out of them.
+func (r *agentRun) configureCommits(ctx context.Context, s *creto.Sandbox) error {
+	if err := s.Upload(ctx, ".git/hooks/prepare-commit-msg", strings.NewReader(trailerHook), 0o755); err != nil || r.upload == "" {
+		return err
+	}
+	untracked, err := r.git(ctx, s, "git", "ls-files", "--others", "--exclude-standard", "-z")
+	if err != nil {
+		return explainGit(err, "list the uploaded files")
+	}
+	if _, err := os.Stat(filepath.Join(r.upload, ".git")); err == nil {
+		r.env.Infof("warning: --upload replaces the clone's .git, so the run will push your own unpushed commits and branches; press Ctrl-C to prevent that")
+	}
+	r.ignoredUploads = untracked
+	return s.Upload(ctx, ".git/info/exclude", strings.NewReader(excludePatterns(untracked)), 0o644)
+}
+
+// excludePatterns returns the lines of a gitignore file that match these paths, which end with NUL.
+func excludePatterns(paths string) string {
+	escape := strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", `\ `, "\n", "?", "\r", "?")
+	var lines strings.Builder
+	for _, path := range strings.FieldsFunc(paths, func(c rune) bool { return c == 0 }) {
+		lines.WriteString("/" + escape.Replace(path) + "\n")
+	}
+	return lines.String()
+}

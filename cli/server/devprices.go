@@ -1,0 +1,125 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/billing/pricebook/litellm"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/server"
+)
+
+// readDevPrices reads a price book, or converts a LiteLLM price list to one that always applies.
+// Only a list has token limits.
+func readDevPrices(ctx context.Context, env *cmdenv.Env, source, provider string) (_ *price.Book, limits map[string]litellm.Limits, _ error) {
+	path := cmdenv.SourceName(source)
+	text, err := cmdenv.ReadSource(ctx, env, source, litellm.MaxSize)
+	if err != nil {
+		return nil, nil, cmdenv.LocalError(fmt.Errorf("read prices: %w", err))
+	}
+	return parseDevPrices(env, path, text, provider)
+}
+
+func parseDevPrices(env *cmdenv.Env, path string, text []byte, provider string) (_ *price.Book, limits map[string]litellm.Limits, _ error) {
+	if !litellm.IsList(text) {
+		book, err := cmdenv.ParseBook(path, text, cmdenv.FileWarnings(env, path))
+		if err != nil {
+			return nil, nil, cmdenv.LocalError(fmt.Errorf("--prices: not a valid price book or LiteLLM price list: %w", err),
+				"pass a price book in YAML or JSON (see `creto price --help`), or LiteLLM's model_prices_and_context_window.json")
+		}
+		return book, nil, nil
+	}
+	book, notes, err := litellm.Convert(text, "litellm", time.Unix(0, 0).UTC())
+	if err == nil {
+		limits, err = litellm.ModelLimits(text, provider)
+	}
+	if err != nil {
+		return nil, nil, cmdenv.LocalError(fmt.Errorf("read prices %s: %w", path, err))
+	}
+	if len(notes) > 0 {
+		env.Infof("warning: parts of %s are left out; `creto price import %s --from litellm` lists them", path, cmdenv.ShellQuote(path))
+	}
+	return book, limits, nil
+}
+
+// activateDevPrices has the authority publish a book and dev-owner approve it. A book that was
+// converted from a list gets fallback prices.
+func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *server.ReadyFile, book *price.Book, fromList bool) error {
+	client, err := dialDev(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ownerKey, ownerPrivate, err := env.ReadKey(ctx, r.OwnerKey)
+	if err != nil {
+		return err
+	}
+	authority, err := creto.NewAgent(creto.AgentConfig{Client: client, Signer: d.AuthorityKey, ID: d.Authority, Tenant: d.Tenant, LedgerID: d.LedgerID})
+	if err != nil {
+		return err
+	}
+	owner, err := creto.NewAgent(creto.AgentConfig{Client: client, Signer: ownerPrivate, ID: ownerKey.ID, Tenant: d.Tenant, LedgerID: d.LedgerID})
+	if err != nil {
+		return err
+	}
+	if fromList {
+		// A directory that has this list without them keeps its book, and the models added to it.
+		hash := book.Hash()
+		_, err := cretov1.NewBillingServiceClient(client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: d.Tenant[:], Sha256: hash[:]})
+		if creto.NotFound(err) {
+			err = litellm.AddFallbackPrices(book)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	body, err := invoicing.BookBody(book)
+	if err != nil {
+		return err
+	}
+	_, err = invoicing.SignBook(ctx, authority, kind.BookPropose, body)
+	outcome, _ := creto.Outcome(err)
+	active := outcome == verify.OutcomeExists // from an earlier start
+	if err != nil && !active {
+		return err
+	}
+	if err := invoicing.StoreBook(ctx, authority, book); err != nil {
+		return err
+	}
+	// These lookups only explain which version applies, so they cannot fail a start.
+	previous, findErr := invoicing.FindBook(ctx, client, d.Tenant, book.ID)
+	if !active {
+		if err := approveDevPrices(ctx, authority, owner, ownerKey.ID, body); err != nil {
+			return err
+		}
+	}
+	if current, err := invoicing.FindBook(ctx, client, d.Tenant, book.ID); err == nil && current != body.SHA256 {
+		env.Infof("another version of price book %q stays in force; see `creto price books`", book.ID)
+	} else if findErr == nil && previous != body.SHA256 {
+		env.Infof("warning: --prices has changed; its version of %q lacks any model that `creto price add-model` added", book.ID)
+	}
+	return nil
+}
+
+// approveDevPrices gives dev-owner the billing role and has it approve a proposed book.
+func approveDevPrices(ctx context.Context, authority, owner *creto.Agent, ownerID nhi.ID, body *kind.BookBody) error {
+	grant, err := (&ledger.RoleSetBody{ID: ownerID, Roles: roles.SetOf(roles.Developer, roles.Approver, roles.Billing).Roles()}).Encode()
+	if err != nil {
+		return err
+	}
+	if _, err := authority.Do(ctx, ledger.KindRoleSet, grant); err != nil {
+		return err
+	}
+	_, err = invoicing.SignBook(ctx, owner, kind.BookActivate, body)
+	return err
+}

@@ -1,0 +1,52 @@
+package console
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/console/report"
+	"github.com/creto-systems/creto/evidence/modelcall"
+	"github.com/creto-systems/creto/ledger"
+	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+func TestPagesExplainARestore(t *testing.T) {
+	engine, err := roles.New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const cutoff = 1_800_000_000_000_000_000
+	reopened := &oversight.Approval{ID: 7, State: kind.StatePending, Deadline: cutoff + 1, Restores: []ledger.Restore{{Cutoff: cutoff}}}
+	controls := &controlsPage{Approvals: true, GetControlsResponse: &cretov1.GetControlsResponse{
+		KillSwitches: []*cretov1.KillSwitch{{}}, StandingGrants: []*cretov1.StandingGrant{{RestoredToNs: cutoff}},
+	}}
+	spend := reportPage{Query: url.Values{}, Report: &report.Spend{Reconciliation: &report.Reconciliation{
+		ReconcileBody: &meter.ReconcileBody{OnlyProvider: 200},
+		Gaps:          []modelcall.Gap{{Cause: "restore", From: time.Unix(0, cutoff), To: time.Unix(60, cutoff)}},
+	}}}
+	for _, c := range []struct {
+		page, block string
+		data        any
+		want        string
+	}{
+		{"approval", "decision", &approvalPage{Approval: reopened, Detail: new(cretov1.ApprovalDetail)}, kind.RestoreNotice(cutoff)},
+		{"queue", "content", &queuePage{Rows: []queueRow{{Approval: reopened}}}, kind.RestoreNotice(cutoff)},
+		{"controls", "content", controls, "it no longer votes"},
+		{"controls", "content", controls, "By a restore"},
+		{"spend", "content", spend, "A restore lost the calls from <time"},
+	} {
+		var html strings.Builder
+		if err := parsedPage(t, c.page).ExecuteTemplate(&html, c.block, page{Session: &session{engine: engine}, Data: c.data}); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(html.String(), c.want) {
+			t.Errorf("%s lacks %q:\n%s", c.page, c.want, &html)
+		}
+	}
+}

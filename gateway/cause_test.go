@@ -1,0 +1,169 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/creto-systems/creto/gateway/cloudauth"
+	"github.com/creto-systems/creto/gateway/outage"
+	"github.com/creto-systems/creto/gateway/wire"
+	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+const shortChat = `{"model": "m", "max_tokens": 500, "messages": [{"role": "user", "content": "Hi"}]}`
+
+func respondWithStatus(status int, body string, header ...string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		for i := 0; i < len(header); i += 2 {
+			w.Header().Set(header[i], header[i+1])
+		}
+		w.WriteHeader(status)
+		_, _ = io.WriteString(w, body)
+	}
+}
+
+func TestAzureBillsProcessedRequests(t *testing.T) {
+	const (
+		filter  = `{"error": {"code": "content_filter", "param": "prompt", "type": null, "message": "Filtered."}}`
+		tooLong = `{"error": {"code": "context_length_exceeded", "type": "invalid_request_error", "message": "Your messages resulted in 900 tokens."}}`
+		invalid = `{"error": {"code": null, "param": "tools", "type": "invalid_request_error", "message": "Invalid schema."}}`
+	)
+	for _, c := range []struct{ settings, body, want string }{
+		{"platform: azure", filter, "input"},
+		{"platform: azure, defaults: recommended", filter, "input"},
+		{"platform: azure", `{"error": {"code": "content_filter", "message": "Filtered."}}`, "all"},
+		{"platform: azure", tooLong, "900"},
+		{"platform: azure", `{"error": {"code": "new_check", "message": "No."}}`, "all"},
+		{"platform: azure", invalid, "nothing"},
+		{"platform: azure", `{"error": {"code": "OperationNotSupported", "message": "No."}}`, "nothing"},
+		{"platform: azure, unbilled_statuses: [400]", filter, "nothing"},
+		{"platform: azure, unbilled_statuses: [429]", invalid, "all"},
+		{"provider: openai", filter, "nothing"},
+	} {
+		h := newHarness(t, "deployments: [{name: d, ENDPOINT, "+c.settings+"}]", []string{"m"}, respondWithStatus(400, c.body, "Apim-Request-Id", "apim-1"))
+		if w := h.call("/v1/chat/completions", shortChat); w.Code != 400 || len(h.settled) != 1 {
+			t.Fatalf("%v: got %d %s, want the provider's error", c, w.Code, w.Body)
+		}
+		s, got := h.settled[0], fmt.Sprint(h.settled[0].HoldCost)
+		switch {
+		case !s.Unresolved:
+			got = "nothing"
+		case s.HoldCost == 0:
+			got = "all"
+		case s.HoldCost == h.reserved[0].Bounds[kind.TokensInput]:
+			got = "input"
+		}
+		if got != c.want || s.RequestID != "apim-1" {
+			t.Errorf("%s, %s: got %s held for request %q, want %s for apim-1", c.settings, c.body, got, s.RequestID, c.want)
+		}
+	}
+}
+
+func TestNetworkCause(t *testing.T) {
+	closed := httptest.NewServer(nil)
+	closed.Close()
+	h := newHarness(t, "deployments: [{name: d, url: '"+closed.URL+"/v1?key=url-secret'}]", []string{"m"}, nil)
+	if w := h.call("/v1/chat/completions", shortChat); w.Code != 502 || !strings.Contains(w.Body.String(), ": connection refused.") {
+		t.Errorf("got %d %s, want 502 with the cause", w.Code, w.Body)
+	}
+	for want, err := range map[string]error{
+		"DNS lookup failed":                   &net.OpError{Op: "dial", Err: &net.DNSError{IsTimeout: true}},
+		"DNS lookup failed through the proxy": &outproxy.Error{Route: "through the proxy", Err: new(net.DNSError)},
+		"TLS certificate verification failed": &tls.CertificateVerificationError{Err: io.EOF},
+		"TLS handshake failed":                tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"},
+		"timeout":                             context.DeadlineExceeded,
+	} {
+		if got := networkCause(err); got != want {
+			t.Errorf("%v: got %q, want %q", err, got, want)
+		}
+	}
+}
+
+func TestLogHasReasonOfRefusal(t *testing.T) {
+	const reason = "Not authorized to perform aws-marketplace:Subscribe"
+	body := `{"Message": "` + reason + ` with ` + providerKey + `, der-secret or pro****cret"}`
+	h := newHarness(t, "deployments: [{name: d, ENDPOINT}]", []string{"m"}, respondWithStatus(403, body, "X-Amzn-RequestId", "aws-1"))
+	var log bytes.Buffer
+	h.log = slog.New(slog.NewTextHandler(&log, nil))
+	w := h.call("/v1/chat/completions", shortChat)
+	if want := `request_id=aws-1 reason="` + reason + ` with [redacted], [redacted] or [redacted]"`; !strings.Contains(log.String(), want) {
+		t.Errorf("got the log %s, want %s", &log, want)
+	}
+	if strings.Contains(w.Body.String(), reason) {
+		t.Errorf("the caller got the provider's reason: %s", w.Body)
+	}
+}
+
+func FuzzRefusalReason(f *testing.F) {
+	const key = "sk-0123456789/abcdef"
+	for _, seed := range []string{key, `[{"error": {"message": "sk-0123456789\/abcdef"}}]`, `{"error": "?key=url-secret"}`, strings.Repeat("é", 2000)} {
+		f.Add([]byte(seed))
+	}
+	d := &deployment{base: &url.URL{RawQuery: "key=url-secret"}}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		got := d.refusalReason(cloudauth.Key(key), body)
+		if strings.Contains(got, key) || strings.Contains(got, "url-secret") || len(got) > maxLoggedReason || !utf8.ValidString(got) {
+			t.Errorf("got %q, want short text without secrets", got)
+		}
+	})
+}
+
+func TestProbeRequests(t *testing.T) {
+	var mu sync.Mutex
+	status := 0
+	h := newHarness(t, `deployments:
+  - {name: plain, ENDPOINT, defaults: recommended}
+  - {name: bedrock, ENDPOINT, defaults: recommended, platform: bedrock, region: us-east-1}
+  - {name: gemini, ENDPOINT, defaults: recommended, platform: gemini}
+  - {name: vertex, ENDPOINT, defaults: recommended, platform: vertex, project: ours, region: global}
+  - {name: cohere, ENDPOINT, defaults: recommended, platform: bedrock, region: us-east-1, model: m, upstream_model: "cohere.embed-v4:0"}`, nil, func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		respondWithStatus(status, `{"error": {"message": "No."`+map[bool]string{true: "}}"}[status != 200])(w, r)
+	})
+	for _, c := range []struct {
+		deployment int
+		api        wire.API
+		want       string
+	}{
+		{0, wire.Chat, `"max_tokens":16`},
+		{0, wire.Responses, `"max_output_tokens":16`},
+		{0, wire.Messages, `"max_tokens":16`},
+		{0, wire.Embeddings, `"model":"m"`},
+		{1, wire.Messages, `"anthropic_version"`},
+		{1, wire.Converse, `"maxTokens":16`},
+		{2, wire.GenerateContent, `"maxOutputTokens":16`},
+		{1, wire.BedrockEmbeddings, `"inputText"`},
+		{2, wire.EmbedContent, `"parts"`},
+		{2, wire.BatchEmbedContents, `"model":"models/m"`},
+		{3, wire.Predict, `"instances"`},
+		{4, wire.BedrockEmbeddings, `"texts"`},
+	} {
+		for code, wantCause := range map[int]string{400: "", 429: "", 500: "", 502: "status 502", 200: "the response broke off"} {
+			mu.Lock()
+			status = code
+			mu.Unlock()
+			service := outage.Service{Model: "m", API: c.api, Stream: c.api != wire.Embeddings && !c.api.CloudEmbeddings()}
+			_, cause := h.sendProbe(target{h.router.Load().all[c.deployment], "m"}, service, "")
+			h.mu.Lock()
+			if len(h.received) != 1 || !strings.Contains(h.received[0].body, c.want) || cause != wantCause {
+				t.Errorf("%s, status %d: got %v and the cause %q, want %s and %q", c.api, code, h.received, cause, c.want, wantCause)
+			}
+			h.received = nil
+			h.mu.Unlock()
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package gateway
+
+import (
+	"cmp"
+	"net/http"
+
+	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/meter/kind"
+)
+
+// Headers that name a call's session, in order of precedence. Claude Code, Codex and opencode send
+// their own.
+var sessionHeaders = []string{"Creto-Session", "X-Claude-Code-Session-Id", "Session-Id", "Session_id", "X-Opencode-Session-Id", "X-Session-Id"}
+
+// labels returns the session and sub-agent IDs that the caller states. Nothing verifies them.
+func (x *exchange) labels() (session, subagent string) {
+	h := x.r.Header
+	session, subagent = firstLabel(h, sessionHeaders...), firstLabel(h, "Creto-Subagent", "X-Claude-Code-Agent-Id")
+	// A Codex sub-agent has a thread of its own.
+	if h.Get("X-Openai-Subagent") != "" {
+		subagent = cmp.Or(subagent, firstLabel(h, "Thread-Id", "X-Openai-Subagent"))
+	}
+	return session, subagent
+}
+
+// firstLabel returns the first of the headers that has 1 to 128 ASCII characters without spaces.
+func firstLabel(h http.Header, names ...string) string {
+	for _, name := range names {
+		if value := h.Get(name); namePattern.MatchString(value) {
+			return value
+		}
+	}
+	return ""
+}
+
+// repositoryPattern matches HOST/PATH. It excludes the parts of a URL that can hold credentials.
+var repositoryPattern = regexp.MustCompile(`^[\w.-]+(:\d{1,5})?(/[\w.~%+-]+)+$`)
+
+// recordRepository adds the repository that the caller states, if the settlement has room for it.
+// It must follow all other dimensions.
+func (a *attempt) recordRepository() {
+	label, dims := firstLabel(a.r.Header, "Creto-Repository"), len(a.settlement.Dims)
+	for _, item := range a.settlement.Items {
+		dims = max(dims, len(item.Dims))
+	}
+	if dims < kind.MaxDims && a.g.config.LabelRepositories && repositoryPattern.MatchString(label) {
+		a.setDim(kind.DimRepository, label)
+	}
+}

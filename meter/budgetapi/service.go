@@ -1,0 +1,239 @@
+// Package budgetapi implements BudgetService: budgets in money, and reservations for callers that
+// have a token but no signing key.
+package budgetapi
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
+	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/versions"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Event is an event that the node signs for a token.
+type Event struct {
+	Key     string // idempotency key, scoped to the token's agent
+	Kind    string
+	Account nhi.ID
+	Body    []byte
+}
+
+// Config names the service's dependencies. The caller is authorized before a method runs.
+type Config struct {
+	Reads meter.Reads
+	Meter *meter.Meter
+	// Token returns the caller's agent or service token.
+	Token func(ctx context.Context, tenant nhi.ID) (*registry.Token, error)
+	// Submit signs an event for a token and returns its result once it is committed.
+	Submit func(ctx context.Context, tenant nhi.ID, token *registry.Token, e Event) (*cretov1.Result, error)
+	// AwaitsRestore reports whether the kill switch of a restore would refuse a token's event with an
+	// unused key. Optional.
+	AwaitsRestore func(v ledger.View, token *registry.Token, key string) (bool, error)
+	// CustomerAccount returns the account of one of a token's customers, and creates it if the token may.
+	CustomerAccount func(ctx context.Context, tenant nhi.ID, token *registry.Token, customerID string) (nhi.ID, error)
+}
+
+type service struct {
+	cretov1.UnsafeBudgetServiceServer
+	Config
+}
+
+// New returns the service.
+func New(cfg Config) cretov1.BudgetServiceServer { return &service{Config: cfg} }
+
+// GetBudget returns the budgets of an account path and a delegation chain.
+func (s *service) GetBudget(ctx context.Context, req *cretov1.GetBudgetRequest) (*cretov1.GetBudgetResponse, error) {
+	tenant := nhi.ID(req.GetTenant())
+	account, link := tenant, nhi.LinkID{}
+	if n := copy(account[:], req.GetAccount()); n != 0 && n != len(account) {
+		return nil, invalid(errors.New("account must be an ID, not a name"))
+	}
+	if n := copy(link[:], req.GetLinkId()); n != 0 && n != len(link) {
+		return nil, invalid(fmt.Errorf("link_id has %d bytes, want %d", n, len(link)))
+	}
+	resp := &cretov1.GetBudgetResponse{Account: account.String(), LinkId: text(link)}
+	err := s.Reads.View(ctx, tenant, req.GetConsistency(), func(v ledger.View, info *cretov1.ReadInfo) error {
+		counters, err := s.Meter.QueryQuota(v, account, "", link, info.GetTimeNs())
+		for i := range counters {
+			if code, ok := catalog.Currency(v, counters[i].Meter, versions.Latest); ok && !counters[i].OnlyDefault() {
+				resp.Budgets = append(resp.Budgets, budgetOf(&counters[i], code))
+			}
+		}
+		resp.Read = info
+		return err
+	})
+	if errors.Is(err, meter.ErrNoAccount) || errors.Is(err, meter.ErrNoLink) {
+		return nil, status.Error(codes.NotFound, errors.Unwrap(err).Error())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
+func budgetOf(c *meter.Counter, currency string) *cretov1.Budget {
+	format := unit{currency: currency}.format
+	p := c.Proto()
+	return &cretov1.Budget{
+		Account: text(c.Account), LinkId: text(c.Link), Currency: currency, Period: p.GetPeriod(), Mode: p.GetMode(),
+		Limit: format(c.Limit), BaseLimit: format(c.Quota.Limit), Spent: format(c.Spent()), Held: format(c.Open),
+		Remaining: format(c.Remaining), ResetsAtNs: p.GetResetsAtNs(), Thresholds: p.GetThresholds(),
+	}
+}
+
+// text returns an ID as the CLI prints it, or "" for the zero ID.
+func text(id interface {
+	IsZero() bool
+	String() string
+}) string {
+	if id.IsZero() {
+		return ""
+	}
+	return id.String()
+}
+
+// SetBudget creates or replaces a budget.
+func (s *service) SetBudget(ctx context.Context, req *cretov1.SetBudgetRequest) (*cretov1.SetBudgetResponse, error) {
+	q := kind.QuotaBody{Mode: kind.Block, Anchor: uint8(req.GetAnchor()), Reason: req.GetReason()}
+	var err error
+	if q.Limit, err = money.ParseUnits(req.GetLimit()); err != nil {
+		return nil, invalid(fmt.Errorf("limit: %w", err))
+	}
+	if name := req.GetMode(); name != "" {
+		var ok bool
+		if q.Mode, ok = kind.ParseMode(name); !ok {
+			return nil, invalid(fmt.Errorf("mode %q is not block, overage, notify, observe or throttle", name))
+		}
+	}
+	for _, percent := range slices.Compact(slices.Sorted(slices.Values(req.GetThresholds()))) {
+		q.Thresholds = append(q.Thresholds, uint16(percent))
+	}
+	index, old, err := s.change(ctx, req, &q)
+	if err != nil {
+		return nil, err
+	}
+	now, err := s.GetBudget(ctx, &cretov1.GetBudgetRequest{Tenant: req.GetTenant(), Account: req.GetAccount()})
+	if err != nil {
+		return nil, err
+	}
+	resp := &cretov1.SetBudgetResponse{Index: index, Warnings: drops(req, q, old)}
+	for _, b := range now.GetBudgets() {
+		if b.GetAccount() == now.GetAccount() && kind.MoneyMeter(b.GetCurrency()) == q.Meter && b.GetPeriod() == q.Period.Span(q.Last) {
+			resp.Budget = b
+		}
+	}
+	return resp, nil
+}
+
+// drops names the options and raises of the old budget that a request has removed. old can be nil.
+func drops(req *cretov1.SetBudgetRequest, q kind.QuotaBody, old *cretov1.Counter) []string {
+	if old == nil || old.GetFromAbove() {
+		return nil
+	}
+	edit := limits.Edit{Body: q}
+	if req.GetMode() != "" {
+		edit.Given = append(edit.Given, "Mode")
+	}
+	if req.GetAnchor() != 0 {
+		edit.Given = append(edit.Given, "Anchor")
+	}
+	if len(req.GetThresholds()) > 0 {
+		edit.Given = append(edit.Given, "Thresholds")
+	}
+	m := limits.MoneyMeter(q.Meter)
+	return append(edit.Drops(limits.QuotaOf(old), m), limits.EndedRaises(old, m)...)
+}
+
+// DeleteBudget removes a budget.
+func (s *service) DeleteBudget(ctx context.Context, req *cretov1.DeleteBudgetRequest) (*cretov1.DeleteBudgetResponse, error) {
+	index, _, err := s.change(ctx, req, &kind.QuotaBody{Mode: kind.Remove})
+	if err != nil {
+		return nil, err
+	}
+	return &cretov1.DeleteBudgetResponse{Index: index}, nil
+}
+
+// budgetKey is a request that identifies one budget.
+type budgetKey interface {
+	GetTenant() []byte
+	GetAccount() []byte
+	GetCurrency() string
+	GetPeriod() string
+}
+
+// change completes a quota.set with the budget that req identifies, and commits it. old is
+// the counter of the budget that it replaces, or nil.
+func (s *service) change(ctx context.Context, req budgetKey, q *kind.QuotaBody) (index uint64, old *cretov1.Counter, err error) {
+	tenant := nhi.ID(req.GetTenant())
+	token, err := s.Token(ctx, tenant)
+	if err != nil {
+		return 0, nil, err
+	}
+	// A wildcard does not count, so that tokens made before this method existed gain no authority.
+	if !slices.Contains(token.Actions, kind.Set) {
+		return 0, nil, failure(codes.PermissionDenied, "denied", "changing a budget requires a service token for quota.set",
+			"create one with creto token create --agent SERVICE --under LINK --kind quota.set")
+	}
+	if q.Period, q.Last, err = money.ParsePeriod(req.GetPeriod()); err != nil {
+		return 0, nil, invalid(err)
+	}
+	var u unit
+	if err := s.view(ctx, tenant, func(v ledger.View) (err error) {
+		u, err = moneyUnit(v, req.GetCurrency())
+		return err
+	}); err != nil {
+		return 0, nil, err
+	}
+	q.Account, q.Meter = nhi.ID(req.GetAccount()), u.meter
+	body, err := q.Encode()
+	if err != nil {
+		return 0, nil, invalid(err)
+	}
+	if old, err = s.counter(ctx, tenant, q); err != nil {
+		return 0, nil, err
+	}
+	r, err := s.Submit(ctx, tenant, token, Event{Key: rand.Text(), Kind: kind.Set, Account: q.Account, Body: body})
+	if err != nil {
+		return 0, nil, err
+	}
+	return r.GetIndex(), old, resultError(r, kind.Set, u)
+}
+
+// counter returns the counter that a quota would take over, or nil.
+func (s *service) counter(ctx context.Context, tenant nhi.ID, q *kind.QuotaBody) (*cretov1.Counter, error) {
+	var own limits.Counters
+	err := s.Reads.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, info *cretov1.ReadInfo) error {
+		counters, err := s.Meter.QueryQuota(v, q.Account, q.Meter, nhi.LinkID{}, info.GetTimeNs())
+		for i := range counters {
+			if counters[i].Account == q.Account {
+				own = append(own, counters[i].Proto())
+			}
+		}
+		return err
+	})
+	if errors.Is(err, meter.ErrNoAccount) { // the ledger refuses the change, without revealing why
+		return nil, nil
+	}
+	return own.Find(q), err
+}
+
+// view reads the current state for a write.
+func (s *service) view(ctx context.Context, tenant nhi.ID, fn func(ledger.View) error) error {
+	return s.Reads.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, _ *cretov1.ReadInfo) error {
+		return fn(v)
+	})
+}

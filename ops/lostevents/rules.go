@@ -1,0 +1,301 @@
+package lostevents
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/access/change/request"
+	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/workload"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/ledger/segment"
+	message "github.com/creto-systems/creto/messaging/kind"
+	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+	oversight "github.com/creto-systems/creto/oversight/kind"
+	sandbox "github.com/creto-systems/creto/sandbox/kind"
+)
+
+// rule says how to list an event. Its strings are phrases for kinds.Render, with the formats of
+// changes.format. Commands use IDs, because a name can be ambiguous.
+type rule struct {
+	text, repeat string
+	// lifts marks an event that restricts nothing. It is listed only after a change of the same
+	// subject, so that repeating the list in order ends in the state that was lost.
+	lifts   bool
+	subject string
+	// onlyKnown omits an event about something that is newer than the backup.
+	onlyKnown bool
+	// once omits all but the first event of the kind.
+	once bool
+}
+
+// event is an accepted event with its body.
+type event struct {
+	*segment.Event
+	encoded []byte
+	body    map[string]any
+	changes *changes
+}
+
+func (e *event) has(field string) bool { return e.body[field] != nil && e.body[field] != false }
+
+// always returns a rule that does not depend on the body.
+func always(text, repeat string) func(*event) rule {
+	return func(*event) rule { return rule{text: text, repeat: repeat} }
+}
+
+// ifKnown is like always, for things that are not created again after a restore.
+func ifKnown(text, repeat string) func(*event) rule {
+	return func(*event) rule { return rule{text: text, repeat: repeat, onlyKnown: true} }
+}
+
+// toggle returns the rule of a state that events turn on and off.
+func toggle(subject string, restricts func(*event) bool, on, off rule) func(*event) rule {
+	on.subject, off.subject, off.lifts = subject, subject, true
+	return func(e *event) rule {
+		if restricts(e) {
+			return on
+		}
+		return off
+	}
+}
+
+func with(field string) func(*event) bool    { return func(e *event) bool { return e.has(field) } }
+func without(field string) func(*event) bool { return func(e *event) bool { return !e.has(field) } }
+
+func of(kinds ...string) func(*event) bool {
+	return func(e *event) bool { return slices.Contains(kinds, e.Leaf.Kind) }
+}
+
+func say(text, repeat string) rule { return rule{text: text, repeat: repeat} }
+
+const (
+	statusFlags = "[ --reason {reason}][ --compromised-since {compromised_since}]"
+	resend      = "have the identity provider send it again"
+	inviteAgain = "invite them again with creto approver invite, because an earlier link or account can work again"
+	reapply     = "run creto setup or creto apply with the current file"
+)
+
+var (
+	suspension = toggle("status {id}", of(registry.KindSuspend, registry.KindSuspended),
+		say("Suspended {id:identity}", "creto identity suspend {id}"+statusFlags),
+		say("Resumed {id:identity}", "creto identity resume {id}"))
+	legalHold = toggle("hold {id}", of(ledger.KindHoldSet),
+		say("Set the legal hold {id}", "creto retention hold[ --reason {reason}]"),
+		say("Released the legal hold {id}", "release the repeated hold with creto retention release"))
+	subscription = toggle("subscription {subscription}", of(meter.SubscriptionPause),
+		say("Paused the subscription {subscription}", "creto subscription pause {subscription}"),
+		say("Resumed the subscription {subscription}", "creto subscription resume {subscription}"))
+	stripeLink = always("Changed the Stripe link of the customer {customer}[ to {stripe}]",
+		"repeat it with creto stripe link or unlink")
+)
+
+// unlessSetupDid starts the advice about a key that `creto setup --rotate-keys` can have replaced.
+const unlessSetupDid = "nothing for a key of creto.recovery, which setup replaces again; otherwise "
+
+func revocation(e *event) rule {
+	r := say("Revoked[ the key {key} of] {id:identity}", "creto identity revoke {id}[ --key-id {key}]"+statusFlags)
+	if e.has("key") && e.body["reason"] == "superseded" {
+		r.repeat = unlessSetupDid + r.repeat
+	}
+	return r
+}
+
+// rules has the kinds in a tenant's log that can take access away or restrict something.
+var rules = map[string]func(*event) rule{
+	registry.KindSuspend: suspension, registry.KindSuspended: suspension,
+	registry.KindResume: suspension, registry.KindResumed: suspension,
+	registry.KindRevoke: revocation, registry.KindRevoked: revocation,
+	registry.KindRotate: always("Replaced the key of {id:identity}",
+		unlessSetupDid+"copy the *.old file over the key file, and run creto key rotate"),
+	registry.KindRevokeLink:  ifKnown("Revoked a delegation to {link:link}", "creto delegation revoke {link}"),
+	registry.KindTokenRevoke: ifKnown("Revoked a token of {token:token}", "creto token revoke {token}"),
+	// An erasure does not repeat the name that it erased.
+	registry.KindErase:      ifKnown("Erased the personal data of event {index:index}", "creto erase leaf {index}"),
+	ledger.KindEraseSubject: always("Erased the personal data of {subject}", "creto erase subject {subject}"),
+	ledger.KindEraseTenant:  always("Erased the tenant", "creto erase tenant {tenant}"),
+
+	ledger.KindRoleSet:         roleRule,
+	ledger.KindReadTokenRemove: ifKnown("Revoked the read token {token:reader}", "creto token revoke {token}"),
+	ledger.KindVoid: ifKnown("Found an invalid signature[, and suspended {suspended:identity}]",
+		"investigate it[, and run creto identity suspend {suspended}]"),
+	ledger.KindArchiveLoss: always("Accepted the loss of archived events", "creto ledger archive --accept-loss"),
+	ledger.KindHoldSet:     legalHold, ledger.KindHoldRelease: legalHold,
+	ledger.KindRetentionSet: always("Changed the retention periods", "creto retention set CLASS=DAYS"),
+	ledger.KindTenantStrict: toggle("strict", with("strict"),
+		say("Turned strict mode on", "creto tenant set --strict"),
+		say("Turned strict mode off", "creto tenant set --strict=false")),
+	ledger.KindTenantMemberDefault: toggle("member default", with("enabled"),
+		say("Made member the default role", "creto tenant set --member-default"),
+		say("Turned the member default off", "creto tenant set --member-default=false")),
+	ledger.KindTenantTwoAdmins: toggle("two admins", with("enabled"),
+		say("Turned the rule of two admins on", "creto setup, with two_admins: true"),
+		say("Turned the rule of two admins off", "creto setup, with two_admins: false")),
+	ledger.KindTenantDelegate: toggle("delegated", without("delegated"),
+		say("Turned delegated administration off", "creto tenant set --delegated-admin=false"),
+		say("Turned delegated administration on", "creto tenant set --delegated-admin")),
+
+	access.Rules:         always("Changed the sign-in rules", reapply),
+	access.GroupRoles:    always("Changed the roles that groups grant", reapply),
+	request.KindSettings: always("Changed who can send change requests", "run creto setup, or repeat creto tenant set --change-requests"),
+	request.KindClose: ifKnown("Closed change request {request:index} as {state}",
+		"if it is waiting again, reject it in the console"),
+	access.Person: ifKnown("The identity provider changed the groups of {human:identity}",
+		"have them sign in again, or run creto identity suspend {human} until they can"),
+	access.SignOut: ifKnown("Ended a token of {token:token}", "creto token revoke {token}"),
+	access.EndLogin: ifKnown("Ended a login of {human:identity}",
+		"end their sessions at the identity provider"),
+	access.AcceptAgent: toggle("accept {human} {agent}", with("withdraw"),
+		say("{human:identity} withdrew their connections from {agent:identity}",
+			"they repeat it on the console's Connections page"),
+		say("{human:identity} accepted {agent:identity} again", "they repeat it on the console's Connections page")),
+	access.Disconnect: always("Disconnected {human:identity} from the MCP server {server}",
+		"they repeat it on the console's Connections page"),
+	access.SCIMUser: toggle("scim {human}", func(e *event) bool { return e.has("delete") || !e.has("active") },
+		say("SCIM deactivated {human:identity}", resend),
+		say("SCIM activated {human:identity}", resend)),
+	access.SCIMGroup: toggle("group {group}", with("delete"),
+		say("SCIM deleted the group {group}[, named {name}]", resend),
+		say("SCIM created the group {group} again", resend)),
+	access.SCIMMember: toggle("member {human} {group}", without("member"),
+		say("SCIM removed {human:identity} from the group {group}", resend),
+		say("SCIM added {human:identity} to the group {group}", resend)),
+	workload.KindStarters: always("Set how the workload {name} identifies who starts its jobs", "creto setup FILE"),
+	workload.KindBind: ifKnown("Bound the workload {name} to {agent:identity}, replacing any earlier binding",
+		"run creto setup with the current file, or repeat it with creto workload unbind and bind"),
+	workload.KindUnbind: always("Unbound the workload {name}", "creto workload unbind {name}"),
+
+	meter.Set: quotaRule,
+	meter.Share: always("Changed the share of {for:account} in the {meter} quota of {account:account}[ to {amount}]",
+		"repeat it with creto quota share"),
+	meter.CloseAccount: toggle("account {account}", without("reopen"),
+		say("Closed the account {account:account}", "creto account close {account}"),
+		say("Reopened the account {account:account}", "creto account reopen {account}")),
+	meter.MoveAccount: func(e *event) rule {
+		if !e.has("parent") {
+			return say("Moved the account {account:account} to the root", "creto account move {account} --to /")
+		}
+		return say("Moved the account {account:account} to {parent:account}", "creto account move {account} --to {parent}")
+	},
+	meter.Reverse: func(e *event) rule {
+		index, _ := e.body["index"].(uint64)
+		if e.changes.inFile(index) {
+			return rule{lifts: true} // the file keeps it reversed
+		}
+		if index >= e.changes.view.NextIndex() {
+			return say("Reversed the usage of lost event {index}", "subtract it from the lost spend, if it had a cost")
+		}
+		return say("Reversed the usage of event {index}", "creto usage reverse {index} --reason {reason}")
+	},
+	// The list of lost invoices has their states.
+	meter.InvoicePay:     ifKnown("Marked the invoice {number:invoice} as paid", "creto invoice pay {number}[ --reason {reason}]"),
+	meter.InvoiceDispute: ifKnown("Marked the invoice {number:invoice} as disputed", "creto invoice dispute {number}[ --reason {reason}]"),
+	meter.InvoiceVoid:    ifKnown("Voided the invoice {number:invoice}", "creto invoice void {number}[ --reason {reason}]"),
+
+	meter.Renumber: func(*event) rule {
+		return rule{text: "Renumbered the leases", repeat: "creto quota renumber", once: true}
+	},
+	meter.BookActivate: always("Approved a price book", "run creto setup, or creto price publish and approve"),
+	meter.BookMark:     always("Marked the price book {id}", "creto price mark {id} --sales={sales}"),
+	meter.StripeEntitled: always("Stripe updated the entitlements of the customer {customer}",
+		"compare the customer's quotas with Stripe"),
+	meter.StripeSet:      always("Changed which usage is sent to Stripe", "repeat it with creto stripe set"),
+	meter.StripeCustomer: stripeLink, meter.StripePayer: stripeLink,
+	meter.SubscriptionSet: always("Set the plan of the subscription {id} to {plan}",
+		"repeat it with creto subscription change or create"),
+	meter.MeterRetire: always("Retired the meter {name}", "creto meter retire {name}"),
+	meter.FundClose: always("Closed the wallet or contract {fund}",
+		"repeat it with creto wallet or creto contract"),
+	meter.SubscriptionCancel: always("Cancelled the subscription {subscription}",
+		"creto subscription cancel {subscription}"),
+	meter.SubscriptionPause: subscription, meter.SubscriptionResume: subscription,
+
+	oversight.Stop: stopRule,
+	oversight.Publish: always("Published a policy",
+		"run creto setup or creto policy publish with the current files"),
+	oversight.Denied: always("Denied request {request:index}", "creto approval cancel {request}"),
+	oversight.Cancel: ifKnown("Cancelled request {request:index}", "creto approval cancel {request}"),
+	oversight.Claim: ifKnown("Claimed request {request:index}, so its action may have run; do not approve it again",
+		"creto approval cancel {request}"),
+	oversight.RevokeStanding: ifKnown("Revoked standing grant {grant:index}",
+		"creto approval standing revoke {grant}"),
+	oversight.RevokePasskey: ifKnown("Removed passkey {passkey:index} of {human:identity}",
+		"creto approver passkey revoke {human} {passkey}"),
+	oversight.SetApprover: func(e *event) rule {
+		if !e.has("groups") {
+			return say("Left {human:identity} without approver groups", "creto approver set {human} --group ''")
+		}
+		return say("Set the approver groups of {human:identity} to {groups}", "creto approver set {human} {groups:group}")
+	},
+	oversight.Away: func(e *event) rule {
+		if !e.has("until") {
+			return ifKnown("Ended the absence of {human:identity}", "creto approver away {human} --clear")(e)
+		}
+		return ifKnown("Set the absence of {human:identity}[, with the substitute {substitute:identity}]",
+			"repeat it with creto approver away")(e)
+	},
+	oversight.Invite: ifKnown("Invited {human:identity}, replacing any earlier invitation", inviteAgain),
+	oversight.Enroll: func(e *event) rule {
+		var b oversight.EnrollBody // e.body omits the invitation's secret
+		if canon.Unmarshal(e.encoded, &b) == nil && len(b.Invitation) == 0 && !e.has("subject") {
+			return rule{lifts: true} // it only adds a passkey
+		}
+		return ifKnown("{human:identity} used an invitation or linked an account", inviteAgain)(e)
+	},
+	oversight.Join: toggle("", without("different"),
+		say("Joined {human:identity} and {other:identity} as one person", "creto identity join {human} {other}"), rule{}),
+	oversight.SetManagers: always("Set the managers of {account:account}[ to {managers}]",
+		"repeat it on the console's Teams page, or "+reapply),
+	oversight.SetTeam: always("Set the approvers of {account:account}, and its supervision to {supervision}",
+		"repeat it on the console's Teams page, or "+reapply),
+	oversight.SignOut: always("Ended a console session",
+		"no command ends it; if it began before the backup, it works until it expires"),
+
+	outbox.KindSet:    always("Changed the channel {name}", "repeat it with creto channel add, or "+reapply),
+	outbox.KindRemove: always("Removed the channel {name}", "creto channel remove {name}"),
+	sandbox.Kill:      ifKnown("Ended sandbox {claim:index}", "creto sandbox kill {claim}"),
+	sandbox.Stop:      ifKnown("Stopped run {claim:index}", "creto sandbox kill {claim}"),
+	sandbox.SetTemplate: always("Changed the sandbox template {name}",
+		"repeat it with creto sandbox template set"),
+	sandbox.SetTemplateBudget: always("Changed the budget of the sandbox template {name}",
+		"repeat it with creto sandbox template set"),
+	sandbox.SetBudget:      ifKnown("Set the budget of run {claim:index}", "end the run with creto sandbox kill {claim}"),
+	sandbox.RemoveTemplate: always("Removed the sandbox template {name}", "creto sandbox template delete {name}"),
+	message.Close: ifKnown("Closed the encrypted session {session:index}",
+		"one of its two agents closes it again"),
+	message.Keys: func(e *event) rule {
+		e.body["signer"] = e.Leaf.Agent
+		return ifKnown("{signer:identity} published new messaging keys", "it publishes them again")(e)
+	},
+}
+
+func stopRule(e *event) rule {
+	if e.has("agent") {
+		return toggle("stop {agent}", without("resume"),
+			say("Set the kill switch of {agent:identity}", "creto kill-switch set {agent}"),
+			say("Cleared the kill switch of {agent:identity}", "creto kill-switch clear {agent}"))(e)
+	}
+	// Clearing this switch here would start the agents before the rest of the list is repeated.
+	return toggle("stop all", without("resume"),
+		say("Set the kill switch of all agents", "creto kill-switch set --all"),
+		say("Cleared the kill switch of all agents", "clear it only after the whole checklist"))(e)
+}
+
+func roleRule(e *event) rule {
+	r := say("Set the roles of {id:identity} to {roles}", "creto role set {id} {roles}")
+	if roles, _ := e.body["roles"].([]any); len(roles) == 0 {
+		r = say("Removed all roles of {id:identity}", "creto role set {id} --none")
+	}
+	var change ledger.RoleChange
+	if canon.Unmarshal(e.Detail, &change) == nil {
+		if r.lifts = len(change.Revoked) == 0; !r.lifts {
+			r.text += fmt.Sprintf(", which took away %s", strings.Trim(fmt.Sprint(change.Revoked), "[]"))
+		}
+	}
+	r.subject = "roles {id}"
+	return r
+}

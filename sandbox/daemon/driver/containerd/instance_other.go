@@ -1,0 +1,14 @@
+//go:build !linux
+
+package containerd
+
+import (
+	"context"
+
+	"github.com/creto-systems/creto/sandbox/daemon/driver"
+)
+
+func (*containerd) Start(context.Context, driver.Spec) (driver.Instance, error) {
+	_, err := driver.CheckHost("") // says that Linux is required
+	return nil, err
+}

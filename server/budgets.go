@@ -1,0 +1,44 @@
+package server
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/budgetapi"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// newBudgetService wires BudgetService to the node.
+func (s *Server) newBudgetService() cretov1.BudgetServiceServer {
+	g := &gatewayService{s: s}
+	submit := func(ctx context.Context, tenant nhi.ID, token *registry.Token, e budgetapi.Event) (*cretov1.Result, error) {
+		intent := sha256.Sum256(slices.Concat(e.Account[:], e.Body))
+		return g.submitForToken(ctx, tenant, token, tokenEvent{key: e.Key, kind: e.Kind, account: e.Account, body: e.Body, intent: intent})
+	}
+	return budgetapi.New(budgetapi.Config{
+		Reads: s, Meter: s.domains.Meter, Token: g.token, Submit: submit, AwaitsRestore: g.awaitsRestore, CustomerAccount: g.customerAccount,
+	})
+}
+
+// awaitsRestore implements budgetapi.Config.AwaitsRestore.
+func (g *gatewayService) awaitsRestore(v ledger.View, token *registry.Token, key string) (bool, error) {
+	if stop := oversight.StopOf(v, nhi.ID{}); stop == nil || !stop.By.IsZero() {
+		return false, nil
+	}
+	snap, err := g.s.ledger.Read()
+	if err != nil {
+		return false, err
+	}
+	defer snap.Close()
+	tenant := v.Tenant()
+	if _, err = snap.Request(tenant.Slot, token.Agent, gatewayID(tenant.ID, token.Agent, key)); errors.Is(err, ledger.ErrNotFound) {
+		return true, nil
+	}
+	return false, err
+}

@@ -1,0 +1,69 @@
+package server
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/subaccount"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+func TestFindCustomerRequests(t *testing.T) {
+	lane.Integration(t)
+	s := startToolTenant(t)
+	workload := s.ada.agent.account
+	acme := subaccount.ID(workload, "acme")
+	s.byAuthority(meterkind.Account, &meterkind.AccountBody{ID: acme, Parent: workload, Type: subaccount.AccountType})
+	reserving := must(s.ada.agent.RequestApproval(t.Context(), creto.Request{
+		Operation: "pay", Resource: "account:" + workload.String(), Parameters: map[string]string{"to": "a bank"},
+		Reserve: []kind.Reservation{{Meter: "calls", Amount: 1, Account: acme}},
+	})).Result.Index
+
+	s.byAuthority(kind.Publish, &kind.PublishBody{Chains: must(kind.EncodeChains(nil)), Hard: `@id("all") permit (principal, action, resource);`})
+	want := []uint64{s.callTool(s.ada, "tool.Refund", `{"customer":"acme"}`)}
+	s.callTool(s.ada, "tool.Refund", `{"customer":"acme-eu","note":"like acme"}`)
+	s.callTool(s.bob, "tool.Refund", `{"customer":"acme"}`) // another workload's customer
+	s.byAuthority(registry.KindErase, &registry.EraseBody{Index: s.callTool(s.ada, "tool.Refund", `{"to":"acme"}`)})
+	for n := range 4 { // more than one call reads
+		want = append(want, s.callTool(s.ada, "tool.Refund", fmt.Sprintf(`{"customer":"acme","n":%d,"text":%q}`, n, strings.Repeat("x", 400<<10))))
+	}
+	plain := must(s.agents[s.ada].RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
+		Tenant: s.Tenant[:], IdempotencyKey: "plain", ExecutionId: rand.Text(),
+		Action: &cretov1.ApprovalAction{Operation: "tool.Refund", Resource: "account:" + workload.String(), Parameters: `{"customer":"acme"}`},
+	})).GetDetail().GetApproval().GetRequestId()
+
+	req := &cretov1.FindCustomerRequestsRequest{Tenant: s.Tenant[:], Account: acme[:]}
+	for _, role := range []roles.Role{roles.Investigator, roles.Auditor, roles.Member} {
+		_, err := cretov1.NewErasureServiceClient(s.dial(0, s.newPerson(role.String(), role).session, false)).FindCustomerRequests(t.Context(), req)
+		if status.Code(err) != codes.PermissionDenied {
+			t.Errorf("%s: got %v, want a refusal", role, err)
+		}
+	}
+	admin := cretov1.NewErasureServiceClient(s.dial(0, s.newPerson("admin", roles.TenantAdmin).session, false))
+	var erasable, permanent []uint64
+	calls := 0
+	for calls == 0 || req.FromIndex != 0 {
+		res := must(admin.FindCustomerRequests(t.Context(), req))
+		asOfWhen(t, "FindCustomerRequests", res.GetRead(), true)
+		erasable = append(erasable, res.GetRequests()...)
+		permanent = append(permanent, res.GetPermanent()...)
+		req.FromIndex = res.GetNextIndex()
+		calls++
+	}
+	wantPermanent := []uint64{reserving, plain} // both have plain parameters
+	if !slices.Equal(erasable, want) || !slices.Equal(permanent, wantPermanent) || calls != 2 {
+		t.Errorf("got %v and the permanent %v in %d calls, want %v and %v in 2", erasable, permanent, calls, want, wantPermanent)
+	}
+}

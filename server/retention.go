@@ -1,0 +1,121 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/creto-systems/creto/ledger"
+)
+
+const (
+	retainEvery = 5 * time.Second // between two looks of the leader at what is due
+	retainWarn  = time.Minute     // between two warnings about the same
+)
+
+// retention is what the leader proposes over days: leaves that are past their time, erasures that go through the log, record keys
+// that are not under the current key-encryption key yet. Each command is one bounded step; between two of them events have their
+// turn, because steps are proposed one at a time.
+func (s *Server) retention(ctx context.Context) error {
+	warned := time.Time{}
+	for {
+		worked := false
+		if s.raft.Leading() {
+			var err error
+			if worked, err = s.retain(ctx); err != nil && ctx.Err() == nil {
+				// Leadership moved, or a key cannot be reached: the next round, here or elsewhere, does it.
+				if now := time.Now(); now.Sub(warned) > retainWarn {
+					warned = now
+					s.log.WarnContext(ctx, "retention, erasure or key rotation waits", "err", err)
+				}
+				worked = false
+			}
+		}
+		if worked {
+			continue
+		}
+		wait := time.NewTimer(retainEvery)
+		select {
+		case <-ctx.Done():
+			wait.Stop()
+			return ctx.Err()
+		case <-wait.C:
+		}
+	}
+}
+
+// retain proposes at most one step for each tenant and one of the rotation; worked says that there may be more.
+func (s *Server) retain(ctx context.Context) (worked bool, err error) {
+	steps, err := s.retentionSteps()
+	if err != nil {
+		return false, err
+	}
+	for _, c := range steps {
+		c.Time = s.now()
+		pctx, cancel := context.WithTimeout(ctx, proposeWait)
+		r, err := s.propose(pctx, c)
+		cancel()
+		if err != nil {
+			return false, err
+		}
+		switch r := r.(type) {
+		case ledger.PruneResult:
+			worked = worked || r.More
+		case ledger.EraseResult:
+			worked = worked || r.Held == nil && !r.Done
+		case ledger.RewrapResult:
+			worked = worked || !r.Done
+		}
+	}
+	return worked, nil
+}
+
+// retentionSteps returns what is due now. The state is not held while it is proposed.
+func (s *Server) retentionSteps() (steps []*ledger.Command, err error) {
+	snap, err := s.ledger.Read()
+	if errors.Is(err, ledger.ErrNoLedger) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, snap.Close()) }()
+	var rotation error
+	c, err := snap.RewrapStep(s.keys.Ring)
+	if err != nil {
+		rotation = err // a key that cannot be reached holds up nothing else
+	} else if c != nil {
+		steps = append(steps, c)
+	}
+	for after := uint32(0); ; {
+		tenants, err := snap.Tenants(after, 256)
+		if err != nil || len(tenants) == 0 {
+			return steps, errors.Join(rotationOnly(rotation, len(steps)), err)
+		}
+		for _, t := range tenants {
+			after = t.Slot
+			classes, err := snap.PruneDue(t, s.now())
+			if err != nil {
+				return nil, err
+			}
+			for _, class := range classes {
+				steps = append(steps, &ledger.Command{Type: ledger.CommandPrune, Tenant: t.ID, Class: class})
+			}
+			jobs, err := snap.EraseDue(t)
+			if err != nil {
+				return nil, err
+			}
+			for _, job := range jobs {
+				steps = append(steps, &ledger.Command{Type: ledger.CommandErase, Tenant: t.ID, Job: job})
+			}
+		}
+	}
+}
+
+// rotationOnly keeps an error of the rotation back while there is something else to do.
+func rotationOnly(err error, others int) error {
+	if others > 0 {
+		return nil
+	}
+	return err
+}

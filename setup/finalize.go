@@ -1,0 +1,111 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/setup/consent"
+	"github.com/creto-systems/creto/setup/finalize"
+	"github.com/creto-systems/creto/setup/hosts"
+)
+
+// upgrade raises the cluster's feature level.
+type upgrade struct{ *cluster }
+
+// featureLevels returns the cluster's active level, and the level that each host supports. A host that
+// does not answer supports 0.
+func featureLevels(probes []hosts.Probe) (active uint32, supported []uint32) {
+	for _, p := range probes {
+		active, supported = max(active, p.Status.GetActiveLevel()), append(supported, p.Status.GetSupportedLevel())
+	}
+	return active, supported
+}
+
+// finalize raises the feature level if every host supports a higher one and the user agrees. It
+// reports whether it did.
+func (s upgrade) finalize(ctx context.Context) (bool, error) {
+	active, supported := featureLevels(s.hosts.Probes)
+	target := slices.Min(supported)
+	if target <= active {
+		if s.Finalize && slices.Max(supported) > active {
+			return false, fmt.Errorf("cannot finalize, because %s is down or runs the previous version", s.File.Hosts[slices.Index(supported, target)])
+		}
+		return false, nil
+	}
+	s.Log("Every host supports feature level %d, and the cluster is at level %d. Finalizing turns on the new features.", target, active)
+	s.Log("It cannot be undone: the previous version can then no longer run a node, or restore a later backup.")
+	if s.Finalize {
+		if err := s.confirmLevel(target); err != nil {
+			return false, err
+		}
+	} else if s.Package == "" || !s.Offer("Finalize the upgrade now?") {
+		s.Print("The upgrade is not finalized. When you no longer need to roll back, run `creto setup %s --finalize`.", s.Quote(s.File.Path))
+		return false, nil
+	}
+	s.changes++
+	return true, s.raiseLevel(ctx, target)
+}
+
+// reachServedLevel finalizes a cluster below [level.MinServed], or refuses it. Setup cannot read such
+// a cluster's tenant, and a host that it upgraded would stop serving.
+func (s upgrade) reachServedLevel(ctx context.Context) error {
+	if active, _ := featureLevels(s.hosts.Probes); !needsFinalizing(active) {
+		return nil
+	}
+	var active uint32
+	var supported []uint32
+	isSilent := func(p hosts.Probe) bool { return !p.Answered() }
+	stillStarting := func(error) bool {
+		return s.recovery.RestoredAfterRelease8 && slices.ContainsFunc(s.hosts.Probes, isSilent)
+	}
+	err := s.hosts.Await(ctx, "every host", stillStarting, func() error {
+		s.hosts.Observe(ctx)
+		active, supported = featureLevels(s.hosts.Probes)
+		if i := slices.IndexFunc(s.hosts.Probes, isSilent); i >= 0 {
+			return fmt.Errorf("%w: the cluster is at feature level %d and must be finalized, for which %s must run", hosts.ErrDown, active, s.File.Hosts[i])
+		}
+		return nil
+	})
+	if err != nil || !needsFinalizing(active) {
+		return err
+	}
+	oldest := slices.Min(supported)
+	// Nobody wants to roll back a restore to a version that has never run on its hosts.
+	restoredByThisVersion := s.recovery.RestoredAfterRelease8 && oldest > level.MinServed
+	switch {
+	case oldest < level.MinServed:
+		return fmt.Errorf("the cluster is at feature level %d, where this version serves no clients, and %s cannot be finalized to level %d; "+
+			"first upgrade to release 0.8 and finalize", active, s.File.Hosts[slices.Index(supported, oldest)], level.MinServed)
+	case !s.Finalize && !restoredByThisVersion:
+		return fmt.Errorf("the cluster is at feature level %d, where this version serves no clients; first run `creto setup %s --finalize`",
+			active, s.Quote(s.File.Path))
+	}
+	s.Log("The cluster is at feature level %d, and this version serves clients from level %d. Finalizing cannot be undone.", active, level.MinServed)
+	if err := s.confirmLevel(level.MinServed); err != nil {
+		return err
+	}
+	return s.raiseLevel(ctx, level.MinServed)
+}
+
+// needsFinalizing is false for 0, which a node reports until it has applied the genesis.
+func needsFinalizing(active uint32) bool { return active != 0 && active < level.MinServed }
+
+func (s upgrade) confirmLevel(target uint32) error {
+	id := consent.ID{Verb: consent.Finalize, Object: fmt.Sprint(target)}
+	return s.confirm(id.Describe("finalize feature level %d", target))
+}
+
+func (s upgrade) raiseLevel(ctx context.Context, target uint32) error {
+	err := s.atLeader(ctx, "a leader", func(l *leaderConn) error {
+		_, err := finalize.Raise(ctx, l.client, l.admin, l.Status.GetActiveLevel(), target)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("finalize feature level %d: %w", target, err)
+	}
+	s.hosts.Observe(ctx)
+	s.Log("The cluster is at feature level %d.", target)
+	return nil
+}

@@ -1,0 +1,170 @@
+package hosts
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/setup/consent"
+)
+
+// A node reports only a hash of its settings. To say what an update changes, setup keeps the digests
+// of the parts that each hash stands for.
+
+// Fingerprints are stored in creto.state, by the start of the hash that a node reports.
+type Fingerprints map[string]Fingerprint
+
+// Fingerprint has keyed digests of a node's settings.
+type Fingerprint struct {
+	Parts   map[string]string `json:"parts"`   // by the description's key, or the name of a file that it names
+	Startup string            `json:"startup"` // of what a node reads only when it starts
+}
+
+// nodeKeys are the description's keys whose values go to the nodes, besides node.
+var nodeKeys = []string{"url", "tls", "sign_in", "other_tenants", "providers", "mcp_servers", "admission", "label_repositories", "archive", "backups", "continuous_backups", "keep_local", "keep_signatures"}
+
+func shortSum(sum string) string { return sum[:min(16, len(sum))] }
+
+// fingerprint returns the hash of host i's settings, and their fingerprint.
+func (s *Set) fingerprint(i int) (sum string, _ Fingerprint, _ error) {
+	files, sources, err := nodeSettings(s.File, &s.Recovery.Data, i, s.Limits)
+	if err != nil {
+		return "", Fingerprint{}, err
+	}
+	parts, err := s.describeParts(files, sources)
+	if err != nil {
+		return "", Fingerprint{}, err
+	}
+	startup, err := files.startup()
+	f := Fingerprint{Parts: map[string]string{}, Startup: s.Recovery.Digest("creto/setup/startup/v1 " + startup)}
+	for name, text := range parts {
+		f.Parts[name] = s.Recovery.Digest("creto/setup/part/v1 " + text)
+	}
+	return shortSum(files.sum()), f, err
+}
+
+// describeParts returns a text for each input of a node's settings.
+func (s *Set) describeParts(files Settings, sources map[string]string) (map[string]string, error) {
+	written, err := s.File.Written()
+	parts := map[string]string{}
+	for _, key := range nodeKeys {
+		if value, ok := written[key]; ok {
+			parts[key] = fmt.Sprintf("%#v", value)
+		}
+	}
+	node, _ := written["node"].(map[string]any)
+	for key, value := range node {
+		parts["node."+key] = fmt.Sprintf("%#v", value)
+	}
+	for _, name := range slices.Sorted(maps.Keys(sources)) {
+		parts[filepath.Base(sources[name])] += fmt.Sprintf("%q", files[name])
+	}
+	if s.Limits != nil && !s.File.PricesURL() {
+		parts["prices"] = string(s.Limits)
+	}
+	if s.File.Mail != nil {
+		parts["mail"] = s.File.Mail.SMTP
+	}
+	if issuers := s.File.WorkloadIssuers(); len(issuers) > 0 {
+		parts["workloads"] = fmt.Sprintf("%q", issuers)
+	}
+	if rotations := len(s.Recovery.Retired); rotations > 0 {
+		parts["rotated keys"] = fmt.Sprint(rotations, s.Recovery.Rotation != nil && len(s.Recovery.Rotation.KEKs) > 0)
+	}
+	return parts, err
+}
+
+// startup returns the settings that a reload does not apply. They are those of datadir.Config.StartSum,
+// and gateway.yaml without its deployments.
+func (s Settings) startup() (string, error) {
+	var gateway map[string]any
+	err := yaml.Unmarshal(s[datadir.GatewayConfigFile], &gateway)
+	delete(gateway, "deployments")
+	_, node, _ := bytes.Cut(s[datadir.ConfigFile], []byte("\n"))
+	return fmt.Sprintf("%q %x %x %v", node, s[datadir.KEKFile], s[datadir.GatewayKeyFile], gateway), err
+}
+
+// Remember returns the fingerprints that a later run can need: those of the file's settings, and of
+// the settings that a node still runs with. A silent node can have any that were known.
+func (s *Set) Remember() (Fingerprints, error) {
+	kept := Fingerprints{}
+	for _, p := range s.Probes {
+		if f, ok := s.Known[shortSum(p.configSum)]; ok {
+			kept[shortSum(p.configSum)] = f
+		} else if !p.Answered() {
+			maps.Copy(kept, s.Known)
+		}
+	}
+	for i := range s.Probes {
+		sum, f, err := s.fingerprint(i)
+		if err != nil {
+			return nil, err
+		}
+		kept[sum] = f
+	}
+	return kept, nil
+}
+
+// change is what an update does to a node.
+type change struct {
+	parts   []string // nil if setup does not know the node's settings
+	restart bool
+}
+
+// compare says how the file's settings differ from those that host i runs with.
+func (s *Set) compare(i int, p Probe) (c change, _ error) {
+	c.restart = p.Status.GetDraining()
+	old, known := s.Known[shortSum(p.configSum)]
+	if !known {
+		return c, nil
+	}
+	_, next, err := s.fingerprint(i)
+	if err != nil {
+		return c, err
+	}
+	c.restart = c.restart || old.Startup != next.Startup
+	both := maps.Clone(next.Parts)
+	maps.Insert(both, maps.All(old.Parts))
+	for _, name := range slices.Sorted(maps.Keys(both)) {
+		// Every setting under node needs a restart. Without one, the file only spells out a default.
+		if old.Parts[name] != next.Parts[name] && (old.Startup != next.Startup || !strings.HasPrefix(name, "node.")) {
+			c.parts = append(c.parts, name)
+		}
+	}
+	return c, nil
+}
+
+// reloads reports whether the node is known to need no restart.
+func (c change) reloads() bool { return c.parts != nil && !c.restart }
+
+// effect returns how much the update disrupts the node.
+func (c change) effect() consent.Effect {
+	switch {
+	case c.restart:
+		return consent.Restart
+	case c.reloads():
+		return consent.Reload
+	}
+	return consent.MayRestart
+}
+
+// describe returns the line of a plan.
+func (c change) describe(host string) string {
+	text := "update the settings on " + host
+	if c.parts != nil {
+		text += " (" + strings.Join(c.parts, ", ") + ")"
+	}
+	switch c.effect() {
+	case consent.Restart:
+		return text + ", which restarts its node"
+	case consent.Reload:
+		return text + ", which needs no restart"
+	}
+	return text + ", with a drain and restart if a reload is not enough"
+}

@@ -1,0 +1,47 @@
+package tenant
+
+import (
+	"net/url"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/billing/modelprice"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/test/fakes/provider"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+func TestConsoleApprovesACorrectionInOneStep(t *testing.T) {
+	lane.Integration(t)
+	r := newTenantRig(t)
+	ada, bob := r.person("ada", "engineering"), r.person("bob", "engineering")
+	r.describe("ada, bob", testTeams("5000USD/month", "record"))
+	r.apply("create the tenant")
+	ada.accept()
+	bob.accept()
+	setup := &pricePlanner{session: r.reader()}
+	inForce := func() *price.Book {
+		approved, _, err := setup.bookVersions(t.Context())
+		return orPanic(setup.fetchBook(t.Context(), orPanic(approved, err)))
+	}
+	ada.approvePrices()
+	first := inForce()
+	r.advance(time.Minute)
+	ada.confirm("~/models/price", formOf("model=oak&input=1&output=1"))
+	bob.approvePrices()
+
+	replacements := orPanic(modelprice.Replacements([]*price.Book{first, inForce()}, first.Effective, first.Effective, func(b *price.Book) (*price.Book, error) {
+		return modelprice.Alias(b, provider.Small, "", provider.Large)
+	}))
+	for _, book := range replacements {
+		orPanic(0, setup.publishPrices(t.Context(), new(planItem), book, false))
+	}
+	path := "~" + bob.see(200, "~/prices", nil, `(?s)(/prices/\w+/approve).*replaces 2 versions.*fake-small.*name="later".*fake-small`)
+	later := bob.see(200, "~/prices", nil, `name="later" value="(\w+)"`)
+	ada.see(409, "~/models/price", formOf("model=elm&input=1&output=1&passkey=prepare"), "Another proposal")
+	bob.see(409, path, formOf("passkey=prepare"), "Reload the page") // it did not show the later version
+	bob.confirm(path, url.Values{"later": {later}})
+	bob.see(200, "~/prices", nil, "No prices are waiting")
+	r.wantInputPrice(provider.Small, "3")
+	r.wantInputPrice("oak", "1")
+}

@@ -1,0 +1,60 @@
+package tenant
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/billing/modelprice"
+	"github.com/creto-systems/creto/meter/price"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Limits of the text about disputed prices.
+const (
+	maxDisputedModels = 10
+	maxDisputedPrices = 4 // of one model
+)
+
+// disputedModels returns the models whose prices an admin has set, and the file would change. applied
+// is the book of last, the version that setup proposed last. current is the book of approved.
+func (t *pricePlanner) disputedModels(changes []modelprice.Change, applied, current *price.Book, last, approved *cretov1.PriceBook) []string {
+	changed := modelprice.Models(changes, modelprice.Changed)
+	switch {
+	case t.restored:
+		return nil
+	case applied == nil: // without creto.state, any price may be an admin's
+		return changed
+	case approved.GetProposedIndex() <= last.GetProposedIndex() && applied.Approval != price.OnePerson:
+		return nil // the versions differ only by setup's own proposal, which is still waiting
+	}
+	edits := modelprice.Diff(applied, current)
+	return slices.DeleteFunc(changed, func(model string) bool {
+		return !slices.ContainsFunc(edits, func(c modelprice.Change) bool { return c.Model == model })
+	})
+}
+
+// describeOffer names the disputed models and both of their prices.
+func describeOffer(changes []modelprice.Change, disputed []string) string {
+	var models []string
+	for _, model := range disputed[:min(len(disputed), maxDisputedModels)] {
+		own := slices.DeleteFunc(slices.Clone(changes), func(c modelprice.Change) bool { return c.Model != model })
+		// Standard prices that both sides have come first; a list also adds many for service tiers.
+		slices.SortStableFunc(own, func(a, b modelprice.Change) int {
+			return cmp.Compare(min(len(b.Before), len(b.After), 1), min(len(a.Before), len(a.After), 1))
+		})
+		var prices []string
+		for _, c := range own[:min(len(own), maxDisputedPrices)] {
+			prices = append(prices, fmt.Sprintf("%s: %s now, %s in the list", c.Item, cmp.Or(c.Before, "not set"), cmp.Or(c.After, "not set")))
+		}
+		if more := len(own) - len(prices); more > 0 {
+			prices = append(prices, fmt.Sprintf("%d more", more))
+		}
+		models = append(models, fmt.Sprintf("%s (%s)", model, strings.Join(prices, "; ")))
+	}
+	if more := len(disputed) - len(models); more > 0 {
+		models = append(models, fmt.Sprintf("%d more models", more))
+	}
+	return "offer the list's prices for approval, in place of an admin's: " + strings.Join(models, ", ")
+}

@@ -1,0 +1,142 @@
+package tenant
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/access/change/adminkinds"
+	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/billing/lost"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/oversight/approvers"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// A restore undoes what earlier runs applied, so the state file no longer tells setup's values from
+// the console's. The first run after a restore therefore lets the file win.
+
+const neverRestored = "none"
+
+// lastRestore identifies the ledger's last restore and its last recovery from quorum loss, which can
+// lose changes too. It returns neverRestored if there was neither.
+func lastRestore(ctx context.Context, admin *creto.Client) (id string, _ error) {
+	for _, kind := range []string{ledger.KindRestored, ledger.KindRecovered} {
+		r, err := cretov1.NewEventServiceClient(admin).ListEvents(ctx, &cretov1.ListEventsRequest{
+			Tenant: make([]byte, len(nhi.ID{})), Filter: &cretov1.EventFilter{Kind: kind}, NewestFirst: true, PageSize: 1,
+		})
+		if err != nil {
+			return "", fmt.Errorf("read the system log: %w", err)
+		}
+		for _, e := range r.GetEvents() {
+			id += fmt.Sprintf("%.8x", sha256.Sum256(e.GetLeaf()))
+		}
+	}
+	return cmp.Or(id, neverRestored), nil
+}
+
+// followsRestore reports whether this is the first run after a restore. Release 0.5 recorded no
+// restores, so one of its time may be long past, with changes from the console that must stay.
+func (t *merger) followsRestore(last string) bool {
+	return last != neverRestored && last != t.state.Restore && (t.state.Restore != "" || t.cfg.Recovery.Restored)
+}
+
+// planUnlistedAdmins removes the role from every person whom the file does not list, because any of
+// them may have lost it after the backup.
+func (t *adminPlanner) planUnlistedAdmins(ctx context.Context, editor approvers.Editor, listed map[string]bool) (items []*planItem, _ error) {
+	unlisted, err := t.findUnlistedAdmins(ctx, listed)
+	for _, admin := range unlisted {
+		item := &planItem{name: "roles of " + admin.label, always: true, exempt: adminkinds.ByBody}
+		item.add(func(ctx context.Context) error {
+			return editor.SetRoles(ctx, admin.id, (admin.roles &^ roles.SetOf(roles.TenantAdmin)).Roles())
+		}, "remove the tenant-admin role of %s, whom the file does not list", admin.label)
+		items = append(items, item)
+	}
+	return items, err
+}
+
+// teamsOfSetup returns the accounts of the rules that setup created, as opposed to the console.
+func (t *rulePlanner) teamsOfSetup(ctx context.Context, rules *access.RulesBody) (map[nhi.ID]bool, error) {
+	var accounts []nhi.ID
+	for _, r := range rules.Rules {
+		accounts = append(accounts, r.Account)
+	}
+	directory, err := names.Describe(ctx, t.conn, t.id, names.Account, accounts)
+	if err != nil {
+		return nil, fmt.Errorf("read the teams' names: %w", err)
+	}
+	own := map[nhi.ID]bool{}
+	for _, id := range accounts {
+		entry, _ := directory.Get(id)
+		_, renamedByRequest := t.state.Applied[teamNameItem+id.String()]
+		own[id] = renamedByRequest || t.teams.of(cmp.Or(entry.OriginalName, entry.Name)) == id
+	}
+	return own, nil
+}
+
+// restorePlanner plans what a restore has left to setup.
+type restorePlanner struct {
+	*session
+	*merger
+}
+
+// planLostNumbers voids the numbers of the invoices and credit notes that a restore has lost. Their
+// usage is left to an admin, because it is a bill.
+func (t *restorePlanner) planLostNumbers(ctx context.Context) ([]*planItem, error) {
+	if !t.restored {
+		return nil, nil
+	}
+	path := filepath.Join(t.ClusterDir, lost.FileName(t.id))
+	in, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	file, err := lost.ReadFile(in)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if len(file.Usage) > 0 {
+		t.printf("The restore has lost %d usage events. Before any invoice is issued, have a tenant admin run `creto usage restore %s`.", len(file.Usage), path)
+	}
+	for branch := 0; ; branch++ {
+		further := filepath.Join(t.ClusterDir, lost.BranchFileName(t.id, branch))
+		if _, err := os.Stat(further); err != nil {
+			break
+		}
+		t.printf("It has also lost the work of another cluster. Before any invoice is issued, have a tenant admin also run `creto usage restore %s`.", further)
+	}
+	plan, err := lost.NumberSteps(ctx, &lost.Log{Conn: t.conn, Tenant: t.id, Timeout: time.Minute}, file)
+	if err != nil {
+		return nil, fmt.Errorf("read the invoices since the restore: %w", err)
+	}
+	for _, problem := range plan.Problems() {
+		t.Warn(problem)
+	}
+	if len(plan.Steps) == 0 {
+		return nil, nil
+	}
+	item := &planItem{name: "lost invoice numbers", always: true, exempt: adminkinds.Always}
+	item.add(func(ctx context.Context) error {
+		for _, step := range plan.Steps {
+			if err := change.SignedBy(t.authority).Submit(ctx, step); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, "void the numbers of the lost invoices and credit notes: %d, such as %s", len(plan.Voided), plan.Voided[0])
+	return []*planItem{item}, nil
+}
