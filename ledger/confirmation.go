@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
@@ -64,17 +65,6 @@ func FindConfirmation(v View, human nhi.ID, events []nhi.Digest) (found *Confirm
 	return found, found != nil
 }
 
-// confirmable are the kinds that a passkey can confirm. Votes are absent, because approval proofs
-// need the assertion in the vote itself. Changing this list requires a new feature level.
-var confirmable = []string{
-	KindReadTokenAdd, KindReadTokenRemove, KindRoleSet,
-	registry.KindRegister, registry.KindConfirm, registry.KindSuspend, registry.KindResume, registry.KindRevoke,
-	registry.KindAssignLink, registry.KindGuard, registry.KindRevokeLink, registry.KindTokenCreate, registry.KindTokenRevoke,
-	"approver.invite", "approver.passkey.revoke", "approver.set", "oversight.stop", "policy.publish",
-	"inference.resolve", "quota.account", "quota.account.close", "quota.account.move", "quota.grant", "quota.raise", "quota.set",
-	"quota.share", "workload.bind", "workload.unbind",
-}
-
 // kindAcceptRequest is the first event of a change request's confirmation. Its handler refuses it
 // unless the tenant's authority allows change requests.
 const kindAcceptRequest = "change.accept"
@@ -82,71 +72,24 @@ const kindAcceptRequest = "change.accept"
 // kindRequestPart lists the next events of a large change request. Its handler writes the confirmation's row.
 const kindRequestPart = "change.part"
 
-// kindSecondRequest is the second admin's confirmation of a change request.
-const kindSecondRequest = "change.second"
-
-// confirmableOnRequest are the further kinds that a passkey can confirm after kindAcceptRequest.
-// Changing this list requires a new feature level.
-var confirmableOnRequest = []string{
-	"access.group_roles", "identity.join", "workload.starters",
-	"channel.remove", "channel.set", "channel.test", "sandbox.template", "sandbox.template.budget", "sandbox.template.remove",
-	"meter.define", "meter.retire", "quota.correct", "quota.writeoff", "usage.import", "usage.reverse", "inference.reconcile",
-	"customer.assign", "customer.set", "plan.set", "subscription.cancel", "subscription.pause", "subscription.resume", "subscription.set",
-	"fund.close", "fund.open", "fund.topup",
-	"invoice.collect", "invoice.credit", "invoice.dispute", "invoice.issue", "invoice.pay", "invoice.void",
-	"stripe.cancel", "stripe.customer", "stripe.payer", "stripe.resolve", "stripe.set",
-}
-
-// confirmableUnderTwoAdmins are the further kinds that a request can have under the rule of two admins.
-// Changing this list requires a new feature level.
-var confirmableUnderTwoAdmins = []string{
-	KindEraseSubject, KindHoldRelease, KindHoldSet, KindRetentionSet, registry.KindErase, "approver.away", "change.settings",
-}
-
 // ConfirmableUnderTwoAdmins reports whether a change request can have events of a kind only while
 // [TwoAdmins] holds. [ConfirmableOnRequest] is false for those.
 func ConfirmableUnderTwoAdmins(kind string) bool {
-	return slices.Contains(confirmableUnderTwoAdmins, kind)
+	row, _ := adminkinds.Of(kind)
+	return row.Confirmed == adminkinds.UnderTwoAdmins
 }
 
-// Confirmable reports whether any [Confirmation] can authorize events of a kind at the highest level.
-func Confirmable(kind string) bool { return confirmableAt(level.Supported, kind) }
-
-// ConfirmableOnRequest is Confirmable for the confirmation of a change request.
+// ConfirmableOnRequest reports whether the confirmation of any change request can authorize events of
+// a kind at the highest level.
 func ConfirmableOnRequest(kind string) bool {
-	return (&Confirmation{Requested: true}).covers(level.Supported, kind)
+	return (&Confirmation{Requested: true}).covers(level.Supported, kind, false)
 }
 
 // covers reports whether the confirmation can authorize events of a kind.
-func (c *Confirmation) covers(active uint32, kind string) bool {
-	switch kind {
-	case kindRequestPart:
-		return c.Requested && active >= level.LargeChanges
-	case KindTenantTwoAdmins:
-		return c.Requested && active >= level.TwoAdmins
-	case "restore.coverage", "restore.number", "restore.usage":
-		return c.Requested && active >= level.LostUsage
-	case "approval.cancel":
-		return c.Requested && active >= level.AdminCancels
-	case "quota.renumber":
-		return c.Requested && active >= level.LeaseIDs
-	case KindArchiveLoss:
-		return c.Requested && active >= level.ArchiveLosses
-	}
-	return confirmableAt(active, kind) || c.Requested && slices.Contains(confirmableOnRequest, kind)
-}
-
-func confirmableAt(active uint32, kind string) bool {
-	return slices.Contains(confirmable, kind) || kind == "book.activate" && active >= level.PriceApproval ||
-		active >= level.SelfService && slices.Contains([]string{"access.rules", "book.propose", "book.store", "team.managers"}, kind) ||
-		active >= level.Teams && kind == "team.set" || active >= level.ChangeRequests && kind == kindAcceptRequest ||
-		active >= level.SalesBooks && kind == "book.mark" || active >= level.AdminRenames && kind == "quota.account.rename" ||
-		active >= level.TwoAdmins && kind == kindSecondRequest
-}
-
-// coversNow is covers with the kinds that depend on the tenant's rule.
-func (c *Confirmation) coversNow(v View, kind string) bool {
-	return c.covers(v.Active(), kind) || c.Requested && ConfirmableUnderTwoAdmins(kind) && TwoAdmins(v)
+func (c *Confirmation) covers(active uint32, kind string, twoAdmins bool) bool {
+	row, _ := adminkinds.Of(kind)
+	hasRoute := row.Confirmed == adminkinds.Directly || c.Requested && (row.Confirmed == adminkinds.OnRequest || twoAdmins)
+	return row.Confirmable.At(active) && hasRoute
 }
 
 // confirmedBy returns the index of the confirming event that an event names.
@@ -165,7 +108,7 @@ func (a *Authority) throughConfirmation(v View, k *Kind, ev *nhi.Event, index ui
 		return ErrWrongSigner
 	}
 	c, ok := GetConfirmation(v, ev.Agent, index)
-	if !ok || !c.coversNow(v, ev.Kind) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
+	if !ok || !c.covers(v.Active(), ev.Kind, TwoAdmins(v)) || !ev.Link.IsZero() || ev.Gateway.Intent != ev.ConfirmationDigest() {
 		return ErrNotConfirmed
 	}
 	i := slices.Index(c.Events, ev.Gateway.Intent)

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/twoadmins"
 )

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/change/request"
+	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -36,13 +37,13 @@ func (e *KindError) Error() string { return e.Kind + " cannot be confirmed: " + 
 
 // CheckKind returns a *KindError unless an admin's login, or a proposer, can send events of a kind.
 func CheckKind(kind string, proposer bool) error {
-	d, described := descriptions[kind]
+	flags := kinds.Of(kind).Flags
 	switch {
-	case !described || !ledger.ConfirmableOnRequest(kind):
+	case !ledger.ConfirmableOnRequest(kind):
 		return &KindError{kind, "it needs a signing key"}
-	case d.flags&consoleOnly != 0:
+	case flags&kinds.ConsoleOnly != 0:
 		return &KindError{kind, "its sender would learn its secret; use the console's People page"}
-	case proposer && d.flags&proposable == 0:
+	case proposer && flags&kinds.Proposable == 0:
 		return &KindError{kind, "a proposer can send only the changes that `creto apply` makes"}
 	}
 	return nil
@@ -74,7 +75,7 @@ func indescribable(position int, kind string, cause error) error {
 func decodeAll(events []change.Event) ([]*event, error) {
 	decoded := make([]*event, len(events))
 	for i, raw := range events {
-		if _, described := descriptions[raw.Kind]; !described { // a newer node can have accepted it
+		if kinds.Of(raw.Kind).Action == "" { // a newer node can have accepted it
 			return nil, indescribable(i, raw.Kind, errors.New("unknown kind"))
 		}
 		e, err := decode(raw)
@@ -122,7 +123,7 @@ func (d *describer) steps(events []*event) (steps []Step, _ error) {
 		e := events[i]
 		if body, known := inState(d.state.View, e, d.now); body != nil {
 			current[i] = &event{Event: change.Event{Kind: e.Kind}, body: body}
-		} else if !known && descriptions[e.Kind].flags&replaces != 0 {
+		} else if !known && kinds.Of(e.Kind).Flags&kinds.Replaces != 0 {
 			fromLog = append(fromLog, e.subject(tenant))
 		}
 	}
@@ -196,3 +197,6 @@ func sideBySide(old, next []field) (rows []Row) {
 	}
 	return rows
 }
+
+// Action says what an event of a confirmable kind does, such as "set the limit".
+func Action(kind string) string { return cmp.Or(kinds.Of(kind).Action, kind) }

@@ -48,19 +48,19 @@ func (e *event) name() string {
 
 // subject identifies what the event changes. It is empty if the event only adds something.
 func (e *event) subject(tenant nhi.ID) string {
-	d := descriptions[e.Kind]
-	if d.family == "" || d.flags&named != 0 && e.name() == "" {
+	d := kinds.Of(e.Kind)
+	if d.Family == "" || d.Flags&kinds.Named != 0 && e.name() == "" {
 		return ""
 	}
-	parts := []string{d.family}
-	for _, field := range d.key {
+	parts := []string{d.Family}
+	for _, field := range d.Key {
 		value := reflect.ValueOf(e.body).Elem().FieldByName(field).Interface()
 		if id, ok := value.(nhi.ID); ok {
 			value = cmp.Or(id, tenant) // both stand for the root account
 		}
 		parts = append(parts, fmt.Sprint(value))
 	}
-	if d.flags&named != 0 {
+	if d.Flags&kinds.Named != 0 {
 		parts = append(parts, strings.ToLower(e.name()))
 	}
 	return strings.Join(parts, "\x00")
@@ -105,8 +105,8 @@ func lastChanges(state *approvalapi.State, subjects []string, from uint64, ignor
 		}
 	}
 	var indexes []uint64
-	for kind, d := range descriptions {
-		if families[d.family] {
+	for _, kind := range kinds.Names() {
+		if families[kinds.Of(kind).Family] {
 			indexes = append(indexes, ledger.IndexesOfKind(state.View, kind, from, math.MaxInt)...)
 		}
 	}

@@ -3,7 +3,6 @@ package changereview
 import (
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -167,7 +166,7 @@ func TestNamesCannotPassForTheSentence(t *testing.T) {
 func TestEveryKindIsInTheSummary(t *testing.T) {
 	w := newTenant(t, level.Supported)
 	var all []*event
-	for _, kind := range slices.Sorted(maps.Keys(descriptions)) {
+	for _, kind := range describedKinds() {
 		for range 20 {
 			all = append(all, &event{Event: change.Event{Kind: kind}, body: reflect.New(reflect.TypeOf(kinds.Of(kind).Body)).Interface()})
 		}
@@ -191,11 +190,11 @@ func TestEveryKindIsInTheSummary(t *testing.T) {
 	for _, i := range positions {
 		shown[all[i].Kind] = true
 	}
-	if len(shown) != len(descriptions) || len(positions) > maxListed {
-		t.Errorf("got %d steps of %d kinds, want at most %d of %d", len(positions), len(shown), maxListed, len(descriptions))
+	if len(shown) != len(describedKinds()) || len(positions) > maxListed {
+		t.Errorf("got %d steps of %d kinds, want at most %d of %d", len(positions), len(shown), maxListed, len(describedKinds()))
 	}
 	for kind := range objects {
-		if _, ok := descriptions[kind]; !ok {
+		if kinds.Of(kind).Action == "" {
 			t.Errorf("%s has a phrase, but is not confirmable", kind)
 		}
 	}

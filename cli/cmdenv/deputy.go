@@ -1,9 +1,7 @@
 package cmdenv
 
 import (
-	"strings"
-
-	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -33,18 +31,14 @@ func deputyHint(w *Actor) string {
 		return ""
 	}
 	const tenantAdmin = "a tenant admin, after the authority has run `creto tenant set --delegated-admin`"
-	switch kind := w.last.event.Kind; {
-	case kind == registry.KindRotate:
+	if w.last.event.Kind == registry.KindRotate {
 		return "only the identity itself or the tenant's authority can replace a key"
-	case kind == registry.KindErase, kind == ledger.KindEraseSubject, kind == ledger.KindTenantDelegate,
-		kind == ledger.KindRetentionSet, kind == ledger.KindHoldSet, kind == ledger.KindHoldRelease:
-		return "sign as the tenant's authority"
-	case kind == ledger.KindRoleSet, kind == ledger.KindTenantStrict, kind == ledger.KindTenantMemberDefault:
-		return "sign as the tenant's authority or as a tenant admin"
-	case kind == registry.KindConfirm, kind == ledger.KindReadTokenAdd, kind == ledger.KindReadTokenRemove, kind == ledger.KindArchiveLoss:
-		return "sign as the tenant's authority or as " + tenantAdmin
-	case strings.HasPrefix(kind, "identity."), strings.HasPrefix(kind, "token."), kind == registry.KindAssignLink:
-		return "sign as the tenant's authority, a registrar, or " + tenantAdmin
 	}
-	return ""
+	row, _ := adminkinds.Of(w.last.event.Kind)
+	return map[adminkinds.Signers]string{
+		adminkinds.Authority:       "sign as the tenant's authority",
+		adminkinds.Admins:          "sign as the tenant's authority or as a tenant admin",
+		adminkinds.DelegatedAdmins: "sign as the tenant's authority or as " + tenantAdmin,
+		adminkinds.Registrars:      "sign as the tenant's authority, a registrar, or " + tenantAdmin,
+	}[row.Signers]
 }

@@ -59,7 +59,7 @@ func newChanges(view ledger.View, cutoff int64, names *Names) *changes {
 // add lists an accepted event if its kind has a rule.
 func (c *changes) add(e *segment.Event, encoded []byte) error {
 	kind := e.Leaf.Kind
-	ruleFor := rules[kind]
+	ruleFor := ruleOf(kind)
 	if ruleFor == nil {
 		if kinds.Of(kind).Body == nil {
 			return errors.New("this release does not know the kind")

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/access/change/request"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/workload"
@@ -25,37 +24,45 @@ import (
 	oversight "github.com/creto-systems/creto/oversight/kind"
 )
 
-// withoutRule has the kinds outside adminkinds that restrict nothing, that are only in the system log,
-// or whose effect has a leaf of its own.
+// withoutRule has the kinds that restrict nothing, that are only in the system log, whose effect has a
+// leaf of its own, or that are in the lists of usage, invoices and credit notes.
 const withoutRule = `
-admin.act admin.finalize admin.join_token.add admin.join_token.redeem admin.kek.rotate
-admin.log_key.add admin.log_key.retire admin.member admin.min_suite admin.node.add admin.node.remove
-admin.retention.terms admin.tenant.create admin.tenant.limits admin.tz admin.update.accept
-admin.update.enroll approval.request delegation.subagent inference.reserve
-message.open message.prekeys message.send node.diverged quota.account.customer quota.reserve
-sandbox.claim sandbox.create sandbox.extend system.access.unconfirmed system.approval.causes system.approval.closed
-system.approval.escalated system.approval.expired system.approval.granted system.approval.lapsed
-system.approval.unknown system.archived system.change.ended system.conflict system.erased
-system.genesis system.inference.resolved system.kek.rotated system.lease.expired
-system.message.expired system.pruned system.quota.threshold system.recovered system.restored
-system.sandbox.allocated system.sandbox.expired system.sandbox.gap system.sandbox.node_lost
-system.sandbox.run system.skipped system.skipped.signed system.tenant.restored system.time
-system.time.tainted system.update.accepted system.update.enrolled system.version time.anchor
-time.clear time.dissent usage usage.external
+access.agent access.connect access.profile access.role_token access.rotate_tokens access.scim_link
+access.sender_token access.token admin.act admin.finalize admin.join_token.add admin.join_token.redeem
+admin.kek.rotate admin.log_key.add admin.log_key.retire admin.member admin.min_suite admin.node.add
+admin.node.remove admin.read_token.add admin.retention.terms admin.tenant.create admin.tenant.limits
+admin.tz admin.update.accept admin.update.enroll approval.comment approval.decide approval.report
+approval.request approval.review approval.standing approval.void approval.vote approval.withdraw
+approver.confirm approver.session attestation.sandbox book.propose book.store budget.request
+change.accept change.chunk change.part change.request change.second channel.test control.statement
+control.statement.v2 customer.assign customer.set delegation.assign delegation.guard delegation.register
+delegation.subagent expiry.digest fund.open fund.topup identity.confirm identity.register
+inference.progress inference.reconcile inference.reprice inference.reserve inference.resolve
+inference.settle invoice.collect invoice.credit invoice.issue message.ack message.open message.prekeys
+message.send meter.define node.diverged outbox.callback outbox.sent outbox.take plan.set quota.account
+quota.account.customer quota.account.rename quota.close quota.correct quota.grant quota.raise
+quota.reserve quota.settle quota.writeoff restore.coverage restore.number restore.usage sandbox.bind
+sandbox.claim sandbox.create sandbox.extend sandbox.node sandbox.offer sandbox.sample sandbox.token
+sandbox.usage setup.emergency setup.operator setup.run stripe.batch stripe.cancel stripe.notice
+stripe.payment stripe.refresh stripe.resolve stripe.sent supervision.gap system.access.unconfirmed
+system.approval.causes system.approval.closed system.approval.escalated system.approval.expired
+system.approval.granted system.approval.lapsed system.approval.unknown system.archived
+system.change.ended system.conflict system.erased system.genesis system.inference.resolved
+system.kek.rotated system.lease.expired system.message.expired system.pruned system.quota.threshold
+system.recovered system.restored system.sandbox.allocated system.sandbox.expired system.sandbox.gap
+system.sandbox.node_lost system.sandbox.run system.skipped system.skipped.signed system.tenant.restored
+system.time system.time.tainted system.update.accepted system.update.enrolled system.version time.anchor
+time.clear time.dissent token.create usage usage.external usage.import workload.exchange workload.job
 `
 
 func TestEveryKindIsClassified(t *testing.T) {
 	harmless := strings.Fields(withoutRule)
 	for _, name := range kinds.Names() {
-		row, administrative := adminkinds.Of(name)
-		hasRule := rules[name] != nil
-		switch listed := slices.Contains(harmless, name); {
-		case administrative && listed:
-			t.Errorf("%s has a row in adminkinds; remove it from withoutRule", name)
-		case administrative && row.Lost != hasRule:
-			t.Errorf("%s: having a rule is %t, but Lost in adminkinds is %t", name, hasRule, row.Lost)
-		case !administrative && listed == hasRule:
-			t.Errorf("%s must be in one of adminkinds, rules and withoutRule", name)
+		if rules[name] != nil && kinds.Of(name).Lost != "" {
+			t.Errorf("%s has a rule, which its row's Lost phrase hides", name)
+		}
+		if slices.Contains(harmless, name) == (ruleOf(name) != nil) {
+			t.Errorf("%s must either have a Lost phrase or rule, or be in withoutRule", name)
 		}
 	}
 }
@@ -90,7 +97,11 @@ func fill(v reflect.Value, flags bool) {
 func TestPhrasesNameExistingFields(t *testing.T) {
 	field := regexp.MustCompile(`\{(\w+)`)
 	newWorld(t).withChanges(func(c *changes) {
-		for name, ruleFor := range rules {
+		for _, name := range kinds.Names() {
+			ruleFor := ruleOf(name)
+			if ruleFor == nil {
+				continue
+			}
 			bodyType := reflect.TypeOf(kinds.Of(name).Body)
 			encode := func(flags bool) ([]byte, map[string]any) {
 				body := reflect.New(bodyType).Elem()

@@ -5,18 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/access/change/request"
 	access "github.com/creto-systems/creto/access/kind"
-	"github.com/creto-systems/creto/access/workload"
+	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/segment"
 	message "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
-	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // rule says how to list an event. Its strings are phrases for kinds.Render, with the formats of
@@ -43,12 +40,7 @@ type event struct {
 
 func (e *event) has(field string) bool { return e.body[field] != nil && e.body[field] != false }
 
-// always returns a rule that does not depend on the body.
-func always(text, repeat string) func(*event) rule {
-	return func(*event) rule { return rule{text: text, repeat: repeat} }
-}
-
-// ifKnown is like always, for things that are not created again after a restore.
+// ifKnown returns a rule for things that are not created again after a restore.
 func ifKnown(text, repeat string) func(*event) rule {
 	return func(*event) rule { return rule{text: text, repeat: repeat, onlyKnown: true} }
 }
@@ -77,7 +69,6 @@ const (
 	statusFlags = "[ --reason {reason}][ --compromised-since {compromised_since}]"
 	resend      = "have the identity provider send it again"
 	inviteAgain = "invite them again with creto approver invite, because an earlier link or account can work again"
-	reapply     = "run creto setup or creto apply with the current file"
 )
 
 var (
@@ -90,8 +81,6 @@ var (
 	subscription = toggle("subscription {subscription}", of(meter.SubscriptionPause),
 		say("Paused the subscription {subscription}", "creto subscription pause {subscription}"),
 		say("Resumed the subscription {subscription}", "creto subscription resume {subscription}"))
-	stripeLink = always("Changed the Stripe link of the customer {customer}[ to {stripe}]",
-		"repeat it with creto stripe link or unlink")
 )
 
 // unlessSetupDid starts the advice about a key that `creto setup --rotate-keys` can have replaced.
@@ -105,27 +94,25 @@ func revocation(e *event) rule {
 	return r
 }
 
-// rules has the kinds in a tenant's log that can take access away or restrict something.
+// ruleOf returns nil for a kind that the checklist omits.
+func ruleOf(kind string) func(*event) rule {
+	if k := kinds.Of(kind); k.Lost != "" {
+		return func(*event) rule { return rule{text: k.Lost, repeat: k.Repeat, onlyKnown: k.OnlyKnown} }
+	}
+	return rules[kind]
+}
+
+// rules has the kinds whose phrase depends on the event.
 var rules = map[string]func(*event) rule{
 	registry.KindSuspend: suspension, registry.KindSuspended: suspension,
 	registry.KindResume: suspension, registry.KindResumed: suspension,
 	registry.KindRevoke: revocation, registry.KindRevoked: revocation,
-	registry.KindRotate: always("Replaced the key of {id:identity}",
-		unlessSetupDid+"copy the *.old file over the key file, and run creto key rotate"),
-	registry.KindRevokeLink:  ifKnown("Revoked a delegation to {link:link}", "creto delegation revoke {link}"),
-	registry.KindTokenRevoke: ifKnown("Revoked a token of {token:token}", "creto token revoke {token}"),
-	// An erasure does not repeat the name that it erased.
-	registry.KindErase:      ifKnown("Erased the personal data of event {index:index}", "creto erase leaf {index}"),
-	ledger.KindEraseSubject: always("Erased the personal data of {subject}", "creto erase subject {subject}"),
-	ledger.KindEraseTenant:  always("Erased the tenant", "creto erase tenant {tenant}"),
+	registry.KindRotate: func(*event) rule {
+		return say("Replaced the key of {id:identity}", unlessSetupDid+"copy the *.old file over the key file, and run creto key rotate")
+	},
 
-	ledger.KindRoleSet:         roleRule,
-	ledger.KindReadTokenRemove: ifKnown("Revoked the read token {token:reader}", "creto token revoke {token}"),
-	ledger.KindVoid: ifKnown("Found an invalid signature[, and suspended {suspended:identity}]",
-		"investigate it[, and run creto identity suspend {suspended}]"),
-	ledger.KindArchiveLoss: always("Accepted the loss of archived events", "creto ledger archive --accept-loss"),
-	ledger.KindHoldSet:     legalHold, ledger.KindHoldRelease: legalHold,
-	ledger.KindRetentionSet: always("Changed the retention periods", "creto retention set CLASS=DAYS"),
+	ledger.KindRoleSet: roleRule,
+	ledger.KindHoldSet: legalHold, ledger.KindHoldRelease: legalHold,
 	ledger.KindTenantStrict: toggle("strict", with("strict"),
 		say("Turned strict mode on", "creto tenant set --strict"),
 		say("Turned strict mode off", "creto tenant set --strict=false")),
@@ -139,22 +126,10 @@ var rules = map[string]func(*event) rule{
 		say("Turned delegated administration off", "creto tenant set --delegated-admin=false"),
 		say("Turned delegated administration on", "creto tenant set --delegated-admin")),
 
-	access.Rules:         always("Changed the sign-in rules", reapply),
-	access.GroupRoles:    always("Changed the roles that groups grant", reapply),
-	request.KindSettings: always("Changed who can send change requests", "run creto setup, or repeat creto tenant set --change-requests"),
-	request.KindClose: ifKnown("Closed change request {request:index} as {state}",
-		"if it is waiting again, reject it in the console"),
-	access.Person: ifKnown("The identity provider changed the groups of {human:identity}",
-		"have them sign in again, or run creto identity suspend {human} until they can"),
-	access.SignOut: ifKnown("Ended a token of {token:token}", "creto token revoke {token}"),
-	access.EndLogin: ifKnown("Ended a login of {human:identity}",
-		"end their sessions at the identity provider"),
 	access.AcceptAgent: toggle("accept {human} {agent}", with("withdraw"),
 		say("{human:identity} withdrew their connections from {agent:identity}",
 			"they repeat it on the console's Connections page"),
 		say("{human:identity} accepted {agent:identity} again", "they repeat it on the console's Connections page")),
-	access.Disconnect: always("Disconnected {human:identity} from the MCP server {server}",
-		"they repeat it on the console's Connections page"),
 	access.SCIMUser: toggle("scim {human}", func(e *event) bool { return e.has("delete") || !e.has("active") },
 		say("SCIM deactivated {human:identity}", resend),
 		say("SCIM activated {human:identity}", resend)),
@@ -164,14 +139,8 @@ var rules = map[string]func(*event) rule{
 	access.SCIMMember: toggle("member {human} {group}", without("member"),
 		say("SCIM removed {human:identity} from the group {group}", resend),
 		say("SCIM added {human:identity} to the group {group}", resend)),
-	workload.KindStarters: always("Set how the workload {name} identifies who starts its jobs", "creto setup FILE"),
-	workload.KindBind: ifKnown("Bound the workload {name} to {agent:identity}, replacing any earlier binding",
-		"run creto setup with the current file, or repeat it with creto workload unbind and bind"),
-	workload.KindUnbind: always("Unbound the workload {name}", "creto workload unbind {name}"),
 
 	meter.Set: quotaRule,
-	meter.Share: always("Changed the share of {for:account} in the {meter} quota of {account:account}[ to {amount}]",
-		"repeat it with creto quota share"),
 	meter.CloseAccount: toggle("account {account}", without("reopen"),
 		say("Closed the account {account:account}", "creto account close {account}"),
 		say("Reopened the account {account:account}", "creto account reopen {account}")),
@@ -191,40 +160,13 @@ var rules = map[string]func(*event) rule{
 		}
 		return say("Reversed the usage of event {index}", "creto usage reverse {index} --reason {reason}")
 	},
-	// The list of lost invoices has their states.
-	meter.InvoicePay:     ifKnown("Marked the invoice {number:invoice} as paid", "creto invoice pay {number}[ --reason {reason}]"),
-	meter.InvoiceDispute: ifKnown("Marked the invoice {number:invoice} as disputed", "creto invoice dispute {number}[ --reason {reason}]"),
-	meter.InvoiceVoid:    ifKnown("Voided the invoice {number:invoice}", "creto invoice void {number}[ --reason {reason}]"),
 
 	meter.Renumber: func(*event) rule {
 		return rule{text: "Renumbered the leases", repeat: "creto quota renumber", once: true}
 	},
-	meter.BookActivate: always("Approved a price book", "run creto setup, or creto price publish and approve"),
-	meter.BookMark:     always("Marked the price book {id}", "creto price mark {id} --sales={sales}"),
-	meter.StripeEntitled: always("Stripe updated the entitlements of the customer {customer}",
-		"compare the customer's quotas with Stripe"),
-	meter.StripeSet:      always("Changed which usage is sent to Stripe", "repeat it with creto stripe set"),
-	meter.StripeCustomer: stripeLink, meter.StripePayer: stripeLink,
-	meter.SubscriptionSet: always("Set the plan of the subscription {id} to {plan}",
-		"repeat it with creto subscription change or create"),
-	meter.MeterRetire: always("Retired the meter {name}", "creto meter retire {name}"),
-	meter.FundClose: always("Closed the wallet or contract {fund}",
-		"repeat it with creto wallet or creto contract"),
-	meter.SubscriptionCancel: always("Cancelled the subscription {subscription}",
-		"creto subscription cancel {subscription}"),
 	meter.SubscriptionPause: subscription, meter.SubscriptionResume: subscription,
 
 	oversight.Stop: stopRule,
-	oversight.Publish: always("Published a policy",
-		"run creto setup or creto policy publish with the current files"),
-	oversight.Denied: always("Denied request {request:index}", "creto approval cancel {request}"),
-	oversight.Cancel: ifKnown("Cancelled request {request:index}", "creto approval cancel {request}"),
-	oversight.Claim: ifKnown("Claimed request {request:index}, so its action may have run; do not approve it again",
-		"creto approval cancel {request}"),
-	oversight.RevokeStanding: ifKnown("Revoked standing grant {grant:index}",
-		"creto approval standing revoke {grant}"),
-	oversight.RevokePasskey: ifKnown("Removed passkey {passkey:index} of {human:identity}",
-		"creto approver passkey revoke {human} {passkey}"),
 	oversight.SetApprover: func(e *event) rule {
 		if !e.has("groups") {
 			return say("Left {human:identity} without approver groups", "creto approver set {human} --group ''")
@@ -248,25 +190,7 @@ var rules = map[string]func(*event) rule{
 	},
 	oversight.Join: toggle("", without("different"),
 		say("Joined {human:identity} and {other:identity} as one person", "creto identity join {human} {other}"), rule{}),
-	oversight.SetManagers: always("Set the managers of {account:account}[ to {managers}]",
-		"repeat it on the console's Teams page, or "+reapply),
-	oversight.SetTeam: always("Set the approvers of {account:account}, and its supervision to {supervision}",
-		"repeat it on the console's Teams page, or "+reapply),
-	oversight.SignOut: always("Ended a console session",
-		"no command ends it; if it began before the backup, it works until it expires"),
 
-	outbox.KindSet:    always("Changed the channel {name}", "repeat it with creto channel add, or "+reapply),
-	outbox.KindRemove: always("Removed the channel {name}", "creto channel remove {name}"),
-	sandbox.Kill:      ifKnown("Ended sandbox {claim:index}", "creto sandbox kill {claim}"),
-	sandbox.Stop:      ifKnown("Stopped run {claim:index}", "creto sandbox kill {claim}"),
-	sandbox.SetTemplate: always("Changed the sandbox template {name}",
-		"repeat it with creto sandbox template set"),
-	sandbox.SetTemplateBudget: always("Changed the budget of the sandbox template {name}",
-		"repeat it with creto sandbox template set"),
-	sandbox.SetBudget:      ifKnown("Set the budget of run {claim:index}", "end the run with creto sandbox kill {claim}"),
-	sandbox.RemoveTemplate: always("Removed the sandbox template {name}", "creto sandbox template delete {name}"),
-	message.Close: ifKnown("Closed the encrypted session {session:index}",
-		"one of its two agents closes it again"),
 	message.Keys: func(e *event) rule {
 		e.body["signer"] = e.Leaf.Agent
 		return ifKnown("{signer:identity} published new messaging keys", "it publishes them again")(e)

@@ -7,8 +7,8 @@
 package twoadmins
 
 import (
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -250,7 +251,7 @@ func TestLevel3HasNoConfirmations(t *testing.T) {
 func TestConfirmableKindsAreAdministrative(t *testing.T) {
 	n := 0
 	for _, k := range newOffice(t, level.Confirmations).Log.Kinds() {
-		if !ledger.Confirmable(k.Name) || k.Name == request.KindAccept || k.Name == request.KindSecond {
+		if row, _ := adminkinds.Of(k.Name); row.Confirmed != adminkinds.Directly || k.Name == request.KindAccept || k.Name == request.KindSecond {
 			continue
 		}
 		acceptsNoDelegation := k.Name == approval.SetManagers || k.Name == approval.SetTeam || k.Name == "quota.account.rename"

@@ -97,9 +97,29 @@ func killSwitched(v ledger.View, members []nhi.ID) bool {
 
 // Kinds returns every kind of event that a server knows beside the ledger's own.
 func (d *Domains) Kinds() []ledger.Kind {
-	kinds := slices.Concat(d.endingRequests(d.Meter.Kinds()), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds(), d.Billing.Kinds(), d.Stripe.Kinds(), d.Calls.Kinds(), withKillSwitch(notify.MailInvitations(d.Oversight.Kinds())), d.Sandbox.Kinds(), d.Messaging.Kinds())
+	metering := slices.Concat(d.endingRequests(d.Meter.Kinds()), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds())
+	invoicing := slices.Concat(d.Billing.Kinds(), d.Stripe.Kinds())
+	approvals := withKillSwitch(notify.MailInvitations(d.Oversight.Kinds()))
+	products := slices.Concat(metering, invoicing, d.Calls.Kinds(), approvals, d.Sandbox.Kinds(), d.Messaging.Kinds())
 	people := d.endingRequests(slices.Concat(signin.Kinds(d.Meter), provision.Kinds(d.Meter)))
-	return slices.Concat(d.Outbox.Wrap(withRuns(withTopics(kinds))), d.Outbox.Wrap(expiry.EventKinds()), d.Outbox.Kinds(), update.Kinds(), d.Outbox.Wrap(people), consent.Kinds(), workload.Kinds(), subaccount.Kinds(), gap.Kinds(), d.Outbox.Wrap(notify.AnnounceWaiting(notify.AnnounceChanges(counter.Kinds()))), setuprun.Kinds(), d.Outbox.Wrap(withTwoAdmins(request.Kinds(notify.AnnounceRequest))), sandboxtoken.Kinds(d.Sandbox), lost.Kinds())
+	controlRecord := notify.AnnounceWaiting(notify.AnnounceChanges(counter.Kinds()))
+	changeRequests := withTwoAdmins(request.Kinds(notify.AnnounceRequest))
+	return slices.Concat(
+		d.Outbox.Wrap(withRuns(withTopics(products))),
+		d.Outbox.Wrap(expiry.EventKinds()),
+		d.Outbox.Kinds(),
+		update.Kinds(),
+		d.Outbox.Wrap(people),
+		consent.Kinds(),
+		workload.Kinds(),
+		subaccount.Kinds(),
+		gap.Kinds(),
+		d.Outbox.Wrap(controlRecord),
+		setuprun.Kinds(),
+		d.Outbox.Wrap(changeRequests),
+		sandboxtoken.Kinds(d.Sandbox),
+		lost.Kinds(),
+	)
 }
 
 // withTwoAdmins makes the rule of two admins apply to events of every kind.

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/access/setuprun"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

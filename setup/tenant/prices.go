@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/modelprice"
 	"github.com/creto-systems/creto/billing/pricebook"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"

@@ -11,10 +11,10 @@ import (
 
 	"github.com/creto-systems/creto/access/authn"
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"

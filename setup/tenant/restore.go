@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight/approvers"

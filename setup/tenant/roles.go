@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )

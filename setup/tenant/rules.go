@@ -12,10 +12,10 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/access/signinrule"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/setup/spec"

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/textfile"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/setup/hosts"
 	"github.com/creto-systems/creto/setup/spec"

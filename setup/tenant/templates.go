@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/daemon/image"
 	"github.com/creto-systems/creto/sandbox/kind"

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/access/setuprun"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"

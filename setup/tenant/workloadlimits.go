@@ -9,8 +9,8 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"

@@ -10,10 +10,10 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/admin/team"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/control"

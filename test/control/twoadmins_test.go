@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	changerequest "github.com/creto-systems/creto/access/change/request"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/ledger/level"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/registry"

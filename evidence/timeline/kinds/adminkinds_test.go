@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 )
 
 func TestListsMatchAdminKinds(t *testing.T) {

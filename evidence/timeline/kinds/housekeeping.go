@@ -3,10 +3,10 @@ package kinds
 import (
 	"slices"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	message "github.com/creto-systems/creto/messaging/kind"

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/creto-systems/creto/access/change/adminkinds"
 	"github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/access/setuprun"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"

@@ -1,8 +1,10 @@
-// Package adminkinds says how each administrative event kind is treated. A kind is administrative if
-// it can be signed in a tenant's log and has no ledger.WorkRight.
+// Package adminkinds says how the ledger treats each administrative event kind. A kind is administrative
+// if it can be signed in a tenant's log and has no ledger.WorkRight. Apply reads the columns Confirmable,
+// Confirmed and Exempt, so changing them requires a new feature level. Clients read them too, which is
+// why they are not beside the handlers.
 //
-// The lists that implement a column stay in their packages, because released ones are formats or run
-// in Apply. A test in each package compares its list with this table.
+// The control record and its mail keep their own lists, which are released formats. Tests compare
+// those with the columns Recorded, State and Mailed.
 package adminkinds
 
 import (
@@ -23,14 +25,32 @@ type Row struct {
 	Recorded    Since // the control record lists it as a change
 	State       bool  // it replaces a setting, so a record also has it from before its period
 	Mailed      Since // admins and auditors get mail about it
-	Confirmable Since // a change request can contain it, perhaps only under the rule of two admins
-	// Lost means that a restore's checklist lists it. Set it if the kind can take access away or
-	// restrict something, unless that effect has a leaf of its own.
-	Lost bool
-	// Exempt says whether one admin is enough under the rule of two admins. Apply reads this column, so
-	// changing it requires a new feature level.
-	Exempt Exemption
+	Confirmable Since // a passkey can confirm it
+	Confirmed   Route
+	Exempt      Exemption // whether one admin is enough under the rule of two admins
+	Signers     Signers   // for the advice after a refusal; the handler decides
 }
+
+// Route says what a confirmation needs to cover a confirmable kind.
+type Route uint8
+
+// The routes.
+const (
+	OnRequest      Route = iota // it must have accepted a change request
+	Directly                    // nothing
+	UnderTwoAdmins              // as OnRequest, and the rule of two admins must be on
+)
+
+// Signers says whose key can sign a kind that no delegation grants. Each includes those before it.
+type Signers uint8
+
+// The signers.
+const (
+	Authority Signers = iota + 1
+	Admins
+	DelegatedAdmins // tenant admins, if the tenant has delegated administration
+	Registrars
+)
 
 // Exemption says when the rule of two admins leaves a kind's events alone. The zero value is never.
 type Exemption uint8
