@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
@@ -69,7 +70,7 @@ func LookupFund(v ledger.View, id nhi.ID, index uint64) (*Fund, bool) {
 func fundAt(v ledger.View, id nhi.ID, index uint64) (*Fund, uint64) {
 	f, since, ok := funds.At(v, id[:], index)
 	if !ok {
-		panic(&meter.CorruptRowError{Table: TableFund, Key: id[:]})
+		panic(&rows.CorruptError{Table: TableFund, Key: id[:]})
 	}
 	return f, since
 }

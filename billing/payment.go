@@ -2,8 +2,8 @@ package billing
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/rows"
 	"github.com/creto-systems/creto/meter/versions"
 )
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
@@ -70,7 +71,7 @@ func BookText(v ledger.View, hash nhi.Digest) ([]byte, bool) {
 		return nil, false
 	}
 	if len(parts) != 1 {
-		panic(&meter.CorruptRowError{Table: tableBookText, Key: hash[:]})
+		panic(&rows.CorruptError{Table: tableBookText, Key: hash[:]})
 	}
 	return readParts(v, hash, parts[0]), true
 }

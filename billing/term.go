@@ -4,8 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/rows"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -32,7 +31,7 @@ func BooksInForceBefore(v ledger.View, from, to int64, end uint64) []BookTerm {
 	v.Scan(TableForce, nil, nil, false, func(key, value []byte) bool {
 		const tail = 1 + 8 + 8
 		if len(key) <= tail {
-			panic(&meter.CorruptRowError{Table: TableForce, Key: append([]byte(nil), key...)})
+			panic(&rows.CorruptError{Table: TableForce, Key: append([]byte(nil), key...)})
 		}
 		if binary.BigEndian.Uint64(key[len(key)-8:]) >= end {
 			return true
@@ -52,7 +51,7 @@ func BooksInForceBefore(v ledger.View, from, to int64, end uint64) []BookTerm {
 		t.Hash = *rows.Decode[nhi.Digest](TableForce, []byte(t.ID), values[i])
 		b, _, ok := books.At(v, t.Hash[:], versions.Latest)
 		if !ok {
-			panic(&meter.CorruptRowError{Table: TableBook, Key: t.Hash[:]})
+			panic(&rows.CorruptError{Table: TableBook, Key: t.Hash[:]})
 		}
 		t.Currency, t.Stored, t.Sales = b.Currency, bookStored(v, t.Hash), IsSalesBook(v, t.ID)
 		out = append(out, t)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/access/people"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -44,7 +45,7 @@ func hostOf(req *http.Request) string {
 // machine's. A website could otherwise sign in through DNS rebinding.
 func (c *Console) foreignHost(req *http.Request) bool {
 	host := hostOf(req)
-	return c.cfg.Dev != nil && host != "localhost" && !net.ParseIP(host).IsLoopback()
+	return c.cfg.Dev != nil && !loopback.IsHost(host)
 }
 
 // devHumans returns the active humans, sorted by name.

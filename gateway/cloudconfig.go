@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"strings"
 
 	"github.com/creto-systems/creto/gateway/cloudauth"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/loopback"
 )
 
 // The values of a deployment's platform setting.
@@ -124,7 +124,7 @@ func (d *DeploymentConfig) checkCredentials(base *url.URL) error {
 		return nil
 	case d.KeyFile != "" || d.KeyEnv != "" || d.KeyHeader != "":
 		return errors.New("credentials replaces key_file, key_env and key_header; remove them")
-	case base.Scheme != "https" && base.Hostname() != "localhost" && !net.ParseIP(base.Hostname()).IsLoopback():
+	case base.Scheme != "https" && !loopback.IsHost(base.Hostname()):
 		return errors.New("url would send cloud credentials in clear text; use https://")
 	case d.Credentials == cloudauth.AWS && !cloudRegionPattern.MatchString(cmp.Or(d.AWS.Region, d.Region)):
 		return errors.New("credentials: aws needs region or aws.region, an AWS region such as us-east-1")

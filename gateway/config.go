@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/gateway/guardrail"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -219,7 +220,7 @@ func (c *Config) complete() error {
 		return fmt.Errorf("listen %q is not HOST:PORT", c.Listen)
 	case (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") || c.TLS.Disabled && c.TLS.CertFile != "":
 		return errors.New("tls needs both cert_file and key_file, or only disabled")
-	case c.TLS.CertFile == "" && !c.TLS.Disabled && host != "localhost" && !net.ParseIP(host).IsLoopback():
+	case c.TLS.CertFile == "" && !c.TLS.Disabled && !loopback.IsHost(host):
 		return fmt.Errorf("listen %q would receive tokens and prompts in clear text; set tls.cert_file and tls.key_file, or tls.disabled behind a proxy", c.Listen)
 	case c.Node == nil && (len(c.Cluster.Addresses) == 0 || c.Cluster.CAFile == "" || c.Cluster.KeyFile == "" || c.Cluster.TokenFile == ""):
 		return errors.New("cluster needs addresses, ca_file, key_file and token_file; `creto inference register` writes them")

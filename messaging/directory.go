@@ -5,17 +5,20 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 )
 
 // KeysOf returns an agent's directory entry.
-func KeysOf(v ledger.View, agent nhi.ID) (Keys, bool) { return getRow[Keys](v, tableKeys, agent[:]) }
+func KeysOf(v ledger.View, agent nhi.ID) (Keys, bool) {
+	return rows.Value[Keys](v, tableKeys, agent[:])
+}
 
 // PrekeysOf returns an agent's batches of one-time prekeys, oldest first.
 func PrekeysOf(v ledger.View, agent nhi.ID) []PrekeyBatch {
-	batches, _ := getRow[[]PrekeyBatch](v, tablePrekeys, agent[:])
+	batches, _ := rows.Value[[]PrekeyBatch](v, tablePrekeys, agent[:])
 	return batches
 }
 

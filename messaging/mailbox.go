@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -39,7 +40,7 @@ func (m *Messaging) send(t *txn, ev *ledger.Event, b kind.SendBody, at ledger.St
 
 func enqueue(t *txn, to nhi.ID, p Pending) kind.Reason {
 	box := MailboxOf(t, to)
-	share, _ := getRow[senderTotals](t, tableSenders, senderKey(to, p.From))
+	share, _ := rows.Value[senderTotals](t, tableSenders, senderKey(to, p.From))
 	if box.Count == 0 {
 		box.Floor = t.NextIndex()
 	}
@@ -66,12 +67,12 @@ func enqueue(t *txn, to nhi.ID, p Pending) kind.Reason {
 // dequeue ends a message if it is pending. Every outcome goes through here, so a message has only one.
 func dequeue(t *txn, to nhi.ID, index uint64, how ended) (Pending, bool) {
 	key := messageKey(to, index)
-	p, ok := getRow[Pending](t, tablePending, key)
+	p, ok := rows.Value[Pending](t, tablePending, key)
 	if !ok {
 		return p, false
 	}
 	box := MailboxOf(t, to)
-	share, _ := getRow[senderTotals](t, tableSenders, senderKey(to, p.From))
+	share, _ := rows.Value[senderTotals](t, tableSenders, senderKey(to, p.From))
 	box.Count, box.Bytes = box.Count-1, box.Bytes-uint64(p.Size)
 	share.Count, share.Bytes = share.Count-1, share.Bytes-uint64(p.Size)
 	t.putUnless(box.Count == 0, tableMailboxes, to[:], box)

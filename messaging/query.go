@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -11,7 +12,7 @@ import (
 
 // MailboxOf returns the totals of an agent's pending messages.
 func MailboxOf(v ledger.View, owner nhi.ID) Mailbox {
-	box, _ := getRow[Mailbox](v, tableMailboxes, owner[:])
+	box, _ := rows.Value[Mailbox](v, tableMailboxes, owner[:])
 	return box
 }
 
@@ -30,7 +31,7 @@ func (m *Messaging) Deliverable(v ledger.View, owner nhi.ID, now int64, limit, m
 	withheld := make(map[authority]bool)
 	left := box.Count
 	v.Scan(tablePending, owner[:], messageKey(owner, box.Floor), false, func(key, value []byte) bool {
-		p := decodeRow[Pending](tablePending, key, value)
+		p := *rows.Decode[Pending](tablePending, key, value)
 		drained = min(drained, p.Time)
 		if maxBytes -= int(p.Size); len(indices) >= limit || maxBytes < 0 {
 			return false
@@ -100,13 +101,13 @@ func (m *Messaging) GetMessage(v ledger.View, index uint64) (Message, bool) {
 	if !ok {
 		return msg, false
 	}
-	if p, pending := getRow[Pending](v, tablePending, messageKey(msg.To, index)); pending {
+	if p, pending := rows.Value[Pending](v, tablePending, messageKey(msg.To, index)); pending {
 		if msg.State = kind.StatePending; m.withheld(v, p) {
 			msg.State = kind.StateWithheld
 		}
 		return msg, true
 	}
-	end, ok := getRow[ended](v, tableEnded, messageKey(msg.To, index))
+	end, ok := rows.Value[ended](v, tableEnded, messageKey(msg.To, index))
 	msg.State, msg.EndedBy = end.State, end.By
 	return msg, ok
 }

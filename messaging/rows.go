@@ -2,7 +2,6 @@ package messaging
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/messaging/kind"
@@ -89,22 +88,6 @@ func messageKey(to nhi.ID, index uint64) []byte { return binary.BigEndian.Append
 
 func parseMessageKey(key []byte) (to nhi.ID, index uint64) {
 	return nhi.ID(key[:len(to)]), binary.BigEndian.Uint64(key[len(to):])
-}
-
-func decodeRow[R any](table ledger.Table, key, value []byte) (row R) {
-	if err := canon.Unmarshal(value, &row); err != nil {
-		panic(fmt.Errorf("messaging: corrupt row %x in table %#x: %w", key, table, err)) // stops the node
-	}
-	return row
-}
-
-// getRow returns the zero value for a missing row.
-func getRow[R any](v ledger.View, table ledger.Table, key []byte) (row R, ok bool) {
-	value, ok := v.Get(table, key)
-	if ok {
-		row = decodeRow[R](table, key, value)
-	}
-	return row, ok
 }
 
 // txn collects a decision. Its Get sees the writes so far; its Scan does not.

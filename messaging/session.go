@@ -2,6 +2,7 @@ package messaging
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -22,7 +23,7 @@ func recipientKeys(v ledger.View, to nhi.ID) (Keys, bool) {
 func openSession(t *txn, ev *ledger.Event, b kind.OpenBody, at ledger.Stamp) ledger.Decision {
 	own, published := KeysOf(t, ev.Agent)
 	peer, exists := recipientKeys(t, b.To)
-	totals, _ := getRow[senderTotals](t, tableSenders, senderKey(b.To, ev.Agent))
+	totals, _ := rows.Value[senderTotals](t, tableSenders, senderKey(b.To, ev.Agent))
 	switch {
 	case b.To == ev.Agent:
 		return refuse(verify.OutcomeInvalid, kind.ReasonSelf)
@@ -56,7 +57,7 @@ func advanceSession(t *txn, from nhi.ID, b kind.SendBody, at ledger.Stamp) (veri
 		return verify.OutcomeNotFound, kind.ReasonNoMailbox
 	}
 	own, _ := KeysOf(t, from)
-	s, ok := getRow[session](t, tableSessions, sessionKey(b.Session))
+	s, ok := rows.Value[session](t, tableSessions, sessionKey(b.Session))
 	initiator := s.Initiator == from && s.Responder == b.To
 	responder := s.Responder == from && s.Initiator == b.To
 	last := &s.Sent
@@ -88,21 +89,21 @@ func markAnswered(t *txn, s *session) {
 	}
 	s.Answered = true
 	key := senderKey(s.Responder, s.Initiator)
-	totals, _ := getRow[senderTotals](t, tableSenders, key)
+	totals, _ := rows.Value[senderTotals](t, tableSenders, key)
 	totals.Unanswered--
 	t.putUnless(totals == senderTotals{}, tableSenders, key, totals)
 }
 
 // answerSession records that an agent has acknowledged a message of a session.
 func answerSession(t *txn, agent nhi.ID, index uint64) {
-	if s, ok := getRow[session](t, tableSessions, sessionKey(index)); ok && !s.Answered && s.Responder == agent {
+	if s, ok := rows.Value[session](t, tableSessions, sessionKey(index)); ok && !s.Answered && s.Responder == agent {
 		markAnswered(t, &s)
 		t.put(tableSessions, sessionKey(index), s)
 	}
 }
 
 func closeSession(t *txn, ev *ledger.Event, b kind.CloseBody, _ ledger.Stamp) ledger.Decision {
-	s, ok := getRow[session](t, tableSessions, sessionKey(b.Session))
+	s, ok := rows.Value[session](t, tableSessions, sessionKey(b.Session))
 	if !ok || ev.Agent != s.Initiator && ev.Agent != s.Responder {
 		return refuse(verify.OutcomeClosed, kind.ReasonSessionEnded)
 	}
@@ -112,7 +113,7 @@ func closeSession(t *txn, ev *ledger.Event, b kind.CloseBody, _ ledger.Stamp) le
 }
 
 func expireSession(t *txn, key []byte) {
-	if s, ok := getRow[session](t, tableSessions, key); ok {
+	if s, ok := rows.Value[session](t, tableSessions, key); ok {
 		markAnswered(t, &s)
 		t.delete(tableSessions, key)
 	}

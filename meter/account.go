@@ -6,6 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -83,7 +84,7 @@ func readAccount(v ledger.View, id nhi.ID, value []byte) Account {
 	if v.Active() >= level.AccountMoves {
 		path, ok := Path(v, a.Parent, nil)
 		if !ok {
-			panic(&CorruptRowError{Table: TableAccount, Key: id[:]})
+			panic(&rows.CorruptError{Table: TableAccount, Key: id[:]})
 		}
 		a.Depth = len(path)
 	}
@@ -114,7 +115,7 @@ func walk(v ledger.View, account nhi.ID, dst []nhi.ID) (path []nhi.ID, closed, o
 			closed = true
 		}
 		if r.bad {
-			panic(&CorruptRowError{Table: TableAccount, Key: account[:]})
+			panic(&rows.CorruptError{Table: TableAccount, Key: account[:]})
 		}
 		dst, account = append(dst, account), parent
 	}

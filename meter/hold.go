@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -158,7 +159,7 @@ func (m *Meter) Shrink(v ledger.View, at ledger.Stamp, account nhi.ID, hold Hold
 	c := m.charges(v, at)
 	defer c.recycle()
 	if c.open(account, nil, true) != nil {
-		panic(&CorruptRowError{Table: TableAccount, Key: account[:]})
+		panic(&rows.CorruptError{Table: TableAccount, Key: account[:]})
 	}
 	for i, h := range hold {
 		if len(h.Lease) == 0 {
@@ -214,7 +215,7 @@ func (m *Meter) Release(v ledger.View, at ledger.Stamp, hold Hold, u Usage) (wri
 	c := m.charges(v, at)
 	defer c.recycle()
 	if c.open(u.Account, nil, true) != nil {
-		panic(&CorruptRowError{Table: TableAccount, Key: u.Account[:]})
+		panic(&rows.CorruptError{Table: TableAccount, Key: u.Account[:]})
 	}
 	rest := slices.Clone(u.Quantities)
 	for _, h := range hold {

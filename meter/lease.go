@@ -6,6 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -165,7 +166,7 @@ func readLease(id uint64, value []byte) *Lease {
 	}
 	r.end(TableLease, key)
 	if l.Settled > l.Granted || l.Taken > min(l.Granted, l.Over) {
-		panic(&CorruptRowError{Table: TableLease, Key: key})
+		panic(&rows.CorruptError{Table: TableLease, Key: key})
 	}
 	return l
 }
@@ -478,7 +479,7 @@ func (c *charges) spendLease(l *Lease, amount uint64) (over uint64) {
 // release takes n units of a lease out of what a counter holds open.
 func (c *charges) release(k *counter, n uint64) {
 	if n > k.open {
-		panic(&CorruptRowError{Table: TableCounter, Key: k.appendKey(nil, k.meter)})
+		panic(&rows.CorruptError{Table: TableCounter, Key: k.appendKey(nil, k.meter)})
 	}
 	k.open -= n
 }
@@ -497,7 +498,7 @@ func (c *charges) finishLease(d ledger.Decision, l *Lease, qs []verify.Quantity)
 	if len(qs) > 0 {
 		path, ok := Path(c.v, l.Account, c.pathBuf[:0])
 		if !ok {
-			panic(&CorruptRowError{Table: TableAccount, Key: l.Account[:]})
+			panic(&rows.CorruptError{Table: TableAccount, Key: l.Account[:]})
 		}
 		c.path = path
 		d.Writes, _ = c.count(d.Writes, l.Account, l.Holder, l.Link, qs, true)

@@ -3,6 +3,7 @@ package meter
 import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/leaseid"
 )
@@ -17,7 +18,7 @@ func LeaseIDs(v ledger.View) leaseid.Ranges {
 	row, _ := v.Get(TableLease, nil)
 	ids, err := leaseid.Decode(row)
 	if err != nil {
-		panic(&CorruptRowError{Table: TableLease})
+		panic(&rows.CorruptError{Table: TableLease})
 	}
 	return ids
 }

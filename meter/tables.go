@@ -2,9 +2,9 @@ package meter
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -41,18 +41,6 @@ const (
 	rowSecond  = 2 // quota, counter and account: with what level 2 brought
 	rowCounted = 3 // counter: the counted part of over, and then the fields of rowSecond
 )
-
-// CorruptRowError is what the meter panics with when a row of its own cannot be read: the store is damaged or was written
-// by another program, and the ledger stops the node with it.
-type CorruptRowError struct {
-	Table ledger.Table
-	Key   []byte
-}
-
-// Error names table and key.
-func (e *CorruptRowError) Error() string {
-	return fmt.Sprintf("row %x of table %#02x is corrupt", e.Key, byte(e.Table))
-}
 
 // orderedTime makes the byte order of a signed time its numeric order.
 func orderedTime(t int64) uint64 { return uint64(t) ^ 1<<63 }
@@ -133,6 +121,6 @@ func (r *rowReader) id() (id nhi.ID) {
 // end reports whether the row was read to its end without a fault, and panics if not.
 func (r *rowReader) end(t ledger.Table, key []byte) {
 	if r.bad || len(r.b) != 0 {
-		panic(&CorruptRowError{Table: t, Key: append([]byte(nil), key...)})
+		panic(&rows.CorruptError{Table: t, Key: append([]byte(nil), key...)})
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -121,7 +122,7 @@ func parentIn(t ledger.Table, key, row []byte) nhi.ID {
 	r, _ := readEither(row)
 	parent := r.id()
 	if r.bad {
-		panic(&CorruptRowError{Table: t, Key: slices.Clone(key)})
+		panic(&rows.CorruptError{Table: t, Key: slices.Clone(key)})
 	}
 	return parent
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -239,7 +240,7 @@ func (k *cellKey) append(b []byte) []byte {
 
 func readCellKey(b []byte) (k cellKey) {
 	if len(b) < cellKeySize {
-		panic(&CorruptRowError{Table: TableUsage, Key: append([]byte(nil), b...)})
+		panic(&rows.CorruptError{Table: TableUsage, Key: append([]byte(nil), b...)})
 	}
 	copy(k.level[:], b)
 	k.hour = readTime(b[16:])

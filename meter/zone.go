@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -50,7 +51,7 @@ func (m *Meter) Location(v ledger.View, zone string) (*time.Location, bool) {
 		return nil, false
 	}
 	if len(key) != len(nhi.Digest{}) {
-		panic(&CorruptRowError{Table: TableZone, Key: []byte(zone)})
+		panic(&rows.CorruptError{Table: TableZone, Key: []byte(zone)})
 	}
 	digest := nhi.Digest(key)
 	c := &m.zones
@@ -62,11 +63,11 @@ func (m *Meter) Location(v ledger.View, zone string) (*time.Location, bool) {
 	}
 	rules, ok := sys.Get(TableRules, digest[:])
 	if !ok {
-		panic(&CorruptRowError{Table: TableRules, Key: digest[:]})
+		panic(&rows.CorruptError{Table: TableRules, Key: digest[:]})
 	}
 	loc, err := time.LoadLocationFromTZData(zone, rules)
 	if err != nil {
-		panic(&CorruptRowError{Table: TableRules, Key: digest[:]})
+		panic(&rows.CorruptError{Table: TableRules, Key: digest[:]})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

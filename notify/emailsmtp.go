@@ -17,8 +17,8 @@ import (
 	"github.com/wneessen/go-mail"
 	"github.com/wneessen/go-mail/smtp"
 
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/ledger/outbox"
-	"github.com/creto-systems/creto/notify/channel"
 )
 
 // implicitTLS reports whether an SMTP port starts with TLS. Amazon SES also has 2465.
@@ -92,7 +92,7 @@ func (c *smtpSession) greet(address string) error {
 	}
 	name, _ := os.Hostname()
 	err = c.do(stepHello, func() error { return c.client.Hello(cmp.Or(name, "localhost")) })
-	if err != nil || implicitTLS(port) || channel.IsLoopback(host) {
+	if err != nil || implicitTLS(port) || loopback.IsHost(host) {
 		return err
 	}
 	if offered, _ := c.client.Extension("STARTTLS"); !offered {

@@ -16,7 +16,7 @@ import (
 	"github.com/gorilla/websocket"
 	"github.com/slack-go/slack"
 
-	"github.com/creto-systems/creto/notify/channel"
+	"github.com/creto-systems/creto/internal/loopback"
 )
 
 // This file speaks the Socket Mode protocol. slack-go's client is not used because it hides the
@@ -140,7 +140,7 @@ func (s *Service) dialSocket(ctx context.Context, cred credential) (*websocket.C
 // isSocketURL allows an unencrypted connection only on loopback, as for the API's URL.
 func isSocketURL(text string) bool {
 	u, err := url.Parse(text)
-	return err == nil && (u.Scheme == "wss" || u.Scheme == "ws" && channel.IsLoopback(u.Hostname()))
+	return err == nil && (u.Scheme == "wss" || u.Scheme == "ws" && loopback.IsHost(u.Hostname()))
 }
 
 func readHello(conn *websocket.Conn, app slackApp) error {

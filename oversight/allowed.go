@@ -3,6 +3,7 @@ package oversight
 import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -55,5 +56,5 @@ func HardPolicy(v ledger.View, index uint64) string {
 	if !ok {
 		return string(authz.DefaultBundle().Hard)
 	}
-	return decodeRow[textRow](TableText, requestKey(index), value).Hard
+	return rows.Decode[textRow](TableText, requestKey(index), value).Hard
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -67,7 +68,7 @@ func (w *staffed) unlisted(id uint64) []string {
 func (w *staffed) recipients(id uint64, topic string) (notices [][]string) {
 	w.f.WithView(w.f.Tenant, func(v ledger.View) {
 		v.Scan(tableNotices, nil, nil, false, func(key, value []byte) bool {
-			if n := decodeRow[Notice](tableNotices, key, value); n.Request == id && n.Topic == topic {
+			if n := rows.Decode[Notice](tableNotices, key, value); n.Request == id && n.Topic == topic {
 				notices = append(notices, w.names(n.To))
 			}
 			return true

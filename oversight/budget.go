@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -27,13 +28,13 @@ func Managers(v ledger.View, account nhi.ID) []nhi.ID {
 	if !ok {
 		return nil
 	}
-	return *decodeRow[[]nhi.ID](TableManagers, account[:], value)
+	return *rows.Decode[[]nhi.ID](TableManagers, account[:], value)
 }
 
 // ManagedBy returns the accounts that a person manages.
 func ManagedBy(v ledger.View, person nhi.ID) (accounts []nhi.ID) {
 	v.Scan(TableManagers, nil, nil, false, func(key, value []byte) bool {
-		if len(key) == len(nhi.ID{}) && kind.HasID(*decodeRow[[]nhi.ID](TableManagers, key, value), person) {
+		if len(key) == len(nhi.ID{}) && kind.HasID(*rows.Decode[[]nhi.ID](TableManagers, key, value), person) {
 			accounts = append(accounts, nhi.ID(key))
 		}
 		return true

@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -22,7 +23,7 @@ type Comment struct {
 // Comments returns the comments on a request, oldest first.
 func Comments(v ledger.View, request uint64) (comments []Comment) {
 	v.Scan(TableComment, requestKey(request), nil, false, func(key, value []byte) bool {
-		comments = append(comments, *decodeRow[Comment](TableComment, key, value))
+		comments = append(comments, *rows.Decode[Comment](TableComment, key, value))
 		return true
 	})
 	return comments

@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -34,7 +35,7 @@ func decodeCompact(id uint64, value []byte) *compactRow {
 	if !isCompact(value) {
 		return nil
 	}
-	return decodeRow[compactRow](TableStatus, requestKey(id), value[1:])
+	return rows.Decode[compactRow](TableStatus, requestKey(id), value[1:])
 }
 
 func isCompact(value []byte) bool { return len(value) > 0 && value[0] == compactPrefix }

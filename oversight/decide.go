@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -61,11 +62,11 @@ func (o *Oversight) decideBallots(v ledger.View, by *people.Actor, b *kind.Decid
 		d := o.castBallot(v, by, b, &b.Ballots[i], all.Writes, at)
 		var result kind.BallotResult
 		if d.Outcome == verify.OutcomeAccepted {
-			voted := decodeRow[kind.Voted](TableVote, nil, d.Detail)
+			voted := rows.Decode[kind.Voted](TableVote, nil, d.Detail)
 			result.Counted, result.State = voted.Counted, voted.State
 			all.Writes, all.Timers, all.Leaves = append(all.Writes, d.Writes...), append(all.Timers, d.Timers...), append(all.Leaves, d.Leaves...)
 		} else {
-			result.Refused = decodeRow[kind.Refusal](TableVote, nil, d.Detail).Reason
+			result.Refused = rows.Decode[kind.Refusal](TableVote, nil, d.Detail).Reason
 			refusals = append(refusals, d)
 		}
 		if b.Atomic && result.Refused == "" && !result.Counted && b.Choice != kind.Abstain {

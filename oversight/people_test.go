@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -162,7 +163,7 @@ func (w *world) wantNotices(id uint64, want ...string) {
 	var got []string
 	w.f.WithView(w.f.Tenant, func(v ledger.View) {
 		v.Scan(tableNotices, nil, nil, false, func(key, value []byte) bool {
-			if n := decodeRow[Notice](tableNotices, key, value); n.Request == id {
+			if n := rows.Decode[Notice](tableNotices, key, value); n.Request == id {
 				got = append(got, fmt.Sprint(n.Topic[len("approval."):], " ", w.names(n.To)))
 			}
 			return true

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -58,9 +59,9 @@ func (p *Policy) loadText(v ledger.View, current bool) {
 	key := requestKey(p.Index)
 	value, ok := v.Get(TableText, key)
 	if !ok {
-		panic(&CorruptRowError{Table: TableText, Key: key, Err: errMissing})
+		panic(&rows.CorruptError{Table: TableText, Key: key, Err: errMissing})
 	}
-	text := decodeRow[textRow](TableText, key, value)
+	text := rows.Decode[textRow](TableText, key, value)
 	p.Bundle.Hard, p.Bundle.Soft = []byte(text.Hard), []byte(text.Soft)
 	if current {
 		totals, _ := v.Get(TableTotal, declaredTotalsKey())
@@ -74,7 +75,7 @@ func SoftPolicy(v ledger.View, index uint64) string {
 	if !ok {
 		return ""
 	}
-	return decodeRow[textRow](TableText, requestKey(index), value).Soft
+	return rows.Decode[textRow](TableText, requestKey(index), value).Soft
 }
 
 // currentPolicy returns the policy in force without its texts. The default one has no index.
@@ -83,7 +84,7 @@ func currentPolicy(v ledger.View) (row *policyRow, index uint64) { return policy
 // policyAt returns the last policy up to a key of TablePolicy. A nil key stands for the newest.
 func policyAt(v ledger.View, last []byte) (row *policyRow, index uint64) {
 	v.Scan(TablePolicy, nil, last, true, func(key, value []byte) bool {
-		row, index = decodeRow[policyRow](TablePolicy, key, value), keyIndex(key)
+		row, index = rows.Decode[policyRow](TablePolicy, key, value), keyIndex(key)
 		return false
 	})
 	if row == nil {
@@ -96,7 +97,7 @@ func policyAt(v ledger.View, last []byte) (row *policyRow, index uint64) {
 func (p *policyRow) chains(index uint64) []kind.Chain {
 	chains, err := kind.DecodeChains(p.Chains)
 	if err != nil {
-		panic(&CorruptRowError{Table: TablePolicy, Key: requestKey(index), Err: err})
+		panic(&rows.CorruptError{Table: TablePolicy, Key: requestKey(index), Err: err})
 	}
 	return chains
 }

@@ -2,6 +2,7 @@ package oversight
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi/authz"
 )
 
@@ -14,7 +15,7 @@ func PolicyHistory(v ledger.View, index uint64, limit int) (history []*Policy) {
 	_, current := currentPolicy(v)
 	v.Scan(TablePolicy, nil, requestKey(index), true, func(key, value []byte) bool {
 		if len(history) < limit {
-			history = append(history, decodeRow[policyRow](TablePolicy, key, value).policy(keyIndex(key)))
+			history = append(history, rows.Decode[policyRow](TablePolicy, key, value).policy(keyIndex(key)))
 		}
 		return len(history) < limit
 	})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 )
@@ -41,7 +42,7 @@ func (r *requestRow) preferred(v ledger.View, s *kind.Step) []nhi.ID {
 	people := Managers(v, r.Team)
 	for _, id := range requests {
 		v.Scan(TableVote, requestKey(id), nil, false, func(key, value []byte) bool {
-			if one := decodeRow[voteRow](TableVote, key, value); one.Choice == kind.Approve && !one.Standing {
+			if one := rows.Decode[voteRow](TableVote, key, value); one.Choice == kind.Approve && !one.Standing {
 				people = append(people, nhi.ID(key[8:]))
 			}
 			return true

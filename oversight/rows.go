@@ -3,12 +3,10 @@ package oversight
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -39,30 +37,6 @@ func Tables() []ledger.Table {
 		TablePolicy, TableText, TableRequest, TableStatus, TableVote, TableByState, TableByHuman, TableByAgent, TablePending,
 		TableByKey, TableComment, TableStanding, TableStandingByAgent, TableStop, TableReview, TableTotal, TableManagers,
 	}, people.Tables()...)
-}
-
-// CorruptRowError is what oversight panics with when a row of its own cannot be read: the store is damaged or was written by
-// another program, and the ledger stops the node with it.
-type CorruptRowError struct {
-	Table ledger.Table
-	Key   []byte
-	Err   error
-}
-
-// Error names table and key.
-func (e *CorruptRowError) Error() string {
-	return fmt.Sprintf("row %x of table %#02x is corrupt: %v", e.Key, byte(e.Table), e.Err)
-}
-
-// Unwrap returns what is wrong with it.
-func (e *CorruptRowError) Unwrap() error { return e.Err }
-
-func decodeRow[T any](t ledger.Table, key, value []byte) *T {
-	row := new(T)
-	if err := canon.Unmarshal(value, row); err != nil {
-		panic(&CorruptRowError{Table: t, Key: append([]byte(nil), key...), Err: err})
-	}
-	return row
 }
 
 var errMissing = errors.New("part of it is missing")

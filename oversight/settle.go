@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -48,16 +49,16 @@ func load(v ledger.View, id uint64) (*request, bool) {
 		return nil, false
 	}
 	if !hasStatus {
-		panic(&CorruptRowError{Table: TableStatus, Key: key, Err: errMissing})
+		panic(&rows.CorruptError{Table: TableStatus, Key: key, Err: errMissing})
 	}
-	r := &request{id: id, requestRow: *decodeRow[requestRow](TableRequest, key, value), status: *status}
+	r := &request{id: id, requestRow: *rows.Decode[requestRow](TableRequest, key, value), status: *status}
 	if len(r.status.Steps) != len(r.Chains) {
-		panic(&CorruptRowError{Table: TableStatus, Key: key, Err: errMissing})
+		panic(&rows.CorruptError{Table: TableStatus, Key: key, Err: errMissing})
 	}
 	r.was = r.status
 	r.was.Steps = append([]stepRow(nil), r.status.Steps...)
 	v.Scan(TableVote, key, nil, false, func(key, value []byte) bool {
-		one := vote{voteRow: *decodeRow[voteRow](TableVote, key, value)}
+		one := vote{voteRow: *rows.Decode[voteRow](TableVote, key, value)}
 		copy(one.human[:], key[8:])
 		r.votes = append(r.votes, one)
 		return true
@@ -75,7 +76,7 @@ func loadStatus(v ledger.View, id uint64) (*statusRow, bool) {
 	if c := decodeCompact(id, value); c != nil {
 		return c.expand(v, id)
 	}
-	return decodeRow[statusRow](TableStatus, requestKey(id), value), true
+	return rows.Decode[statusRow](TableStatus, requestKey(id), value), true
 }
 
 // voidVotes marks the votes that later events have invalidated. Denials survive a new revision, or

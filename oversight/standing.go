@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -40,7 +41,7 @@ func GetStandingGrant(v ledger.View, id uint64) (*StandingGrant, bool) {
 	if !ok {
 		return nil, false
 	}
-	return decodeRow[StandingGrant](TableStanding, requestKey(id), value), true
+	return rows.Decode[StandingGrant](TableStanding, requestKey(id), value), true
 }
 
 // StandingGrants returns up to limit grants that have uses left and have not ended, for one agent

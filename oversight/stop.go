@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -26,7 +27,7 @@ type Stop struct {
 // Stops returns up to limit kill switches that are set, the tenant's first.
 func Stops(v ledger.View, limit int) (stops []Stop) {
 	v.Scan(TableStop, nil, nil, false, func(key, value []byte) bool {
-		stops = append(stops, *decodeRow[Stop](TableStop, key, value))
+		stops = append(stops, *rows.Decode[Stop](TableStop, key, value))
 		return len(stops) < limit
 	})
 	return stops
@@ -35,7 +36,7 @@ func Stops(v ledger.View, limit int) (stops []Stop) {
 // StopOf returns an agent's own kill switch, or nil. For the zero ID, it returns the tenant's.
 func StopOf(v ledger.View, agent nhi.ID) *Stop {
 	if value, ok := v.Get(TableStop, agent[:]); ok {
-		return decodeRow[Stop](TableStop, agent[:], value)
+		return rows.Decode[Stop](TableStop, agent[:], value)
 	}
 	return nil
 }
@@ -47,7 +48,7 @@ func Stopped(v ledger.View, members []nhi.ID) (*Stop, bool) {
 	}
 	for _, id := range append([]nhi.ID{{}}, members...) {
 		if value, ok := v.Get(TableStop, id[:]); ok {
-			return decodeRow[Stop](TableStop, id[:], value), true
+			return rows.Decode[Stop](TableStop, id[:], value), true
 		}
 	}
 	return nil, false

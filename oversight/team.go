@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/callerteam"
@@ -37,7 +38,7 @@ func TeamOf(v ledger.View, account nhi.ID) *Team {
 	if !ok {
 		return nil
 	}
-	return decodeRow[Team](TableManagers, key, value)
+	return rows.Decode[Team](TableManagers, key, value)
 }
 
 // TeamAccounts returns the accounts that have a team record or managers, ascending. It reads every

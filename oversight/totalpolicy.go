@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -20,7 +21,7 @@ func declaredTotals(v ledger.View) []kind.Total {
 	encoded, _ := v.Get(TableTotal, declaredTotalsKey())
 	totals, err := kind.DecodeTotals(encoded)
 	if err != nil {
-		panic(&CorruptRowError{Table: TableTotal, Key: declaredTotalsKey(), Err: err})
+		panic(&rows.CorruptError{Table: TableTotal, Key: declaredTotalsKey(), Err: err})
 	}
 	return totals
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -76,10 +77,10 @@ func loadCounter(v ledger.View, id nhi.Digest) *counter {
 	c, prefix := &counter{id: id}, counterKey(id)
 	v.Scan(TableTotal, prefix, nil, false, func(key, value []byte) bool {
 		if len(key) == len(prefix) {
-			c.buckets = *decodeRow[[]bucket](TableTotal, key, value)
+			c.buckets = *rows.Decode[[]bucket](TableTotal, key, value)
 			return true
 		}
-		refund := decodeRow[bucket](TableTotal, key, value)
+		refund := rows.Decode[bucket](TableTotal, key, value)
 		if b := c.bucket(refund.End); b != nil {
 			b.Amount -= refund.Amount
 		}
@@ -224,7 +225,7 @@ func sharesOf(v ledger.View, request uint64) []share {
 	if !ok {
 		return nil
 	}
-	return *decodeRow[[]share](TableTotal, key, value)
+	return *rows.Decode[[]share](TableTotal, key, value)
 }
 
 // holderKeys returns the keys that list a request under the counters of its shares.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -149,7 +150,7 @@ func (c *change) fill() {
 		c.taken = append(c.taken, t)
 		row, ok := read[claimRow](c.v, TableClaim, indexKey(t.claim))
 		if !ok {
-			panic(&CorruptRowError{TableClaim, indexKey(t.claim)})
+			panic(&rows.CorruptError{Table: TableClaim, Key: indexKey(t.claim)})
 		}
 		c.del(TableWaiting, waitingKey(t.template, t.class, t.claim))
 		c.waiting().less()

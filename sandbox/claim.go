@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -91,9 +92,9 @@ func pick(v ledger.View, template string, least kind.Class, at int64, except ...
 	known, offering := 0, 0
 	v.Scan(TableNode, nil, nil, false, func(key, value []byte) bool {
 		if len(key) != len(nhi.ID{}) {
-			panic(&CorruptRowError{TableNode, append([]byte(nil), key...)})
+			panic(&rows.CorruptError{Table: TableNode, Key: append([]byte(nil), key...)})
 		}
-		n := decodeRow[nodeRow](TableNode, key, value)
+		n := rows.Decode[nodeRow](TableNode, key, value)
 		rootfs, ok := n.template(template)
 		class, strong := n.class(least)
 		known++
@@ -174,7 +175,7 @@ func (c *change) makeRoom() (ledger.Decision, bool) {
 	var id nhi.ID
 	c.v.Scan(TableNode, nil, nil, false, func(key, value []byte) bool {
 		n++
-		row := decodeRow[nodeRow](TableNode, key, value)
+		row := rows.Decode[nodeRow](TableNode, key, value)
 		if row.Lost && row.Running == 0 && (oldest == nil || row.Until < oldest.Until) {
 			oldest, id = row, nhi.ID(key)
 		}

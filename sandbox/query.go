@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -89,7 +90,7 @@ func listByAgent(v ledger.View, agent nhi.ID, state State, from uint64, limit in
 			return false
 		}
 		seen++
-		if row := decodeRow[claimRow](TableClaim, key, value); (state == 0 || row.State == state) && (agent.IsZero() || row.Agent == agent) {
+		if row := rows.Decode[claimRow](TableClaim, key, value); (state == 0 || row.State == state) && (agent.IsZero() || row.Agent == agent) {
 			page = append(page, info(claim, row))
 		}
 		return true
@@ -135,7 +136,7 @@ type NodeInfo struct {
 // Nodes returns a tenant's sandbox nodes, ascending by id, at most MaxNodes.
 func Nodes(v ledger.View) (out []NodeInfo) {
 	v.Scan(TableNode, nil, nil, false, func(key, value []byte) bool {
-		n := decodeRow[nodeRow](TableNode, key, value)
+		n := rows.Decode[nodeRow](TableNode, key, value)
 		out = append(out, NodeInfo{
 			ID: nhi.ID(key), Lost: n.Lost, Until: n.Until, Classes: n.Classes, Templates: n.Templates, Capacity: n.Capacity, Running: n.Running,
 			Prepared: n.Prepared, Lease: n.Lease,

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -150,32 +150,12 @@ type countRow struct {
 	N uint64 `cbor:"2,keyasint"`
 }
 
-// CorruptRowError is the panic of a row that does not decode: a wrong state must stop the node instead of being answered
-// from.
-type CorruptRowError struct {
-	Table ledger.Table
-	Key   []byte
-}
-
-// Error names the row.
-func (e *CorruptRowError) Error() string {
-	return fmt.Sprintf("sandbox: row %x of table %#x does not decode", e.Key, byte(e.Table))
-}
-
 func read[T any](v ledger.View, t ledger.Table, key []byte) (*T, bool) {
 	value, ok := v.Get(t, key)
 	if !ok {
 		return nil, false
 	}
-	return decodeRow[T](t, key, value), true
-}
-
-func decodeRow[T any](t ledger.Table, key, value []byte) *T {
-	row := new(T)
-	if err := canon.Unmarshal(value, row); err != nil {
-		panic(&CorruptRowError{t, append([]byte(nil), key...)})
-	}
-	return row
+	return rows.Decode[T](t, key, value), true
 }
 
 func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
@@ -195,7 +175,7 @@ func waitingKey(template string, class kind.Class, claim uint64) []byte {
 // lastIndex reads the claim from the end of a key.
 func lastIndex(t ledger.Table, key []byte) uint64 {
 	if len(key) < 8 {
-		panic(&CorruptRowError{t, append([]byte(nil), key...)})
+		panic(&rows.CorruptError{Table: t, Key: append([]byte(nil), key...)})
 	}
 	return binary.BigEndian.Uint64(key[len(key)-8:])
 }

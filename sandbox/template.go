@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -31,7 +32,7 @@ func GetTemplate(v ledger.View, name string) (*Template, bool) {
 // Templates returns all templates, ascending by name.
 func Templates(v ledger.View) (out []*Template) {
 	v.Scan(TableTemplate, nil, nil, false, func(key, value []byte) bool {
-		out = append(out, decodeRow[Template](TableTemplate, key, value))
+		out = append(out, rows.Decode[Template](TableTemplate, key, value))
 		return true
 	})
 	return out

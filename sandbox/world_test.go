@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -252,7 +253,7 @@ func (w *world) consistent() {
 		}
 		counts := map[string]uint64{}
 		v.Scan(TableCount, nil, nil, false, func(key, value []byte) bool {
-			counts[string(key)] = decodeRow[countRow](TableCount, key, value).N
+			counts[string(key)] = rows.Decode[countRow](TableCount, key, value).N
 			return true
 		})
 		want := map[string]uint64{}

@@ -178,7 +178,7 @@ func (s *Service) register(ctx context.Context, server Server, d *discovery, red
 		ClientName: "Creto", ApplicationType: "web", RedirectURIs: []string{redirectURI}, TokenEndpointAuthMethod: method,
 		GrantTypes: []string{"authorization_code", "refresh_token"}, ResponseTypes: []string{"code"}, Scope: strings.Join(d.scopes, " "),
 	}
-	if isLoopback(redirectURI) {
+	if isLoopbackURL(redirectURI) {
 		request.ApplicationType = "native"
 	}
 	key := fmt.Sprintf("%q", []string{d.Issuer, redirectURI, request.Scope})

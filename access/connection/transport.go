@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"time"
 
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/outproxy"
 )
 
@@ -36,20 +36,16 @@ func (s Server) Check() error {
 }
 
 // local reports whether the operator has named a loopback address. Only then can metadata name one.
-func (s Server) local() bool { return isLoopback(s.URL) || isLoopback(s.Issuer) }
+func (s Server) local() bool { return isLoopbackURL(s.URL) || isLoopbackURL(s.Issuer) }
 
-func isLoopback(address string) bool {
+func isLoopbackURL(address string) bool {
 	u, err := url.Parse(address)
-	if err != nil {
-		return false
-	}
-	ip, err := netip.ParseAddr(u.Hostname())
-	return u.Hostname() == "localhost" || err == nil && ip.IsLoopback()
+	return err == nil && loopback.IsHost(u.Hostname())
 }
 
 func checkURL(address string, allowLoopback bool) error {
 	u, err := url.Parse(address)
-	switch loopback := isLoopback(address); {
+	switch loopback := isLoopbackURL(address); {
 	case err != nil || u.Host == "" || u.Scheme != "https" && (u.Scheme != "http" || !loopback):
 		return fmt.Errorf("%.200q is not an https URL", address)
 	case loopback && !allowLoopback:

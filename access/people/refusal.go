@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -23,7 +24,7 @@ func refusalKey(human nhi.ID) []byte { return append(human[:], 'r') }
 
 func lastRefusal(v ledger.View, human nhi.ID) (r refusal) {
 	if v.Active() >= level.Leavers {
-		getRow(v, TableApprover, refusalKey(human), &r)
+		r, _ = rows.Value[refusal](v, TableApprover, refusalKey(human))
 	}
 	return r
 }

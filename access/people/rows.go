@@ -6,10 +6,10 @@ package people
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -99,9 +99,8 @@ func groupPrefix(group string) []byte { return append(append([]byte{byte(byGroup
 
 // Get returns a human's entry.
 func Get(v ledger.View, human nhi.ID) *Approver {
-	a := new(Approver)
-	getRow(v, TableApprover, human[:], a)
-	return a
+	a, _ := rows.Value[Approver](v, TableApprover, human[:])
+	return &a
 }
 
 // Find returns the human that a digest identifies.
@@ -148,8 +147,8 @@ func (a *Approver) Membership(group string) uint64 {
 // GetSession returns the session of a token's digest, if it is valid at a time, its human is active,
 // and their provider has not refused or deactivated them since.
 func GetSession(v ledger.View, token nhi.Digest, at int64) (*Session, bool) {
-	s := new(Session)
-	return s, getRow(v, TableSession, token[:], s) && at < s.End && Active(v, s.Human) && !SessionEnded(v, s.Human, s.Index)
+	s, ok := rows.Value[Session](v, TableSession, token[:])
+	return &s, ok && at < s.End && Active(v, s.Human) && !SessionEnded(v, s.Human, s.Index)
 }
 
 // Active reports whether an ID belongs to a human who is not suspended, revoked or held.
@@ -158,18 +157,6 @@ func Active(v ledger.View, id nhi.ID) bool { return activeHuman(v, id) && !Held(
 func activeHuman(v ledger.View, id nhi.ID) bool {
 	who, err := registry.ResolveIdentity(ledger.RegistryView(v), id, v.NextIndex())
 	return err == nil && who.Type == registry.Human && who.Status == registry.Active
-}
-
-// getRow panics on a corrupt row, which stops the node.
-func getRow(v ledger.View, t ledger.Table, key []byte, row any) bool {
-	value, ok := v.Get(t, key)
-	if !ok {
-		return false
-	}
-	if err := canon.Unmarshal(value, row); err != nil {
-		panic(fmt.Errorf("row %x of table %#02x is corrupt: %w", key, byte(t), err))
-	}
-	return true
 }
 
 // Writes returns the writes that store an entry and keep the indexes in step with it.

@@ -4,12 +4,11 @@ package provision
 
 import (
 	"crypto/sha256"
-	"fmt"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 )
 
 const table ledger.Table = 0x9a
@@ -132,16 +131,8 @@ func list(v ledger.View, prefix []byte) (ids []nhi.ID) {
 	return ids
 }
 
-// getRow panics on a corrupt row, which stops the node.
 func getRow[T any](v ledger.View, key []byte) *T {
-	value, ok := v.Get(table, key)
-	if !ok {
-		return nil
-	}
-	row := new(T)
-	if err := canon.Unmarshal(value, row); err != nil {
-		panic(fmt.Errorf("SCIM row %x is corrupt: %w", key, err))
-	}
+	row, _ := rows.Get[T](v, table, key)
 	return row
 }
 

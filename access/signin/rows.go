@@ -7,11 +7,11 @@ package signin
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -67,15 +67,9 @@ func Reassigned(v ledger.View, members []nhi.ID) bool {
 // GetPerson returns a human's record, which is empty at first.
 func GetPerson(v ledger.View, human nhi.ID) *Person { return getRow[Person](v, personKey(human)) }
 
-// getRow panics on a corrupt row, which stops the node.
 func getRow[T any](v ledger.View, key []byte) *T {
-	row := new(T)
-	if value, ok := v.Get(TableSignIn, key); ok {
-		if err := canon.Unmarshal(value, row); err != nil {
-			panic(fmt.Errorf("sign-in row %x is corrupt: %w", key, err))
-		}
-	}
-	return row
+	row, _ := rows.Value[T](v, TableSignIn, key)
+	return &row
 }
 
 func setRow(key []byte, row any) ledger.Write {

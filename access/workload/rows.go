@@ -3,10 +3,10 @@ package workload
 import (
 	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -73,22 +73,6 @@ func (b *BindBody) subjectKey() []byte {
 	return append(hashedKey(prefixSubject, b.Selector.Issuer, b.Selector.Subject), b.Name...)
 }
 
-func decodeRow[R any](value []byte) *R {
-	row := new(R)
-	if err := canon.Unmarshal(value, row); err != nil {
-		panic(fmt.Errorf("workload: corrupt row: %w", err)) // stops the node
-	}
-	return row
-}
-
-func getRow[R any](v ledger.View, key []byte) (*R, bool) {
-	value, ok := v.Get(tableWorkloads, key)
-	if !ok {
-		return new(R), false
-	}
-	return decodeRow[R](value), true
-}
-
 func set(key, value []byte) ledger.Write {
 	return ledger.Write{Table: tableWorkloads, Key: key, Value: value}
 }
@@ -97,13 +81,18 @@ func remove(key []byte) ledger.Write {
 	return ledger.Write{Table: tableWorkloads, Key: slices.Clone(key), Delete: true}
 }
 
+func getRow[R any](v ledger.View, key []byte) (*R, bool) {
+	row, ok := rows.Value[R](v, tableWorkloads, key)
+	return &row, ok
+}
+
 // Get returns the binding of a name.
 func Get(v ledger.View, name string) (*Binding, bool) { return getRow[Binding](v, bindingKey(name)) }
 
 // List returns up to limit bindings in order of name, starting at a name.
 func List(v ledger.View, from string, limit int) (out []*Binding) {
 	v.Scan(tableWorkloads, bindingKey(""), bindingKey(from), false, func(_, value []byte) bool {
-		out = append(out, decodeRow[Binding](value))
+		out = append(out, rows.Decode[Binding](tableWorkloads, nil, value))
 		return len(out) < limit
 	})
 	return out
@@ -111,7 +100,7 @@ func List(v ledger.View, from string, limit int) (out []*Binding) {
 
 func claimSets(v ledger.View, issuer string) (out []*claimSet) {
 	v.Scan(tableWorkloads, hashedKey(prefixClaimSet, issuer), nil, false, func(_, value []byte) bool {
-		out = append(out, decodeRow[claimSet](value))
+		out = append(out, rows.Decode[claimSet](tableWorkloads, nil, value))
 		return true
 	})
 	return out

@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/access/agents"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
@@ -36,7 +37,7 @@ var (
 // BindingOf returns the binding that a token or its parent is from, if it may start sub-agents.
 func BindingOf(v ledger.View, token *registry.Token) (found *Binding, _ *Refusal) {
 	v.Scan(tableWorkloads, bindingKey(""), nil, false, func(_, value []byte) bool {
-		if b := decodeRow[Binding](value); b.mayStart(v, token) {
+		if b := rows.Decode[Binding](tableWorkloads, nil, value); b.mayStart(v, token) {
 			found = b
 		}
 		return found == nil

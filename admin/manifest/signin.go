@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"path"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/signinrule"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -88,8 +88,7 @@ func checkInferenceURL(text string) error {
 	if err != nil || u.Hostname() == "" || u.User != nil || strings.ContainsAny(text, "?#") {
 		return errors.New("inference_url must look like https://HOST/v1, without credentials or a query")
 	}
-	addr, _ := netip.ParseAddr(u.Hostname())
-	if u.Scheme != "https" && (u.Scheme != "http" || !addr.IsLoopback() && u.Hostname() != "localhost") {
+	if u.Scheme != "https" && (u.Scheme != "http" || !loopback.IsHost(u.Hostname())) {
 		return fmt.Errorf("inference_url %q must use https://; http:// is allowed only on loopback", text)
 	}
 	return nil

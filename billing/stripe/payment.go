@@ -3,10 +3,10 @@ package stripe
 import (
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/rows"
 	"github.com/creto-systems/creto/nhi"
 )
 

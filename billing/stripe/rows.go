@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/rows"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 )

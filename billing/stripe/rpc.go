@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/rows"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/rpcarg"

@@ -362,12 +362,9 @@ func newCustomerPayerCmd(env *cmdenv.Env) *cobra.Command {
 			if named != 1 {
 				return cmdenv.UsageError(errors.New("exactly one account or external ID is required"), "pass ACCOUNT, --external-subscription or --external-customer")
 			}
-			if at != "" {
-				i, err := cmdenv.ParseIndex("--at", at)
-				if err != nil {
-					return err
-				}
-				req.Index = &i
+			var err error
+			if req.Index, err = cmdenv.ParseAt(at); err != nil {
+				return err
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				req.Tenant = tenant

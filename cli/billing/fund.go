@@ -229,12 +229,8 @@ func newFundShowCmd(env *cmdenv.Env, what string) *cobra.Command {
 				return err
 			}
 			req := &cretov1.GetFundRequest{Id: id[:]}
-			if at != "" {
-				i, err := cmdenv.ParseIndex("--at", at)
-				if err != nil {
-					return err
-				}
-				req.Index = &i
+			if req.Index, err = cmdenv.ParseAt(at); err != nil {
+				return err
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				req.Tenant = tenant

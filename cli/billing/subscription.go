@@ -90,12 +90,9 @@ func NewPlanCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "show NAME", Short: "Show a plan's current or earlier version", Args: cmdenv.ExactArgs("NAME"), Example: "  creto plan show pro\n  creto plan show pro --at 1200",
 		RunE: func(c *cobra.Command, args []string) error {
 			req := &cretov1.GetPlanRequest{Name: args[0]}
-			if at != "" {
-				i, err := cmdenv.ParseIndex("--at", at)
-				if err != nil {
-					return err
-				}
-				req.Index = &i
+			var err error
+			if req.Index, err = cmdenv.ParseAt(at); err != nil {
+				return err
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				req.Tenant = tenant

@@ -39,6 +39,15 @@ func ParseIndex(what, s string) (uint64, error) {
 	return n, nil
 }
 
+// ParseAt parses the value of --at, a leaf index. Nil means the latest state.
+func ParseAt(s string) (*uint64, error) {
+	if s == "" {
+		return nil, nil
+	}
+	index, err := ParseIndex("--at", s)
+	return &index, err
+}
+
 func ParseAmount(what, s string) (uint64, error) {
 	n, err := strconv.ParseUint(strings.ReplaceAll(s, "_", ""), 10, 63)
 	if err != nil {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/textfile"
 )
@@ -93,8 +93,7 @@ func download(ctx context.Context, source string, max int64) ([]byte, error) {
 // checkDownloadURL refuses a URL whose content could be changed in transit. from is the URL that
 // redirected to it, or nil.
 func checkDownloadURL(u, from *url.URL) error {
-	loopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
-	if u.Scheme == "https" || u.Scheme == "http" && loopback && (from == nil || from.Scheme == "http") {
+	if u.Scheme == "https" || u.Scheme == "http" && loopback.IsHost(u.Hostname()) && (from == nil || from.Scheme == "http") {
 		return nil
 	}
 	return errors.New("the URL must start with https://; http:// is allowed only for loopback addresses")

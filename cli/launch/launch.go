@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"net/url"
 	"os"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/gateway/claudemodel"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/oversight/hook"
 )
 
@@ -126,7 +126,7 @@ func parseGatewayURL(text string) (*url.URL, error) {
 // bypassProxy keeps calls to a gateway on this machine away from the user's HTTP proxy, which could
 // not reach it and would see the token.
 func (c *Command) bypassProxy(host string) {
-	if addr, _ := netip.ParseAddr(host); !addr.IsLoopback() && host != "localhost" {
+	if !loopback.IsHost(host) {
 		return
 	}
 	upper, lower := c.Env["NO_PROXY"], c.Env["no_proxy"]

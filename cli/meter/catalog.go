@@ -90,12 +90,9 @@ func newMeterShowCmd(env *cmdenv.Env) *cobra.Command {
 		Example: "  creto meter show llm_tokens_input\n  creto meter show gpu_hours --at 1200",
 		RunE: func(c *cobra.Command, args []string) error {
 			req := &cretov1.GetMeterRequest{Name: args[0]}
-			if at != "" {
-				i, err := cmdenv.ParseIndex("--at", at)
-				if err != nil {
-					return err
-				}
-				req.Index = &i
+			var err error
+			if req.Index, err = cmdenv.ParseAt(at); err != nil {
+				return err
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				req.Tenant = tenant

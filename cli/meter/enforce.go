@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/membudget"
 	"github.com/creto-systems/creto/messaging/messagesidecar"
 	"github.com/creto-systems/creto/meter/enforce"
@@ -190,7 +191,7 @@ func (o *enforceOptions) serve(cfg sidecar.Config) ([]*enforceServer, error) {
 		return out, nil
 	}
 	host, _, err := net.SplitHostPort(o.listen)
-	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+	if err != nil || !loopback.IsHost(host) {
 		return nil, errors.Join(fmt.Errorf("--listen %q must be a loopback address, such as 127.0.0.1:8787", o.listen), l.Close())
 	}
 	if l, err = net.Listen("tcp", o.listen); err != nil {

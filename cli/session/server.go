@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"strings"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/creto-systems/creto/internal/grpcweb"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
@@ -83,8 +83,7 @@ func ParseURL(text string) (string, error) {
 		// The URL is not shown because it may contain a password.
 		return "", errors.New("the URL must look like https://HOST[:PORT], without credentials")
 	}
-	addr, _ := netip.ParseAddr(u.Hostname())
-	if u.Scheme == "http" && !addr.IsLoopback() && u.Hostname() != "localhost" {
+	if u.Scheme == "http" && !loopback.IsHost(u.Hostname()) {
 		return "", fmt.Errorf("http://%s would send your credentials unencrypted; use https", u.Host)
 	}
 	path, _, _ := strings.Cut(u.Path+"/", "/console/")

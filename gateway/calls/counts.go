@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -35,7 +35,7 @@ func LookupCount(v ledger.View, agent nhi.ID, key [16]byte) uint64 {
 	slot := countSlot(agent, key)
 	value, ok := v.Get(TableCount, slot)
 	if ok && len(value) != len(key)+8 {
-		panic(&meter.CorruptRowError{Table: TableCount, Key: slot})
+		panic(&rows.CorruptError{Table: TableCount, Key: slot})
 	}
 	if !bytes.HasPrefix(value, key[:]) {
 		return 0

@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
@@ -23,7 +23,7 @@ func Overdue(v ledger.View, now int64, limit int) (ids []uint64) {
 	v.Scan(TableCall, nil, nil, false, func(key, value []byte) bool {
 		var c Call
 		if r := canon.NewReader(value); len(key) != 8 || c.readDeadline(&r) != nil {
-			panic(&meter.CorruptRowError{Table: TableCall, Key: bytes.Clone(key)})
+			panic(&rows.CorruptError{Table: TableCall, Key: bytes.Clone(key)})
 		}
 		if c.Unresolved || now >= c.Deadline() {
 			ids = append(ids, binary.BigEndian.Uint64(key))

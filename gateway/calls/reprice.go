@@ -2,6 +2,7 @@ package calls
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -27,7 +28,7 @@ type Repricing struct {
 // LookupRepricing returns the tenant's state, which is zero before the first adjustment.
 func LookupRepricing(v ledger.View) (r Repricing) {
 	if value, ok := v.Get(tableRepricing, repricingKey); ok && canon.Unmarshal(value, &r) != nil {
-		panic(&meter.CorruptRowError{Table: tableRepricing, Key: repricingKey})
+		panic(&rows.CorruptError{Table: tableRepricing, Key: repricingKey})
 	}
 	return r
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -55,7 +56,7 @@ func (c *Call) write(id uint64) ledger.Write {
 func readCall(key, value []byte) *Call {
 	c := new(Call)
 	if len(key) != 8 || canon.Unmarshal(value, c) != nil {
-		panic(&meter.CorruptRowError{Table: TableCall, Key: bytes.Clone(key)})
+		panic(&rows.CorruptError{Table: TableCall, Key: bytes.Clone(key)})
 	}
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 )
 
 // job is a due message with the state that decides what happens to it.
@@ -29,7 +30,7 @@ func newJob(v ledger.View, q *queue, now int64) job {
 
 // load sets a job's message. earlier are the results that are not committed yet.
 func (w *Worker) load(v ledger.View, j *job, ref Ref, m Message, earlier []Result) {
-	row, _ := getRow[receiptsRow](v, TableReceipts, receiptsKey(j.Channel.Name, m.Subject))
+	row, _ := rows.Value[receiptsRow](v, TableReceipts, receiptsKey(j.Channel.Name, m.Subject))
 	j.ref, j.Message, j.Receipts = ref, m, row.Receipts
 	for _, r := range earlier {
 		if r.Receipt != "" && r.Subject == m.Subject {
@@ -59,7 +60,7 @@ func (w *Worker) dueMessages(q *queue) (due []Ref, held int, err error) {
 			if ref.due() > now {
 				return false
 			}
-			m := decodeRow[Message](TableMessage, value)
+			m := *rows.Decode[Message](TableMessage, nil, value)
 			// The previous leader may still report on its take. Later messages wait, to keep the order.
 			if _, own := q.takes[m.Take]; !own && now < m.TakeTime+int64(takeGrace) {
 				return false
@@ -143,7 +144,7 @@ func (w *Worker) recordResults(ctx context.Context, q *queue) error {
 // takenJob returns nil if the message is gone or belongs to another take.
 func (w *Worker) takenJob(q *queue, ref Ref, batch *SentBody) (j *job, err error) {
 	err = w.read(q.tenant, func(v ledger.View, now int64) {
-		if m, ok := getRow[Message](v, TableMessage, messageKey(q.channel, ref)); ok && m.Take == batch.Take {
+		if m, ok := rows.Value[Message](v, TableMessage, messageKey(q.channel, ref)); ok && m.Take == batch.Take {
 			q.takes[m.Take] = m.TakeTime
 			j = new(newJob(v, q, now))
 			w.load(v, j, ref, m, batch.Results)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -167,7 +168,7 @@ func (o *Outbox) retire(x *txn, at int64, name string) {
 
 func take(x *txn, at int64, b *TakeBody) {
 	for _, ref := range b.Messages {
-		m, ok := getRow[Message](x, TableMessage, messageKey(b.Channel, ref))
+		m, ok := rows.Value[Message](x, TableMessage, messageKey(b.Channel, ref))
 		switch {
 		case !ok:
 		case at >= m.Until:
@@ -185,7 +186,7 @@ func (o *Outbox) record(x *txn, at int64, b *SentBody, r *Result) {
 	if r.Receipt != "" {
 		addReceipt(x, at, receiptsKey(b.Channel, r.Subject), r.Receipt)
 	}
-	m, ok := getRow[Message](x, TableMessage, messageKey(b.Channel, r.Message))
+	m, ok := rows.Value[Message](x, TableMessage, messageKey(b.Channel, r.Message))
 	if !ok || r.Error != "" && m.Take != b.Take {
 		return
 	}
@@ -222,7 +223,7 @@ func (o *Outbox) record(x *txn, at int64, b *SentBody, r *Result) {
 func finish(x *txn, channel string, ref Ref, m *Message) {
 	x.add(ledger.Write{Table: TableMessage, Key: messageKey(channel, ref), Delete: true})
 	key := receiptsKey(channel, m.Subject)
-	if row, ok := getRow[receiptsRow](x, TableReceipts, key); ok && m.Last {
+	if row, ok := rows.Value[receiptsRow](x, TableReceipts, key); ok && m.Last {
 		x.delete(TableReceipts, key)
 		x.timer(ledger.Timer{Due: row.Expires, Name: timerReceipts, Ref: key, Cancel: true})
 	}
@@ -235,7 +236,7 @@ func receiptsKey(channel string, subject uint64) []byte {
 }
 
 func addReceipt(x *txn, at int64, key []byte, receipt string) {
-	row, ok := getRow[receiptsRow](x, TableReceipts, key)
+	row, ok := rows.Value[receiptsRow](x, TableReceipts, key)
 	if !ok {
 		row.Expires = at + int64(receiptLifetime)
 		x.timer(ledger.Timer{Due: row.Expires, Name: timerReceipts, Ref: key})

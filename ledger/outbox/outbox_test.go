@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -35,7 +36,7 @@ func (producer) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision 
 }
 
 func (producer) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) (d ledger.Decision) {
-	o := decodeRow[order](0, ev.Body)
+	o := *rows.Decode[order](0, nil, ev.Body)
 	for i := range o.Count {
 		m := Message{Topic: "test", Subject: uint64(i + 1), Required: true}
 		d.Writes = append(d.Writes, Queue(v, at.Time, m, Routing{Channels: o.Channels, Failover: true})...)
@@ -94,7 +95,7 @@ func (w *world) status(channel string) (s Status) {
 func (w *world) first(channel string) (ref Ref, m Message) {
 	w.WithView(w.Tenant, func(v ledger.View) {
 		v.Scan(TableMessage, queuePrefix(channel), nil, false, func(key, value []byte) bool {
-			ref, m = Ref(key[len(channel)+1:]), decodeRow[Message](TableMessage, value)
+			ref, m = Ref(key[len(channel)+1:]), *rows.Decode[Message](TableMessage, nil, value)
 			return false
 		})
 	})

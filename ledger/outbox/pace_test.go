@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/lane"
@@ -39,7 +40,7 @@ type note struct {
 type noteHandler struct{ producer }
 
 func (noteHandler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	n := decodeRow[note](0, ev.Body)
+	n := *rows.Decode[note](0, nil, ev.Body)
 	m := Message{Topic: n.Topic, Subject: n.Subject, Required: n.Topic != "update", Until: at.Time + n.Lifetime}
 	return ledger.Decision{Writes: Queue(v, at.Time, m, Routing{Channels: n.Channels, Failover: true})}
 }

@@ -2,11 +2,10 @@ package outbox
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // The outbox's tables. Values are canonical CBOR.
@@ -98,30 +97,15 @@ func queuePrefix(channel string) []byte { return append([]byte(channel), 0) }
 
 func messageKey(channel string, r Ref) []byte { return append(queuePrefix(channel), r[:]...) }
 
-func decodeRow[T any](t ledger.Table, value []byte) (row T) {
-	if err := canon.Unmarshal(value, &row); err != nil {
-		panic(fmt.Errorf("corrupt row in outbox table %#x: %w", byte(t), err))
-	}
-	return row
-}
-
-func getRow[T any](v ledger.View, t ledger.Table, key []byte) (row T, ok bool) {
-	value, ok := v.Get(t, key)
-	if ok {
-		row = decodeRow[T](t, value)
-	}
-	return row, ok
-}
-
 // GetChannel returns a channel by name.
 func GetChannel(v ledger.View, name string) (Channel, bool) {
-	return getRow[Channel](v, TableChannel, []byte(name))
+	return rows.Value[Channel](v, TableChannel, []byte(name))
 }
 
 // Channels returns all channels, sorted by name.
 func Channels(v ledger.View) (channels []Channel) {
 	v.Scan(TableChannel, nil, nil, false, func(_, value []byte) bool {
-		channels = append(channels, decodeRow[Channel](TableChannel, value))
+		channels = append(channels, *rows.Decode[Channel](TableChannel, nil, value))
 		return true
 	})
 	return channels
@@ -129,7 +113,7 @@ func Channels(v ledger.View) (channels []Channel) {
 
 // GetStatus returns a channel's delivery status.
 func GetStatus(v ledger.View, channel string) Status {
-	status, _ := getRow[Status](v, TableStatus, []byte(channel))
+	status, _ := rows.Value[Status](v, TableStatus, []byte(channel))
 	return status
 }
 

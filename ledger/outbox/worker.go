@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -196,7 +197,7 @@ func (w *Worker) read(tenant nhi.ID, fn func(v ledger.View, now int64)) error {
 func (w *Worker) wakeQueues(ctx context.Context, tenant nhi.ID, running *sync.WaitGroup) error {
 	return w.read(tenant, func(v ledger.View, _ int64) {
 		v.Scan(TableStatus, nil, nil, false, func(key, value []byte) bool {
-			backlog := decodeRow[Status](TableStatus, value).Backlog
+			backlog := rows.Decode[Status](TableStatus, nil, value).Backlog
 			if backlog == 0 {
 				return true
 			}

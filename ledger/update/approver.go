@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -27,7 +28,7 @@ func isApprover(v ledger.View, id *registry.Identity) bool {
 // or to an enrolled key, through rotations that the admin signed.
 func hasApprovedKey(v ledger.View, admin *registry.Identity) bool {
 	identities := ledger.RegistryView(v)
-	enrolled, isEnrolled := getRow[Enrolled](v, rowKey(prefixApprover, admin.ID[:]))
+	enrolled, isEnrolled := rows.Get[Enrolled](v, tableUpdates, rowKey(prefixApprover, admin.ID[:]))
 	current := admin.Key
 	for range maxRotations + 1 {
 		key, err := registry.ResolveKey(identities, current, v.NextIndex())
@@ -84,7 +85,7 @@ func (p *pendingVote) counts(v ledger.View, now int64) bool {
 // vote stores the event as the first vote of a ballot, or calls complete if it is the second.
 func vote(v ledger.View, ballot []byte, ev *ledger.Event, at ledger.Stamp, complete func(approvers []nhi.ID) ledger.Decision) ledger.Decision {
 	voter := ev.Signer.ID
-	first, ok := getRow[pendingVote](v, ballot)
+	first, ok := rows.Get[pendingVote](v, tableUpdates, ballot)
 	if !ok || !first.counts(v, at.Time) {
 		return ledger.Decision{
 			Detail: canon.MustMarshal(Tally{Approvers: []nhi.ID{voter}}),

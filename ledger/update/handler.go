@@ -2,10 +2,10 @@ package update
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -23,18 +23,6 @@ const (
 )
 
 func rowKey(prefix byte, id []byte) []byte { return append([]byte{prefix}, id...) }
-
-func getRow[R any](v ledger.View, key []byte) (*R, bool) {
-	value, ok := v.Get(tableUpdates, key)
-	if !ok {
-		return nil, false
-	}
-	row := new(R)
-	if err := canon.Unmarshal(value, row); err != nil {
-		panic(fmt.Errorf("update: corrupt row %x: %w", key, err)) // stops the node
-	}
-	return row, true
-}
 
 // Kinds returns the event kinds of this package.
 func Kinds() []ledger.Kind {
@@ -85,7 +73,7 @@ func accept(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		return refuse(verify.OutcomeConflict, Refusal{Reason: ReasonLevel, Level: v.Active()})
 	}
 	var pinned, replaced nhi.KeyID
-	if newest, ok := getRow[Accepted](v, rowKey(prefixNewest, nil)); ok {
+	if newest, ok := rows.Get[Accepted](v, tableUpdates, rowKey(prefixNewest, nil)); ok {
 		if CompareVersions(m.Version, newest.Version) <= 0 {
 			return refuse(verify.OutcomeConflict, Refusal{Reason: ReasonNotNewer, Version: newest.Version})
 		}

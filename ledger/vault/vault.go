@@ -10,13 +10,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/pemfile"
 	"github.com/creto-systems/creto/internal/secretfile"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -62,7 +62,7 @@ func New(cfg Config) (*KEK, error) {
 	switch {
 	case err != nil || u.Host == "" || u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.User != nil:
 		return nil, fmt.Errorf("vault address %q is not https://host:port", cfg.Address)
-	case u.Scheme == "http" && !loopback(u.Hostname()), u.Scheme != "http" && u.Scheme != "https":
+	case u.Scheme == "http" && !loopback.IsHost(u.Hostname()), u.Scheme != "http" && u.Scheme != "https":
 		return nil, fmt.Errorf("vault address %q: plain http is for loopback addresses only", cfg.Address)
 	case !name.MatchString(cfg.Key):
 		return nil, fmt.Errorf("vault key %q is not a name of a transit key", cfg.Key)
@@ -98,11 +98,6 @@ func New(cfg Config) (*KEK, error) {
 	}
 	k.renewer = &Renewer{File: cfg.TokenFile, Read: func() (string, error) { return readToken(cfg.TokenFile) }, Call: k.do}
 	return k, nil
-}
-
-func loopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
 // ID is derived from namespace, mount, name and version of the key.

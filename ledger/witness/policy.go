@@ -3,11 +3,11 @@ package witness
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -48,7 +48,7 @@ func ParsePolicy(b []byte) (*Policy, error) {
 		switch {
 		case err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "":
 			return nil, fmt.Errorf("%w: the URL of witness %q", ErrPolicy, w.Name)
-		case u.Scheme != "https" && (u.Scheme != "http" || !loopback(u.Hostname())):
+		case u.Scheme != "https" && (u.Scheme != "http" || !loopback.IsHost(u.Hostname())):
 			return nil, fmt.Errorf("%w: the URL of witness %q is neither https nor on a loopback address", ErrPolicy, w.Name)
 		}
 		w.URL = strings.TrimSuffix(w.URL, "/")
@@ -73,11 +73,6 @@ func (p *Policy) named(name string) error {
 		return fmt.Errorf("%w: the name %q is taken", ErrPolicy, name)
 	}
 	return nil
-}
-
-func loopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
 // AddTo names the witnesses in a trust file that is about the cluster's own keys: each of them, the policy's groups, the group

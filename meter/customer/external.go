@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/rows"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -224,7 +224,7 @@ func (w *writer) replace(external nhi.Digest, since uint64, wrong, p Payer) *Hel
 	old := slices.Concat(wrong.Customer[:], wrong.Held[:])
 	h, ok := rows.Get[Held](w.v, TableHeld, old)
 	if !ok {
-		panic(&meter.CorruptRowError{Table: TableHeld, Key: old})
+		panic(&rows.CorruptError{Table: TableHeld, Key: old})
 	}
 	h.Assigned = w.index
 	if wrong.Customer != p.Customer {

@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
@@ -103,7 +103,7 @@ func (t Table[T]) Each(v ledger.View, fn func(id []byte, since uint64, row *T)) 
 func (t Table[T]) read(k, value []byte) *T {
 	row := new(T)
 	if len(k) < tail || canon.Unmarshal(value, row) != nil {
-		panic(&meter.CorruptRowError{Table: ledger.Table(t), Key: bytes.Clone(k)})
+		panic(&rows.CorruptError{Table: ledger.Table(t), Key: bytes.Clone(k)})
 	}
 	return row
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
-	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/ledger/rows"
 )
 
 type row struct {
@@ -78,7 +78,7 @@ func TestCorruptRow(t *testing.T) {
 	k := key([]byte("a"), 1)
 	defer func() {
 		err, _ := recover().(error)
-		if bad, ok := errors.AsType[*meter.CorruptRowError](err); !ok || bad.Table != ledger.Table(table) {
+		if bad, ok := errors.AsType[*rows.CorruptError](err); !ok || bad.Table != ledger.Table(table) {
 			t.Errorf("got %v, want a corrupt row", err)
 		}
 	}()

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"net"
 	"net/mail"
-	"net/netip"
 	"net/url"
 	"reflect"
 	"strconv"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -192,16 +192,10 @@ func checkURL(setting, text string) error {
 		return fmt.Errorf("%s must be an absolute URL of at most 2048 bytes", setting)
 	case u.User != nil:
 		return fmt.Errorf("%s must not contain a user name or password", setting)
-	case u.Scheme != "https" && (u.Scheme != "http" || !IsLoopback(u.Hostname())):
+	case u.Scheme != "https" && (u.Scheme != "http" || !loopback.IsHost(u.Hostname())):
 		return fmt.Errorf("%s must use https://; http:// is allowed only on loopback", setting)
 	}
 	return nil
-}
-
-// IsLoopback reports whether a host is localhost or a loopback address.
-func IsLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
 }
 
 // Check validates the configuration of a channel of the given type. Errors never quote a secret.

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"path"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/loopback"
 )
 
 // Endpoint identifies the server behind an entry's URL. It ignores the query, a final slash, the
@@ -19,7 +21,7 @@ func (s *ServerConfig) Endpoint() string {
 		port = ""
 	}
 	host := strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
-	if isLoopback(host) {
+	if loopback.IsHost(host) {
 		host = "localhost"
 	}
 	return host + ":" + port + path.Clean(cmp.Or(u.Path, "/"))

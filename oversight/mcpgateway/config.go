@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/creto-systems/creto/access/connection"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/secretfile"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/oversight/mcpgate"
@@ -167,8 +168,6 @@ func resolve(dir, path string) string {
 	return filepath.Join(dir, path)
 }
 
-func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
-
 // listenerProblem is problem for the settings that only a separate gateway has.
 func (c *Config) listenerProblem() (field, problem string) {
 	if c.inNode {
@@ -190,7 +189,7 @@ func (c *Config) listenerProblem() (field, problem string) {
 		return "listen", "is not HOST:PORT"
 	case (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") || c.TLS.Disabled && c.TLS.CertFile != "":
 		return "tls", "needs both cert_file and key_file, or only disabled"
-	case c.TLS.CertFile == "" && !c.TLS.Disabled && !isLoopback(host):
+	case c.TLS.CertFile == "" && !c.TLS.Disabled && !loopback.IsHost(host):
 		return "listen", "would receive tokens and arguments in clear text; set tls.cert_file and tls.key_file, or tls.disabled behind a proxy"
 	case c.StateDir == "":
 		return "state_dir", "must name a directory"
@@ -268,7 +267,7 @@ func (s *ServerConfig) problem() (field, problem string) {
 		return "", "has a url that is not an http or https URL"
 	case u.User != nil:
 		return "", "has a user or password in its url; use key_file or key_env"
-	case u.Scheme == "http" && !s.AllowHTTP && !isLoopback(u.Hostname()):
+	case u.Scheme == "http" && !s.AllowHTTP && !loopback.IsHost(u.Hostname()):
 		return "", "would get its key and arguments in clear text; use an https url, or set allow_http"
 	case len(s.Env)+len(s.EnvFiles)+len(s.PassEnv) > 0:
 		return "", "has a url, so it cannot have env, env_files or pass_env; use key_file or key_env"

@@ -10,12 +10,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/grpcweb"
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
@@ -286,7 +286,5 @@ func secureURL(text string) (*url.URL, bool) {
 	if err != nil || u.Host == "" || u.User != nil {
 		return nil, false
 	}
-	addr, err := netip.ParseAddr(u.Hostname())
-	loopback := u.Hostname() == "localhost" || err == nil && addr.IsLoopback()
-	return u, u.Scheme == "https" || u.Scheme == "http" && loopback
+	return u, u.Scheme == "https" || u.Scheme == "http" && loopback.IsHost(u.Hostname())
 }

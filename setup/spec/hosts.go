@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/server/datadir"
 )
 
@@ -89,7 +90,7 @@ func HostOf(n datadir.InitNode) string {
 
 // OnThisMachine reports whether a node has a loopback address.
 func OnThisMachine(n datadir.InitNode) bool {
-	return HostOf(n) == "localhost" || net.ParseIP(HostOf(n)).IsLoopback()
+	return loopback.IsHost(HostOf(n))
 }
 
 func (f *File) validateHosts() error {

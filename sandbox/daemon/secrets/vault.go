@@ -12,12 +12,12 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/secretfile"
 	"github.com/creto-systems/creto/internal/textfile"
 	ledgervault "github.com/creto-systems/creto/ledger/vault"
@@ -56,7 +56,7 @@ func openVault(cfg VaultServer, path func(string) string) (*vault, error) {
 	switch {
 	case err != nil || u.Host == "" || u.User != nil || u.RawQuery != "":
 		return nil, errors.New("address must be a URL such as https://vault.example.com:8200")
-	case u.Scheme != "https" && (u.Scheme != "http" || !isLoopback(u.Hostname())):
+	case u.Scheme != "https" && (u.Scheme != "http" || !loopback.IsHost(u.Hostname())):
 		return nil, errors.New("address must use https unless it is on loopback")
 	case cfg.TokenFile == "":
 		return nil, errors.New("token_file is required")
@@ -81,11 +81,6 @@ func openVault(cfg VaultServer, path func(string) string) (*vault, error) {
 		return nil
 	}}
 	return &vault{address: u, tokenFile: path(cfg.TokenFile), namespace: cfg.Namespace, client: client}, nil
-}
-
-func isLoopback(host string) bool {
-	addr, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && addr.IsLoopback()
 }
 
 func (v *vault) source(key VaultKey) (source, error) {
