@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/notify/expiry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 const agentsPerPage = 25

@@ -15,7 +15,6 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/console/report"
 	"github.com/creto-systems/creto/evidence/timeline"
 	"github.com/creto-systems/creto/ledger"
@@ -24,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/owned"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

@@ -2,11 +2,11 @@ package console
 
 import (
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/notify/expiry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 // expiringItem is access that ends soon or has just ended.

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/creto-systems/creto/access/owned"
 	evidence "github.com/creto-systems/creto/evidence/approval"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -19,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/oversight/display"
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/origin"
+	"github.com/creto-systems/creto/oversight/owned"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/runapi"
 )

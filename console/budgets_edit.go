@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/console/budgetindex"
 	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
@@ -85,11 +86,11 @@ func planBudget(r *request, p *proposal, row budgetindex.Row) (notice string, er
 	case action != "set" && (i < 0 || row.Budgets[i].FromAbove):
 		return "", fmt.Errorf("this account has no budget of its own in %s %s; reload the page", currency, per)
 	case action == "remove":
-		return "Budget removed.", budgets.Remove(r.Context(), p, row.Account, currency, field("period"), field("reason"))
+		return "Budget removed.", budgetedit.Remove(r.Context(), p, row.Account, currency, field("period"), field("reason"))
 	case action == "alerts-on":
-		return "Alerts turned on.", budgets.SetThresholds(r.Context(), p, &row.Budgets[i].Counter, budgets.DefaultThresholds())
+		return "Alerts turned on.", budgetedit.SetThresholds(r.Context(), p, &row.Budgets[i].Counter, budgets.DefaultThresholds())
 	case action == "alerts-off":
-		return "Alerts turned off.", budgets.SetThresholds(r.Context(), p, &row.Budgets[i].Counter, nil)
+		return "Alerts turned off.", budgetedit.SetThresholds(r.Context(), p, &row.Budgets[i].Counter, nil)
 	}
 	amount, err := budgets.ParseAmount(currency, strings.TrimPrefix(field("amount"), "+"))
 	if err != nil {
@@ -102,7 +103,7 @@ func planBudget(r *request, p *proposal, row budgetindex.Row) (notice string, er
 		}
 		b.Last, b.Reason = last, field("reason")
 		notice = fmt.Sprintf("Budget set to %s %s.", money.Format(amount, currency), per)
-		return notice + budgetWarnings(&b, row), budgets.Set(r.Context(), p, b)
+		return notice + budgetWarnings(&b, row), budgetedit.Set(r.Context(), p, b)
 	}
 	length, err := time.ParseDuration(field("for"))
 	switch {
@@ -114,7 +115,7 @@ func planBudget(r *request, p *proposal, row budgetindex.Row) (notice string, er
 		return "", errors.New("enter a reason for the raise")
 	}
 	return fmt.Sprintf("Budget raised by %s for %s.", money.Format(amount, currency), formatDuration(int64(length))),
-		budgets.Raise(r.Context(), p, kind.RaiseBody{
+		budgetedit.Raise(r.Context(), p, kind.RaiseBody{
 			Account: row.Account, Meter: kind.MoneyMeter(currency), Period: period, By: amount, Until: r.Now + int64(length), Reason: field("reason"),
 		})
 }

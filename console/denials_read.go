@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/evidence/timeline"
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
@@ -18,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/display"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/owned"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )

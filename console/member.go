@@ -5,12 +5,12 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 // OwnOnly reports whether the person can do an action only as a member, and so only with their own data.

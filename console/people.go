@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/access/provision"
 	"github.com/creto-systems/creto/access/signin"
@@ -18,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/owned"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/creto-systems/creto/access/owned"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 //go:embed templates/*.html static

@@ -16,12 +16,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/billing/invoice/pdf"
 	"github.com/creto-systems/creto/console/report"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 // reportPage is the data of a report's template.

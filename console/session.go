@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/authn"
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/ledger"
@@ -18,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 // sessionCookie holds a token from authn.NewSessionToken.

@@ -16,9 +16,9 @@ import (
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/access/signinrule"
+	"github.com/creto-systems/creto/admin/budgetedit"
 	teamplan "github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/console/budgetindex"
-	"github.com/creto-systems/creto/meter/budgets"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -223,7 +223,7 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		p.Result["notice"] += " " + sentence(warning)
 	}
 	if budget.Set != nil {
-		if err := budgets.Set(r.Context(), p, *budget.Set); err != nil {
+		if err := budgetedit.Set(r.Context(), p, *budget.Set); err != nil {
 			return err
 		}
 	}
@@ -243,7 +243,7 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 	if budget.Remove == nil {
 		return nil
 	}
-	return budgets.Set(r.Context(), p, *budget.Remove)
+	return budgetedit.Set(r.Context(), p, *budget.Remove)
 }
 
 func (c budgetPages) planRename(r *request, p *proposal, t *team) error {

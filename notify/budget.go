@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/budgets"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -18,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/display"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 // alwaysAlert is the lowest threshold that people get even if the budget will last.

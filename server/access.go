@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 // newAccessService wires sign-in to the node.
@@ -28,6 +29,9 @@ func (s *Server) newAccessService() *accessapi.Service {
 		},
 		ConsoleURL: s.approvalConfig().ConsoleURL,
 		Namesakes:  s.names.Namesakes,
+		OwnedLinks: func(v ledger.View, human nhi.ID, now int64) map[nhi.LinkID]bool {
+			return owned.Load(v, human, now).Links
+		},
 		NameTaken: func(ctx context.Context, tenant nhi.ID, name string) (bool, error) {
 			same, err := s.names.Taken(ctx, tenant, name)
 			return len(same) > 0, err

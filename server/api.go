@@ -15,10 +15,10 @@ import (
 	"github.com/creto-systems/creto/access/connection"
 	"github.com/creto-systems/creto/access/oauth"
 	"github.com/creto-systems/creto/access/scim"
+	"github.com/creto-systems/creto/billing/priced"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
-	"github.com/creto-systems/creto/meter/ingest"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/mcpgateway"
@@ -65,7 +65,7 @@ func (s *Server) openAPI(services *grpc.Server, intercept grpc.StreamServerInter
 	a.recorder = &directRecorder{GatewayServiceClient: cretov1.NewGatewayServiceClient(a.conn), service: &gatewayService{s: s}, intercept: intercept}
 	h, err := rest.New(context.Background(), rest.Config{
 		Conn: a.conn, Gateway: a.recorder,
-		Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Sources: s.fedMeters, Dimensions: s.eventDimensions(new(ingest.PriceCache))},
+		Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Sources: s.fedMeters, Dimensions: s.eventDimensions(new(priced.Cache))},
 		Authenticate: func(ctx context.Context, tenant nhi.ID, token string) (bool, error) {
 			valid, err := s.tokens.Authenticate(ctx, tenant, token)
 			return valid, toStatus(ctx, s.log, "authenticate", err)
@@ -183,7 +183,7 @@ func (c innerCreds) Clone() credentials.TransportCredentials {
 
 // eventDimensions returns rest.Catalogue's Dimensions. That is called after fedMeters, whose barrier
 // makes a stale read current.
-func (s *Server) eventDimensions(books *ingest.PriceCache) func(context.Context, nhi.ID) (map[string][]string, bool, error) {
+func (s *Server) eventDimensions(books *priced.Cache) func(context.Context, nhi.ID) (map[string][]string, bool, error) {
 	return func(ctx context.Context, tenant nhi.ID) (priced map[string][]string, strict bool, err error) {
 		err = s.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_STALE, func(v ledger.View, _ *cretov1.ReadInfo) error {
 			priced, strict = books.Priced(v), ledger.StrictAccess(v)

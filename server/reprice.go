@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"github.com/creto-systems/creto/billing/repricing"
+	"github.com/creto-systems/creto/gateway/repricing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"

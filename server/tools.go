@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/toolapi"
+	"github.com/creto-systems/creto/sandbox"
 	"github.com/creto-systems/creto/server/domains"
 	"github.com/creto-systems/creto/server/internal/owndata"
 )
@@ -18,7 +19,7 @@ import (
 func newToolService(s *Server) *toolapi.Service {
 	return toolapi.New(toolapi.Config{
 		Approvals: s.newApprovalService(), Oversight: s.domains.Oversight, Token: (&gatewayService{s: s}).token, Policies: domains.CompiledPolicies(),
-		Tokens: newTokenIssuer(s), IsGateway: isGateway, Submit: s.submitAsNode, Now: s.now,
+		Tokens: newTokenIssuer(s), IsGateway: isGateway, Submit: s.submitAsNode, Now: s.now, RunOfToken: sandbox.RunOfToken,
 		PersonalAgent: func(v ledger.View, human nhi.ID) nhi.ID { return signin.GetPerson(v, human).Agent },
 	})
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/creto-systems/creto/access/authn"
 	"github.com/creto-systems/creto/access/kind"
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
@@ -27,7 +26,7 @@ func (s *Service) AssignedAgents(ctx context.Context, tenant, human nhi.ID) (age
 	err = s.cfg.Read(ctx, tenant, func(state State) error {
 		v, now := state.View, state.Info.GetTimeNs()
 		name := func(id nhi.ID) string { return cmp.Or(state.Name(id), id.String()) }
-		for id := range owned.Load(v, human, now).Links {
+		for id := range s.cfg.OwnedLinks(v, human, now) {
 			chain, err := registry.ResolveChain(ledger.RegistryView(v), id, v.NextIndex())
 			if err != nil || len(chain.Links) > 1 || chain.Live(now) != nil {
 				continue

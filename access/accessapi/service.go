@@ -48,6 +48,8 @@ type Config struct {
 	NameTaken func(ctx context.Context, tenant nhi.ID, name string) (bool, error)
 	// Namesakes returns at least the people whom MatchPeople finds for some labels.
 	Namesakes func(ctx context.Context, tenant nhi.ID, labels ...string) ([]nhi.ID, error)
+	// OwnedLinks returns the delegations of the chains that start at a person.
+	OwnedLinks func(v ledger.View, human nhi.ID, now int64) map[nhi.LinkID]bool
 	// ConsoleURL is where a person without an agent signs in.
 	ConsoleURL string
 }

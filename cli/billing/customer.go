@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
-	"github.com/creto-systems/creto/meter/customeraccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
-	"github.com/creto-systems/creto/meter/customeraccount"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"

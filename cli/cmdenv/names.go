@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/meter/customeraccount"
+	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 )

@@ -10,9 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/admin/budgetedit"
+	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/meter/budgets"
-	"github.com/creto-systems/creto/meter/customeraccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
@@ -286,7 +287,7 @@ on the account.`,
 					return err
 				}
 				r := recorder{actor: w}
-				if err := budgets.Remove(ctx, &r, account, found.GetCurrency(), found.GetPeriod(), reason); err != nil {
+				if err := budgetedit.Remove(ctx, &r, account, found.GetCurrency(), found.GetPeriod(), reason); err != nil {
 					return invalidAsUsage(err)
 				}
 				return env.PrintObject(budgetChange{Account: account.String(), Currency: found.GetCurrency(), Period: found.GetPeriod(), Index: cmdenv.Count(r.result.Index)})

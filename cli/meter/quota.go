@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
-	"github.com/creto-systems/creto/meter/customeraccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/subaccount"

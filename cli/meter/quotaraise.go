@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/evidence"
-	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
@@ -110,17 +110,17 @@ func raise(ctx context.Context, env *cmdenv.Env, r *recorder, b kind.RaiseBody) 
 	counters, _ := limits.Read(ctx, r.actor.Client, r.actor.Tenant(), b.Account, b.Meter)
 	c := counters.Find(&kind.QuotaBody{Meter: b.Meter, Period: b.Period})
 	if !c.GetFromAbove() {
-		return budgets.Raise(ctx, r, b)
+		return budgetedit.Raise(ctx, r, b)
 	}
 	if _, err := b.Encode(); err != nil {
 		return err
 	}
 	env.Infof("warning: the account has its parent's default; it gets its own copy, which stays after the raise and does not follow the default")
 	return r.actor.Together(func() error {
-		if err := budgets.Set(ctx, r, limits.QuotaOf(c)); err != nil {
+		if err := budgetedit.Set(ctx, r, limits.QuotaOf(c)); err != nil {
 			return err
 		}
-		return budgets.Raise(ctx, r, b)
+		return budgetedit.Raise(ctx, r, b)
 	})
 }
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/admin/budgetedit"
+	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
-	"github.com/creto-systems/creto/meter/budgets"
-	"github.com/creto-systems/creto/meter/customeraccount"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -64,10 +64,10 @@ func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor
 		if err := account.Create(ctx, change.SignedBy(w.Agent)); err != nil {
 			return err
 		}
-		if err := budgets.Set(ctx, &r, *b); err != nil || !o.keep {
+		if err := budgetedit.Set(ctx, &r, *b); err != nil || !o.keep {
 			return err
 		}
-		if err := limits.RepeatRaises(ctx, change.SignedBy(w.Agent), old); err != nil {
+		if err := budgetedit.RepeatRaises(ctx, change.SignedBy(w.Agent), old); err != nil {
 			return fmt.Errorf("the limit is set, but its temporary raise has ended: %w", err)
 		}
 		return nil

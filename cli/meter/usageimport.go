@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/creto-systems/creto/billing/usageimport"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/ingest"
-	"github.com/creto-systems/creto/meter/usageimport"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -20,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 const (

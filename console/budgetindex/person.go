@@ -7,10 +7,10 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/creto-systems/creto/access/kind"
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 // personal lists the kinds that change only the account and delegations of the person in field 1.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/owned"
 )
 
 // Row is an account or a delegation with its own budgets. It stays valid after Index.Read returns.

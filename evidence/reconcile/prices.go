@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/billing/pricebook"
-	"github.com/creto-systems/creto/billing/repricing"
+	"github.com/creto-systems/creto/gateway/repricing"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -78,17 +77,4 @@ func QuotaOf(c *cretov1.Counter) kind.QuotaBody {
 		b.Thresholds = append(b.Thresholds, uint16(percent))
 	}
 	return b
-}
-
-// RepeatRaises submits a counter's temporary raises again, because setting its quota has ended them.
-// c can be nil.
-func RepeatRaises(ctx context.Context, to change.Submitter, c *cretov1.Counter) error {
-	for _, r := range c.GetRaises() {
-		q := QuotaOf(c)
-		b := kind.RaiseBody{Account: q.Account, Meter: q.Meter, Period: q.Period, By: r.GetBy(), Until: r.GetUntilNs(), Reason: r.GetReason()}
-		if err := change.Submit(ctx, to, kind.Raise, b.Account, b); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/gap"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	"github.com/creto-systems/creto/sandbox"
 )
 
 // GapWindow is how far back gaps are listed.
@@ -78,7 +77,7 @@ func (s *Service) ReportUncheckedTool(ctx context.Context, req *cretov1.ReportUn
 // mayRunOtherPrograms is true only for a person's own agent, outside a sandbox, in a team that allows it.
 func (s *Service) mayRunOtherPrograms(v ledger.View, token *registry.Token) bool {
 	chain, err := registry.ResolveChain(ledger.RegistryView(v), token.Link, v.NextIndex())
-	if err != nil || s.cfg.PersonalAgent(v, chain.Root) != token.Agent || sandbox.RunOfToken(v, token.ID) != 0 {
+	if err != nil || s.cfg.PersonalAgent(v, chain.Root) != token.Agent || s.cfg.RunOfToken(v, token.ID) != 0 {
 		return false
 	}
 	team := oversight.TeamOf(v, oversight.CallerTeam(v, chain, token.Account, meter.Ancestors).Account)

@@ -20,7 +20,6 @@ import (
 	"github.com/creto-systems/creto/oversight/calltoken"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	"github.com/creto-systems/creto/sandbox"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -74,7 +73,7 @@ func (s *Service) FilterOperations(ctx context.Context, req *cretov1.FilterOpera
 			return err
 		}
 		refuses := s.cfg.Oversight.AlwaysRefuses
-		if resp.Run = sandbox.RunOfToken(v, token.ID); resp.Run != 0 { // no other check applies to a server's resources and prompts
+		if resp.Run = s.cfg.RunOfToken(v, token.ID); resp.Run != 0 { // no other check applies to a server's resources and prompts
 			refuses = s.cfg.Oversight.AlwaysRefusesRun
 		}
 		forbidden := func(operation string) bool {

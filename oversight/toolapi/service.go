@@ -27,6 +27,8 @@ type Config struct {
 	Tokens *calltoken.Issuer
 	// PersonalAgent returns the agent of a person's logins, or zero.
 	PersonalAgent func(v ledger.View, human nhi.ID) nhi.ID
+	// RunOfToken returns the sandbox run that a token belongs to, or 0.
+	RunOfToken func(v ledger.View, token nhi.Digest) uint64
 	// IsGateway reports whether the caller has the role inference.
 	IsGateway func(ctx context.Context) bool
 	// Submit commits an event that this node signs.

@@ -7,7 +7,6 @@ import (
 	"github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/access/consent"
 	"github.com/creto-systems/creto/access/provision"
-	"github.com/creto-systems/creto/access/sandboxtoken"
 	"github.com/creto-systems/creto/access/setuprun"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/access/workload"
@@ -39,6 +38,7 @@ import (
 	"github.com/creto-systems/creto/oversight/toolinput"
 	"github.com/creto-systems/creto/oversight/twoadmins"
 	"github.com/creto-systems/creto/sandbox"
+	"github.com/creto-systems/creto/sandbox/sandboxtoken"
 )
 
 // Domains are the rooms whose handlers the ledger calls, wired to one another: what one uses of another is a function of the

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/access/sandboxtoken"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -15,6 +14,7 @@ import (
 	approval "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/sandbox"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/sandboxtoken"
 )
 
 // withRuns makes the ledger count what a run's tokens start.

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/ledger/adminkinds"
-	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -166,7 +166,7 @@ func (t *teamPlanner) planBudget(ctx context.Context, i int) (*planItem, error) 
 	plan := team.BudgetEdit{Account: account, Old: parseBudget(t.state.Applied[item.name].File), New: parseBudget(file.Budget)}.Plan(stored)
 	submit := func(b kind.QuotaBody) func(context.Context) error {
 		b.Reason = reason
-		return func(ctx context.Context) error { return budgets.Set(ctx, change.SignedBy(t.authority), b) }
+		return func(ctx context.Context) error { return budgetedit.Set(ctx, change.SignedBy(t.authority), b) }
 	}
 	if item.file != t.state.Applied[item.name].File {
 		t.warnAt(item.key, plan.Warnings...)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
@@ -46,7 +47,7 @@ func TestTeamNamesAndBudgets(t *testing.T) {
 	}
 
 	week := parseBudget("5USD/7d")
-	orPanic(0, budgets.Raise(t.Context(), change.SignedBy(read.authority), kind.RaiseBody{
+	orPanic(0, budgetedit.Raise(t.Context(), change.SignedBy(read.authority), kind.RaiseBody{
 		Account: spec.TeamAccount(read.id, "Payments"), Meter: week.Meter, Period: week.Period, By: 2e9, Until: read.now().Add(time.Hour).UnixNano(), Reason: "launch",
 	}))
 	r.edit("group: Payments, budget: 5USD", "group: Payments, budget: 6USD")
@@ -58,7 +59,7 @@ func TestTeamNamesAndBudgets(t *testing.T) {
 	weak.Account = spec.TeamAccount(read.id, "payments")
 	weak.Mode = kind.Observe
 	weak.Thresholds = budgets.DefaultThresholds()
-	orPanic(0, budgets.Set(t.Context(), change.SignedBy(read.authority), weak))
+	orPanic(0, budgetedit.Set(t.Context(), change.SignedBy(read.authority), weak))
 	r.apply()
 	if !strings.Contains(r.printed, "kept: budget of payments: changed outside") {
 		t.Errorf("got %q, want a note about the budget", r.printed)
@@ -66,7 +67,7 @@ func TestTeamNamesAndBudgets(t *testing.T) {
 	r.describe("ada", "{name: payments, group: payments, budget: 4USD/7d}")
 	r.wantRefusal(`which is now "5.00 USD/7d with options from the CLI"`)
 	weak.Mode = kind.Block
-	orPanic(0, budgets.Set(t.Context(), change.SignedBy(read.authority), weak))
+	orPanic(0, budgetedit.Set(t.Context(), change.SignedBy(read.authority), weak))
 
 	// wantStale applies a plan after something has happened while it waited for confirmation.
 	wantStale := func(want string, meanwhile func()) {

@@ -10,8 +10,8 @@ import (
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/ledger/adminkinds"
-	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/subaccount"
@@ -62,7 +62,7 @@ func (t *workloadPlanner) planWorkloadAccount(ctx context.Context, key string, t
 		q.Period, q.Last, _ = kind.ParseSpan(span) // limitName wrote it
 		item := t.limitItem(prefix+name, key, q, counters)
 		if item.tightens = p.creates; item.cluster != "" {
-			item.add(func(ctx context.Context) error { return budgets.Set(ctx, change.SignedBy(t.authority), q) }, "remove the %s", item.name)
+			item.add(func(ctx context.Context) error { return budgetedit.Set(ctx, change.SignedBy(t.authority), q) }, "remove the %s", item.name)
 		}
 		items = append(items, item)
 	}
@@ -127,10 +127,10 @@ func (t *workloadPlanner) planLimit(item *planItem, q kind.QuotaBody, m limits.M
 			return err
 		}
 		authority := change.SignedBy(t.authority)
-		if err := budgets.Set(ctx, authority, q); err != nil || !keepsRaises {
+		if err := budgetedit.Set(ctx, authority, q); err != nil || !keepsRaises {
 			return err
 		}
-		return limits.RepeatRaises(ctx, authority, now.Find(&q))
+		return budgetedit.RepeatRaises(ctx, authority, now.Find(&q))
 	}, "set the %s: %s", item.name, describeLimit(q, m.Format))
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/meter/budgets"
+	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/setup/spec"
@@ -66,8 +66,8 @@ func TestSetupKeepsAWorkloadsHigherBudget(t *testing.T) {
 	account := orPanic(orPanic(names.Lookup(ctx, read.conn, read.id, names.Account, "bot")).Resolve("bot"))
 	raised := *parseBudget("300USD/month")
 	raised.Account = account
-	orPanic(0, budgets.Set(ctx, authority, raised))
-	orPanic(0, budgets.Raise(ctx, authority, kind.RaiseBody{
+	orPanic(0, budgetedit.Set(ctx, authority, raised))
+	orPanic(0, budgetedit.Raise(ctx, authority, kind.RaiseBody{
 		Account: account, Meter: raised.Meter, Period: raised.Period, By: 5e9, Until: read.now().Add(time.Hour).UnixNano(), Reason: "launch",
 	}))
 	const set = "set the limit of the workload bot for cost_usd/month: "
@@ -101,7 +101,7 @@ func TestFileWinsOverAQuotaWithoutTheCustomersLimit(t *testing.T) {
 	ctx, read := t.Context(), r.reader()
 	replaced := *parseBudget("300USD/month")
 	replaced.Account = orPanic(orPanic(names.Lookup(ctx, read.conn, read.id, names.Account, "bot")).Resolve("bot"))
-	orPanic(0, budgets.Set(ctx, change.SignedBy(read.authority), replaced))
+	orPanic(0, budgetedit.Set(ctx, change.SignedBy(read.authority), replaced))
 	r.edit("200USD", "250USD")
 	r.apply("set the limit of the workload bot for cost_usd/month: 250.00 USD, 1.00 USD for each customer")
 	r.wantPrinted(`to "300.00 USD", without a limit for each customer; this file's limits replace it`)

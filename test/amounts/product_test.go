@@ -24,7 +24,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoiceapi"
 	"github.com/creto-systems/creto/billing/invoicing"
-	"github.com/creto-systems/creto/billing/repricing"
+	"github.com/creto-systems/creto/gateway/repricing"
 	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/billing/repricing"
+	"github.com/creto-systems/creto/gateway/repricing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/billing/repricing"
+	"github.com/creto-systems/creto/gateway/repricing"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"

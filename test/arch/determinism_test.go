@@ -52,7 +52,7 @@ func TestApplyIsDeterministic(t *testing.T) {
 
 	// The check finds these by itself. The list only shows that it still works.
 	for pkg := range strings.FieldsSeq(`
-		access/consent access/provision access/sandboxtoken access/signin
+		access/consent access/provision sandbox/sandboxtoken access/signin
 		access/workload access/change/request oversight/control/counter
 		notify/expiry oversight/gap notify access/setuprun
 		meter/subaccount server/domains ledger messaging meter nhi/registry oversight sandbox`) {

@@ -79,10 +79,10 @@ var productImports = [][2]string{
 	// A replay follows the agents, delegations and accounts that sign-in creates.
 	{"internal/oversight/replay", "internal/access/kind"},
 	// A person asks with their login, and only for a budget that limits their own agents.
-	{"internal/oversight/budgetrequest", "internal/access/owned"},
+	{"internal/oversight/budgetrequest", "internal/oversight/owned"},
 	{"internal/oversight/budgetrequest", "internal/access/signin"},
 	// A budget alert has the forecast, and goes to the people whose agents spend there.
-	{"internal/oversight/notify", "internal/access/owned"},
+	{"internal/oversight/notify", "internal/oversight/owned"},
 	{"internal/oversight/notify", "internal/metering/budgets"},
 	// Mail about blocked people and waiting prices follows the same rules as the console.
 	{"internal/oversight/notify", "internal/metering/blocked"},

@@ -8,13 +8,13 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/access/owned"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	approvalkind "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/owned"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
 )

@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/pricebook"
+	"github.com/creto-systems/creto/billing/priced"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/catalog"
@@ -72,14 +73,14 @@ func (c *Cluster) mapping(ctx context.Context) (cfg ingest.Config, now int64, er
 		}
 	}
 	sources := catalog.SourcesOf(defined, func(d *catalog.Definition) bool { return external[d.Name] })
-	priced, err := c.priced(ctx)
-	return ingest.Config{Sources: sources, Priced: priced, Strict: tenant.GetStrict()}, tenant.GetRead().GetTimeNs(), err
+	dimensions, err := c.priced(ctx)
+	return ingest.Config{Sources: sources, Priced: dimensions, Strict: tenant.GetStrict()}, tenant.GetRead().GetTimeNs(), err
 }
 
 // priced returns the dimensions of every approved, stored price book, as live ingestion does. Every
 // role that can run eachImport can also read the books.
 func (c *Cluster) priced(ctx context.Context) (map[string][]string, error) {
-	priced := make(map[string][]string)
+	all := make(map[string][]string)
 	req := &cretov1.ListBooksRequest{Tenant: c.Tenant[:], PageSize: pageSize}
 	for b, err := range paging.Items(ctx, withTimeout(c, cretov1.NewBillingServiceClient(c.Conn).ListBooks), req, (*cretov1.ListBooksResponse).GetBooks) {
 		if err != nil {
@@ -96,11 +97,11 @@ func (c *Cluster) priced(ctx context.Context) (map[string][]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read price book %s: %w", b.GetId(), err)
 		}
-		for meter, dimensions := range ingest.PricedDimensions(book) {
-			priced[meter] = slices.Compact(slices.Sorted(slices.Values(append(priced[meter], dimensions...))))
+		for meter, dimensions := range priced.Dimensions(book) {
+			all[meter] = slices.Compact(slices.Sorted(slices.Values(append(all[meter], dimensions...))))
 		}
 	}
-	return priced, nil
+	return all, nil
 }
 
 // account returns the account that a subject stands for now, or the zero ID if there is none.

@@ -1,4 +1,5 @@
-package ingest
+// Package priced finds the dimensions that prices read, which ingestion must keep.
+package priced
 
 import (
 	"maps"
@@ -13,8 +14,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// PricedDimensions lists, by meter, the dimensions that a book's charges select or group by.
-func PricedDimensions(book *price.Book) map[string][]string {
+// Dimensions lists, by meter, the dimensions that a book's charges select or group by.
+func Dimensions(book *price.Book) map[string][]string {
 	priced := make(map[string][]string)
 	for i := range book.Charges {
 		c := &book.Charges[i]
@@ -34,12 +35,12 @@ func addNames(priced map[string][]string, meter string, names ...string) {
 	}
 }
 
-// maxCachedBooks bounds a PriceCache across all tenants. A full cache is emptied.
+// maxCachedBooks bounds a Cache across all tenants. A full cache is emptied.
 const maxCachedBooks = 1 << 14
 
-// PriceCache remembers the dimensions of stored price books, so that each is parsed once. The zero
+// Cache remembers the dimensions of stored price books, so that each is parsed once. The zero
 // value is empty. It is safe for concurrent use.
-type PriceCache struct {
+type Cache struct {
 	mu    sync.Mutex
 	books map[bookKey]func() map[string][]string // guarded by mu
 }
@@ -49,9 +50,9 @@ type bookKey struct {
 	hash   nhi.Digest
 }
 
-// Priced returns Config.Priced for the view's tenant. It covers every approved, stored book,
+// Priced returns ingest.Config.Priced for the view's tenant. It covers every approved, stored book,
 // including those that take effect later or that a newer version has replaced.
-func (c *PriceCache) Priced(v ledger.View) map[string][]string {
+func (c *Cache) Priced(v ledger.View) map[string][]string {
 	var approved []nhi.Digest
 	versions.Table[billing.Book](billing.TableBook).Each(v, func(hash []byte, _ uint64, b *billing.Book) {
 		if b.Activated != 0 {
@@ -67,7 +68,7 @@ func (c *PriceCache) Priced(v ledger.View) map[string][]string {
 	return priced
 }
 
-func (c *PriceCache) book(v ledger.View, hash nhi.Digest) map[string][]string {
+func (c *Cache) book(v ledger.View, hash nhi.Digest) map[string][]string {
 	key := bookKey{v.Tenant().ID, hash}
 	c.mu.Lock()
 	load := c.books[key]
@@ -89,7 +90,7 @@ func (c *PriceCache) book(v ledger.View, hash nhi.Digest) map[string][]string {
 			if err != nil {
 				return nil // it cannot price anything, and invoicing reports why
 			}
-			return PricedDimensions(book)
+			return Dimensions(book)
 		})
 		c.books[key] = load
 	}
