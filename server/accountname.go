@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/server/internal/owndata"
 	"github.com/creto-systems/creto/server/internal/textid"
@@ -34,9 +35,8 @@ func (n accountNames) resolve(ctx context.Context, c *call, tenant nhi.ID, metho
 		customerID, isCustomer = strings.CutPrefix(name, subaccount.Prefix)
 	}
 	if isCustomer {
-		gateway := &gatewayService{s: n.s}
-		if token, err := gateway.token(ctx, tenant); err == nil && token.HasSubaccounts() {
-			return gateway.ownCustomer(ctx, c, tenant, token, customerID, orDefault)
+		if token, err := (signer{n.s}).token(ctx, tenant); err == nil && token.HasSubaccounts() {
+			return n.ownCustomer(ctx, c, tenant, token, customerID, orDefault)
 		}
 	}
 	access := nameAccess(ctx)
@@ -101,4 +101,27 @@ func (n accountNames) ownAccounts(ctx context.Context, c *call, tenant nhi.ID, m
 		return nil
 	})
 	return own, err
+}
+
+// ownCustomer returns the account that a read means by a customer's ID. It creates none. With
+// orDefault, if the token could, the rest of the call reads a preview of the account.
+func (n accountNames) ownCustomer(ctx context.Context, c *call, tenant nhi.ID, token *registry.Token, customerID string, orDefault bool) (account nhi.ID, err error) {
+	err = n.s.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(v ledger.View, _ *cretov1.ReadInfo) error {
+		var refused *subaccount.Error
+		account, refused = subaccount.Resolve(v, token, customerID)
+		switch {
+		case refused == nil:
+		case refused.Creatable && orDefault:
+			c.newCustomer = &subaccount.Planned{ID: account, Parent: token.Account}
+		case refused.Creatable:
+			return &Error{
+				Kind: KindNotFound, Message: refused.Text,
+				Hint: "for the limits that it would get, read " + subaccount.PrefixOrDefault + customerID + ", or use the SDK's option for the defaults",
+			}
+		default:
+			return refuse(KindNotFound, "%s", refused.Text)
+		}
+		return nil
+	})
+	return account, err
 }

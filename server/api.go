@@ -62,7 +62,7 @@ func (s *Server) openAPI(services *grpc.Server, intercept grpc.StreamServerInter
 	if err != nil {
 		return nil, err
 	}
-	a.recorder = &directRecorder{GatewayServiceClient: cretov1.NewGatewayServiceClient(a.conn), service: &gatewayService{s: s}, intercept: intercept}
+	a.recorder = &directRecorder{GatewayServiceClient: cretov1.NewGatewayServiceClient(a.conn), service: newUsageService(s), log: s.log, intercept: intercept}
 	h, err := rest.New(context.Background(), rest.Config{
 		Conn: a.conn, Gateway: a.recorder,
 		Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Sources: s.fedMeters, Dimensions: s.eventDimensions(new(priced.Cache))},

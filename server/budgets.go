@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/meter/budgetapi"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -16,18 +17,18 @@ import (
 
 // newBudgetService wires BudgetService to the node.
 func (s *Server) newBudgetService() cretov1.BudgetServiceServer {
-	g := &gatewayService{s: s}
+	g := signer{s}
 	submit := func(ctx context.Context, tenant nhi.ID, token *registry.Token, e budgetapi.Event) (*cretov1.Result, error) {
 		intent := sha256.Sum256(slices.Concat(e.Account[:], e.Body))
-		return g.submitForToken(ctx, tenant, token, tokenEvent{key: e.Key, kind: e.Kind, account: e.Account, body: e.Body, intent: intent})
+		return g.submitForToken(ctx, tenant, token, edge.TokenEvent{Key: e.Key, Kind: e.Kind, Account: e.Account, Body: e.Body, Intent: intent})
 	}
 	return budgetapi.New(budgetapi.Config{
-		Reads: s, Meter: s.domains.Meter, Token: g.token, Submit: submit, AwaitsRestore: g.awaitsRestore, CustomerAccount: g.customerAccount,
+		Reads: s, Meter: s.domains.Meter, Token: g.token, Submit: submit, AwaitsRestore: g.awaitsRestore, CustomerAccount: customerCreator(s).Account,
 	})
 }
 
 // awaitsRestore implements budgetapi.Config.AwaitsRestore.
-func (g *gatewayService) awaitsRestore(v ledger.View, token *registry.Token, key string) (bool, error) {
+func (g signer) awaitsRestore(v ledger.View, token *registry.Token, key string) (bool, error) {
 	if stop := oversight.StopOf(v, nhi.ID{}); stop == nil || !stop.By.IsZero() {
 		return false, nil
 	}
@@ -37,7 +38,7 @@ func (g *gatewayService) awaitsRestore(v ledger.View, token *registry.Token, key
 	}
 	defer snap.Close()
 	tenant := v.Tenant()
-	if _, err = snap.Request(tenant.Slot, token.Agent, gatewayID(tenant.ID, token.Agent, key)); errors.Is(err, ledger.ErrNotFound) {
+	if _, err = snap.Request(tenant.Slot, token.Agent, edge.TokenEventID(tenant.ID, token.Agent, key)); errors.Is(err, ledger.ErrNotFound) {
 		return true, nil
 	}
 	return false, err

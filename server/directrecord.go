@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -21,7 +22,8 @@ const maxDirectRequest = 4 << 10
 type directRecorder struct {
 	cretov1.GatewayServiceClient // for all other calls
 
-	service   *gatewayService
+	service   usageService
+	log       *slog.Logger
 	intercept grpc.StreamServerInterceptor
 
 	mu      sync.RWMutex // read-locked during a direct call
@@ -42,7 +44,7 @@ func (d *directRecorder) Record(ctx context.Context, req *cretov1.RecordRequest,
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if d.stopped {
-		return nil, toStatus(ctx, d.service.s.log, recordInfo.FullMethod, errStopping)
+		return nil, toStatus(ctx, d.log, recordInfo.FullMethod, errStopping)
 	}
 	md, _ := metadata.FromOutgoingContext(ctx)
 	stream := &directStream{ctx: metadata.NewIncomingContext(ctx, md), request: raw}

@@ -19,7 +19,6 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -247,35 +246,6 @@ func TestRecordUnderExternalIDs(t *testing.T) {
 	}
 }
 
-// TestUsageOfAnotherAccountIsNoRepetition: senders with a token each, for an account each, may number what they send alike. What the second one
-// sends must not pass for the first one's and be counted nowhere; that it is a conflict, it is told.
-func TestUsageOfAnotherAccountIsNoRepetition(t *testing.T) {
-	g := &gatewayService{s: &Server{identity: &datadir.Identity{}}}
-	one, two := nhi.ID{1}, nhi.ID{2}
-	sent := func(charges nhi.ID, u *cretov1.Usage) *nhi.Event {
-		t.Helper()
-		u.Id, u.Quantities, u.TimeNs = "1", []*cretov1.Quantity{{Meter: "tokens", N: 5}}, 7
-		payload, _, err := g.event(&registry.Token{ID: nhi.Digest{charges[0], 9}, Agent: nhi.ID{9}, Account: charges}, nhi.ID{8}, u)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ev, err := nhi.DecodeEvent(payload)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return ev
-	}
-	for name, intent := range map[string][]byte{"its own message": nil, "a translated one": make([]byte, 32)} {
-		first, other := sent(one, &cretov1.Usage{Intent: intent}), sent(two, &cretov1.Usage{Intent: intent})
-		if first.ID != other.ID || first.Gateway.Intent == other.Gateway.Intent {
-			t.Errorf("%s, another account: got ids %x and %x, intents %x and %x, want one id and two intents", name, first.ID, other.ID, first.Gateway.Intent, other.Gateway.Intent)
-		}
-		if again := sent(nhi.ID{}, &cretov1.Usage{Intent: intent, Account: one[:]}); again.Gateway.Intent != first.Gateway.Intent {
-			t.Errorf("%s, the same account under another token: got another intent", name)
-		}
-	}
-}
-
 // The drop-in paths charge the same account and meter by each of their names, and say what a token lacks.
 func TestDropInsResolveNames(t *testing.T) {
 	lane.Integration(t)
@@ -306,18 +276,6 @@ func TestDropInsResolveNames(t *testing.T) {
 		got := exchange(t, s.Servers()[0].APIURL(), fmt.Sprintf(tt.form, tt.token, tt.id, tt.payer))
 		if n := s.spent("prompt_tokens") - before; n != tt.adds || !strings.Contains(got, tt.answer) {
 			t.Errorf("%s: got %d tokens and %s, want %d and %s", tt.name, n, got, tt.adds, tt.answer)
-		}
-	}
-}
-
-func TestCheckQuantitiesNamesTheProblem(t *testing.T) {
-	for want, quantities := range map[string][]*cretov1.Quantity{
-		`"No Meter": `:                             {{Meter: "No Meter"}},
-		"duplicate meter pages":                    {{Meter: "pages"}, {Meter: "pages"}},
-		"the quantity of pages must be below 2^63": {{Meter: "pages", N: 1 << 63}},
-	} {
-		if err := checkQuantities(&cretov1.Usage{Quantities: quantities}); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 }

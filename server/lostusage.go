@@ -9,7 +9,7 @@ import (
 )
 
 // submitLost signs and commits the first events of queued lost usage that fit into one envelope.
-func (g *gatewayService) submitLost(ctx context.Context, tenant nhi.ID, payloads [][]byte) error {
+func (g signer) submitLost(ctx context.Context, tenant nhi.ID, payloads [][]byte) error {
 	addenda := make([][]nhi.Addendum, len(payloads))
 	n := batchLength(payloads, addenda)
 	signed, err := g.sign(tenant, payloads[:n], addenda[:n])

@@ -2,19 +2,20 @@ package server
 
 import (
 	"context"
-	"encoding/base64"
 	"math"
 
 	"github.com/creto-systems/creto/access/authn/credentialapi"
+	"github.com/creto-systems/creto/access/identityapi"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/access/names/nameapi"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/server/domains"
+	"github.com/creto-systems/creto/server/internal/owndata"
 )
 
 func newNameService(s *Server) *nameapi.Service {
@@ -30,7 +31,7 @@ func newNameService(s *Server) *nameapi.Service {
 }
 
 func newCredentialService(s *Server) *credentialapi.Service {
-	return credentialapi.New(credentialapi.Config{Read: snapshots{s}.Snapshot, Now: s.now, Message: tokenMessage})
+	return credentialapi.New(credentialapi.Config{Read: snapshots{s}.Snapshot, Now: s.now, Message: identityapi.TokenMessage})
 }
 
 // nameAccess returns the names that the caller may see. Cluster roles and inference gateways have
@@ -73,7 +74,7 @@ func describeProfile(cfg *approvalapi.Config, snap *ledger.Snapshot, v ledger.Vi
 	if err != nil {
 		return err
 	}
-	p.Identity = identityMessage(v, who)
+	p.Identity = identityapi.IdentityMessage(v, who)
 	if who.Type == registry.Human {
 		p.Roles = signin.RolesOf(v, who)
 		return approvalapi.DescribePerson(cfg, snap, v, p)
@@ -95,17 +96,15 @@ func describeProfile(cfg *approvalapi.Config, snap *ledger.Snapshot, v ledger.Vi
 	return nil
 }
 
-// listFromRoster returns a page of the identities of one type.
-func listFromRoster(roster names.Roster, typ string, after nhi.ID, size int) *cretov1.ListIdentitiesResponse {
-	resp := &cretov1.ListIdentitiesResponse{Read: roster.Read}
-	for _, p := range roster.After(after) {
-		if p.Type == typ {
-			resp.Identities = append(resp.Identities, p.Identity)
-		}
-		if len(resp.Identities) == size {
-			resp.NextCursor = base64.RawURLEncoding.EncodeToString(p.ID[:])
-			break
-		}
+// newIdentityService wires IdentityService to the node.
+func newIdentityService(s *Server) *identityapi.Service {
+	return &identityapi.Service{
+		Reads: snapshots{s}, Now: s.now, Roster: s.names.Roster, AddLimits: s.limitViews, AddPolicy: domains.AddPolicy,
+		Viewer: func(ctx context.Context) (identityapi.Lister, bool) {
+			if member, ok := viewerOf(ctx).(*owndata.Member); ok {
+				return member, true
+			}
+			return nil, viewerOf(ctx) != nil
+		},
 	}
-	return resp
 }

@@ -21,8 +21,8 @@ func TestTokenEventIsCommittedWithoutReceipt(t *testing.T) {
 	s := openShop(t, DevConfig{})
 	token := &registry.Token{ID: sha256.Sum256([]byte(s.token)), Agent: s.service}
 	for i, server := range s.Servers() { // the leader and both followers
-		g := &gatewayService{s: server}
-		payload, _, err := g.event(token, s.Tenant, s.used(fmt.Sprint(i), 1))
+		g := signer{server}
+		payload, _, err := newUsageService(server).Event(token, s.Tenant, s.used(fmt.Sprint(i), 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -30,8 +30,8 @@ func TestTokenEventIsCommittedWithoutReceipt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := g.submitForToken(t.Context(), s.Tenant, token, tokenEvent{
-			key: fmt.Sprint(i), kind: e.Kind, account: e.Account, body: e.Body, intent: e.Gateway.Intent,
+		r, err := g.submitForToken(t.Context(), s.Tenant, token, edge.TokenEvent{
+			Key: fmt.Sprint(i), Kind: e.Kind, Account: e.Account, Body: e.Body, Intent: e.Gateway.Intent,
 		})
 		if err != nil || r.GetState() != cretov1.Result_STATE_SEQUENCED || !verify.OutcomeCode(r.GetOutcomeCode()).Accepted() || r.GetReceipt() != nil {
 			t.Errorf("node %d: got %v, %v, want an accepted event without a receipt", i, r, err)

@@ -17,7 +17,10 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/recall"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight"
+	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -335,4 +338,9 @@ func (r snapshots) Snapshot(ctx context.Context, tenant nhi.ID, c cretov1.Consis
 
 func (r snapshots) Changed(ctx context.Context, tenant nhi.ID) <-chan struct{} {
 	return r.s.Changed(ctx, tenant)
+}
+
+// KillSwitch makes WatchService recall the leases of stopped enforcers.
+func (snapshots) KillSwitch() *recall.KillSwitch {
+	return &recall.KillSwitch{Kind: oversightkind.Stop, Stops: oversight.HolderStopped}
 }

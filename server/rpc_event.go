@@ -230,7 +230,7 @@ func (e *eventService) openAddenda(ctx context.Context, snap *ledger.Snapshot, t
 		return false
 	})
 	if total > nhi.MaxAddendumBytes {
-		release, err := e.s.domains.Reads.Wait(ctx, cmp.Or((&gatewayService{s: e.s}).callerID(ctx, t.ID), t.ID))
+		release, err := e.s.domains.Reads.Wait(ctx, cmp.Or(signer{e.s}.callerID(ctx, t.ID), t.ID))
 		if err != nil {
 			return err
 		}

@@ -25,8 +25,8 @@ func (e *evidenceService) conn() auditorConn {
 	s, direct := e.s, invoicing.Direct{}
 	cretov1.RegisterEventServiceServer(direct, &eventService{s: s})
 	cretov1.RegisterLedgerServiceServer(direct, &ledgerService{s: s})
-	cretov1.RegisterIdentityServiceServer(direct, &identityService{s: s})
-	cretov1.RegisterInferenceServiceServer(direct, &inferenceService{reads: s, now: s.now, stableFor: s.raft.StableFor}) // for ListCalls
+	cretov1.RegisterIdentityServiceServer(direct, newIdentityService(s))
+	cretov1.RegisterInferenceServiceServer(direct, newInferenceService(s))
 	cretov1.RegisterNameServiceServer(direct, s.names)
 	cretov1.RegisterApprovalServiceServer(direct, s.newApprovalService())
 	return auditorConn{direct, s.log}

@@ -62,7 +62,7 @@ func (s *Server) Run(ctx context.Context) error {
 	service("cost rollups", s.prepareRollups)
 	service("repricing", s.repriceBudgets)
 	service("void approval requests", newVoidLeader(s).Run)
-	service("lost usage", (&lost.Leader{Log: s.ledger, Leading: s.raft.Leading, Submit: (&gatewayService{s: s}).submitLost, Logger: s.log}).Run)
+	service("lost usage", (&lost.Leader{Log: s.ledger, Leading: s.raft.Leading, Submit: signer{s}.submitLost, Logger: s.log}).Run)
 	service("change requests", s.commitChanges)
 	task("certificates", s.renewal)
 	task("log keys", s.logKeys.Run)

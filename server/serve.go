@@ -24,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/admin/changeapi"
 	"github.com/creto-systems/creto/billing/cost"
 	"github.com/creto-systems/creto/evidence/activity"
+	"github.com/creto-systems/creto/evidence/reconcileapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/watch"
 	"github.com/creto-systems/creto/nhi"
@@ -165,32 +166,29 @@ func (s *Server) register() error {
 // services registers the API.
 func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterEventServiceServer(g, &eventService{s: s})
-	cretov1.RegisterGatewayServiceServer(g, &gatewayService{s: s})
-	cretov1.RegisterInferenceServiceServer(g, &inferenceService{
-		reads: s, logs: snapshots{s}, meter: s.domains.Meter, now: s.now, stableFor: func() time.Duration { return s.raft.StableFor() },
-		customerAccount: (&gatewayService{s: s}).customerAccount,
-	})
+	cretov1.RegisterGatewayServiceServer(g, newUsageService(s))
+	cretov1.RegisterInferenceServiceServer(g, newInferenceService(s))
 	cretov1.RegisterBudgetServiceServer(g, s.newBudgetService())
 	cretov1.RegisterApprovalServiceServer(g, s.newApprovalService())
-	cretov1.RegisterBudgetRequestServiceServer(g, budgetrequest.NewServer(s.newApprovalService(), s.domains.Meter, (&gatewayService{s: s}).token))
-	cretov1.RegisterReconciliationServiceServer(g, &reconciliationService{gateway: &gatewayService{s: s}})
+	cretov1.RegisterBudgetRequestServiceServer(g, budgetrequest.NewServer(s.newApprovalService(), s.domains.Meter, signer{s}.token))
+	cretov1.RegisterReconciliationServiceServer(g, &reconcileapi.Service{Token: signer{s}.token, Submit: signer{s}.submitForToken})
 	cretov1.RegisterEvidenceServiceServer(g, &evidenceService{s: s})
 	tools := newToolService(s)
 	cretov1.RegisterToolServiceServer(g, tools)
 	cretov1.RegisterSupervisionServiceServer(g, tools)
 	cretov1.RegisterControlServiceServer(g, &controlapi.Service{
-		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, Submit: s.submitAsNode, Now: s.now,
+		Approvals: s.newApprovalService(), Caller: signer{s}.callerID, Submit: s.submitAsNode, Now: s.now,
 	})
 	changes := &changeapi.Service{
-		Approvals: s.newApprovalService(), Token: (&gatewayService{s: s}).token, Submit: s.submitAsNode, Kind: s.ledger.Kind, Result: whole, Now: s.now,
+		Approvals: s.newApprovalService(), Token: signer{s}.token, Submit: s.submitAsNode, Kind: s.ledger.Kind, Result: whole, Now: s.now,
 	}
 	cretov1.RegisterChangeServiceServer(g, changes)
 	cretov1.RegisterLargeChangeServiceServer(g, changes)
 	cretov1.RegisterSetupServiceServer(g, changes)
 	cretov1.RegisterActivityServiceServer(g, &activity.Service{
-		Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID, ReaderOf: activityReader,
+		Approvals: s.newApprovalService(), Caller: signer{s}.callerID, ReaderOf: activityReader,
 	})
-	cretov1.RegisterErasureServiceServer(g, &erasureapi.Service{Approvals: s.newApprovalService(), Caller: (&gatewayService{s: s}).callerID})
+	cretov1.RegisterErasureServiceServer(g, &erasureapi.Service{Approvals: s.newApprovalService(), Caller: signer{s}.callerID})
 	cretov1.RegisterMCPRelayServiceServer(g, newMCPRelay(s))
 	cretov1.RegisterSignInServiceServer(g, s.newAccessService())
 	cretov1.RegisterChannelServiceServer(g, s.channels)
@@ -198,7 +196,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterExpiryServiceServer(g, expiry.NewServer(s, s.names.Roster, s.now))
 	cretov1.RegisterMessageServiceServer(g, s.messages)
 	cretov1.RegisterLedgerServiceServer(g, &ledgerService{s: s, exportTime: maxExport})
-	cretov1.RegisterIdentityServiceServer(g, &identityService{s: s})
+	cretov1.RegisterIdentityServiceServer(g, newIdentityService(s))
 	cretov1.RegisterNameServiceServer(g, s.names)
 	cretov1.RegisterRetentionServiceServer(g, &retentionService{s: s})
 	cretov1.RegisterArchiveServiceServer(g, &archiveService{s: s})

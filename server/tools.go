@@ -18,7 +18,7 @@ import (
 // newToolService wires ToolService to the node.
 func newToolService(s *Server) *toolapi.Service {
 	return toolapi.New(toolapi.Config{
-		Approvals: s.newApprovalService(), Oversight: s.domains.Oversight, Token: (&gatewayService{s: s}).token, Policies: domains.CompiledPolicies(),
+		Approvals: s.newApprovalService(), Oversight: s.domains.Oversight, Token: signer{s}.token, Policies: domains.CompiledPolicies(),
 		Tokens: newTokenIssuer(s), IsGateway: isGateway, Submit: s.submitAsNode, Now: s.now, RunOfToken: sandbox.RunOfToken,
 		PersonalAgent: func(v ledger.View, human nhi.ID) nhi.ID { return signin.GetPerson(v, human).Agent },
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/server/internal/coalesce"
 )
@@ -43,12 +44,23 @@ type unsignedEvent struct {
 type usageBatches = coalesce.Group[usageBatchKey, unsignedEvent, *cretov1.SubmitResponse]
 
 func (s *Server) newUsageBatches() *usageBatches {
-	return &usageBatches{Run: (&gatewayService{s: s}).commitBatch, MaxSize: usageBatchBytes, MaxWait: usageBatchWait, Gather: usageBatchGather}
+	return &usageBatches{Run: signer{s}.commitBatch, MaxSize: usageBatchBytes, MaxWait: usageBatchWait, Gather: usageBatchGather}
+}
+
+// commitUsage implements usageapi.Service.Commit.
+func (g signer) commitUsage(ctx context.Context, tenant nhi.ID, token *registry.Token, payloads [][]byte, addenda [][]nhi.Addendum) (resp *cretov1.SubmitResponse, err error) {
+	if len(payloads) == 1 {
+		resp, err = g.commitOne(ctx, tenant, token.ID, unsignedEvent{payloads[0], addenda[0]})
+	} else {
+		resp, err = g.commit(ctx, tenant, payloads, addenda)
+	}
+	g.explainRefusals(ctx, tenant, token, resp.GetResults())
+	return resp, err
 }
 
 // commitOne commits the only event of a request. Concurrent requests with the same token share one
 // signature. If another event may have made this one fail, it is submitted again alone.
-func (g *gatewayService) commitOne(ctx context.Context, tenant nhi.ID, token nhi.Digest, e unsignedEvent) (*cretov1.SubmitResponse, error) {
+func (g signer) commitOne(ctx context.Context, tenant nhi.ID, token nhi.Digest, e unsignedEvent) (*cretov1.SubmitResponse, error) {
 	size := len(e.payload) + usageOverhead
 	for _, a := range e.addenda {
 		size += len(a.Data)
@@ -73,7 +85,7 @@ func mayBlameOthers(resp *cretov1.SubmitResponse, err error) bool {
 }
 
 // commitBatch commits events under one signature and returns a separate response for each.
-func (g *gatewayService) commitBatch(ctx context.Context, key usageBatchKey, events []unsignedEvent) ([]*cretov1.SubmitResponse, error) {
+func (g signer) commitBatch(ctx context.Context, key usageBatchKey, events []unsignedEvent) ([]*cretov1.SubmitResponse, error) {
 	payloads, addenda := make([][]byte, len(events)), make([][]nhi.Addendum, len(events))
 	for i, e := range events {
 		payloads[i], addenda[i] = e.payload, e.addenda

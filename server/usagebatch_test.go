@@ -21,7 +21,7 @@ import (
 // commitTogether commits payloads as concurrent requests that share one batch.
 func commitTogether(t *testing.T, s *Server, tenant nhi.ID, payloads ...[]byte) ([]*cretov1.SubmitResponse, []error) {
 	t.Helper()
-	g, key := &gatewayService{s: s}, usageBatchKey{tenant: tenant}
+	g, key := signer{s}, usageBatchKey{tenant: tenant}
 	// The payloads gather behind a batch that blocks.
 	blocked, release := make(chan struct{}), make(chan struct{})
 	var joined sync.WaitGroup
@@ -74,7 +74,7 @@ func TestUsageBatchKeepsRequestsApart(t *testing.T) {
 	}
 	for i, server := range s.Servers() { // the leader and both followers
 		event := func(token *registry.Token, id string, n uint64) []byte {
-			payload, _, err := (&gatewayService{s: server}).event(token, s.Tenant, s.used(fmt.Sprint(i, id), n))
+			payload, _, err := newUsageService(server).Event(token, s.Tenant, s.used(fmt.Sprint(i, id), n))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 
 	"github.com/creto-systems/creto/access/workloadapi"
+	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -24,8 +25,8 @@ func (s *Server) openWorkloads() {
 		return s.names.People(ctx, tenant, user)
 	}
 	cfg.SubmitForToken = func(ctx context.Context, tenant nhi.ID, token *registry.Token, kind string, body []byte, addenda []nhi.Addendum) (*cretov1.Result, error) {
-		event := tokenEvent{key: rand.Text(), kind: kind, account: token.Account, body: body, intent: sha256.Sum256(body), addenda: addenda}
-		return (&gatewayService{s: s}).submitForToken(ctx, tenant, token, event)
+		event := edge.TokenEvent{Key: rand.Text(), Kind: kind, Account: token.Account, Body: body, Intent: sha256.Sum256(body), Addenda: addenda}
+		return signer{s}.submitForToken(ctx, tenant, token, event)
 	}
 	for _, i := range s.cfg.WorkloadIssuers {
 		cfg.Issuers = append(cfg.Issuers, workloadapi.Issuer{

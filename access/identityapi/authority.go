@@ -1,21 +1,19 @@
-package server
+package identityapi
 
 import (
 	"context"
 	"errors"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/meter/recall"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/oversight"
-	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	"github.com/creto-systems/creto/server/domains"
 )
 
 // authorityLook is how often a call that waits for other authority looks whether there is any.
@@ -23,9 +21,9 @@ const authorityLook = 100 * time.Millisecond
 
 // GetAuthority returns what decides about an identity's actions. A call that knows it already waits for something new; what it is
 // answered is linearizable in any case, so the caller may count on it from when it asked.
-func (i *identityService) GetAuthority(ctx context.Context, req *cretov1.GetAuthorityRequest) (*cretov1.GetAuthorityResponse, error) {
+func (i *Service) GetAuthority(ctx context.Context, req *cretov1.GetAuthorityRequest) (*cretov1.GetAuthorityResponse, error) {
 	if n := len(req.GetLinkId()); n != 0 && n != len(nhi.LinkID{}) {
-		return nil, refuse(KindInvalid, "link_id has %d bytes, want 32", n)
+		return nil, status.Errorf(codes.InvalidArgument, "link_id has %d bytes, want 32", n)
 	}
 	if req.GetKnown() != nil && req.GetWaitMs() > 0 {
 		if err := i.awaitAuthority(ctx, req); err != nil {
@@ -37,7 +35,7 @@ func (i *identityService) GetAuthority(ctx context.Context, req *cretov1.GetAuth
 		resp.Read, resp.Epochs = info, protoEpochs(v.Epochs())
 		for _, id := range req.GetAccounts() {
 			p := &cretov1.AccountPath{Account: id}
-			for _, above := range domains.Ancestors(v, nhi.ID(id)) {
+			for _, above := range meter.Ancestors(v, nhi.ID(id)) {
 				p.Above = append(p.Above, above[:])
 			}
 			resp.Paths = append(resp.Paths, p)
@@ -48,11 +46,7 @@ func (i *identityService) GetAuthority(ctx context.Context, req *cretov1.GetAuth
 		if err := authority(resp, v, nhi.ID(req.GetIdentity()), req.GetLinkId(), at); err != nil {
 			return err
 		}
-		if req.GetReadTeams() {
-			resp.Teams = protoTeams(v)
-		} else {
-			resp.Soft = domains.WithoutTeams(v, resp.Soft)
-		}
+		i.AddPolicy(v, req, resp)
 		return nil
 	})
 	if err != nil {
@@ -62,11 +56,11 @@ func (i *identityService) GetAuthority(ctx context.Context, req *cretov1.GetAuth
 }
 
 // awaitAuthority returns when the epochs are no longer those that the caller knows, as far as this node has applied, or its time is over.
-func (i *identityService) awaitAuthority(ctx context.Context, req *cretov1.GetAuthorityRequest) error {
+func (i *Service) awaitAuthority(ctx context.Context, req *cretov1.GetAuthorityRequest) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Duration(req.GetWaitMs())*time.Millisecond, errWaited)
 	defer cancel()
 	for {
-		applied := i.s.ledger.Applied()
+		applied := i.Reads.Changed(ctx, nhi.ID(req.GetTenant()))
 		same := false
 		err := i.read(ctx, req.GetTenant(), nil, cretov1.Consistency_CONSISTENCY_STALE, func(_ ledger.Tenant, v ledger.View, _ uint64, _ *cretov1.ReadInfo) error {
 			same = sameEpochs(req.GetKnown(), v.Epochs())
@@ -93,14 +87,6 @@ func (i *identityService) awaitAuthority(ctx context.Context, req *cretov1.GetAu
 // errWaited ends a wait in order.
 var errWaited = errors.New("nothing has changed")
 
-// stoppedPolicy replaces the tenant's policy for a stopped identity, so that enforcers of every version refuse its actions.
-const stoppedPolicy = `@id("` + oversightkind.KillSwitchPolicy + `") forbid (principal, action, resource);`
-
-// KillSwitch makes WatchService recall the leases of stopped enforcers.
-func (snapshots) KillSwitch() *recall.KillSwitch {
-	return &recall.KillSwitch{Kind: oversightkind.Stop, Stops: oversight.HolderStopped}
-}
-
 func authority(resp *cretov1.GetAuthorityResponse, v ledger.View, id nhi.ID, link []byte, at uint64) error {
 	rv := ledger.RegistryView(v)
 	who, err := registry.ResolveIdentity(rv, id, at)
@@ -108,12 +94,6 @@ func authority(resp *cretov1.GetAuthorityResponse, v ledger.View, id nhi.ID, lin
 		return missing(err)
 	}
 	resp.IdentityType = who.Type.String()
-	p := domains.Policy(v)
-	resp.Hard, resp.Soft = string(p.Hard)+oversight.ForbidCounted(v), string(p.Soft)
-	var linkID nhi.LinkID
-	if copy(linkID[:], link); oversight.HolderStopped(v, id, linkID) {
-		resp.Hard, resp.Soft = stoppedPolicy, ""
-	}
 	if who.Status != registry.Active {
 		resp.Reason = who.Status.String()
 		return nil
@@ -143,24 +123,6 @@ func authority(resp *cretov1.GetAuthorityResponse, v ledger.View, id nhi.ID, lin
 		resp.Guards = append(resp.Guards, text)
 	}
 	return nil
-}
-
-func protoTeams(v ledger.View) (teams []*cretov1.Team) {
-	for _, account := range oversight.TeamAccounts(v) {
-		t := &cretov1.Team{Account: account[:]}
-		for _, id := range oversight.Managers(v, account) {
-			t.Managers = append(t.Managers, id[:])
-		}
-		if record := oversight.TeamOf(v, account); record != nil {
-			t.Supervision, t.ApproverGroups, t.OwnLogin = record.Supervision, record.Groups, record.OwnLogin
-			t.OtherPrograms = record.OtherPrograms
-			for _, id := range record.People {
-				t.Approvers = append(t.Approvers, id[:])
-			}
-		}
-		teams = append(teams, t)
-	}
-	return teams
 }
 
 func protoEpochs(e verify.Epochs) *cretov1.Epochs {

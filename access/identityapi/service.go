@@ -1,4 +1,5 @@
-package server
+// Package identityapi answers queries about a tenant, its identities, keys, delegations and tokens.
+package identityapi
 
 import (
 	"bytes"
@@ -6,25 +7,52 @@ import (
 	"encoding/base64"
 	"errors"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/nhi/rpcarg"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	"github.com/creto-systems/creto/server/internal/owndata"
 )
 
 // maxIdentityScan bounds the identities one page looks at.
 const maxIdentityScan = 5000
 
-type identityService struct {
+// Reads opens a tenant's state.
+type Reads interface {
+	Snapshot(ctx context.Context, tenant nhi.ID, c cretov1.Consistency, fn func(*ledger.Snapshot, ledger.Tenant, *cretov1.ReadInfo) error) error
+	// Changed returns a channel that is closed when the node next applies a command.
+	Changed(ctx context.Context, tenant nhi.ID) <-chan struct{}
+}
+
+// Lister lists the part of the registry that a member may see.
+type Lister interface {
+	ListIdentities(v registry.View, after nhi.ID, limit int, asOf uint64) []*registry.Identity
+	ListTokens(v registry.View, after nhi.Digest, limit int, asOf uint64) []*registry.Token
+}
+
+// Service implements IdentityService, and ListTokens of GatewayService. The caller is authorized before
+// a method runs.
+type Service struct {
 	cretov1.UnsafeIdentityServiceServer
-	s *Server
+	Reads  Reads
+	Now    func() int64 // the ledger's clock, in Unix nanoseconds
+	Roster func(ctx context.Context, tenant nhi.ID) (names.Roster, error)
+	// Viewer reports whether the caller may see only their own data. member is nil except for a member.
+	Viewer func(ctx context.Context) (member Lister, ownOnly bool)
+	// AddLimits adds a tenant's rate limits to a response.
+	AddLimits func(snap *ledger.Snapshot, tenant nhi.ID, resp *cretov1.GetTenantResponse) error
+	// AddPolicy adds the policy for a request's identity, and the teams that it reads.
+	AddPolicy func(v ledger.View, req *cretov1.GetAuthorityRequest, resp *cretov1.GetAuthorityResponse)
 }
 
 // read calls fn with the registry's view of a tenant as of an index, which may not lie ahead.
-func (i *identityService) read(ctx context.Context, tenant []byte, asOf *uint64, c cretov1.Consistency, fn func(t ledger.Tenant, v ledger.View, asOf uint64, info *cretov1.ReadInfo) error) error {
-	return i.s.tenantRead(ctx, tenant, c, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
+func (i *Service) read(ctx context.Context, tenant []byte, asOf *uint64, c cretov1.Consistency, fn func(t ledger.Tenant, v ledger.View, asOf uint64, info *cretov1.ReadInfo) error) error {
+	return i.Reads.Snapshot(ctx, nhi.ID(tenant), c, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
 		v, err := snap.View(t)
 		if err != nil {
 			return err
@@ -32,7 +60,7 @@ func (i *identityService) read(ctx context.Context, tenant []byte, asOf *uint64,
 		at := v.NextIndex()
 		if asOf != nil {
 			if *asOf > at {
-				return refuse(KindInvalid, "as_of_index %d exceeds the log size %d", *asOf, at)
+				return status.Errorf(codes.InvalidArgument, "as_of_index %d exceeds the log size %d", *asOf, at)
 			}
 			at = *asOf
 		}
@@ -43,14 +71,15 @@ func (i *identityService) read(ctx context.Context, tenant []byte, asOf *uint64,
 // missing turns the registry's refusals into what a caller sees.
 func missing(err error) error {
 	if _, ok := errors.AsType[*registry.Error](err); ok {
-		return notFound()
+		return status.Error(codes.NotFound, "not found")
 	}
 	return err
 }
 
-func (i *identityService) GetTenant(ctx context.Context, req *cretov1.GetTenantRequest) (*cretov1.GetTenantResponse, error) {
+// GetTenant implements cretov1.IdentityServiceServer.
+func (i *Service) GetTenant(ctx context.Context, req *cretov1.GetTenantRequest) (*cretov1.GetTenantResponse, error) {
 	resp := new(cretov1.GetTenantResponse)
-	err := i.s.tenantRead(ctx, req.GetTenant(), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
+	err := i.Reads.Snapshot(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
 		g, id := snap.Genesis(), snap.LedgerID()
 		*resp = cretov1.GetTenantResponse{
 			Tenant: t.ID[:], Slot: t.Slot, Zone: t.Zone, LedgerId: id[:], Origin: verify.TenantOrigin(g.Cluster, t.ID),
@@ -65,10 +94,10 @@ func (i *identityService) GetTenant(ctx context.Context, req *cretov1.GetTenantR
 		}
 		resp.Strict, resp.StrictTime, resp.DelegatedAdmin = ledger.StrictAccess(v), t.Strict, ledger.DelegatedAdmin(v)
 		resp.MemberDefault = ledger.MemberDefault(v)
-		if resp.Suites, err = suitePolicy(snap); err != nil {
+		if resp.Suites, err = SuitePolicy(snap); err != nil {
 			return err
 		}
-		return i.s.limitViews(snap, t.ID, resp)
+		return i.AddLimits(snap, t.ID, resp)
 	})
 	if err != nil {
 		return nil, err
@@ -76,7 +105,8 @@ func (i *identityService) GetTenant(ctx context.Context, req *cretov1.GetTenantR
 	return resp, nil
 }
 
-func identityMessage(v ledger.View, id *registry.Identity) *cretov1.Identity {
+// IdentityMessage describes an identity without its name.
+func IdentityMessage(v ledger.View, id *registry.Identity) *cretov1.Identity {
 	m := &cretov1.Identity{
 		Id: id.ID[:], Type: id.Type.String(), Status: id.Status.String(), KeyId: id.Key[:], SinceIndex: id.Since,
 		CompromisedSinceNs: id.CompromisedSince, RegisteredIndex: id.Registered,
@@ -93,14 +123,15 @@ func identityMessage(v ledger.View, id *registry.Identity) *cretov1.Identity {
 	return m
 }
 
-func (i *identityService) GetIdentity(ctx context.Context, req *cretov1.GetIdentityRequest) (*cretov1.GetIdentityResponse, error) {
+// GetIdentity implements cretov1.IdentityServiceServer.
+func (i *Service) GetIdentity(ctx context.Context, req *cretov1.GetIdentityRequest) (*cretov1.GetIdentityResponse, error) {
 	resp := new(cretov1.GetIdentityResponse)
 	err := i.read(ctx, req.GetTenant(), req.AsOfIndex, req.GetConsistency(), func(_ ledger.Tenant, v ledger.View, asOf uint64, info *cretov1.ReadInfo) error {
 		id, err := registry.ResolveIdentity(ledger.RegistryView(v), nhi.ID(req.GetId()), asOf)
 		if err != nil {
 			return missing(err)
 		}
-		resp.Identity, resp.Read = identityMessage(v, id), info
+		resp.Identity, resp.Read = IdentityMessage(v, id), info
 		return nil
 	})
 	if err != nil {
@@ -109,19 +140,20 @@ func (i *identityService) GetIdentity(ctx context.Context, req *cretov1.GetIdent
 	return resp, nil
 }
 
-func (i *identityService) ListIdentities(ctx context.Context, req *cretov1.ListIdentitiesRequest) (*cretov1.ListIdentitiesResponse, error) {
+// ListIdentities implements cretov1.IdentityServiceServer.
+func (i *Service) ListIdentities(ctx context.Context, req *cretov1.ListIdentitiesRequest) (*cretov1.ListIdentitiesResponse, error) {
 	var want registry.Type
 	if req.GetType() != "" {
 		var ok bool
 		if want, ok = registry.ParseType(req.GetType()); !ok {
-			return nil, refuse(KindInvalid, "type %q is unknown", req.GetType())
+			return nil, status.Errorf(codes.InvalidArgument, "type %q is unknown", req.GetType())
 		}
 	}
 	var after nhi.ID
 	if req.GetCursor() != "" {
 		b, err := base64.RawURLEncoding.Strict().DecodeString(req.GetCursor())
 		if err != nil || len(b) != len(after) {
-			return nil, refuse(KindInvalid, "invalid cursor: use the one returned with the previous page")
+			return nil, rpcarg.ErrCursor
 		}
 		after = nhi.ID(b)
 	}
@@ -131,22 +163,23 @@ func (i *identityService) ListIdentities(ctx context.Context, req *cretov1.ListI
 	}
 	var suite nhi.Suite
 	if name := req.GetDependsOnSuite(); name != "" && suite.UnmarshalText([]byte(name)) != nil {
-		return nil, refuse(KindInvalid, "suite %q is unknown", name)
+		return nil, status.Errorf(codes.InvalidArgument, "suite %q is unknown", name)
 	}
 	list := registry.ListIdentities
-	if m, ok := viewerOf(ctx).(*owndata.Member); ok {
-		list = m.ListIdentities
+	member, ownOnly := i.Viewer(ctx)
+	if member != nil {
+		list = member.ListIdentities
 	}
 	resp := new(cretov1.ListIdentitiesResponse)
 	if suite != 0 && want == registry.Authority && nhi.ID(req.GetTenant()).IsZero() {
-		return resp, i.s.tenantRead(ctx, req.GetTenant(), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(snap *ledger.Snapshot, _ ledger.Tenant, info *cretov1.ReadInfo) error {
+		return resp, i.Reads.Snapshot(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(snap *ledger.Snapshot, _ ledger.Tenant, info *cretov1.ReadInfo) error {
 			resp.Read = info
 			return listAuthorities(snap, suite, after, size, resp)
 		})
 	}
-	if (want == registry.Human || want == registry.Agent) && suite == 0 && len(req.GetRegisteredBy()) == 0 && viewerOf(ctx) == nil {
+	if (want == registry.Human || want == registry.Agent) && suite == 0 && len(req.GetRegisteredBy()) == 0 && !ownOnly {
 		// The tables also answer while names cannot be decrypted.
-		if roster, err := i.s.names.Roster(ctx, nhi.ID(req.GetTenant())); err == nil {
+		if roster, err := i.Roster(ctx, nhi.ID(req.GetTenant())); err == nil {
 			return listFromRoster(roster, want.String(), after, size), nil
 		}
 	}
@@ -160,11 +193,11 @@ func (i *identityService) ListIdentities(ctx context.Context, req *cretov1.ListI
 				if want != 0 && id.Type != want {
 					continue
 				}
-				m := identityMessage(v, id)
+				m := IdentityMessage(v, id)
 				if by := req.GetRegisteredBy(); len(by) > 0 && !bytes.Equal(by, m.GetRegisteredBy()) {
 					continue
 				}
-				if suite != 0 && !dependsOn(v, id, m, suite, max(info.GetTimeNs(), i.s.now())) {
+				if suite != 0 && !dependsOn(v, id, m, suite, max(info.GetTimeNs(), i.Now())) {
 					continue
 				}
 				resp.Identities = append(resp.Identities, m)
@@ -186,7 +219,8 @@ func (i *identityService) ListIdentities(ctx context.Context, req *cretov1.ListI
 	return resp, nil
 }
 
-func (i *identityService) GetKey(ctx context.Context, req *cretov1.GetKeyRequest) (*cretov1.GetKeyResponse, error) {
+// GetKey implements cretov1.IdentityServiceServer.
+func (i *Service) GetKey(ctx context.Context, req *cretov1.GetKeyRequest) (*cretov1.GetKeyResponse, error) {
 	resp := new(cretov1.GetKeyResponse)
 	err := i.read(ctx, req.GetTenant(), req.AsOfIndex, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(_ ledger.Tenant, v ledger.View, asOf uint64, info *cretov1.ReadInfo) error {
 		k, err := registry.ResolveKey(ledger.RegistryView(v), nhi.KeyID(req.GetKeyId()), asOf)
@@ -205,7 +239,8 @@ func (i *identityService) GetKey(ctx context.Context, req *cretov1.GetKeyRequest
 	return resp, nil
 }
 
-func (i *identityService) GetChain(ctx context.Context, req *cretov1.GetChainRequest) (*cretov1.GetChainResponse, error) {
+// GetChain implements cretov1.IdentityServiceServer.
+func (i *Service) GetChain(ctx context.Context, req *cretov1.GetChainRequest) (*cretov1.GetChainResponse, error) {
 	resp := new(cretov1.GetChainResponse)
 	err := i.read(ctx, req.GetTenant(), req.AsOfIndex, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(_ ledger.Tenant, v ledger.View, asOf uint64, info *cretov1.ReadInfo) error {
 		rv := ledger.RegistryView(v)
@@ -229,7 +264,7 @@ func (i *identityService) GetChain(ctx context.Context, req *cretov1.GetChainReq
 		}
 		chain, err := registry.ResolveChain(rv, nhi.LinkID(req.GetLinkId()), asOf)
 		if err == nil {
-			err = chain.Live(max(info.GetTimeNs(), i.s.now()))
+			err = chain.Live(max(info.GetTimeNs(), i.Now()))
 		}
 		resp.Live = err == nil
 		if err != nil {
@@ -241,4 +276,19 @@ func (i *identityService) GetChain(ctx context.Context, req *cretov1.GetChainReq
 		return nil, err
 	}
 	return resp, nil
+}
+
+// listFromRoster returns a page of the identities of one type.
+func listFromRoster(roster names.Roster, typ string, after nhi.ID, size int) *cretov1.ListIdentitiesResponse {
+	resp := &cretov1.ListIdentitiesResponse{Read: roster.Read}
+	for _, p := range roster.After(after) {
+		if p.Type == typ {
+			resp.Identities = append(resp.Identities, p.Identity)
+		}
+		if len(resp.Identities) == size {
+			resp.NextCursor = base64.RawURLEncoding.EncodeToString(p.ID[:])
+			break
+		}
+	}
+	return resp
 }
