@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/oversight/mcpgateway"
@@ -95,12 +96,12 @@ func checkConfigFile(env *cmdenv.Env, c *cobra.Command, file string) error {
 	}
 	if path := cfg.Path(cfg.Inference.Config); cfg.Inference.Enabled() {
 		if _, err := gateway.LoadNodeConfig(path, gateway.Node{}, cmdenv.FileWarnings(env, path)); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("inference.config: %w", err))
+			return exit.LocalError(fmt.Errorf("inference.config: %w", err))
 		}
 	}
 	if path := cfg.Path(cfg.MCP.Config); cfg.MCP.Enabled() {
 		if _, err := mcpgateway.LoadNodeConfig(path, cmdenv.FileWarnings(env, path)); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("mcp.config: %w", err))
+			return exit.LocalError(fmt.Errorf("mcp.config: %w", err))
 		}
 	}
 	return nil
@@ -128,7 +129,7 @@ func checkGatewayFile(env *cmdenv.Env, path string, nodeErr error) error {
 	default:
 		return nodeErr
 	}
-	return cmdenv.LocalOr(err)
+	return exit.LocalOr(err)
 }
 
 // EnvNames are the variables that `creto env` prints, in order.
@@ -147,7 +148,7 @@ func envValues(env *cmdenv.Env) (map[string]string, error) {
 		env.Infof("these are the addresses of your login; for its token, run `creto auth token`")
 		return values, nil
 	}
-	return nil, cmdenv.LocalError(fmt.Errorf("no ready file, and %w", err), cmdenv.Explain(err).Hints...)
+	return nil, exit.LocalError(fmt.Errorf("no ready file, and %w", err), cmdenv.Explain(err).Hints...)
 }
 
 // envView is what `creto env` prints, for programs: variables with their values.

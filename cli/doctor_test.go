@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	"github.com/creto-systems/creto/ops/doctor"
@@ -77,9 +77,9 @@ func TestDoctor(t *testing.T) {
 	}
 
 	// One address leads to every node.
-	want(cmdenv.ExitOK, nil, "ok quorum", "ok disk "+addrs[1], "ok certificate "+addrs[2], "ok client", "ok ca", "ok renewal", "warning backup")
-	want(cmdenv.ExitLocal, []string{"--strict"}, "warning backup")
-	want(cmdenv.ExitOK, dir("1"), "ok node running", "ok certificate")
+	want(exit.OK, nil, "ok quorum", "ok disk "+addrs[1], "ok certificate "+addrs[2], "ok client", "ok ca", "ok renewal", "warning backup")
+	want(exit.Local, []string{"--strict"}, "warning backup")
+	want(exit.OK, dir("1"), "ok node running", "ok certificate")
 
 	if _, table, _ := runApp(t, vars, "doctor"); !strings.Contains(table, "fix: set `backup.dir`") || !strings.Contains(table, "\nWARN ") {
 		t.Errorf("got table\n%s", table)
@@ -92,15 +92,15 @@ func TestDoctor(t *testing.T) {
 		spiffe.SystemPrincipal(ca.TrustDomain(), spiffe.RoleMonitor, nhi.ID{1}), 20*24*time.Hour, time.Now())
 	must(err)
 	asMonitor := []string{"--cert", monitor.Cert, "--key", monitor.Key}
-	want(cmdenv.ExitOK, asMonitor, "ok quorum", "ok disk "+addrs[1], "warning client your monitoring certificate", "creto setup FILE --monitor DIR")
+	want(exit.OK, asMonitor, "ok quorum", "ok disk "+addrs[1], "warning client your monitoring certificate", "creto setup FILE --monitor DIR")
 	_, table, _ := runApp(t, vars, append([]string{"doctor", "--tenant", d.Tenant.String()}, asMonitor...)...)
 	if !strings.Contains(table, "\nSKIP ") || !strings.HasSuffix(table, "\nfailures: 0, warnings: 2, skipped: 1\n") {
 		t.Errorf("got table\n%s", table)
 	}
 
 	must(d.StopNode(2))
-	want(cmdenv.ExitLocal, nil, "failure node "+addrs[2]+" does not respond", "warning quorum")
-	want(cmdenv.ExitOK, dir("3"), "warning node is not running", "ok certificate", "ok disk", "ok data not checked: this command does not read")
+	want(exit.Local, nil, "failure node "+addrs[2]+" does not respond", "warning quorum")
+	want(exit.OK, dir("3"), "warning node is not running", "ok certificate", "ok disk", "ok data not checked: this command does not read")
 
 	// Every fault in a directory is reported at once.
 	third := dir("3")[1]
@@ -109,19 +109,19 @@ func TestDoctor(t *testing.T) {
 	config, err := os.ReadFile(filepath.Join(third, datadir.ConfigFile))
 	must(err)
 	must(os.WriteFile(filepath.Join(third, datadir.ConfigFile), append(config, "backup: {dir: missing}\napi_tls: {cert: svid/cert.pem, key: svid/key.pem}\n"...), 0o600))
-	want(cmdenv.ExitLocal, dir("3"), "failure certificate the node certificate expired", "creto cluster renew "+third,
+	want(exit.Local, dir("3"), "failure certificate the node certificate expired", "creto cluster renew "+third,
 		"failure disk the node found corrupt data", "if this is the only node", "missing does not exist", "failure api_tls the API certificate expired")
 	must(os.WriteFile(filepath.Join(third, datadir.ConfigFile), []byte("lisen: {}"), 0o600))
-	want(cmdenv.ExitLocal, dir("3"), "failure config", "lisen")
+	want(exit.Local, dir("3"), "failure config", "lisen")
 
 	must(d.StopNode(1))
-	want(cmdenv.ExitLocal, nil, "failure quorum no leader", "failure node "+addrs[1], "ok disk "+addrs[0])
+	want(exit.Local, nil, "failure quorum no leader", "failure node "+addrs[1], "ok disk "+addrs[0])
 
 	// With an expired admin certificate, only the directory can be checked.
 	expire(filepath.Dir(d.AdminSVID.Cert))
-	want(cmdenv.ExitLocal, nil, "failure client your certificate "+d.AdminSVID.Cert+" expired", "ok certificate "+addrs[0])
-	want(cmdenv.ExitLocal, dir("1"), "failure quorum no leader")
+	want(exit.Local, nil, "failure client your certificate "+d.AdminSVID.Cert+" expired", "ok certificate "+addrs[0])
+	want(exit.Local, dir("1"), "failure quorum no leader")
 
 	must(d.StopNode(0))
-	want(cmdenv.ExitUnavailable, nil, "failure node "+addrs[0], "follow docs/runbooks/restore.md")
+	want(exit.Unavailable, nil, "failure node "+addrs[0], "follow docs/runbooks/restore.md")
 }

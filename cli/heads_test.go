@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/test/lane"
@@ -61,7 +61,7 @@ func (r *rolledCluster) grow(size uint64) {
 		r.env["CRETO_HEADS"] = "off"
 		code, out := r.run(args...)
 		r.env = env
-		if code != cmdenv.ExitOK {
+		if code != exit.OK {
 			r.t.Fatalf("exit code %d: %s", code, out)
 		}
 	}
@@ -71,7 +71,7 @@ func (r *rolledCluster) grow(size uint64) {
 func (r *rolledCluster) published() uint64 {
 	r.t.Helper()
 	code, out, stderr := runApp(r.t, r.env, "ledger", "checkpoint", "--heights", "-q")
-	if code != cmdenv.ExitOK {
+	if code != exit.OK {
 		r.t.Fatalf("exit code %d: %s", code, stderr)
 	}
 	var size uint64
@@ -120,7 +120,7 @@ func TestCommandsNoticeARollback(t *testing.T) {
 	}}
 	accepted := func() {
 		t.Helper()
-		if code, out := r.run("event", "list"); code != cmdenv.ExitOK {
+		if code, out := r.run("event", "list"); code != exit.OK {
 			t.Fatalf("exit code %d: %s", code, out)
 		}
 	}
@@ -154,18 +154,18 @@ func TestCommandsNoticeARollback(t *testing.T) {
 	}
 	r.up(func() {
 		code, out := r.run("event", "list")
-		if code != cmdenv.ExitConsistency || !strings.Contains(out, "rolled back") {
+		if code != exit.Consistency || !strings.Contains(out, "rolled back") {
 			t.Fatalf("rolled back: exit code %d: %s", code, out)
 		}
-		if code, said := r.run("verify", evidence(out), "--trust", pins[0]); code != cmdenv.ExitOK || !strings.Contains(said, "vouched for") {
+		if code, said := r.run("verify", evidence(out), "--trust", pins[0]); code != exit.OK || !strings.Contains(said, "vouched for") {
 			t.Errorf("what it had published: exit code %d: %s", code, said)
 		}
-		if code, out := r.run("cluster", "status"); code != cmdenv.ExitOK {
+		if code, out := r.run("cluster", "status"); code != exit.OK {
 			t.Errorf("cluster status: exit code %d: %s", code, out)
 		}
 		r.grow(size)
 		code, out = r.run("event", "list")
-		if code != cmdenv.ExitConsistency || !strings.Contains(out, "forked") || strings.Contains(out, "leaf hash") {
+		if code != exit.Consistency || !strings.Contains(out, "forked") || strings.Contains(out, "leaf hash") {
 			t.Fatalf("forked: exit code %d: %s", code, out)
 		}
 		code, said := r.run("verify", evidence(out), "--trust", pins[0])
@@ -190,12 +190,12 @@ func TestCommandsNoticeADamagedHead(t *testing.T) {
 		}
 	}
 	data, old := filepath.Join(dir, "data"), filepath.Join(dir, "old")
-	r.up(func() { says(cmdenv.ExitOK, "") })
+	r.up(func() { says(exit.OK, "") })
 	copyFolder(t, data, old)
 	var size uint64
 	r.up(func() {
 		r.grow(r.published() + 4)
-		says(cmdenv.ExitOK, "")
+		says(exit.OK, "")
 		size = r.published()
 	})
 	heads, err := filepath.Glob(filepath.Join(dir, "heads", "*.checkpoint"))
@@ -213,14 +213,14 @@ func TestCommandsNoticeADamagedHead(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.up(func() {
-		says(cmdenv.ExitConsistency, "")
+		says(exit.Consistency, "")
 		r.grow(size + 1)
-		says(cmdenv.ExitConsistency, "")
+		says(exit.Consistency, "")
 		if err := os.WriteFile(heads[0], head[:len(head)/2], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
-			says(cmdenv.ExitLocal, heads[0])
+			says(exit.Local, heads[0])
 		}
 		if err := os.Remove(heads[0]); err != nil {
 			t.Fatal(err)
@@ -228,7 +228,7 @@ func TestCommandsNoticeADamagedHead(t *testing.T) {
 		if err := os.Mkdir(heads[0], 0o700); err != nil { // it cannot be read
 			t.Fatal(err)
 		}
-		says(cmdenv.ExitLocal, "CRETO_HEADS")
+		says(exit.Local, "CRETO_HEADS")
 		if err := os.Remove(heads[0]); err != nil {
 			t.Fatal(err)
 		}
@@ -252,6 +252,6 @@ func TestCommandsNoticeADamagedHead(t *testing.T) {
 		if err := os.WriteFile(pins[0], key.ReplaceAllLiteral(pin, []byte(other.String())), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		says(cmdenv.ExitUntrusted, "changed since this client last saw it")
+		says(exit.Untrusted, "changed since this client last saw it")
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 // commonCommands are the commands that the overview lists.
@@ -89,7 +90,7 @@ func globalFlagNames(c *cobra.Command) string {
 func helpAbout(c *cobra.Command, args []string) error {
 	about, rest, err := c.Root().Find(args)
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	if !namesCommand(about, rest) {
 		return cmdenv.NoArgs(about, rest)

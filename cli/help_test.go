@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/oversight/hook"
 )
 
@@ -15,7 +16,7 @@ func helpText(t *testing.T, line string) string {
 	t.Helper()
 	// Cobra reads os.Args if the arguments are nil.
 	code, out, err := runApp(t, nil, append([]string{}, strings.Fields(line)...)...)
-	if code != cmdenv.ExitOK || err != "" {
+	if code != exit.OK || err != "" {
 		t.Fatalf("creto %s: got exit code %d and stderr %q", line, code, err)
 	}
 	return out

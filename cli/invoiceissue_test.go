@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/billing/invoice"
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 // Usage without a price holds an invoice up before anybody is asked to issue it, and what is taken back of an earlier period does not.
@@ -40,7 +40,7 @@ func TestUnpricedInvoiceIsNotIssued(t *testing.T) {
 			t.Fatal(err)
 		}
 		code, out, text := runApp(t, nil, append([]string{"invoice", "issue", path}, tt.flags...)...)
-		if code != cmdenv.ExitLocal || out != "" || !strings.Contains(text, tt.want) || strings.Contains(text, "disk") != (tt.want != "") {
+		if code != exit.Local || out != "" || !strings.Contains(text, tt.want) || strings.Contains(text, "disk") != (tt.want != "") {
 			t.Errorf("%s: got %d, stdout %q, stderr %q, want %q", tt.name, code, out, text, tt.want)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/session/sessiontest"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/test/lane"
@@ -62,8 +63,8 @@ func TestLogin(t *testing.T) {
 	lane.Integration(t)
 	t.Parallel()
 	fake, sh := sessiontest.Start(t), newShell(t)
-	sh.expect(t, cmdenv.ExitLocal, "creto login URL", "run", "true")
-	sh.expect(t, cmdenv.ExitLocal, "use https", "login", "http://creto.example.com")
+	sh.expect(t, exit.Local, "creto login URL", "run", "true")
+	sh.expect(t, exit.Local, "use https", "login", "http://creto.example.com")
 	if out := sh.expect(t, 0, "enter the code ABCD-EFGH", "login", fake.URL+"/console/"); !strings.Contains(out, "as Ada.\nYour agent is ada-agent.") {
 		t.Errorf("got %q, want the person and the agent", out)
 	}
@@ -97,16 +98,16 @@ func TestLogin(t *testing.T) {
 			t.Errorf("%s=%s: got login used: %t, want %t", tt.name, tt.value, got, tt.used)
 		}
 	}
-	sh.with("CRETO_INFERENCE_URL", "http://127.0.0.1:2").expect(t, cmdenv.ExitLocal, "CRETO_INFERENCE_URL sets another inference_url", "run", "true")
-	sh.expect(t, cmdenv.ExitLocal, "not the gateway of your login", "run", "--inference-url", "http://127.0.0.1:2", "true")
+	sh.with("CRETO_INFERENCE_URL", "http://127.0.0.1:2").expect(t, exit.Local, "CRETO_INFERENCE_URL sets another inference_url", "run", "true")
+	sh.expect(t, exit.Local, "not the gateway of your login", "run", "--inference-url", "http://127.0.0.1:2", "true")
 	sh.with("CRETO_USE_LOGIN", "always").expect(t, 42, "", "run", "--inference-url", "http://127.0.0.1:2", "sh", "-c", "exit 42")
 
 	// A login cannot vote, so these commands link to the console.
 	queue := fake.URL + "/console/t/" + fake.Tenant.String() + "/approvals"
 	impatient := sh.with("CRETO_TIMEOUT", "50ms") // the login's cluster does not answer
-	impatient.expect(t, cmdenv.ExitLocal, "decide in the console: "+queue+"/120\n", "approval", "approve", "120")
-	impatient.expect(t, cmdenv.ExitLocal, queue+"?view=all&q=k7f2-4xqp", "approval", "deny", "k7f2-4xqp")
-	impatient.expect(t, cmdenv.ExitLocal, "invalid request", "approval", "deny", "x")
+	impatient.expect(t, exit.Local, "decide in the console: "+queue+"/120\n", "approval", "approve", "120")
+	impatient.expect(t, exit.Local, queue+"?view=all&q=k7f2-4xqp", "approval", "deny", "k7f2-4xqp")
+	impatient.expect(t, exit.Local, "invalid request", "approval", "deny", "x")
 	for want, args := range map[string][]string{queue + "\n": {"approval", "list"}, queue + "/120": {"approval", "show", "120"}} {
 		if _, _, stderr := runApp(t, impatient, args...); !strings.Contains(stderr, want) {
 			t.Errorf("%v: got %q, want the link %q", args, stderr, want)
@@ -123,9 +124,9 @@ func TestLogin(t *testing.T) {
 		sh.expect(t, 0, "", strings.Fields(line)...)
 	}
 	fake.Do(func(st *sessiontest.State) { st.Status, st.Code = 503, "temporarily_unavailable" })
-	sh.expect(t, cmdenv.ExitUnavailable, "try again", "budget", "get")
+	sh.expect(t, exit.Unavailable, "try again", "budget", "get")
 	fake.Do(func(st *sessiontest.State) { st.Status, st.Code = 400, "invalid_grant" })
-	sh.expect(t, cmdenv.ExitRefused, "run `creto login`", "run", "true")
+	sh.expect(t, exit.Refused, "run `creto login`", "run", "true")
 	fake.Do(func(st *sessiontest.State) { st.Code = "" })
 	if fake.Issued() != 1 || strings.Contains(sh.expect(t, 0, "creto-api-", "auth", "token"), token) {
 		t.Errorf("got %d tokens, want a refresh only for auth token", fake.Issued())
@@ -133,7 +134,7 @@ func TestLogin(t *testing.T) {
 
 	sh.expect(t, 0, "signed out", "logout")
 	sh.expect(t, 0, "not signed in", "logout")
-	sh.expect(t, cmdenv.ExitLocal, "not signed in", "auth", "status")
+	sh.expect(t, exit.Local, "not signed in", "auth", "status")
 }
 
 func TestCommandsReplaceAnEndedToken(t *testing.T) {
@@ -165,7 +166,7 @@ func TestRunDoesNotWaitForARefresh(t *testing.T) {
 	// A refusal would end a command that waits for the refresh.
 	fake.Do(func(st *sessiontest.State) { st.Status, st.Code = 400, "invalid_grant" })
 	sh.expect(t, 0, "", "run", "--", "sh", "-c", `grep -qF "$0" "$CRETO_TOKEN_FILE"`, strings.TrimSpace(first))
-	sh.expect(t, cmdenv.ExitRefused, "run `creto login`", "auth", "token")
+	sh.expect(t, exit.Refused, "run `creto login`", "auth", "token")
 }
 
 func TestRunRefreshesWorkloadToken(t *testing.T) {

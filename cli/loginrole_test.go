@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/session/sessiontest"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -22,7 +23,7 @@ func TestLoginWithRoleLeavesTheAgentAlone(t *testing.T) {
 	lane.Integration(t)
 	t.Parallel()
 	fake, sh := sessiontest.Start(t), newShell(t)
-	sh.expect(t, cmdenv.ExitLocal, "cannot have the role", "login", fake.URL, "--role", "billing")
+	sh.expect(t, exit.Local, "cannot have the role", "login", fake.URL, "--role", "billing")
 	sh.expect(t, 0, "ada-agent", "login", fake.URL)
 	agentToken := strings.TrimSpace(sh.expect(t, 0, "", "auth", "token"))
 
@@ -37,7 +38,7 @@ func TestLoginWithRoleLeavesTheAgentAlone(t *testing.T) {
 
 	sh.expect(t, 0, "finance", "login", "--role", "finance")
 	sh.expect(t, 0, "signed out", "logout")
-	sh.expect(t, cmdenv.ExitLocal, "not signed in", "auth", "status")
+	sh.expect(t, exit.Local, "not signed in", "auth", "status")
 	fake.Do(func(st *sessiontest.State) {
 		// A new login does not revoke the agent's earlier token.
 		if len(st.Live) != 1 || !st.Live[agentToken] {
@@ -53,5 +54,5 @@ func TestLoginWithoutTeamRunsNoAgent(t *testing.T) {
 	fake.Do(func(st *sessiontest.State) { st.Roles = []string{"auditor", "finance"} })
 	sh.expect(t, 0, "Commands use your role: auditor, finance.", "login", fake.URL)
 	sh.wantTokenFrom(t, cmdenv.FromRoleLogin)
-	sh.expect(t, cmdenv.ExitRefused, "you are in no team", "run", "true")
+	sh.expect(t, exit.Refused, "you are in no team", "run", "true")
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -59,14 +59,14 @@ func TestMonitorFollows(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, said := runApp(t, nil, "monitor", "--url", s.URL, "--trust", trust, "--dir", seen, "--interval", "1s", "--max-age", "1h")
-	if code != cmdenv.ExitConsistency || strings.Count(said, "more than 1h") != 1 || strings.Count(said, "is fresh again") != 1 {
-		t.Errorf("got exit code %d: %s, want %d, and one line about each change", code, said, cmdenv.ExitConsistency)
+	if code != exit.Consistency || strings.Count(said, "more than 1h") != 1 || strings.Count(said, "is fresh again") != 1 {
+		t.Errorf("got exit code %d: %s, want %d, and one line about each change", code, said, exit.Consistency)
 	}
 	files, err := filepath.Glob(filepath.Join(seen, "fork-*.creto-proof"))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("evidence: got %q, %v", files, err)
 	}
-	if code, out, said := runApp(t, nil, "verify", files[0], "--trust", trust); code != cmdenv.ExitConsistency || !strings.Contains(out+said, "two histories of ") {
+	if code, out, said := runApp(t, nil, "verify", files[0], "--trust", trust); code != exit.Consistency || !strings.Contains(out+said, "two histories of ") {
 		t.Errorf("evidence: exit code %d: %s%s", code, out, said)
 	}
 }

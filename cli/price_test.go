@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/test/clitest"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -42,7 +43,7 @@ func TestPricesPage(t *testing.T) {
 	}
 	var out, talk bytes.Buffer
 	env := &cmdenv.Env{Args: args, In: strings.NewReader(""), Out: &out, Err: &talk, Getenv: func(string) string { return "" }}
-	if code := Run(t.Context(), env); code != cmdenv.ExitOK {
+	if code := Run(t.Context(), env); code != exit.OK {
 		t.Fatalf("got exit code %d: %s", code, &talk)
 	}
 	want, at := fence("text cost")

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/test/clitest"
@@ -119,7 +120,7 @@ func TestPassphraseInterrupted(t *testing.T) {
 		Args: []string{"approval", "approve", "1", "--as", key, "--config", os.DevNull}, In: program, Out: new(bytes.Buffer), Err: stderr,
 		Getenv: func(string) string { return "" },
 	}
-	if code := Run(ctx, env); code != cmdenv.ExitLocal || !strings.HasSuffix(stderr.String(), "creto: interrupted\n") {
+	if code := Run(ctx, env); code != exit.Local || !strings.HasSuffix(stderr.String(), "creto: interrupted\n") {
 		t.Errorf("got code %d, %q", code, stderr.String())
 	}
 }

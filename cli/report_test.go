@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/test/clitest"
@@ -41,8 +41,8 @@ func TestReportPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, stderr := runApp(t, nil, "verify", hostile, "path-too-short", "--trust", "trust.txt", "--report", "r.html")
-	if code != cmdenv.ExitInclusion {
-		t.Fatalf("got exit code %d, %s, want %d", code, stderr, cmdenv.ExitInclusion)
+	if code != exit.Inclusion {
+		t.Fatalf("got exit code %d, %s, want %d", code, stderr, exit.Inclusion)
 	}
 	b, err := os.ReadFile("r.html")
 	if err != nil {
@@ -87,7 +87,7 @@ func TestReportPage(t *testing.T) {
 	}
 
 	// The same for programs; what was demanded stands there too.
-	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--tenant", "wozeyzmu44tdiwht4ysfagme2y", "--max-age", "1000000h", "--report", "r.json"); code != cmdenv.ExitOK {
+	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--tenant", "wozeyzmu44tdiwht4ysfagme2y", "--max-age", "1000000h", "--report", "r.json"); code != exit.OK {
 		t.Fatalf("got exit code %d, %s", code, stderr)
 	}
 	var r evidence.Report
@@ -113,7 +113,7 @@ func TestReportPage(t *testing.T) {
 	if r.Verdict != evidence.OwnKeys || !strings.Contains(r.Caution, parsed.Fingerprint()) || r.Files[0].Verdict != evidence.OwnKeys {
 		t.Errorf("with the trust file beside it: got verdict %q, %q", r.Verdict, r.Caution)
 	}
-	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--report", "own.html"); code != cmdenv.ExitOK {
+	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--report", "own.html"); code != exit.OK {
 		t.Fatalf("got exit code %d, %s", code, stderr)
 	}
 	if b, err = os.ReadFile("own.html"); err != nil {

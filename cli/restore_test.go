@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/server/datadir"
@@ -28,7 +28,7 @@ func TestRestoreHintWorks(t *testing.T) {
 	}}
 	must := func(args ...string) {
 		t.Helper()
-		if code, out := r.run(args...); code != cmdenv.ExitOK {
+		if code, out := r.run(args...); code != exit.OK {
 			t.Fatalf("%v: exit code %d: %s", args, code, out)
 		}
 	}
@@ -46,7 +46,7 @@ func TestRestoreHintWorks(t *testing.T) {
 		t.Fatal("the client did not save the checkpoint")
 	}
 	refusal := func() (code int, out string) {
-		for i := 0; i < attempts && code == cmdenv.ExitOK; i++ {
+		for i := 0; i < attempts && code == exit.OK; i++ {
 			code, out = r.run("account", "list")
 		}
 		return code, out
@@ -76,7 +76,7 @@ func TestRestoreHintWorks(t *testing.T) {
 		copyFolder(t, "before restore", heads)
 		code, out := refusal()
 		hint := regexp.MustCompile(`run: (rm .*)`).FindStringSubmatch(out)
-		if code != cmdenv.ExitUntrusted && code != cmdenv.ExitConsistency || hint == nil {
+		if code != exit.Untrusted && code != exit.Consistency || hint == nil {
 			t.Fatalf("at size %d: got exit code %d, want a refusal with a command: %s", size, code, out)
 		}
 		must("ledger", "trust")

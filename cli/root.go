@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/oversight/hook"
 )
 
@@ -31,7 +32,7 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 	}
 	if err == nil {
 		env.WarnOfExpiry()
-		return cmdenv.ExitOK
+		return exit.OK
 	}
 	f := cmdenv.Explain(err)
 	env.ExplainBudget(f)
@@ -44,7 +45,7 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 			"for a cluster from setup, `creto setup --export DIR` writes one from the recovery file"}, f.Hints...)
 	}
 	if cmdenv.Interrupted(ctx, err) {
-		f = &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("interrupted"), Hints: f.Hints, Silent: f.Silent}
+		f = &exit.Failure{Code: exit.Local, Err: errors.New("interrupted"), Hints: f.Hints, Silent: f.Silent}
 	}
 	if hook.Invoked(cmd, env.Args) {
 		f.Code = hook.ExitBlock
@@ -108,7 +109,7 @@ Exit codes: ` + cmdenv.ExitSummary(),
 func flagError(_ *cobra.Command, err error) error {
 	if e, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		if s := e.GetSpecifiedShortnames(); s != "" && strings.Trim(s, "0123456789_.") == "" {
-			return cmdenv.UsageError(fmt.Errorf("-%s: a number here cannot begin with \"-\"", s))
+			return exit.UsageError(fmt.Errorf("-%s: a number here cannot begin with \"-\"", s))
 		}
 	}
 	if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
@@ -126,8 +127,8 @@ func flagError(_ *cobra.Command, err error) error {
 			want = "true or false"
 		}
 		if want != "" {
-			return cmdenv.UsageError(fmt.Errorf("--%s: %q is not %s", e.GetFlag().Name, e.GetValue(), want))
+			return exit.UsageError(fmt.Errorf("--%s: %q is not %s", e.GetFlag().Name, e.GetValue(), want))
 		}
 	}
-	return cmdenv.UsageError(err)
+	return exit.UsageError(err)
 }

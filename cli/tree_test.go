@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/oversight/hook"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -69,13 +70,13 @@ func TestEveryCommand(t *testing.T) {
 		})
 		words := strings.Fields(path)
 		code, out, err := runApp(t, nil, append(words, "--help")...)
-		if code != cmdenv.ExitOK || err != "" || !strings.Contains(out, "Examples:\n"+strings.Split(c.Example, "\n")[0]) {
+		if code != exit.OK || err != "" || !strings.Contains(out, "Examples:\n"+strings.Split(c.Example, "\n")[0]) {
 			t.Errorf("%s --help: got %d, stdout without its example, or stderr %q", path, code, err)
 		}
 		fails := func(what string, args ...string) {
 			t.Helper()
 			code, out, err := runApp(t, nil, args...)
-			want := cmdenv.ExitLocal
+			want := exit.Local
 			if path == "hook" {
 				want = hook.ExitBlock
 			}
@@ -228,8 +229,8 @@ func TestStoppedCluster(t *testing.T) {
 		// Commands that wait without a bound of their own take ten seconds to give up.
 		group.Go(func() {
 			code, out, err := runApp(t, vars, words...)
-			if code != cmdenv.ExitUnavailable || out != "" || !strings.Contains(err, "\n  hint: ") {
-				t.Errorf("%s: got %d, stdout %q, stderr %q, want %d and a hint", line, code, out, err, cmdenv.ExitUnavailable)
+			if code != exit.Unavailable || out != "" || !strings.Contains(err, "\n  hint: ") {
+				t.Errorf("%s: got %d, stdout %q, stderr %q, want %d and a hint", line, code, out, err, exit.Unavailable)
 			}
 		})
 	}
@@ -251,7 +252,7 @@ func emptyInvoice() string {
 // updateCommands creates a bundle, and returns the update and admin commands that call a cluster.
 func updateCommands(t *testing.T) []string {
 	for _, line := range []string{"update keygen --out release.key --plain", "update create token --version 1.0.0 --signing-key release.key --out bundle"} {
-		if code, _, err := runApp(t, nil, strings.Fields(line)...); code != cmdenv.ExitOK {
+		if code, _, err := runApp(t, nil, strings.Fields(line)...); code != exit.OK {
 			t.Fatalf("%s: %s", line, err)
 		}
 	}

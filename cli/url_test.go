@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/session/sessiontest"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -138,10 +139,10 @@ func TestClusterURL(t *testing.T) {
 	if _, err := cretov1.NewIdentityServiceClient(client).GetTenant(t.Context(), &cretov1.GetTenantRequest{Tenant: other[:]}); status.Code(err) != codes.NotFound {
 		t.Errorf("another tenant: got %v, want NotFound", err)
 	}
-	agent.with("CRETO_CA", "").with("CRETO_HEADS", "off").with("CRETO_TIMEOUT", "5s").expect(t, cmdenv.ExitUnavailable, "unknown authority", "agent", "list")
-	agent.with("CRETO_ADDR", "http://creto.invalid").expect(t, cmdenv.ExitLocal, "use https", "agent", "list")
+	agent.with("CRETO_CA", "").with("CRETO_HEADS", "off").with("CRETO_TIMEOUT", "5s").expect(t, exit.Unavailable, "unknown authority", "agent", "list")
+	agent.with("CRETO_ADDR", "http://creto.invalid").expect(t, exit.Local, "use https", "agent", "list")
 	agent.with("CRETO_TOKEN", "").with("CRETO_TENANT", ready.Tenant).with("CRETO_CERT", ready.AdminCert).
-		expect(t, cmdenv.ExitLocal, "a URL accepts only tokens", "agent", "list")
+		expect(t, exit.Local, "a URL accepts only tokens", "agent", "list")
 }
 
 func TestLoginWithURL(t *testing.T) {
@@ -162,5 +163,5 @@ func TestLoginWithURL(t *testing.T) {
 	check(sh, fake.URL, false)
 	check(sh.with("CRETO_ADDR", fake.URL), fake.URL, false)
 	check(sh.with("CRETO_ADDR", "127.0.0.1:1"), "127.0.0.1:1", true)
-	sh.with("CRETO_ADDR", "http://127.0.0.1:2").expect(t, cmdenv.ExitLocal, "CRETO_ADDR sets another addr", "run", "true")
+	sh.with("CRETO_ADDR", "http://127.0.0.1:2").expect(t, exit.Local, "CRETO_ADDR sets another addr", "run", "true")
 }

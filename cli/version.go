@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 func newVersionCmd(env *cmdenv.Env) *cobra.Command {
@@ -37,7 +38,7 @@ func newCompletionCmd(env *cmdenv.Env) *cobra.Command {
 		case "powershell":
 			return root.GenPowerShellCompletionWithDesc(env.Out)
 		}
-		return cmdenv.UsageError(fmt.Errorf("no completion for shell %q", args[0]), "bash, zsh, fish or powershell")
+		return exit.UsageError(fmt.Errorf("no completion for shell %q", args[0]), "bash, zsh, fish or powershell")
 	}
 	return c
 }

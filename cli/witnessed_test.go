@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/server"
@@ -175,19 +175,19 @@ func TestTrustWitnessedAndAudited(t *testing.T) {
 			}
 		}
 	}
-	run(cmdenv.ExitOK, "identity", "create", "--type", "human", "--out", "h.key", "--plain")
-	plain := run(cmdenv.ExitOK, "ledger", "trust", "--out", "plain.txt", "-q")
-	if strict := run(cmdenv.ExitOK, "ledger", "trust", "--witnessed", "--out", "strict.txt", "-q"); strict == plain {
+	run(exit.OK, "identity", "create", "--type", "human", "--out", "h.key", "--plain")
+	plain := run(exit.OK, "ledger", "trust", "--out", "plain.txt", "-q")
+	if strict := run(exit.OK, "ledger", "trust", "--witnessed", "--out", "strict.txt", "-q"); strict == plain {
 		t.Error("a file that asks for witnesses has the words of the one that does not")
 	}
-	run(cmdenv.ExitOK, "ledger", "trust", "--audited", "1", "--out", "audited.txt")
-	run(cmdenv.ExitLocal, "ledger", "trust", "--audited", "2", "--out", "none.txt") // of one node
+	run(exit.OK, "ledger", "trust", "--audited", "1", "--out", "audited.txt")
+	run(exit.Local, "ledger", "trust", "--audited", "2", "--out", "none.txt") // of one node
 
 	eventually("a witnessed checkpoint", func() bool {
 		code, _, _ := runApp(t, env, "ledger", "checkpoint", "--witnessed", "--out", "witnessed.note")
-		return code == cmdenv.ExitOK
+		return code == exit.OK
 	})
-	both(cmdenv.ExitOK, "witnessed.note", "--trust", "strict.txt")
+	both(exit.OK, "witnessed.note", "--trust", "strict.txt")
 	raw, err := os.ReadFile("witnessed.note")
 	if err != nil {
 		t.Fatal(err)
@@ -200,23 +200,23 @@ func TestTrustWitnessedAndAudited(t *testing.T) {
 	if err := os.WriteFile("bare.note", n.Marshal(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	both(cmdenv.ExitOK, "bare.note", "--trust", "plain.txt")
-	both(cmdenv.ExitUntrusted, "bare.note", "--trust", "strict.txt")
-	run(cmdenv.ExitOK, "ledger", "proof", "0", "--witnessed", "--out", "leaf.creto-proof")
-	both(cmdenv.ExitOK, "leaf.creto-proof", "--trust", "strict.txt")
+	both(exit.OK, "bare.note", "--trust", "plain.txt")
+	both(exit.Untrusted, "bare.note", "--trust", "strict.txt")
+	run(exit.OK, "ledger", "proof", "0", "--witnessed", "--out", "leaf.creto-proof")
+	both(exit.OK, "leaf.creto-proof", "--trust", "strict.txt")
 
-	run(cmdenv.ExitOK, "ledger", "export", "--out", "all.creto-complete")
-	both(cmdenv.ExitOK, "all.creto-complete", "--trust", "plain.txt")
-	both(cmdenv.ExitUntrusted, "all.creto-complete", "--trust", "audited.txt")
+	run(exit.OK, "ledger", "export", "--out", "all.creto-complete")
+	both(exit.OK, "all.creto-complete", "--trust", "plain.txt")
+	both(exit.Untrusted, "all.creto-complete", "--trust", "audited.txt")
 	eventually("the node's audit", func() bool {
 		code, _, _ := runApp(t, env, "ledger", "audit", "--for", "all.creto-complete", "--out", "audit.creto-proof")
-		return code == cmdenv.ExitOK
+		return code == exit.OK
 	})
-	both(cmdenv.ExitOK, "audit.creto-proof", "--trust", "plain.txt")
-	both(cmdenv.ExitOK, "all.creto-complete", "--audit", "audit.creto-proof", "--trust", "audited.txt")
+	both(exit.OK, "audit.creto-proof", "--trust", "plain.txt")
+	both(exit.OK, "all.creto-complete", "--audit", "audit.creto-proof", "--trust", "audited.txt")
 
 	// The log goes on: the same statement is not enough for an export of later.
-	run(cmdenv.ExitOK, "identity", "create", "--type", "human", "--out", "h2.key", "--plain")
-	run(cmdenv.ExitOK, "ledger", "export", "--out", "later.creto-complete")
-	both(cmdenv.ExitUntrusted, "later.creto-complete", "--audit", "audit.creto-proof", "--trust", "audited.txt")
+	run(exit.OK, "identity", "create", "--type", "human", "--out", "h2.key", "--plain")
+	run(exit.OK, "ledger", "export", "--out", "later.creto-complete")
+	both(exit.Untrusted, "later.creto-complete", "--audit", "audit.creto-proof", "--trust", "audited.txt")
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -45,7 +47,7 @@ func bookRowOf(b *cretov1.PriceBook) bookRow {
 	return r
 }
 
-func proposedRow(book *price.Book, by *cmdenv.Actor, r *creto.Result, stored bool) bookRow {
+func proposedRow(book *price.Book, by *signing.Actor, r *creto.Result, stored bool) bookRow {
 	hash := book.Hash()
 	return bookRow{
 		ID: book.ID, Currency: book.Currency, Standing: "proposed", Effective: cmdenv.Instant(book.Effective), Proposed: by.Key.ID.String(),
@@ -72,14 +74,14 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
 				known, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: body.SHA256[:]})
 				if b := known.GetBook(); err == nil && b.ActivatedIndex != nil && !b.GetStored() {
 					err := w.Together(func() error { return invoicing.StoreBook(ctx, w, book) })
 					if b.Stored = err == nil; b.Stored {
 						return env.PrintObject(bookRowOf(b))
-					} else if env.Settings.SendsRequests(cmdenv.ByActor) {
+					} else if signing.SendsRequests(&env.Settings, signing.ByActor) {
 						return err
 					}
 				}
@@ -135,7 +137,7 @@ each one's effective time to its rows.`,
 		Example: "  creto price show standard > prices.yaml\n  creto price show HASH --diff", Args: cmdenv.MinOneArg("ID|HASH"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) > 1 && !diff {
-				return cmdenv.UsageError(errors.New("only --diff takes several versions"), "pass --diff, or one ID or hash")
+				return exit.UsageError(errors.New("only --diff takes several versions"), "pass --diff, or one ID or hash")
 			}
 			books := make([]*price.Book, len(args))
 			for i, arg := range args {

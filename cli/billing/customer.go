@@ -16,6 +16,8 @@ import (
 	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -112,7 +114,7 @@ customer.set on the root account.`,
 				account, err = customeraccount.Resolve(c.Context(), env, args[0])
 				b.Account = account.ID
 			case p.Name == "":
-				err = cmdenv.UsageError(errors.New("ACCOUNT or --name is required"))
+				err = exit.UsageError(errors.New("ACCOUNT or --name is required"))
 			default:
 				b.Account, err = newAccountID(c.Context(), env, p.Name)
 			}
@@ -123,9 +125,9 @@ customer.set on the root account.`,
 				return err
 			}
 			if err := b.Check(); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				switch {
 				case len(args) == 0:
 					return createWithAccount(ctx, env, w, kind.AccountBody{ID: b.Account, Type: "org"}, p.Name, &b, &p)
@@ -145,13 +147,13 @@ customer.set on the root account.`,
 // newAccountID returns the ID for a new account, unless an account already has the name.
 func newAccountID(ctx context.Context, env *cmdenv.Env, name string) (nhi.ID, error) {
 	if _, err := env.ResolveAccount(ctx, name); err == nil {
-		return nhi.ID{}, cmdenv.LocalError(fmt.Errorf("an account named %q exists", name), "pass it as ACCOUNT, or choose another --name")
+		return nhi.ID{}, exit.LocalError(fmt.Errorf("an account named %q exists", name), "pass it as ACCOUNT, or choose another --name")
 	}
 	return cmdenv.NewID()
 }
 
 // createWithAccount creates a customer's account, and then the customer.
-func createWithAccount(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, a kind.AccountBody, name string, b *kind.CustomerBody, p *names.Personal) error {
+func createWithAccount(ctx context.Context, env *cmdenv.Env, w *signing.Actor, a kind.AccountBody, name string, b *kind.CustomerBody, p *names.Personal) error {
 	body, err := a.Encode()
 	if err != nil {
 		return err
@@ -174,7 +176,7 @@ func createWithAccount(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, a 
 	return err
 }
 
-func setCustomer(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) error {
+func setCustomer(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) error {
 	r, err := signCustomer(ctx, w, b, p, known)
 	if err != nil {
 		return err
@@ -183,11 +185,11 @@ func setCustomer(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.
 }
 
 // signCustomer signs a customer with the external ids that it has and those that are new.
-func signCustomer(ctx context.Context, w *cmdenv.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) (*creto.Result, error) {
+func signCustomer(ctx context.Context, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) (*creto.Result, error) {
 	b.Externals = invoicing.ExternalDigests(w.Tenant(), p.ExternalIDs, known...)
 	body, err := b.Encode()
 	if err != nil {
-		return nil, cmdenv.UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	return w.Do(ctx, kind.CustomerSet, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)
 }
@@ -216,7 +218,7 @@ External IDs remain until you drop them. The account and currency cannot change.
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
 				r, err := cretov1.NewCustomerServiceClient(w.Client).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: tenant[:], Id: id[:]})
 				if err != nil {
@@ -360,7 +362,7 @@ func newCustomerPayerCmd(env *cmdenv.Env) *cobra.Command {
 				req.Of, named = &cretov1.ResolvePayerRequest_ExternalCustomerId{ExternalCustomerId: customer}, named+1
 			}
 			if named != 1 {
-				return cmdenv.UsageError(errors.New("exactly one account or external ID is required"), "pass ACCOUNT, --external-subscription or --external-customer")
+				return exit.UsageError(errors.New("exactly one account or external ID is required"), "pass ACCOUNT, --external-subscription or --external-customer")
 			}
 			var err error
 			if req.Index, err = cmdenv.ParseAt(at); err != nil {
@@ -456,7 +458,7 @@ Issued invoices do not change; "creto invoice rerate --payers" computes the corr
 			var b kind.AssignBody
 			raw, err := hex.DecodeString(args[0])
 			if err != nil || copy(b.External[:], raw) != len(b.External) || len(raw) != len(b.External) {
-				return cmdenv.UsageError(fmt.Errorf("%q is not the digest of an external ID", args[0]), "`creto customer unassigned` lists the digests")
+				return exit.UsageError(fmt.Errorf("%q is not the digest of an external ID", args[0]), "`creto customer unassigned` lists the digests")
 			}
 			if b.Subscription, err = cmdenv.ParseID("subscription", args[1]); err != nil {
 				return err
@@ -468,9 +470,9 @@ Issued invoices do not change; "creto invoice rerate --payers" computes the corr
 			}
 			body, err := b.Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Do(ctx, kind.CustomerAssign, body, creto.WithAccount(w.Tenant()))
 				if err != nil {
 					return err

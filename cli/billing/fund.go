@@ -9,6 +9,8 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -120,10 +122,10 @@ func NewContractCmd(env *cmdenv.Env) *cobra.Command {
 }
 
 // changeFund signs an event about a fund, and shows what has become of that.
-func changeFund(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name string, id nhi.ID, b interface{ Encode() ([]byte, error) }) error {
+func changeFund(ctx context.Context, env *cmdenv.Env, w *signing.Actor, name string, id nhi.ID, b interface{ Encode() ([]byte, error) }) error {
 	body, err := b.Encode()
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	tenant := w.Tenant()
 	done, err := w.Do(ctx, name, body, creto.WithAccount(tenant))
@@ -148,7 +150,7 @@ func newWalletTopUpCmd(env *cmdenv.Env) *cobra.Command {
 			if b.Fund, err = resolveFund(c.Context(), env, "wallet", args[0]); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
 				r, err := cretov1.NewBillingServiceClient(w.Client).GetFund(ctx, &cretov1.GetFundRequest{Tenant: tenant[:], Id: b.Fund[:]})
 				if err != nil {
@@ -156,7 +158,7 @@ func newWalletTopUpCmd(env *cmdenv.Env) *cobra.Command {
 				}
 				m := moneyReader{currency: r.GetFund().GetCurrency()}
 				if b.Amount, b.Price = m.read("amount", args[1]), m.read("--price", price); m.err != nil {
-					return cmdenv.UsageError(m.err)
+					return exit.UsageError(m.err)
 				}
 				return changeFund(ctx, env, w, kind.FundTopUp, b.Fund, b)
 			})
@@ -176,7 +178,7 @@ func newFundCloseCmd(env *cmdenv.Env, what, verb, short string) *cobra.Command {
 			if b.Fund, err = resolveFund(c.Context(), env, what, args[0]); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				return changeFund(ctx, env, w, kind.FundClose, b.Fund, b)
 			})
 		},

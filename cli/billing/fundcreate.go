@@ -13,6 +13,8 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -107,7 +109,7 @@ func createFund(ctx context.Context, env *cmdenv.Env, o *fundOptions, customer, 
 		return err
 	}
 	b.Meters = slices.Compact(slices.Sorted(slices.Values(b.Meters)))
-	return env.Act(ctx, cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 		tenant := w.Tenant()
 		r, err := cretov1.NewCustomerServiceClient(w.Client).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: tenant[:], Id: b.Customer[:]})
 		if err != nil {
@@ -120,7 +122,7 @@ func createFund(ctx context.Context, env *cmdenv.Env, o *fundOptions, customer, 
 		b.Amount, b.Price, b.RolloverMax = m.read("amount", amount), m.read("--price", o.price), m.read("--rollover-max", o.rolloverMax)
 		b.TopUpBelow, b.TopUpTo = m.read("--top-up-below", o.topUpBelow), m.read("--top-up-to", o.topUpTo)
 		if b.Overage = cmdenv.Map(o.overage, m.tier); m.err != nil {
-			return cmdenv.UsageError(m.err)
+			return exit.UsageError(m.err)
 		}
 		return changeFund(ctx, env, w, kind.FundOpen, b.ID, b)
 	})
@@ -133,14 +135,14 @@ func (o *fundOptions) instant(what, text string) (int64, error) {
 	}
 	loc, err := time.LoadLocation(o.body.Zone)
 	if err != nil {
-		return 0, cmdenv.UsageError(fmt.Errorf("--zone: %w", err))
+		return 0, exit.UsageError(fmt.Errorf("--zone: %w", err))
 	}
 	for _, layout := range []string{time.DateOnly, time.RFC3339Nano} {
 		if t, err := time.ParseInLocation(layout, text, loc); err == nil && t.UnixNano() > 0 && time.Unix(0, t.UnixNano()).Equal(t) {
 			return t.UnixNano(), nil
 		}
 	}
-	return 0, cmdenv.UsageError(fmt.Errorf("%s %q is not a time between 1970 and 2262", what, text), "use a date or an RFC 3339 time: 2027-01-01 or 2027-01-01T08:00:00Z")
+	return 0, exit.UsageError(fmt.Errorf("%s %q is not a time between 1970 and 2262", what, text), "use a date or an RFC 3339 time: 2027-01-01 or 2027-01-01T08:00:00Z")
 }
 
 // moneyReader reads amounts of a currency, and keeps the first error.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -52,7 +53,7 @@ delegation allows invoice.collect on the root account.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			req.Numbers = args
 			if err := req.Validate(); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
 			return env.CallUnbounded(c.Context(), func(ctx context.Context, cl *creto.Client) error {
 				signer, err := billingSigner(ctx, env, cl)
@@ -79,7 +80,7 @@ delegation allows invoice.collect on the root account.`,
 // printCollections prints the results, and fails with the exit code of the first error.
 func printCollections(env *cmdenv.Env, results []*invoicing.Collection) error {
 	var rows []collectRow
-	var failures []*cmdenv.Failure
+	var failures []*exit.Failure
 	for _, c := range results {
 		r := issuedRowOf(c.Record)
 		row := collectRow{Number: c.Number, State: r.State, Payment: r.Payment, Amount: r.PaymentAmount, Currency: r.Currency, Intent: r.PaymentIntent}
@@ -95,7 +96,7 @@ func printCollections(env *cmdenv.Env, results []*invoicing.Collection) error {
 	if err := cmdenv.PrintList(env, rows); err != nil || len(failures) == 0 {
 		return err
 	}
-	return &cmdenv.Failure{Code: failures[0].Code, Err: fmt.Errorf("%d of %d invoices were not collected", len(failures), len(rows))}
+	return &exit.Failure{Code: failures[0].Code, Err: fmt.Errorf("%d of %d invoices were not collected", len(failures), len(rows))}
 }
 
 var paymentHints = map[kind.PaymentStatus][]string{
@@ -115,9 +116,9 @@ func paymentError(err error) error {
 	if !ok {
 		return err
 	}
-	f := &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err, Hints: paymentHints[e.Status]}
+	f := &exit.Failure{Code: exit.Refused, Err: err, Hints: paymentHints[e.Status]}
 	if e.Status == kind.PaymentPending {
-		f.Code = cmdenv.ExitUnavailable
+		f.Code = exit.Unavailable
 	}
 	return f
 }

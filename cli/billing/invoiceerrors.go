@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -99,12 +100,12 @@ func invoiceError(err error) error {
 	if !ok {
 		return paymentError(err)
 	}
-	f := &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: err}
+	f := &exit.Failure{Code: exit.Local, Err: err}
 	switch e.Code {
 	case invoicing.AmountMismatch, invoicing.MeterMismatch, invoicing.RecordMismatch, invoicing.FundMismatch, invoicing.TermsMismatch, invoicing.BadEvidence:
-		f.Code = cmdenv.ExitMalformed
+		f.Code = exit.Malformed
 	case invoicing.ExcessCredit:
-		f.Code = cmdenv.ExitRefused
+		f.Code = exit.Refused
 	case invoicing.WrongPeriod:
 		f.Hints = []string{"export the matching log: " + exportCommand(e.From, e.To)}
 	case invoicing.MultipleMonths:

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
@@ -74,7 +75,7 @@ func (f *sourceFlags) register(c *cobra.Command) {
 // read loads an invoice with its log and price book.
 func (f *sourceFlags) read(ctx context.Context, env *cmdenv.Env, path string) (src invoicing.Source, log *logFile, err error) {
 	if f.log == "" || f.book == "" && len(env.Settings.Addrs) == 0 {
-		return src, nil, cmdenv.UsageError(errors.New("--log and --book are required"))
+		return src, nil, exit.UsageError(errors.New("--log and --book are required"))
 	}
 	if src.Invoice, err = readInvoice(path); err != nil {
 		return src, nil, err
@@ -113,7 +114,7 @@ func readEarlier(env *cmdenv.Env, values []string, defaultBook *price.Book) (lis
 func readAdjusted(env *cmdenv.Env, text string, defaultBook *price.Book) (src invoicing.Source, _ *evidenceFile, err error) {
 	files := strings.Split(text, ",")
 	if len(files) != 2 && len(files) != 3 {
-		return src, nil, cmdenv.UsageError(fmt.Errorf("--adjust %q is not INVOICE,LOG or INVOICE,LOG,BOOK", text))
+		return src, nil, exit.UsageError(fmt.Errorf("--adjust %q is not INVOICE,LOG or INVOICE,LOG,BOOK", text))
 	}
 	if len(files) == 2 && evidence.Identify(files[1]) == evidence.InvoiceEvidence {
 		return readWithEvidence(env, files[0], files[1], "")
@@ -140,15 +141,15 @@ func isInvoiceNumber(arg string) bool {
 
 func readInvoice(path string) (*invoice.Invoice, error) {
 	if isInvoiceNumber(path) {
-		return nil, cmdenv.LocalError(fmt.Errorf("the file of invoice %s is required", path), "write it with `creto invoice download "+path+"`")
+		return nil, exit.LocalError(fmt.Errorf("the file of invoice %s is required", path), "write it with `creto invoice download "+path+"`")
 	}
 	text, err := textfile.Read(path, invoicing.MaxSize)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read invoice: %w", err))
+		return nil, exit.LocalError(fmt.Errorf("read invoice: %w", err))
 	}
 	inv, err := invoicing.Parse(text)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read invoice %s: %w", path, err))
+		return nil, exit.LocalError(fmt.Errorf("read invoice %s: %w", path, err))
 	}
 	return inv, nil
 }
@@ -157,7 +158,7 @@ func readInvoice(path string) (*invoice.Invoice, error) {
 func createInvoice(path string, inv *invoice.Invoice) error {
 	b, err := invoicing.Marshal(inv)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err == nil {
@@ -165,7 +166,7 @@ func createInvoice(path string, inv *invoice.Invoice) error {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write invoice: %w", err))
+		return exit.LocalError(fmt.Errorf("write invoice: %w", err))
 	}
 	return nil
 }
@@ -174,10 +175,10 @@ func createInvoice(path string, inv *invoice.Invoice) error {
 func replaceInvoice(path string, inv *invoice.Invoice) error {
 	b, err := invoicing.Marshal(inv)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	if err := durable.Replace(path, b, 0o644); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write invoice: %w", err))
+		return exit.LocalError(fmt.Errorf("write invoice: %w", err))
 	}
 	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -117,7 +119,7 @@ that allows invoice.issue on the root account.`,
 				env.Infof("warning: usage without a price is not billed: %s", usage)
 				env.Infof("  hint: %s", rerateHint)
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				previous := inv.Details.Number
 				row, err := invoicing.Issue(ctx, w.Client, w, req)
 				if err != nil {
@@ -194,14 +196,14 @@ func newInvoiceMoveCmd(env *cmdenv.Env, name, verb, short, long string) *cobra.C
 				name, body, err = lost.KindNumber, canon.MustMarshal(number), lost.CheckNumber(number)
 			}
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Do(ctx, name, body, creto.WithAccount(w.Tenant()))
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}
@@ -223,9 +225,9 @@ its total. A credit note moves no money: refund a collected invoice in Stripe.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Invoice = args[0]
 			if b.Amount == "" || b.Reason == "" || strings.HasPrefix(b.Amount, "-") {
-				return cmdenv.UsageError(errors.New("a positive --amount and a --reason are required"), "for example: --amount 4.20 --reason 'service outage'")
+				return exit.UsageError(errors.New("a positive --amount and a --reason are required"), "for example: --amount 4.20 --reason 'service outage'")
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				note, err := invoicing.Credit(ctx, w.Client, w, b)
 				if err != nil {
 					return invoiceError(err)

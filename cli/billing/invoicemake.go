@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/price"
@@ -53,16 +54,16 @@ of the customer's plan or the only active one.`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.book == "" && !o.onCluster() {
-				return cmdenv.UsageError(errors.New("--book is required"), "pass a price book file or the ID of a stored book; `creto price import` creates one")
+				return exit.UsageError(errors.New("--book is required"), "pass a price book file or the ID of a stored book; `creto price import` creates one")
 			}
 			if o.leaveLost && !o.onCluster() {
-				return cmdenv.UsageError(errors.New("--leave-lost requires --customer, and cannot be used with --log or --adjust"))
+				return exit.UsageError(errors.New("--leave-lost requires --customer, and cannot be used with --log or --adjust"))
 			}
 			if o.log == "" {
 				return previewInvoice(c.Context(), env, o)
 			}
 			if o.from != "" || o.to != "" {
-				return cmdenv.UsageError(errors.New("--from and --to cannot be used with --log: an invoice covers its whole log"),
+				return exit.UsageError(errors.New("--from and --to cannot be used with --log: an invoice covers its whole log"),
 					"omit --log, or export the period: creto ledger export --from FROM --to TO --payloads --out FILE")
 			}
 			return makeInvoice(c.Context(), env, o)
@@ -115,7 +116,7 @@ func previewInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 	}
 	dir, err := os.MkdirTemp("", "creto-invoice-")
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	defer os.RemoveAll(dir)
 	remote := o.onCluster()
@@ -149,7 +150,7 @@ func previewInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 				return err
 			}
 			if err := os.WriteFile(filepath.Join(dir, "trust.txt"), []byte(r.GetTrust()), 0o600); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 		}
 		_, err = cmdenv.FetchExport(ctx, env, cl, &cretov1.ExportRequest{Tenant: t[:], FromTimeNs: from, ToTimeNs: to, WithPayloads: true}, o.log)
@@ -189,7 +190,7 @@ func (o *makeOptions) request(ctx context.Context, env *cmdenv.Env) (req invoici
 		req.TaxHook = func(ctx context.Context, inv *invoice.Invoice) ([]price.Tax, error) {
 			taxes, err := askTaxes(ctx, o.taxHook, inv, env.Err)
 			if err != nil {
-				return nil, cmdenv.LocalError(fmt.Errorf("tax hook %s: %w", o.taxHook, err), "the program must print "+taxExample+", or [] for no tax")
+				return nil, exit.LocalError(fmt.Errorf("tax hook %s: %w", o.taxHook, err), "the program must print "+taxExample+", or [] for no tax")
 			}
 			return taxes, nil
 		}
@@ -241,7 +242,7 @@ func parseDiscounts(list []string) (out []invoice.Discount, err error) {
 		d, err := price.Parse(number)
 		switch {
 		case i <= 0 || err != nil || d.Sign() <= 0 || percent && price.Int(100).Less(d):
-			return nil, cmdenv.UsageError(fmt.Errorf("--discount %q must be NAME=PERCENT%% (at most 100) or NAME=AMOUNT, with a positive value", text))
+			return nil, exit.UsageError(fmt.Errorf("--discount %q must be NAME=PERCENT%% (at most 100) or NAME=AMOUNT, with a positive value", text))
 		case percent:
 			out = append(out, invoice.Discount{Name: text[:i], Percent: d})
 		default:
@@ -257,7 +258,7 @@ func parseExtraFees(lines []string) (fees []invoice.Fee, err error) {
 		i := strings.LastIndexByte(l, '=')
 		d, err := price.Parse(l[i+1:])
 		if i <= 0 || err != nil || d.Sign() <= 0 {
-			return nil, cmdenv.UsageError(fmt.Errorf("--add %q must be NAME=AMOUNT with a positive amount", l), "use `creto invoice credit` for refunds")
+			return nil, exit.UsageError(fmt.Errorf("--add %q must be NAME=AMOUNT with a positive amount", l), "use `creto invoice credit` for refunds")
 		}
 		fees = append(fees, invoice.Fee{Name: l[:i], Price: d.String(), Days: 1, Of: 1})
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -50,7 +51,7 @@ func makeOnCluster(ctx context.Context, env *cmdenv.Env, cl *creto.Client, o mak
 	case result.GetProblem() != nil:
 		return invoiceError(invoicing.ErrorOf(result.GetProblem()))
 	case result.GetDocument() == "":
-		return cmdenv.LocalError(errors.New("the customer has nothing to bill, and no price book applies"), invoiceHints[invoicing.NoBook]...)
+		return exit.LocalError(errors.New("the customer has nothing to bill, and no price book applies"), invoiceHints[invoicing.NoBook]...)
 	}
 	inv, err := invoicing.Parse([]byte(result.GetDocument()))
 	if err != nil {
@@ -58,7 +59,7 @@ func makeOnCluster(ctx context.Context, env *cmdenv.Env, cl *creto.Client, o mak
 	}
 	file, err := os.CreateTemp("", "creto-invoice-")
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 // rerateView says what an invoice would come to by another price book. JSON names are a contract.
@@ -39,7 +40,7 @@ deducted. Run it for both customers after "creto customer assign --instead-of".`
 			"  creto invoice rerate november.json --log november.creto-complete --book prices.yaml --payers", Args: cmdenv.ExactArgs("INVOICE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if files.book == "" && !payers {
-				return cmdenv.UsageError(errors.New("--log and --book are required"), "--book names the corrected prices")
+				return exit.UsageError(errors.New("--log and --book are required"), "--book names the corrected prices")
 			}
 			src, _, err := files.read(c.Context(), env, args[0])
 			if err != nil {

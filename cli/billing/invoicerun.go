@@ -14,6 +14,8 @@ import (
 	"github.com/creto-systems/creto/billing/invoicerun"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -81,13 +83,13 @@ payments; "creto invoice collect" does.`,
 
 func runInvoices(ctx context.Context, env *cmdenv.Env, o *runOptions) error {
 	if o.period == "" || o.out == "" {
-		return cmdenv.UsageError(errors.New("--period and --out are required"), "for example: creto invoice run --period 2027-01 --out invoices")
+		return exit.UsageError(errors.New("--period and --out are required"), "for example: creto invoice run --period 2027-01 --out invoices")
 	}
 	if o.collect && !o.issue {
-		return cmdenv.UsageError(errors.New("--collect requires --issue"), "invoices that are already issued are not issued again")
+		return exit.UsageError(errors.New("--collect requires --issue"), "invoices that are already issued are not issued again")
 	}
 	if o.wait < 0 {
-		return cmdenv.UsageError(errors.New("--wait cannot be negative"))
+		return exit.UsageError(errors.New("--wait cannot be negative"))
 	}
 	month, err := parsePeriod(ctx, env, o.period)
 	if err != nil {
@@ -144,7 +146,7 @@ func clusterTime(ctx context.Context, cl *creto.Client) (time.Time, error) {
 func parsePeriod(ctx context.Context, env *cmdenv.Env, text string) (month time.Time, err error) {
 	if text != "last" {
 		if month, err = invoicing.ParseMonth(text); err != nil {
-			return month, cmdenv.UsageError(err)
+			return month, exit.UsageError(err)
 		}
 		return month, nil
 	}
@@ -166,7 +168,7 @@ func runSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client, month tim
 		return nil, err
 	}
 	if now.Add(earliestZone).Before(month.AddDate(0, 1, 0)) {
-		return nil, cmdenv.LocalError(fmt.Errorf("%s has not ended: the ledger's time is %s", month.Format("January 2006"), now.UTC().Format(time.RFC3339)),
+		return nil, exit.LocalError(fmt.Errorf("%s has not ended: the ledger's time is %s", month.Format("January 2006"), now.UTC().Format(time.RFC3339)),
 			"omit --issue for previews; on a development cluster, `creto dev clock advance next-month` ends the month")
 	}
 	return billingSigner(ctx, env, cl)
@@ -174,7 +176,7 @@ func runSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client, month tim
 
 // billingSigner returns the identity that --as names, or else the tenant's authority.
 func billingSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client) (*creto.Agent, error) {
-	actor, err := (cmdenv.Requests{Env: env}).ActorOrSigner(ctx, cl, cmdenv.ByAuthority)
+	actor, err := (signing.Requests{Env: env}).ActorOrSigner(ctx, cl, signing.ByAuthority)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +197,7 @@ func runConfig(env *cmdenv.Env, dir string, fonts []string) (cfg invoicerun.Conf
 		return cfg, nil, err
 	}
 	cfg.PDF, err = pdf.NewRenderer(pdf.Options{Fonts: fonts})
-	return cfg, func() { bar.Done() }, cmdenv.LocalOr(err)
+	return cfg, func() { bar.Done() }, exit.LocalOr(err)
 }
 
 // rowOf prints an outcome's warnings and error, and returns its row.
@@ -213,7 +215,7 @@ func rowOf(env *cmdenv.Env, o *invoicerun.Outcome) runRow {
 }
 
 // printFailure reports the error of one item of a batch.
-func printFailure(env *cmdenv.Env, item string, f *cmdenv.Failure) {
+func printFailure(env *cmdenv.Env, item string, f *exit.Failure) {
 	env.Infof("error: %s: %s", item, f.Text())
 	for _, hint := range f.Hints {
 		env.Infof("  hint: %s", hint)
@@ -237,9 +239,9 @@ func printRun(env *cmdenv.Env, outcomes []*invoicerun.Outcome) error {
 		return err
 	}
 	if unpaid == failed {
-		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: fmt.Errorf("%d of %d invoices are issued but unpaid", unpaid, len(rows))}
+		return &exit.Failure{Code: exit.Local, Err: fmt.Errorf("%d of %d invoices are issued but unpaid", unpaid, len(rows))}
 	}
-	return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: fmt.Errorf("%d of %d invoices failed", failed, len(rows)), Hints: []string{"fix the errors above, then run the same command again"}}
+	return &exit.Failure{Code: exit.Local, Err: fmt.Errorf("%d of %d invoices failed", failed, len(rows)), Hints: []string{"fix the errors above, then run the same command again"}}
 }
 
 func newInvoiceDownloadCmd(env *cmdenv.Env) *cobra.Command {
@@ -262,7 +264,7 @@ store its document, and --book if it does not store the price book.`,
 					return err
 				}
 				if number = inv.Details.Number; number == "" {
-					return cmdenv.LocalError(fmt.Errorf("%s has not been issued", args[0]), "issue it with `creto invoice issue`")
+					return exit.LocalError(fmt.Errorf("%s has not been issued", args[0]), "issue it with `creto invoice issue`")
 				}
 			}
 			if book != "" {

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoicecsv"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -69,7 +70,7 @@ in one of these formats:
 				write = func(w io.Writer, inv *invoice.Invoice) error { return writePDF(env, fonts, w, inv) }
 			}
 			if write == nil && (as != "" || out != "") {
-				return cmdenv.UsageError(fmt.Errorf("unsupported invoice format %q", as), "use --as pdf, html, csv or focus")
+				return exit.UsageError(fmt.Errorf("unsupported invoice format %q", as), "use --as pdf, html, csv or focus")
 			}
 			if write == nil && isInvoiceNumber(args[0]) {
 				return showIssued(c.Context(), env, args[0])
@@ -83,7 +84,7 @@ in one of these formats:
 			}
 			var b bytes.Buffer
 			if err := write(&b, inv); err != nil {
-				return cmdenv.LocalError(fmt.Errorf("write invoice: %w", err))
+				return exit.LocalError(fmt.Errorf("write invoice: %w", err))
 			}
 			return env.Output(out, b.Bytes(), as != "pdf")
 		},

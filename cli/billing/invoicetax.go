@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/price"
 )
 
@@ -30,7 +31,7 @@ func parseTaxes(list []string) ([]price.Tax, error) {
 		name, percent, ok := strings.Cut(t, "=")
 		d, err := price.Parse(percent)
 		if !ok || name == "" || err != nil || d.Sign() < 0 {
-			return nil, cmdenv.UsageError(fmt.Errorf("--tax %q is not NAME=PERCENT", t))
+			return nil, exit.UsageError(fmt.Errorf("--tax %q is not NAME=PERCENT", t))
 		}
 		out = append(out, price.Tax{Name: name, Percent: d})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 )
@@ -45,7 +46,7 @@ event is missing, but it checks the issue record only with a connection to the c
 				verdict, newerCluster = func() evidence.Verdict { return file.verdict }, file.newerCluster
 			} else {
 				if evidencePath != "" {
-					return cmdenv.UsageError(errors.New("--evidence and --log cannot be combined"))
+					return exit.UsageError(errors.New("--evidence and --log cannot be combined"))
 				}
 				var log *logFile
 				if src, log, err = files.read(c.Context(), env, args[0]); err != nil {
@@ -61,7 +62,7 @@ event is missing, but it checks the issue record only with a connection to the c
 			defer closeEarlier()
 			r, err := newInvoicing(env).Check(c.Context(), src, earlier)
 			if err != nil {
-				if e, ok := errors.AsType[*invoicing.Error](err); ok && newerCluster && cmdenv.Explain(invoiceError(e)).Code == cmdenv.ExitMalformed {
+				if e, ok := errors.AsType[*invoicing.Error](err); ok && newerCluster && cmdenv.Explain(invoiceError(e)).Code == exit.Malformed {
 					err = fmt.Errorf("%w; the cluster's feature level %w", err, verify.ErrNewerVersion)
 				}
 				return invoiceError(err)
@@ -105,7 +106,7 @@ func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src
 	if evidencePath == "" {
 		evidencePath = strings.TrimSuffix(path, filepath.Ext(path)) + invoicing.EvidenceExtension
 		if _, err := os.Stat(evidencePath); err != nil {
-			return src, nil, cmdenv.UsageError(fmt.Errorf("%s does not exist: --evidence, or --log and --book are required", evidencePath),
+			return src, nil, exit.UsageError(fmt.Errorf("%s does not exist: --evidence, or --log and --book are required", evidencePath),
 				"`creto invoice run` and `creto invoice download` write evidence files")
 		}
 	}
@@ -115,7 +116,7 @@ func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src
 	}
 	f, err := os.Open(evidencePath)
 	if err != nil {
-		return src, nil, cmdenv.LocalError(fmt.Errorf("read evidence: %w", err))
+		return src, nil, exit.LocalError(fmt.Errorf("read evidence: %w", err))
 	}
 	proof, err := invoicing.OpenEvidence(f, src.Invoice, trust.Trust)
 	if err != nil {

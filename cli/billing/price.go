@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/pricesheet"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -125,7 +126,7 @@ func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if given := slices.DeleteFunc([]string{usage, trace, log}, func(s string) bool { return s == "" }); book == "" || len(given) != 1 {
-				return cmdenv.UsageError(errors.New("pass --book and exactly one of --usage, --trace and --log"))
+				return exit.UsageError(errors.New("pass --book and exactly one of --usage, --trace and --log"))
 			}
 			of, err := parseOf(dims)
 			if err != nil {
@@ -149,7 +150,7 @@ func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
 			}
 			invoice, err := b.Rate(use, price.Ended)
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			return showCost(env, b, invoice)
 		},
@@ -268,10 +269,10 @@ models, at twice the price of the newest one in each family.`,
 				from = "csv"
 			}
 			if from != "litellm" && from != "csv" {
-				return cmdenv.UsageError(fmt.Errorf("--from %q is not one of litellm, csv", from))
+				return exit.UsageError(fmt.Errorf("--from %q is not one of litellm, csv", from))
 			}
 			if fallbacks && from == "csv" {
-				return cmdenv.UsageError(errors.New("--fallback-prices needs a LiteLLM price list, not CSV"))
+				return exit.UsageError(errors.New("--fallback-prices needs a LiteLLM price list, not CSV"))
 			}
 			at := time.Now().UTC().Truncate(24 * time.Hour)
 			if effective != "" {
@@ -293,7 +294,7 @@ models, at twice the price of the newest one in each family.`,
 				return err
 			}
 			if err := book.Check(); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			if env.Settings.Output == "json" || env.Settings.Output == "jsonl" {
 				return cmdenv.WriteJSON(env.Stdout(), book, "  ")

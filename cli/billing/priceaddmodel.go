@@ -15,6 +15,8 @@ import (
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/modelprice"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -82,7 +84,7 @@ replaces the book from the book's own effective time.`,
 			if err := o.parse(c.Context(), env); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				return addModel(ctx, env, w, &o)
 			})
 		},
@@ -112,7 +114,7 @@ func (o *addModelOptions) parse(ctx context.Context, env *cmdenv.Env) error {
 			}
 			perToken, err := modelprice.ParsePerMillion(text)
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("--%s %w", p.name, err))
+				return exit.UsageError(fmt.Errorf("--%s %w", p.name, err))
 			}
 			o.prices[p.meter] = perToken
 		}
@@ -121,18 +123,18 @@ func (o *addModelOptions) parse(ctx context.Context, env *cmdenv.Env) error {
 	_, hasOutput := o.prices[kind.TokensOutput]
 	for _, name := range o.names {
 		if err := modelprice.CheckName(name); err != nil {
-			return cmdenv.UsageError(err)
+			return exit.UsageError(err)
 		}
 	}
 	switch {
 	case min(len(o.like), 1)+min(len(o.from), 1)+min(len(o.prices), 1) != 1:
-		return cmdenv.UsageError(errors.New("pass exactly one of --like MODEL, --from LIST, and --input PRICE with --output PRICE"))
+		return exit.UsageError(errors.New("pass exactly one of --like MODEL, --from LIST, and --input PRICE with --output PRICE"))
 	case len(o.prices) > 0 && !(hasInput && hasOutput):
-		return cmdenv.UsageError(errors.New("pass both --input and --output"), "for an embedding model, pass --output 0")
+		return exit.UsageError(errors.New("pass both --input and --output"), "for an embedding model, pass --output 0")
 	case len(o.prices) > 0 && o.provider != "":
-		return cmdenv.UsageError(errors.New("--provider needs --like or --from"), "to price the model for one provider only, name it PROVIDER/MODEL")
+		return exit.UsageError(errors.New("--provider needs --like or --from"), "to price the model for one provider only, name it PROVIDER/MODEL")
 	case slices.Contains(o.names, o.like):
-		return cmdenv.UsageError(errors.New("--like must name another model"))
+		return exit.UsageError(errors.New("--like must name another model"))
 	case o.from == "":
 		return nil
 	}
@@ -190,7 +192,7 @@ func (o *addModelOptions) editAll(book *price.Book) (*price.Book, error) {
 		case len(modelprice.Diff(next, edited)) == 0:
 			continue
 		case modelprice.Has(book, name) && !o.replace:
-			return nil, cmdenv.LocalError(fmt.Errorf("price book %q already lists model %q", book.ID, name), "pass --replace to change its prices")
+			return nil, exit.LocalError(fmt.Errorf("price book %q already lists model %q", book.ID, name), "pass --replace to change its prices")
 		}
 		next = edited
 	}
@@ -199,12 +201,12 @@ func (o *addModelOptions) editAll(book *price.Book) (*price.Book, error) {
 
 func modelPriceError(err error) error {
 	if errors.Is(err, modelprice.ErrAmbiguous) {
-		return cmdenv.LocalError(err, "choose one with --provider NAME")
+		return exit.LocalError(err, "choose one with --provider NAME")
 	}
-	return cmdenv.LocalOr(err)
+	return exit.LocalOr(err)
 }
 
-func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModelOptions) error {
+func addModel(ctx context.Context, env *cmdenv.Env, w *signing.Actor, o *addModelOptions) error {
 	status, err := o.baseVersion(ctx, w)
 	if err != nil {
 		return err
@@ -243,7 +245,7 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModel
 	// A development cluster's book keeps its time, so that a changed --prices file still replaces it.
 	if o.effective != "" {
 		if next.Effective = effective.UTC(); next.Effective.Before(book.Effective) {
-			return cmdenv.UsageError(fmt.Errorf("--effective %s is before %s, the effective time of the version to build on", o.effective, cmdenv.Instant(book.Effective)),
+			return exit.UsageError(fmt.Errorf("--effective %s is before %s, the effective time of the version to build on", o.effective, cmdenv.Instant(book.Effective)),
 				"to correct every version since a time in this month, pass --replace with the version in force",
 				"reports replace a model's estimated price without --effective; for an earlier month's invoice, pass its version with --base",
 				"to backdate only this version, pass --effective "+book.Effective.UTC().Format(time.RFC3339Nano))
@@ -272,7 +274,7 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModel
 }
 
 // publish proposes versions, and says what they assume and how to approve them.
-func (o *addModelOptions) publish(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, books []*price.Book) ([]bookRow, error) {
+func (o *addModelOptions) publish(ctx context.Context, env *cmdenv.Env, w *signing.Actor, books []*price.Book) ([]bookRow, error) {
 	for _, note := range o.notes {
 		env.Infof("%s", note)
 	}
@@ -288,7 +290,7 @@ func (o *addModelOptions) publish(ctx context.Context, env *cmdenv.Env, w *cmden
 		return rows, nil
 	}
 	hashes, signer := strings.Join(cmdenv.Map(rows, bookRow.QuietID), " "), " --as NAME"
-	if env.Settings.SendsRequests(cmdenv.ByAuthority) { // a second admin uses their own login
+	if signing.SendsRequests(&env.Settings, signing.ByAuthority) { // a second admin uses their own login
 		signer = ""
 	}
 	env.Infof("proposed but not in force yet; a second person with the billing role must review `creto price show %s --diff` and run:", hashes)
@@ -305,31 +307,31 @@ func checkNoNewerVersion(versions *invoicing.BookVersions, base *cretov1.PriceBo
 	if newer == nil {
 		return nil
 	}
-	return cmdenv.LocalError(fmt.Errorf("version %x of price book %q %s, and the new version would not include its changes", newer.GetSha256(), base.GetId(), state),
+	return exit.LocalError(fmt.Errorf("version %x of price book %q %s, and the new version would not include its changes", newer.GetSha256(), base.GetId(), state),
 		fmt.Sprintf("to see them, run `creto price show %x --diff`", newer.GetSha256()),
 		fmt.Sprintf("to keep them, pass --base %x", newer.GetSha256()),
 		fmt.Sprintf("to leave them out, pass --base %x", base.GetSha256()))
 }
 
 // baseVersion returns the version that --base names, or else the one in force.
-func (o *addModelOptions) baseVersion(ctx context.Context, w *cmdenv.Actor) (*cretov1.GetBookResponse, error) {
+func (o *addModelOptions) baseVersion(ctx context.Context, w *signing.Actor) (*cretov1.GetBookResponse, error) {
 	if o.base == "" {
 		return bookInForce(ctx, w, o.book)
 	}
 	hash, err := hex.DecodeString(o.base)
 	if err != nil || len(hash) != len(nhi.Digest{}) {
-		return nil, cmdenv.UsageError(fmt.Errorf("--base %q is not a SHA-256 from `creto price books`", o.base))
+		return nil, exit.UsageError(fmt.Errorf("--base %q is not a SHA-256 from `creto price books`", o.base))
 	}
 	tenant := w.Tenant()
 	status, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: hash})
 	if id := status.GetBook().GetId(); err == nil && o.book != "" && id != o.book {
-		return nil, cmdenv.UsageError(fmt.Errorf("--base is a version of price book %q, not of %q", id, o.book))
+		return nil, exit.UsageError(fmt.Errorf("--base is a version of price book %q, not of %q", id, o.book))
 	}
 	return status, err
 }
 
 // bookInForce returns the version in force of the book with an ID, or of the only book in force.
-func bookInForce(ctx context.Context, w *cmdenv.Actor, id string) (*cretov1.GetBookResponse, error) {
+func bookInForce(ctx context.Context, w *signing.Actor, id string) (*cretov1.GetBookResponse, error) {
 	tenant := w.Tenant()
 	var hash nhi.Digest
 	var err error
@@ -339,7 +341,7 @@ func bookInForce(ctx context.Context, w *cmdenv.Actor, id string) (*cretov1.GetB
 		hash, err = invoicing.FindBook(ctx, w.Client, tenant, id)
 	}
 	if errors.As(err, new(*invoicing.Error)) {
-		return nil, cmdenv.LocalError(err, "pass --book with the ID of an active book from `creto price books`, or publish one with `creto price publish`")
+		return nil, exit.LocalError(err, "pass --book with the ID of an active book from `creto price books`, or publish one with `creto price publish`")
 	} else if err != nil {
 		return nil, err
 	}
@@ -348,18 +350,18 @@ func bookInForce(ctx context.Context, w *cmdenv.Actor, id string) (*cretov1.GetB
 		return nil, err
 	}
 	if b := status.GetBook(); b.ActivatedIndex == nil || b.GetEffectiveNs() > status.GetRead().GetTimeNs() {
-		return nil, cmdenv.LocalError(fmt.Errorf("price book %q is not in force yet", id), "edit its file and publish it again")
+		return nil, exit.LocalError(fmt.Errorf("price book %q is not in force yet", id), "edit its file and publish it again")
 	}
 	return status, nil
 }
 
 // publishVersions proposes and stores books. If devOwner names a key file, that key approves them.
-func publishVersions(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, books []*price.Book, devOwner string) (rows []bookRow, _ error) {
+func publishVersions(ctx context.Context, env *cmdenv.Env, w *signing.Actor, books []*price.Book, devOwner string) (rows []bookRow, _ error) {
 	proposals, results := make([]*proposal, len(books)), make([]*creto.Result, len(books))
 	for i, book := range books {
 		body, err := invoicing.BookBody(book)
 		if err != nil {
-			return nil, cmdenv.LocalError(err)
+			return nil, exit.LocalError(err)
 		}
 		proposals[i] = &proposal{body: body, book: book}
 	}
@@ -376,7 +378,7 @@ func publishVersions(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, book
 		return nil
 	})
 	if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeExists {
-		return nil, cmdenv.LocalError(errors.New("an earlier version had exactly these prices and this effective time"), "pass a later --effective time")
+		return nil, exit.LocalError(errors.New("an earlier version had exactly these prices and this effective time"), "pass a later --effective time")
 	} else if err != nil {
 		return nil, err
 	}
@@ -394,7 +396,7 @@ func publishVersions(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, book
 	if err != nil {
 		return nil, err
 	}
-	owner, err := env.ActAs(ctx, w.Client, key, signer)
+	owner, err := signing.ActAs(ctx, env, w.Client, key, signer)
 	if err != nil {
 		return nil, err
 	}

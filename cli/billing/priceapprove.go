@@ -14,6 +14,8 @@ import (
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/modelprice"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -49,7 +51,7 @@ Signed by a human with the billing role other than the proposer (--as).`,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				for _, p := range proposals {
 					if err := p.read(ctx, w); err != nil {
 						return err
@@ -82,7 +84,7 @@ func parseProposals(env *cmdenv.Env, args []string) (proposals []*proposal, err 
 			return nil, err
 		}
 		if slices.ContainsFunc(proposals, func(o *proposal) bool { return o.body.SHA256 == p.body.SHA256 }) {
-			return nil, cmdenv.UsageError(fmt.Errorf("version %x is given twice", p.body.SHA256))
+			return nil, exit.UsageError(fmt.Errorf("version %x is given twice", p.body.SHA256))
 		}
 		proposals = append(proposals, p)
 	}
@@ -90,11 +92,11 @@ func parseProposals(env *cmdenv.Env, args []string) (proposals []*proposal, err 
 }
 
 // read looks the version up. What a file says comes before what the server says.
-func (p *proposal) read(ctx context.Context, w *cmdenv.Actor) error {
+func (p *proposal) read(ctx context.Context, w *signing.Actor) error {
 	tenant := w.Tenant()
 	r, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: p.body.SHA256[:]})
 	if status.Code(err) == codes.NotFound {
-		return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("no price book with hash %x has been proposed", p.body.SHA256),
+		return &exit.Failure{Code: exit.NotFound, Err: fmt.Errorf("no price book with hash %x has been proposed", p.body.SHA256),
 			Hints: []string{"`creto price books` lists the proposals; a different hash means different content"}}
 	}
 	if p.version = r.GetBook(); p.book == nil {
@@ -109,10 +111,10 @@ func (p *proposal) replaces(v *cretov1.PriceBook) bool {
 }
 
 // approveVersions reviews all proposals, and then approves them with one confirmation.
-func approveVersions(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, proposals []*proposal, allowRemoval bool) ([]bookRow, error) {
+func approveVersions(ctx context.Context, env *cmdenv.Env, w *signing.Actor, proposals []*proposal, allowRemoval bool) ([]bookRow, error) {
 	for i, p := range proposals {
 		if slices.ContainsFunc(proposals[:i], func(o *proposal) bool { return o.replaces(p.version) }) {
-			return nil, cmdenv.UsageError(fmt.Errorf("two of these versions of %q take effect at %s, so one would replace the other", p.body.ID, cmdenv.InstantNs(p.body.Effective)),
+			return nil, exit.UsageError(fmt.Errorf("two of these versions of %q take effect at %s, so one would replace the other", p.body.ID, cmdenv.InstantNs(p.body.Effective)),
 				"approve only one of them")
 		}
 		if p.version.ActivatedIndex != nil {
@@ -151,7 +153,7 @@ func approveVersions(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, prop
 }
 
 // warnOfPartialCorrection names the versions that were proposed with an approved one, and still wait.
-func warnOfPartialCorrection(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, approved *cretov1.PriceBook) {
+func warnOfPartialCorrection(ctx context.Context, env *cmdenv.Env, w *signing.Actor, approved *cretov1.PriceBook) {
 	listed, _ := listBooks(ctx, w) // the approval has succeeded, so a failure only omits the warning
 	for _, v := range modelprice.Pending(listed, approved.GetId()) {
 		if bytes.Equal(v.GetProposedBy(), approved.GetProposedBy()) {

@@ -14,6 +14,8 @@ import (
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/modelprice"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -21,7 +23,7 @@ import (
 
 // correctPrices proposes a replacement for each version that is in force at from or later. The base
 // is the version in force now.
-func correctPrices(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *addModelOptions, base *cretov1.PriceBook, from, now time.Time) error {
+func correctPrices(ctx context.Context, env *cmdenv.Env, w *signing.Actor, o *addModelOptions, base *cretov1.PriceBook, from, now time.Time) error {
 	versions, err := invoicing.ListBookVersions(ctx, w.Client, w.Tenant(), base.GetId())
 	if err != nil {
 		return err
@@ -33,7 +35,7 @@ func correctPrices(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *add
 	replacements, err := modelprice.Replacements(books, from, now, o.editAll)
 	switch {
 	case errors.Is(err, modelprice.ErrMonthEnded):
-		return cmdenv.UsageError(fmt.Errorf("cannot correct prices from --effective %s: %w", o.effective, err),
+		return exit.UsageError(fmt.Errorf("cannot correct prices from --effective %s: %w", o.effective, err),
 			"to correct this month, pass --effective "+modelprice.MonthStart(now).Format(time.DateOnly),
 			"for an earlier month, pass each of its versions from `creto price books` with --base, and that version's time with --effective")
 	case err != nil:
@@ -43,7 +45,7 @@ func correctPrices(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *add
 		return env.PrintObject(bookRowOf(base))
 	}
 	if pending := versions.PendingAfter(base); pending != nil && o.base == "" {
-		return cmdenv.LocalError(fmt.Errorf("version %x of price book %q awaits approval, and the correction would not include its changes", pending.GetSha256(), base.GetId()),
+		return exit.LocalError(fmt.Errorf("version %x of price book %q awaits approval, and the correction would not include its changes", pending.GetSha256(), base.GetId()),
 			fmt.Sprintf("to keep them, have it approved first; `creto price show %x --diff` lists them", pending.GetSha256()),
 			fmt.Sprintf("to leave them out, pass --base %x", base.GetSha256()))
 	}
@@ -67,7 +69,7 @@ func correctPrices(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o *add
 }
 
 // fetchVersionsFrom returns the versions that are in force at a time or later, in that order.
-func fetchVersionsFrom(ctx context.Context, w *cmdenv.Actor, versions *invoicing.BookVersions, from int64) (books []*price.Book, _ error) {
+func fetchVersionsFrom(ctx context.Context, w *signing.Actor, versions *invoicing.BookVersions, from int64) (books []*price.Book, _ error) {
 	v := versions.At(from)
 	if v == nil {
 		v = versions.After(from)
@@ -83,7 +85,7 @@ func fetchVersionsFrom(ctx context.Context, w *cmdenv.Actor, versions *invoicing
 }
 
 // listBooks returns every version of every price book.
-func listBooks(ctx context.Context, w *cmdenv.Actor) ([]*cretov1.PriceBook, error) {
+func listBooks(ctx context.Context, w *signing.Actor) ([]*cretov1.PriceBook, error) {
 	tenant := w.Tenant()
 	req := &cretov1.ListBooksRequest{Tenant: tenant[:], PageSize: 1000}
 	return paging.All(ctx, cretov1.NewBillingServiceClient(w.Client).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
@@ -91,7 +93,7 @@ func listBooks(ctx context.Context, w *cmdenv.Actor) ([]*cretov1.PriceBook, erro
 
 // checkNotInvoiced refuses to reprice usage that an invoice has billed with a book. An issued invoice
 // never changes, so reports would disagree with it.
-func checkNotInvoiced(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, listed []*cretov1.PriceBook, id string, from time.Time) error {
+func checkNotInvoiced(ctx context.Context, env *cmdenv.Env, w *signing.Actor, listed []*cretov1.PriceBook, id string, from time.Time) error {
 	tenant := w.Tenant()
 	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], PageSize: 1000}
 	var last *cretov1.Invoice
@@ -111,6 +113,6 @@ func checkNotInvoiced(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, lis
 		return nil
 	}
 	end := time.Unix(0, last.GetToNs()).UTC().Format(time.RFC3339Nano)
-	return cmdenv.LocalError(fmt.Errorf("invoice %s has billed usage until %s with price book %q, and an issued invoice never changes", last.GetNumber(), end, id),
+	return exit.LocalError(fmt.Errorf("invoice %s has billed usage until %s with price book %q, and an issued invoice never changes", last.GetNumber(), end, id),
 		"to correct only later usage, pass --effective "+end, "to correct the invoiced usage too, void its invoices first")
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/pricesheet"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/price"
 )
 
@@ -35,12 +36,12 @@ func openSheet(ctx context.Context, env *cmdenv.Env, source string) (io.ReadClos
 func importCSV(ctx context.Context, env *cmdenv.Env, path, id string, effective time.Time, o pricesheet.Options) (*price.Book, error) {
 	f, err := openSheet(ctx, env, path)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read price list: %w", err))
+		return nil, exit.LocalError(fmt.Errorf("read price list: %w", err))
 	}
 	defer f.Close()
 	list, err := pricesheet.Read(cmdenv.SourceName(path), f, o)
 	if errors.Is(err, pricesheet.ErrCurrency) {
-		return nil, cmdenv.LocalError(fmt.Errorf("read price list: %w", err), "a book has one currency; set it with --currency")
+		return nil, exit.LocalError(fmt.Errorf("read price list: %w", err), "a book has one currency; set it with --currency")
 	}
 	if err != nil {
 		return nil, cmdenv.TableError(fmt.Errorf("read price list: %w", err))

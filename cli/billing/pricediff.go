@@ -14,6 +14,8 @@ import (
 	"github.com/creto-systems/creto/billing/modelprice"
 	"github.com/creto-systems/creto/billing/pricebook"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -84,7 +86,7 @@ func fetchVersion(ctx context.Context, cl *creto.Client, tenant nhi.ID, version 
 	copy(hash[:], version.GetSha256())
 	book, err := pricebook.FetchBook(ctx, cl, tenant, hash)
 	if errors.As(err, new(*pricebook.NotStoredError)) {
-		err = cmdenv.LocalError(err)
+		err = exit.LocalError(err)
 	}
 	return book, err
 }
@@ -113,7 +115,7 @@ func listModels(models []string) string {
 
 // reviewProposal reports what approving a proposal changes, as one of several that are approved
 // together. If the prices cannot be read, the approval proceeds with a warning.
-func reviewProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, p *proposal, together []*proposal, allowRemoval bool) error {
+func reviewProposal(ctx context.Context, env *cmdenv.Env, w *signing.Actor, p *proposal, together []*proposal, allowRemoval bool) error {
 	err := compareProposal(ctx, env, w, p, together, allowRemoval)
 	if errors.As(err, new(*pricebook.NotStoredError)) || status.Code(err) == codes.PermissionDenied {
 		env.Infof("warning: cannot compare this version with the approved ones: %v", err)
@@ -122,7 +124,7 @@ func reviewProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, p *pr
 	return err
 }
 
-func compareProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, p *proposal, together []*proposal, allowRemoval bool) error {
+func compareProposal(ctx context.Context, env *cmdenv.Env, w *signing.Actor, p *proposal, together []*proposal, allowRemoval bool) error {
 	version, book := p.version, p.book
 	versions, err := invoicing.ListBookVersions(ctx, w.Client, w.Tenant(), version.GetId())
 	if err != nil {
@@ -146,7 +148,7 @@ func compareProposal(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, p *p
 		// The proposer cannot have meant to remove models from a version that was not approved yet.
 		outdated := replaced.GetActivatedIndex() > version.GetProposedIndex()
 		if removed := modelprice.Models(changes, modelprice.Removed); outdated && len(removed) > 0 && !allowRemoval {
-			return cmdenv.LocalError(
+			return exit.LocalError(
 				fmt.Errorf("this version would remove %s: it was proposed before version %x was approved", listModels(removed), replaced.GetSha256()),
 				fmt.Sprintf("see the difference with `creto price show %x --diff`", version.GetSha256()),
 				"propose any missing change again from the version in force, or pass --allow-removal")

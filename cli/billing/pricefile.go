@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/genai"
@@ -27,11 +28,11 @@ type usageLine struct {
 func readUsage(env *cmdenv.Env, path string) ([]price.Usage, error) {
 	text, err := env.ReadText(path, yamlfile.MaxSize)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read usage: %w", err))
+		return nil, exit.LocalError(fmt.Errorf("read usage: %w", err))
 	}
 	usage, err := parseUsage(text, cmdenv.FileWarnings(env, path))
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read usage: %s: %w", cmdenv.InputName(path), err),
+		return nil, exit.LocalError(fmt.Errorf("read usage: %s: %w", cmdenv.InputName(path), err),
 			"expected a list of {meter: NAME, units: N}, with optional dimensions in of: {NAME: VALUE}")
 	}
 	return usage, nil
@@ -102,7 +103,7 @@ func parseOf(list []string) (map[string]string, error) {
 	for _, s := range list {
 		name, value, ok := strings.Cut(s, "=")
 		if _, twice := of[name]; !ok || name == "" || twice {
-			return nil, cmdenv.UsageError(fmt.Errorf("--dim %q is not NAME=VALUE, or repeats a name", s))
+			return nil, exit.UsageError(fmt.Errorf("--dim %q is not NAME=VALUE, or repeats a name", s))
 		}
 		of[name] = value
 	}

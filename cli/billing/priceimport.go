@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/pricebook/litellm"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/price"
 )
@@ -15,15 +16,15 @@ import (
 func readLiteLLM(ctx context.Context, env *cmdenv.Env, source, id string, effective time.Time) (_ *price.Book, notes []string, _ error) {
 	text, err := cmdenv.ReadSource(ctx, env, source, litellm.MaxSize)
 	if err != nil {
-		return nil, nil, cmdenv.LocalError(fmt.Errorf("read price list: %w", err))
+		return nil, nil, exit.LocalError(fmt.Errorf("read price list: %w", err))
 	}
 	if err := yamlfile.CheckJSON(text); err != nil {
-		return nil, nil, cmdenv.LocalError(fmt.Errorf("read price list: %s: %w", cmdenv.SourceName(source), err),
+		return nil, nil, exit.LocalError(fmt.Errorf("read price list: %s: %w", cmdenv.SourceName(source), err),
 			"expected LiteLLM's JSON model map; for a spreadsheet, pass --from csv to `creto price import`")
 	}
 	book, notes, err := litellm.Convert(text, id, effective)
 	if err != nil {
-		return nil, nil, cmdenv.LocalError(fmt.Errorf("read %s: %w", cmdenv.SourceName(source), err))
+		return nil, nil, exit.LocalError(fmt.Errorf("read %s: %w", cmdenv.SourceName(source), err))
 	}
 	return book, notes, nil
 }
@@ -43,7 +44,7 @@ func importLiteLLM(ctx context.Context, env *cmdenv.Env, path, id, currency stri
 	}
 	if fallbacks {
 		if err := litellm.AddFallbackPrices(book); err != nil {
-			return nil, cmdenv.LocalError(err)
+			return nil, exit.LocalError(err)
 		}
 		if !book.HasFamilies() {
 			env.Infof("warning: the book has no fallback prices, because the list has no Claude, GPT or Gemini model with a version")

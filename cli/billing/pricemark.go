@@ -8,6 +8,8 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/setup/spec"
 )
@@ -27,12 +29,12 @@ billing role, or by the tenant's authority (--as).`,
 		Example: "  creto price mark services --sales", Args: cmdenv.ExactArgs("BOOK"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flags().Changed("sales") {
-				return cmdenv.UsageError(errors.New("pass --sales, or --sales=false to remove the mark"))
+				return exit.UsageError(errors.New("pass --sales, or --sales=false to remove the mark"))
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				book, err := invoicing.MarkBook(ctx, w.Client, w, invoicing.Mark{ID: args[0], Sales: sales, GatewayBook: spec.PriceBookID})
 				if errors.As(err, new(*invoicing.Error)) {
-					return cmdenv.LocalError(err, "`creto price books` lists the books")
+					return exit.LocalError(err, "`creto price books` lists the books")
 				}
 				if err != nil {
 					return err
@@ -49,7 +51,7 @@ billing role, or by the tenant's authority (--as).`,
 }
 
 // warnSecondBook warns if a book would draw on budgets beside another one.
-func warnSecondBook(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, book *kind.BookBody) {
+func warnSecondBook(ctx context.Context, env *cmdenv.Env, w *signing.Actor, book *kind.BookBody) {
 	// The warning is optional, so a failed read is no error.
 	if other, err := invoicing.OtherCostBook(ctx, w.Client, w.Tenant(), book.ID, book.Currency); err == nil && other != "" {
 		env.Infof("warning: price books %q and %q both draw on budgets in %s, and cost reports then need --book", other, book.ID, book.Currency)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -22,13 +24,13 @@ func resolveFund(ctx context.Context, env *cmdenv.Env, category, text string) (n
 		return err
 	})
 	if _, ok := errors.AsType[*invoicing.Error](err); ok {
-		return id, cmdenv.LocalError(err, "run `creto "+category+" list` to see names and IDs")
+		return id, exit.LocalError(err, "run `creto "+category+" list` to see names and IDs")
 	}
 	return id, err
 }
 
 // resolveBook returns the hash of a price book given as a hash, a file or a book ID, in that order.
-func resolveBook(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, text string) (nhi.Digest, error) {
+func resolveBook(ctx context.Context, env *cmdenv.Env, w *signing.Actor, text string) (nhi.Digest, error) {
 	var hash nhi.Digest
 	if _, err := cmdenv.DecodeHex(hash[:], text); err == nil {
 		return hash, nil
@@ -42,7 +44,7 @@ func resolveBook(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, text str
 	}
 	hash, err := invoicing.FindBook(ctx, w.Client, w.Tenant(), text)
 	if _, ok := errors.AsType[*invoicing.Error](err); ok {
-		return hash, cmdenv.LocalError(err, "pass an existing file, or an ID or SHA-256 from `creto price books`")
+		return hash, exit.LocalError(err, "pass an existing file, or an ID or SHA-256 from `creto price books`")
 	}
 	return hash, err
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -69,7 +71,7 @@ func customerOfAccount(ctx context.Context, env *cmdenv.Env, text string) (nhi.I
 	}
 	payer, err := resolvePayer(ctx, env, &cretov1.ResolvePayerRequest{Of: &cretov1.ResolvePayerRequest_Account{Account: account.ID[:]}})
 	if err == nil && names.ToID(payer.GetAccount()) != account.ID {
-		return nhi.ID{}, cmdenv.LocalError(fmt.Errorf("account %q is not a billing customer", text), "create one with `creto customer create "+cmdenv.ShellQuote(text)+" --currency CODE`")
+		return nhi.ID{}, exit.LocalError(fmt.Errorf("account %q is not a billing customer", text), "create one with `creto customer create "+shellword.Quote(text)+" --currency CODE`")
 	}
 	return names.ToID(payer.GetCustomer()), err
 }

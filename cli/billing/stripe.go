@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
@@ -38,10 +40,10 @@ func stripeDo(ctx context.Context, env *cmdenv.Env, name string, bodies ...strip
 	encoded := make([][]byte, len(bodies))
 	for i, b := range bodies {
 		if encoded[i], err = b.Encode(); err != nil {
-			return cmdenv.UsageError(err)
+			return exit.UsageError(err)
 		}
 	}
-	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		for i, body := range encoded {
 			r, err := w.Do(ctx, name, body, creto.WithAccount(w.Tenant()))
 			if err != nil && len(encoded) > 1 {
@@ -50,7 +52,7 @@ func stripeDo(ctx context.Context, env *cmdenv.Env, name string, bodies ...strip
 			if err != nil {
 				return err
 			}
-			if err := env.PrintObject(cmdenv.SubmittedOf(r)); err != nil {
+			if err := env.PrintObject(signing.SubmittedOf(r)); err != nil {
 				return err
 			}
 		}
@@ -82,7 +84,7 @@ stripe.set on the root account.`,
 			for _, m := range meters {
 				meter, event, ok := strings.Cut(m, "=")
 				if !ok {
-					return cmdenv.UsageError(fmt.Errorf("--meter %q is not METER=EVENT", m))
+					return exit.UsageError(fmt.Errorf("--meter %q is not METER=EVENT", m))
 				}
 				b.Meters = append(b.Meters, kind.StripeMeter{Meter: meter, Event: event})
 			}
@@ -138,19 +140,19 @@ func parseFeature(ctx context.Context, env *cmdenv.Env, s string) (f kind.Stripe
 	key, rest, _ := strings.Cut(s, "=")
 	words := strings.Split(rest, "/")
 	if len(words) != 3 {
-		return f, cmdenv.UsageError(fmt.Errorf("--feature %q is not KEY=METER/PERIOD/LIMIT", s))
+		return f, exit.UsageError(fmt.Errorf("--feature %q is not KEY=METER/PERIOD/LIMIT", s))
 	}
 	f = kind.StripeFeature{Key: key, Meter: words[0], Limit: kind.MaxAmount}
 	p, last, ok := kind.ParseSpan(words[1])
 	if !ok || last != 0 {
-		return f, cmdenv.UsageError(fmt.Errorf("period %q of --feature is not hour, day, week, month or total", words[1]))
+		return f, exit.UsageError(fmt.Errorf("period %q of --feature is not hour, day, week, month or total", words[1]))
 	}
 	if f.Period = p; words[2] == "unlimited" {
 		return f, nil
 	}
 	amount, err := limits.ParseAmount("limit", words[2])
 	if err != nil {
-		return f, cmdenv.UsageError(err)
+		return f, exit.UsageError(err)
 	}
 	err = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
 		f.Limit, err = limits.Resolve(ctx, cl, nhi.ID(tenant), f.Meter, amount, env.Settings.Warner(env.Err))
@@ -321,7 +323,7 @@ func parsePlace(what, s string) (index, place uint64, err error) {
 		place, err = strconv.ParseUint(p, 10, 8)
 	}
 	if err != nil {
-		return 0, 0, cmdenv.UsageError(fmt.Errorf("%s %q is not INDEX.PLACE, such as 1204.0", what, s))
+		return 0, 0, exit.UsageError(fmt.Errorf("%s %q is not INDEX.PLACE, such as 1204.0", what, s))
 	}
 	return index, place, nil
 }
@@ -371,7 +373,7 @@ currently linked Stripe customer.`,
 		Args: cmdenv.ExactArgs("LINE"), Example: "  creto stripe link Acme cus_right\n  creto stripe cancel 1204.0 --again --reason 'wrong customer'",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if b.Reason == "" {
-				return cmdenv.UsageError(errors.New("--reason is required"))
+				return exit.UsageError(errors.New("--reason is required"))
 			}
 			if b.Batch, b.Line, err = parsePlace("line", args[0]); err != nil {
 				return err

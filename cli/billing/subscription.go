@@ -17,6 +17,8 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -140,9 +142,9 @@ plan.set on the root account.`,
 				b.Fees = append(b.Fees, fee)
 			}
 			if err := b.Check(); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
 				r, err := cretov1.NewCustomerServiceClient(w.Client).GetPlan(ctx, &cretov1.GetPlanRequest{Tenant: tenant[:], Name: b.Name})
 				if err != nil && status.Code(err) != codes.NotFound {
@@ -159,13 +161,13 @@ plan.set on the root account.`,
 				b.Version = r.GetPlan().GetVersion() + 1
 				body, err := b.Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				res, err := w.Do(ctx, kind.PlanSet, body, creto.WithAccount(tenant))
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(res))
+				return env.PrintObject(signing.SubmittedOf(res))
 			})
 		},
 	}
@@ -179,7 +181,7 @@ plan.set on the root account.`,
 }
 
 // parseIncluded reads METER=N in the meters' units, and says what it has understood.
-func parseIncluded(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, list []string) (out []kind.Included, err error) {
+func parseIncluded(ctx context.Context, env *cmdenv.Env, w *signing.Actor, list []string) (out []kind.Included, err error) {
 	tenant := w.Tenant()
 	for _, text := range list {
 		name, number, _ := strings.Cut(text, "=")
@@ -189,7 +191,7 @@ func parseIncluded(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, list [
 		}
 		units, err := price.Parse(number)
 		if err != nil || kind.CheckMeter(name) != nil {
-			return nil, cmdenv.UsageError(fmt.Errorf("--included %q is not METER=N or METER=unlimited", text))
+			return nil, exit.UsageError(fmt.Errorf("--included %q is not METER=N or METER=unlimited", text))
 		}
 		r, err := cretov1.NewCatalogServiceClient(w.Client).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: name})
 		if err != nil && !creto.NotFound(err) {
@@ -202,7 +204,7 @@ func parseIncluded(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, list [
 		}
 		n, err := strconv.ParseUint(units.Mul(one).String(), 10, 63)
 		if err != nil {
-			return nil, cmdenv.UsageError(fmt.Errorf("--included %q is not a valid quantity: the meter has %d decimal places", text, m.GetScale()), "`creto meter list` shows each meter's scale")
+			return nil, exit.UsageError(fmt.Errorf("--included %q is not a valid quantity: the meter has %d decimal places", text, m.GetScale()), "`creto meter list` shows each meter's scale")
 		}
 		env.Infof("included %s: %s %s, stored as %d at scale %d; set the plan again if the scale changes", name, units, cmp.Or(m.GetUnit(), "units"), n, m.GetScale())
 		out = append(out, kind.Included{Meter: name, Amount: n})
@@ -227,10 +229,10 @@ func parseFee(s, currency string) (kind.Fee, error) {
 		}
 	}
 	if !ok {
-		return fee, cmdenv.UsageError(fmt.Errorf("--fee %q is not NAME=AMOUNT[:once][:arrears]", s))
+		return fee, exit.UsageError(fmt.Errorf("--fee %q is not NAME=AMOUNT[:once][:arrears]", s))
 	}
 	if err != nil {
-		return fee, cmdenv.UsageError(fmt.Errorf("--fee %q: %w", s, err), "write the amount in the plan's currency, such as base=49.00")
+		return fee, exit.UsageError(fmt.Errorf("--fee %q: %w", s, err), "write the amount in the plan's currency, such as base=49.00")
 	}
 	return fee, nil
 }
@@ -291,7 +293,7 @@ func changeFlag(c *cobra.Command, to *string, preset kind.Change) {
 func parseChange(s string) (kind.Change, error) {
 	c, ok := kind.ParseChange(s)
 	if !ok {
-		return 0, cmdenv.UsageError(fmt.Errorf("--when %q is not now, prorated or next", s))
+		return 0, exit.UsageError(fmt.Errorf("--when %q is not now, prorated or next", s))
 	}
 	return c, nil
 }
@@ -335,9 +337,9 @@ subscription.set on the root account.`,
 			}
 			b.Plan, b.Change = args[1], kind.ChangeNow
 			if err := b.Check(); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				p := names.Personal{}
 				if external != "" {
 					b.External, p.ExternalIDs = kind.External(w.Tenant(), kind.ExternalSubscription, external), []string{external}
@@ -355,10 +357,10 @@ subscription.set on the root account.`,
 	return c
 }
 
-func subscribe(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.SubscriptionBody, opts []creto.EventOption) error {
+func subscribe(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.SubscriptionBody, opts []creto.EventOption) error {
 	body, err := b.Encode()
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	r, err := w.Do(ctx, kind.SubscriptionSet, body, append(opts, creto.WithAccount(w.Tenant()))...)
 	if err != nil {
@@ -381,7 +383,7 @@ func newSubscriptionChangeCmd(env *cmdenv.Env) *cobra.Command {
 			if b.Change, err = parseChange(when); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error { return subscribe(ctx, env, w, &b, nil) })
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error { return subscribe(ctx, env, w, &b, nil) })
 		},
 	}
 	changeFlag(c, &when, kind.ChangeNext)
@@ -403,14 +405,14 @@ func newStandingCmd(env *cmdenv.Env, verb, short, event string) *cobra.Command {
 			}
 			body, err := kind.StandingBody{Subscription: id, Change: change}.Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Do(ctx, event, body, creto.WithAccount(w.Tenant()))
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}

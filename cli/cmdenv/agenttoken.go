@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/agents"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -19,20 +20,20 @@ var errNoAgentToken = errors.New("an agent's API token is required")
 // the configured one.
 func (s *Settings) AgentToken() (string, nhi.ID, error) {
 	token, file := s.token, s.tokenFile
-	if s.agent != nil {
-		if s.agent.NoToken {
-			return "", nhi.ID{}, UsageError(agents.ErrNoToken)
+	if s.Agent != nil {
+		if s.Agent.NoToken {
+			return "", nhi.ID{}, exit.UsageError(agents.ErrNoToken)
 		}
 		store, err := s.KeyStore()
 		if err != nil {
 			return "", nhi.ID{}, err
 		}
-		token, file = "", store.TokenFile(s.agent.Name)
+		token, file = "", store.TokenFile(s.Agent.Name)
 	}
 	if file != "" && (token == "" || s.From["token_file"] == "--token-file") {
 		b, err := textfile.Read(file, 4096)
 		if err != nil {
-			return "", nhi.ID{}, LocalError(fmt.Errorf("read token: %w", err))
+			return "", nhi.ID{}, exit.LocalError(fmt.Errorf("read token: %w", err))
 		}
 		token = strings.TrimSpace(string(b))
 		if !isRegularFile(file) { // a pipe can be read only once
@@ -41,7 +42,7 @@ func (s *Settings) AgentToken() (string, nhi.ID, error) {
 	}
 	tenant, _, ok := registry.ParseToken(token)
 	if !ok {
-		return "", nhi.ID{}, UsageError(errNoAgentToken,
+		return "", nhi.ID{}, exit.UsageError(errNoAgentToken,
 			"pass --agent NAME, or set CRETO_TOKEN or CRETO_TOKEN_FILE to the token from `creto agent create`")
 	}
 	return token, tenant, nil
@@ -55,13 +56,13 @@ func (s *Settings) NeedsLogin(err error) error {
 	case l.problem != nil:
 		return l.problem
 	case l.unused != "":
-		return LocalError(errors.New("your Creto login is not used because "+l.unused), "run `creto login URL` with your company's address")
+		return exit.LocalError(errors.New("your Creto login is not used because "+l.unused), "run `creto login URL` with your company's address")
 	}
-	return LocalError(errors.New("you are not signed in to Creto"), "run `creto login URL` with your company's address, or set CRETO_TOKEN")
+	return exit.LocalError(errors.New("you are not signed in to Creto"), "run `creto login URL` with your company's address, or set CRETO_TOKEN")
 }
 
 // AgentIsSupervised reports whether the stored profile of --agent says that it is supervised.
-func (s *Settings) AgentIsSupervised() bool { return s.agent != nil && s.agent.Supervised }
+func (s *Settings) AgentIsSupervised() bool { return s.Agent != nil && s.Agent.Supervised }
 
 // DialAsAgent connects with only an agent's token, which is that of [Settings.Session] or else of
 // [Env.AgentToken], and returns the token's tenant. It sends no request to the cluster's API.
@@ -77,7 +78,7 @@ func (env *Env) DialAsAgent(ctx context.Context) (*creto.Client, nhi.ID, error) 
 		if token, tenant, err = s.AgentToken(); err != nil {
 			return nil, nhi.ID{}, err
 		}
-		if s.agent != nil || !s.usesTokenFile() || !isRegularFile(s.tokenFile) {
+		if s.Agent != nil || !s.usesTokenFile() || !isRegularFile(s.tokenFile) {
 			s.token, s.tokenFile = token, ""
 		}
 		s.Cert, s.key = "", ""

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -40,7 +41,7 @@ func Decision(ctx context.Context, env *Env, cl *creto.Client, tenant nhi.ID, id
 		r, err := rpc.AwaitApproval(wait, &cretov1.AwaitApprovalRequest{Tenant: tenant[:], RequestId: id, WhileState: pending, TimeoutMs: 50_000})
 		// The node may say that the time is over before the context does.
 		if end, bounded := wait.Deadline(); status.Code(err) == codes.DeadlineExceeded && bounded && !time.Now().Before(end) && ctx.Err() == nil {
-			return nil, &Failure{Code: ExitUnavailable, Err: fmt.Errorf("request %d is still pending after %s", id, env.Settings.Timeout),
+			return nil, &exit.Failure{Code: exit.Unavailable, Err: fmt.Errorf("request %d is still pending after %s", id, env.Settings.Timeout),
 				Hints: []string{fmt.Sprintf("keep waiting with `creto approval await %d`", id)}}
 		}
 		if err != nil || r.GetApproval().GetState() != pending {
@@ -53,7 +54,7 @@ func Decision(ctx context.Context, env *Env, cl *creto.Client, tenant nhi.ID, id
 func StateError(p *cretov1.Approval) error {
 	switch s, _ := kind.ParseState(p.GetState()); s {
 	case kind.StateDenied, kind.StateExpired, kind.StateCancelled, kind.StateWithdrawn, kind.StateLapsed:
-		return &Failure{Code: exitApproval, Err: fmt.Errorf("request %d is %s", p.GetRequestId(), p.GetState())}
+		return &exit.Failure{Code: exit.Approval, Err: fmt.Errorf("request %d is %s", p.GetRequestId(), p.GetState())}
 	}
 	return nil
 }
@@ -64,8 +65,8 @@ func DetailError(d *cretov1.ApprovalDetail) error {
 	if err == nil || !d.GetVoided() {
 		return err
 	}
-	return &Failure{
-		Code: exitApproval, Err: fmt.Errorf("a policy change voided request %d", d.GetApproval().GetRequestId()), Hints: []string{"request the action again"},
+	return &exit.Failure{
+		Code: exit.Approval, Err: fmt.Errorf("a policy change voided request %d", d.GetApproval().GetRequestId()), Hints: []string{"request the action again"},
 	}
 }
 
@@ -74,12 +75,12 @@ func DetailError(d *cretov1.ApprovalDetail) error {
 func TokenRefusal(err error) error {
 	switch creto.ApprovalReason(err) {
 	case kind.ReasonOver, kind.ReasonAlreadyClaimed:
-		return &Failure{Code: exitApproval, Err: err}
+		return &exit.Failure{Code: exit.Approval, Err: err}
 	case "quota_exhausted":
-		return &Failure{Code: ExitQuota, Err: err}
+		return &exit.Failure{Code: exit.Quota, Err: err}
 	case "denied", "needs_approval", kind.ReasonScope, kind.ReasonStopped, kind.ReasonNotApproved, kind.ReasonOnHold, kind.ReasonNotExecutor, kind.ReasonNoApprovers,
 		kind.ReasonRestored:
-		return &Failure{Code: ExitRefused, Err: err} // without the hint about missing credentials
+		return &exit.Failure{Code: exit.Refused, Err: err} // without the hint about missing credentials
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -18,7 +19,7 @@ import (
 func ParseID(what, s string) (nhi.ID, error) {
 	id, err := nhi.ParseID(s)
 	if err != nil {
-		return id, UsageError(fmt.Errorf("%s %q is not an id", what, s), "an id has 26 characters, a to z and 2 to 7")
+		return id, exit.UsageError(fmt.Errorf("%s %q is not an id", what, s), "an id has 26 characters, a to z and 2 to 7")
 	}
 	return id, nil
 }
@@ -26,7 +27,7 @@ func ParseID(what, s string) (nhi.ID, error) {
 func ParseLink(s string) (nhi.LinkID, error) {
 	l, err := nhi.ParseLinkID(s)
 	if err != nil {
-		return l, UsageError(fmt.Errorf("link %q is not a link id", s), "a link id has 64 hexadecimal digits")
+		return l, exit.UsageError(fmt.Errorf("link %q is not a link id", s), "a link id has 64 hexadecimal digits")
 	}
 	return l, nil
 }
@@ -34,7 +35,7 @@ func ParseLink(s string) (nhi.LinkID, error) {
 func ParseIndex(what, s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil || n > verify.MaxTreeSize {
-		return 0, UsageError(fmt.Errorf("%s %q is not a leaf index", what, s))
+		return 0, exit.UsageError(fmt.Errorf("%s %q is not a leaf index", what, s))
 	}
 	return n, nil
 }
@@ -51,7 +52,7 @@ func ParseAt(s string) (*uint64, error) {
 func ParseAmount(what, s string) (uint64, error) {
 	n, err := strconv.ParseUint(strings.ReplaceAll(s, "_", ""), 10, 63)
 	if err != nil {
-		return 0, UsageError(fmt.Errorf("%s %q is not a whole number below 2^63", what, s))
+		return 0, exit.UsageError(fmt.Errorf("%s %q is not a whole number below 2^63", what, s))
 	}
 	return n, nil
 }
@@ -62,13 +63,13 @@ func ParseQuantities(args []string) ([]verify.Quantity, error) {
 	for _, a := range args {
 		meter, n, ok := strings.Cut(a, "=")
 		if !ok || meter == "" {
-			return nil, UsageError(fmt.Errorf("%q is not METER=N", a))
+			return nil, exit.UsageError(fmt.Errorf("%q is not METER=N", a))
 		}
 		if kind.CheckMeter(meter) != nil {
-			return nil, UsageError(fmt.Errorf("invalid meter name %q", meter), "use a lowercase letter, then up to 63 lowercase letters, digits, '_', '.' or '-'")
+			return nil, exit.UsageError(fmt.Errorf("invalid meter name %q", meter), "use a lowercase letter, then up to 63 lowercase letters, digits, '_', '.' or '-'")
 		}
 		if slices.ContainsFunc(out, func(q verify.Quantity) bool { return q.Meter == meter }) {
-			return nil, UsageError(fmt.Errorf("meter %s is given twice", meter))
+			return nil, exit.UsageError(fmt.Errorf("meter %s is given twice", meter))
 		}
 		amount, err := ParseAmount("amount of "+meter, n)
 		if err != nil {
@@ -85,7 +86,7 @@ func ParseTime(what, s string, now time.Time) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339Nano, "2006-01-02", "2006-01"} {
 		if t, err := time.Parse(layout, s); err == nil {
 			if !time.Unix(0, t.UnixNano()).Equal(t) {
-				return time.Time{}, UsageError(fmt.Errorf("%s %q is out of range", what, s), "use a time between 1970 and April 2262")
+				return time.Time{}, exit.UsageError(fmt.Errorf("%s %q is out of range", what, s), "use a time between 1970 and April 2262")
 			}
 			return t, nil
 		}
@@ -93,7 +94,7 @@ func ParseTime(what, s string, now time.Time) (time.Time, error) {
 	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
 		return now.Add(-d), nil
 	}
-	return time.Time{}, UsageError(fmt.Errorf("%s %q is not a valid time", what, s), "use 2026-11-25T08:00:00Z, 2026-11-25, or a duration before now such as 90m")
+	return time.Time{}, exit.UsageError(fmt.Errorf("%s %q is not a valid time", what, s), "use 2026-11-25T08:00:00Z, 2026-11-25, or a duration before now such as 90m")
 }
 
 // ParseDuration is time.ParseDuration that also accepts whole days, such as 7d.
@@ -125,11 +126,11 @@ func TimeRange(from, to string) (f, t int64, err error) {
 			return 0, 0, err
 		}
 		if *e.ns = at.UnixNano(); *e.ns <= 0 {
-			return 0, 0, UsageError(fmt.Errorf("%s is before 1970", e.name))
+			return 0, 0, exit.UsageError(fmt.Errorf("%s is before 1970", e.name))
 		}
 	}
 	if t != 0 && f >= t {
-		return 0, 0, UsageError(errors.New("--from is not before --to"))
+		return 0, 0, exit.UsageError(errors.New("--from is not before --to"))
 	}
 	return f, t, nil
 }
@@ -138,7 +139,7 @@ func TimeRange(from, to string) (f, t int64, err error) {
 func SplitColons(what, s string, names ...string) ([]string, error) {
 	parts := strings.Split(s, ":")
 	if len(parts) != len(names) || slices.Contains(parts, "") {
-		return nil, UsageError(fmt.Errorf("%s %q is not %s", what, s, strings.Join(names, ":")))
+		return nil, exit.UsageError(fmt.Errorf("%s %q is not %s", what, s, strings.Join(names, ":")))
 	}
 	return parts, nil
 }

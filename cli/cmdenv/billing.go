@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/pricebook"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -21,7 +22,7 @@ import (
 func (env *Env) ReadBook(path string, options ...yamlfile.Option) (*price.Book, error) {
 	text, err := env.ReadText(path, yamlfile.MaxSize)
 	if err != nil {
-		return nil, LocalError(fmt.Errorf("read price book: %w", err))
+		return nil, exit.LocalError(fmt.Errorf("read price book: %w", err))
 	}
 	return ParseBook(path, text, append(options, FileWarnings(env, path))...)
 }
@@ -38,7 +39,7 @@ func ParseBook(path string, text []byte, options ...yamlfile.Option) (*price.Boo
 	if invalid, ok := errors.AsType[*price.BookError](err); ok {
 		invalid.Where = InputName(path)
 	}
-	return book, LocalOr(err)
+	return book, exit.LocalOr(err)
 }
 
 // IsBookID reports whether a --book value is a book's ID, and not a file, a path or a hash.
@@ -77,7 +78,7 @@ func (env *Env) LoadBook(ctx context.Context, text string, options ...yamlfile.O
 		return err
 	})
 	if IsBookUnavailable(err) {
-		return nil, LocalError(err, "pass an existing file, or an ID or SHA-256 from `creto price books`")
+		return nil, exit.LocalError(err, "pass an existing file, or an ID or SHA-256 from `creto price books`")
 	}
 	return book, err
 }
@@ -116,5 +117,5 @@ func CustomerError(err error) error {
 	if !errors.Is(err, invoicing.ErrDropsPersonalData) {
 		return err
 	}
-	return &Failure{Code: ExitRefused, Err: err, Hints: []string{"use a read token whose role has event.addenda; `creto role show` lists the roles"}}
+	return &exit.Failure{Code: exit.Refused, Err: err, Hints: []string{"use a read token whose role has event.addenda; `creto role show` lists the roles"}}
 }

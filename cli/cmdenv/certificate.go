@@ -1,7 +1,6 @@
 package cmdenv
 
 import (
-	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -10,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	"github.com/creto-systems/creto/ops/certs"
 	"github.com/creto-systems/creto/server/datadir"
@@ -27,7 +28,7 @@ func (s *Settings) PrepareRenewal(dir string) {
 	f := datadir.SVIDFiles(dir)
 	s.Cert, s.key, s.CA = f.Cert, f.Key, f.Bundle
 	if key := filepath.Join(dir, "admin.key"); s.From["as"] != "--as" && exists(key) {
-		s.as = key
+		s.As = key
 	}
 }
 
@@ -36,13 +37,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Admin returns the actor as a signer of certificate requests.
-func (w *Actor) Admin() certs.Admin {
-	return certs.Admin{ID: w.Key.ID, Key: w.Signer, LedgerID: w.LedgerID()}
-}
-
-// dueAdminSVID returns the connection's certificate if it is an admin's and past half of its life.
-func (s *Settings) dueAdminSVID() *spiffe.SVID {
+// DueAdminSVID returns the connection's certificate if it is an admin's and past half of its life.
+func (s *Settings) DueAdminSVID() *spiffe.SVID {
 	if s.Cert == "" || s.renewing {
 		return nil
 	}
@@ -53,43 +49,15 @@ func (s *Settings) dueAdminSVID() *spiffe.SVID {
 	return svid
 }
 
-// renewAdminIfDue renews the connection's certificate while its admin's key is unlocked anyway. It
-// keeps the TLS key and replaces one file, so concurrent commands never see a mismatched pair. After
-// a failure, WarnOfExpiry names the manual command.
-func (env *Env) renewAdminIfDue(ctx context.Context, w *Actor) {
-	old, path := env.Settings.dueAdminSVID(), env.Settings.Cert
-	if old == nil || old.Principal().ID != w.Key.ID {
-		return
-	}
-	// A link or a read-only file is managed by something else.
-	info, err := os.Lstat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, min(2*time.Second, env.Settings.Timeout/4))
-	defer cancel()
-	svid, _, err := w.Admin().Renew(ctx, w.Client, old, true)
-	if err != nil {
-		return
-	}
-	// The same files must still connect if the cluster has moved to a CA that this bundle lacks.
-	if bundle, err := spiffe.LoadBundle(env.Settings.CA); err != nil || certs.Describe(svid.Certificate(), bundle).GetIssuer() == "" {
-		return
-	}
-	if datadir.ReplaceFile(path, certs.EncodePEM(svid.Certificate()), 0o644) == nil {
-		env.Infof("renewed certificate %s; it now expires in %s", path, Remaining(time.Until(svid.Certificate().NotAfter)))
-	}
-}
-
 // WarnOfExpiry warns if the command connected with an admin certificate that is due for renewal.
 func (env *Env) WarnOfExpiry() {
 	if !env.connected.Load() {
 		return
 	}
-	if svid := env.Settings.dueAdminSVID(); svid != nil {
+	if svid := env.Settings.DueAdminSVID(); svid != nil {
 		path := env.Settings.Cert
 		env.Infof("warning: certificate %s expires in %s; renew it with `creto cluster renew %s`",
-			path, Remaining(time.Until(svid.Certificate().NotAfter)), ShellQuote(filepath.Dir(path)))
+			path, Remaining(time.Until(svid.Certificate().NotAfter)), shellword.Quote(filepath.Dir(path)))
 	}
 }
 
@@ -125,10 +93,10 @@ func hintOfCertificate(err error) string {
 	// The CA is in a node's directory, or beside the directories that "creto init" wrote.
 	for _, ca := range []string{filepath.Join(dir, "..", datadir.CADir), filepath.Join(dir, "..", "..", datadir.CADir)} {
 		if exists(filepath.Join(ca, "ca.key")) {
-			return fmt.Sprintf("run `creto cluster renew %s --ca-dir %s`", ShellQuote(dir), ShellQuote(ca))
+			return fmt.Sprintf("run `creto cluster renew %s --ca-dir %s`", shellword.Quote(dir), shellword.Quote(ca))
 		}
 	}
-	return fmt.Sprintf("run `creto cluster renew %s --ca-dir CA`, where CA is the cluster's CA directory: ca/ from `creto init`, or a node's ca/", ShellQuote(dir))
+	return fmt.Sprintf("run `creto cluster renew %s --ca-dir CA`, where CA is the cluster's CA directory: ca/ from `creto init`, or a node's ca/", shellword.Quote(dir))
 }
 
 // hintOfHandshake explains a failed TLS handshake. gRPC reports it only as text.
@@ -149,7 +117,7 @@ func hintOfHandshake(message string) string {
 // CheckTTLFlag checks the certificate lifetime in --ttl. Zero means the default.
 func CheckTTLFlag(ttl time.Duration) error {
 	if ttl != 0 && (ttl < spiffe.MinTTL || ttl > spiffe.MaxTTL) {
-		return UsageError(fmt.Errorf("--ttl is %v, but must be from %.0fm to %.0fh", ttl, spiffe.MinTTL.Minutes(), spiffe.MaxTTL.Hours()))
+		return exit.UsageError(fmt.Errorf("--ttl is %v, but must be from %.0fm to %.0fh", ttl, spiffe.MinTTL.Minutes(), spiffe.MaxTTL.Hours()))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -36,10 +37,10 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 		if s.Tenant.IsZero() {
 			missing = errNoCluster
 		}
-		return nil, UsageError(missing, "pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR")
+		return nil, exit.UsageError(missing, "pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR")
 	}
 	if s.CA == "" && !creto.IsURL(addrs[0]) {
-		return nil, UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
+		return nil, exit.UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
 	}
 	o := creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Attempts: attempts}
 	if err := env.Settings.authenticate(ctx, &o); err != nil {
@@ -47,10 +48,10 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 	}
 	c, err := creto.Dial(ctx, o)
 	if errors.Is(err, creto.ErrTokenText) {
-		return nil, UsageError(creto.ErrTokenText, "--token-file and CRETO_TOKEN take a token from `creto token create`, not a key or certificate")
+		return nil, exit.UsageError(creto.ErrTokenText, "--token-file and CRETO_TOKEN take a token from `creto token create`, not a key or certificate")
 	}
 	if err != nil {
-		return nil, LocalError(err)
+		return nil, exit.LocalError(err)
 	}
 	env.connected.Store(true)
 	return c, nil
@@ -91,7 +92,7 @@ func (s *Settings) readToken() (string, error) {
 	}
 	b, err := textfile.Read(s.tokenFile, 4096)
 	if err != nil {
-		return "", LocalError(fmt.Errorf("read token: %w", err))
+		return "", exit.LocalError(fmt.Errorf("read token: %w", err))
 	}
 	return strings.TrimSpace(string(b)), nil
 }
@@ -108,7 +109,7 @@ func (env *Env) Call(ctx context.Context, fn func(ctx context.Context, c *creto.
 	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
 	defer cancel()
 	err := env.CallUnbounded(ctx, fn)
-	if _, explained := errors.AsType[*Failure](err); !explained && (errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded) {
+	if _, explained := errors.AsType[*exit.Failure](err); !explained && (errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded) {
 		return fmt.Errorf("no answer within %s from %s: %w", env.Settings.Timeout, strings.Join(env.Settings.Addrs, ", "), err)
 	}
 	return err
@@ -134,12 +135,12 @@ func (env *Env) Tenant() (nhi.ID, error) { return env.Settings.requireTenant() }
 func (s *Settings) requireTenant() (nhi.ID, error) {
 	if s.Tenant.IsZero() {
 		if source := s.From["tenant"]; source != "" {
-			return nhi.ID{}, UsageError(fmt.Errorf("%s: that is the system log, not a tenant's", source), "`creto ledger export --system` reads it")
+			return nhi.ID{}, exit.UsageError(fmt.Errorf("%s: that is the system log, not a tenant's", source), "`creto ledger export --system` reads it")
 		}
 		if len(s.Addrs) == 0 {
-			return nhi.ID{}, UsageError(errNoCluster, "to name a cluster, pass --addr HOST:PORT and --tenant ID, or set CRETO_ADDR and CRETO_TENANT")
+			return nhi.ID{}, exit.UsageError(errNoCluster, "to name a cluster, pass --addr HOST:PORT and --tenant ID, or set CRETO_ADDR and CRETO_TENANT")
 		}
-		return nhi.ID{}, UsageError(errors.New("no tenant"), "pass --tenant ID or set CRETO_TENANT")
+		return nhi.ID{}, exit.UsageError(errors.New("no tenant"), "pass --tenant ID or set CRETO_TENANT")
 	}
 	return s.Tenant, nil
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 // Group is a command that only groups its verbs.
@@ -23,24 +25,24 @@ func NoArgs(c *cobra.Command, args []string) error {
 		return nil
 	}
 	if !c.HasSubCommands() {
-		return UsageError(fmt.Errorf("unexpected argument %q: the command takes only flags", args[0]))
+		return exit.UsageError(fmt.Errorf("unexpected argument %q: the command takes only flags", args[0]))
 	}
 	err := fmt.Errorf("unknown command %q", args[0])
 	c.SuggestionsMinimumDistance = 2
 	if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-		return UsageError(err, "did you mean "+strings.Join(near, " or ")+"?")
+		return exit.UsageError(err, "did you mean "+strings.Join(near, " or ")+"?")
 	}
-	return UsageError(err)
+	return exit.UsageError(err)
 }
 
 // ExactArgs checks the number of arguments and names those that are missing.
 func ExactArgs(names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) < len(names) {
-			return UsageError(fmt.Errorf("missing argument: %s", strings.Join(names[len(args):], " ")))
+			return exit.UsageError(fmt.Errorf("missing argument: %s", strings.Join(names[len(args):], " ")))
 		}
 		if len(args) > len(names) {
-			return UsageError(fmt.Errorf("unexpected argument %q", args[len(names)]))
+			return exit.UsageError(fmt.Errorf("unexpected argument %q", args[len(names)]))
 		}
 		return nil
 	}
@@ -50,7 +52,7 @@ func ExactArgs(names ...string) cobra.PositionalArgs {
 func MinOneArg(name string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return UsageError(errors.New("missing argument: " + name))
+			return exit.UsageError(errors.New("missing argument: " + name))
 		}
 		return nil
 	}
@@ -68,7 +70,7 @@ func StaleFlag(c *cobra.Command, stale *bool) {
 
 func OptionalArg(_ *cobra.Command, args []string) error {
 	if len(args) > 1 {
-		return UsageError(fmt.Errorf("unexpected argument %q", args[1]))
+		return exit.UsageError(fmt.Errorf("unexpected argument %q", args[1]))
 	}
 	return nil
 }

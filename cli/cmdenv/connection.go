@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -77,7 +78,7 @@ func (e noAccessError) Error() string {
 // explainNoAccess names the causes of "not found" if the connection cannot see the tenant at all.
 func (s *Settings) explainNoAccess(ctx context.Context, c *creto.Client, err error) error {
 	tenant := s.Tenant
-	if _, explained := errors.AsType[*Failure](err); explained || status.Code(err) != codes.NotFound || tenant.IsZero() {
+	if _, explained := errors.AsType[*exit.Failure](err); explained || status.Code(err) != codes.NotFound || tenant.IsZero() {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceWait)
@@ -85,7 +86,7 @@ func (s *Settings) explainNoAccess(ctx context.Context, c *creto.Client, err err
 	if _, probe := cretov1.NewIdentityServiceClient(c).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]}); status.Code(probe) != codes.NotFound {
 		return err
 	}
-	return &Failure{Code: ExitNotFound, Err: noAccessError{err, tenant}, Hints: []string{
+	return &exit.Failure{Code: exit.NotFound, Err: noAccessError{err, tenant}, Hints: []string{
 		"check the tenant, token and certificate with `creto config print`",
 		"an administrator can check the token with `creto token list`, renew an agent with `creto agent renew`, and grant a role with `creto role set`",
 		"a registrar or tenant admin replaces an expired connection token with `creto token create --identity NAME`, over another administrator's connection; " +

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	messaging "github.com/creto-systems/creto/messaging/kind"
@@ -68,8 +69,8 @@ type errorDetails struct {
 }
 
 // ViewError returns the machine-readable form of a failure.
-func ViewError(f *Failure) errorView {
-	v := errorView{Code: f.Code, Message: f.Text(), Hints: f.Hints, Retry: f.retry.Milliseconds()}
+func ViewError(f *exit.Failure) errorView {
+	v := errorView{Code: f.Code, Message: f.Text(), Hints: f.Hints, Retry: f.Retry.Milliseconds()}
 	for _, e := range exitCodes {
 		if e.code == f.Code {
 			v.Name = e.name

@@ -4,7 +4,7 @@ package cmdenv
 // and name no signer. Otherwise it returns "".
 func (s *Settings) DevOwnerKey() string {
 	switch {
-	case s.as != "":
+	case s.As != "":
 		return ""
 	case s.Ready != nil && s.Ready.Test:
 		return s.Ready.OwnerKey

@@ -13,6 +13,8 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/cli/devcluster"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -119,7 +121,7 @@ func (s *Settings) NoDiscoveryReason(getenv func(string) string) string {
 		return "CRETO_READY is set"
 	}
 	// A name selects one of the cluster's own identities, but a key file is a credential.
-	if info, err := os.Stat(s.as); s.as != "" && (err == nil && !info.IsDir() || agents.CheckName(s.as) != nil) {
+	if info, err := os.Stat(s.As); s.As != "" && (err == nil && !info.IsDir() || agents.CheckName(s.As) != nil) {
 		return s.From["as"] + " names a key file"
 	}
 	return s.agentReason(getenv)
@@ -155,7 +157,7 @@ func (s *Settings) discover(c *cobra.Command, getenv func(string) string) error 
 	values := ReadySettings(s.Ready)
 	for _, t := range SettingTable {
 		if err := s.supply(t.Name, values[t.Name], FromDiscovery); err != nil {
-			return LocalError(fmt.Errorf("%s: %w", s.discovered.ReadyFile, err))
+			return exit.LocalError(fmt.Errorf("%s: %w", s.discovered.ReadyFile, err))
 		}
 	}
 	return nil
@@ -181,7 +183,7 @@ var ErrNoDevCluster = errors.New("no development cluster is running")
 func (env *Env) FindDevCluster() (*devcluster.Cluster, error) {
 	s := &env.Settings
 	if reason := s.agentReason(env.Getenv); reason != "" {
-		return nil, LocalError(errors.New(reason), "use a shell without that setting, or pass --ready FILE")
+		return nil, exit.LocalError(errors.New(reason), "use a shell without that setting, or pass --ready FILE")
 	}
 	var list []*devcluster.Cluster
 	list, s.discoveryWarning = DevClusters(env.Getenv)
@@ -189,16 +191,16 @@ func (env *Env) FindDevCluster() (*devcluster.Cluster, error) {
 	if i := slices.IndexFunc(list, s.Selects); i >= 0 {
 		list = list[i : i+1]
 	} else if reason := s.NoDiscoveryReason(env.Getenv); reason != "" && !s.fromDevEnv() {
-		return nil, LocalError(fmt.Errorf("another cluster is configured: %s", reason),
+		return nil, exit.LocalError(fmt.Errorf("another cluster is configured: %s", reason),
 			append([]string{"this command prints only a development cluster's settings; use a shell without that setting, or pass --ready FILE"},
 				ClusterChoices(list)...)...)
 	}
 	switch len(list) {
 	case 0:
 		if crashed := CrashedDevClusters(env.Getenv); len(crashed) > 0 {
-			return nil, LocalError(errors.New("the development cluster ended unexpectedly"), crashHints(crashed)...)
+			return nil, exit.LocalError(errors.New("the development cluster ended unexpectedly"), crashHints(crashed)...)
 		}
-		return nil, LocalError(ErrNoDevCluster, "start one with `creto dev --detach`, or pass --ready FILE")
+		return nil, exit.LocalError(ErrNoDevCluster, "start one with `creto dev --detach`, or pass --ready FILE")
 	case 1:
 		s.discovered = list[0]
 		return list[0], nil
@@ -229,13 +231,13 @@ func (s *Settings) Selects(c *devcluster.Cluster) bool {
 }
 
 func severalClusters(list []*devcluster.Cluster) error {
-	return LocalError(fmt.Errorf("%d development clusters are running", len(list)),
+	return exit.LocalError(fmt.Errorf("%d development clusters are running", len(list)),
 		append(ClusterChoices(list), "set CRETO_READY to one of these files to choose for a whole shell")...)
 }
 
 // ClusterChoices returns a hint for each cluster, with the flag that selects it.
 func ClusterChoices(list []*devcluster.Cluster) []string {
 	return Map(list, func(c *devcluster.Cluster) string {
-		return fmt.Sprintf("for the one at %s (process %d), pass --ready %s", c.GRPC[0], c.PID, ShellQuote(c.ReadyFile))
+		return fmt.Sprintf("for the one at %s (process %d), pass --ready %s", c.GRPC[0], c.PID, shellword.Quote(c.ReadyFile))
 	})
 }

@@ -1,3 +1,3 @@
-// Package cmdenv provides what every command needs: settings, the cluster connection, the signer,
-// output formats and exit codes.
+// Package cmdenv is a command's environment: its settings, the connection that they describe, and its
+// output. Events are signed in package signing.
 package cmdenv

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -17,17 +18,17 @@ import (
 func EvidenceError(err error) error {
 	switch {
 	case errors.Is(err, evidence.ErrNoTrust):
-		return UsageError(err, "pass --trust FILE; download the file with `creto ledger trust` and confirm its fingerprint with the operator")
+		return exit.UsageError(err, "pass --trust FILE; download the file with `creto ledger trust` and confirm its fingerprint with the operator")
 	case errors.Is(err, evidence.ErrDirectory):
-		return LocalError(err, "pass the files in the directory instead")
+		return exit.LocalError(err, "pass the files in the directory instead")
 	case errors.Is(err, evidence.ErrNeedsFile):
-		return LocalError(err, "write it to a file first")
+		return exit.LocalError(err, "write it to a file first")
 	case errors.As(err, new(*evidence.TrustError)):
-		return &Failure{Code: ExitUntrusted, Err: err, Hints: []string{"ask the operator to send it again as an attachment, or download it with `creto ledger trust`; then confirm its fingerprint"}}
+		return &exit.Failure{Code: exit.Untrusted, Err: err, Hints: []string{"ask the operator to send it again as an attachment, or download it with `creto ledger trust`; then confirm its fingerprint"}}
 	case errors.As(err, new(*evidence.HeaderError)):
-		return &Failure{Code: ExitMalformed, Err: err, Hints: []string{"expected a completeness file, as written by `creto ledger export`"}}
+		return &exit.Failure{Code: exit.Malformed, Err: err, Hints: []string{"expected a completeness file, as written by `creto ledger export`"}}
 	case errors.As(err, new(*evidence.FutureError)):
-		return UsageError(err, "omit --to to include everything until now, or wait for the period to end")
+		return exit.UsageError(err, "omit --to to include everything until now, or wait for the period to end")
 	}
 	return err
 }

@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"runtime"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/boundedfile"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/internal/yamlfile"
 )
@@ -66,28 +70,32 @@ func (env *Env) ReadBytes(path string, max int64) ([]byte, error) {
 	return b, err
 }
 
-// CreateFile writes a file that must not exist, readable by its owner only.
-func CreateFile(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
 // Output writes data to a file that must not exist, or to stdout where none is named and that is no terminal.
 func (env *Env) Output(path string, data []byte, text bool) error {
 	if path == "" || path == "-" {
 		if !text && IsTerminal(env.Out) {
-			return UsageError(errors.New("this is a binary file, and stdout is a terminal"), "name a file with --out")
+			return exit.UsageError(errors.New("this is a binary file, and stdout is a terminal"), "name a file with --out")
 		}
 		_, err := env.Out.Write(data)
 		return err
 	}
-	if err := CreateFile(path, data); err != nil {
-		return LocalError(fmt.Errorf("write file: %w", err))
+	if err := durable.CreateFile(path, data); err != nil {
+		return exit.LocalError(fmt.Errorf("write file: %w", err))
 	}
 	env.Infof("written to %s", path)
 	return nil
+}
+
+// StateDir returns the user's directory for state that belongs to this machine, or "".
+func StateDir(getenv func(string) string) string {
+	if dir := getenv("XDG_STATE_HOME"); filepath.IsAbs(dir) {
+		return dir
+	}
+	if runtime.GOOS == "windows" {
+		return getenv("LOCALAPPDATA")
+	}
+	if home := getenv("HOME"); home != "" {
+		return filepath.Join(home, ".local", "state")
+	}
+	return ""
 }

@@ -28,20 +28,6 @@ func HashOf(b []byte) string {
 	return HexOf(b)
 }
 
-// ShellQuote quotes a word for a POSIX shell, where it needs to be.
-func ShellQuote(s string) string {
-	safe := s != ""
-	for _, r := range s {
-		if !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:,@%+=", r) {
-			safe = false
-		}
-	}
-	if safe {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
 func HexHash(d nhi.Digest) string { return HexOf(d[:]) }
 
 func QualityText(q verify.Quality) string {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
 	"github.com/creto-systems/creto/cli/session"
 	"github.com/creto-systems/creto/nhi"
@@ -55,7 +56,7 @@ type shortLived struct {
 func (s *Settings) LoginStore(getenv func(string) string) (*session.Store, error) {
 	state := StateDir(getenv)
 	if !filepath.IsAbs(state) {
-		return nil, LocalError(errors.New("the home directory is unknown"), "set HOME or XDG_STATE_HOME")
+		return nil, exit.LocalError(errors.New("the home directory is unknown"), "set HOME or XDG_STATE_HOME")
 	}
 	store := &session.Store{
 		Dir:       filepath.Join(state, "creto", "login"),
@@ -168,6 +169,12 @@ func (s *Settings) LoginHasRole(role roles.Role) bool {
 	return slices.Contains(s.shortLived.roles, role.String())
 }
 
+// UsesWorkload reports whether connections use a workload's token exchange.
+func (s *Settings) UsesWorkload() bool { return s.shortLived.workload }
+
+// AppliesAsWorkload reports whether a workload runs `creto apply`.
+func (s *Settings) AppliesAsWorkload() bool { return s.shortLived.workload && s.shortLived.applies }
+
 // IsWorkload reports whether a workload's identity is configured.
 func (s *Settings) IsWorkload() bool {
 	return cmp.Or(s.Values["identity_token_file"], s.Values["identity_audience"]) != ""
@@ -182,7 +189,7 @@ func (s *Settings) WorkloadSource(getenv func(string) string) (*session.Source, 
 		return getenv(name)
 	})
 	if err != nil {
-		return nil, LocalError(err, "`creto config print` shows where each value comes from")
+		return nil, exit.LocalError(err, "`creto config print` shows where each value comes from")
 	}
 	config.CA = cmp.Or(config.CA, getenv("SSL_CERT_FILE"))
 	return session.Workload(config), nil
@@ -270,7 +277,7 @@ func (s *Settings) supplyGrant(g *session.Grant, dir, source string) error {
 	if d.Trust != "" {
 		values["trust"] = session.TrustFile(dir)
 	}
-	if !s.shortLived.otherAgent && cmp.Or(s.as, s.Authority, s.admin, s.owner) == "" {
+	if !s.shortLived.otherAgent && cmp.Or(s.As, s.Authority, s.Admin, s.owner) == "" {
 		values["account"] = d.Account
 	}
 	for name, value := range values {
@@ -341,7 +348,7 @@ func (s *Settings) Session(ctx context.Context) (*session.Source, *session.Grant
 			return nil, nil, err
 		}
 		if err := errors.Join(g.WriteFiles(l.dir), s.supplyGrant(g, l.dir, fromExchange)); err != nil {
-			return nil, nil, LocalError(err)
+			return nil, nil, exit.LocalError(err)
 		}
 		// A configured CA is that of the HTTP API. The gRPC addresses come with their own.
 		if s.From["addr"] == fromExchange && g.Details.CA != "" && !s.UsesURL() {
@@ -368,7 +375,7 @@ func (s *Settings) CAFromSession() bool {
 func TempDir() (string, error) {
 	dir, err := os.MkdirTemp("", "creto-session-")
 	if err != nil {
-		return "", LocalError(fmt.Errorf("create a temporary directory: %w", err), "set TMPDIR to a writable directory")
+		return "", exit.LocalError(fmt.Errorf("create a temporary directory: %w", err), "set TMPDIR to a writable directory")
 	}
 	return dir, nil
 }
@@ -388,21 +395,21 @@ func SessionError(err error) error {
 	case err == nil, errors.Is(err, context.Canceled):
 		return err
 	case errors.Is(err, session.ErrNoLogin):
-		return LocalError(errors.New(refusal.Reason), refusal.Fix)
+		return exit.LocalError(errors.New(refusal.Reason), refusal.Fix)
 	case refused && refusal.Fix == "":
-		return &Failure{Code: ExitRefused, Err: errors.New(refusal.Reason)}
+		return &exit.Failure{Code: exit.Refused, Err: errors.New(refusal.Reason)}
 	case refused:
-		return &Failure{Code: ExitRefused, Err: errors.New(refusal.Reason), Hints: []string{refusal.Fix}}
+		return &exit.Failure{Code: exit.Refused, Err: errors.New(refusal.Reason), Hints: []string{refusal.Fix}}
 	case local, errors.Is(err, creto.ErrTokenText):
-		return LocalError(err)
+		return exit.LocalError(err)
 	case errors.Is(err, session.ErrUnavailable):
-		return &Failure{Code: ExitUnavailable, Err: err, Hints: []string{"try again later, and tell an admin if it lasts"}}
+		return &exit.Failure{Code: exit.Unavailable, Err: err, Hints: []string{"try again later, and tell an admin if it lasts"}}
 	}
-	return &Failure{Code: ExitUnavailable, Err: err, Hints: []string{"check your network connection and try again"}}
+	return &exit.Failure{Code: exit.Unavailable, Err: err, Hints: []string{"check your network connection and try again"}}
 }
 
 // explainLogin adds to a failure why the user's login did not help.
-func (s *Settings) explainLogin(f *Failure) {
+func (s *Settings) explainLogin(f *exit.Failure) {
 	l := &s.shortLived
 	code := status.Code(f.Err)
 	missing := errors.Is(f.Err, errNoCluster) || errors.Is(f.Err, errNoAddress) || errors.Is(f.Err, errNoAgentToken)
@@ -415,7 +422,7 @@ func (s *Settings) explainLogin(f *Failure) {
 		f.Hints = append(f.Hints, "your login is not used because "+l.unused)
 	case missing && l.source == nil && !s.DiscoveryOff() && s.Ready == nil:
 		f.Hints = append(f.Hints, "if your company runs Creto, sign in with `creto login URL`")
-	case f.Code == ExitUntrusted && s.From["trust"] == FromLogin:
+	case f.Code == exit.Untrusted && s.From["trust"] == FromLogin:
 		f.Hints = append(f.Hints, "the trust file is that of your login; for another cluster's file, pass --trust FILE")
 	case denied && len(l.roles) > 0:
 		f.Hints = append(f.Hints, "you are connected with the role "+strings.Join(l.roles, " and ")+

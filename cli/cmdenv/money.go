@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -71,13 +72,13 @@ func CheckMoneyMeter(ctx context.Context, client *creto.Client, tenant nhi.ID, m
 	r, err := cretov1.NewCatalogServiceClient(client).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: meter})
 	switch {
 	case status.Code(err) == codes.NotFound || r.GetMeter().GetRetired():
-		return &Failure{Code: ExitRefused, Err: fmt.Errorf("money meter %s is not available", meter), Hints: []string{
+		return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("money meter %s is not available", meter), Hints: []string{
 			"budgets require that meter, and permission to read the tenant's meters",
 		}}
 	case err != nil:
 		return fmt.Errorf("read meter %s: %w", meter, err)
 	case !r.GetMeter().GetStandard():
-		return &Failure{Code: ExitRefused, Err: fmt.Errorf("budgets in this currency are unavailable because the tenant has defined its own meter %s", meter), Hints: []string{
+		return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("budgets in this currency are unavailable because the tenant has defined its own meter %s", meter), Hints: []string{
 			"limit that meter with `creto quota set`, or retire it with `creto meter retire " + meter + "`",
 		}}
 	}
@@ -106,9 +107,9 @@ func CheckBudget(ctx context.Context, env *Env, client *creto.Client, tenant nhi
 }
 
 // ExplainBudget replaces the hints of a refusal by a budget with hints in money.
-func (env *Env) ExplainBudget(f *Failure) {
+func (env *Env) ExplainBudget(f *exit.Failure) {
 	r, ok := errors.AsType[*creto.RefusedError](f.Err)
-	if !ok || f.Code != ExitQuota {
+	if !ok || f.Code != exit.Quota {
 		return
 	}
 	if q, err := kind.DecodeRefusal(r.Result.Detail); err == nil && env.Currency(q.Meter) != "" {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/customeraccount"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -62,7 +63,7 @@ func (env *Env) readNames(ctx context.Context, kind names.Kind, read nameReader)
 	}
 	defer client.Close()
 	d, err := read(ctx, client, tenant)
-	if p := env.Settings.agent; p != nil && kind != names.Customer && status.Code(err) == codes.PermissionDenied {
+	if p := env.Settings.Agent; p != nil && kind != names.Customer && status.Code(err) == codes.PermissionDenied {
 		// An agent in a strict tenant cannot read names, but its profile has its own.
 		own := names.Entry{ID: p.ID, Name: p.Name}
 		if kind == names.Account {
@@ -179,29 +180,29 @@ func (env *Env) resolve(ctx context.Context, kind names.Kind, text string) (nhi.
 	if err != nil {
 		err = fmt.Errorf("%s %q is not an id, and looking it up by name failed: %w", kind, text, err)
 		if status.Code(err) == codes.PermissionDenied {
-			return nhi.ID{}, LocalError(err, namesHint)
+			return nhi.ID{}, exit.LocalError(err, namesHint)
 		}
 		return nhi.ID{}, err
 	}
 	id, err := d.Resolve(text)
 	if ambiguous, ok := errors.AsType[*names.AmbiguousError](err); ok {
-		return id, LocalError(err, Map(ambiguous.Candidates, func(e names.Entry) string { return "candidate: " + e.String() })...)
+		return id, exit.LocalError(err, Map(ambiguous.Candidates, func(e names.Entry) string { return "candidate: " + e.String() })...)
 	}
 	if err != nil && kind == names.Account && strings.HasPrefix(text, subaccount.Prefix) {
-		return id, LocalError(err, "before a customer's first usage, write WORKLOAD/"+text+" in `creto budget set`, `quota set` or `customer create`",
+		return id, exit.LocalError(err, "before a customer's first usage, write WORKLOAD/"+text+" in `creto budget set`, `quota set` or `customer create`",
 			ErasedCustomerHint(text))
 	}
 	if err != nil && d.Partial && len(env.Settings.shortLived.roles) > 0 {
-		return id, LocalError(err, "write the name as the console shows it, or use the ID if your role cannot read names")
+		return id, exit.LocalError(err, "write the name as the console shows it, or use the ID if your role cannot read names")
 	}
 	if err != nil && d.Partial && env.Settings.shortLived.own != nil {
-		return id, LocalError(err, "a login can name only its own agent, account and team; `creto budget get` shows them")
+		return id, exit.LocalError(err, "a login can name only its own agent, account and team; `creto budget get` shows them")
 	}
 	if err != nil && d.Partial {
-		return id, LocalError(err, "these credentials do not see every name; "+namesHint)
+		return id, exit.LocalError(err, "these credentials do not see every name; "+namesHint)
 	}
 	if err != nil {
-		return id, LocalError(err, fmt.Sprintf("run `creto %s list` to see names and ids", kind))
+		return id, exit.LocalError(err, fmt.Sprintf("run `creto %s list` to see names and ids", kind))
 	}
 	return id, nil
 }
@@ -284,4 +285,16 @@ func (env *Env) enableLabels(ctx context.Context) {
 		}
 		return labels
 	}
+}
+
+// SubjectsNamed returns everything of a kind that has a name, even revoked identities.
+func (env *Env) SubjectsNamed(ctx context.Context, kind names.Kind, name string) ([]names.Entry, error) {
+	d, err := env.lookup(ctx, kind, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case d.Partial:
+		return nil, names.ErrPartial // a hidden object could have the same name
+	}
+	return d.AllMatches(name), nil
 }

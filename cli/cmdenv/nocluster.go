@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/cli/devcluster"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 var (
@@ -16,7 +17,7 @@ var (
 )
 
 // ExplainDiscovery adds to a failure why the command did not use a development cluster or a login.
-func (env *Env) ExplainDiscovery(f *Failure) {
+func (env *Env) ExplainDiscovery(f *exit.Failure) {
 	defer env.Settings.explainLogin(f)
 	s := &env.Settings
 	switch {
@@ -27,12 +28,12 @@ func (env *Env) ExplainDiscovery(f *Failure) {
 		if list, _ := DevClusters(env.Getenv); len(list) > 0 {
 			f.Hints = slices.Insert(f.Hints, 0, s.notUsedHint(env.Getenv))
 		}
-	case f.Code == ExitUnavailable || isEndedDevFile(f.Err):
+	case f.Code == exit.Unavailable || isEndedDevFile(f.Err):
 		s.explainEndedCluster(env.Getenv, f)
 	}
 }
 
-func (s *Settings) explainNoCluster(getenv func(string) string, f *Failure) {
+func (s *Settings) explainNoCluster(getenv func(string) string, f *exit.Failure) {
 	if s.DiscoveryOff() {
 		f.Hints = slices.Insert(f.Hints, 0, s.From["discovery"]+" turns discovery off, so no development cluster is used; "+
 			"Creto turns it off for programs that it starts for an agent, such as the server behind `creto mcp`")
@@ -63,7 +64,7 @@ func (s *Settings) notUsedHint(getenv func(string) string) string {
 
 // explainEndedCluster replaces the hints if the settings are those of a development cluster that has
 // crashed or was replaced by another one.
-func (s *Settings) explainEndedCluster(getenv func(string) string, f *Failure) {
+func (s *Settings) explainEndedCluster(getenv func(string) string, f *exit.Failure) {
 	configured := func(c *devcluster.Cluster) bool { return s.Selects(c) && s.Values["tenant"] == c.Tenant }
 	list, _ := DevClusters(getenv)
 	if slices.ContainsFunc(list, configured) {

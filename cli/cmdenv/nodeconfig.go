@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/server/datadir"
 )
 
@@ -90,7 +91,7 @@ func sizeSetting(name, env, flag, usage string, p func(*datadir.Config) *int64) 
 func NodeConfig(env *Env, c *cobra.Command, path string) (cfg *datadir.Config, sources map[string]string, err error) {
 	base, err := datadir.LoadConfigAndWarn(path, func(warning string) { env.Infof("warning: %s", warning) })
 	if err != nil {
-		return nil, nil, LocalError(err, "`creto init` creates node directories and their configuration")
+		return nil, nil, exit.LocalError(err, "`creto init` creates node directories and their configuration")
 	}
 	sources = make(map[string]string)
 	unset := new(datadir.Config)
@@ -106,7 +107,7 @@ func NodeConfig(env *Env, c *cobra.Command, path string) (cfg *datadir.Config, s
 			continue
 		}
 		if err := s.set(base, value); err != nil {
-			return nil, nil, UsageError(fmt.Errorf("%s: invalid value %q for %s", source, value, s.Name))
+			return nil, nil, exit.UsageError(fmt.Errorf("%s: invalid value %q for %s", source, value, s.Name))
 		}
 		sources[s.Name] = source
 	}
@@ -121,7 +122,7 @@ func NodeConfig(env *Env, c *cobra.Command, path string) (cfg *datadir.Config, s
 		}
 	}
 	if err := base.Validate(); err != nil {
-		return base, sources, LocalError(err)
+		return base, sources, exit.LocalError(err)
 	}
 	return base, sources, nil
 }

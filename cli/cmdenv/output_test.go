@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"math"
 	"testing"
+
+	"github.com/creto-systems/creto/internal/shellword"
 )
 
 func TestCount(t *testing.T) {
@@ -17,7 +19,7 @@ func TestCount(t *testing.T) {
 
 func TestShellQuote(t *testing.T) {
 	for in, want := range map[string]string{"a/b-c.d": "a/b-c.d", "": "''", "a b": "'a b'", "it's": `'it'\''s'`, "$(x)": "'$(x)'", "a\nb": "'a\nb'"} {
-		if got := ShellQuote(in); got != want {
+		if got := shellword.Quote(in); got != want {
 			t.Errorf("quote %q: got %s, want %s", in, got, want)
 		}
 	}

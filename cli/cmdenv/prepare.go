@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/agents"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 )
 
@@ -28,7 +29,7 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 	env.reportDiscovery()
 	s.chooseSession(env.Getenv, c)
 	s.supplyFromURL()
-	s.as, s.Authority = s.KeyFile(s.as), s.KeyFile(s.Authority)
+	s.As, s.Authority = s.KeyFile(s.As), s.KeyFile(s.Authority)
 	if f := lookup(c, "agent"); f != nil && f.Changed {
 		if err := s.useAgent(f.Value.String()); err != nil {
 			return err
@@ -61,7 +62,7 @@ func (s *Settings) KeyStore() (agents.Store, error) {
 	if root == "" {
 		config, err := os.UserConfigDir()
 		if err != nil {
-			return agents.Store{}, LocalError(fmt.Errorf("find the key directory: %w", err), "set CRETO_KEY_DIR")
+			return agents.Store{}, exit.LocalError(fmt.Errorf("find the key directory: %w", err), "set CRETO_KEY_DIR")
 		}
 		root = filepath.Join(config, "creto", "keys")
 	}
@@ -70,7 +71,7 @@ func (s *Settings) KeyStore() (agents.Store, error) {
 
 // OwnerKeyFile returns the key file of the human who delegates to new agents, or "".
 func (s *Settings) OwnerKeyFile() string {
-	return cmp.Or(s.as, s.KeyFile(s.owner))
+	return cmp.Or(s.As, s.KeyFile(s.owner))
 }
 
 // KeyFile returns the stored key of that name, unless text is the path of a file.
@@ -92,11 +93,11 @@ func (s *Settings) loadAgent(name string) (agents.Store, error) {
 	if err != nil {
 		return store, err
 	}
-	if s.agent, err = store.Load(name); err != nil {
+	if s.Agent, err = store.Load(name); err != nil {
 		return store, err
 	}
 	if s.token == "" && s.tokenFile == "" && s.Cert == "" {
-		s.tokenFile = store.TokenFile(s.agent.Name)
+		s.tokenFile = store.TokenFile(s.Agent.Name)
 	}
 	return store, nil
 }
@@ -104,27 +105,27 @@ func (s *Settings) loadAgent(name string) (agents.Store, error) {
 // AgentTokenHint explains an access error on a connection that uses an agent's stored token. The
 // server does not say why it rejects a token.
 func (env *Env) AgentTokenHint(err error) string {
-	usesStoredToken := env.Settings.agent != nil && env.Settings.tokenFile != "" && env.Settings.From["token_file"] == ""
+	usesStoredToken := env.Settings.Agent != nil && env.Settings.tokenFile != "" && env.Settings.From["token_file"] == ""
 	if c := status.Code(err); !usesStoredToken || c != codes.NotFound && c != codes.Unauthenticated && c != codes.PermissionDenied {
 		return ""
 	}
 	if status.Code(err) == codes.PermissionDenied { // the server accepted the token
-		return fmt.Sprintf("connected with the token of agent %q, which reads only its own data; for more, use a credential with another role", env.Settings.agent.Name)
+		return fmt.Sprintf("connected with the token of agent %q, which reads only its own data; for more, use a credential with another role", env.Settings.Agent.Name)
 	}
 	return fmt.Sprintf("connected with the token of agent %q, which reads only its own data and needs a valid delegation; "+
-		"if it has expired or was replaced, copy the files that `creto agent renew` writes", env.Settings.agent.Name)
+		"if it has expired or was replaced, copy the files that `creto agent renew` writes", env.Settings.Agent.Name)
 }
 
 // useAgent applies --agent. It overrides the environment, but not --link or --account.
 func (s *Settings) useAgent(name string) error {
 	if s.From["as"] == "--as" {
-		return UsageError(errors.New("--agent and --as both select the signer; use one of them"))
+		return exit.UsageError(errors.New("--agent and --as both select the signer; use one of them"))
 	}
 	store, err := s.loadAgent(name)
 	if err != nil {
 		return err
 	}
-	p := s.agent
+	p := s.Agent
 	values := map[string]string{"as": store.KeyFile(p.Name), "link": p.Link.String(), "account": p.Account.String()}
 	for _, t := range SettingTable {
 		if value, ok := values[t.Name]; ok && s.From[t.Name] != "--"+t.flag() {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	"github.com/creto-systems/creto/server/datadir"
 )
@@ -19,7 +20,7 @@ func ExplainRenewal(env *Env, dir string, caOnNodes bool, ttl time.Duration) {
 		return
 	}
 	ttl = cmp.Or(ttl, spiffe.MaxTTL)
-	ca := ShellQuote(filepath.Join(dir, datadir.CADir))
+	ca := shellword.Quote(filepath.Join(dir, datadir.CADir))
 	env.Infof("warning: no node has the CA, so nothing renews the node certificates. The cluster stops when they expire in %s, at %s.",
 		Remaining(ttl), time.Now().Add(ttl).UTC().Format(time.RFC3339))
 	env.Infof("  to renew automatically, use --ca-on-nodes, or copy %s into each node's directory before starting it", ca)

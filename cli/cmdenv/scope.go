@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -33,7 +34,7 @@ func parseScopes(texts []string) ([]registry.Scope, error) {
 	for _, t := range texts {
 		actions, rest, ok := strings.Cut(t, ":")
 		if !ok || actions == "" || rest == "" {
-			return nil, UsageError(fmt.Errorf("--scope %q is not ACTION[,ACTION…]:RESOURCE[:METER=MAX…]", t))
+			return nil, exit.UsageError(fmt.Errorf("--scope %q is not ACTION[,ACTION…]:RESOURCE[:METER=MAX…]", t))
 		}
 		s := registry.Scope{Actions: strings.Split(actions, ","), Caps: make(map[string]uint64)}
 		parts := strings.Split(rest, ":")

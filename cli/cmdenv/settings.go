@@ -17,7 +17,9 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/cli/devcluster"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/session"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/nhi"
@@ -33,12 +35,12 @@ type Settings struct {
 	tokenFile      string
 	Tenant         nhi.ID
 	Trust          string
-	as             string
+	As             string
 	Authority      string
-	admin          string
+	Admin          string
 	owner          string
 	keyDir         string
-	mailboxDir     string
+	MailboxDir     string
 	Link           nhi.LinkID
 	Account        nhi.ID
 	LoginPerson    nhi.ID // zero unless the token is from creto login
@@ -62,7 +64,7 @@ type Settings struct {
 	noDiscoveryReason string
 	discoveryWarning  error
 	shortLived        shortLived
-	agent             *agents.Profile // selected by --agent
+	Agent             *agents.Profile // selected by --agent
 	renewing          bool            // the command itself renews the connection's certificate
 }
 
@@ -105,12 +107,12 @@ var SettingTable = []Setting{
 	{Name: "token_file", Env: "CRETO_TOKEN_FILE", Usage: "file containing the API token", set: func(s *Settings, v string) error { s.tokenFile = v; return nil }},
 	{Name: "tenant", Env: "CRETO_TENANT", Usage: "tenant id", set: func(s *Settings, v string) (err error) { s.Tenant, err = nhi.ParseID(v); return err }},
 	{Name: "trust", Env: "CRETO_TRUST", Usage: "trust file that proofs are checked against", set: func(s *Settings, v string) error { s.Trust = v; return nil }},
-	{Name: "as", Env: "CRETO_AS", Usage: "sign as this identity: a key file, or a name in the key directory", set: func(s *Settings, v string) error { s.as = v; return nil }},
+	{Name: "as", Env: "CRETO_AS", Usage: "sign as this identity: a key file, or a name in the key directory", set: func(s *Settings, v string) error { s.As = v; return nil }},
 	{Name: "authority", Env: "CRETO_AUTHORITY", noFlag: true, Usage: "key of the tenant's authority, a tenant admin or a registrar; signs tenant administration unless --as is set", set: func(s *Settings, v string) error { s.Authority = v; return nil }},
-	{Name: "admin", Env: "CRETO_ADMIN", noFlag: true, Usage: "key file of an admin; signs cluster administration unless --as is set", set: func(s *Settings, v string) error { s.admin = v; return nil }},
+	{Name: "admin", Env: "CRETO_ADMIN", noFlag: true, Usage: "key file of an admin; signs cluster administration unless --as is set", set: func(s *Settings, v string) error { s.Admin = v; return nil }},
 	{Name: "owner", Env: "CRETO_OWNER", noFlag: true, Usage: "key file or name of the human who owns new agents, unless --as is set", set: func(s *Settings, v string) error { s.owner = v; return nil }},
 	{Name: "key_dir", Env: "CRETO_KEY_DIR", noFlag: true, Usage: "directory for the credentials of named agents and humans (default creto/keys in the user's configuration directory)", set: func(s *Settings, v string) error { s.keyDir = v; return nil }},
-	{Name: "mailbox_dir", Env: "CRETO_MAILBOX_DIR", noFlag: true, Usage: "directory for the mailbox stores of agents; exclude it from backups (default creto/mailboxes in the user's state directory)", set: func(s *Settings, v string) error { s.mailboxDir = v; return nil }},
+	{Name: "mailbox_dir", Env: "CRETO_MAILBOX_DIR", noFlag: true, Usage: "directory for the mailbox stores of agents; exclude it from backups (default creto/mailboxes in the user's state directory)", set: func(s *Settings, v string) error { s.MailboxDir = v; return nil }},
 	{Name: "api_url", Env: "CRETO_API_URL", noFlag: true, Usage: "HTTP API URLs of the nodes, separated by commas; for token exchange and the Python and TypeScript clients", set: func(*Settings, string) error { return nil }},
 	{Name: "inference_url", Env: "CRETO_INFERENCE_URL", noFlag: true, Usage: "base URL of the inference gateway, ending in /v1; printed for new agents", set: func(*Settings, string) error { return nil }},
 	{Name: "console_url", Env: "CRETO_CONSOLE_URL", noFlag: true, Usage: "address of the web console; for browsers and scripts", set: func(*Settings, string) error { return nil }},
@@ -219,7 +221,7 @@ func (s *Settings) Resolve(c *cobra.Command, getenv func(string) string) error {
 	var ready map[string]string
 	if s.ReadyFile != "" && c.Annotations[LocalOnly] == "" {
 		if s.Ready, err = ReadReady(s.ReadyFile); err != nil {
-			return LocalError(err)
+			return exit.LocalError(err)
 		}
 		ready = ReadySettings(s.Ready)
 	}
@@ -253,9 +255,9 @@ func (s *Settings) Resolve(c *cobra.Command, getenv func(string) string) error {
 				continue
 			}
 			if strings.HasPrefix(source, "--") {
-				return UsageError(err)
+				return exit.UsageError(err)
 			}
-			return LocalError(err, "`creto config print` shows where each value comes from")
+			return exit.LocalError(err, "`creto config print` shows where each value comes from")
 		}
 		s.From[t.Name], s.Values[t.Name] = source, value
 	}
@@ -294,11 +296,11 @@ func (s *Settings) readConfig(c *cobra.Command, getenv func(string) string) (val
 		return nil, "", nil
 	}
 	if err != nil {
-		return nil, "", LocalError(fmt.Errorf("read configuration: %w", err))
+		return nil, "", exit.LocalError(fmt.Errorf("read configuration: %w", err))
 	}
 	values, err = parseClientConfig(b, yamlfile.Warn(func(warning string) { s.warnings = append(s.warnings, path+": "+warning) }))
 	if err != nil {
-		return nil, "", LocalError(fmt.Errorf("read configuration %s: %w", path, err))
+		return nil, "", exit.LocalError(fmt.Errorf("read configuration %s: %w", path, err))
 	}
 	s.ConfigFile = path
 	return values, path, nil
@@ -343,7 +345,7 @@ func parseClientConfig(b []byte, options ...yamlfile.Option) (map[string]string,
 func ReadReady(path string) (*readyfile.File, error) {
 	r, err := readyfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, LocalError(err, "the file exists only while the cluster runs: is `creto dev --ready "+ShellQuote(path)+"` running?")
+		return nil, exit.LocalError(err, "the file exists only while the cluster runs: is `creto dev --ready "+shellword.Quote(path)+"` running?")
 	}
 	return r, err
 }

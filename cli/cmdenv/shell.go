@@ -5,6 +5,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/shellword"
 )
 
 // ShellFlag adds --shell.
@@ -17,11 +20,11 @@ func ShellFlag(c *cobra.Command, shell *string) {
 func ShellExport(shell string) (func(name, value string) string, error) {
 	switch shell {
 	case "sh":
-		return func(n, v string) string { return "export " + n + "=" + ShellQuote(v) }, nil
+		return func(n, v string) string { return "export " + n + "=" + shellword.Quote(v) }, nil
 	case "fish":
-		return func(n, v string) string { return "set -gx " + n + " " + ShellQuote(v) }, nil
+		return func(n, v string) string { return "set -gx " + n + " " + shellword.Quote(v) }, nil
 	case "powershell":
 		return func(n, v string) string { return "$env:" + n + " = '" + strings.ReplaceAll(v, "'", "''") + "'" }, nil
 	}
-	return nil, UsageError(fmt.Errorf("--shell %q is not sh, fish or powershell", shell))
+	return nil, exit.UsageError(fmt.Errorf("--shell %q is not sh, fish or powershell", shell))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/table"
 )
 
@@ -26,11 +27,11 @@ func TableFlags(c *cobra.Command, f *table.Format) {
 func TableError(err error) error {
 	switch {
 	case errors.Is(err, table.ErrAmbiguousNumber):
-		return LocalError(err, "pass --decimal-mark point or --decimal-mark comma")
+		return exit.LocalError(err, "pass --decimal-mark point or --decimal-mark comma")
 	case errors.Is(err, table.ErrAmbiguousDate):
-		return LocalError(err, "pass --date-order dmy or --date-order mdy")
+		return exit.LocalError(err, "pass --date-order dmy or --date-order mdy")
 	}
-	return LocalOr(err)
+	return exit.LocalOr(err)
 }
 
 func choiceFlag[T ~string](c *cobra.Command, value *T, name, usage string, choices ...T) {

@@ -3,6 +3,7 @@ package cmdenv
 import (
 	"fmt"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/trace"
 )
 
@@ -11,7 +12,7 @@ import (
 func ReadTrace(env *Env, path string, o trace.Options) ([]trace.Request, error) {
 	f, err := env.Open(path)
 	if err != nil {
-		return nil, LocalError(fmt.Errorf("read trace: %w", err))
+		return nil, exit.LocalError(fmt.Errorf("read trace: %w", err))
 	}
 	defer f.Close()
 	requests, notes, err := trace.Read(InputName(path), f, o)

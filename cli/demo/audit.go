@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -290,7 +290,7 @@ func (d *demo) verifyFiles(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if code != cmdenv.ExitOK {
+	if code != exit.OK {
 		return "", fmt.Errorf("creto verify exits with %d:\n%s", code, out)
 	}
 	lines := []string{fmt.Sprintf("creto verify passes for the log and %d proofs:", len(d.audit.proofs)), "no entry is missing or reordered, and a quorum of nodes signed the checkpoints"}
@@ -470,7 +470,7 @@ func (d *demo) refuses(ctx context.Context, name string, class verify.FailureCla
 	if err != nil {
 		return "", err
 	}
-	if code != failure.ExitCode || code < cmdenv.ExitSignature || !strings.Contains(out, failure.Step) {
+	if code != failure.ExitCode || code < exit.Signature || !strings.Contains(out, failure.Step) {
 		return "", fmt.Errorf("creto verify exited with %d, want %d:\n%s", code, failure.ExitCode, out)
 	}
 	return fmt.Sprintf("creto verify fails at step %q with exit code %d: %s", failure.Step, code, failure.Class), nil

@@ -12,7 +12,9 @@ import (
 
 	"github.com/creto-systems/creto/billing/chaincost"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -56,7 +58,7 @@ func (d *demo) verifyCost(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if code != cmdenv.ExitOK {
+	if code != exit.OK {
 		return "", fmt.Errorf("creto verify exited with %d:\n%s", code, out)
 	}
 	var results []evidence.Verified
@@ -99,5 +101,5 @@ func (d *demo) printCost() {
 func (d *demo) verifyCommand(name string) string {
 	audit := typed(filepath.Join(d.dir, "audit"))
 	words := []string{typed(d.program), "verify", filepath.Join(audit, name), "--trust", filepath.Join(audit, demoTrustFile)}
-	return strings.Join(cmdenv.Map(words, cmdenv.ShellQuote), " ")
+	return strings.Join(cmdenv.Map(words, shellword.Quote), " ")
 }

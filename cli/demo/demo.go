@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/trace"
@@ -77,21 +79,21 @@ that it did not create.`,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.events < 0 {
-				return cmdenv.UsageError(errors.New("--events must not be negative"))
+				return exit.UsageError(errors.New("--events must not be negative"))
 			}
 			if len(o.humans) != 0 && len(o.humans) != 2 {
-				return cmdenv.UsageError(errors.New("the demo has two humans: pass --human twice or omit it"))
+				return exit.UsageError(errors.New("the demo has two humans: pass --human twice or omit it"))
 			}
 			o.ci = os.Getenv("CI") == "true"
 			if o.noSandbox && o.ci {
-				return cmdenv.UsageError(errors.New("--no-sandbox is not allowed when CI=true, because CI must run every step"))
+				return exit.UsageError(errors.New("--no-sandbox is not allowed when CI=true, because CI must run every step"))
 			}
 			var err error
 			if o.program, err = os.Executable(); err != nil {
-				return cmdenv.LocalError(fmt.Errorf("locate the creto executable: %w", err))
+				return exit.LocalError(fmt.Errorf("locate the creto executable: %w", err))
 			}
 			if o.dir, err = filepath.Abs(o.dir); err != nil {
-				return cmdenv.LocalError(fmt.Errorf("resolve --dir: %w", err))
+				return exit.LocalError(fmt.Errorf("resolve --dir: %w", err))
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), demoTimeout)
 			defer cancel()
@@ -100,7 +102,7 @@ that it did not create.`,
 				return nil
 			}
 			f := cmdenv.Explain(err)
-			if f.Code == cmdenv.ExitUnavailable {
+			if f.Code == exit.Unavailable {
 				f.Hints = append(f.Hints, "the machine may be overloaded; stop other work, or send less traffic with --events 1000")
 			}
 			return f
@@ -216,7 +218,7 @@ func runDemo(ctx context.Context, o demoOptions, report *demoReport) (err error)
 		}},
 	}
 	if err := d.makeDir(); err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	defer func() { err = errors.Join(err, d.mark("")) }()
 	for _, part := range parts {
@@ -227,7 +229,7 @@ func runDemo(ctx context.Context, o demoOptions, report *demoReport) (err error)
 			}
 		}
 	}
-	report.close(time.Since(begun), []string{d.verifyCommand(claimFile), cmdenv.ShellQuote(typed(d.program)) + " dev"})
+	report.close(time.Since(begun), []string{d.verifyCommand(claimFile), shellword.Quote(typed(d.program)) + " dev"})
 	d.printCost()
 	return nil
 }

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
@@ -119,7 +121,7 @@ failed events that got no response and may be in the log.`,
 
 func (o *loadOptions) check(c *cobra.Command) error {
 	if o.single && c.Flag("batch").Changed {
-		return cmdenv.UsageError(errors.New("--single and --batch cannot be used together"))
+		return exit.UsageError(errors.New("--single and --batch cannot be used together"))
 	}
 	if o.single {
 		o.batch = 1
@@ -132,15 +134,15 @@ func (o *loadOptions) check(c *cobra.Command) error {
 	}
 	switch {
 	case o.events < 0 || !(o.rate >= 0) || o.events == 0 && c.Flags().Changed("events"):
-		return cmdenv.UsageError(errors.New("--events must be positive and --rate must not be negative"))
+		return exit.UsageError(errors.New("--events must be positive and --rate must not be negative"))
 	case o.batch < 1 || o.batch > nhi.MaxBatch:
-		return cmdenv.UsageError(fmt.Errorf("--batch must be between 1 and %d", nhi.MaxBatch))
+		return exit.UsageError(fmt.Errorf("--batch must be between 1 and %d", nhi.MaxBatch))
 	case o.perCall < 1 || o.perCall > 256:
-		return cmdenv.UsageError(errors.New("--per-call must be between 1 and 256"))
+		return exit.UsageError(errors.New("--per-call must be between 1 and 256"))
 	case o.agents < 1 || o.agents > 1000:
-		return cmdenv.UsageError(errors.New("--agents must be between 1 and 1000"))
+		return exit.UsageError(errors.New("--agents must be between 1 and 1000"))
 	case o.concurrency < 1 || o.concurrency > 4096:
-		return cmdenv.UsageError(errors.New("--concurrency must be between 1 and 4096"))
+		return exit.UsageError(errors.New("--concurrency must be between 1 and 4096"))
 	}
 	return nil
 }
@@ -153,18 +155,18 @@ func load(ctx context.Context, env *cmdenv.Env, o loadOptions) error {
 	var trust *verify.Trust
 	if o.receipts != "" {
 		if env.Settings.Trust == "" {
-			return cmdenv.UsageError(errors.New("--receipts requires a trust file"), "pass one with --trust")
+			return exit.UsageError(errors.New("--receipts requires a trust file"), "pass one with --trust")
 		}
 		if trust, err = env.ReadTrust([]string{env.Settings.Trust}); err != nil {
 			return err
 		}
 	}
-	k, key, err := env.Signer(ctx, cmdenv.ByAuthority)
+	k, key, err := signing.Signer(ctx, env, signing.ByAuthority)
 	if err != nil {
 		return err
 	}
 	return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
-		w, err := env.ActAs(ctx, c, k, key)
+		w, err := signing.ActAs(ctx, env, c, k, key)
 		if err != nil {
 			return err
 		}
@@ -192,7 +194,7 @@ func load(ctx context.Context, env *cmdenv.Env, o loadOptions) error {
 		}
 		if o.receipts != "" {
 			if r.receipts, err = creto.OpenReceipts(o.receipts); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			defer r.receipts.Close()
 		}
@@ -222,7 +224,7 @@ func load(ctx context.Context, env *cmdenv.Env, o loadOptions) error {
 			return runErr
 		}
 		if v.Failed > 0 || v.Count != len(amounts) {
-			return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("%d of %d events were not acknowledged", len(amounts)-v.Count, len(amounts))}
+			return &exit.Failure{Code: exit.Unavailable, Err: fmt.Errorf("%d of %d events were not acknowledged", len(amounts)-v.Count, len(amounts))}
 		}
 		return nil
 	})
@@ -424,7 +426,7 @@ func (r *loadRun) answered(i int, resp *cretov1.SubmitResponse, retries int64) e
 				return fmt.Errorf("decode response: result %d: %w", k, err)
 			}
 			if err := r.receipts.Append(receipt); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 		}
 	}

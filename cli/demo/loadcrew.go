@@ -12,6 +12,8 @@ import (
 
 	"github.com/creto-systems/creto/access/suites"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/verify"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/trace"
@@ -55,7 +57,7 @@ func loadAmounts(env *cmdenv.Env, o loadOptions) ([]loadAmount, error) {
 		}
 	}
 	if n > maxLoadEvents {
-		return nil, cmdenv.UsageError(fmt.Errorf("--events must be at most %d", maxLoadEvents))
+		return nil, exit.UsageError(fmt.Errorf("--events must be at most %d", maxLoadEvents))
 	}
 	out := make([]loadAmount, n)
 	for i := range out {
@@ -72,7 +74,7 @@ type loadCrew struct {
 }
 
 // newLoadCrew registers human, account, agents and one root link for each, in batches signed by the authority.
-func newLoadCrew(ctx context.Context, w *cmdenv.Actor, n int) (*loadCrew, error) {
+func newLoadCrew(ctx context.Context, w *signing.Actor, n int) (*loadCrew, error) {
 	c := new(loadCrew)
 	var err error
 	if c.human, err = cmdenv.NewID(); err != nil {
@@ -155,7 +157,7 @@ func newLoadCrew(ctx context.Context, w *cmdenv.Actor, n int) (*loadCrew, error)
 
 // batcher sends events in as few batches as they fit into.
 type batcher struct {
-	w     *cmdenv.Actor
+	w     *signing.Actor
 	batch *creto.Batch
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	meter "github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -36,14 +37,14 @@ type loadSpool struct {
 func newLoadSpool() (*loadSpool, error) {
 	f, err := os.CreateTemp("", "creto-load-*")
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("make spool: %w", err))
+		return nil, exit.LocalError(fmt.Errorf("make spool: %w", err))
 	}
 	return &loadSpool{f: f}, nil
 }
 
 func (s *loadSpool) add(b []byte, events int) error {
 	if _, err := s.f.WriteAt(b, s.size); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write spool: %w", err))
+		return exit.LocalError(fmt.Errorf("write spool: %w", err))
 	}
 	s.calls = append(s.calls, loadCall{s.size, len(b), events, s.count})
 	s.size += int64(len(b))
@@ -55,7 +56,7 @@ func (s *loadSpool) read(i int) ([]byte, error) {
 	c := s.calls[i]
 	b := make([]byte, c.size)
 	if _, err := s.f.ReadAt(b, c.offset); err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read spool: %w", err))
+		return nil, exit.LocalError(fmt.Errorf("read spool: %w", err))
 	}
 	return b, nil
 }

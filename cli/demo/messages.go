@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/fips"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -159,7 +159,7 @@ func (d *demo) verifyDisclosure(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if code != cmdenv.ExitOK {
+	if code != exit.OK {
 		return "", fmt.Errorf("creto verify exited with %d:\n%s", code, out)
 	}
 	trust, err := d.readTrust()

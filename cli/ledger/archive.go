@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/segment"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -94,7 +96,7 @@ func acceptArchiveLoss(ctx context.Context, env *cmdenv.Env) error {
 		return err
 	}
 	if len(found.GetLoss()) == 0 {
-		return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("the archive has no missing object whose loss is not accepted yet")}
+		return &exit.Failure{Code: exit.NotFound, Err: errors.New("the archive has no missing object whose loss is not accepted yet")}
 	}
 	loss, err := segment.DecodeLoss(found.GetLoss())
 	if err != nil {
@@ -104,5 +106,5 @@ func acceptArchiveLoss(ctx context.Context, env *cmdenv.Env) error {
 	if len(loss.Ranges) == segment.MaxLossRanges {
 		env.Infof("one event may not cover them all; run this command again afterward")
 	}
-	return env.DoBody(ctx, cmdenv.ByAuthority, segment.LossKind, func(*cmdenv.Actor) (interface{ Encode() ([]byte, error) }, error) { return loss, nil })
+	return signing.DoBody(ctx, env, signing.ByAuthority, segment.LossKind, func(*signing.Actor) (interface{ Encode() ([]byte, error) }, error) { return loss, nil })
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -35,7 +36,7 @@ EXPORT --audit FILE. The command fails if the node has not yet audited the whole
 					return err
 				}
 				if len(r.GetAudit()) == 0 {
-					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("the node has audited nothing yet"),
+					return &exit.Failure{Code: exit.Unavailable, Err: errors.New("the node has audited nothing yet"),
 						Hints: []string{"the leader leaves auditing to followers; select another node with --addr"}}
 				}
 				file := r.GetAudit()
@@ -57,23 +58,23 @@ EXPORT --audit FILE. The command fails if the node has not yet audited the whole
 func tieAudit(ctx context.Context, cl *creto.Client, file []byte, export string) ([]byte, error) {
 	f, err := os.Open(export)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("open export: %w", err))
+		return nil, exit.LocalError(fmt.Errorf("open export: %w", err))
 	}
 	defer f.Close()
 	h, err := verify.ReadCompletenessHeader(bufio.NewReader(f))
 	if err != nil {
-		return nil, cmdenv.LocalError(err)
+		return nil, exit.LocalError(err)
 	}
 	size, epoch, err := h.SpineSize()
 	if err != nil {
-		return nil, cmdenv.LocalError(err)
+		return nil, exit.LocalError(err)
 	}
 	p, s, err := verify.DecodeAuditFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("invalid response: %w", err)
 	}
 	if s.To < epoch {
-		return nil, &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("node %s has audited up to epoch %d, and the export ends with epoch %d", s.Node, s.To, epoch),
+		return nil, &exit.Failure{Code: exit.Unavailable, Err: fmt.Errorf("node %s has audited up to epoch %d, and the export ends with epoch %d", s.Node, s.To, epoch),
 			Hints: []string{"retry when the audit has caught up, or select another node with --addr"}}
 	}
 	if s.To == size {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/controls"
 	"github.com/creto-systems/creto/ledger/verify"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -30,11 +31,11 @@ added or edited row. The record's size does not depend on routine calls.`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no output directory"), "pass --out DIR")
+				return exit.UsageError(errors.New("no output directory"), "pass --out DIR")
 			}
 			for _, flag := range []string{"account", "link", "agent"} {
 				if c.Flags().Changed(flag) {
-					return cmdenv.UsageError(fmt.Errorf("--%s does not filter a control record", flag), "filter the CSV files in a spreadsheet instead")
+					return exit.UsageError(fmt.Errorf("--%s does not filter a control record", flag), "filter the CSV files in a spreadsheet instead")
 				}
 			}
 			if r.From, r.To, err = cmdenv.TimeRange(from, to); err != nil {
@@ -77,9 +78,9 @@ func writeControls(ctx context.Context, env *cmdenv.Env, r controls.Request, out
 	})
 	switch {
 	case errors.Is(err, fs.ErrExist):
-		return nil, cmdenv.LocalError(err, "choose a new directory for --out")
+		return nil, exit.LocalError(err, "choose a new directory for --out")
 	case errors.Is(err, controls.ErrPeriod):
-		return nil, cmdenv.UsageError(err, "check --from and --to")
+		return nil, exit.UsageError(err, "check --from and --to")
 	}
 	return summary, cmdenv.EvidenceError(err)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/audit"
 	"github.com/creto-systems/creto/evidence/body"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -105,13 +106,13 @@ or can try several, can influence which items are selected.`,
 		Args: cmdenv.ExactArgs("POPULATION"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flag("size").Changed || !c.Flag("seed").Changed {
-				return cmdenv.UsageError(errors.New("a sample needs a size and a seed"), "pass --size N and --seed TEXT")
+				return exit.UsageError(errors.New("a sample needs a size and a seed"), "pass --size N and --seed TEXT")
 			}
 			if err := (&audit.Manifest{Type: audit.TypeSample, Population: "all", Size: size, Seed: seed}).Check(); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
 			if !audit.IsDirectory(args[0]) {
-				return cmdenv.UsageError(fmt.Errorf("%s is not a population directory", args[0]), "create one with `creto audit population`")
+				return exit.UsageError(fmt.Errorf("%s is not a population directory", args[0]), "create one with `creto audit population`")
 			}
 			b := new(audit.Builder)
 			if !selectOnly || c.Flags().Changed("tenant") {
@@ -147,7 +148,7 @@ func (o *auditOptions) flags(c *cobra.Command) {
 
 func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest) error {
 	if err := m.Check(); err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	from, to, err := cmdenv.TimeRange(o.from, o.to)
 	if err != nil {
@@ -161,7 +162,7 @@ func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest
 	}
 	for _, flag := range []string{"account", "link", "agent"} {
 		if c.Flags().Changed(flag) {
-			return cmdenv.UsageError(fmt.Errorf("--%s does not filter a %s", flag, m.Type), "filter the CSV files in a spreadsheet instead")
+			return exit.UsageError(fmt.Errorf("--%s does not filter a %s", flag, m.Type), "filter the CSV files in a spreadsheet instead")
 		}
 	}
 	b := &audit.Builder{Export: o.export, NoNames: o.noNames, Kinds: body.Kinds()}
@@ -176,7 +177,7 @@ func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest
 // runAudit gives the builder a trust file and, unless offline, a connection. It prints the result.
 func runAudit(ctx context.Context, env *cmdenv.Env, b *audit.Builder, offline bool, out string, build func(context.Context) (*audit.Summary, error)) (err error) {
 	if out == "" {
-		return cmdenv.UsageError(errors.New("no output directory"), "pass --out DIR")
+		return exit.UsageError(errors.New("no output directory"), "pass --out DIR")
 	}
 	if offline || env.Settings.Trust != "" {
 		if b.Trust, err = env.ReadTrust(nil); err != nil {
@@ -202,7 +203,7 @@ func runAudit(ctx context.Context, env *cmdenv.Env, b *audit.Builder, offline bo
 	}
 	progress.Done()
 	if errors.Is(err, fs.ErrExist) {
-		return cmdenv.LocalError(err, "choose a new directory for --out")
+		return exit.LocalError(err, "choose a new directory for --out")
 	}
 	if err != nil {
 		return cmdenv.EvidenceError(err)

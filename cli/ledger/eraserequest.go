@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -32,7 +34,7 @@ under the rule of two admins.`,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
 				r, err := cretov1.NewEventServiceClient(w.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: id, WithoutSignature: true})
 				if err != nil {
@@ -51,13 +53,13 @@ under the rule of two admins.`,
 // number erases nothing else, and success always means that the arguments are gone.
 func checkErasableRequest(e *cretov1.EventView) error {
 	notFound := func(hint, format string, args ...any) error {
-		return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf(format, args...), Hints: []string{hint}}
+		return &exit.Failure{Code: exit.NotFound, Err: fmt.Errorf(format, args...), Hints: []string{hint}}
 	}
 	id := e.GetIndex()
 	ev, err := nhi.DecodeEvent(e.GetPayload())
 	switch {
 	case len(e.GetPayload()) == 0:
-		return cmdenv.LocalError(fmt.Errorf("you may not read the payload of leaf %d", id), fmt.Sprintf("to erase it unchecked, run `creto erase leaf %d`", id))
+		return exit.LocalError(fmt.Errorf("you may not read the payload of leaf %d", id), fmt.Sprintf("to erase it unchecked, run `creto erase leaf %d`", id))
 	case err != nil || ev.Kind != kind.Request:
 		return notFound("see `creto approval list`", "leaf %d is not an approval request", id)
 	}

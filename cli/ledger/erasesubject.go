@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
@@ -84,7 +85,7 @@ func eraseCustomer(ctx context.Context, env *cmdenv.Env, account nhi.ID) error {
 	if err != nil {
 		return err
 	}
-	return cmdenv.ActUnbounded(ctx, env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.ActUnbounded(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		var last *creto.Result
 		submit := func(kind string, body erasureBody) (err error) {
 			ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)

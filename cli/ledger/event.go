@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/evidence/body"
 	"github.com/creto-systems/creto/evidence/timeline"
 	"github.com/creto-systems/creto/internal/paging"
@@ -127,7 +129,7 @@ func detailOf(p *cretov1.EventView) (*eventDetail, error) {
 		if err != nil {
 			detail = p.GetDetail() // as it is: what cannot be read can still be seen
 		}
-		d.Flagged = cmdenv.FlagText(flag)
+		d.Flagged = signing.FlagText(flag)
 		if len(detail) > 0 {
 			d.Detail, _ = body.FromCBOR("", detail)
 			_, d.Result = timeline.Fields(p)
@@ -206,7 +208,7 @@ func (o *filterFlags) filter(ctx context.Context, env *cmdenv.Env) (*cretov1.Eve
 	}
 	if o.outcome != "" {
 		if _, ok := verify.ParseOutcomeCode(o.outcome); !ok {
-			return nil, cmdenv.UsageError(fmt.Errorf("--outcome %q is unknown", o.outcome), "see docs/reference/exit-codes.md for the list of outcomes")
+			return nil, exit.UsageError(fmt.Errorf("--outcome %q is unknown", o.outcome), "see docs/reference/exit-codes.md for the list of outcomes")
 		}
 	}
 	var err error

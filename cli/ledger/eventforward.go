@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/ocsf"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/kafka"
@@ -107,7 +108,7 @@ func checkDestination(flags *pflag.FlagSet, o *forwardOptions) (err error) {
 	} else if o.syslog.Addr != "" {
 		chosen = "syslog"
 	} else if o.parameters {
-		return cmdenv.UsageError(errors.New("--parameters applies only to --syslog and --file"))
+		return exit.UsageError(errors.New("--parameters applies only to --syslog and --file"))
 	}
 	flags.Visit(func(f *pflag.Flag) {
 		destination, _, _ := strings.Cut(f.Name, "-")
@@ -115,7 +116,7 @@ func checkDestination(flags *pflag.FlagSet, o *forwardOptions) (err error) {
 			destination = "kafka"
 		}
 		if destination != chosen && (destination == "kafka" || destination == "syslog") && f.Value.String() != "" {
-			err = cmdenv.UsageError(fmt.Errorf("--%s applies only if --%s is the one destination", f.Name, destination),
+			err = exit.UsageError(fmt.Errorf("--%s applies only if --%s is the one destination", f.Name, destination),
 				"pass one of --kafka, --syslog and --file; run one forwarder for each destination")
 		}
 	})
@@ -125,7 +126,7 @@ func checkDestination(flags *pflag.FlagSet, o *forwardOptions) (err error) {
 func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 	c := o.kafka
 	if o.brokers == "" || c.Topic == "" || c.Cursor == "" {
-		return cmdenv.UsageError(errors.New("--kafka, --topic and --cursor are required"), "for OCSF events, pass --cursor with --syslog or --file instead")
+		return exit.UsageError(errors.New("--kafka, --topic and --cursor are required"), "for OCSF events, pass --cursor with --syslog or --file instead")
 	}
 	c.Brokers, c.Logf = splitList(o.brokers), env.Infof
 	if o.secretFile != "" {
@@ -135,7 +136,7 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 		}
 		var err error
 		if c.Secret, err = c.Token(); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("read password: %w", err))
+			return exit.LocalError(fmt.Errorf("read password: %w", err))
 		}
 	}
 	tenant, err := o.log(env)
@@ -144,7 +145,7 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 	}
 	sink, err := kafka.Open(c)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	defer sink.Close()
 	return env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) error {
@@ -152,7 +153,7 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 			return err // a wrong address is no outage to wait for
 		}
 		if err := sink.Ping(ctx); err != nil {
-			return cmdenv.LocalError(err, "check --kafka, and that --kafka-tls, --kafka-mechanism and the credentials match the brokers' listener")
+			return exit.LocalError(err, "check --kafka, and that --kafka-tls, --kafka-mechanism and the credentials match the brokers' listener")
 		}
 		kinds := splitList(o.kinds)
 		if slices.Contains(kinds, kind.Usage) && !slices.Contains(kinds, kind.ExternalUsage) {
@@ -163,14 +164,14 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 		}
 		env.Infof("forwarding from index %d to %s on %s", sink.Next(), c.Topic, o.brokers)
 		g, gctx := errgroup.WithContext(ctx)
-		g.Go(func() error { return cmdenv.LocalOr(sink.Run(gctx)) })
+		g.Go(func() error { return exit.LocalOr(sink.Run(gctx)) })
 		g.Go(func() error { return forward(gctx, env, cl, tenant[:], kinds, sink) })
 		if err := g.Wait(); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushGrace)
 		defer cancel()
-		return cmdenv.LocalOr(sink.Flush(ctx))
+		return exit.LocalOr(sink.Flush(ctx))
 	})
 }
 
@@ -198,7 +199,7 @@ func forward(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []by
 		if ctx.Err() != nil {
 			return nil
 		}
-		return cmdenv.LocalOr(err)
+		return exit.LocalOr(err)
 	})
 }
 

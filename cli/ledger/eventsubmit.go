@@ -12,8 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/evidence/body"
 	"github.com/creto-systems/creto/internal/boundedfile"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -50,7 +53,7 @@ once with --sign and retry with --envelope. The ledger forgets an ID when its ev
 				return submitEnvelope(c.Context(), env, o.envelope, o.published)
 			}
 			if o.kind == "" {
-				return cmdenv.UsageError(errors.New("missing event kind"), "pass --kind, or submit a signed envelope with --envelope")
+				return exit.UsageError(errors.New("missing event kind"), "pass --kind, or submit a signed envelope with --envelope")
 			}
 			raw, err := jsonBody(env, o.kind, o.body)
 			if err != nil {
@@ -60,7 +63,7 @@ once with --sign and retry with --envelope. The ledger forgets an ID when its ev
 			for _, name := range o.addenda {
 				b, err := env.ReadBytes(name, nhi.MaxAddendumBytes)
 				if err != nil {
-					return cmdenv.LocalError(fmt.Errorf("read addendum: %w", err))
+					return exit.LocalError(fmt.Errorf("read addendum: %w", err))
 				}
 				opts = append(opts, creto.WithAddendum(b))
 			}
@@ -68,7 +71,7 @@ once with --sign and retry with --envelope. The ledger forgets an ID when its ev
 				var id [16]byte
 				n, err := cmdenv.DecodeHex(id[:], o.id)
 				if err != nil || n != len(id) {
-					return cmdenv.UsageError(fmt.Errorf("--id %q is not 32 hexadecimal digits", o.id))
+					return exit.UsageError(fmt.Errorf("--id %q is not 32 hexadecimal digits", o.id))
 				}
 				opts = append(opts, creto.WithID(id))
 			}
@@ -76,9 +79,9 @@ once with --sign and retry with --envelope. The ledger forgets an ID when its ev
 				opts = append(opts, creto.UntilPublished())
 			}
 			if o.sign == "" {
-				return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error { return submitOne(ctx, env, w, o.kind, raw, opts) })
+				return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error { return submitOne(ctx, env, w, o.kind, raw, opts) })
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(_ context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(_ context.Context, w *signing.Actor) error {
 				s, err := w.Sign(o.kind, raw, opts...)
 				if err != nil {
 					return err
@@ -90,8 +93,8 @@ once with --sign and retry with --envelope. The ledger forgets an ID when its ev
 				if err := writeAddenda(o.sign, s.Addenda); err != nil {
 					return err
 				}
-				if err := cmdenv.CreateFile(o.sign, envelope); err != nil {
-					return cmdenv.LocalError(fmt.Errorf("write envelope: %w", err))
+				if err := durable.CreateFile(o.sign, envelope); err != nil {
+					return exit.LocalError(fmt.Errorf("write envelope: %w", err))
 				}
 				env.Infof("signed envelope written to %s", o.sign)
 				if len(s.Addenda) > 0 {
@@ -118,13 +121,13 @@ func jsonBody(env *cmdenv.Env, kind, text string) ([]byte, error) {
 	if name, ok := strings.CutPrefix(text, "@"); ok {
 		b, err := env.ReadJSON(name, nhi.MaxPayloadBytes)
 		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read body: %w", err))
+			return nil, exit.LocalError(fmt.Errorf("read body: %w", err))
 		}
 		raw = b
 	}
 	b, err := body.FromJSON(kind, raw)
 	if err != nil {
-		return nil, cmdenv.UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	return b, nil
 }
@@ -149,10 +152,10 @@ func writeAddenda(envelope string, all [][]nhi.Addendum) error {
 	}
 	text, err := json.MarshalIndent(saved, "", "  ")
 	if err == nil {
-		err = cmdenv.CreateFile(envelope+addendaSuffix, append(text, '\n'))
+		err = durable.CreateFile(envelope+addendaSuffix, append(text, '\n'))
 	}
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write addenda: %w", err))
+		return exit.LocalError(fmt.Errorf("write addenda: %w", err))
 	}
 	return nil
 }
@@ -187,7 +190,7 @@ func readAddenda(envelope string) ([][]nhi.Addendum, error) {
 }
 
 // submitOne signs and submits one event. If its id was used before for the same, the answer is the first one's.
-func submitOne(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind string, body []byte, opts []creto.EventOption) error {
+func submitOne(ctx context.Context, env *cmdenv.Env, w *signing.Actor, kind string, body []byte, opts []creto.EventOption) error {
 	s, err := w.Sign(kind, body, opts...)
 	if err != nil {
 		return err
@@ -206,25 +209,25 @@ func submitOne(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind strin
 	if r.Err() != nil {
 		return &creto.RefusedError{Kind: kind, Result: r}
 	}
-	return env.PrintObject(cmdenv.SubmittedOf(r))
+	return env.PrintObject(signing.SubmittedOf(r))
 }
 
 func submitEnvelope(ctx context.Context, env *cmdenv.Env, path string, published bool) error {
 	raw, err := env.ReadBytes(path, nhi.MaxAnyEnvelopeBytes)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read envelope: %w", err))
+		return exit.LocalError(fmt.Errorf("read envelope: %w", err))
 	}
 	envelope, err := nhi.DecodeEnvelope(raw)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read envelope: %w", err))
+		return exit.LocalError(fmt.Errorf("read envelope: %w", err))
 	}
 	addenda, err := readAddenda(path)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	ev, err := nhi.DecodeEvent(envelope.Payloads[0])
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read envelope: %w", err))
+		return exit.LocalError(fmt.Errorf("read envelope: %w", err))
 	}
 	req := &cretov1.SubmitRequest{Tenant: ev.Tenant[:], Envelopes: []*cretov1.Envelope{(&creto.Signed{Envelope: envelope, Addenda: addenda}).Message()}}
 	if published {
@@ -239,9 +242,9 @@ func submitEnvelope(ctx context.Context, env *cmdenv.Env, path string, published
 			if err := out[0].Err(); err != nil {
 				return err
 			}
-			return env.PrintObject(cmdenv.SubmittedOf(out[0]))
+			return env.PrintObject(signing.SubmittedOf(out[0]))
 		}
-		if err := cmdenv.PrintList(env, cmdenv.Map(out, cmdenv.SubmittedOf)); err != nil {
+		if err := cmdenv.PrintList(env, cmdenv.Map(out, signing.SubmittedOf)); err != nil {
 			return err
 		}
 		for _, r := range out {

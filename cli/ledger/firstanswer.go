@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -15,7 +16,7 @@ import (
 // firstAnswer returns the answer of the leaf that had the id first, if its event says the same as the one that was sent. The ledger
 // compares signed bytes, in which nonce, client time and sequence differ with each signature; who submits by hand means the rest.
 // Addenda are salted: events that have any never say the same.
-func firstAnswer(ctx context.Context, w *cmdenv.Actor, sent []byte, leaf uint64) (*creto.Result, bool) {
+func firstAnswer(ctx context.Context, w *signing.Actor, sent []byte, leaf uint64) (*creto.Result, bool) {
 	tenant := w.Tenant()
 	r, err := cretov1.NewEventServiceClient(w.Client).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: leaf, WithoutSignature: true})
 	if err != nil {

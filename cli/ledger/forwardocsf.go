@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/body"
 	"github.com/creto-systems/creto/evidence/ocsf"
 	"github.com/creto-systems/creto/nhi"
@@ -22,7 +23,7 @@ import (
 // runForwardOCSF forwards events to --file or --syslog.
 func runForwardOCSF(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 	if o.kafka.Cursor == "" {
-		return cmdenv.UsageError(errors.New("--cursor is required"), "pass a file that stores the position, such as --cursor siem.cursor")
+		return exit.UsageError(errors.New("--cursor is required"), "pass a file that stores the position, such as --cursor siem.cursor")
 	}
 	tenant, err := o.log(env)
 	if err != nil {
@@ -36,7 +37,7 @@ func runForwardOCSF(ctx context.Context, env *cmdenv.Env, o *forwardOptions) err
 		if err != nil {
 			return err
 		}
-		defer func() { err = cmp.Or(err, cmdenv.LocalOr(to.Close())) }()
+		defer func() { err = cmp.Or(err, exit.LocalOr(to.Close())) }()
 		if last, ok := to.Last(); ok {
 			if err := checkSameHistory(ctx, cl, tenant, last, o.kafka.Cursor); err != nil {
 				return err
@@ -45,7 +46,7 @@ func runForwardOCSF(ctx context.Context, env *cmdenv.Env, o *forwardOptions) err
 		from, events := to.Next(), make(chan *ocsf.Event)
 		env.Infof("forwarding from index %d to %s", from, cmp.Or(o.file, o.syslog.Addr))
 		g, ctx := errgroup.WithContext(ctx)
-		g.Go(func() error { return cmdenv.LocalOr(ocsf.Deliver(ctx, to, events)) })
+		g.Go(func() error { return exit.LocalOr(ocsf.Deliver(ctx, to, events)) })
 		g.Go(func() error {
 			return followKinds(ctx, env, cl, tenant[:], from, splitList(o.kinds), "events have no body and no detail", func(p *cretov1.EventView, view eventView, _ bool) error {
 				entry := ocsf.Entry{
@@ -81,7 +82,7 @@ func fetchAddenda(ctx context.Context, cl *creto.Client, tenant nhi.ID, index ui
 	case codes.OutOfRange: // pruned
 		return nil, nil
 	case codes.PermissionDenied:
-		return nil, &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("--parameters needs the permission event.addenda")}
+		return nil, &exit.Failure{Code: exit.Refused, Err: errors.New("--parameters needs the permission event.addenda")}
 	}
 	for _, p := range resp.GetEvent().GetAddenda() {
 		a := nhi.Addendum{Data: p.GetData()}
@@ -94,15 +95,15 @@ func fetchAddenda(ctx context.Context, cl *creto.Client, tenant nhi.ID, index ui
 func openDestination(ctx context.Context, env *cmdenv.Env, o *forwardOptions, tenant nhi.ID) (ocsf.Destination, error) {
 	if o.file != "" {
 		f, err := ocsf.OpenFile(o.file, o.kafka.Cursor, tenant)
-		return f, cmdenv.LocalOr(err)
+		return f, exit.LocalOr(err)
 	}
 	cfg := o.syslog
 	cfg.Cursor, cfg.Tenant, cfg.Logf = o.kafka.Cursor, tenant, env.Infof
 	s, err := ocsf.OpenSyslog(ctx, cfg)
 	if errors.Is(err, ocsf.ErrConnect) {
-		return nil, cmdenv.LocalError(err, "check that --syslog is the receiver's TLS port, that --syslog-ca has its CA, and that it accepts --syslog-cert")
+		return nil, exit.LocalError(err, "check that --syslog is the receiver's TLS port, that --syslog-ca has its CA, and that it accepts --syslog-cert")
 	}
-	return s, cmdenv.LocalOr(err)
+	return s, exit.LocalOr(err)
 }
 
 // checkSameHistory fails if the log no longer has the last delivered event at its index.
@@ -112,8 +113,8 @@ func checkSameHistory(ctx context.Context, cl *creto.Client, tenant nhi.ID, last
 	case code == codes.OutOfRange: // pruned
 		return nil
 	case code == codes.NotFound, err == nil && cmdenv.HexOf(resp.GetEvent().GetLeafHash()) != last.UID:
-		return &cmdenv.Failure{
-			Code: cmdenv.ExitConsistency, Err: fmt.Errorf("event %d in the log is not the one that cursor %s has forwarded", last.Index, cursor),
+		return &exit.Failure{
+			Code: exit.Consistency, Err: fmt.Errorf("event %d in the log is not the one that cursor %s has forwarded", last.Index, cursor),
 			Hints: []string{`if the cluster was restored from a backup, set "next" in the cursor to the log's size at that backup, or to 0`},
 		}
 	}

@@ -15,7 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/boundedfile"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/ledger/witness"
 	"github.com/creto-systems/creto/nhi"
@@ -95,10 +97,10 @@ sequenced and published sizes.`,
 					note = r.GetWitnessedCheckpoint()
 				}
 				if len(note) == 0 && witnessed {
-					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("no witnessed checkpoint is available"), Hints: []string{"see the witnesses in `creto cluster status`"}}
+					return &exit.Failure{Code: exit.Unavailable, Err: errors.New("no witnessed checkpoint is available"), Hints: []string{"see the witnesses in `creto cluster status`"}}
 				}
 				if len(note) == 0 {
-					return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: errors.New("no checkpoint has been published yet"), Hints: []string{"try again in a second"}}
+					return &exit.Failure{Code: exit.Unavailable, Err: errors.New("no checkpoint has been published yet"), Hints: []string{"try again in a second"}}
 				}
 				if out == "" && env.Settings.Output != "table" {
 					return env.PrintObject(noteView{string(note)})
@@ -169,11 +171,11 @@ file can contain secrets and personal data, and erasure does not reach it.`,
 				return err
 			}
 			if o.out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
+				return exit.UsageError(errors.New("no file"), "pass --out FILE")
 			}
 			for _, flag := range []string{"account", "link"} {
 				if c.Flags().Changed(flag) {
-					return cmdenv.UsageError(fmt.Errorf("--%s does not filter an export: it always has all of the tenant's events", flag),
+					return exit.UsageError(fmt.Errorf("--%s does not filter an export: it always has all of the tenant's events", flag),
 						"`creto invoice download` writes one customer's evidence, and `creto event list` filters events")
 				}
 			}
@@ -220,7 +222,7 @@ func exportArguments(ctx context.Context, cl *creto.Client, export, path string)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write arguments: %w", err))
+		return exit.LocalError(fmt.Errorf("write arguments: %w", err))
 	}
 	w := bufio.NewWriter(f)
 	if err := cmp.Or(replay.WriteArguments(ctx, policy.Cluster{Conn: cl, Tenant: h.Tenant}, h, w), w.Flush(), f.Sync(), f.Close()); err != nil {
@@ -263,7 +265,7 @@ proof in one file for creto verify, even if they conflict.`,
 				return err
 			}
 			if out != "" && (from.note == nil || to.note == nil) {
-				return cmdenv.UsageError(errors.New("a consistency file requires two checkpoints"), "with --out, FROM and TO must be checkpoint files")
+				return exit.UsageError(errors.New("a consistency file requires two checkpoints"), "with --out, FROM and TO must be checkpoint files")
 			}
 			return consistency(c.Context(), env, from, to, log, out)
 		},
@@ -284,16 +286,16 @@ type head struct {
 func readHead(env *cmdenv.Env, arg string) (*head, error) {
 	if n, err := strconv.ParseUint(arg, 10, 53); err == nil {
 		if n == 0 {
-			return nil, cmdenv.UsageError(errors.New("the empty log is a prefix of every log: there is nothing to check"))
+			return nil, exit.UsageError(errors.New("the empty log is a prefix of every log: there is nothing to check"))
 		}
 		return &head{size: n}, nil
 	}
 	b, err := boundedfile.Read(arg, verify.MaxNoteSize)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("read checkpoint: %w", err), "pass a log size or a checkpoint file")
+		return nil, exit.LocalError(fmt.Errorf("read checkpoint: %w", err), "pass a log size or a checkpoint file")
 	}
 	malformed := func(err error) error {
-		return &cmdenv.Failure{Code: cmdenv.ExitMalformed, Err: fmt.Errorf("read checkpoint %s: %w", arg, err)}
+		return &exit.Failure{Code: exit.Malformed, Err: fmt.Errorf("read checkpoint %s: %w", arg, err)}
 	}
 	n, err := verify.ParseNote(b)
 	if err != nil {
@@ -318,13 +320,13 @@ func readHead(env *cmdenv.Env, arg string) (*head, error) {
 
 func consistency(ctx context.Context, env *cmdenv.Env, from, to *head, log bool, out string) error {
 	if from.size > to.size {
-		return cmdenv.UsageError(fmt.Errorf("size %d is not before size %d", from.size, to.size))
+		return exit.UsageError(fmt.Errorf("size %d is not before size %d", from.size, to.size))
 	}
 	split := func(err error) error {
-		return &cmdenv.Failure{Code: cmdenv.ExitConsistency, Err: err, Hints: []string{"keep both checkpoints: if both are signed, they are evidence of a split view; stop relying on this cluster"}}
+		return &exit.Failure{Code: exit.Consistency, Err: err, Hints: []string{"keep both checkpoints: if both are signed, they are evidence of a split view; stop relying on this cluster"}}
 	}
 	if from.origin != to.origin && from.origin != "" && to.origin != "" {
-		return cmdenv.UsageError(fmt.Errorf("the checkpoints belong to different logs: %s and %s", from.origin, to.origin))
+		return exit.UsageError(fmt.Errorf("the checkpoints belong to different logs: %s and %s", from.origin, to.origin))
 	}
 	twoRoots := from.size == to.size && from.root != nil && to.root != nil && *from.root != *to.root
 	if twoRoots && out == "" {
@@ -398,10 +400,10 @@ func writeConsistency(ctx context.Context, env *cmdenv.Env, cl *creto.Client, fr
 	}
 	file, err := (&verify.ConsistencyFile{LedgerID: trust.LedgerID, From: from.note, To: to.note, Path: path}).Encode()
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
-	if err := cmdenv.CreateFile(out, file); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write consistency file: %w", err))
+	if err := durable.CreateFile(out, file); err != nil {
+		return exit.LocalError(fmt.Errorf("write consistency file: %w", err))
 	}
 	return nil
 }
@@ -442,7 +444,7 @@ With --trust FILE and no cluster configured, show that file's fingerprint.`,
 				return env.PrintObject(trustView{t.Fingerprint(), cmdenv.HexHash(t.LedgerID), filepath.Clean(env.Settings.Trust), string(t.Format())})
 			}
 			if audited < 0 || audited > verify.MaxTrustReceipts {
-				return cmdenv.UsageError(fmt.Errorf("--audited must be between 0 and %d", verify.MaxTrustReceipts))
+				return exit.UsageError(fmt.Errorf("--audited must be between 0 and %d", verify.MaxTrustReceipts))
 			}
 			return env.Call(c.Context(), func(ctx context.Context, cl *creto.Client) error {
 				r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{})
@@ -456,7 +458,7 @@ With --trust FILE and no cluster configured, show that file's fingerprint.`,
 				text := r.GetTrust()
 				if witnessed {
 					if !slices.ContainsFunc(t.Groups, func(g verify.TrustGroup) bool { return g.Name == witness.Strict }) {
-						return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("this cluster has no witnesses or does not require their signatures"),
+						return &exit.Failure{Code: exit.NotFound, Err: errors.New("this cluster has no witnesses or does not require their signatures"),
 							Hints: []string{"add the witnesses that you trust to the trust file (see docs/operations/witness.md)"}}
 					}
 					t.Quorum = witness.Strict
@@ -467,17 +469,17 @@ With --trust FILE and no cluster configured, show that file's fingerprint.`,
 				if witnessed || audited > 0 {
 					text = string(t.Format())
 					if t, err = verify.ParseTrust([]byte(text)); err != nil {
-						return cmdenv.UsageError(err)
+						return exit.UsageError(err)
 					}
 				}
 				// The words are computed here: a server could say others.
 				v := trustView{t.Fingerprint(), cmdenv.HexHash(t.LedgerID), out, text}
 				if out != "" {
-					if err := cmdenv.CreateFile(out, []byte(text)); errors.Is(err, fs.ErrExist) {
-						return cmdenv.LocalError(fmt.Errorf("write trust file: %w", err),
+					if err := durable.CreateFile(out, []byte(text)); errors.Is(err, fs.ErrExist) {
+						return exit.LocalError(fmt.Errorf("write trust file: %w", err),
 							"a trust file is never overwritten, because older proofs and backups may need it: pass a new name to --out")
 					} else if err != nil {
-						return cmdenv.LocalError(fmt.Errorf("write trust file: %w", err))
+						return exit.LocalError(fmt.Errorf("write trust file: %w", err))
 					}
 				}
 				if err := env.PrintObject(v); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger/monitor"
@@ -76,17 +77,17 @@ responded.`,
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case len(o.urls) == 0:
-			return cmdenv.UsageError(errors.New("no --url"), "pass --url for each node's read listener (listen.read in node.yaml)")
+			return exit.UsageError(errors.New("no --url"), "pass --url for each node's read listener (listen.read in node.yaml)")
 		case o.dir == "":
-			return cmdenv.UsageError(errors.New("no --dir"), "pass --dir with a directory for saved checkpoints")
+			return exit.UsageError(errors.New("no --dir"), "pass --dir with a directory for saved checkpoints")
 		case env.Settings.Trust == "":
-			return cmdenv.UsageError(errors.New("no trust file"), "pass --trust FILE; download the file with `creto ledger trust`")
+			return exit.UsageError(errors.New("no trust file"), "pass --trust FILE; download the file with `creto ledger trust`")
 		case o.interval < time.Second || o.maxAge < 0:
-			return cmdenv.UsageError(errors.New("--interval must be at least 1s and --max-age must not be negative"))
+			return exit.UsageError(errors.New("--interval must be at least 1s and --max-age must not be negative"))
 		}
 		for _, u := range o.urls {
 			if p, err := url.Parse(u); err != nil || p.Host == "" || p.Scheme != "https" && p.Scheme != "http" {
-				return cmdenv.UsageError(fmt.Errorf("--url: %q is not https://HOST:PORT", u))
+				return exit.UsageError(fmt.Errorf("--url: %q is not https://HOST:PORT", u))
 			}
 		}
 		trust, err := env.ReadTrust(nil)
@@ -100,13 +101,13 @@ responded.`,
 		m, err := monitor.Open(monitor.Config{Trust: trust, Sources: o.urls, Dir: o.dir, HTTP: client, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
 		switch {
 		case errors.Is(err, monitor.ErrInUse):
-			return cmdenv.LocalError(err, "use a separate directory for each monitor")
+			return exit.LocalError(err, "use a separate directory for each monitor")
 		case err != nil:
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		err = followSpine(c.Context(), env, m, o.interval, o.once, o.maxAge)
 		if cerr := m.Close(); err == nil && cerr != nil {
-			err = cmdenv.LocalError(cerr)
+			err = exit.LocalError(cerr)
 		}
 		return err
 	}
@@ -119,11 +120,11 @@ func monitorClient(env *cmdenv.Env) (*http.Client, error) {
 	if env.Settings.CA != "" {
 		pem, err := boundedfile.Read(env.Settings.CA, 1<<20)
 		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read trust bundle: %w", err))
+			return nil, exit.LocalError(fmt.Errorf("read trust bundle: %w", err))
 		}
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(storedtext.Decode(pem)) {
-			return nil, cmdenv.LocalError(fmt.Errorf("read trust bundle: %s has no certificate", env.Settings.CA))
+			return nil, exit.LocalError(fmt.Errorf("read trust bundle: %s has no certificate", env.Settings.CA))
 		}
 		// A node's certificate names its SPIFFE ID and no host. Which node answers does not matter: what it says is signed.
 		t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
@@ -147,11 +148,11 @@ func followSpine(ctx context.Context, env *cmdenv.Env, m *monitor.Monitor, inter
 	for {
 		seen, err := m.Check(ctx)
 		if fork, ok := errors.AsType[*monitor.ForkError](err); ok {
-			return &cmdenv.Failure{Code: cmdenv.ExitConsistency, Err: fork,
+			return &exit.Failure{Code: exit.Consistency, Err: fork,
 				Hints: []string{"verify the evidence: creto verify " + fork.File + " --trust FILE", "keep the evidence and stop relying on this cluster"}}
 		}
 		if err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		v := monitorView{Size: cmdenv.Count(seen.Size), Root: cmdenv.HexHash(seen.Root)}
 		if !seen.Time.IsZero() {
@@ -200,7 +201,7 @@ func monitored(env *cmdenv.Env, v monitorView, seen *monitor.Seen, maxAge time.D
 	for _, s := range seen.Sources {
 		if s.Err == nil {
 			if age := time.Since(seen.Time); maxAge > 0 && age > maxAge {
-				return &cmdenv.Failure{Code: cmdenv.ExitUntrusted, Err: fmt.Errorf("the newest head is %s old, more than %s", age.Round(time.Second), maxAge),
+				return &exit.Failure{Code: exit.Untrusted, Err: fmt.Errorf("the newest head is %s old, more than %s", age.Round(time.Second), maxAge),
 					Hints: []string{"the cluster has stopped or is withholding newer checkpoints; idle clusters refresh theirs every ten minutes"}}
 			}
 			return nil
@@ -211,8 +212,8 @@ func monitored(env *cmdenv.Env, v monitorView, seen *monitor.Seen, maxAge time.D
 	}
 	for _, is := range []error{verify.ErrUnknownLog, verify.ErrNoQuorum, verify.ErrOutOfPeriod, verify.ErrLeftBranch, verify.ErrSignature} {
 		if errors.Is(first, is) {
-			return &cmdenv.Failure{Code: cmdenv.ExitUntrusted, Err: first, Hints: []string{"check that the trust file is current by confirming its fingerprint with the operator; after a restore, use the new trust file and an empty --dir"}}
+			return &exit.Failure{Code: exit.Untrusted, Err: first, Hints: []string{"check that the trust file is current by confirming its fingerprint with the operator; after a restore, use the new trust file and an empty --dir"}}
 		}
 	}
-	return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("no node returned a trusted checkpoint: %w", first)}
+	return &exit.Failure{Code: exit.Unavailable, Err: fmt.Errorf("no node returned a trusted checkpoint: %w", first)}
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/canon"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -112,10 +114,10 @@ func parseClasses(args []string) ([]ledger.ClassDays, error) {
 		class, known := ledger.ParseRetentionClass(name)
 		n, err := strconv.ParseUint(days, 10, 32)
 		if !ok || !known || err != nil || n == 0 || n > ledger.MaxRetentionDays {
-			return nil, cmdenv.UsageError(fmt.Errorf("%q is not CLASS=DAYS", arg), "classes are usage, approvals, activity and arguments")
+			return nil, exit.UsageError(fmt.Errorf("%q is not CLASS=DAYS", arg), "classes are usage, approvals, activity and arguments")
 		}
 		if slices.ContainsFunc(out, func(c ledger.ClassDays) bool { return c.Class == class }) {
-			return nil, cmdenv.UsageError(fmt.Errorf("class %s is listed twice", class))
+			return nil, exit.UsageError(fmt.Errorf("class %s is listed twice", class))
 		}
 		out = append(out, ledger.ClassDays{Class: class, Days: n})
 	}
@@ -134,13 +136,13 @@ admins.`,
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if forever != (len(args) == 0) {
-				return cmdenv.UsageError(fmt.Errorf("pass either CLASS=DAYS arguments or --forever"), "for example, usage=400")
+				return exit.UsageError(fmt.Errorf("pass either CLASS=DAYS arguments or --forever"), "for example, usage=400")
 			}
 			classes, err := parseClasses(args)
 			if err != nil {
 				return err
 			}
-			return env.DoBody(c.Context(), cmdenv.ByAuthority, ledger.KindRetentionSet, func(w *cmdenv.Actor) (interface{ Encode() ([]byte, error) }, error) {
+			return signing.DoBody(c.Context(), env, signing.ByAuthority, ledger.KindRetentionSet, func(w *signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
 				if !forever {
 					warnOmittedClasses(c.Context(), env, w, classes)
 				}
@@ -153,7 +155,7 @@ admins.`,
 }
 
 // warnOmittedClasses names the stored periods that a new setting removes.
-func warnOmittedClasses(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, classes []ledger.ClassDays) {
+func warnOmittedClasses(ctx context.Context, env *cmdenv.Env, w *signing.Actor, classes []ledger.ClassDays) {
 	tenant := w.Tenant()
 	stored, _ := cretov1.NewRetentionServiceClient(w.Client).GetRetention(ctx, &cretov1.GetRetentionRequest{Tenant: tenant[:]}) // the signer need not have read access
 	for _, k := range stored.GetClasses() {
@@ -176,16 +178,16 @@ Requires an admin key (--as or CRETO_ADMIN).`,
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if log == 0 || backup == 0 {
-				return cmdenv.UsageError(fmt.Errorf("--log-days and --backup-days are required"), "for example, --log-days 7 --backup-days 35")
+				return exit.UsageError(fmt.Errorf("--log-days and --backup-days are required"), "for example, --log-days 7 --backup-days 35")
 			}
 			floors, err := parseClasses(args)
 			if err != nil {
 				return err
 			}
 			if slices.ContainsFunc(floors, func(c ledger.ClassDays) bool { return c.Class == ledger.RetainArguments }) {
-				return cmdenv.UsageError(fmt.Errorf("class %s has no minimum", ledger.RetainArguments), "a tenant can erase arguments at any time; only a legal hold prevents that")
+				return exit.UsageError(fmt.Errorf("class %s has no minimum", ledger.RetainArguments), "a tenant can erase arguments at any time; only a legal hold prevents that")
 			}
-			return env.DoBody(c.Context(), cmdenv.ByAdmin, ledger.KindRetentionTerms, func(*cmdenv.Actor) (interface{ Encode() ([]byte, error) }, error) {
+			return signing.DoBody(c.Context(), env, signing.ByAdmin, ledger.KindRetentionTerms, func(*signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
 				return &ledger.TermsBody{Floors: floors, LogDays: log, BackupDays: backup}, nil
 			})
 		},
@@ -215,20 +217,20 @@ The reason is recorded permanently. Use a case reference, not personal data.`,
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if reason == "" {
-				return cmdenv.UsageError(fmt.Errorf("--reason is required"), "for example, --reason 'case 17'")
+				return exit.UsageError(fmt.Errorf("--reason is required"), "for example, --reason 'case 17'")
 			}
 			id, err := cmdenv.NewID()
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				b := &ledger.HoldBody{ID: id, Reason: reason}
 				if err := holdTenant(env, w, b); err != nil {
 					return err
 				}
 				raw, err := b.Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				r, err := w.Do(ctx, ledger.KindHoldSet, raw)
 				if err != nil {
@@ -243,7 +245,7 @@ The reason is recorded permanently. Use a case reference, not personal data.`,
 }
 
 // holdTenant names the tenant in what an admin signs: its own log is the system's.
-func holdTenant(env *cmdenv.Env, w *cmdenv.Actor, b *ledger.HoldBody) error {
+func holdTenant(env *cmdenv.Env, w *signing.Actor, b *ledger.HoldBody) error {
 	if !w.Tenant().IsZero() {
 		return nil
 	}
@@ -267,7 +269,7 @@ Under the rule of two admins, a tenant admin's login replaces the authority's ke
 			if err != nil {
 				return err
 			}
-			return env.DoBody(c.Context(), cmdenv.ByAuthority, ledger.KindHoldRelease, func(w *cmdenv.Actor) (interface{ Encode() ([]byte, error) }, error) {
+			return signing.DoBody(c.Context(), env, signing.ByAuthority, ledger.KindHoldRelease, func(w *signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
 				b := &ledger.HoldBody{ID: id}
 				return b, holdTenant(env, w, b)
 			})
@@ -332,7 +334,7 @@ retention terms). A legal hold blocks erasure.`,
 
 // newEraseLeafCmd is creto identity erase.
 func newEraseLeafCmd(env *cmdenv.Env) *cobra.Command {
-	c := env.IdentityEraseCmd()
+	c := signing.IdentityEraseCmd(env)
 	c.Use = "leaf INDEX"
 	c.Example = strings.ReplaceAll(c.Example, "identity erase", "erase leaf")
 	return c
@@ -342,12 +344,12 @@ type erasureBody = interface{ Encode() ([]byte, error) }
 
 // erase submits an erasure and shows by when it is complete.
 func erase(ctx context.Context, env *cmdenv.Env, kind string, body erasureBody) error {
-	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		return submitErasure(ctx, env, w, kind, body)
 	})
 }
 
-func submitErasure(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind string, body erasureBody) error {
+func submitErasure(ctx context.Context, env *cmdenv.Env, w *signing.Actor, kind string, body erasureBody) error {
 	if err := checkNoHold(ctx, env, w); err != nil {
 		return err
 	}
@@ -362,10 +364,10 @@ func submitErasure(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind s
 	return env.PrintObject(view)
 }
 
-func sendErasure(ctx context.Context, w *cmdenv.Actor, kind string, body erasureBody) (*creto.Result, error) {
+func sendErasure(ctx context.Context, w *signing.Actor, kind string, body erasureBody) (*creto.Result, error) {
 	raw, err := body.Encode()
 	if err != nil {
-		return nil, cmdenv.UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	return w.Do(ctx, kind, raw)
 }
@@ -379,7 +381,7 @@ func erasingOf(r *creto.Result) (erasingView, error) {
 }
 
 // checkNoHold keeps two admins from confirming an erasure that the ledger would refuse.
-func checkNoHold(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor) error {
+func checkNoHold(ctx context.Context, env *cmdenv.Env, w *signing.Actor) error {
 	if !w.UnderTwoAdmins() {
 		return nil
 	}
@@ -391,8 +393,8 @@ func checkNoHold(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor) error {
 		return err
 	}
 	id := cmdenv.IDOf(r.GetHolds()[0].GetId())
-	return &cmdenv.Failure{
-		Code: cmdenv.ExitRefused, Err: fmt.Errorf("the legal hold %s (%s) blocks all erasure", id, r.GetHolds()[0].GetReason()),
+	return &exit.Failure{
+		Code: exit.Refused, Err: fmt.Errorf("the legal hold %s (%s) blocks all erasure", id, r.GetHolds()[0].GetReason()),
 		Hints: []string{"when it no longer applies, run `creto retention release " + id + "`"},
 	}
 }
@@ -411,7 +413,7 @@ undone. The log and its proofs remain. Requires the tenant's authority key (--as
 				return err
 			}
 			if !yes {
-				return cmdenv.UsageError(fmt.Errorf("this cannot be undone: it closes the tenant and erases all of its personal data"), "pass --yes to confirm")
+				return exit.UsageError(fmt.Errorf("this cannot be undone: it closes the tenant and erases all of its personal data"), "pass --yes to confirm")
 			}
 			return erase(c.Context(), env, ledger.KindEraseTenant, &ledger.EraseTenantBody{Tenant: id})
 		},

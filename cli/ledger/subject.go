@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -74,11 +75,11 @@ func findSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, err
 		if kinds[0] == names.Customer {
 			hints = append(hints, "if the name of a workload's customer was erased, write WORKLOAD/"+subaccount.Prefix+text)
 		}
-		return nhi.ID{}, cmdenv.LocalError(fmt.Errorf("subject %q is %w", text, errUnknownSubject), hints...)
+		return nhi.ID{}, exit.LocalError(fmt.Errorf("subject %q is %w", text, errUnknownSubject), hints...)
 	case 1:
 		return id, nil
 	}
-	return nhi.ID{}, cmdenv.LocalError(fmt.Errorf("subject name %q is ambiguous: %d matches", text, len(candidates)), candidates...)
+	return nhi.ID{}, exit.LocalError(fmt.Errorf("subject name %q is ambiguous: %d matches", text, len(candidates)), candidates...)
 }
 
 // paysForOneOf reports whether one of the accounts is known to be a billing customer's own.

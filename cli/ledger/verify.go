@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/evidence/archivecopy"
 	"github.com/creto-systems/creto/evidence/audit"
@@ -22,6 +23,8 @@ import (
 	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/evidence/reconcile"
 	"github.com/creto-systems/creto/internal/boundedfile"
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -120,15 +123,15 @@ files, the first failure sets the code.`,
 	c.RunE = func(c *cobra.Command, files []string) error {
 		opts := verify.Options{Now: time.Now(), MaxAge: o.maxAge}
 		if o.maxAge < 0 {
-			return cmdenv.UsageError(errors.New("--max-age is negative"))
+			return exit.UsageError(errors.New("--max-age is negative"))
 		}
 		if o.contentOut != "" && len(files) > 1 {
-			return cmdenv.UsageError(errors.New("--content-out requires exactly one FILE"))
+			return exit.UsageError(errors.New("--content-out requires exactly one FILE"))
 		}
 		if t := c.Flag("tenant"); t.Changed {
 			id, err := nhi.ParseID(t.Value.String())
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("--tenant: %w", err))
+				return exit.UsageError(fmt.Errorf("--tenant: %w", err))
 			}
 			opts.Expect.Tenant = &id
 		}
@@ -144,24 +147,24 @@ files, the first failure sets the code.`,
 			}
 			t, err := time.Parse(time.RFC3339Nano, e.text)
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("%s: %q is not a time in RFC 3339", e.flag, e.text))
+				return exit.UsageError(fmt.Errorf("%s: %q is not a time in RFC 3339", e.flag, e.text))
 			}
 			*e.to = &t
 		}
 		if o.leaf != "" {
 			b, err := boundedfile.Read(o.leaf, verify.MaxLeafSize)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("read leaf: %w", err))
+				return exit.LocalError(fmt.Errorf("read leaf: %w", err))
 			}
 			opts.Leaf = b
 		}
 		if len(o.audits) > verify.MaxAudits {
-			return cmdenv.UsageError(fmt.Errorf("--audit: at most %d files", verify.MaxAudits))
+			return exit.UsageError(fmt.Errorf("--audit: at most %d files", verify.MaxAudits))
 		}
 		for _, name := range o.audits {
 			b, err := boundedfile.Read(name, verify.MaxProofFile)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("read audit file: %w", err))
+				return exit.LocalError(fmt.Errorf("read audit file: %w", err))
 			}
 			opts.Audits = append(opts.Audits, b)
 		}
@@ -178,13 +181,13 @@ files, the first failure sets the code.`,
 func digestBodies(request, response, saltHex string) (b modelcall.Bodies, err error) {
 	if request == "" && response == "" {
 		if saltHex != "" {
-			return b, cmdenv.UsageError(errors.New("--salt requires --request or --response"))
+			return b, exit.UsageError(errors.New("--salt requires --request or --response"))
 		}
 		return b, nil
 	}
 	salt, err := hex.DecodeString(strings.TrimSpace(saltHex))
 	if err != nil || len(salt) != modelcall.SaltSize {
-		return b, cmdenv.UsageError(fmt.Errorf("--salt must have %d hex digits", 2*modelcall.SaltSize), "pass the call's Creto-Salt response header")
+		return b, exit.UsageError(fmt.Errorf("--salt must have %d hex digits", 2*modelcall.SaltSize), "pass the call's Creto-Salt response header")
 	}
 	digest := func(path string) (nhi.Digest, error) {
 		if path == "" {
@@ -198,10 +201,10 @@ func digestBodies(request, response, saltHex string) (b modelcall.Bodies, err er
 		return modelcall.Digest([modelcall.SaltSize]byte(salt), f)
 	}
 	if b.Request, err = digest(request); err != nil {
-		return b, cmdenv.LocalError(fmt.Errorf("read --request: %w", err))
+		return b, exit.LocalError(fmt.Errorf("read --request: %w", err))
 	}
 	if b.Response, err = digest(response); err != nil {
-		return b, cmdenv.LocalError(fmt.Errorf("read --response: %w", err))
+		return b, exit.LocalError(fmt.Errorf("read --response: %w", err))
 	}
 	return b, nil
 }
@@ -210,20 +213,20 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, c
 	switch filepath.Ext(report) {
 	case "", ".html", ".htm", ".json":
 	default:
-		return cmdenv.UsageError(fmt.Errorf("--report %q is neither .html nor .json", report))
+		return exit.UsageError(fmt.Errorf("--report %q is neither .html nor .json", report))
 	}
 	for _, name := range files {
 		if dir := archivecopy.Enclosing(name); dir != "" {
-			return cmdenv.UsageError(fmt.Errorf("%s is part of an archive, which is verified as a whole", name), verifyHint(dir))
+			return exit.UsageError(fmt.Errorf("%s is part of an archive, which is verified as a whole", name), verifyHint(dir))
 		}
 		if inside := audit.Inside(name); len(inside) > 0 && !audit.IsDirectory(name) {
-			return cmdenv.LocalError(fmt.Errorf("%s is not an audit directory, but contains one", name), verifyHint(inside...))
+			return exit.LocalError(fmt.Errorf("%s is not an audit directory, but contains one", name), verifyHint(inside...))
 		}
 	}
 	trust, err := env.ReadTrustFile(files)
 	if errors.Is(err, evidence.ErrNoTrust) {
 		if d := evidence.Identify(files[0]); d != "" {
-			return cmdenv.UsageError(err, notProofHint(files[0], d))
+			return exit.UsageError(err, notProofHint(files[0], d))
 		}
 	}
 	if err != nil {
@@ -237,7 +240,7 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, c
 		if err != nil {
 			failure, ok := errors.AsType[*verify.Failure](err)
 			if !ok {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			if res.Report.Kind == verify.KindUnknown && !errors.Is(err, verify.ErrNewerVersion) {
 				failure.Advice = notProofHint(name, res.Document)
@@ -253,12 +256,12 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, c
 	}
 	if report != "" {
 		if err := writeReport(report, r); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("write report: %w", err))
+			return exit.LocalError(fmt.Errorf("write report: %w", err))
 		}
 		env.Infof("report written to %s", report)
 	}
 	if first != nil {
-		return &cmdenv.Failure{Code: first.ExitCode, Err: first, Silent: true}
+		return &exit.Failure{Code: first.ExitCode, Err: first, Silent: true}
 	}
 	if contentOut != "" {
 		return writeContent(env, contentOut, r.Files[0])
@@ -269,10 +272,10 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, c
 // writeContent saves the content of a verified message disclosure.
 func writeContent(env *cmdenv.Env, path string, e evidence.Entry) error {
 	if e.Message == nil {
-		return cmdenv.UsageError(fmt.Errorf("--content-out: %s is not a message disclosure", e.File))
+		return exit.UsageError(fmt.Errorf("--content-out: %s is not a message disclosure", e.File))
 	}
-	if err := cmdenv.CreateFile(path, e.Message.Bytes()); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write content: %w", err))
+	if err := durable.CreateFile(path, e.Message.Bytes()); err != nil {
+		return exit.LocalError(fmt.Errorf("write content: %w", err))
 	}
 	env.Infof("content written to %s", path)
 	return nil
@@ -312,7 +315,7 @@ func verifyPath(ctx context.Context, env *cmdenv.Env, path string, t *verify.Tru
 func verifyHint(dirs ...string) string {
 	hint := "use `creto verify"
 	for _, dir := range dirs {
-		hint += " " + cmdenv.ShellQuote(dir)
+		hint += " " + shellword.Quote(dir)
 	}
 	return hint + " --trust FILE`"
 }
@@ -325,7 +328,7 @@ func notProofHint(name string, d evidence.Document) string {
 	if dir := filepath.Dir(name); controls.IsDirectory(dir) {
 		return "this file is part of a control record, which is verified as a whole; " + verifyHint(dir)
 	}
-	return d.Hint(cmdenv.ShellQuote(name))
+	return d.Hint(shellword.Quote(name))
 }
 
 func printVerified(env *cmdenv.Env, files []evidence.Entry) error {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -81,9 +83,9 @@ quota.account on the parent.`,
 			}
 			body, err := b.Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				opts = append(opts, cmdenv.NameAddendum(name)...)
 				r, err := w.Do(ctx, kind.Account, body, opts...)
 				// A customer's first usage creates its account too.
@@ -92,7 +94,7 @@ quota.account on the parent.`,
 						env.Infof("warning: %s exists already, so nothing was created; the customer's usage is charged to that account", name)
 						return env.PrintObject(accountCreated{b.ID.String(), b.Parent.String(), a.GetType(), cmdenv.Count(a.GetCreatedIndex())})
 					}
-					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("%s exists already as the account %s", name, b.ID), Hints: []string{
+					return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("%s exists already as the account %s", name, b.ID), Hints: []string{
 						fmt.Sprintf("if it is closed, run `creto account reopen %s`", b.ID),
 					}}
 				}
@@ -153,16 +155,16 @@ quota.account.move on both parents.`,
 				return err
 			}
 			if to == "" {
-				return cmdenv.UsageError(errors.New("--to is required"), "pass the new parent account, or / for the root account")
+				return exit.UsageError(errors.New("--to is required"), "pass the new parent account, or / for the root account")
 			}
 			if b.Parent, err = env.ResolveAccount(c.Context(), to); err != nil {
 				return err
 			}
 			body, err := b.Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Do(c.Context(), cmdenv.ByAuthority, kind.MoveAccount, body, creto.WithAccount(b.Parent))
+			return signing.Do(c.Context(), env, signing.ByAuthority, kind.MoveAccount, body, creto.WithAccount(b.Parent))
 		},
 	}
 	c.Flags().StringVar(&to, "to", "", "new parent account")
@@ -197,13 +199,13 @@ func closeAccount(ctx context.Context, env *cmdenv.Env, account string, reopen b
 	}
 	body, err := kind.CloseAccountBody{Account: id, Reopen: reopen}.Encode()
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
-	return env.Do(ctx, cmdenv.ByAuthority, kind.CloseAccount, body, creto.WithAccount(id))
+	return signing.Do(ctx, env, signing.ByAuthority, kind.CloseAccount, body, creto.WithAccount(id))
 }
 
 // findOpenAccount returns an account if it is open, is directly below parent, and can be read.
-func findOpenAccount(ctx context.Context, w *cmdenv.Actor, id, parent nhi.ID) *cretov1.Account {
+func findOpenAccount(ctx context.Context, w *signing.Actor, id, parent nhi.ID) *cretov1.Account {
 	tenant := w.Tenant()
 	req := &cretov1.ListAccountsRequest{Tenant: tenant[:], PageSize: 1000}
 	for a, err := range paging.Items(ctx, cretov1.NewMeterServiceClient(w.Client).ListAccounts, req, (*cretov1.ListAccountsResponse).GetAccounts) {

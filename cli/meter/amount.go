@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
@@ -34,7 +36,7 @@ func parseAmount(what, text string, stored *uint64) (amount, error) {
 		*stored, err = a.Stored(limits.Meter{})
 	}
 	if err != nil {
-		return amount{}, cmdenv.UsageError(err)
+		return amount{}, exit.UsageError(err)
 	}
 	return amount{a, stored}, nil
 }
@@ -53,7 +55,7 @@ func resolveAmounts(ctx context.Context, cl *creto.Client, tenant nhi.ID, meter 
 	}
 	for _, a := range amounts {
 		if *a.stored, err = a.Stored(m); err != nil {
-			return cmdenv.UsageError(err)
+			return exit.UsageError(err)
 		}
 	}
 	return nil
@@ -63,14 +65,14 @@ func resolveAmounts(ctx context.Context, cl *creto.Client, tenant nhi.ID, meter 
 func parseLease(arg string) (uint64, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil {
-		return 0, cmdenv.UsageError(fmt.Errorf("lease %q is not a lease ID", arg))
+		return 0, exit.UsageError(fmt.Errorf("lease %q is not a lease ID", arg))
 	}
 	return id, nil
 }
 
 // resolveLeaseAmount is resolveAmounts for the meter of a lease. It returns the meter if it had to
 // read it.
-func resolveLeaseAmount(ctx context.Context, w *cmdenv.Actor, lease uint64, a amount) (meter string, err error) {
+func resolveLeaseAmount(ctx context.Context, w *signing.Actor, lease uint64, a amount) (meter string, err error) {
 	if a.Plain() {
 		return "", nil
 	}
@@ -83,7 +85,7 @@ func resolveLeaseAmount(ctx context.Context, w *cmdenv.Actor, lease uint64, a am
 }
 
 // echoAmounts repeats amounts in the meter's unit if the meter has a scale.
-func echoAmounts(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, meter string, amounts ...amount) {
+func echoAmounts(ctx context.Context, env *cmdenv.Env, w *signing.Actor, meter string, amounts ...amount) {
 	if env.Settings.Quiet {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 const (
@@ -70,11 +71,11 @@ func (b *board[T]) run(ctx context.Context) error {
 			}
 		}
 		if err := b.draw(width, height); err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		select {
 		case <-ctx.Done():
-			return cmdenv.LocalOr(b.draw(width, height))
+			return exit.LocalOr(b.draw(width, height))
 		case <-tick.C:
 		}
 	}

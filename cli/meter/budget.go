@@ -13,6 +13,9 @@ import (
 	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
@@ -76,12 +79,12 @@ on the account.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			b, err := money.ParseBudget(strings.Join(args[1:], " "))
 			if err != nil {
-				return cmdenv.UsageError(err, cmdenv.BudgetHint)
+				return exit.UsageError(err, cmdenv.BudgetHint)
 			}
 			currency, _ := kind.MoneyCurrency(b.Meter)
 			if err := o.parse(&b, func(flag, text string, to *uint64) (err error) {
 				if *to, err = budgets.ParseAmount(currency, text); err != nil {
-					return cmdenv.UsageError(fmt.Errorf("%s: %w", flag, err))
+					return exit.UsageError(fmt.Errorf("%s: %w", flag, err))
 				}
 				return nil
 			}); err != nil {
@@ -95,7 +98,7 @@ on the account.`,
 			if err := o.check(&b); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				if err := cmdenv.CheckBudget(ctx, env, w.Client, w.Tenant(), b.Meter); err != nil {
 					return err
 				}
@@ -115,7 +118,7 @@ on the account.`,
 
 // recorder is a change.Submitter that commits an event at once and keeps its result.
 type recorder struct {
-	actor  *cmdenv.Actor
+	actor  *signing.Actor
 	result *creto.Result
 }
 
@@ -127,7 +130,7 @@ func (r *recorder) Submit(ctx context.Context, e change.Event) (err error) {
 // invalidAsUsage makes a body that cannot be encoded a usage error.
 func invalidAsUsage(err error) error {
 	if _, ok := errors.AsType[*kind.InvalidError](err); ok {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	return err
 }
@@ -281,7 +284,7 @@ on the account.`,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				found, err := findBudget(ctx, w.Client, w.Tenant(), account, args[0], strings.Join(args[1:], ""))
 				if err != nil {
 					return err
@@ -311,14 +314,14 @@ func findBudget(ctx context.Context, cl *creto.Client, tenant, account nhi.ID, n
 	})
 	switch len(found) {
 	case 0:
-		return nil, &cmdenv.Failure{
-			Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no %s", name, strings.TrimSpace(filter+" budget")),
-			Hints: []string{"see: creto budget get " + cmdenv.ShellQuote(name)},
+		return nil, &exit.Failure{
+			Code: exit.NotFound, Err: fmt.Errorf("account %s has no %s", name, strings.TrimSpace(filter+" budget")),
+			Hints: []string{"see: creto budget get " + shellword.Quote(name)},
 		}
 	case 1:
 		return found[0], nil
 	}
-	return nil, cmdenv.UsageError(fmt.Errorf("account %s has %d budgets", name, len(found)), "choose one: "+strings.Join(cmdenv.Map(found, key), ", "))
+	return nil, exit.UsageError(fmt.Errorf("account %s has %d budgets", name, len(found)), "choose one: "+strings.Join(cmdenv.Map(found, key), ", "))
 }
 
 func newBudgetRaiseCmd(env *cmdenv.Env) *cobra.Command {
@@ -337,7 +340,7 @@ or quota.raise on the account. Without that permission, use "creto budget reques
 func parseRaise(text string) (units uint64, currency, period string, err error) {
 	amount, period, _ := strings.Cut(text, "/")
 	if units, currency, err = money.Parse(strings.TrimPrefix(amount, "+")); err != nil {
-		err = cmdenv.UsageError(err, "write the raise as +2USD or +2USD/day")
+		err = exit.UsageError(err, "write the raise as +2USD or +2USD/day")
 	}
 	return units, currency, period, err
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/money"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -43,10 +45,10 @@ then chooses the approvers, and sees the action quota.raise with a money meter, 
 		loggedIn := env.Settings.From["token"] == cmdenv.FromLogin
 		switch {
 		case isAmount(args) && !loggedIn && !env.Settings.HasAgentToken():
-			return cmdenv.UsageError(errors.New("a request without ACCOUNT needs a login"), "run `creto login URL`, or choose Request more on the console's Budgets page")
+			return exit.UsageError(errors.New("a request without ACCOUNT needs a login"), "run `creto login URL`, or choose Request more on the console's Budgets page")
 		case isAmount(args):
 			return requestAsPerson(c, env, "", strings.Join(args, " "))
-		case loggedIn && !env.Settings.HasSigner(cmdenv.ByActor):
+		case loggedIn && !signing.HasSigner(&env.Settings, signing.ByActor):
 			return requestAsPerson(c, env, args[0], strings.Join(args[1:], " "))
 		}
 		return withKey(c, args)
@@ -80,7 +82,7 @@ func (v budgetRequestView) QuietID() string { return v.Request.String() }
 
 func requestAsPerson(c *cobra.Command, env *cmdenv.Env, account, raise string) error {
 	if c.Flags().Changed("for") {
-		return cmdenv.UsageError(errors.New("your raise lasts until the budget's period ends"), "omit --for")
+		return exit.UsageError(errors.New("your raise lasts until the budget's period ends"), "omit --for")
 	}
 	units, currency, period, err := parseRaise(raise)
 	if err != nil {
@@ -112,7 +114,7 @@ func requestAsPerson(c *cobra.Command, env *cmdenv.Env, account, raise string) e
 			return err
 		}
 		if decided.GetApproval().GetState() == oversight.StateFailed.String() {
-			return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("request %d was approved, but the budget has changed and could not be raised", view.Request)}
+			return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("request %d was approved, but the budget has changed and could not be raised", view.Request)}
 		}
 		if err := cmdenv.StateError(decided.GetApproval()); err != nil {
 			if d, _ := creto.DescribeApproval(c.Context(), cl, env.Settings.Tenant, r.GetRequestId()); d.GetDetail().GetResponse() != "" {

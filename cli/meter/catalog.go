@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -140,25 +142,25 @@ meter.define on the root account.`,
 			b.Name, b.Version = args[0], 1
 			var ok bool
 			if b.Aggregation, ok = kind.ParseAggregation(o.aggregation); !ok {
-				return cmdenv.UsageError(fmt.Errorf("invalid --aggregation %q: use one of %s", o.aggregation, strings.Join(aggregations(), ", ")))
+				return exit.UsageError(fmt.Errorf("invalid --aggregation %q: use one of %s", o.aggregation, strings.Join(aggregations(), ", ")))
 			}
 			if b.Rounding, ok = kind.ParseRounding(o.rounding); !ok {
-				return cmdenv.UsageError(fmt.Errorf("invalid --rounding %q: use one of %s", o.rounding, strings.Join(roundings(), ", ")))
+				return exit.UsageError(fmt.Errorf("invalid --rounding %q: use one of %s", o.rounding, strings.Join(roundings(), ", ")))
 			}
 			var err error
 			if b.Filters, err = parseFilters(o.filters); err != nil {
 				return err
 			}
 			if err := b.Normalize(); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
 			if err := b.Check(); err != nil {
 				if bad, ok := errors.AsType[*kind.InvalidError](err); ok && bad.Field == "property" && b.Property != "" && b.Kind == "" {
-					return cmdenv.UsageError(err, "to read a property of events sent over HTTP, set --kind to their event type")
+					return exit.UsageError(err, "to read a property of events sent over HTTP, set --kind to their event type")
 				}
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				v, err := meterVersion(ctx, w, b.Name)
 				if err != nil {
 					return err
@@ -166,13 +168,13 @@ meter.define on the root account.`,
 				b.Version = v + 1
 				body, err := b.Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				r, err := w.Do(ctx, kind.MeterDefine, body, creto.WithAccount(w.Tenant()))
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}
@@ -201,7 +203,7 @@ func aggregations() []string {
 }
 
 // meterVersion returns the version of the tenant's last definition of a meter, 0 if there is none.
-func meterVersion(ctx context.Context, w *cmdenv.Actor, name string) (uint32, error) {
+func meterVersion(ctx context.Context, w *signing.Actor, name string) (uint32, error) {
 	tenant := w.Tenant()
 	r, err := cretov1.NewCatalogServiceClient(w.Client).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: name})
 	if status.Code(err) == codes.NotFound {
@@ -219,25 +221,25 @@ under the name.`,
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := kind.CheckMeter(args[0]); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				v, err := meterVersion(ctx, w, args[0])
 				if err != nil {
 					return err
 				}
 				if v == 0 {
-					return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("no custom meter is named %s", args[0]), Hints: []string{"see: creto meter list"}}
+					return &exit.Failure{Code: exit.NotFound, Err: fmt.Errorf("no custom meter is named %s", args[0]), Hints: []string{"see: creto meter list"}}
 				}
 				body, err := kind.RetireBody{Name: args[0], Version: v}.Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				r, err := w.Do(ctx, kind.MeterRetire, body, creto.WithAccount(w.Tenant()))
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}
@@ -249,7 +251,7 @@ func parseFilters(texts []string) ([]kind.Filter, error) {
 	for _, f := range texts {
 		dim, values, ok := strings.Cut(f, "=")
 		if !ok {
-			return nil, cmdenv.UsageError(fmt.Errorf("--filter %q is not DIMENSION=VALUE,…", f))
+			return nil, exit.UsageError(fmt.Errorf("--filter %q is not DIMENSION=VALUE,…", f))
 		}
 		list := strings.Split(values, ",")
 		slices.Sort(list)
@@ -290,7 +292,7 @@ Imported history counts at its event time. A recurring meter starts from its lev
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := kind.CheckMeter(args[0]); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
 			from, to, err := cmdenv.TimeRange(o.from, o.to)
 			if err != nil {

@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/membudget"
 	"github.com/creto-systems/creto/messaging/messagesidecar"
@@ -75,21 +77,21 @@ shuts it down gracefully. "creto enforce status" shows the reports not yet sent.
 
 func runEnforce(ctx context.Context, env *cmdenv.Env, o enforceOptions) error {
 	if o.spool < 1 || o.spool > 1<<20 {
-		return cmdenv.UsageError(errors.New("--spool must be between 1 and 1048576 MiB"))
+		return exit.UsageError(errors.New("--spool must be between 1 and 1048576 MiB"))
 	}
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("create directory: %w", err))
+		return exit.LocalError(fmt.Errorf("create directory: %w", err))
 	}
-	k, signer, err := env.Signer(ctx, cmdenv.ByActor)
+	k, signer, err := signing.Signer(ctx, env, signing.ByActor)
 	if err != nil {
 		return err
 	}
 	sup, err := cmdenv.FindSupervisor(os.Getenv, os.Getpid())
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
-		w, err := env.ActAs(ctx, c, k, signer)
+		w, err := signing.ActAs(ctx, env, c, k, signer)
 		if err != nil {
 			return err
 		}
@@ -102,13 +104,13 @@ func runEnforce(ctx context.Context, env *cmdenv.Env, o enforceOptions) error {
 		}
 		e, err := w.Enforcer(enforce.Config{Journal: filepath.Join(o.dir, "journal"), Spool: o.spool << 20, TTL: o.lease, Logger: log})
 		if err != nil {
-			return cmdenv.UsageError(err)
+			return exit.UsageError(err)
 		}
 		g, gctx := errgroup.WithContext(ctx)
 		stop := errors.New("ended")
 		g.Go(func() error {
 			if err := e.Run(gctx); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			return stop
 		})
@@ -122,13 +124,13 @@ func runEnforce(ctx context.Context, env *cmdenv.Env, o enforceOptions) error {
 		}
 		servers, err := o.serve(cfg)
 		if err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		for _, s := range servers {
 			log.Info("listening", "address", s.url)
 			g.Go(func() error {
 				if err := s.Serve(s.l); !errors.Is(err, http.ErrServerClosed) {
-					return cmdenv.LocalError(err)
+					return exit.LocalError(err)
 				}
 				return nil
 			})

@@ -8,14 +8,15 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/messaging/messagesidecar"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 )
 
 // openMessages publishes the agent's keys and returns the handler of the sidecar's message routes.
-func openMessages(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, log *slog.Logger) (*messagesidecar.Handler, error) {
-	box, err := cmdenv.OpenMailbox(env, w)
+func openMessages(ctx context.Context, env *cmdenv.Env, w *signing.Actor, log *slog.Logger) (*messagesidecar.Handler, error) {
+	box, err := signing.OpenMailbox(env, w)
 	if err != nil {
 		return nil, err
 	}

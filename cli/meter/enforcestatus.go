@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/enforce/sidecar"
 )
 
@@ -45,7 +46,7 @@ recalls. It starts listening when it takes its first lease.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := askEnforcer(c.Context(), filepath.Join(dir, "enforcer.sock"))
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("query the sidecar: %w", err), "is `creto enforce --dir "+dir+"` running?")
+				return exit.LocalError(fmt.Errorf("query the sidecar: %w", err), "is `creto enforce --dir "+dir+"` running?")
 			}
 			r := enforcerRow{"reached", s.Reports, s.ReportBytes, time.Duration(s.OldestSeconds * float64(time.Second)).Round(time.Second).String(), s.Refused, s.Listening, s.Recalled}
 			if s.Away {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -16,7 +17,7 @@ import (
 
 // sayUnknown says which meters neither a quota nor the catalogue knows: usage of a misspelt one is recorded like any other, and
 // nothing limits it. Who may not read that is told nothing.
-func sayUnknown(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, used []verify.Quantity) {
+func sayUnknown(ctx context.Context, env *cmdenv.Env, w *signing.Actor, used []verify.Quantity) {
 	if env.Settings.Quiet {
 		return
 	}
@@ -37,7 +38,7 @@ func sayUnknown(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, used []ve
 }
 
 // sayEarlier says what was used in the running period before it had a quota, which counts from when it was set.
-func sayEarlier(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.QuotaBody) {
+func sayEarlier(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.QuotaBody) {
 	if env.Settings.Quiet || b.Period.Rolling() {
 		return
 	}

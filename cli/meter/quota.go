@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/subaccount"
@@ -171,13 +172,13 @@ on the account.` + amountHelp,
 			if err := o.check(&b); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				m, unreadable := limits.ReadMeter(ctx, w.Client, w.Tenant(), b.Meter)
 				r, err := o.set(ctx, env, w, account, &b, m)
 				if err != nil {
 					return err
 				}
-				if err := env.PrintObject(cmdenv.SubmittedOf(r)); err != nil {
+				if err := env.PrintObject(signing.SubmittedOf(r)); err != nil {
 					return err
 				}
 				if unreadable == nil {
@@ -257,7 +258,7 @@ exits with code 4.` + amountHelp,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				if err := resolveAmounts(ctx, w.Client, w.Tenant(), args[0], wanted, lowest); err != nil {
 					return err
 				}
@@ -290,7 +291,7 @@ func newQuotaSettleCmd(env *cmdenv.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				if _, err := resolveLeaseAmount(ctx, w, lease, spent); err != nil {
 					return err
 				}
@@ -298,7 +299,7 @@ func newQuotaSettleCmd(env *cmdenv.Env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}
@@ -322,7 +323,7 @@ func newQuotaCloseCmd(env *cmdenv.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				meter, err := resolveLeaseAmount(ctx, w, lease, spent)
 				if err != nil {
 					return err

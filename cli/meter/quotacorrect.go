@@ -12,6 +12,9 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -55,20 +58,20 @@ Sign as the tenant authority or a tenant admin (--as), or as the identity that s
 				}
 				// Up to 2^64−1, which says at least that much.
 				if *n.to, err = strconv.ParseUint(strings.ReplaceAll(n.text, "_", ""), 10, 64); err != nil {
-					return cmdenv.UsageError(fmt.Errorf("%s %q is not a whole number below 2^64", n.flag, n.text))
+					return exit.UsageError(fmt.Errorf("%s %q is not a whole number below 2^64", n.flag, n.text))
 				}
 			}
 			if o.start != "" {
 				t, err := time.Parse(time.RFC3339Nano, o.start)
 				if err != nil {
-					return cmdenv.UsageError(fmt.Errorf("--start %q is not an RFC 3339 time", o.start))
+					return exit.UsageError(fmt.Errorf("--start %q is not an RFC 3339 time", o.start))
 				}
 				b.Start = t.UnixNano()
 			}
 			if err := b.Check(); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				if o.start == "" {
 					if b.Start, err = periodStart(ctx, env, w, &b); err != nil {
 						return err
@@ -76,7 +79,7 @@ Sign as the tenant authority or a tenant admin (--as), or as the identity that s
 				}
 				body, err := b.Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				r, err := w.Do(ctx, kind.Correct, body, creto.WithAccount(id))
 				if err != nil {
@@ -101,7 +104,7 @@ Sign as the tenant authority or a tenant admin (--as), or as the identity that s
 }
 
 // periodStart asks when the current period of a counter began.
-func periodStart(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.CorrectBody) (int64, error) {
+func periodStart(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.CorrectBody) (int64, error) {
 	tenant := w.Tenant()
 	r, err := cretov1.NewMeterServiceClient(w.Client).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: tenant[:], Account: b.Account[:], Meter: b.Meter})
 	if err != nil {
@@ -114,8 +117,8 @@ func periodStart(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *kind.
 		}
 	}
 	account := env.Label(names.Account, b.Account.String())
-	return 0, &cmdenv.Failure{
-		Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no %s quota with period %s", account, b.Meter, b.Period),
-		Hints: []string{"see: creto quota get " + cmdenv.ShellQuote(account)},
+	return 0, &exit.Failure{
+		Code: exit.NotFound, Err: fmt.Errorf("account %s has no %s quota with period %s", account, b.Meter, b.Period),
+		Hints: []string{"see: creto quota get " + shellword.Quote(account)},
 	}
 }

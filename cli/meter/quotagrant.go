@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -50,7 +52,7 @@ or quota.grant on the account.` + quotaPathHelp + amountHelp,
 			if want := 2; len(args) == want || o.void != 0 && len(args) == want-1 {
 				return nil
 			}
-			return cmdenv.UsageError(errors.New("expected QUOTA +N, or QUOTA --void INDEX"), "see: creto quota grant --help")
+			return exit.UsageError(errors.New("expected QUOTA +N, or QUOTA --void INDEX"), "see: creto quota grant --help")
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			q, err := parseQuotaPath(c.Context(), env.ResolveAccount, args[0])
@@ -73,7 +75,7 @@ or quota.grant on the account.` + quotaPathHelp + amountHelp,
 				}
 				b.Expires = t.UnixNano()
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
 					return err
 				}
@@ -83,7 +85,7 @@ or quota.grant on the account.` + quotaPathHelp + amountHelp,
 				b.Account, b.Meter, b.Period = q.account, q.meter, q.period
 				body, err := b.Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				r, err := w.Do(ctx, kind.Credit, body, creto.WithAccount(q.account))
 				if err != nil {
@@ -116,5 +118,5 @@ func parseEnd(what, s string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, cmdenv.UsageError(fmt.Errorf("%s %q is not a future time", what, s), "use a time (2027-01-01T08:00:00Z), a date (2027-01-01) or a duration (720h)")
+	return time.Time{}, exit.UsageError(fmt.Errorf("%s %q is not a future time", what, s), "use a time (2027-01-01T08:00:00Z), a date (2027-01-01) or a duration (720h)")
 }

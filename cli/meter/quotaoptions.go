@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -55,7 +56,7 @@ func (o *quotaOptions) parse(b *kind.QuotaBody, amount func(flag, text string, t
 	b.Anchor, b.Reason, b.Carry = o.anchor, o.reason, new(kind.Carry)
 	var ok bool
 	if b.Mode, ok = kind.ParseMode(o.mode); !ok {
-		return cmdenv.UsageError(fmt.Errorf("--mode %q is not block, overage, notify, observe or throttle", o.mode))
+		return exit.UsageError(fmt.Errorf("--mode %q is not block, overage, notify, observe or throttle", o.mode))
 	}
 	if o.each != "" {
 		b.Each = new(uint64)
@@ -73,7 +74,7 @@ func (o *quotaOptions) parse(b *kind.QuotaBody, amount func(flag, text string, t
 	}
 	for _, t := range o.thresholds {
 		if t > kind.MaxThreshold {
-			return cmdenv.UsageError(fmt.Errorf("--threshold %d is more than %d percent", t, kind.MaxThreshold))
+			return exit.UsageError(fmt.Errorf("--threshold %d is more than %d percent", t, kind.MaxThreshold))
 		}
 		b.Thresholds = append(b.Thresholds, uint16(t))
 	}
@@ -81,7 +82,7 @@ func (o *quotaOptions) parse(b *kind.QuotaBody, amount func(flag, text string, t
 	if o.until != "" {
 		t, err := time.Parse(time.RFC3339, o.until)
 		if err != nil {
-			return cmdenv.UsageError(fmt.Errorf("--until %q is not an RFC 3339 time", o.until))
+			return exit.UsageError(fmt.Errorf("--until %q is not an RFC 3339 time", o.until))
 		}
 		b.Until = t.UnixNano()
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -30,11 +30,11 @@ func parseQuotaPath(ctx context.Context, resolve accountResolver, s string) (p q
 		return p, err
 	}
 	if s == "" {
-		return p, cmdenv.UsageError(fmt.Errorf("%q is not ACCOUNT/METER/PERIOD", s))
+		return p, exit.UsageError(fmt.Errorf("%q is not ACCOUNT/METER/PERIOD", s))
 	}
 	if len(rest) > 0 {
 		if p.meter = rest[0]; kind.CheckMeter(p.meter) != nil {
-			return p, cmdenv.UsageError(fmt.Errorf("invalid meter name %q", p.meter),
+			return p, exit.UsageError(fmt.Errorf("invalid meter name %q", p.meter),
 				"a quota is ACCOUNT/METER/PERIOD, such as bot/tokens/month")
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -20,9 +20,9 @@ func TestParseQuotaPath(t *testing.T) {
 			return id, nil
 		}
 		if text == "team/twin" {
-			return nhi.ID{}, cmdenv.UsageError(errors.New("ambiguous"))
+			return nhi.ID{}, exit.UsageError(errors.New("ambiguous"))
 		}
-		return nhi.ID{}, cmdenv.LocalError(&names.NotFoundError{Kind: names.Account, Name: text})
+		return nhi.ID{}, exit.LocalError(&names.NotFoundError{Kind: names.Account, Name: text})
 	}
 	for text, want := range map[string]quotaPath{
 		"/":                      {root, "", 0},

@@ -13,7 +13,10 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
@@ -31,7 +34,7 @@ type quotaPath struct {
 func parsePeriod(what, s string) (p kind.Period, last uint8, err error) {
 	p, last, ok := kind.ParseSpan(strings.ToLower(s))
 	if !ok {
-		return 0, 0, cmdenv.UsageError(fmt.Errorf("invalid %s %q: use hour, day, week, month, total, 2h to 32h, or 2d to 32d", what, s))
+		return 0, 0, exit.UsageError(fmt.Errorf("invalid %s %q: use hour, day, week, month, total, 2h to 32h, or 2d to 32d", what, s))
 	}
 	return p, last, nil
 }
@@ -61,9 +64,9 @@ func (p *quotaPath) find(ctx context.Context, env *cmdenv.Env, cl *creto.Client,
 	}
 	account := env.Label(names.Account, p.account.String())
 	if len(found) == 0 {
-		return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("account %s has no such quota", account), Hints: []string{"see: creto quota get " + cmdenv.ShellQuote(account)}}
+		return &exit.Failure{Code: exit.NotFound, Err: fmt.Errorf("account %s has no such quota", account), Hints: []string{"see: creto quota get " + shellword.Quote(account)}}
 	}
-	return cmdenv.UsageError(fmt.Errorf("account %s has %d quotas", account, len(found)), "choose one: "+env.Label(names.Account, strings.Join(found, ", ")))
+	return exit.UsageError(fmt.Errorf("account %s has %d quotas", account, len(found)), "choose one: "+env.Label(names.Account, strings.Join(found, ", ")))
 }
 
 // raiseFlags are what a raise is about, whoever decides it.
@@ -86,11 +89,11 @@ func (o *raiseFlags) parse(ctx context.Context, env *cmdenv.Env, args []string) 
 	}
 	switch {
 	case o.last == 0:
-		return p, by, cmdenv.UsageError(errors.New("--for is required"), "example: --for 4h")
+		return p, by, exit.UsageError(errors.New("--for is required"), "example: --for 4h")
 	case o.last < time.Second || o.last > kind.MaxRaiseTime || o.last%time.Second != 0:
-		return p, by, cmdenv.UsageError(errors.New("--for must be a whole number of seconds between 1s and 2160h"), "example: --for 4h")
+		return p, by, exit.UsageError(errors.New("--for must be a whole number of seconds between 1s and 2160h"), "example: --for 4h")
 	case o.reason == "":
-		return p, by, cmdenv.UsageError(errors.New("--reason is required"), "example: --reason 'launch day'")
+		return p, by, exit.UsageError(errors.New("--reason is required"), "example: --reason 'launch day'")
 	}
 	return p, by, nil
 }
@@ -140,7 +143,7 @@ or quota.raise on the account. Without that permission, use "creto quota request
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
 					return err
 				}
@@ -190,7 +193,7 @@ requester starts the raise with "creto approval claim".
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				if q.meter == "" || q.period == 0 { // otherwise the ledger refuses a missing quota, with its own exit code
 					if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
 						return err

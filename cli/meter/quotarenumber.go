@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -24,7 +25,7 @@ Log in as a tenant admin, or sign as the tenant authority or a tenant admin (--a
 		Example: "  creto quota renumber",
 		Args:    cmdenv.ExactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return env.Do(c.Context(), cmdenv.ByAuthority, kind.Renumber, canon.MustMarshal(struct{}{}))
+			return signing.Do(c.Context(), env, signing.ByAuthority, kind.Renumber, canon.MustMarshal(struct{}{}))
 		},
 	}
 }

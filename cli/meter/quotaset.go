@@ -9,6 +9,8 @@ import (
 	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -23,7 +25,7 @@ ACCOUNT can be WORKLOAD/customer:ID for a customer without usage. The command th
 
 // set submits the quota of "quota set" or "budget set", and leaves in b what it has submitted. A zero
 // period in b means that of the account's only quota for the meter.
-func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, account customeraccount.Account, b *kind.QuotaBody, m limits.Meter) (*creto.Result, error) {
+func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *signing.Actor, account customeraccount.Account, b *kind.QuotaBody, m limits.Meter) (*creto.Result, error) {
 	var counters limits.Counters
 	var err error
 	if account.Exists {
@@ -48,7 +50,7 @@ func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor
 		drops = append(edit.Drops(limits.QuotaOf(old), m), limits.EndedRaises(old, m)...)
 	}
 	if err := checkQuota(b); err != nil {
-		return nil, cmdenv.UsageError(err, "if an option that --keep keeps is in the way, omit --keep and give all options")
+		return nil, exit.UsageError(err, "if an option that --keep keeps is in the way, omit --keep and give all options")
 	}
 	for _, drop := range drops {
 		env.Infof("warning: %s", drop)
@@ -97,7 +99,7 @@ func onlyPeriod(counters limits.Counters) (kind.Period, uint8, error) {
 		return quotas[0].Period, quotas[0].Last, nil
 	default:
 		periods := cmdenv.Map(quotas, func(q kind.QuotaBody) string { return q.Period.Span(q.Last) })
-		return 0, 0, cmdenv.UsageError(fmt.Errorf("the account has %d quotas for %s", len(quotas), quotas[0].Meter),
+		return 0, 0, exit.UsageError(fmt.Errorf("the account has %d quotas for %s", len(quotas), quotas[0].Meter),
 			"choose one with --period: "+strings.Join(periods, ", "))
 	}
 }

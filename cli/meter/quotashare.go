@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -40,7 +42,7 @@ or quota.share on the account.` + quotaPathHelp + amountHelp,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				if err := q.find(ctx, env, w.Client, w.Tenant()); err != nil {
 					return err
 				}
@@ -50,7 +52,7 @@ or quota.share on the account.` + quotaPathHelp + amountHelp,
 				b.Account, b.Meter, b.Period = q.account, q.meter, q.period
 				body, err := b.Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				r, err := w.Do(ctx, kind.Share, body, creto.WithAccount(q.account))
 				if err != nil {

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
@@ -82,29 +84,29 @@ a delegation that covers the root account.` + amountHelp,
 			for _, d := range o.dims {
 				name, value, ok := strings.Cut(d, "=")
 				if !ok {
-					return cmdenv.UsageError(fmt.Errorf("--dim %q is not NAME=VALUE", d))
+					return exit.UsageError(fmt.Errorf("--dim %q is not NAME=VALUE", d))
 				}
 				b.Dims = append(b.Dims, kind.Dim{Name: name, Value: value})
 			}
 			if o.lease == 0 && (o.from != 0 || o.to != 0) {
-				return cmdenv.UsageError(errors.New("--from-seq and --to-seq require --lease"), "create a lease with `creto quota reserve`")
+				return exit.UsageError(errors.New("--from-seq and --to-seq require --lease"), "create a lease with `creto quota reserve`")
 			}
 			if o.subscription != "" || o.customer != "" {
 				if o.lease != 0 || o.subscription != "" && o.customer != "" {
-					return cmdenv.UsageError(errors.New("use only one of --lease, --external-subscription and --external-customer"))
+					return exit.UsageError(errors.New("use only one of --lease, --external-subscription and --external-customer"))
 				}
 				return externalUsage(c.Context(), env, &b, o.subscription, o.customer)
 			}
 			body, err := b.Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Do(ctx, kind.Usage, body)
 				if err != nil {
 					return err
 				}
-				if err := env.PrintObject(cmdenv.SubmittedOf(r)); err != nil {
+				if err := env.PrintObject(signing.SubmittedOf(r)); err != nil {
 					return err
 				}
 				warnUnpriced(env, kind.Usage, r.Detail)
@@ -131,7 +133,7 @@ const maxAnswer = 16 << 20
 func addCall(env *cmdenv.Env, b *kind.UsageBody, file string, dims []string) error {
 	text, err := env.ReadText(file, maxAnswer)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read --answer: %w", err))
+		return exit.LocalError(fmt.Errorf("read --answer: %w", err))
 	}
 	var models []string
 	for _, flag := range dims {
@@ -142,9 +144,9 @@ func addCall(env *cmdenv.Env, b *kind.UsageBody, file string, dims []string) err
 	c, err := genai.ParseResponseFor(text, models...)
 	if err != nil {
 		if _, unknown := errors.AsType[*genai.UnknownCountError](err); unknown && !errors.Is(err, genai.ErrUnknown) {
-			return cmdenv.UsageError(fmt.Errorf("%s: %w", file, err), "pass METER=N arguments instead of --answer; `creto meter list` shows the meters")
+			return exit.UsageError(fmt.Errorf("%s: %w", file, err), "pass METER=N arguments instead of --answer; `creto meter list` shows the meters")
 		}
-		return cmdenv.UsageError(fmt.Errorf("%s: %w", file, err), "pass the provider's JSON response, including its usage field")
+		return exit.UsageError(fmt.Errorf("%s: %w", file, err), "pass the provider's JSON response, including its usage field")
 	}
 	if b.Quantities = append(b.Quantities, c.Quantities()...); len(b.Quantities) == 0 { // as after a refusal that is not billed
 		b.Quantities = append(b.Quantities, verify.Quantity{Meter: kind.TokensInput})

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/billing/pricebook"
 	"github.com/creto-systems/creto/billing/unresolved"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/gateway/guardrail/dim"
 	"github.com/creto-systems/creto/internal/yamlfile"
@@ -183,7 +184,7 @@ was in force. A file or a hash prices the whole range.
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			env.Settings.SayOwnOnly(env.Err, "your own agent's cost")
 			if byChain && len(groupBy) > 0 {
-				return cmdenv.UsageError(errors.New("--by-chain cannot be combined with --group-by"))
+				return exit.UsageError(errors.New("--by-chain cannot be combined with --group-by"))
 			}
 			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale), GroupBy: groupBy, AtTimeOfUse: atTimeOfUse}
 			if req.FromTimeNs, req.ToTimeNs, err = cmdenv.TimeRange(o.from, o.to); err != nil {
@@ -316,7 +317,7 @@ func filterCost(env *cmdenv.Env, req *cretov1.QueryCostRequest) {
 // explainCostError turns the lack of a usable stored book into a usage error.
 func explainCostError(err error, req *cretov1.QueryCostRequest) error {
 	if s := status.Convert(err); req.GetBook() == "" && s.Code() == codes.FailedPrecondition && strings.Contains(s.Message(), "price book") {
-		return cmdenv.UsageError(errors.New(s.Message()), "pass a file or an ID with --book; `creto price import` creates a file")
+		return exit.UsageError(errors.New(s.Message()), "pass a file or an ID with --book; `creto price import` creates a file")
 	}
 	return err
 }
@@ -459,7 +460,7 @@ only with people who may read them all.
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("--out is required"), "example: --out team.creto-cost")
+				return exit.UsageError(errors.New("--out is required"), "example: --out team.creto-cost")
 			}
 			req := &cretov1.GetCostProofRequest{Meter: meter, ByChain: byChain}
 			book, from, to, err := o.read(c.Context(), env)
@@ -506,7 +507,7 @@ func activeBook(ctx context.Context, env *cmdenv.Env) (book *price.Book, err err
 		return err
 	})
 	if cmdenv.IsBookUnavailable(err) {
-		return nil, cmdenv.UsageError(err, "pass a file or an ID with --book; `creto price import` creates a file")
+		return nil, exit.UsageError(err, "pass a file or an ID with --book; `creto price import` creates a file")
 	}
 	return book, err
 }

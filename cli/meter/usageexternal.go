@@ -6,6 +6,8 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -21,7 +23,7 @@ func (v chargedView) QuietID() string { return v.Index.String() }
 
 // externalUsage reports usage of somebody whom another system has named.
 func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subscription, customer string) error {
-	return env.Act(ctx, cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 		sort, text := kind.ExternalSubscription, subscription
 		if text == "" {
 			sort, text = kind.ExternalCustomer, customer
@@ -35,7 +37,7 @@ func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subs
 		}
 		body, err := b.Encode()
 		if err != nil {
-			return cmdenv.UsageError(err)
+			return exit.UsageError(err)
 		}
 		p := names.Personal{ExternalIDs: []string{text}}
 		r, err := w.Do(ctx, kind.ExternalUsage, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/creto-systems/creto/billing/usageimport"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/ingest"
@@ -77,19 +79,19 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 			return err
 		}
 		if o.Before, err = ingest.Nanoseconds(before); err != nil || o.Before == 0 {
-			return cmdenv.UsageError(fmt.Errorf("--before %q is out of range", o.before))
+			return exit.UsageError(fmt.Errorf("--before %q is out of range", o.before))
 		}
 	}
 	file, err := env.Open(path)
 	if err != nil {
-		return cmdenv.LocalOr(err)
+		return exit.LocalOr(err)
 	}
 	defer file.Close()
 	if path == "-" {
 		path = "stdin"
 	}
 	return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
-		w, err := (cmdenv.Requests{Env: env}).ActorOrSigner(ctx, c, cmdenv.ByAuthority)
+		w, err := (signing.Requests{Env: env}).ActorOrSigner(ctx, c, signing.ByAuthority)
 		if err != nil {
 			return err
 		}
@@ -109,11 +111,11 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 			})
 			bar.Done()
 		}
-		if err != nil && imported > 0 && !env.Settings.SendsRequests(cmdenv.ByAuthority) { // a request's error has the count
+		if err != nil && imported > 0 && !signing.SendsRequests(&env.Settings, signing.ByAuthority) { // a request's error has the count
 			env.Infof("imported %d of %d new events; run the command again to continue", imported, plan.New())
 		}
 		if err != nil {
-			return env.ExplainAuthority(ctx, w, err)
+			return signing.ExplainAuthority(ctx, env, w, err)
 		}
 		err = env.PrintObject(importView{
 			Events: cmdenv.Count(plan.Events), Imported: cmdenv.Count(imported), Duplicates: cmdenv.Count(plan.Duplicates),
@@ -123,7 +125,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 		if err != nil || len(plan.Changed) == 0 {
 			return err
 		}
-		return cmdenv.LocalError(
+		return exit.LocalError(
 			fmt.Errorf("%s: line %d: this event was imported before with another account, time, amount or dimensions (%d of the file's events)", path, plan.Changed[0], len(plan.Changed)),
 			"the earlier import stays in force; either the file or a meter's definition has changed since")
 	})
@@ -133,9 +135,9 @@ func explainImport(err error) error {
 	_, inFile := errors.AsType[*textfile.Error](err)
 	switch {
 	case errors.Is(err, usageimport.ErrUnknownSubject):
-		return cmdenv.LocalError(err, "check the name with `creto account list`, create the customer or subscription with --external-id, or pass --skip-unknown")
+		return exit.LocalError(err, "check the name with `creto account list`, create the customer or subscription with --external-id, or pass --skip-unknown")
 	case errors.Is(err, usageimport.ErrMissingProperty):
-		return cmdenv.LocalError(err, "add or rename the column or property, or pass --allow-missing; an import cannot be corrected later")
+		return exit.LocalError(err, "add or rename the column or property, or pass --allow-missing; an import cannot be corrected later")
 	case inFile, errors.Is(err, table.ErrAmbiguousNumber), errors.Is(err, table.ErrAmbiguousDate):
 		return cmdenv.TableError(err)
 	}

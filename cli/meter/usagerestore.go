@@ -11,6 +11,8 @@ import (
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -58,22 +60,22 @@ tenant admin, or sign as the tenant authority or a tenant admin (--as).`,
 func readLostFile(env *cmdenv.Env, path string) (*lost.File, error) {
 	in, err := env.Open(path)
 	if err != nil {
-		return nil, cmdenv.LocalOr(err)
+		return nil, exit.LocalOr(err)
 	}
 	defer in.Close()
 	file, err := lost.ReadFile(in)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("%s: %w", path, err))
+		return nil, exit.LocalError(fmt.Errorf("%s: %w", path, err))
 	}
 	return file, nil
 }
 
 func runRestore(ctx context.Context, env *cmdenv.Env, file *lost.File, dryRun bool) error {
 	if env.Settings.NoWait {
-		return cmdenv.ErrMustWait
+		return signing.ErrMustWait
 	}
 	return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
-		w, err := (cmdenv.Requests{Env: env}).ActorOrSigner(ctx, c, cmdenv.ByAuthority)
+		w, err := (signing.Requests{Env: env}).ActorOrSigner(ctx, c, signing.ByAuthority)
 		if err != nil {
 			return err
 		}
@@ -83,7 +85,7 @@ func runRestore(ctx context.Context, env *cmdenv.Env, file *lost.File, dryRun bo
 				return plan, err
 			}
 			if err := applyRestore(ctx, env, w, plan); err != nil {
-				return nil, env.ExplainAuthority(ctx, w, err)
+				return nil, signing.ExplainAuthority(ctx, env, w, err)
 			}
 			return plan, nil
 		}
@@ -99,13 +101,13 @@ func runRestore(ctx context.Context, env *cmdenv.Env, file *lost.File, dryRun bo
 			Unbilled: cmdenv.Count(plan.Unbilled), Skipped: cmdenv.Count(plan.Refused + plan.Reassigned + plan.Rebilled), Voided: plan.Voided, DryRun: dryRun,
 		})
 		if problems := plan.Problems(); err == nil && len(problems) > 0 {
-			return cmdenv.LocalError(errors.New(strings.Join(problems, "; ")))
+			return exit.LocalError(errors.New(strings.Join(problems, "; ")))
 		}
 		return err
 	})
 }
 
-func applyRestore(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, plan *lost.Plan) error {
+func applyRestore(ctx context.Context, env *cmdenv.Env, w *signing.Actor, plan *lost.Plan) error {
 	for _, steps := range plan.Requests() {
 		err := w.Together(func() error {
 			for _, step := range steps {

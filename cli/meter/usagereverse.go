@@ -8,6 +8,8 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -43,9 +45,9 @@ usage.reverse on the root account.`,
 				return err
 			}
 			if err := (&kind.ReverseBody{Index: index, Reason: reason}).Check(); err != nil {
-				return cmdenv.UsageError(err, "give a reason with --reason")
+				return exit.UsageError(err, "give a reason with --reason")
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Reverse(ctx, index, reason)
 				if err != nil {
 					return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/statement"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -36,11 +37,11 @@ A name that was erased, or that you may not read, appears as its ID.`,
 			period, err := statement.ParsePeriod(strings.Join(args, ""), from, to)
 			switch {
 			case err != nil:
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			case book != "" && !cmdenv.IsBookID(book):
-				return cmdenv.UsageError(errors.New("--book is a file or a hash, but a statement uses the approved price books"), "pass an ID from `creto price books`")
+				return exit.UsageError(errors.New("--book is a file or a hash, but a statement uses the approved price books"), "pass an ID from `creto price books`")
 			case c.Flags().Changed("output") && env.Settings.Output != cmdenv.CSV:
-				return cmdenv.UsageError(errors.New("a statement is always CSV"), "omit -o")
+				return exit.UsageError(errors.New("a statement is always CSV"), "omit -o")
 			}
 			req := &cretov1.QueryCostRequest{BookId: book}
 			filterCost(env, req)

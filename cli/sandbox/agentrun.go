@@ -15,9 +15,11 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
 	runevidence "github.com/creto-systems/creto/evidence/run"
 	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/internal/durable"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/runspec"
@@ -219,7 +221,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 		cause = runspec.TimedOut
 		err = &creto.SandboxError{Reason: creto.ErrCommandTimeout, Message: "the run was stopped after " + r.timeout.String()}
 	case errors.Is(err, creto.ErrSandboxKilled):
-		err = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("somebody has stopped the run: %v", err)}
+		err = &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("somebody has stopped the run: %v", err)}
 	}
 	r.fail(err)
 	if err != nil && ctx.Err() != nil {
@@ -302,7 +304,7 @@ func (r *agentRun) writeEvidence(ctx context.Context, a *agentClient, id uint64)
 	if err != nil {
 		return fmt.Errorf(failed, err, id)
 	}
-	if err := cmdenv.CreateFile(r.evidence, file); err != nil {
+	if err := durable.CreateFile(r.evidence, file); err != nil {
 		return fmt.Errorf(failed, err, id)
 	}
 	r.env.Infof("creto: wrote the evidence to %s", r.evidence)

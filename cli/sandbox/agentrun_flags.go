@@ -16,7 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/sandbox/daemon/guest"
 	"github.com/creto-systems/creto/sandbox/egress"
@@ -66,7 +68,7 @@ The run ends with the program, at an interrupt, or after --timeout, whose defaul
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !f.Changed("sandbox") {
 			if i := slices.IndexFunc(sandboxedRunFlags, f.Changed); i >= 0 {
-				return cmdenv.UsageError(fmt.Errorf("--%s requires --sandbox TEMPLATE", sandboxedRunFlags[i]))
+				return exit.UsageError(fmt.Errorf("--%s requires --sandbox TEMPLATE", sandboxedRunFlags[i]))
 			}
 			return runLocally(c, args)
 		}
@@ -81,15 +83,15 @@ The run ends with the program, at an interrupt, or after --timeout, whose defaul
 func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err error) {
 	env, given := r.env, c.Flags().Changed
 	if i := slices.IndexFunc(localRunFlags, given); i >= 0 {
-		return cmdenv.UsageError(fmt.Errorf("--%s does not apply with --sandbox, where the node provides the gateway and the hook", localRunFlags[i]))
+		return exit.UsageError(fmt.Errorf("--%s does not apply with --sandbox, where the node provides the gateway and the hook", localRunFlags[i]))
 	}
 	for _, name := range []string{"sandbox", "repo", "upload", "download", "evidence", "budget"} {
 		if value := c.Flag(name).Value.String(); given(name) && (value == "" || value == "-") {
-			return cmdenv.UsageError(fmt.Errorf("--%s cannot be %q", name, value))
+			return exit.UsageError(fmt.Errorf("--%s cannot be %q", name, value))
 		}
 	}
 	if !path.IsAbs(o.dir) {
-		return cmdenv.UsageError(fmt.Errorf("--workdir %q must be an absolute path in the sandbox", o.dir))
+		return exit.UsageError(fmt.Errorf("--workdir %q must be an absolute path in the sandbox", o.dir))
 	}
 	if given("timeout") {
 		r.timeout, env.Settings.Timeout = env.Settings.Timeout, minCallTimeout
@@ -116,7 +118,7 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 		inside.Repository = origin.RepositoryLabel(launch.Remote(c.Context(), r.upload))
 	}
 	if r.program, err = launch.PrepareSandboxed(inside, c.Flag("client").Value.String(), &r.command); err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	r.program.Infof = env.Infof
 	r.options.Dir, r.options.HookClient = inside.Dir, r.program.HookClient
@@ -148,7 +150,7 @@ func cloneURL(text string) (string, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.Contains(u.User.String(), ":") || strings.ContainsAny(text, "?#") {
 		// The URL is not shown because it may contain a password.
-		return "", cmdenv.UsageError(errors.New("--repo must look like https://HOST/PATH, without credentials or a query"),
+		return "", exit.UsageError(errors.New("--repo must look like https://HOST/PATH, without credentials or a query"),
 			"name the repository's credential with --secret; for a local directory, use --upload")
 	}
 	if u.User == nil {
@@ -162,19 +164,19 @@ func cloneURL(text string) (string, error) {
 func (r *agentRun) checkPaths() error {
 	if r.upload != "" {
 		if _, err := os.ReadDir(r.upload); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("--upload: %w", err))
+			return exit.LocalError(fmt.Errorf("--upload: %w", err))
 		}
 	}
 	if r.evidence != "" {
-		if err := cmdenv.CreateFile(r.evidence, nil); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("--evidence: %w", err))
+		if err := durable.CreateFile(r.evidence, nil); err != nil {
+			return exit.LocalError(fmt.Errorf("--evidence: %w", err))
 		}
 		// It exists during the next check, which so refuses a path that the download could write.
 		defer os.Remove(r.evidence)
 	}
 	if r.download != "" {
 		if err := checkEmptyDir(r.download); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("--download: %w", err),
+			return exit.LocalError(fmt.Errorf("--download: %w", err),
 				"choose a new or empty directory whose parent exists, and keep --evidence outside it")
 		}
 	}

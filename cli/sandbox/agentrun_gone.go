@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -60,7 +61,7 @@ func (r *agentRun) findGone(ctx context.Context, a *agentClient, s *creto.Sandbo
 
 // explainGone says where the work is. tokenFailure can be nil.
 func (r *agentRun) explainGone(tokenFailure error) error {
-	failure := &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errRunEnded}
+	failure := &exit.Failure{Code: exit.Refused, Err: errRunEnded}
 	switch {
 	case r.gone.record.GetStoppedBy() != "":
 		failure.Err = fmt.Errorf("%w: %s stopped it", errRunEnded, oneLine(r.gone.record.GetStoppedBy()))

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/sandbox/runspec"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -39,7 +40,7 @@ func (f gitFailure) Error() string { return fmt.Sprintf("git exited with code %d
 // explainGit says what a command was for. The hints apply if git itself has failed.
 func explainGit(err error, purpose string, hints ...string) error {
 	if _, ok := err.(gitFailure); ok {
-		return cmdenv.LocalError(fmt.Errorf("%s: %w", purpose, err), hints...)
+		return exit.LocalError(fmt.Errorf("%s: %w", purpose, err), hints...)
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", purpose, err)
 	}

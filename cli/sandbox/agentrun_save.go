@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/shellword"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/daemon/guest"
 	"github.com/creto-systems/creto/sandbox/runspec"
@@ -134,13 +135,13 @@ func describeSaved(w io.Writer, saved savedwork.Saved, id uint64) {
 			clone = "the repository that was in " + oneLine(b.Repository)
 		}
 		fmt.Fprintf(w, "creto: to get %s, run this in %s:\n  git fetch %s '%s:refs/remotes/%s*'\n",
-			oneLine(refs), clone, cmdenv.ShellQuote(filepath.Join(saved.Dir, b.File)), savedwork.Refspec, remote)
+			oneLine(refs), clone, shellword.Quote(filepath.Join(saved.Dir, b.File)), savedwork.Refspec, remote)
 	}
 	if saved.Files > 0 {
 		fmt.Fprintf(w, "creto: git could not store the uncommitted changes, so the changed files are in %s\n", filepath.Join(saved.Dir, "files"))
 	}
 	if saved.LFSObjects > 0 {
-		fmt.Fprintf(w, "creto: to get their files in Git LFS, also run:\n  cp -R %s \"$(git rev-parse --git-common-dir)\"\n", cmdenv.ShellQuote(filepath.Join(saved.Dir, "lfs")))
+		fmt.Fprintf(w, "creto: to get their files in Git LFS, also run:\n  cp -R %s \"$(git rev-parse --git-common-dir)\"\n", shellword.Quote(filepath.Join(saved.Dir, "lfs")))
 	}
 	if len(saved.Bundles) > 0 {
 		fmt.Fprintln(w, "creto: then check out one of those names, and review it before you decide where to push it")

@@ -12,8 +12,10 @@ import (
 
 	"github.com/creto-systems/creto/billing/unresolved"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/shellword"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/daemon/guest"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -56,24 +58,24 @@ func (t *runTask) parse(f *pflag.FlagSet, repo string, args []string) error {
 	t.hasRepo = repo != ""
 	for _, name := range taskFlags {
 		if f.Changed(name) && !t.hasRepo && name != "wait" {
-			return cmdenv.UsageError(fmt.Errorf("--%s requires --repo", name))
+			return exit.UsageError(fmt.Errorf("--%s requires --repo", name))
 		}
 	}
 	if f.Changed("issue") && t.issue == 0 {
-		return cmdenv.UsageError(errors.New("--issue must be the number of an issue"))
+		return exit.UsageError(errors.New("--issue must be the number of an issue"))
 	}
 	if f.Changed("review") && t.review == 0 {
-		return cmdenv.UsageError(errors.New("--review must be the number of a pull request"))
+		return exit.UsageError(errors.New("--review must be the number of a pull request"))
 	}
 	for _, name := range []string{"branch", "base"} {
 		if value := f.Lookup(name).Value.String(); f.Changed(name) && (!branchSyntax.MatchString(value) || strings.Contains(value, "..")) {
-			return cmdenv.UsageError(fmt.Errorf("--%s %q is not the name of a branch", name, value))
+			return exit.UsageError(fmt.Errorf("--%s %q is not the name of a branch", name, value))
 		}
 	}
 	if (t.base != "" || t.publicAnswer) && !t.waits() {
-		return cmdenv.UsageError(errors.New("--base and --public-answer require --pull-request, --review, --branch or --wait"))
+		return exit.UsageError(errors.New("--base and --public-answer require --pull-request, --review, --branch or --wait"))
 	}
-	t.command = fmt.Sprintf("%.*s", maxShownCommand, strings.Join(cmdenv.Map(args, cmdenv.ShellQuote), " "))
+	t.command = fmt.Sprintf("%.*s", maxShownCommand, strings.Join(cmdenv.Map(args, shellword.Quote), " "))
 	return nil
 }
 
@@ -101,7 +103,7 @@ func (r *agentRun) beginTask(ctx context.Context, a *agentClient, s *creto.Sandb
 		return err
 	}
 	if resp.GetStart() == "" && (t.review != 0 || t.base != "") {
-		return cmdenv.LocalError(errors.New("--review and --base need a newer sandbox node"))
+		return exit.LocalError(errors.New("--review and --base need a newer sandbox node"))
 	}
 	t.review = resp.GetReview()
 	r.showNotices(resp.GetNotices())
@@ -153,7 +155,7 @@ func (r *agentRun) finishTask(ctx context.Context, a *agentClient, s *creto.Sand
 	if len(resp.GetUndelivered()) == 0 {
 		return nil
 	}
-	return &cmdenv.Failure{Code: cmdenv.ExitUndelivered, Err: errors.New(oneLine(strings.Join(resp.GetUndelivered(), "; also, ")))}
+	return &exit.Failure{Code: exit.Undelivered, Err: errors.New(oneLine(strings.Join(resp.GetUndelivered(), "; also, ")))}
 }
 
 // pollNode repeats a call until the node is done. It outlasts a lost connection for as long as the run does.

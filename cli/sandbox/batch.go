@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -18,7 +20,7 @@ import (
 func (o *runOptions) batchClaim(args []string) ([]byte, error) {
 	class, err := kind.ParseClass(o.class)
 	if err != nil {
-		return nil, cmdenv.UsageError(fmt.Errorf("--class: %w", err))
+		return nil, exit.UsageError(fmt.Errorf("--class: %w", err))
 	}
 	memory, err := parseSize(o.limits.Memory)
 	if err != nil {
@@ -26,36 +28,36 @@ func (o *runOptions) batchClaim(args []string) ([]byte, error) {
 	}
 	ttl := cmp.Or(o.ttl, o.wall+time.Minute)
 	if longest := time.Duration(kind.MaxTTL); ttl < o.wall || ttl > longest {
-		return nil, cmdenv.UsageError(fmt.Errorf("--ttl %s must be between --wall (%s) and %s", ttl, o.wall, longest))
+		return nil, exit.UsageError(fmt.Errorf("--ttl %s must be between --wall (%s) and %s", ttl, o.wall, longest))
 	}
 	body, err := (&kind.ClaimBody{
 		Template: o.sandbox.Template, Command: args, Class: class, Limits: kind.Limits{Wall: int64(o.wall), Memory: memory}, TTL: int64(ttl),
 	}).Encode()
 	if err != nil {
-		return nil, cmdenv.UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	return body, nil
 }
 
 // runBatch submits a claim and, unless detach is set, waits for the node's report.
 func runBatch(ctx context.Context, env *cmdenv.Env, body []byte, detach bool) error {
-	k, signer, err := env.Signer(ctx, cmdenv.ByActor)
+	k, signer, err := signing.Signer(ctx, env, signing.ByActor)
 	if err != nil {
 		return err
 	}
 	return env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) error {
 		claim, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
 		defer cancel()
-		w, err := env.ActAs(claim, cl, k, signer)
+		w, err := signing.ActAs(claim, env, cl, k, signer)
 		if err != nil {
 			return err
 		}
 		r, err := w.Do(claim, kind.Claim, body)
 		if err != nil {
-			return env.ExplainAuthority(claim, w, err)
+			return signing.ExplainAuthority(claim, env, w, err)
 		}
 		if detach {
-			return env.PrintObject(cmdenv.SubmittedOf(r))
+			return env.PrintObject(signing.SubmittedOf(r))
 		}
 		tenant := w.Tenant()
 		return awaitSandbox(ctx, env, cl, tenant[:], r.Index)
@@ -106,7 +108,7 @@ func addOutput(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []
 
 // runError is the end of a run that did not come to its own.
 func runError(v sandboxView) error {
-	f := &cmdenv.Failure{Code: cmdenv.ExitRefused}
+	f := &exit.Failure{Code: exit.Refused}
 	switch v.State {
 	case "failed":
 		f.Err = fmt.Errorf("sandbox run %d failed", v.Claim)

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/sandbox/daemon"
 )
 
@@ -32,7 +33,7 @@ Run it as the user that runs the node.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			config, err := daemon.LoadConfig(file, cmdenv.FileWarnings(env, file))
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			var rows []diagnosisView
 			var fixes []string
@@ -46,7 +47,7 @@ Run it as the user that runs the node.`,
 			if err := cmdenv.PrintList(env, rows); err != nil || len(fixes) == 0 {
 				return err
 			}
-			return cmdenv.LocalError(errors.New("a backend cannot run sandboxes on this host"), fixes...)
+			return exit.LocalError(errors.New("a backend cannot run sandboxes on this host"), fixes...)
 		},
 	}
 	c.Flags().StringVar(&file, "config", "", "the node's configuration file")

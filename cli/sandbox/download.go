@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -40,7 +41,7 @@ outside LOCAL, everything else is copied and the command fails, unless you pass 
 				return err
 			}
 			if recursive && (local == "-" || len(args) < 3 && (!isFileName(local) || local == "~")) {
-				return cmdenv.UsageError(errors.New("--recursive needs a directory to write to"), "pass it as LOCAL")
+				return exit.UsageError(errors.New("--recursive needs a directory to write to"), "pass it as LOCAL")
 			}
 			return withSandbox(ctx, env, args[0], func(_ *agentClient, s *creto.Sandbox) error {
 				d := &downloader{from: s, force: force, bytesLeft: limit}
@@ -81,7 +82,7 @@ func (d *downloader) saveFile(ctx context.Context, remote, local string) error {
 		dir, name = local, path.Base(remote)
 	}
 	if !isFileName(name) {
-		return cmdenv.UsageError(fmt.Errorf("%q is not a file", remote), "to copy a directory, pass --recursive")
+		return exit.UsageError(fmt.Errorf("%q is not a file", remote), "to copy a directory, pass --recursive")
 	}
 	root, err := os.OpenRoot(cmp.Or(dir, "."))
 	if err != nil {
@@ -95,11 +96,11 @@ func (d *downloader) saveFile(ctx context.Context, remote, local string) error {
 func explainDownload(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrExist):
-		return cmdenv.LocalError(err, "pass --force to replace it")
+		return exit.LocalError(err, "pass --force to replace it")
 	case errors.Is(err, creto.ErrDownloadTooLarge):
-		return cmdenv.LocalError(err, "raise --max-size")
+		return exit.LocalError(err, "raise --max-size")
 	case errors.Is(err, creto.ErrExternalLinks):
-		return cmdenv.LocalError(err, "such links can point at your own files; to copy them anyway, pass --external-links --force")
+		return exit.LocalError(err, "such links can point at your own files; to copy them anyway, pass --external-links --force")
 	}
 	return err
 }
@@ -110,10 +111,10 @@ func (d *downloader) writeFile(ctx context.Context, root *os.Root, remote, name 
 	if info, err := root.Lstat(name); err == nil {
 		local := filepath.Join(root.Name(), name)
 		if !info.Mode().IsRegular() {
-			return cmdenv.LocalError(fmt.Errorf("%q exists and is not a regular file", local), `choose another path, or "-" for standard output`)
+			return exit.LocalError(fmt.Errorf("%q exists and is not a regular file", local), `choose another path, or "-" for standard output`)
 		}
 		if !d.force {
-			return cmdenv.LocalError(fmt.Errorf("%q exists", local), "pass --force to replace it")
+			return exit.LocalError(fmt.Errorf("%q exists", local), "pass --force to replace it")
 		}
 		mode = info.Mode().Perm()
 	}
@@ -142,7 +143,7 @@ type limitedWriter struct {
 
 func (l *limitedWriter) Write(p []byte) (int, error) {
 	if uint64(len(p)) > *l.left {
-		return 0, cmdenv.LocalError(creto.ErrDownloadTooLarge, "raise --max-size")
+		return 0, exit.LocalError(creto.ErrDownloadTooLarge, "raise --max-size")
 	}
 	*l.left -= uint64(len(p))
 	return l.w.Write(p)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -79,7 +79,7 @@ func explainCreate(err error, login bool) error {
 		return err
 	}
 	const hint = "run `creto login` again; if that does not help, ask an operator to add the template to your team's `sandboxes` in the set-up file"
-	return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("your login does not allow sandbox.create (denied)"), Hints: []string{hint}}
+	return &exit.Failure{Code: exit.Refused, Err: errors.New("your login does not allow sandbox.create (denied)"), Hints: []string{hint}}
 }
 
 // explainEndedLogin is explain for a command whose login was refused while it ran. The server sees only
@@ -87,7 +87,7 @@ func explainCreate(err error, login bool) error {
 func explainEndedLogin(infof func(string, ...any), err, refusal error) error {
 	if errors.Is(err, creto.ErrSandboxRevoked) {
 		err = fmt.Errorf("the sandbox was stopped because your login ended: %v (%s)", refusal, string(creto.ErrSandboxRevoked))
-		return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err}
+		return &exit.Failure{Code: exit.Refused, Err: err}
 	}
 	infof("creto: your login ended while this command ran: %v", refusal)
 	return explain(err)
@@ -99,16 +99,16 @@ func explain(err error) error {
 	if !ok || reasonHints[e.Reason] == "" {
 		return err
 	}
-	code := cmdenv.ExitRefused
+	code := exit.Refused
 	switch e.Reason {
 	case creto.ErrNoTemplate, creto.ErrNoSandbox, creto.ErrNoProgram, creto.ErrNoProcess, creto.ErrNoFile:
-		code = cmdenv.ExitNotFound
+		code = exit.NotFound
 	case creto.ErrSandboxQuota:
-		code = cmdenv.ExitQuota
+		code = exit.Quota
 	case creto.ErrNoCapacity:
-		code = cmdenv.ExitUnavailable
+		code = exit.Unavailable
 	}
 	// The message can come from the sandbox, which must not add lines that look like creto's.
 	text := strings.Join(strings.Fields(err.Error()), " ")
-	return &cmdenv.Failure{Code: code, Err: errors.New(text), Hints: []string{hintFor(e, err)}}
+	return &exit.Failure{Code: code, Err: errors.New(text), Hints: []string{hintFor(e, err)}}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -23,7 +24,7 @@ func TestAdviceAfterFailedCreate(t *testing.T) {
 		{&creto.SandboxError{Reason: creto.ErrNodeLost}, false, "if this one had started", "creto login"},
 	} {
 		f := cmdenv.Explain(explain(explainCreate(c.err, c.login)))
-		if text := f.Text() + strings.Join(f.Hints, " "); f.Code != cmdenv.ExitRefused || !strings.Contains(text, c.want) || strings.Contains(text, c.without) {
+		if text := f.Text() + strings.Join(f.Hints, " "); f.Code != exit.Refused || !strings.Contains(text, c.want) || strings.Contains(text, c.without) {
 			t.Errorf("got %d %q, want %q and no %q", f.Code, text, c.want, c.without)
 		}
 	}
@@ -38,8 +39,8 @@ func TestAnEndedLoginIsNamedAsTheCause(t *testing.T) {
 	if want := "the sandbox was stopped because your login ended: your login has expired (revoked)"; f.Text() != want {
 		t.Errorf("got %q, want %q", f.Text(), want)
 	}
-	if f.Code != cmdenv.ExitRefused {
-		t.Errorf("got the exit code %d, want %d", f.Code, cmdenv.ExitRefused)
+	if f.Code != exit.Refused {
+		t.Errorf("got the exit code %d, want %d", f.Code, exit.Refused)
 	}
 	other := errors.New("the node ended the run")
 	if err := explainEndedLogin(infof, other, refusal); err != other {
@@ -57,7 +58,7 @@ func TestSandboxTextStaysInOneCell(t *testing.T) {
 		}
 	}
 	f := cmdenv.Explain(explain(&creto.SandboxError{Reason: creto.ErrNoFile, Message: "x\n  hint: y"}))
-	if f.Code != cmdenv.ExitNotFound || f.Text() != "x hint: y (no_file)" || len(f.Hints) != 1 {
+	if f.Code != exit.NotFound || f.Text() != "x hint: y (no_file)" || len(f.Hints) != 1 {
 		t.Errorf("got %d %q %q", f.Code, f.Text(), f.Hints)
 	}
 }

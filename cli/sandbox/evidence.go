@@ -8,8 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	runevidence "github.com/creto-systems/creto/evidence/run"
 	evidence "github.com/creto-systems/creto/evidence/sandbox"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -66,13 +68,13 @@ raise --timeout.`,
 			})
 			switch {
 			case errors.Is(err, evidence.ErrBatchRun):
-				return cmdenv.UsageError(err, fmt.Sprintf("pass the report_index from `creto sandbox show %d` to `creto ledger proof`", id))
+				return exit.UsageError(err, fmt.Sprintf("pass the report_index from `creto sandbox show %d` to `creto ledger proof`", id))
 			case errors.Is(err, runevidence.ErrNotRun):
-				return cmdenv.UsageError(err, "omit --run")
+				return exit.UsageError(err, "omit --run")
 			case errors.Is(err, runevidence.ErrRunning):
-				return cmdenv.UsageError(err, fmt.Sprintf("wait, or end it with `creto sandbox kill %d`", id))
+				return exit.UsageError(err, fmt.Sprintf("wait, or end it with `creto sandbox kill %d`", id))
 			case errors.Is(err, evidence.ErrNotBound), errors.Is(err, runevidence.ErrIncomplete):
-				return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: err}
+				return &exit.Failure{Code: exit.NotFound, Err: err}
 			case err != nil:
 				return err
 			case out == "-":
@@ -82,8 +84,8 @@ raise --timeout.`,
 			case out == "":
 				out = fmt.Sprintf("sandbox-%d%s", id, evidence.Extension)
 			}
-			if err := cmdenv.CreateFile(out, file); err != nil {
-				return cmdenv.LocalError(fmt.Errorf("write evidence: %w", err), "choose another file with --out")
+			if err := durable.CreateFile(out, file); err != nil {
+				return exit.LocalError(fmt.Errorf("write evidence: %w", err), "choose another file with --out")
 			}
 			return env.PrintObject(evidenceView{ID: cmdenv.Count(id), File: out, Bytes: cmdenv.Count(len(file))})
 		},

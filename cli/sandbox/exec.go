@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -45,18 +46,18 @@ func (o *commandOptions) flags(c *cobra.Command) {
 func (o *commandOptions) parse(env *cmdenv.Env, args []string) (creto.Command, error) {
 	c := creto.Command{Args: args, Dir: o.dir, Env: make(map[string]string), Stdin: env.In, Stdout: env.Out, Stderr: env.Err}
 	if !utf8.ValidString(strings.Join(args, " ") + " " + strings.Join(o.env, " ") + " " + o.dir) {
-		return c, cmdenv.UsageError(errors.New("the command, --env and --workdir must be valid UTF-8"), "pass binary data on standard input or in a file")
+		return c, exit.UsageError(errors.New("the command, --env and --workdir must be valid UTF-8"), "pass binary data on standard input or in a file")
 	}
 	if o.tty {
 		if env.Settings.Output != "table" {
-			return c, cmdenv.UsageError(fmt.Errorf("a terminal cannot be combined with -o %s", env.Settings.Output))
+			return c, exit.UsageError(fmt.Errorf("a terminal cannot be combined with -o %s", env.Settings.Output))
 		}
 		c.Terminal, c.Env["TERM"] = terminalSize(env), cmp.Or(env.Getenv("TERM"), "xterm")
 	}
 	for _, pair := range o.env {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || name == "" {
-			return c, cmdenv.UsageError(fmt.Errorf("--env %q is not NAME=VALUE", pair))
+			return c, exit.UsageError(fmt.Errorf("--env %q is not NAME=VALUE", pair))
 		}
 		c.Env[name] = value
 	}
@@ -80,7 +81,7 @@ the captured output instead. Ctrl-C kills the command and leaves the sandbox run
 				return err
 			}
 			if daemon && !detach || detach && o.tty {
-				return cmdenv.UsageError(errors.New("--daemon requires --detach, and --detach cannot be combined with --tty"))
+				return exit.UsageError(errors.New("--daemon requires --detach, and --detach cannot be combined with --tty"))
 			}
 			command.Timeout, command.Daemon = timeout, daemon
 			stderr := &watchedWriter{Writer: command.Stderr}
@@ -189,15 +190,15 @@ func executeWith(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto
 func exitWith(ctx context.Context, code int, err error) error {
 	switch {
 	case cmdenv.Interrupted(ctx, err):
-		return &cmdenv.Failure{Code: exitInterrupted, Err: errors.New("interrupted")}
+		return &exit.Failure{Code: exitInterrupted, Err: errors.New("interrupted")}
 	case errors.Is(err, syscall.EPIPE):
-		return &cmdenv.Failure{Code: exitBrokenPipe, Err: err, Silent: true}
+		return &exit.Failure{Code: exitBrokenPipe, Err: err, Silent: true}
 	case err != nil || code == 0:
 		return err
 	case code < 0 || code > 255: // the sandbox chooses it, and 256 would look like success
 		return fmt.Errorf("the sandbox reported the invalid exit code %d", code)
 	}
-	return &cmdenv.Failure{Code: code, Err: fmt.Errorf("%w with %d", errExitCode, code), Silent: true}
+	return &exit.Failure{Code: code, Err: fmt.Errorf("%w with %d", errExitCode, code), Silent: true}
 }
 
 func execCaptured(ctx context.Context, s *creto.Sandbox, c creto.Command, captured func(resultView) error) (int, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -73,7 +74,7 @@ with empty directories, symbolic links and modes.`,
 			ctx, local, remote := c.Context(), args[1], optionalArg(args, 2, "./")
 			if strings.HasSuffix(remote, "/") {
 				if local == "-" {
-					return cmdenv.UsageError(errors.New("standard input has no file name"), "pass the name as REMOTE")
+					return exit.UsageError(errors.New("standard input has no file name"), "pass the name as REMOTE")
 				}
 				remote = joinRemote(remote, filepath.Base(local))
 			}
@@ -88,7 +89,7 @@ with empty directories, symbolic links and modes.`,
 				case !info.IsDir():
 					return uploadFile(ctx, s, local, remote)
 				case !recursive:
-					return cmdenv.UsageError(fmt.Errorf("%s is a directory", local), "pass --recursive")
+					return exit.UsageError(fmt.Errorf("%s is a directory", local), "pass --recursive")
 				}
 				return s.UploadDir(ctx, local, cmp.Or(remote, "."), creto.UploadDirOptions{Skipped: warnSkipped(env)})
 			})

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -45,7 +46,7 @@ func limitFlags(c *cobra.Command, t *sandboxspec.Template, defaults func(value s
 func setLimits(o *creto.SandboxOptions, t *sandboxspec.Template) error {
 	r, err := sandboxspec.ParseResources(t.CPU, t.Memory, t.Processes, t.Disk)
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	o.Isolation = t.Isolation
 	o.Resources = &cretov1.SandboxResources{CpuMillis: r.CPU, MemoryBytes: r.Memory, Processes: r.Processes, DiskBytes: r.Disk}
@@ -54,12 +55,12 @@ func setLimits(o *creto.SandboxOptions, t *sandboxspec.Template) error {
 
 func checkLifetime(name string, d time.Duration) error {
 	if d < time.Second || d > time.Duration(kind.MaxWall) {
-		return cmdenv.UsageError(fmt.Errorf("%s %s must be from 1s to 24h", name, d))
+		return exit.UsageError(fmt.Errorf("%s %s must be from 1s to 24h", name, d))
 	}
 	return nil
 }
 
-var errNoTemplateFlag = cmdenv.UsageError(errors.New("--template is required"), "`creto sandbox template list` shows the templates")
+var errNoTemplateFlag = exit.UsageError(errors.New("--template is required"), "`creto sandbox template list` shows the templates")
 
 func newCreateCmd(env *cmdenv.Env) *cobra.Command {
 	var o creto.SandboxOptions
@@ -124,7 +125,7 @@ func (a *agentClient) create(ctx context.Context, o creto.SandboxOptions) (*cret
 	case ctx.Err() == nil || o.Key != "": // with a key, the sandbox can be an earlier command's
 		return s, explainCreate(err, a.env.Settings.From["token"] == cmdenv.FromLogin)
 	case err != nil:
-		return nil, cmdenv.LocalError(ctx.Err(), "the sandbox may still start, and then runs until its timeout; see `creto sandbox list`")
+		return nil, exit.LocalError(ctx.Err(), "the sandbox may still start, and then runs until its timeout; see `creto sandbox list`")
 	}
 	_, err = killDetached(ctx, s)
 	return nil, cmp.Or(err, ctx.Err())
@@ -150,7 +151,7 @@ func newExtendCmd(env *cmdenv.Env) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			timeout, err := time.ParseDuration(args[1])
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("%q is not a duration, such as 90s or 2h", args[1]))
+				return exit.UsageError(fmt.Errorf("%q is not a duration, such as 90s or 2h", args[1]))
 			}
 			if err := checkLifetime("the duration", timeout); err != nil {
 				return err
@@ -216,7 +217,7 @@ or by the agent's owner or a tenant admin (--as).`,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				_, err := w.Do(ctx, kind.Kill, body)
 				refused, ok := errors.AsType[*creto.RefusedError](err)
 				if hasEnded := ok && refused.Result.Outcome == verify.OutcomeClosed; err != nil && !hasEnded {

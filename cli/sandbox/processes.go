@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -66,7 +67,7 @@ Unread output remains available for up to 10 minutes after the sandbox has ended
 		Args:    cmdenv.ExactArgs("ID", "PROCESS"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if env.Settings.Output != "table" {
-				return cmdenv.UsageError(errors.New("attach streams the command's own output"), "omit -o; `creto sandbox ps -o json` has the exit code")
+				return exit.UsageError(errors.New("attach streams the command's own output"), "omit -o; `creto sandbox ps -o json` has the exit code")
 			}
 			return withSandbox(c.Context(), env, args[0], func(_ *agentClient, s *creto.Sandbox) error {
 				p, err := s.AttachProcess(c.Context(), args[1], nil, env.Out, env.Err)
@@ -89,7 +90,7 @@ func parseSignal(text string) (syscall.Signal, error) {
 		n = linuxSignals[strings.TrimPrefix(strings.ToUpper(text), "SIG")]
 	}
 	if n < 1 || n > 64 {
-		return 0, cmdenv.UsageError(fmt.Errorf("unknown signal %q", text), "use a name such as TERM or KILL, or a number from 1 to 64")
+		return 0, exit.UsageError(fmt.Errorf("unknown signal %q", text), "use a name such as TERM or KILL, or a number from 1 to 64")
 	}
 	return syscall.Signal(n), nil
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/sandboxspec"
@@ -144,10 +145,10 @@ func templateNames(ctx context.Context, env *cmdenv.Env, timeout time.Duration) 
 func (o *runOptions) runSandbox(c *cobra.Command, env *cmdenv.Env, args []string) error {
 	ctx, given := c.Context(), c.Flags().Changed
 	if given("detach") || given("ttl") {
-		return cmdenv.UsageError(errors.New("--detach and --ttl apply only to batch runs"), "use `creto sandbox create` for a sandbox that outlives the command")
+		return exit.UsageError(errors.New("--detach and --ttl apply only to batch runs"), "use `creto sandbox create` for a sandbox that outlives the command")
 	}
 	if given("class") && given("isolation") {
-		return cmdenv.UsageError(errors.New("--class and --isolation set the same limit"), "pass only --isolation")
+		return exit.UsageError(errors.New("--class and --isolation set the same limit"), "pass only --isolation")
 	}
 	if o.class != "process" {
 		o.limits.Isolation = o.class
@@ -157,7 +158,7 @@ func (o *runOptions) runSandbox(c *cobra.Command, env *cmdenv.Env, args []string
 	}
 	if o.timeout != 0 {
 		if o.timeout > time.Duration(kind.MaxWall) {
-			return cmdenv.UsageError(fmt.Errorf("--timeout %s must be at most 24h", o.timeout))
+			return exit.UsageError(fmt.Errorf("--timeout %s must be at most 24h", o.timeout))
 		}
 		env.Settings.Timeout = minCallTimeout
 		o.sandbox.Timeout = min(o.timeout+lifetimeMargin, time.Duration(kind.MaxWall))

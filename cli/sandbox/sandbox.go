@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sandbox/sandboxspec"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -31,7 +32,7 @@ func NewSandboxCmd(env *cmdenv.Env) *cobra.Command {
 func parseSize(s string) (uint64, error) {
 	n, ok := sandboxspec.ParseSize(s)
 	if !ok {
-		return 0, cmdenv.UsageError(fmt.Errorf("invalid size %q", s), "use a size such as 64MiB or 1GiB, or a number of bytes")
+		return 0, exit.UsageError(fmt.Errorf("invalid size %q", s), "use a size such as 64MiB or 1GiB, or a number of bytes")
 	}
 	return n, nil
 }
@@ -48,7 +49,7 @@ type agentClient struct {
 func asAgent(ctx context.Context, env *cmdenv.Env, fn func(*agentClient) error) error {
 	for _, name := range []string{"as", "link", "account"} {
 		if env.Settings.From[name] == "--"+name {
-			return cmdenv.UsageError(fmt.Errorf("--%s does not apply: a sandbox uses the delegation and account of its agent's token", name),
+			return exit.UsageError(fmt.Errorf("--%s does not apply: a sandbox uses the delegation and account of its agent's token", name),
 				"pass only --agent NAME, or --token-file")
 		}
 	}
@@ -80,7 +81,7 @@ func withSandbox(ctx context.Context, env *cmdenv.Env, id string, fn func(*agent
 func parseID(text string) (uint64, error) {
 	id, err := cmdenv.ParseIndex("sandbox", text)
 	if err != nil {
-		return 0, cmdenv.UsageError(fmt.Errorf("%q is not a sandbox ID", text), "`creto sandbox create` prints the ID, and `creto sandbox list` shows all")
+		return 0, exit.UsageError(fmt.Errorf("%q is not a sandbox ID", text), "`creto sandbox create` prints the ID, and `creto sandbox list` shows all")
 	}
 	return id, nil
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 func TestRunError(t *testing.T) {
@@ -16,7 +17,7 @@ func TestRunError(t *testing.T) {
 		{"expired", "", "sandbox run 7 expired without a report", 1},
 	} {
 		f := cmdenv.Explain(runError(sandboxView{Claim: 7, State: tt.state, Reason: tt.reason}))
-		if f.Code != cmdenv.ExitRefused || f.Text() != tt.want || len(f.Hints) != tt.hints {
+		if f.Code != exit.Refused || f.Text() != tt.want || len(f.Hints) != tt.hints {
 			t.Errorf("%s: got %d %q %q, want %q", tt.state, f.Code, f.Text(), f.Hints, tt.want)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sandbox/batch"
 	"github.com/creto-systems/creto/sandbox/batch/backend"
@@ -64,11 +65,11 @@ reports on disk while the connection is lost.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			switch {
 			case o.dir == "":
-				return cmdenv.UsageError(errors.New("no directory"), "pass --dir with the directory created by `creto cluster join --role sandbox`")
+				return exit.UsageError(errors.New("no directory"), "pass --dir with the directory created by `creto cluster join --role sandbox`")
 			case len(o.templates) > 0:
 				return o.runBatchNode(c.Context(), env)
 			case c.Flags().Changed("backend"):
-				return cmdenv.UsageError(errors.New("--backend applies only to batch runs"), "offer a template with --template NAME=DIR, or list backends in the --config file")
+				return exit.UsageError(errors.New("--backend applies only to batch runs"), "offer a template with --template NAME=DIR, or list backends in the --config file")
 			}
 			return o.runNode(c.Context(), env)
 		},
@@ -101,11 +102,11 @@ func (o *sandboxOptions) join(ctx context.Context, env *cmdenv.Env) (*sandboxnod
 
 func (o *sandboxOptions) runNode(ctx context.Context, env *cmdenv.Env) error {
 	if o.capacity < 0 || o.capacity > kind.MaxCapacity {
-		return cmdenv.UsageError(fmt.Errorf("--capacity %d is not between 1 and %d", o.capacity, kind.MaxCapacity))
+		return exit.UsageError(fmt.Errorf("--capacity %d is not between 1 and %d", o.capacity, kind.MaxCapacity))
 	}
 	config, err := daemon.LoadConfig(o.config, cmdenv.FileWarnings(env, o.config))
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	config.Capacity = cmp.Or(o.capacity, config.Capacity)
 	m, tenant, log, err := o.join(ctx, env)
@@ -138,7 +139,7 @@ func (o *sandboxOptions) runBatchNode(ctx context.Context, env *cmdenv.Env) erro
 		Backends: backends, Capacity: o.capacity, TTL: o.ttl, Random: rand.Reader, Now: time.Now, Logger: log,
 	})
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	return nodeError(m.Serve(ctx, log, agent.Run))
 }
@@ -146,22 +147,22 @@ func (o *sandboxOptions) runBatchNode(ctx context.Context, env *cmdenv.Env) erro
 func nodeError(err error) error {
 	switch {
 	case errors.Is(err, sandboxnode.ErrNoDirectory):
-		return cmdenv.LocalError(err, "create it with `creto cluster join --role sandbox`")
+		return exit.LocalError(err, "create it with `creto cluster join --role sandbox`")
 	case errors.Is(err, sandboxnode.ErrNoAddresses):
-		return cmdenv.LocalError(err, "pass the cluster's addresses with --addr")
+		return exit.LocalError(err, "pass the cluster's addresses with --addr")
 	case errors.Is(err, batch.ErrNoBackend):
-		return cmdenv.LocalError(err, "install bubblewrap (bwrap) or runc; on Debian: apt-get install bubblewrap")
+		return exit.LocalError(err, "install bubblewrap (bwrap) or runc; on Debian: apt-get install bubblewrap")
 	case errors.Is(err, daemon.ErrNoBackend):
-		return cmdenv.LocalError(daemon.ErrNoBackend, strings.Split(err.Error(), "\n")[1:]...)
+		return exit.LocalError(daemon.ErrNoBackend, strings.Split(err.Error(), "\n")[1:]...)
 	}
-	return cmdenv.LocalOr(err)
+	return exit.LocalOr(err)
 }
 
 func (o *sandboxOptions) parse() (templates []batch.Template, backends []backend.Backend, err error) {
 	for _, t := range o.templates {
 		name, dir, ok := strings.Cut(t, "=")
 		if !ok || name == "" || dir == "" {
-			return nil, nil, cmdenv.UsageError(fmt.Errorf("--template %q is not NAME=DIR", t))
+			return nil, nil, exit.UsageError(fmt.Errorf("--template %q is not NAME=DIR", t))
 		}
 		templates = append(templates, batch.Template{Name: name, Dir: dir})
 	}
@@ -172,7 +173,7 @@ func (o *sandboxOptions) parse() (templates []batch.Template, backends []backend
 		case oci.Name:
 			backends = append(backends, oci.New(oci.Config{}))
 		default:
-			return nil, nil, cmdenv.UsageError(fmt.Errorf("--backend %q is not %s or %s", name, bubblewrap.Name, oci.Name))
+			return nil, nil, exit.UsageError(fmt.Errorf("--backend %q is not %s or %s", name, bubblewrap.Name, oci.Name))
 		}
 	}
 	return templates, backends, nil

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/daemon/driver"
 	"github.com/creto-systems/creto/sandbox/daemon/image"
@@ -98,9 +100,9 @@ func newTemplateDeleteCmd(env *cmdenv.Env) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			body, err := (&kind.RemoveTemplateBody{Name: args[0]}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Do(c.Context(), cmdenv.ByAuthority, kind.RemoveTemplate, body)
+			return signing.Do(c.Context(), env, signing.ByAuthority, kind.RemoveTemplate, body)
 		},
 	}
 }
@@ -124,7 +126,7 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 			if err := resolveFlags(c.Context(), env, &given); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
 				current, err := findPool(ctx, w.Client, tenant[:], args[0])
 				if err != nil {
@@ -135,11 +137,11 @@ Signed by the tenant's authority, or by a tenant admin (--as).`,
 				}
 				body, err := templateBody(env, args[0], current, &given, c.Flags())
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				budget, err := changedBudget(args[0], current, &given, c.Flags())
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				if _, err := w.Do(ctx, kind.SetTemplate, body); err != nil {
 					return err
@@ -176,10 +178,10 @@ func resolveFlags(ctx context.Context, env *cmdenv.Env, t *sandboxspec.Template)
 		}
 		text, err := env.ReadText(*key, cmdenv.MaxConfig)
 		if err != nil {
-			return cmdenv.LocalError(fmt.Errorf("read key: %w", err))
+			return exit.LocalError(fmt.Errorf("read key: %w", err))
 		}
 		if len(text) == 0 { // it would remove the requirement
-			return cmdenv.LocalError(fmt.Errorf("the key file %s is empty", *key))
+			return exit.LocalError(fmt.Errorf("the key file %s is empty", *key))
 		}
 		*key = string(text)
 	}
@@ -188,7 +190,7 @@ func resolveFlags(ctx context.Context, env *cmdenv.Env, t *sandboxspec.Template)
 	}
 	ref, digest, err := image.Resolve(ctx, t.Image)
 	if err != nil {
-		return cmdenv.LocalError(err, "--image takes a registry reference, oci:DIR, docker-archive:FILE or host; if only the nodes can read it, add --digest")
+		return exit.LocalError(err, "--image takes a registry reference, oci:DIR, docker-archive:FILE or host; if only the nodes can read it, add --digest")
 	}
 	t.Image, t.Digest = ref, "sha256:"+cmdenv.HexHash(digest)
 	return nil
@@ -256,7 +258,7 @@ const (
 )
 
 // awaitPool waits until a node has prepared a template, and prints the template.
-func awaitPool(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name string, wait time.Duration) error {
+func awaitPool(ctx context.Context, env *cmdenv.Env, w *signing.Actor, name string, wait time.Duration) error {
 	tenant, started := w.Tenant(), time.Now()
 	lastHealthy, announced := started, false
 	for {
@@ -274,13 +276,13 @@ func awaitPool(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name strin
 		case pool.GetNodes() > 0 || wait <= 0:
 			return env.PrintObject(templateOf(pool))
 		case len(pool.GetProblems()) > 0 && (time.Since(lastHealthy) > problemGrace || waited > wait):
-			return &cmdenv.Failure{
-				Code: cmdenv.ExitRefused, Err: fmt.Errorf("template %q was set, but no node can serve it: %s", name, strings.Join(pool.GetProblems(), "; ")),
+			return &exit.Failure{
+				Code: exit.Refused, Err: fmt.Errorf("template %q was set, but no node can serve it: %s", name, strings.Join(pool.GetProblems(), "; ")),
 				Hints: []string{"fix the cause and set the template again, or remove it with `creto sandbox template delete`"},
 			}
 		case waited > wait:
-			return &cmdenv.Failure{
-				Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("template %q was set, but no node has prepared it within %s", name, wait),
+			return &exit.Failure{
+				Code: exit.Unavailable, Err: fmt.Errorf("template %q was set, but no node has prepared it within %s", name, wait),
 				Hints: []string{"check that a `creto sandbox-node` is running; `creto sandbox template list` shows the progress"},
 			}
 		case waited > time.Second && !announced:

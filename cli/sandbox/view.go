@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/internal/shellword"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/runspec"
 	"github.com/creto-systems/creto/sandbox/sandboxspec"
@@ -56,7 +57,7 @@ func (e exitCode) String() string {
 // commandLine is a program with its arguments; tables show it as a shell would take it.
 type commandLine []string
 
-func (c commandLine) String() string { return strings.Join(cmdenv.Map(c, cmdenv.ShellQuote), " ") }
+func (c commandLine) String() string { return strings.Join(cmdenv.Map(c, shellword.Quote), " ") }
 
 func (s sandboxView) QuietID() string { return s.Claim.String() }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/setup/bootstrap"
 )
 
@@ -45,10 +46,10 @@ node.yaml from the node's original configuration and --settings.`,
 
 func runBootstrap(ctx context.Context, env *cmdenv.Env, o *bootstrapOptions) error {
 	if (o.dir == "") != (o.from == "") || (o.copyFrom == "") != (o.copyTo == "") || o.dir == "" && (o.copyFrom == "" || o.settings != "") {
-		return cmdenv.UsageError(errors.New("missing flags"), "pass --dir with --from, --copy-from with --copy-to, or all four")
+		return exit.UsageError(errors.New("missing flags"), "pass --dir with --from, --copy-from with --copy-to, or all four")
 	}
 	if o.update != "" && o.settings == "" {
-		return cmdenv.UsageError(errors.New("missing flags"), "pass --update with --settings")
+		return exit.UsageError(errors.New("missing flags"), "pass --update with --settings")
 	}
 	var err error
 	if o.copyFrom != "" {
@@ -58,13 +59,13 @@ func runBootstrap(ctx context.Context, env *cmdenv.Env, o *bootstrapOptions) err
 		err = prepareNode(ctx, env, o)
 	}
 	if errors.Is(err, bootstrap.ErrNoSeed) {
-		return &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: err, Hints: []string{
+		return &exit.Failure{Code: exit.NotFound, Err: err, Hints: []string{
 			"for a new node, create the Secret from its directory; see docs/guides/kubernetes.md",
 			"if this pod's volume was lost, join a new node instead: the old node must not vote again",
 		}}
 	}
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	return nil
 }

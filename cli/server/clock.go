@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -71,7 +72,7 @@ func clockStep(ctx context.Context, env *cmdenv.Env, arg string) (step time.Dura
 	target, err := time.Parse(time.DateOnly, arg)
 	if err != nil && arg != "next-month" {
 		if step, err = cmdenv.ParseDuration(arg); err != nil || step <= 0 {
-			return 0, cmdenv.UsageError(fmt.Errorf("%q is not a positive duration, a date or next-month", arg), "use a value such as 90s, 25h, 2d or 2031-02-01")
+			return 0, exit.UsageError(fmt.Errorf("%q is not a positive duration, a date or next-month", arg), "use a value such as 90s, 25h, 2d or 2031-02-01")
 		}
 		return step, nil
 	}
@@ -84,7 +85,7 @@ func clockStep(ctx context.Context, env *cmdenv.Env, arg string) (step time.Dura
 			return err
 		}
 		if !target.After(now) {
-			return cmdenv.UsageError(fmt.Errorf("%s is in the past: the ledger's time is %s", arg, now.Format(time.RFC3339)))
+			return exit.UsageError(fmt.Errorf("%s is in the past: the ledger's time is %s", arg, now.Format(time.RFC3339)))
 		}
 		// After a restart, the clock can be behind the ledger's time.
 		clock, err := cretov1.NewClusterServiceClient(c).SetClock(ctx, &cretov1.SetClockRequest{})

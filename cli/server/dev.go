@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/billing/pricebook/litellm"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/devcluster"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/sample"
 	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/meter/price"
@@ -128,7 +129,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 	}
 	claim, err := claimDevEntry(env, o.detach)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -141,14 +142,14 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 	}
 	dir, port, logLevel, prices := o.dir, o.port, o.logLevel, o.prices
 	if port < 0 || port > 65535-30 {
-		return cmdenv.UsageError(fmt.Errorf("--port %d is out of range: use 0 to 65505", port))
+		return exit.UsageError(fmt.Errorf("--port %d is out of range: use 0 to 65505", port))
 	}
 	if err := gateway.CheckAdmission(o.admission); err != nil {
-		return cmdenv.UsageError(fmt.Errorf("--admission is %q: %w", o.admission, err))
+		return exit.UsageError(fmt.Errorf("--admission is %q: %w", o.admission, err))
 	}
 	keepLocal, err := o.checkArchive()
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	var fill bool
 	if o.sample {
@@ -157,7 +158,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		}
 		provider, url, err := sample.StartProvider()
 		if err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		defer provider.Close()
 		o.upstream.url, prices = url, "the sample's prices"
@@ -204,12 +205,12 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 	started()
 	if err != nil {
 		if p, ok := errors.AsType[*server.PortError](err); ok {
-			return cmdenv.LocalError(err, p.Hint())
+			return exit.LocalError(err, p.Hint())
 		}
 		if errors.Is(err, server.ErrInUse) {
-			return cmdenv.LocalError(err, "another development cluster may be running in this directory: stop it, or name another one with --dir")
+			return exit.LocalError(err, "another development cluster may be running in this directory: stop it, or name another one with --dir")
 		}
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	if r, err := server.ReadReady(env.Settings.ReadyFile); err == nil && running(r.PID) {
 		env.Infof("warning: overwriting %s, the ready file of a cluster running as process %d", env.Settings.ReadyFile, r.PID)
@@ -301,7 +302,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		}
 	}()
 	if err = errors.Join(err, d.Close()); err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	return nil
 }

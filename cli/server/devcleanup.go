@@ -6,13 +6,14 @@ import (
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/devcluster"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 // cleanUpBeforeStart cleans up after crashed clusters, but keeps dir even if it was temporary.
 func cleanUpBeforeStart(env *cmdenv.Env, dir string) error {
 	if dir != "" {
 		if err := devcluster.Keep(dir); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("--dir: %w", err))
+			return exit.LocalError(fmt.Errorf("--dir: %w", err))
 		}
 	}
 	if !env.Settings.DiscoveryOff() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/devcluster"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 // entryVariable tells the process that "creto dev --detach" starts which registry entry is its own.
@@ -22,13 +23,13 @@ func detach(ctx context.Context, env *cmdenv.Env, sample bool) error {
 	begun := time.Now()
 	entry, err := newDevEntry(env)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("--detach needs a directory for the cluster's record and log: %w", err),
+		return exit.LocalError(fmt.Errorf("--detach needs a directory for the cluster's record and log: %w", err),
 			"set XDG_STATE_HOME to a directory that only you can write to, or omit --detach")
 	}
 	cmd, err := startDetached(env, entry)
 	if err != nil {
 		entry.Remove()
-		return cmdenv.LocalError(fmt.Errorf("start the background process: %w", err))
+		return exit.LocalError(fmt.Errorf("start the background process: %w", err))
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
@@ -48,14 +49,14 @@ func detach(ctx context.Context, env *cmdenv.Env, sample bool) error {
 			copyLog(env, entry)
 			entry.Remove()
 			if code := cmd.ProcessState.ExitCode(); code > 0 { // it has printed its error
-				return &cmdenv.Failure{Code: code, Err: err, Silent: true}
+				return &exit.Failure{Code: code, Err: err, Silent: true}
 			}
-			return cmdenv.LocalError(fmt.Errorf("the cluster ended before it was ready: %w", cmp.Or(err, errors.New("it was stopped"))))
+			return exit.LocalError(fmt.Errorf("the cluster ended before it was ready: %w", cmp.Or(err, errors.New("it was stopped"))))
 		case <-time.After(20 * time.Millisecond):
 		}
 		cluster, err := entry.Cluster()
 		if err != nil {
-			return abort(cmdenv.LocalError(err))
+			return abort(exit.LocalError(err))
 		}
 		if cluster != nil {
 			copyLog(env, entry)

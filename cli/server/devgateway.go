@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/access/agents"
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/internal/textfile"
@@ -37,14 +37,14 @@ func (o *upstreamOptions) deployment(hasPrices bool, options ...yamlfile.Option)
 	case o.url+o.keyFile+o.keyEnv+o.provider == "" && len(o.settings) == 0:
 		return nil, nil
 	case o.url == "":
-		return nil, cmdenv.UsageError(errors.New("the --upstream-* flags need --upstream URL"))
+		return nil, exit.UsageError(errors.New("the --upstream-* flags need --upstream URL"))
 	case !hasPrices:
-		return nil, cmdenv.UsageError(errors.New("--upstream needs --prices FILE"), "pass a price book or LiteLLM's model_prices_and_context_window.json")
+		return nil, exit.UsageError(errors.New("--upstream needs --prices FILE"), "pass a price book or LiteLLM's model_prices_and_context_window.json")
 	case o.keyFile != "" && o.keyEnv != "":
-		return nil, cmdenv.UsageError(errors.New("--upstream-key-file cannot be combined with --upstream-key-env"))
+		return nil, exit.UsageError(errors.New("--upstream-key-file cannot be combined with --upstream-key-env"))
 	}
 	if u, err := url.Parse(o.url); err == nil && u.User != nil {
-		return nil, cmdenv.UsageError(errors.New("--upstream must not contain credentials; use --upstream-key-file or --upstream-key-env"))
+		return nil, exit.UsageError(errors.New("--upstream must not contain credentials; use --upstream-key-file or --upstream-key-env"))
 	}
 	d := gateway.RecommendedDeployment()
 	d.Name, d.URL, d.KeyFile, d.KeyEnv = "upstream", o.url, o.keyFile, o.keyEnv
@@ -54,14 +54,14 @@ func (o *upstreamOptions) deployment(hasPrices bool, options ...yamlfile.Option)
 	if gateway.IsPlatform(o.url) {
 		d.Platform, d.URL = o.url, ""
 	} else if err := new(*d).Complete(); err != nil {
-		return nil, cmdenv.UsageError(fmt.Errorf("--upstream: %w", err))
+		return nil, exit.UsageError(fmt.Errorf("--upstream: %w", err))
 	}
 	d.Provider = o.provider
 	if probe := (gateway.DeploymentConfig{Name: d.Name, URL: "http://localhost", Provider: d.Provider}); probe.Complete() != nil {
-		return nil, cmdenv.UsageError(errors.New("--upstream-provider must be 1 to 128 ASCII characters without spaces"))
+		return nil, exit.UsageError(errors.New("--upstream-provider must be 1 to 128 ASCII characters without spaces"))
 	}
 	if err := applySettings(d, o.settings, options); err != nil {
-		return nil, cmdenv.UsageError(fmt.Errorf("--upstream-set: %w", err))
+		return nil, exit.UsageError(fmt.Errorf("--upstream-set: %w", err))
 	}
 	if _, err := d.Key(); err != nil {
 		return nil, keyError(d, err)
@@ -103,18 +103,18 @@ func keyError(d *gateway.DeploymentConfig, err error) error {
 	const hidden = "the value is not shown because it may be a key; "
 	if d.KeyFile != "" {
 		if _, statErr := os.Lstat(d.KeyFile); statErr != nil && !fileName.MatchString(d.KeyFile) {
-			return cmdenv.UsageError(fmt.Errorf("--upstream-key-file: %w", fs.ErrNotExist), hidden+"pass the path of a file that contains the key")
+			return exit.UsageError(fmt.Errorf("--upstream-key-file: %w", fs.ErrNotExist), hidden+"pass the path of a file that contains the key")
 		}
-		return cmdenv.UsageError(fmt.Errorf("--upstream-key-file: %w", err))
+		return exit.UsageError(fmt.Errorf("--upstream-key-file: %w", err))
 	}
 	switch value, set := os.LookupEnv(d.KeyEnv); {
 	case strings.TrimSpace(value) != "":
-		return cmdenv.UsageError(fmt.Errorf("--upstream-key-env: the environment variable %s must contain the API key and nothing else", d.KeyEnv))
+		return exit.UsageError(fmt.Errorf("--upstream-key-env: the environment variable %s must contain the API key and nothing else", d.KeyEnv))
 	case set || variableName.MatchString(d.KeyEnv):
-		return cmdenv.UsageError(fmt.Errorf("--upstream-key-env: the environment variable %s is empty or not set", d.KeyEnv),
+		return exit.UsageError(fmt.Errorf("--upstream-key-env: the environment variable %s is empty or not set", d.KeyEnv),
 			"export it with the upstream server's API key")
 	}
-	return cmdenv.UsageError(errors.New("--upstream-key-env: no environment variable has that name"),
+	return exit.UsageError(errors.New("--upstream-key-env: no environment variable has that name"),
 		hidden+"pass a variable's name, such as OPENAI_API_KEY, without $")
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/pricebook/litellm"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -25,7 +27,7 @@ func readDevPrices(ctx context.Context, env *cmdenv.Env, source, provider string
 	path := cmdenv.SourceName(source)
 	text, err := cmdenv.ReadSource(ctx, env, source, litellm.MaxSize)
 	if err != nil {
-		return nil, nil, cmdenv.LocalError(fmt.Errorf("read prices: %w", err))
+		return nil, nil, exit.LocalError(fmt.Errorf("read prices: %w", err))
 	}
 	return parseDevPrices(env, path, text, provider)
 }
@@ -34,7 +36,7 @@ func parseDevPrices(env *cmdenv.Env, path string, text []byte, provider string) 
 	if !litellm.IsList(text) {
 		book, err := cmdenv.ParseBook(path, text, cmdenv.FileWarnings(env, path))
 		if err != nil {
-			return nil, nil, cmdenv.LocalError(fmt.Errorf("--prices: not a valid price book or LiteLLM price list: %w", err),
+			return nil, nil, exit.LocalError(fmt.Errorf("--prices: not a valid price book or LiteLLM price list: %w", err),
 				"pass a price book in YAML or JSON (see `creto price --help`), or LiteLLM's model_prices_and_context_window.json")
 		}
 		return book, nil, nil
@@ -44,10 +46,10 @@ func parseDevPrices(env *cmdenv.Env, path string, text []byte, provider string) 
 		limits, err = litellm.ModelLimits(text, provider)
 	}
 	if err != nil {
-		return nil, nil, cmdenv.LocalError(fmt.Errorf("read prices %s: %w", path, err))
+		return nil, nil, exit.LocalError(fmt.Errorf("read prices %s: %w", path, err))
 	}
 	if len(notes) > 0 {
-		env.Infof("warning: parts of %s are left out; `creto price import %s --from litellm` lists them", path, cmdenv.ShellQuote(path))
+		env.Infof("warning: parts of %s are left out; `creto price import %s --from litellm` lists them", path, shellword.Quote(path))
 	}
 	return book, limits, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/sample"
 	"github.com/creto-systems/creto/gateway"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -24,14 +25,14 @@ type Runner func(context.Context, *cmdenv.Env) int
 // checkSample reports whether the sample must be recorded. A kept directory may have it already.
 func (o *devOptions) checkSample() (fill bool, _ error) {
 	if u := o.upstream; o.prices+u.url+u.keyFile+u.keyEnv+u.provider != "" || len(u.settings) > 0 || o.admission != gateway.AdmissionCommit {
-		return false, cmdenv.UsageError(errors.New("--sample cannot be combined with --prices, --upstream or --admission"),
+		return false, exit.UsageError(errors.New("--sample cannot be combined with --prices, --upstream or --admission"),
 			"the sample has its own prices and a mock provider; to use yours, omit --sample")
 	}
 	if entries, _ := os.ReadDir(o.dir); len(entries) == 0 { // StartDev reports an unusable directory
 		return true, nil
 	}
 	if _, err := os.Stat(filepath.Join(o.dir, sampleMarker)); err != nil {
-		return false, cmdenv.UsageError(fmt.Errorf("--sample needs a new cluster, but %s is not empty and has no complete sample", o.dir),
+		return false, exit.UsageError(fmt.Errorf("--sample needs a new cluster, but %s is not empty and has no complete sample", o.dir),
 			"choose an empty directory, or omit --sample")
 	}
 	return false, nil
@@ -61,7 +62,7 @@ func fillSample(ctx context.Context, d *server.Dev, r *server.ReadyFile, run Run
 			Args: args, In: strings.NewReader(input), Out: &out, Err: &stderr,
 			Getenv: func(name string) string { return vars[name] }, Environ: func() []string { return nil },
 		}
-		if run(ctx, env) != cmdenv.ExitOK {
+		if run(ctx, env) != exit.OK {
 			return "", fmt.Errorf("creto %s %s: %s", args[0], args[1], strings.TrimSpace(stderr.String()))
 		}
 		return strings.TrimSpace(out.String()), nil

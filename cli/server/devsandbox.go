@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -48,13 +49,13 @@ type devSandbox struct {
 func (o sandboxOptions) check(ctx context.Context, env *cmdenv.Env) (*devSandbox, error) {
 	if !o.enabled {
 		if o.config != "" {
-			return nil, cmdenv.UsageError(errors.New("--sandbox-config needs --sandbox"))
+			return nil, exit.UsageError(errors.New("--sandbox-config needs --sandbox"))
 		}
 		return nil, nil
 	}
 	config, err := daemon.LoadConfig(o.config, cmdenv.FileWarnings(env, o.config))
 	if err != nil {
-		return nil, cmdenv.LocalError(err)
+		return nil, exit.LocalError(err)
 	}
 	config.Images.Any = true
 	template := &kind.TemplateBody{Name: devTemplate, Class: kind.UserspaceKernel, Resources: kind.DefaultResources(), Warm: devWarm}
@@ -62,14 +63,14 @@ func (o sandboxOptions) check(ctx context.Context, env *cmdenv.Env) (*devSandbox
 	for _, backend := range config.Backends {
 		class, problems := backend.Diagnose(ctx)
 		if len(problems) > 0 {
-			return nil, cmdenv.LocalError(fmt.Errorf("this host cannot run sandboxes with %s", backend), problems...)
+			return nil, exit.LocalError(fmt.Errorf("this host cannot run sandboxes with %s", backend), problems...)
 		}
 		strongest = max(strongest, class)
 	}
 	// Only a configuration that lists nothing as strong as gVisor lowers the isolation.
 	template.Class = min(template.Class, strongest)
 	if template.Image, template.Digest, err = image.Resolve(ctx, image.Host); err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("template %s: %w", devTemplate, err))
+		return nil, exit.LocalError(fmt.Errorf("template %s: %w", devTemplate, err))
 	}
 	return &devSandbox{config: config, template: template}, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/devcluster"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 // stoppedView is a cluster that "creto dev stop" has stopped or cleaned up after.
@@ -41,7 +42,7 @@ running, choose one with --ready FILE, or pass --all, which also succeeds if the
 		Args:    cmdenv.NoArgs,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			if all && (c.Flag("ready").Changed || c.Flag("addr").Changed) {
-				return cmdenv.UsageError(errors.New("--all cannot be combined with --ready or --addr"))
+				return exit.UsageError(errors.New("--all cannot be combined with --ready or --addr"))
 			}
 			if all { // CRETO_READY may name a cluster that has ended
 				c.Annotations[cmdenv.LocalOnly] = "1"
@@ -80,14 +81,14 @@ func stopDev(ctx context.Context, env *cmdenv.Env, all bool) error {
 	if s.Output != "table" && !s.Quiet && (err == nil || len(done) > 0) {
 		err = errors.Join(err, cmdenv.PrintList(env, done))
 	}
-	return cmdenv.LocalOr(err)
+	return exit.LocalOr(err)
 }
 
 // clustersToStop returns no cluster and no error if the one that the user means has crashed.
 func clustersToStop(env *cmdenv.Env, all bool, crashed []*devcluster.Cluster) ([]*devcluster.Cluster, error) {
 	s := &env.Settings
 	if s.DiscoveryOff() && s.Ready == nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("%s turns discovery off", s.From["discovery"]), "name the cluster with --ready FILE")
+		return nil, exit.LocalError(fmt.Errorf("%s turns discovery off", s.From["discovery"]), "name the cluster with --ready FILE")
 	}
 	list, err := cmdenv.DevClusters(env.Getenv)
 	if err != nil {
@@ -101,15 +102,15 @@ func clustersToStop(env *cmdenv.Env, all bool, crashed []*devcluster.Cluster) ([
 	case slices.ContainsFunc(crashed, s.Selects), len(crashed) > 0 && len(list) == 0 && len(s.Addrs) == 0:
 		return nil, nil
 	case s.Ready != nil:
-		return nil, cmdenv.LocalError(fmt.Errorf("the cluster of %s is not one of your running development clusters", s.ReadyFile),
+		return nil, exit.LocalError(fmt.Errorf("the cluster of %s is not one of your running development clusters", s.ReadyFile),
 			"if it was started with another home directory or with discovery off, stop it with Ctrl-C or SIGTERM")
 	case len(list) == 0:
-		return nil, cmdenv.LocalError(cmdenv.ErrNoDevCluster, "`creto dev --detach` starts one")
+		return nil, exit.LocalError(cmdenv.ErrNoDevCluster, "`creto dev --detach` starts one")
 	case len(s.Addrs) > 0:
-		return nil, cmdenv.LocalError(fmt.Errorf("no development cluster is running at %s (from %s)", s.Addrs[0], s.From["addr"]),
+		return nil, exit.LocalError(fmt.Errorf("no development cluster is running at %s (from %s)", s.Addrs[0], s.From["addr"]),
 			cmdenv.ClusterChoices(list)...)
 	case len(list) > 1:
-		return nil, cmdenv.LocalError(fmt.Errorf("%d development clusters are running", len(list)),
+		return nil, exit.LocalError(fmt.Errorf("%d development clusters are running", len(list)),
 			append(cmdenv.ClusterChoices(list), "--all stops all of them")...)
 	}
 	return list, nil

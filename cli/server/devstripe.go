@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/server/datadir"
 )
 
@@ -15,7 +15,7 @@ import (
 func devStripe(c datadir.StripeConfig) (*datadir.StripeConfig, error) {
 	if c.KeyFile == "" {
 		if cmp.Or(c.URL, c.WebhookSecretFile) != "" {
-			return nil, cmdenv.UsageError(errors.New("--stripe-url and --stripe-webhook-secret-file require --stripe-key-file"))
+			return nil, exit.UsageError(errors.New("--stripe-url and --stripe-webhook-secret-file require --stripe-key-file"))
 		}
 		return nil, nil
 	}
@@ -25,14 +25,14 @@ func devStripe(c datadir.StripeConfig) (*datadir.StripeConfig, error) {
 		}
 		words, err := datadir.ReadWords(*file)
 		if err != nil {
-			return nil, cmdenv.LocalError(err)
+			return nil, exit.LocalError(err)
 		}
 		// A development cluster can skip time and loses its records, so it must not move real money.
 		if strings.Contains(words[0], "_live_") {
-			return nil, cmdenv.LocalError(fmt.Errorf("%s holds a live Stripe key: use a test key with a development cluster", *file))
+			return nil, exit.LocalError(fmt.Errorf("%s holds a live Stripe key: use a test key with a development cluster", *file))
 		}
 		if *file, err = filepath.Abs(*file); err != nil {
-			return nil, cmdenv.LocalError(err)
+			return nil, exit.LocalError(err)
 		}
 	}
 	return &c, nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/devcluster"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/server/readyfile"
 )
@@ -23,10 +24,10 @@ func (r devReady) QuietID() string { return r.Tenant }
 // welcome says where everything is and what to try.
 func welcome(env *cmdenv.Env, r *devcluster.Record, took time.Duration, sample bool) error {
 	defer warnOfOtherClusters(env, r) // last, so that it is seen
-	export := `eval "$(creto env --ready ` + cmdenv.ShellQuote(r.ReadyFile) + `)"`
+	export := `eval "$(creto env --ready ` + shellword.Quote(r.ReadyFile) + `)"`
 	setup, sdks, stop := "", "For the SDKs, run: "+export+"\n", "creto dev stop"
 	if !discoverable(env, r) {
-		setup, sdks, stop = "  "+export+"\n", "", stop+" --ready "+cmdenv.ShellQuote(r.ReadyFile)
+		setup, sdks, stop = "  "+export+"\n", "", stop+" --ready "+shellword.Quote(r.ReadyFile)
 	}
 	if env.Settings.Quiet || env.Settings.Output != "table" {
 		if r.LogFile != "" && !env.Settings.Quiet {
@@ -53,7 +54,7 @@ func welcome(env *cmdenv.Env, r *devcluster.Record, took time.Duration, sample b
   creto usage add tokens=900 --agent bot
   creto usage add tokens=200 --agent bot   # refused
   creto event list
-  creto ledger proof 0 --out leaf0.creto-proof && creto verify leaf0.creto-proof --trust `+cmdenv.ShellQuote(r.Trust)+`
+  creto ledger proof 0 --out leaf0.creto-proof && creto verify leaf0.creto-proof --trust `+shellword.Quote(r.Trust)+`
   creto load --events 2000`
 	if r.InferenceURL != "" {
 		services, try = "\n  inference  "+r.InferenceURL, `  creto agent create bot --budget 5USD/day

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/server/datadir"
 )
 
@@ -68,15 +69,15 @@ prompt or --passphrase-file. If init is interrupted, delete the directory and ru
 	f.DurationVar(&o.c.RenewalTTL, "renewal-ttl", 0, "lifetime of the certificates that nodes issue (default 30 days)")
 	c.RunE = func(*cobra.Command, []string) error {
 		if o.c.Dir == "" {
-			return cmdenv.UsageError(errors.New("no directory"), "pass the output directory with --dir")
+			return exit.UsageError(errors.New("no directory"), "pass the output directory with --dir")
 		}
 		if len(o.nodes) == 0 {
-			return cmdenv.UsageError(errors.New("no nodes"), "pass --node HOST for each node; a cluster needs three nodes to tolerate one failure")
+			return exit.UsageError(errors.New("no nodes"), "pass --node HOST for each node; a cluster needs three nodes to tolerate one failure")
 		}
 		for _, text := range o.nodes {
 			n, err := datadir.ParseInitNode(text)
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("--node %w", err))
+				return exit.UsageError(fmt.Errorf("--node %w", err))
 			}
 			o.c.Nodes = append(o.c.Nodes, n)
 		}
@@ -86,13 +87,13 @@ prompt or --passphrase-file. If init is interrupted, delete the directory and ru
 				return err
 			}
 			if pass == "" {
-				return cmdenv.LocalError(errors.New("the passphrase is empty"), "use --plain to store the key without a passphrase")
+				return exit.LocalError(errors.New("the passphrase is empty"), "use --plain to store the key without a passphrase")
 			}
 			o.c.Passphrase = pass
 		}
 		r, err := datadir.Init(o.c)
 		if err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		v := initView{
 			LedgerID: cmdenv.HexOf(r.LedgerID[:]), Cluster: r.Genesis.Cluster, Nodes: r.NodeDirs, Admin: r.Admin.String(), AdminKey: r.AdminKey,

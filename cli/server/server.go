@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/gateway/embedded"
 	"github.com/creto-systems/creto/server"
@@ -46,7 +47,7 @@ after exit code 72 or 73.`,
 			path := env.Settings.ConfigFile
 			if path == "" {
 				if dir == "" {
-					return cmdenv.UsageError(errors.New("no directory"), "pass the node's directory with --dir, or its configuration file with --config")
+					return exit.UsageError(errors.New("no directory"), "pass the node's directory with --dir, or its configuration file with --config")
 				}
 				path = filepath.Join(dir, datadir.ConfigFile)
 			}
@@ -87,7 +88,7 @@ func runNode(ctx context.Context, s *server.Server, sup *cmdenv.Supervisor) erro
 func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 	sup, err := cmdenv.FindSupervisor(env.Getenv, os.Getpid())
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	if err := server.CheckStartSpace(cfg.DataDir); err != nil {
 		return stopped(err)
@@ -137,11 +138,11 @@ func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 // stopped is why a node does not run, with its exit code.
 func stopped(err error) error {
 	err = server.WithExitCode(err)
-	code := cmdenv.ExitLocal
+	code := exit.Local
 	if e, ok := errors.AsType[*server.ExitError](err); ok {
 		code = e.Code
 	}
-	f := &cmdenv.Failure{Code: code, Err: err}
+	f := &exit.Failure{Code: code, Err: err}
 	if h, ok := errors.AsType[interface {
 		error
 		Hint() string

@@ -14,6 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/heads"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/setup"
@@ -100,11 +103,11 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx := c.Context()
 		if newPassphraseFile != "" && !cfg.Rotate {
-			return cmdenv.UsageError(errors.New("--new-passphrase-file needs --rotate"))
+			return exit.UsageError(errors.New("--new-passphrase-file needs --rotate"))
 		}
 		if c.Flags().Changed("until") {
 			if backup == "" && !testRestore {
-				return cmdenv.UsageError(errors.New("--until needs --restore newest or --test-restore"))
+				return exit.UsageError(errors.New("--until needs --restore newest or --test-restore"))
 			}
 			var err error
 			if cfg.Until, err = cmdenv.ParseTime("--until", until, time.Now()); err != nil {
@@ -112,7 +115,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 			}
 		}
 		if c.Flags().Changed("emergency") && !isReason(cfg.Emergency) {
-			return cmdenv.UsageError(fmt.Errorf("--emergency needs a reason: one line of at most %d characters", maxReasonLength))
+			return exit.UsageError(fmt.Errorf("--emergency needs a reason: one line of at most %d characters", maxReasonLength))
 		}
 		file, err := spec.Load(args[0])
 		if err != nil {
@@ -156,7 +159,7 @@ func isReason(text string) bool {
 
 // connectSetup lets setup print and ask.
 func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes bool) {
-	cfg.Log, cfg.Quote = env.Infof, cmdenv.ShellQuote
+	cfg.Log, cfg.Quote = env.Infof, shellword.Quote
 	cfg.Print = func(format string, args ...any) { fmt.Fprintln(env.Out, cmdenv.Visible(fmt.Sprintf(format, args...))) }
 	cfg.Passphrase = func(what string, twice bool) (string, error) { return env.Passphrase(ctx, what, twice) }
 	cfg.Confirm = func() error { return confirmSetup(ctx, env, yes, "Apply the changes above?") }
@@ -167,7 +170,7 @@ func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes b
 	if env.Settings.SavesHeads() {
 		cfg.CompareHead = func(ctx context.Context, c *creto.Client) error {
 			_, err := env.Settings.CompareHead(ctx, c)
-			if rollback, ok := errors.AsType[*cmdenv.RollbackError](err); ok {
+			if rollback, ok := errors.AsType[*heads.RollbackError](err); ok {
 				return rollback.Failure()
 			}
 			if err != nil && ctx.Err() == nil {
@@ -184,7 +187,7 @@ func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes b
 // newPassphrase does not use --passphrase-file, which has the current one.
 func newPassphrase(ctx context.Context, env *cmdenv.Env, what, file string) (string, error) {
 	if file == "" && !cmdenv.IsTerminal(env.In) {
-		return "", cmdenv.UsageError(errors.New("cannot ask for the new passphrase: stdin is not a terminal"), "pass it in a file with --new-passphrase-file")
+		return "", exit.UsageError(errors.New("cannot ask for the new passphrase: stdin is not a terminal"), "pass it in a file with --new-passphrase-file")
 	}
 	current := env.Settings.PassphraseFile
 	defer func() { env.Settings.PassphraseFile = current }()
@@ -197,11 +200,11 @@ func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool, question strin
 	if yes {
 		return nil
 	} else if !ok || !cmdenv.IsTerminal(in) {
-		return cmdenv.UsageError(errors.New("cannot ask for confirmation: stdin is not a terminal"), "review the changes above, then pass --yes")
+		return exit.UsageError(errors.New("cannot ask for confirmation: stdin is not a terminal"), "review the changes above, then pass --yes")
 	}
 	answer, err := env.Ask(ctx, in, question+` Type "yes": `, false)
 	if err == nil && strings.TrimSpace(answer) != "yes" {
-		err = cmdenv.LocalError(errors.New("these changes were not applied"))
+		err = exit.LocalError(errors.New("these changes were not applied"))
 	}
 	return err
 }
@@ -209,7 +212,7 @@ func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool, question strin
 // setupError prints several problems on a line each.
 func setupError(env *cmdenv.Env, err error) error {
 	if errors.Is(err, hosts.ErrNotRunning) || errors.Is(err, hosts.ErrDown) {
-		err = &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: err}
+		err = &exit.Failure{Code: exit.Unavailable, Err: err}
 	}
 	if err == nil || !strings.Contains(err.Error(), "\n") {
 		return err
@@ -222,5 +225,5 @@ func setupError(env *cmdenv.Env, err error) error {
 	if len(problems) > maxShown {
 		env.Infof("and %d more", len(problems)-maxShown)
 	}
-	return &cmdenv.Failure{Code: cmdenv.Explain(err).Code, Err: fmt.Errorf("found %d problems", len(problems))}
+	return &exit.Failure{Code: cmdenv.Explain(err).Code, Err: fmt.Errorf("found %d problems", len(problems))}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/activity"
 	"github.com/creto-systems/creto/internal/table"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -38,7 +39,7 @@ Standard error says what was not searched.`,
 				s.Limit = 50
 			}
 			if sessions && (s.Words+s.File+s.Where+s.Outcome+s.Decision+s.Rule+decider != "" || env.Settings.Output == cmdenv.CSV) {
-				return cmdenv.UsageError(errors.New("--sessions cannot be combined with words, --file, --where, --outcome, --decision, --decided-by, --rule or -o csv"))
+				return exit.UsageError(errors.New("--sessions cannot be combined with words, --file, --where, --outcome, --decision, --decided-by, --rule or -o csv"))
 			}
 			if s.From, s.To, err = cmdenv.TimeRange(from, to); err != nil {
 				return err

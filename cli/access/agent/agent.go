@@ -15,6 +15,8 @@ import (
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -39,8 +41,8 @@ func newListCmd(env *cmdenv.Env) *cobra.Command {
 			return withManager(c.Context(), env, func(ctx context.Context, m *agents.Manager) error {
 				list, err := m.List(ctx, search, limit)
 				if status.Code(err) == codes.NotFound {
-					return &cmdenv.Failure{
-						Code: cmdenv.ExitNotFound, Err: fmt.Errorf("list agents: %w: these credentials may not list the tenant's agents, the token has expired, or the tenant does not exist", err),
+					return &exit.Failure{
+						Code: exit.NotFound, Err: fmt.Errorf("list agents: %w: these credentials may not list the tenant's agents, the token has expired, or the tenant does not exist", err),
 						Hints: []string{"use the operator's credentials and check --tenant; to write to another agent, ask it or the operator for its id"},
 					}
 				}
@@ -97,9 +99,9 @@ Signed by the tenant's authority, a tenant admin or a registrar.`,
 				return err
 			}
 			if _, err := (&registry.StatusBody{ID: id, Reason: reason}).Encode(); err != nil {
-				return cmdenv.UsageError(err, "--reason takes up to 32 ASCII characters")
+				return exit.UsageError(err, "--reason takes up to 32 ASCII characters")
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				info, err := (&agents.Manager{Client: w.Client, Tenant: w.Tenant()}).Get(ctx, id)
 				if err != nil {
 					return err
@@ -112,7 +114,7 @@ Signed by the tenant's authority, a tenant admin or a registrar.`,
 						env.Infof("warning: the agent is revoked, but its files remain: %v", err)
 					}
 				}
-				if files, err := env.Settings.MailboxFiles(env.Getenv, w, id); err == nil {
+				if files, err := signing.MailboxFiles(&env.Settings, env.Getenv, w, id); err == nil {
 					if err := os.RemoveAll(files.Dir); err != nil {
 						env.Infof("warning: the agent is revoked, but its mailbox store remains: %v", err)
 					}

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
@@ -74,7 +75,7 @@ changed budgets and quotas, and returns the same token. Elsewhere it refuses the
 
 func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptions) (err error) {
 	if err := agents.CheckName(name); err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	spec := agents.Spec{Name: name, Parent: o.parent, AllowDuplicate: o.allowDuplicate}
 	var amounts []limits.Amount
@@ -88,7 +89,7 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 			err = fmt.Errorf("--budget %q repeats a currency and period", text)
 		}
 		if err != nil {
-			return cmdenv.UsageError(err, cmdenv.BudgetHint)
+			return exit.UsageError(err, cmdenv.BudgetHint)
 		}
 		spec.Quotas, moneyMeters = append(spec.Quotas, q), append(moneyMeters, q.Meter)
 	}
@@ -119,11 +120,11 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 			return nil, f
 		}
 		if _, taken := errors.AsType[*names.TakenError](err); taken {
-			return nil, cmdenv.LocalError(err, "choose another name, or pass --allow-duplicate-name",
+			return nil, exit.LocalError(err, "choose another name, or pass --allow-duplicate-name",
 				"if it is the same agent, `creto agent renew "+name+"` issues a token here, and `creto budget set --keep` changes its budget")
 		}
 		if errors.Is(err, names.ErrPartial) {
-			return nil, &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err, Hints: []string{"connect as a registrar or tenant admin, or pass --allow-duplicate-name"}}
+			return nil, &exit.Failure{Code: exit.Refused, Err: err, Hints: []string{"connect as a registrar or tenant admin, or pass --allow-duplicate-name"}}
 		}
 		return p, err
 	})
@@ -162,10 +163,10 @@ func parseQuotas(texts []string) (quotas []kind.QuotaBody, amounts []limits.Amou
 		meter, limit, _ := strings.Cut(text, "=")
 		l, err := limits.Parse(meter, limit)
 		if err != nil {
-			return nil, nil, cmdenv.UsageError(fmt.Errorf("--quota %q is not METER=N/PERIOD: %w", text, err))
+			return nil, nil, exit.UsageError(fmt.Errorf("--quota %q is not METER=N/PERIOD: %w", text, err))
 		}
 		if hasQuota(quotas, l.Quota) {
-			return nil, nil, cmdenv.UsageError(fmt.Errorf("--quota %q repeats a meter and period", text))
+			return nil, nil, exit.UsageError(fmt.Errorf("--quota %q repeats a meter and period", text))
 		}
 		quotas, amounts = append(quotas, l.Quota), append(amounts, l.Amount)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
 )
 
@@ -92,11 +93,11 @@ would give them an administrator's credentials. Use a subshell, as in the exampl
 				return err
 			}
 			if p.NoToken {
-				return cmdenv.UsageError(agents.ErrNoToken)
+				return exit.UsageError(agents.ErrNoToken)
 			}
 			token, err := store.Token(p.Name)
 			if err != nil {
-				return cmdenv.LocalError(err, "issue a new token with `creto agent renew "+p.Name+"`")
+				return exit.LocalError(err, "issue a new token with `creto agent renew "+p.Name+"`")
 			}
 			vars := apiVariables(env, token)
 			switch url := inferenceURL(env); {

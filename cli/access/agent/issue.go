@@ -16,6 +16,8 @@ import (
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -60,7 +62,7 @@ func (o *delegationOptions) issue(ctx context.Context, env *cmdenv.Env, hasParen
 	if o.byLogin(env) && delegation.Owner.ID.IsZero() && !hasParent && !o.withoutOwner {
 		delegation.Owner.ID = env.Settings.LoginPerson
 	}
-	return o.withAuthority(ctx, env, func(ctx context.Context, m *agents.Manager, w *cmdenv.Actor) error {
+	return o.withAuthority(ctx, env, func(ctx context.Context, m *agents.Manager, w *signing.Actor) error {
 		var p *agents.Profile
 		m.Store = store
 		err := w.Together(func() (err error) {
@@ -107,9 +109,9 @@ func (o *delegationOptions) byLogin(env *cmdenv.Env) bool {
 }
 
 // withAuthority calls fn with a manager that has the authority's key, or else sends w's change requests.
-func (o *delegationOptions) withAuthority(ctx context.Context, env *cmdenv.Env, fn func(_ context.Context, _ *agents.Manager, w *cmdenv.Actor) error) error {
+func (o *delegationOptions) withAuthority(ctx context.Context, env *cmdenv.Env, fn func(_ context.Context, _ *agents.Manager, w *signing.Actor) error) error {
 	if o.byLogin(env) {
-		return (cmdenv.Requests{Env: env}).Act(ctx, func(ctx context.Context, w *cmdenv.Actor) error {
+		return (signing.Requests{Env: env}).Act(ctx, func(ctx context.Context, w *signing.Actor) error {
 			return fn(ctx, &agents.Manager{Client: w.Client, Tenant: w.Tenant(), Authority: requestSigner(w)}, w)
 		})
 	}
@@ -119,11 +121,11 @@ func (o *delegationOptions) withAuthority(ctx context.Context, env *cmdenv.Env, 
 	}
 	return withManager(ctx, env, func(ctx context.Context, m *agents.Manager) error {
 		m.Authority = authority
-		return fn(ctx, m, new(cmdenv.Actor))
+		return fn(ctx, m, new(signing.Actor))
 	})
 }
 
-func requestSigner(w *cmdenv.Actor) agents.Signer {
+func requestSigner(w *signing.Actor) agents.Signer {
 	signer := agents.Signer{ID: w.ID(), Deputy: true, Requests: w.Agent, Flush: w.Flush}
 	if w.UnderTwoAdmins() {
 		signer.BeforeSecondAdmin = w.BeforeSecondAdmin
@@ -137,7 +139,7 @@ func (o *delegationOptions) delegation(ctx context.Context, env *cmdenv.Env, has
 		d.Supervised = new(o.supervised.Value.String() == "true")
 	}
 	if _, err := kind.ParseDataClass(d.DataClass); err != nil && d.DataClass != "" {
-		return d, cmdenv.UsageError(err)
+		return d, exit.UsageError(err)
 	}
 	for _, text := range o.scopes {
 		scopes := []registry.Scope{{Actions: strings.Split(text, ",")}}
@@ -149,7 +151,7 @@ func (o *delegationOptions) delegation(ctx context.Context, env *cmdenv.Env, has
 		d.Scopes = append(d.Scopes, scopes...)
 	}
 	if strings.HasPrefix(env.Settings.From["as"], "--") && hasParent {
-		return d, cmdenv.UsageError(fmt.Errorf("%s does not apply to a sub-agent: its parent delegates to it", env.Settings.From["as"]))
+		return d, exit.UsageError(fmt.Errorf("%s does not apply to a sub-agent: its parent delegates to it", env.Settings.From["as"]))
 	}
 	if path := env.Settings.OwnerKeyFile(); path != "" && !hasParent && !o.withoutOwner {
 		d.Owner, err = readOwner(ctx, env, path)
@@ -178,11 +180,11 @@ func readOwner(ctx context.Context, env *cmdenv.Env, text string) (agents.Signer
 		case err != nil:
 			return err
 		case who.GetSuite() != "":
-			return cmdenv.LocalError(fmt.Errorf("%s has a signing key and must sign the delegation, but the key is not in the key directory", text),
+			return exit.LocalError(fmt.Errorf("%s has a signing key and must sign the delegation, but the key is not in the key directory", text),
 				"pass the key file with --as; if it is lost, the tenant's authority replaces it with `creto identity rotate`",
 				"to extend an existing agent without that key, run `creto agent renew NAME --without-owner`")
 		case who.GetType() != registry.Human.String() || who.GetStatus() != registry.Active.String():
-			return cmdenv.UsageError(fmt.Errorf("%s is not an active human, so it cannot own an agent", text))
+			return exit.UsageError(fmt.Errorf("%s is not an active human, so it cannot own an agent", text))
 		}
 		return nil
 	})
@@ -194,19 +196,19 @@ func readSigner(ctx context.Context, env *cmdenv.Env, path string, types ...stri
 	switch {
 	case err != nil:
 	case !slices.Contains(types, file.Role):
-		err = cmdenv.UsageError(fmt.Errorf("key %s has type %s; expected %s", path, file.Role, strings.Join(types, " or ")))
+		err = exit.UsageError(fmt.Errorf("key %s has type %s; expected %s", path, file.Role, strings.Join(types, " or ")))
 	case !file.Tenant.IsZero() && file.Tenant != env.Settings.Tenant:
-		err = cmdenv.UsageError(fmt.Errorf("key %s belongs to tenant %s, not to %s", path, file.Tenant, env.Settings.Tenant))
+		err = exit.UsageError(fmt.Errorf("key %s belongs to tenant %s, not to %s", path, file.Tenant, env.Settings.Tenant))
 	}
 	return agents.Signer{ID: file.ID, Key: key, Deputy: slices.Contains(types, "authority") && file.Role != "authority"}, err
 }
 
 func withHint(err error) error {
 	if e, ok := errors.AsType[*agents.RenewError](err); ok {
-		return cmdenv.LocalError(err, "issue a new delegation and token with `creto agent renew "+e.Agent+"`; add --scope, --as or --data-class to change the scope, owner or data class")
+		return exit.LocalError(err, "issue a new delegation and token with `creto agent renew "+e.Agent+"`; add --scope, --as or --data-class to change the scope, owner or data class")
 	}
-	if _, explained := errors.AsType[*cmdenv.Failure](err); !explained && errors.Is(err, agents.ErrNoOwner) {
-		return cmdenv.UsageError(err, "pass the owner's name or key file with --as, or set CRETO_OWNER",
+	if _, explained := errors.AsType[*exit.Failure](err); !explained && errors.Is(err, agents.ErrNoOwner) {
+		return exit.UsageError(err, "pass the owner's name or key file with --as, or set CRETO_OWNER",
 			"`creto agent list` shows current owners; `creto approver invite NAME` or `creto identity create --type human --name NAME` adds a human")
 	}
 	return err

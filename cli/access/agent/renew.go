@@ -12,6 +12,9 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/shellword"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -58,26 +61,26 @@ revokes all its earlier delegations and tokens, and those of its sub-agents.`,
 			filtered := c.Flag("expiring-within").Changed || c.Flag("owner").Changed
 			changeOwner := c.Flag("as").Changed && (len(args) > 0 || c.Flag("owner").Changed)
 			o.authorityHint = "an owner cannot renew alone; ask a registrar or tenant admin to run `creto agent renew " +
-				cmp.Or(strings.Join(cmdenv.Map(args, cmdenv.ShellQuote), " "), "--owner OWNER --include-remote") + " --without-owner`"
+				cmp.Or(strings.Join(cmdenv.Map(args, shellword.Quote), " "), "--owner OWNER --include-remote") + " --without-owner`"
 			switch {
 			case len(args) > 0 && (o.all || filtered):
-				return cmdenv.UsageError(errors.New("names cannot be combined with --all, --expiring-within or --owner"))
+				return exit.UsageError(errors.New("names cannot be combined with --all, --expiring-within or --owner"))
 			case len(args) == 0 && !o.all && !filtered:
-				return cmdenv.UsageError(errors.New("missing NAME"), "name the agents, or pass --all, --expiring-within or --owner")
+				return exit.UsageError(errors.New("missing NAME"), "name the agents, or pass --all, --expiring-within or --owner")
 			case o.withoutOwner && (c.Flag("as").Changed || len(o.scopes) > 0):
-				return cmdenv.UsageError(errors.New("--without-owner keeps the owner and scope, so it cannot be combined with --as or --scope"))
+				return exit.UsageError(errors.New("--without-owner keeps the owner and scope, so it cannot be combined with --as or --scope"))
 			case o.supervised.Changed && (o.withoutOwner || len(args) != 1 || o.dryRun):
-				return cmdenv.UsageError(errors.New("--supervised changes the scope, so it needs one NAME and cannot be combined with --without-owner or --dry-run"))
+				return exit.UsageError(errors.New("--supervised changes the scope, so it needs one NAME and cannot be combined with --without-owner or --dry-run"))
 			case len(args) == 1 && !o.dryRun:
 				return o.renewOne(c.Context(), env, args[0], changeOwner)
 			case len(o.scopes) > 0 || o.dataClass != "":
-				return cmdenv.UsageError(errors.New("--scope and --data-class need exactly one NAME and no --dry-run"))
+				return exit.UsageError(errors.New("--scope and --data-class need exactly one NAME and no --dry-run"))
 			}
 			b := agents.Bulk{Names: args, IncludeRemote: o.includeRemote, Renewal: agents.Renewal{ChangeOwner: changeOwner, WithoutOwner: o.withoutOwner}}
 			var err error
 			if c.Flag("expiring-within").Changed {
 				if b.ExpiringWithin, err = cmdenv.ParseDuration(o.expiringWithin); err != nil || b.ExpiringWithin <= 0 {
-					return cmdenv.UsageError(fmt.Errorf("--expiring-within %q is not a positive duration", o.expiringWithin), "write it as 30d or 12h")
+					return exit.UsageError(fmt.Errorf("--expiring-within %q is not a positive duration", o.expiringWithin), "write it as 30d or 12h")
 				}
 			}
 			if c.Flag("owner").Changed {
@@ -85,7 +88,7 @@ revokes all its earlier delegations and tokens, and those of its sub-agents.`,
 					return err
 				}
 				if b.OwnedBy.IsZero() {
-					return cmdenv.UsageError(fmt.Errorf("--owner %q is not an identity", o.owner))
+					return exit.UsageError(fmt.Errorf("--owner %q is not an identity", o.owner))
 				}
 			}
 			return o.renewMany(c.Context(), env, b)
@@ -144,17 +147,17 @@ func (o *renewOptions) renewOne(ctx context.Context, env *cmdenv.Env, name strin
 
 func withRenewalHint(err error) error {
 	if e, ok := errors.AsType[*agents.KeyReplacedError](err); ok {
-		return cmdenv.LocalError(err,
+		return exit.LocalError(err,
 			"run `creto agent revoke "+e.Agent+"` and create the agent again; it keeps its account and budgets",
 			"or, as the tenant's authority, run `creto identity rotate "+e.Agent+" --plain --out FILE`, move FILE over the key, and repeat this command")
 	}
 	switch {
 	case errors.Is(err, agents.ErrNoOwner), errors.Is(err, agents.ErrNoOwnerKey), errors.Is(err, agents.ErrOtherOwner):
-		return cmdenv.LocalError(err, "pass the owner's name or key file with --as, or extend the delegation on the same terms with --without-owner")
+		return exit.LocalError(err, "pass the owner's name or key file with --as, or extend the delegation on the same terms with --without-owner")
 	case errors.Is(err, agents.ErrRemote):
-		return cmdenv.LocalError(err, "renew it on the machine that has its files, or pass --include-remote")
+		return exit.LocalError(err, "renew it on the machine that has its files, or pass --include-remote")
 	case errors.Is(err, agents.ErrRemoteHandover):
-		return cmdenv.LocalError(err, "run the command on the machine that has the agent's files",
+		return exit.LocalError(err, "run the command on the machine that has the agent's files",
 			"or run `creto agent revoke NAME` and create the agent again for the new owner; it keeps its account and budgets")
 	}
 	return err
@@ -187,9 +190,9 @@ func (o *renewOptions) renewMany(ctx context.Context, env *cmdenv.Env, b agents.
 	b.OpenKey = func(path string) (agents.Signer, error) { return readSigner(ctx, env, path, "human", "service") }
 	return env.CallUnbounded(ctx, func(ctx context.Context, client *creto.Client) error {
 		m.Client, m.Tenant = client, env.Settings.Tenant
-		w := new(cmdenv.Actor)
+		w := new(signing.Actor)
 		if o.byLogin(env) {
-			if w, err = (cmdenv.Requests{Env: env}).Actor(ctx, client); err != nil {
+			if w, err = (signing.Requests{Env: env}).Actor(ctx, client); err != nil {
 				return err
 			}
 			m.Authority, b.Timeout = requestSigner(w), time.Hour // each agent's renewal waits for the passkey
@@ -233,7 +236,7 @@ func printOutcomes(env *cmdenv.Env, outcomes []agents.Outcome) error {
 		env.Infof("%s", reason)
 	}
 	if failed > 0 {
-		return cmdenv.LocalError(fmt.Errorf("%d of %d agents could not be renewed", failed, len(outcomes)))
+		return exit.LocalError(fmt.Errorf("%d of %d agents could not be renewed", failed, len(outcomes)))
 	}
 	return nil
 }
@@ -246,8 +249,8 @@ func (o *delegationOptions) readAuthority(ctx context.Context, env *cmdenv.Env) 
 		if o.authorityHint != "" {
 			hints = append(hints, o.authorityHint)
 		}
-		hints = append(hints, env.Settings.KeyHints(cmdenv.ByAuthority)...)
-		return agents.Signer{}, cmdenv.UsageError(errors.New("the tenant's authority key is required"), hints...)
+		hints = append(hints, signing.KeyHints(&env.Settings, signing.ByAuthority)...)
+		return agents.Signer{}, exit.UsageError(errors.New("the tenant's authority key is required"), hints...)
 	}
 	return readSigner(ctx, env, path, "authority", "human", "service")
 }

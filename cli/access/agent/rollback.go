@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/heads"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -26,7 +27,7 @@ func refuseRollback(ctx context.Context, env *cmdenv.Env) error {
 	}
 	defer cluster.Close()
 	restored, err := env.Settings.CompareHead(ctx, cluster)
-	switch rollback, ok := errors.AsType[*cmdenv.RollbackError](err); {
+	switch rollback, ok := errors.AsType[*heads.RollbackError](err); {
 	case ok:
 		return rollback.Failure()
 	case errors.Is(err, creto.ErrHeadDamaged):

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
 	"github.com/creto-systems/creto/cli/session"
 	"github.com/creto-systems/creto/gateway/claudemodel"
@@ -79,13 +80,13 @@ the hook and the MCP servers. Creto does not see its model calls.`,
 		Args: cmdenv.MinOneArg("PROGRAM"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if wait < 0 || wait > hook.MaxWait {
-				return cmdenv.UsageError(errors.New("--approval-wait must be between 0s and 24h"))
+				return exit.UsageError(errors.New("--approval-wait must be between 0s and 24h"))
 			}
 			if c.Flag("approval-wait").Changed {
 				o.wait = &wait
 			}
 			if o.ownLogin && o.platform != "" {
-				return cmdenv.UsageError(errors.New("--platform needs the gateway, so it cannot be combined with --own-login"))
+				return exit.UsageError(errors.New("--platform needs the gateway, so it cannot be combined with --own-login"))
 			}
 			o.loginChosen = c.Flag("own-login").Changed || o.platform != ""
 			env.Settings.RefreshInBackground()
@@ -169,13 +170,13 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 		o.askCluster(ctx, env) // the agent's team may need no gateway
 	}
 	if url == "" && !o.ownLogin {
-		return cmdenv.LocalError(errors.New("no inference gateway is configured"),
+		return exit.LocalError(errors.New("no inference gateway is configured"),
 			"pass --inference-url, set CRETO_INFERENCE_URL, or start one with `creto dev --upstream URL --prices FILE`", ownLoginHint)
 	}
 	gateway := launch.Gateway{URL: launch.BaseURL(url), Token: token}
 	environ := cmdenv.AgentEnviron(withoutUpstreamKeys(env))
 	if _, err := o.prepare(gateway, args, environ); err != nil && !errors.Is(err, launch.ErrNoModel) { // before the token is sent
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	state, err := o.lookUpSupervision(ctx, env, gateway)
 	if err != nil {
@@ -187,7 +188,7 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 	proxy, servers, err := o.startProxyIfNeeded(ctx, env, gateway, state, args)
 	switch {
 	case err != nil:
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	case proxy != nil:
 		defer proxy.Close()
 		gateway = proxy.Gateway
@@ -196,7 +197,7 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 	}
 	command, err := o.prepare(gateway, args, environ)
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	maps.Copy(command.Env, apiVariables(env, token))
 	if proxy != nil { // before the hook, whose check starts Codex with the user's settings for these servers
@@ -222,19 +223,19 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	if url == "" {
 		url = inferenceURL(env)
 	} else if !env.Settings.MaySendSessionToken(url) {
-		return cmdenv.UsageError(errors.New("--inference-url is not the gateway of your login"),
+		return exit.UsageError(errors.New("--inference-url is not the gateway of your login"),
 			"pass that gateway's token with --token-file, or set CRETO_USE_LOGIN=always to send it your login's token")
 	}
 	if url == "" {
 		o.suggestOwnLogin(o.hadOwnLogin) // the person's team may need no gateway
 	}
 	if url == "" && !o.ownLogin {
-		return cmdenv.LocalError(errors.New("the tenant names no inference gateway"),
+		return exit.LocalError(errors.New("the tenant names no inference gateway"),
 			"ask your administrator to set sign_in.inference_url, or set CRETO_INFERENCE_URL (and CRETO_USE_LOGIN=always for a login)", ownLoginHint)
 	}
 	transport, err := session.NewTransport(env.Getenv)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	// An interrupt cancels the start. After that it is for the program, which may keep running.
 	starting := ctx
@@ -242,7 +243,7 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	defer cancel()
 	proxy, err := launch.StartProxy(ctx, launch.BaseURL(url), source, transport)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	defer proxy.Close()
 	defer source.Wait()
@@ -253,7 +254,7 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	o.keepCopilotModels(env, state, args)
 	command, err := o.prepare(proxy.Gateway, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	if env.Settings.Values["identity_audience"] != "" { // with these, the program could get tokens itself
 		delete(command.Env, "ACTIONS_ID_TOKEN_REQUEST_URL")
@@ -262,7 +263,7 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	maps.Copy(command.Env, clusterVariables(env))
 	if env.Settings.CAFromSession() || env.Settings.CA == "" {
 		if command.Env["CRETO_API_URL"], err = launch.RelayAPI(ctx, env.Settings.Values["api_url"], transport); err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 	}
 	if state == supervisionUnknown {
@@ -295,7 +296,7 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	}
 	if err := grant.WriteToken(dir); err != nil {
 		cleanUp()
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	command.Env["CRETO_TOKEN_FILE"] = session.TokenFile(dir)
 	refresher.Go(func() { source.KeepFresh(ctx, func(g *session.Grant) error { return g.WriteToken(dir) }) })
@@ -306,11 +307,11 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 func programResult(program string, code int, err error) error {
 	switch {
 	case errors.Is(err, launch.ErrHookMissing):
-		return cmdenv.LocalError(err, "a tool can have run without a check; tell your administrator", supervisionGuide)
+		return exit.LocalError(err, "a tool can have run without a check; tell your administrator", supervisionGuide)
 	case err != nil:
-		return cmdenv.LocalError(err, "check that the program is installed, executable and on your PATH")
+		return exit.LocalError(err, "check that the program is installed, executable and on your PATH")
 	case code != 0:
-		return &cmdenv.Failure{Code: code, Err: fmt.Errorf("%s exited with code %d", program, code), Silent: true}
+		return &exit.Failure{Code: code, Err: fmt.Errorf("%s exited with code %d", program, code), Silent: true}
 	}
 	return nil
 }

@@ -15,9 +15,11 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
 	"github.com/creto-systems/creto/cli/session"
 	"github.com/creto-systems/creto/gateway/claudemodel"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi/callerteam"
 	"github.com/creto-systems/creto/oversight/gap"
 	"github.com/creto-systems/creto/oversight/hook"
@@ -45,7 +47,7 @@ const (
 // installHook makes a supervised agent's program check its tool calls.
 func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *launch.Command) error {
 	if !env.Settings.HasCluster() {
-		return cmdenv.LocalError(errors.New("the agent is supervised, and its hook needs a connection to the cluster"),
+		return exit.LocalError(errors.New("the agent is supervised, and its hook needs a connection to the cluster"),
 			"pass --addr URL, or --addr HOST:PORT and --ca FILE, or set CRETO_ADDR and CRETO_CA")
 	}
 	program := filepath.Base(command.Args[0])
@@ -55,14 +57,14 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 	// The client runs hooks in other directories.
 	for name, file := range map[string]string{"CRETO_CA": env.Settings.CA, "SSL_CERT_FILE": command.Env["SSL_CERT_FILE"]} {
 		if path, err := filepath.Abs(file); err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		} else if file != "" {
 			command.Env[name] = path
 		}
 	}
 	self, err := os.Executable()
 	if err == nil {
-		h := launch.Hook{Program: launch.ShortLived + cmdenv.ShellQuote(self), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
+		h := launch.Hook{Program: launch.ShortLived + shellword.Quote(self), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
 		err = command.InstallHook(ctx, o.client, h)
 	}
 	record := func(gapType string) {
@@ -74,7 +76,7 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 		record(gapType)
 	}
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", err), supervisionGuide)
+		return exit.LocalError(fmt.Errorf("cannot start the supervised agent: %w", err), supervisionGuide)
 	}
 	command.OnHookMissing = func() { record(gap.HookMissing) }
 	return nil
@@ -87,7 +89,7 @@ const supervisionGuide = "see docs/guides/supervised-agents.md"
 func (o *runOptions) startWithoutHook(ctx context.Context, env *cmdenv.Env, command *launch.Command, program string) error {
 	refuse := func(hint string) error {
 		refusal := command.InstallHook(ctx, o.client, launch.Hook{})
-		return cmdenv.LocalError(fmt.Errorf("cannot start the supervised agent: %w", refusal), hint, supervisionGuide)
+		return exit.LocalError(fmt.Errorf("cannot start the supervised agent: %w", refusal), hint, supervisionGuide)
 	}
 	if o.ownLogin { // no gateway would notice a script that starts a coding agent
 		return refuse("a program without a hook can run only on the gateway, with --own-login=false, and if your team has other_programs")

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/timeline"
 	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/nhi"
@@ -111,15 +112,15 @@ tenant's time zone. Pass a row's index to "creto event get" for the event itself
 			q := timeline.Query{Session: o.session, Before: o.before}
 			switch {
 			case len(args) > 0 && o.person != "":
-				return cmdenv.UsageError(errors.New("pass an agent's name or --person, not both"))
+				return exit.UsageError(errors.New("pass an agent's name or --person, not both"))
 			case len(o.session) > timeline.MaxSession || !utf8.ValidString(o.session):
-				return cmdenv.UsageError(fmt.Errorf("--session must be text of at most %d bytes", timeline.MaxSession))
+				return exit.UsageError(fmt.Errorf("--session must be text of at most %d bytes", timeline.MaxSession))
 			case len(args) > 0:
 				q.Identity, err = resolve(c.Context(), env, args[0])
 			case o.person != "":
 				q.Identity, err = env.ResolveIdentity(c.Context(), o.person)
 			case o.session == "":
-				return cmdenv.UsageError(errors.New("pass an agent's name, --person or --session"))
+				return exit.UsageError(errors.New("pass an agent's name, --person or --session"))
 			}
 			if err != nil {
 				return err
@@ -163,7 +164,7 @@ func (o *timelineOptions) selectPeriod(ctx context.Context, reader *timeline.Rea
 	}
 	zone, err := timeline.Zone(name)
 	if err != nil {
-		return nil, cmdenv.UsageError(fmt.Errorf("--zone %w", err))
+		return nil, exit.UsageError(fmt.Errorf("--zone %w", err))
 	}
 	now := time.Now().In(zone)
 	for _, bound := range []struct {
@@ -174,12 +175,12 @@ func (o *timelineOptions) selectPeriod(ctx context.Context, reader *timeline.Rea
 			*bound.to = now.Add(-d)
 		} else if bound.text != "" {
 			if *bound.to, err = timeline.ParseTime(bound.text, now); err != nil {
-				return nil, cmdenv.UsageError(fmt.Errorf("%s %w", bound.flag, err), "a duration before now, such as 90m or 7d, also works")
+				return nil, exit.UsageError(fmt.Errorf("%s %w", bound.flag, err), "a duration before now, such as 90m or 7d, also works")
 			}
 		}
 	}
 	if !q.To.IsZero() && !q.To.After(q.From) {
-		return nil, cmdenv.UsageError(errors.New("--from is not before --to"))
+		return nil, exit.UsageError(errors.New("--from is not before --to"))
 	}
 	if *q == (timeline.Query{Identity: q.Identity}) {
 		latest, err := reader.Latest(ctx, *q)

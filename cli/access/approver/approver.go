@@ -14,6 +14,8 @@ import (
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approvers"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -47,7 +49,7 @@ func changeFlags(c *cobra.Command) func() (approvers.Change, error) {
 			change.Groups = new(slices.DeleteFunc(*groups, func(g string) bool { return g == "" }))
 		}
 		if err := change.Check(); err != nil {
-			return change, cmdenv.UsageError(err)
+			return change, exit.UsageError(err)
 		}
 		return change, nil
 	}
@@ -74,24 +76,24 @@ never approve your requests or be your second admin.`,
 	readChange := changeFlags(c)
 	ttl := c.Flags().Duration("ttl", approvers.DefaultTTL, "how long the link works, at most 720h")
 	var duplicate bool
-	cmdenv.DuplicateNameFlag(c, &duplicate)
+	signing.DuplicateNameFlag(c, &duplicate)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		change, err := readChange()
 		if err != nil {
 			return err
 		}
-		return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-			if env.Settings.SendsRequests(cmdenv.ByAuthority) && !w.UnderTwoAdmins() {
-				return cmdenv.UsageError(errors.New("a login cannot create an invitation, because any program on this machine could then read its link"),
-					"invite the person on the console's People page", cmdenv.HintTwoAdmins)
+		return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
+			if signing.SendsRequests(&env.Settings, signing.ByAuthority) && !w.UnderTwoAdmins() {
+				return exit.UsageError(errors.New("a login cannot create an invitation, because any program on this machine could then read its link"),
+					"invite the person on the console's People page", signing.HintTwoAdmins)
 			}
 			if change.Groups != nil && len(*change.Groups) > 0 && agents.OnlyRegistrar(ctx, w.Client, w.Tenant(), w.Key.ID) {
-				return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("a registrar cannot set groups"),
+				return &exit.Failure{Code: exit.Refused, Err: errors.New("a registrar cannot set groups"),
 					Hints: []string{"invite without --group; a tenant admin then runs `creto identity confirm` and `creto approver set --group`"}}
 			}
 			if _, err := nhi.ParseID(args[0]); err != nil && !duplicate {
 				// The same name means the same person, who is invited again.
-				err := cmdenv.CheckNewName(ctx, env, w, args[0])
+				err := signing.CheckNewName(ctx, env, w, args[0])
 				if taken, ok := errors.AsType[*names.TakenError](err); err != nil && (!ok || taken.By.Name != args[0]) {
 					return err
 				}
@@ -116,13 +118,13 @@ never approve your requests or be your second admin.`,
 }
 
 // invite sends the invitation's events, which need only one change request.
-func invite(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name string, change approvers.Change, ttl time.Duration) (inv approvers.Invitation, _ error) {
+func invite(ctx context.Context, env *cmdenv.Env, w *signing.Actor, name string, change approvers.Change, ttl time.Duration) (inv approvers.Invitation, _ error) {
 	err := w.Together(func() (err error) {
 		inv, err = approvers.SignedBy(w.Client, w.Agent).Invite(ctx, name, change, ttl)
 		if err == nil && w.UnderTwoAdmins() {
 			env.Infof("warning: you will see the link, so %s will never be able to approve your requests or be your second admin; "+
 				"to avoid that, invite them on the console's People page", name)
-			w.BeforeSecondAdmin(cmdenv.Note("Send this link privately. It works only after the second admin has confirmed: %s", inv.Link))
+			w.BeforeSecondAdmin(signing.Note("Send this link privately. It works only after the second admin has confirmed: %s", inv.Link))
 		}
 		return err
 	})
@@ -130,12 +132,12 @@ func invite(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, name string, 
 }
 
 // update resolves a name, lets the signer change that person's entry and prints the result.
-func update(ctx context.Context, env *cmdenv.Env, name string, change func(context.Context, *cmdenv.Actor, nhi.ID) error) error {
+func update(ctx context.Context, env *cmdenv.Env, name string, change func(context.Context, *signing.Actor, nhi.ID) error) error {
 	human, err := env.ResolveIdentity(ctx, name)
 	if err != nil {
 		return err
 	}
-	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		if err := change(ctx, w, human); err != nil {
 			return err
 		}
@@ -168,9 +170,9 @@ Signed by the tenant's authority or a tenant admin.`,
 			return err
 		}
 		if change == (approvers.Change{}) {
-			return cmdenv.UsageError(errors.New("nothing to change"), "pass --email, --slack or --group")
+			return exit.UsageError(errors.New("nothing to change"), "pass --email, --slack or --group")
 		}
-		return update(c.Context(), env, args[0], func(ctx context.Context, w *cmdenv.Actor, human nhi.ID) error {
+		return update(c.Context(), env, args[0], func(ctx context.Context, w *signing.Actor, human nhi.ID) error {
 			return approvers.SignedBy(w.Client, w.Agent).Set(ctx, human, change)
 		})
 	}
@@ -229,7 +231,7 @@ admins, an admin's login also works.`,
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if back == (until != "") || back && substitute != "" {
-				return cmdenv.UsageError(errors.New("pass either --until with an optional --substitute, or --clear"))
+				return exit.UsageError(errors.New("pass either --until with an optional --substitute, or --clear"))
 			}
 			body := new(kind.AwayBody)
 			if !back {
@@ -242,7 +244,7 @@ admins, an admin's login also works.`,
 					return err
 				}
 			}
-			return update(c.Context(), env, args[0], func(ctx context.Context, w *cmdenv.Actor, human nhi.ID) error {
+			return update(c.Context(), env, args[0], func(ctx context.Context, w *signing.Actor, human nhi.ID) error {
 				body.Human = human
 				return approvers.SignedBy(w.Client, w.Agent).Submit(ctx, body)
 			})
@@ -260,7 +262,7 @@ func parseUntil(text string) (int64, error) {
 		end = time.Now().Add(d)
 	}
 	if err != nil || end.UnixNano() <= 0 {
-		return 0, cmdenv.UsageError(fmt.Errorf("--until %q is not a valid time", text), "use 2027-01-11, 2027-01-11T08:00:00Z or 72h")
+		return 0, exit.UsageError(fmt.Errorf("--until %q is not a valid time", text), "use 2027-01-11, 2027-01-11T08:00:00Z or 72h")
 	}
 	return end.UnixNano(), nil
 }
@@ -276,9 +278,9 @@ Signed by the tenant's authority, or with --as by the person or a tenant admin.`
 		RunE: func(c *cobra.Command, args []string) error {
 			index, err := strconv.ParseUint(args[1], 10, 64)
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("passkey ID %q is not a number", args[1]), "`creto approver show NAME` lists the IDs")
+				return exit.UsageError(fmt.Errorf("passkey ID %q is not a number", args[1]), "`creto approver show NAME` lists the IDs")
 			}
-			return update(c.Context(), env, args[0], func(ctx context.Context, w *cmdenv.Actor, human nhi.ID) error {
+			return update(c.Context(), env, args[0], func(ctx context.Context, w *signing.Actor, human nhi.ID) error {
 				return approvers.SignedBy(w.Client, w.Agent).Submit(ctx, &kind.RevokePasskeyBody{Human: human, Passkey: index})
 			})
 		},

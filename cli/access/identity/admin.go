@@ -11,6 +11,8 @@ import (
 
 	"github.com/creto-systems/creto/access/suites"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -46,12 +48,12 @@ Signed by an admin with the security role (--as or CRETO_ADMIN).`,
 	cmdenv.SuiteFlag(c, &suite)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if caDir == "" || out == "" {
-			return cmdenv.UsageError(errors.New("--ca-dir and --out are required"))
+			return exit.UsageError(errors.New("--ca-dir and --out are required"))
 		}
-		return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+		return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 			system := w.Tenant()
 			if !system.IsZero() {
-				return cmdenv.UsageError(fmt.Errorf("the signing key has the role %q, not admin", w.Key.Role), "pass an admin's key with --as")
+				return exit.UsageError(fmt.Errorf("the signing key has the role %q, not admin", w.Key.Role), "pass an admin's key with --as")
 			}
 			log, err := cretov1.NewIdentityServiceClient(w.Client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: system[:]})
 			if err != nil {

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
@@ -89,7 +91,7 @@ Requesting an approval needs both "approval.*" and the operation.
 
 func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 	if o.to == "" {
-		return cmdenv.UsageError(errors.New("no identity to delegate to"), "pass --to IDENTITY")
+		return exit.UsageError(errors.New("no identity to delegate to"), "pass --to IDENTITY")
 	}
 	to, err := env.ResolveIdentity(c.Context(), o.to)
 	if err != nil {
@@ -106,13 +108,13 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 	var guard []byte
 	if o.guard != "" {
 		if guard, err = env.ReadText(o.guard, registry.MaxGuardBytes); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("read guard: %w", err))
+			return exit.LocalError(fmt.Errorf("read guard: %w", err))
 		}
 		if err := authz.CheckGuard(guard); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("check guard: %w", err))
+			return exit.LocalError(fmt.Errorf("check guard: %w", err))
 		}
 	}
-	k, key, err := env.Signer(c.Context(), cmdenv.ByActor)
+	k, key, err := signing.Signer(c.Context(), env, signing.ByActor)
 	if err != nil {
 		return err
 	}
@@ -122,7 +124,7 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 		}
 	}
 	return env.Call(c.Context(), func(ctx context.Context, cl *creto.Client) error {
-		w, err := env.ActAs(ctx, cl, k, key)
+		w, err := signing.ActAs(ctx, env, cl, k, key)
 		if err != nil {
 			return err
 		}
@@ -161,7 +163,7 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 			b := &registry.GuardBody{Text: string(guard)}
 			raw, err := b.Encode()
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			if _, err := w.Do(ctx, registry.KindGuard, raw); err != nil {
 				return fmt.Errorf("store guard: %w", err)
@@ -173,7 +175,7 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 }
 
 // newLink returns the link to sign: a new root, or the parent's bounds narrowed by the flags.
-func newLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, to nhi.ID, o linkOptions, scopes []registry.Scope, budgets []registry.Budget) (*registry.Link, error) {
+func newLink(ctx context.Context, env *cmdenv.Env, w *signing.Actor, to nhi.ID, o linkOptions, scopes []registry.Scope, budgets []registry.Budget) (*registry.Link, error) {
 	tenant := w.Tenant()
 	rpc := cretov1.NewIdentityServiceClient(w.Client)
 	r, err := rpc.GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant[:], Id: to[:]})
@@ -218,7 +220,7 @@ func newLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, to nhi.ID, o
 		l.Scopes = scopes
 	}
 	if len(l.Scopes) == 0 {
-		return nil, cmdenv.UsageError(errors.New("nothing to delegate"), "pass --scope 'ACTION,ACTION:RESOURCE'")
+		return nil, exit.UsageError(errors.New("nothing to delegate"), "pass --scope 'ACTION,ACTION:RESOURCE'")
 	}
 	for _, b := range budgets { // a budget of the parent stays; one that is named anew is narrowed
 		i := slices.IndexFunc(l.Budgets, func(p registry.Budget) bool { return p.Meter == b.Meter && p.Window == b.Window })
@@ -236,10 +238,10 @@ func newLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, to nhi.ID, o
 	return l, nil
 }
 
-func registerLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, l *registry.Link, authority string) error {
+func registerLink(ctx context.Context, env *cmdenv.Env, w *signing.Actor, l *registry.Link, authority string) error {
 	body, sig, id, err := registry.SignLink(w.Signer, l)
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	b := &registry.RegisterLinkBody{Body: body, Signature: sig, Evidence: registry.Evidence{Kind: registry.CompositeKey}}
 	if l.Parent.IsZero() {
@@ -247,7 +249,7 @@ func registerLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, l *regi
 			authority = env.Settings.Authority
 		}
 		if authority == "" {
-			return cmdenv.UsageError(errors.New("a root delegation needs the signature of the tenant's authority"), "pass --authority KEYFILE, or --parent LINK for a sub-delegation")
+			return exit.UsageError(errors.New("a root delegation needs the signature of the tenant's authority"), "pass --authority KEYFILE, or --parent LINK for a sub-delegation")
 		}
 		file, key, err := env.ReadKey(ctx, env.Settings.KeyFile(authority))
 		if err != nil {
@@ -258,18 +260,18 @@ func registerLink(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, l *regi
 		}
 		// A registrar or tenant admin also signs the event.
 		if file.Role != registry.Authority.String() {
-			if w, err = env.ActInOwnName(ctx, w.Client, file, key); err != nil {
+			if w, err = signing.ActInOwnName(ctx, env, w.Client, file, key); err != nil {
 				return err
 			}
 		}
 	}
 	raw, err := b.Encode()
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	r, err := w.Do(ctx, registry.KindRegisterLink, raw)
 	if err != nil {
-		return env.ExplainAuthority(ctx, w, err)
+		return signing.ExplainAuthority(ctx, env, w, err)
 	}
 	return env.PrintObject(delegationCreated{
 		Link: id.String(), Depth: cmdenv.Count(l.Depth), Issuer: l.Issuer.String(), Subject: l.Subject.String(), Expires: cmdenv.InstantNs(l.Expires * 1e6),
@@ -288,7 +290,7 @@ func parseBudgets(texts []string) (out []registry.Budget, amounts map[int]limits
 				err = fmt.Errorf("invalid budget %q: a delegation cannot have a rolling window", t)
 			}
 			if err != nil {
-				return nil, nil, nil, cmdenv.UsageError(err, "--budget takes money, as in 5USD/day, or METER:LIMIT:WINDOW")
+				return nil, nil, nil, exit.UsageError(err, "--budget takes money, as in 5USD/day, or METER:LIMIT:WINDOW")
 			}
 			out = append(out, registry.Budget{Meter: q.Meter, Unit: "1", Limit: q.Limit, Window: registry.Window(q.Period)})
 			moneyMeters = append(moneyMeters, q.Meter)
@@ -304,7 +306,7 @@ func parseBudgets(texts []string) (out []registry.Budget, amounts map[int]limits
 			err = fmt.Errorf("window %q is not hour, day, week, month or total", p[2])
 		}
 		if err != nil {
-			return nil, nil, nil, cmdenv.UsageError(err)
+			return nil, nil, nil, exit.UsageError(err)
 		}
 		amounts[len(out)] = l.Amount
 		out = append(out, registry.Budget{Meter: p[0], Unit: "1", Window: registry.Window(l.Quota.Period)})
@@ -386,9 +388,9 @@ or a registrar.`,
 			}
 			body, err := (&registry.RevokeLinkBody{Link: id}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Do(c.Context(), cmdenv.ByActor, registry.KindRevokeLink, body)
+			return signing.Do(c.Context(), env, signing.ByActor, registry.KindRevokeLink, body)
 		},
 	}
 }

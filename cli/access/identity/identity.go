@@ -16,6 +16,9 @@ import (
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/suites"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -74,7 +77,7 @@ erasable name. To set up an agent in one step, use "creto agent create".`,
 		ids(newIdentityStatusCmd(env, "resume", registry.KindResume, "Resume a suspended identity")),
 		ids(newIdentityStatusCmd(env, "revoke", registry.KindRevoke, "Revoke an identity permanently")),
 		ids(newIdentityConfirmCmd(env)), ids(newIdentityJoinCmd(env)),
-		ids(newIdentityShowCmd(env)), newIdentityListCmd(env), ids(newIdentitySVIDCmd(env)), env.IdentityEraseCmd(),
+		ids(newIdentityShowCmd(env)), newIdentityListCmd(env), ids(newIdentitySVIDCmd(env)), signing.IdentityEraseCmd(env),
 	)
 }
 
@@ -82,7 +85,7 @@ erasable name. To set up an agent in one step, use "creto agent create".`,
 func parseRegistrable(name string) (registry.Type, error) {
 	t, ok := registry.ParseType(name)
 	if !ok || t != registry.Human && t != registry.Agent && t != registry.Service {
-		return 0, cmdenv.UsageError(fmt.Errorf("--type %q is not human, agent or service", name))
+		return 0, exit.UsageError(fmt.Errorf("--type %q is not human, agent or service", name))
 	}
 	return t, nil
 }
@@ -114,9 +117,9 @@ the member or agent role, and its people cannot vote, until "creto identity conf
 					return err
 				}
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				if !o.duplicate {
-					if err := cmdenv.CheckNewName(ctx, env, w, o.name); err != nil {
+					if err := signing.CheckNewName(ctx, env, w, o.name); err != nil {
 						return err
 					}
 				}
@@ -136,7 +139,7 @@ the member or agent role, and its people cannot vote, until "creto identity conf
 				ctx, cancel := context.WithTimeout(c.Context(), env.Settings.Timeout)
 				defer cancel()
 				return dropRefused(register(ctx, env, w, key, id, t, o.name, o.out), o.out,
-					"the result is unknown and the key file was kept; run `creto identity register "+cmdenv.ShellQuote(o.out)+"` to finish")
+					"the result is unknown and the key file was kept; run `creto identity register "+shellword.Quote(o.out)+"` to finish")
 			})
 		},
 	}
@@ -146,7 +149,7 @@ the member or agent role, and its people cannot vote, until "creto identity conf
 	f.StringVar(&o.name, "name", "", "name, stored as erasable personal data")
 	f.StringVar(&o.out, "out", "", "file to write the key to")
 	f.BoolVar(&o.plain, "plain", false, "store the key without a passphrase")
-	cmdenv.DuplicateNameFlag(c, &o.duplicate)
+	signing.DuplicateNameFlag(c, &o.duplicate)
 	cmdenv.SuiteFlag(c, &o.suite)
 	return c
 }
@@ -154,7 +157,7 @@ the member or agent role, and its people cannot vote, until "creto identity conf
 // storedKeyFile returns the path in the key directory at which --as NAME finds a key.
 func storedKeyFile(env *cmdenv.Env, name string) (string, error) {
 	if agents.CheckName(name) != nil {
-		return "", cmdenv.UsageError(errors.New("no file for the key"), "pass --out FILE, or a --name of letters, digits, '.', '_' and '-' to use the key directory")
+		return "", exit.UsageError(errors.New("no file for the key"), "pass --out FILE, or a --name of letters, digits, '.', '_' and '-' to use the key directory")
 	}
 	store, err := env.Settings.KeyStore()
 	if err != nil {
@@ -186,7 +189,7 @@ func dropRefused(err error, path, next string) error {
 	return err
 }
 
-func register(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, key *nhi.PrivateKey, id nhi.ID, t registry.Type, name, file string) error {
+func register(ctx context.Context, env *cmdenv.Env, w *signing.Actor, key *nhi.PrivateKey, id nhi.ID, t registry.Type, name, file string) error {
 	reg, err := registry.NewRegistration(key, w.LedgerID(), w.Tenant(), id, t)
 	if err != nil {
 		return err
@@ -195,7 +198,7 @@ func register(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, key *nhi.Pr
 	if err != nil {
 		return err
 	}
-	w.BeforeSecondAdmin(cmdenv.Note("The key of %s is stored in %s. It works only after the second admin has confirmed.", id, file))
+	w.BeforeSecondAdmin(signing.Note("The key of %s is stored in %s. It works only after the second admin has confirmed.", id, file))
 	r, err := w.Do(ctx, registry.KindRegister, body, cmdenv.NameAddendum(name)...)
 	if err != nil {
 		return err
@@ -224,7 +227,7 @@ Signed by the tenant's authority, a tenant admin or a registrar (--as).`,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				return register(ctx, env, w, key, k.ID, t, name, args[0])
 			})
 		},
@@ -256,9 +259,9 @@ Signed by the identity's current key or by the tenant's authority. An agent also
 				return err
 			}
 			if o.out == "" {
-				return cmdenv.UsageError(errors.New("no file for the new key"), "pass --out FILE")
+				return exit.UsageError(errors.New("no file for the new key"), "pass --out FILE")
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
 				r, err := cretov1.NewIdentityServiceClient(w.Client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant[:], Id: id[:]})
 				if err != nil {
@@ -303,7 +306,7 @@ Signed by the identity's current key or by the tenant's authority. An agent also
 				}
 				body, err := rot.Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				res, err := w.Do(ctx, registry.KindRotate, body)
 				if err != nil {
@@ -344,15 +347,15 @@ func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Comm
 			if key != "" {
 				k, err := nhi.ParseKeyID(key)
 				if err != nil {
-					return cmdenv.UsageError(fmt.Errorf("--key-id %q is not a key id", key))
+					return exit.UsageError(fmt.Errorf("--key-id %q is not a key id", key))
 				}
 				b.Key = nhi.Digest(k)
 			}
 			body, err := b.Encode()
 			if err != nil {
-				return cmdenv.UsageError(err, "--reason is up to 32 plain characters, never personal data")
+				return exit.UsageError(err, "--reason is up to 32 plain characters, never personal data")
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				before := lookUp(ctx, w, id)
 				r, err := w.Do(ctx, kind, body)
 				if err != nil {
@@ -368,7 +371,7 @@ func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Comm
 				if kind != registry.KindResume && hasRole(before, roles.Registrar) {
 					noteFormerRegistrar(env, id)
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}

@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approvers"
@@ -36,16 +38,16 @@ Signed by a tenant admin or the tenant's authority.`,
 			}
 			body, err := kind.EncodeBody(b)
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Do(ctx, kind.Join, body)
 				if err != nil {
 					return err
 				}
 				noteStanding(ctx, env, w, b.Human)
 				noteStanding(ctx, env, w, b.Other)
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}
@@ -54,7 +56,7 @@ Signed by a tenant admin or the tenant's authority.`,
 }
 
 // noteJoined says what became of the identities that are joined to a person's.
-func noteJoined(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id nhi.ID) {
+func noteJoined(ctx context.Context, env *cmdenv.Env, w *signing.Actor, id nhi.ID) {
 	person, _ := approvers.Get(ctx, w.Client, w.Tenant(), id) // the connection may not read people
 	for _, text := range person.GetSamePersonAs() {
 		if other, err := nhi.ParseID(text); err == nil {
@@ -64,7 +66,7 @@ func noteJoined(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id nhi.ID
 }
 
 // noteStanding says what a join left of a person, if the connection can read that.
-func noteStanding(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id nhi.ID) {
+func noteStanding(ctx context.Context, env *cmdenv.Env, w *signing.Actor, id nhi.ID) {
 	switch a, err := approvers.Get(ctx, w.Client, w.Tenant(), id); {
 	case err != nil:
 	case len(a.GetHeldFor()) > 0:

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/sandboxspec"
@@ -140,7 +142,7 @@ Omitted limits fall back to each node's configuration, and --configured resets t
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if configured != (l == ledger.TenantLimits{}) {
-				return cmdenv.UsageError(errors.New("give either one or more limits or --configured"), "for example, --events 500")
+				return exit.UsageError(errors.New("give either one or more limits or --configured"), "for example, --events 500")
 			}
 			tenant, err := env.Tenant()
 			if err != nil {
@@ -148,10 +150,10 @@ Omitted limits fall back to each node's configuration, and --configured resets t
 			}
 			body, err := (&ledger.TenantLimitsBody{Tenant: tenant, Limits: l}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(errors.New("invalid tenant or limit"),
+				return exit.UsageError(errors.New("invalid tenant or limit"),
 					fmt.Sprintf("limits must be between 1 and %d or, except for --burst, unlimited; the system log has no limits", int64(ledger.MaxTenantRate)))
 			}
-			return env.Do(c.Context(), cmdenv.ByAdmin, ledger.KindTenantLimits, body)
+			return signing.Do(c.Context(), env, signing.ByAdmin, ledger.KindTenantLimits, body)
 		},
 	}
 	f := set.Flags()

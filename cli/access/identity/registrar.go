@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -33,15 +35,15 @@ Signed by a tenant admin or the tenant's authority.`,
 			}
 			body, err := (&registry.ConfirmBody{ID: id}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Do(c.Context(), cmdenv.ByAuthority, registry.KindConfirm, body)
+			return signing.Do(c.Context(), env, signing.ByAuthority, registry.KindConfirm, body)
 		},
 	}
 }
 
 // lookUp returns an identity, or nil if the connection cannot read it. It is only for notes.
-func lookUp(ctx context.Context, w *cmdenv.Actor, id nhi.ID) *cretov1.Identity {
+func lookUp(ctx context.Context, w *signing.Actor, id nhi.ID) *cretov1.Identity {
 	tenant := w.Tenant()
 	r, _ := cretov1.NewIdentityServiceClient(w.Client).GetIdentity(ctx, &cretov1.GetIdentityRequest{Tenant: tenant[:], Id: id[:]})
 	return r.GetIdentity()
@@ -63,7 +65,7 @@ func createConnectionToken(ctx context.Context, env *cmdenv.Env, name, out strin
 	if err != nil {
 		return err
 	}
-	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		tenant := w.Tenant()
 		t, err := cretov1.NewIdentityServiceClient(w.Client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
 		if err != nil {
@@ -72,13 +74,13 @@ func createConnectionToken(ctx context.Context, env *cmdenv.Env, name, out strin
 		switch who := lookUp(ctx, w, id); {
 		case who == nil, hasRole(who, roles.Registrar): // the ledger decides
 		case !hasRole(who, roles.TenantAdmin):
-			return cmdenv.UsageError(fmt.Errorf("%s is neither a registrar nor a tenant admin", name),
+			return exit.UsageError(fmt.Errorf("%s is neither a registrar nor a tenant admin", name),
 				"grant the role with `creto role set`, or use --agent for an agent's token")
 		case !t.GetDelegatedAdmin():
-			return cmdenv.UsageError(errors.New("this tenant's admins cannot sign in place of its authority"),
+			return exit.UsageError(errors.New("this tenant's admins cannot sign in place of its authority"),
 				"run `creto tenant set --delegated-admin` as the authority")
 		}
-		w.BeforeSecondAdmin(cmdenv.Note(storedTokenNote, out))
+		w.BeforeSecondAdmin(signing.Note(storedTokenNote, out))
 		v, err := createAgentToken(ctx, env, w, &registry.TokenCreateBody{Agent: id, Actions: []string{registry.ActionConnect}}, out, ttl)
 		if err != nil {
 			return err

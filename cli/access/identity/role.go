@@ -10,6 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight/approvers"
@@ -19,7 +22,7 @@ import (
 func parseRoles(names []string) ([]roles.Role, error) {
 	list, err := approvers.ParseRoles(names)
 	if err != nil {
-		return nil, cmdenv.UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	return list, nil
 }
@@ -65,21 +68,21 @@ admin with the security role. Admins cannot remove their own security role.`,
 				return err
 			}
 			if none != (len(list) == 0) {
-				return cmdenv.UsageError(errors.New("give either one or more roles or --none"), "`creto role set --help` lists the roles")
+				return exit.UsageError(errors.New("give either one or more roles or --none"), "`creto role set --help` lists the roles")
 			}
 			if _, err := roles.Check(list, cluster); err != nil {
-				return cmdenv.UsageError(fmt.Errorf("cannot grant %s here", roles.SetOf(list...)),
+				return exit.UsageError(fmt.Errorf("cannot grant %s here", roles.SetOf(list...)),
 					"cluster roles (--cluster) are operator, security and auditor; a tenant has every role except operator")
 			}
 			body, err := (&ledger.RoleSetBody{ID: id, Roles: list}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			by := cmdenv.ByAuthority
+			by := signing.ByAuthority
 			if cluster {
-				by = cmdenv.ByAdmin
+				by = signing.ByAdmin
 			}
-			return env.Act(c.Context(), by, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, by, func(ctx context.Context, w *signing.Actor) error {
 				before := lookUp(ctx, w, id)
 				r, err := w.Do(ctx, ledger.KindRoleSet, body)
 				if err != nil {
@@ -92,9 +95,9 @@ admin with the security role. Admins cannot remove their own security role.`,
 				case was && !is:
 					noteFormerRegistrar(env, id)
 				case is && !was && !env.Settings.Quiet:
-					env.Infof("next: give the registrar a connection with `creto token create --identity %s --out FILE`", cmdenv.ShellQuote(args[0]))
+					env.Infof("next: give the registrar a connection with `creto token create --identity %s --out FILE`", shellword.Quote(args[0]))
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
@@ -55,9 +56,9 @@ still requires the identity's own key.`,
 			}
 			switch {
 			case ca == "":
-				return cmdenv.UsageError(errors.New("no certificate authority"), "pass --ca-dir DIR")
+				return exit.UsageError(errors.New("no certificate authority"), "pass --ca-dir DIR")
 			case out == "":
-				return cmdenv.UsageError(errors.New("no directory for the certificate"), "pass --out with a new directory")
+				return exit.UsageError(errors.New("no directory for the certificate"), "pass --out with a new directory")
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				p, err := svidPrincipal(ctx, cl, nhi.ID(tenant), id)
@@ -70,7 +71,7 @@ still requires the identity's own key.`,
 				}
 				text, err := spiffe.FormatID(p)
 				if err != nil {
-					return cmdenv.LocalError(err)
+					return exit.LocalError(err)
 				}
 				return env.PrintObject(svidView{id.String(), text, files.Cert, files.Key, files.Bundle, cmdenv.InstantNs(expires.UnixNano())})
 			})
@@ -94,12 +95,12 @@ func svidPrincipal(ctx context.Context, cl *creto.Client, tenant, id nhi.ID) (sp
 		return spiffe.Principal{}, err
 	}
 	if s := r.GetIdentity().GetStatus(); s != registry.Active.String() {
-		return spiffe.Principal{}, cmdenv.LocalError(fmt.Errorf("%s is %s", id, s), "only an active identity gets a certificate")
+		return spiffe.Principal{}, exit.LocalError(fmt.Errorf("%s is %s", id, s), "only an active identity gets a certificate")
 	}
 	typ, _ := registry.ParseType(r.GetIdentity().GetType())
 	role := server.SVIDRole(typ)
 	if role == "" {
-		return spiffe.Principal{}, cmdenv.LocalError(fmt.Errorf("%s is of type %q", id, r.GetIdentity().GetType()), "only humans, agents and services can get an SVID with this command")
+		return spiffe.Principal{}, exit.LocalError(fmt.Errorf("%s is of type %q", id, r.GetIdentity().GetType()), "only humans, agents and services can get an SVID with this command")
 	}
 	return spiffe.Principal{TrustDomain: t.GetTrustDomain(), Tenant: tenant, Role: role, ID: id}, nil
 }
@@ -108,9 +109,9 @@ func svidPrincipal(ctx context.Context, cl *creto.Client, tenant, id nhi.ID) (sp
 func issueSVID(ctx context.Context, env *cmdenv.Env, conn grpc.ClientConnInterface, caDir, out string, p spiffe.Principal, ttl time.Duration) (spiffe.Files, time.Time, error) {
 	files, expires, err := datadir.IssueTrustedSVID(caDir, out, clusterBundle(ctx, env, conn), p, ttl, time.Now())
 	if errors.Is(err, datadir.ErrOtherCA) {
-		return files, expires, cmdenv.LocalError(err, "pass the cluster's current CA with --ca-dir; this one was retired, is not added yet, or belongs to another cluster")
+		return files, expires, exit.LocalError(err, "pass the cluster's current CA with --ca-dir; this one was retired, is not added yet, or belongs to another cluster")
 	}
-	return files, expires, cmdenv.LocalOr(err)
+	return files, expires, exit.LocalOr(err)
 }
 
 // clusterBundle returns the roots that the cluster trusts, or nil if they are unknown. It prefers

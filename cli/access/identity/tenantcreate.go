@@ -14,6 +14,10 @@ import (
 	"github.com/creto-systems/creto/access/authn/tokentext"
 	"github.com/creto-systems/creto/access/suites"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -44,12 +48,12 @@ type founding struct {
 
 func tenantCreate(parent context.Context, env *cmdenv.Env, o tenantOptions) error {
 	if err := ledger.CheckZone(o.zone); err != nil {
-		return cmdenv.UsageError(fmt.Errorf("--zone: %w", err), "use a name such as Europe/Berlin or UTC")
+		return exit.UsageError(fmt.Errorf("--zone: %w", err), "use a name such as Europe/Berlin or UTC")
 	}
 	// Who signs is known, and the cluster has answered, before any file is made.
-	return env.Act(parent, cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) (err error) {
+	return signing.Act(parent, env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) (err error) {
 		if w.Key.Role != "admin" {
-			return cmdenv.UsageError(fmt.Errorf("creating a tenant requires an admin key, but this key has role %s", w.Key.Role), "pass an admin key with --as or CRETO_ADMIN")
+			return exit.UsageError(fmt.Errorf("creating a tenant requires an admin key, but this key has role %s", w.Key.Role), "pass an admin key with --as or CRETO_ADMIN")
 		}
 		if o.suite, err = suites.ForNewKey(ctx, w.Client, nhi.ID{}, o.suite); err != nil {
 			return err
@@ -70,10 +74,10 @@ func tenantCreate(parent context.Context, env *cmdenv.Env, o tenantOptions) erro
 		}
 		if err := setZone(ctx, w, o.zone); err != nil {
 			f := cmdenv.Explain(err)
-			return &cmdenv.Failure{Code: f.Code, Err: fmt.Errorf("tenant %s exists, but its time zone rules were not uploaded, so it cannot set hourly, daily, weekly or monthly quotas: %w", v.Tenant, err), Hints: f.Hints}
+			return &exit.Failure{Code: f.Code, Err: fmt.Errorf("tenant %s exists, but its time zone rules were not uploaded, so it cannot set hourly, daily, weekly or monthly quotas: %w", v.Tenant, err), Hints: f.Hints}
 		}
 		if !env.Settings.Quiet {
-			env.Infof("to use this tenant: export CRETO_TENANT=%s CRETO_AUTHORITY=%s CRETO_TOKEN=\"$(cat %s)\"", v.Tenant, cmdenv.ShellQuote(absolute(f.keyPath)), cmdenv.ShellQuote(absolute(f.tokenPath)))
+			env.Infof("to use this tenant: export CRETO_TENANT=%s CRETO_AUTHORITY=%s CRETO_TOKEN=\"$(cat %s)\"", v.Tenant, shellword.Quote(absolute(f.keyPath)), shellword.Quote(absolute(f.tokenPath)))
 		}
 		return nil
 	})
@@ -96,20 +100,20 @@ func found(ctx context.Context, env *cmdenv.Env, o tenantOptions) (*founding, er
 			return nil, err
 		}
 		if f.authority.Role != "authority" {
-			return nil, cmdenv.LocalError(fmt.Errorf("%s is not a tenant authority key: it has role %s", f.keyPath, f.authority.Role))
+			return nil, exit.LocalError(fmt.Errorf("%s is not a tenant authority key: it has role %s", f.keyPath, f.authority.Role))
 		}
 		b, err := textfile.Read(f.tokenPath, 4096)
 		if errors.Is(err, fs.ErrNotExist) { // the attempt ended between the two files
 			return f, f.newReadToken()
 		}
 		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read token: %w", err))
+			return nil, exit.LocalError(fmt.Errorf("read token: %w", err))
 		}
 		f.token = sha256.Sum256([]byte(strings.TrimSpace(string(b))))
 		return f, nil
 	}
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
-		return nil, cmdenv.LocalError(err)
+		return nil, exit.LocalError(err)
 	}
 	tenant, err := cmdenv.NewID()
 	if err != nil {
@@ -132,14 +136,14 @@ func found(ctx context.Context, env *cmdenv.Env, o tenantOptions) (*founding, er
 func (f *founding) newReadToken() error {
 	token, digest := tokentext.NewRead()
 	f.token = digest
-	if err := cmdenv.CreateFile(f.tokenPath, []byte(token+"\n")); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write read token: %w", err))
+	if err := durable.CreateFile(f.tokenPath, []byte(token+"\n")); err != nil {
+		return exit.LocalError(fmt.Errorf("write read token: %w", err))
 	}
 	return nil
 }
 
 // create makes the tenant and registers its authority. With --resume, either may have happened before.
-func (f *founding) create(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, o tenantOptions) (*tenantCreated, error) {
+func (f *founding) create(ctx context.Context, env *cmdenv.Env, w *signing.Actor, o tenantOptions) (*tenantCreated, error) {
 	tenant := f.authority.Tenant
 	reg, err := registry.NewRegistration(f.key, w.LedgerID(), tenant, f.authority.ID, registry.Authority)
 	if err != nil {
@@ -150,7 +154,7 @@ func (f *founding) create(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor,
 		ReadToken: f.token,
 	}).Encode()
 	if err != nil {
-		return nil, cmdenv.UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	v := &tenantCreated{Tenant: tenant.String(), Authority: f.authority.ID.String(), AuthorityKey: f.keyPath, TokenFile: f.tokenPath}
 	r, err := w.Do(ctx, ledger.KindTenantCreate, body)
@@ -212,9 +216,9 @@ func registeredAlready(err error) bool {
 // unfinished says how to go on after an error: the tenant may exist, and then nobody else has its authority's key. What was
 // refused leaves no files, so that the command can be repeated.
 func (f *founding) unfinished(err error, o tenantOptions) error {
-	next := "the tenant may exist, so its files were kept; finish with `creto tenant create --resume --dir " + cmdenv.ShellQuote(o.dir)
+	next := "the tenant may exist, so its files were kept; finish with `creto tenant create --resume --dir " + shellword.Quote(o.dir)
 	if o.zone != "UTC" {
-		next += " --zone " + cmdenv.ShellQuote(o.zone)
+		next += " --zone " + shellword.Quote(o.zone)
 	}
 	if o.strict {
 		next += " --strict"

@@ -9,6 +9,8 @@ import (
 
 	"github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -49,13 +51,13 @@ Check who has the tenant-admin role first. Sign as the authority.
 			case c.Flags().Changed("member-default"):
 				kind, encode = ledger.KindTenantMemberDefault, member.Encode
 			case !c.Flags().Changed("strict"):
-				return cmdenv.UsageError(errors.New("no setting given"), "use --strict or --strict=false, --member-default, --delegated-admin or --change-requests")
+				return exit.UsageError(errors.New("no setting given"), "use --strict or --strict=false, --member-default, --delegated-admin or --change-requests")
 			}
 			body, err := encode()
 			if err != nil {
 				return err
 			}
-			return env.Do(c.Context(), cmdenv.ByAuthority, kind, body)
+			return signing.Do(c.Context(), env, signing.ByAuthority, kind, body)
 		},
 	}
 	c.Flags().BoolVar(&b.Strict, "strict", false, "use least-privilege defaults")
@@ -68,7 +70,7 @@ Check who has the tenant-admin role first. Sign as the authority.
 
 // allowRequests turns change requests on or off, and keeps the proposers.
 func allowRequests(ctx context.Context, env *cmdenv.Env, enabled bool) error {
-	return env.DoBody(ctx, cmdenv.ByAuthority, request.KindSettings, func(w *cmdenv.Actor) (interface{ Encode() ([]byte, error) }, error) {
+	return signing.DoBody(ctx, env, signing.ByAuthority, request.KindSettings, func(w *signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
 		settings, err := request.FetchSettings(ctx, w.Client, w.Tenant())
 		settings.Enabled = enabled
 		return settings, err

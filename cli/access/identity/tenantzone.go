@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger"
@@ -29,9 +31,9 @@ queries can then use the zone. Rules that the log already has are kept. Sign as 
 		Example: "  creto tenant add-zone Europe/Berlin --as admin/admin.key", Args: cmdenv.ExactArgs("ZONE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := ledger.CheckZone(args[0]); err != nil {
-				return cmdenv.UsageError(err, "use a name such as Europe/Berlin")
+				return exit.UsageError(err, "use a name such as Europe/Berlin")
 			}
-			return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 				if err := setZone(ctx, w, args[0]); err != nil {
 					return err
 				}
@@ -44,7 +46,7 @@ queries can then use the zone. Rules that the log already has are kept. Sign as 
 
 // setZone puts the rules of a time zone into the system log, unless it has some: the periods of other tenants are counted by
 // them, and must not change because this machine has another edition.
-func setZone(ctx context.Context, w *cmdenv.Actor, zone string) error {
+func setZone(ctx context.Context, w *signing.Actor, zone string) error {
 	if zone == "UTC" {
 		return nil
 	}
@@ -65,7 +67,7 @@ func setZone(ctx context.Context, w *cmdenv.Actor, zone string) error {
 }
 
 // hasZone looks for a zone among those that admins have put into the system log.
-func hasZone(ctx context.Context, w *cmdenv.Actor, zone string) (bool, error) {
+func hasZone(ctx context.Context, w *signing.Actor, zone string) (bool, error) {
 	rpc := cretov1.NewEventServiceClient(w.Client)
 	system := nhi.ID{}
 	req := &cretov1.ListEventsRequest{Tenant: system[:], Filter: &cretov1.EventFilter{Kind: kind.Zone, Outcome: "accepted"}, PageSize: 100, WithPayload: true}
@@ -92,6 +94,6 @@ func zoneRules(zone string) ([]byte, error) {
 			return b, err
 		}
 	}
-	return nil, cmdenv.LocalError(fmt.Errorf("this machine has no rules for time zone %s", zone),
+	return nil, exit.LocalError(fmt.Errorf("this machine has no rules for time zone %s", zone),
 		"check the name, or install the time zone database (tzdata); then run `creto tenant add-zone "+zone+"`")
 }

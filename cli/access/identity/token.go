@@ -17,6 +17,9 @@ import (
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/authn/tokentext"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/ledger"
@@ -115,25 +118,25 @@ cannot create read tokens. Only the authority can allow an administrative action
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.out == "" {
-				return cmdenv.UsageError(errors.New("--out is required"), "pass --out FILE to store the token")
+				return exit.UsageError(errors.New("--out is required"), "pass --out FILE to store the token")
 			}
 			if o.ttl < 0 {
-				return cmdenv.UsageError(fmt.Errorf("--ttl %s is negative", o.ttl))
+				return exit.UsageError(fmt.Errorf("--ttl %s is negative", o.ttl))
 			}
 			if o.identity != "" {
 				return createConnectionToken(c.Context(), env, o.identity, o.out, o.ttl)
 			}
 			if o.agent == "" {
 				if o.dataClass != "" {
-					return cmdenv.UsageError(errors.New("--data-class requires --agent"), "pass --agent NAME to create an agent token")
+					return exit.UsageError(errors.New("--data-class requires --agent"), "pass --agent NAME to create an agent token")
 				}
 				if o.under != "" || o.account != "" || len(o.kinds) > 0 {
-					return cmdenv.UsageError(errors.New("--under, --account and --kind require --agent"), "pass --agent NAME to create an agent token")
+					return exit.UsageError(errors.New("--under, --account and --kind require --agent"), "pass --agent NAME to create an agent token")
 				}
 				return createReadToken(c.Context(), env, o.out, o.held, o.ttl)
 			}
 			if len(o.held) > 0 {
-				return cmdenv.UsageError(errors.New("--role applies only to read tokens and cannot be combined with --agent"))
+				return exit.UsageError(errors.New("--role applies only to read tokens and cannot be combined with --agent"))
 			}
 			b := &registry.TokenCreateBody{Actions: o.kinds}
 			var err error
@@ -147,7 +150,7 @@ cannot create read tokens. Only the authority can allow an administrative action
 			}
 			if o.under != "" {
 				if b.Link, err = nhi.ParseLinkID(o.under); err != nil {
-					return cmdenv.UsageError(fmt.Errorf("--under %q is not a delegation link ID", o.under), "use the ID that `creto delegation create` printed")
+					return exit.UsageError(fmt.Errorf("--under %q is not a delegation link ID", o.under), "use the ID that `creto delegation create` printed")
 				}
 			}
 			if len(b.Actions) == 0 {
@@ -158,16 +161,16 @@ cannot create read tokens. Only the authority can allow an administrative action
 			}
 			if o.dataClass != "" {
 				if b.Actions, err = withDataClass(b.Actions, o.dataClass, len(o.kinds) == 0); err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 			}
 			slices.Sort(b.Actions)
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
-				w.BeforeSecondAdmin(cmdenv.Note(storedTokenNote, o.out))
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
+				w.BeforeSecondAdmin(signing.Note(storedTokenNote, o.out))
 				v, err := createAgentToken(ctx, env, w, b, o.out, o.ttl)
 				if _, refused := errors.AsType[*creto.RefusedError](err); refused && b.Link.IsZero() && !deputyRefusal(err) {
 					f := cmdenv.Explain(err)
-					return &cmdenv.Failure{Code: f.Code, Err: err, Hints: append(f.Hints, "an agent needs a delegation: pass one that it holds with --under LINK")}
+					return &exit.Failure{Code: f.Code, Err: err, Hints: append(f.Hints, "an agent needs a delegation: pass one that it holds with --under LINK")}
 				}
 				if err != nil {
 					return err
@@ -220,16 +223,16 @@ func createReadToken(ctx context.Context, env *cmdenv.Env, out string, held []st
 		return err
 	}
 	b := &ledger.ReadTokenBody{Token: digest, Roles: tokenRoles}
-	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		if ttl > 0 {
 			b.Expires = tokenClock(ctx, w).Add(ttl).UnixNano()
 		}
 		body, err := b.Encode()
 		if err != nil {
-			return cmdenv.UsageError(err)
+			return exit.UsageError(err)
 		}
-		if err := cmdenv.CreateFile(out, []byte(token+"\n")); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("write token: %w", err))
+		if err := durable.CreateFile(out, []byte(token+"\n")); err != nil {
+			return exit.LocalError(fmt.Errorf("write token: %w", err))
 		}
 		r, err := w.Do(ctx, ledger.KindReadTokenAdd, body)
 		if err != nil {
@@ -240,7 +243,7 @@ func createReadToken(ctx context.Context, env *cmdenv.Env, out string, held []st
 }
 
 // createAgentToken draws a token, writes it to a file and registers what b says about it.
-func createAgentToken(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *registry.TokenCreateBody, out string, ttl time.Duration) (tokenView, error) {
+func createAgentToken(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *registry.TokenCreateBody, out string, ttl time.Duration) (tokenView, error) {
 	if ttl == 0 {
 		ttl = defaultTokenLife
 	}
@@ -251,10 +254,10 @@ func createAgentToken(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *
 	b.Token, b.Expires = sha256.Sum256([]byte(text)), tokenClock(ctx, w).Add(ttl).UnixNano()
 	body, err := b.Encode()
 	if err != nil {
-		return tokenView{}, cmdenv.UsageError(err)
+		return tokenView{}, exit.UsageError(err)
 	}
-	if err := cmdenv.CreateFile(out, []byte(text+"\n")); err != nil {
-		return tokenView{}, cmdenv.LocalError(fmt.Errorf("write token: %w", err))
+	if err := durable.CreateFile(out, []byte(text+"\n")); err != nil {
+		return tokenView{}, exit.LocalError(fmt.Errorf("write token: %w", err))
 	}
 	r, err := w.Do(ctx, registry.KindTokenCreate, body)
 	if err != nil {
@@ -264,7 +267,7 @@ func createAgentToken(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *
 }
 
 // effectiveExpiry returns when a new token stops working, and warns if its delegation ends first.
-func effectiveExpiry(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *registry.TokenCreateBody) cmdenv.Instant {
+func effectiveExpiry(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *registry.TokenCreateBody) cmdenv.Instant {
 	until, tenant := b.Expires, w.Tenant()
 	if b.Link.IsZero() {
 		return cmdenv.InstantNs(until)
@@ -284,7 +287,7 @@ func effectiveExpiry(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *r
 
 // tokenClock returns the time from which a lifetime counts. A test ledger's clock can be far ahead
 // of the local one, which is the fallback for a caller that cannot read the tenant.
-func tokenClock(ctx context.Context, w *cmdenv.Actor) time.Time {
+func tokenClock(ctx context.Context, w *signing.Actor) time.Time {
 	tenant := w.Tenant()
 	r, _ := cretov1.NewIdentityServiceClient(w.Client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
 	return time.Unix(0, max(r.GetRead().GetTimeNs(), time.Now().UnixNano()))
@@ -326,13 +329,13 @@ like "creto token create".`,
 		Args:    cmdenv.ExactArgs("FILE|SHA256"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("--out is required"), "pass --out FILE to store the new token")
+				return exit.UsageError(errors.New("--out is required"), "pass --out FILE to store the new token")
 			}
 			digest, _, err := tokenNamed(args[0])
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				old, err := findToken(ctx, w, digest)
 				if err != nil {
 					return err
@@ -340,7 +343,7 @@ like "creto token create".`,
 				b := &registry.TokenCreateBody{Agent: nhi.ID(old.GetAgent()), Actions: old.GetActions()}
 				copy(b.Link[:], old.GetLinkId())
 				copy(b.Account[:], old.GetAccount())
-				w.BeforeSecondAdmin(cmdenv.Note(storedTokenNote+" If this command ends before that, the old token stays valid: "+
+				w.BeforeSecondAdmin(signing.Note(storedTokenNote+" If this command ends before that, the old token stays valid: "+
 					"revoke it with `creto token revoke %x`.", out, digest[:]))
 				v, err := createAgentToken(ctx, env, w, b, out, ttl)
 				if err != nil {
@@ -352,7 +355,7 @@ like "creto token create".`,
 				}
 				body, err := (&registry.TokenRevokeBody{Token: digest, Until: until}).Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				if _, err := w.Do(ctx, registry.KindTokenRevoke, body); err != nil {
 					return fmt.Errorf("the new token is in %s, but revoking the old one failed: %w", out, err)
@@ -368,7 +371,7 @@ like "creto token create".`,
 }
 
 // findToken looks for a live token of the tenant.
-func findToken(ctx context.Context, w *cmdenv.Actor, digest nhi.Digest) (*cretov1.Token, error) {
+func findToken(ctx context.Context, w *signing.Actor, digest nhi.Digest) (*cretov1.Token, error) {
 	tenant := w.Tenant()
 	req := &cretov1.ListTokensRequest{Tenant: tenant[:], PageSize: 1000}
 	for t, err := range paging.Items(ctx, cretov1.NewGatewayServiceClient(w.Client).ListTokens, req, (*cretov1.ListTokensResponse).GetTokens) {
@@ -383,11 +386,11 @@ func findToken(ctx context.Context, w *cmdenv.Actor, digest nhi.Digest) (*cretov
 			if slices.Contains(t.GetActions(), registry.ActionConnect) {
 				hint = "create a new one with `creto token create --identity NAME`"
 			}
-			return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: fmt.Errorf("the token is %s", t.GetStatus()), Hints: []string{hint}}
+			return nil, &exit.Failure{Code: exit.NotFound, Err: fmt.Errorf("the token is %s", t.GetStatus()), Hints: []string{hint}}
 		}
 		return t, nil
 	}
-	return nil, &cmdenv.Failure{Code: cmdenv.ExitNotFound, Err: errors.New("agent token not found"), Hints: []string{"see `creto token list`; to replace a read token, use `creto token create` and `creto token revoke`"}}
+	return nil, &exit.Failure{Code: exit.NotFound, Err: errors.New("agent token not found"), Hints: []string{"see `creto token list`; to replace a read token, use `creto token create` and `creto token revoke`"}}
 }
 
 // tokenNamed finds out which token an argument names, and of a file whether it speaks for an agent.
@@ -397,7 +400,7 @@ func tokenNamed(arg string) (digest nhi.Digest, agents bool, err error) {
 	}
 	b, err := textfile.Read(arg, 4096)
 	if err != nil {
-		return digest, false, cmdenv.LocalError(fmt.Errorf("read token: %w", err))
+		return digest, false, exit.LocalError(fmt.Errorf("read token: %w", err))
 	}
 	text := strings.TrimSpace(string(b))
 	return sha256.Sum256([]byte(text)), strings.HasPrefix(text, registry.TokenPrefix), nil
@@ -413,7 +416,7 @@ func newTokenRevokeCmd(env *cmdenv.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				r, err := revokeToken(ctx, w, digest, agents)
 				if refused, ok := errors.AsType[*creto.RefusedError](err); ok && !agents {
 					// A digest does not say which kind of token it is, and a registrar can revoke only one kind.
@@ -435,7 +438,7 @@ func newTokenRevokeCmd(env *cmdenv.Env) *cobra.Command {
 	}
 }
 
-func revokeToken(ctx context.Context, w *cmdenv.Actor, digest nhi.Digest, agents bool) (*creto.Result, error) {
+func revokeToken(ctx context.Context, w *signing.Actor, digest nhi.Digest, agents bool) (*creto.Result, error) {
 	kind := ledger.KindReadTokenRemove
 	body, err := (&ledger.ReadTokenBody{Token: digest}).Encode()
 	if agents {
@@ -443,7 +446,7 @@ func revokeToken(ctx context.Context, w *cmdenv.Actor, digest nhi.Digest, agents
 		body, err = (&registry.TokenRevokeBody{Token: digest}).Encode()
 	}
 	if err != nil {
-		return nil, cmdenv.UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	return w.Do(ctx, kind, body)
 }

@@ -15,6 +15,7 @@ import (
 
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/session"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -46,7 +47,7 @@ you can read.`,
 		Args:    cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) error {
 			if _, err := access.ParseLoginRole(role); err != nil && c.Flags().Changed("role") {
-				return cmdenv.UsageError(fmt.Errorf("--role: %w", err))
+				return exit.UsageError(fmt.Errorf("--role: %w", err))
 			}
 			return login(c.Context(), env, args, device, role)
 		},
@@ -64,11 +65,11 @@ func login(ctx context.Context, env *cmdenv.Env, args []string, device bool, rol
 	}
 	url, tenant, err := target(store.Active(), args, env.Settings.Tenant)
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	client, err := store.NewClient()
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	server, err := session.Discover(ctx, client, url, tenant)
 	if err != nil {
@@ -87,7 +88,7 @@ func login(ctx context.Context, env *cmdenv.Env, args []string, device bool, rol
 	}
 	warning, err := store.Save(ctx, l, env.Settings.Values["credential_store"] == "keyring")
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("save your login: %w", err))
+		return exit.LocalError(fmt.Errorf("save your login: %w", err))
 	}
 	if warning != nil {
 		env.Infof("warning: %v; your credential is in %s instead", warning, store.Path())
@@ -112,7 +113,7 @@ func login(ctx context.Context, env *cmdenv.Env, args []string, device bool, rol
 func endRoleLogin(ctx context.Context, env *cmdenv.Env, store *session.Store) error {
 	notRevoked, err := store.ForRole().Logout(ctx)
 	if err != nil && !errors.Is(err, session.ErrNoLogin) {
-		return cmdenv.LocalError(fmt.Errorf("delete the login with your role: %w", err))
+		return exit.LocalError(fmt.Errorf("delete the login with your role: %w", err))
 	}
 	if notRevoked != nil {
 		env.Infof("warning: the login with your role is deleted, but its token stays valid for up to an hour: %v", notRevoked)
@@ -207,10 +208,10 @@ the login, and exits with an error.`,
 			case errors.Is(err, session.ErrNoLogin):
 				env.Infof("you are not signed in")
 			case err != nil:
-				return cmdenv.LocalError(fmt.Errorf("delete your login: %w", err))
+				return exit.LocalError(fmt.Errorf("delete your login: %w", err))
 			case notRevoked != nil:
-				return &cmdenv.Failure{
-					Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("your login is deleted, but was not revoked: %w", notRevoked),
+				return &exit.Failure{
+					Code: exit.Unavailable, Err: fmt.Errorf("your login is deleted, but was not revoked: %w", notRevoked),
 					Hints: []string{"if somebody may have copied it, end your sessions at your identity provider"},
 				}
 			default:

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/passphrase"
@@ -28,22 +29,22 @@ without a passphrase needs no conversion.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			from, to := args[0], args[1]
 			if _, err := os.Lstat(to); err == nil { // before anybody types a passphrase
-				return cmdenv.LocalError(fmt.Errorf("%s already exists", to), "choose another name")
+				return exit.LocalError(fmt.Errorf("%s already exists", to), "choose another name")
 			}
 			file, err := boundedfile.Read(from, passphrase.MaxFileBytes)
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			file, err = passphrase.Convert(storedtext.Decode(file), func() (string, error) {
 				return env.Passphrase(c.Context(), "passphrase of "+from, false)
 			})
 			if errors.Is(err, passphrase.ErrNotEncrypted) {
-				return cmdenv.LocalError(fmt.Errorf("%s is %w", from, err), "both builds read a key file without a passphrase")
+				return exit.LocalError(fmt.Errorf("%s is %w", from, err), "both builds read a key file without a passphrase")
 			} else if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("convert %s: %w", from, err))
+				return exit.LocalError(fmt.Errorf("convert %s: %w", from, err))
 			}
 			if err := createFile(to, file); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			env.Infof("wrote %s", to)
 			return nil

@@ -11,6 +11,8 @@ import (
 
 	"github.com/creto-systems/creto/access/suites"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -51,7 +53,7 @@ before you rotate the next one. Restart a sandbox node yourself.`,
 		Args: cmdenv.MinOneArg("KEY"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if overlap < 0 || overlap > registry.MaxOverlap {
-				return cmdenv.UsageError(fmt.Errorf("--overlap %s is out of range: use 0 to 720h", overlap))
+				return exit.UsageError(fmt.Errorf("--overlap %s is out of range: use 0 to 720h", overlap))
 			}
 			rotations, err := openKeys(c.Context(), env, args)
 			if err != nil {
@@ -91,14 +93,14 @@ func openKeys(ctx context.Context, env *cmdenv.Env, args []string) ([]*suites.Ro
 		}
 		// Replace the key, not a link to it.
 		if r.Path, err = filepath.EvalSymlinks(r.Path); err != nil {
-			return nil, cmdenv.LocalError(err)
+			return nil, exit.LocalError(err)
 		}
 		if seen[r.Key.ID] {
-			return nil, cmdenv.UsageError(fmt.Errorf("%s is a second key of %s %s", arg, r.Key.Role, r.Key.ID), "pass each identity once")
+			return nil, exit.UsageError(fmt.Errorf("%s is a second key of %s %s", arg, r.Key.Role, r.Key.ID), "pass each identity once")
 		}
 		if r.Key.Role == registry.Node.String() {
 			if nodes++; nodes > 1 {
-				return nil, cmdenv.UsageError(errors.New("more than one node key"), "rotate one node at a time")
+				return nil, exit.UsageError(errors.New("more than one node key"), "rotate one node at a time")
 			}
 		}
 		all, seen[r.Key.ID] = append(all, r), true
@@ -109,8 +111,8 @@ func openKeys(ctx context.Context, env *cmdenv.Env, args []string) ([]*suites.Ro
 func rotate(ctx context.Context, env *cmdenv.Env, r *suites.Rotation) (rotatedView, error) {
 	signer := r.Key
 	key, err := signer.Private()
-	if !signer.Tenant.IsZero() && signer.Role != registry.Authority.String() && env.Settings.HasSigner(cmdenv.ByAuthority) {
-		signer, key, err = env.Signer(ctx, cmdenv.ByAuthority)
+	if !signer.Tenant.IsZero() && signer.Role != registry.Authority.String() && signing.HasSigner(&env.Settings, signing.ByAuthority) {
+		signer, key, err = signing.Signer(ctx, env, signing.ByAuthority)
 		// A registrar or tenant admin cannot replace keys.
 		if err == nil && signer.Role != registry.Authority.String() && env.Settings.From["as"] == "" {
 			signer = r.Key
@@ -122,12 +124,12 @@ func rotate(ctx context.Context, env *cmdenv.Env, r *suites.Rotation) (rotatedVi
 	}
 	var done suites.Rotated
 	err = env.Call(ctx, func(ctx context.Context, client *creto.Client) error {
-		w, err := env.ActAs(ctx, client, signer, key)
+		w, err := signing.ActAs(ctx, env, client, signer, key)
 		if err != nil {
 			return err
 		}
 		done, err = r.Run(ctx, client, w.Agent)
-		return env.ExplainAuthority(ctx, w, err)
+		return signing.ExplainAuthority(ctx, env, w, err)
 	})
 	if err != nil {
 		return rotatedView{}, err

@@ -11,6 +11,8 @@ import (
 
 	"github.com/creto-systems/creto/access/suites"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -104,7 +106,7 @@ nodes and tenant authorities instead.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			suite, err := cmdenv.ParseSuite(args[0])
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
 			var tenant nhi.ID
 			if !system {
@@ -140,11 +142,11 @@ Signed by an admin with the security role.`,
 		Args:    cmdenv.ExactArgs("SUITE"), ValidArgs: cmdenv.SuiteNames(),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if r.Suite, err = cmdenv.ParseSuite(args[0]); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 				if w.Key.Role != "admin" {
-					return cmdenv.UsageError(fmt.Errorf("retiring a suite requires an admin key, but this key has role %s", w.Key.Role),
+					return exit.UsageError(fmt.Errorf("retiring a suite requires an admin key, but this key has role %s", w.Key.Role),
 						"pass an admin key with --as or CRETO_ADMIN")
 				}
 				if !r.NewKeysOnly {
@@ -154,7 +156,7 @@ Signed by an admin with the security role.`,
 				}
 				err := suites.Retire(ctx, w.Client, w.Agent, r)
 				if lockout, ok := errors.AsType[*suites.LockoutError](err); ok {
-					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err, Hints: lockoutHints(lockout)}
+					return &exit.Failure{Code: exit.Refused, Err: err, Hints: lockoutHints(lockout)}
 				}
 				if err != nil {
 					return err

@@ -13,6 +13,8 @@ import (
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 )
 
 type bindOptions struct {
@@ -43,12 +45,12 @@ The subject and claims stay in the permanent log. Signed by the tenant's authori
 		RunE: func(c *cobra.Command, args []string) error {
 			b, err := o.parse(args[0])
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
 			if b.Agent, err = env.ResolveIdentity(c.Context(), args[0]); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				return bind(ctx, env, w, b, o.revokeTokens)
 			})
 		},
@@ -80,7 +82,7 @@ func (o *bindOptions) parse(agent string) (*workload.BindBody, error) {
 	return b, cmp.Or(b.Selector.CheckNoList(), b.Selector.Review())
 }
 
-func bind(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *workload.BindBody, revokeTokens bool) error {
+func bind(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *workload.BindBody, revokeTokens bool) error {
 	tenant := w.Tenant()
 	m := &agents.Manager{Client: w.Client, Tenant: tenant}
 	token, err := m.NewestToken(ctx, b.Agent)
@@ -93,10 +95,10 @@ func bind(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, b *workload.Bin
 	}
 	body, err := b.Encode()
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	if !revokeTokens {
-		w.BeforeSecondAdmin(cmdenv.Note("The binding works only after the second admin has confirmed."))
+		w.BeforeSecondAdmin(signing.Note("The binding works only after the second admin has confirmed."))
 	}
 	if _, err := w.Do(ctx, workload.KindBind, body); err != nil {
 		return err

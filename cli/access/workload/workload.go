@@ -9,6 +9,8 @@ import (
 
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -86,9 +88,9 @@ remain. Signed by the tenant's authority or a registrar.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			body, err := (&workload.UnbindBody{Name: args[0]}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Do(c.Context(), cmdenv.ByAuthority, workload.KindUnbind, body)
+			return signing.Do(c.Context(), env, signing.ByAuthority, workload.KindUnbind, body)
 		},
 	}
 }

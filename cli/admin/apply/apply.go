@@ -12,6 +12,8 @@ import (
 
 	"github.com/creto-systems/creto/admin/manifest"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -109,8 +111,8 @@ func NewDiffCmd(env *cmdenv.Env) *cobra.Command {
 				if err := printChanges(env, plan.Changes); err != nil || len(plan.Changes) == 0 {
 					return err
 				}
-				return &cmdenv.Failure{
-					Code: cmdenv.ExitRefused, Err: fmt.Errorf("differences found: %d", len(plan.Changes)),
+				return &exit.Failure{
+					Code: exit.Refused, Err: fmt.Errorf("differences found: %d", len(plan.Changes)),
 					Hints: append(approvalHints(plan), "run `creto apply` to make the changes; it skips rows marked extra"),
 				}
 			})
@@ -144,7 +146,7 @@ tenant admin confirms in the console. With --no-wait, the command does not wait 
 			if strict && len(m.Warnings) > 0 {
 				return cmdenv.StrictError(dir)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, by *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, by *signing.Actor) error {
 				cfg := manifest.Config{Conn: by.Client, Tenant: by.Tenant(), Reason: reason, Getenv: env.Getenv, Prune: prune}
 				plan, err := manifest.NewPlan(ctx, cfg, m)
 				if err != nil {
@@ -166,10 +168,10 @@ tenant admin confirms in the console. With --no-wait, the command does not wait 
 func load(env *cmdenv.Env, dir string) (*manifest.Manifest, error) {
 	m, err := manifest.Load(dir)
 	if errors.As(err, new(*textfile.Error)) || errors.As(err, new(*price.BookError)) {
-		return nil, cmdenv.LocalError(err)
+		return nil, exit.LocalError(err)
 	}
 	if err != nil {
-		return nil, cmdenv.LocalError(err, "--files selects the configuration directory; `creto export` creates one from the ledger")
+		return nil, exit.LocalError(err, "--files selects the configuration directory; `creto export` creates one from the ledger")
 	}
 	for _, w := range m.Warnings {
 		env.Infof("warning: %s", w)
@@ -177,7 +179,7 @@ func load(env *cmdenv.Env, dir string) (*manifest.Manifest, error) {
 	return m, nil
 }
 
-func runPlan(ctx context.Context, env *cmdenv.Env, by *cmdenv.Actor, plan *manifest.Plan, dir string, yes bool) error {
+func runPlan(ctx context.Context, env *cmdenv.Env, by *signing.Actor, plan *manifest.Plan, dir string, yes bool) error {
 	printWarnings(env, plan)
 	for _, hint := range approvalHints(plan) {
 		env.Infof("%s", hint)
@@ -193,7 +195,7 @@ func runPlan(ctx context.Context, env *cmdenv.Env, by *cmdenv.Actor, plan *manif
 	for _, c := range steps {
 		env.Infof("%s %s %s %s", c.Action, c.Resource, c.Name, cmp.Or(c.ToText, c.To))
 	}
-	if !yes && !env.Settings.SendsRequests(cmdenv.ByAuthority) { // otherwise the console asks
+	if !yes && !signing.SendsRequests(&env.Settings, signing.ByAuthority) { // otherwise the console asks
 		if err := confirm(ctx, env, len(steps)); err != nil {
 			return err
 		}
@@ -204,7 +206,7 @@ func runPlan(ctx context.Context, env *cmdenv.Env, by *cmdenv.Actor, plan *manif
 		StoreBook:   func(ctx context.Context, book *price.Book) { cmdenv.StoreBook(ctx, env, by, book) },
 		StepTimeout: env.Settings.Timeout,
 	}
-	if env.Settings.SendsRequests(cmdenv.ByAuthority) {
+	if signing.SendsRequests(&env.Settings, signing.ByAuthority) {
 		// Nobody may confirm the request, and later runs find the accounts by their paths.
 		cfg.SaveIDs = func(map[string]nhi.ID) error { return nil }
 	}
@@ -217,11 +219,11 @@ func runPlan(ctx context.Context, env *cmdenv.Env, by *cmdenv.Actor, plan *manif
 func confirm(ctx context.Context, env *cmdenv.Env, n int) error {
 	in, ok := env.In.(*os.File)
 	if !ok || !cmdenv.IsTerminal(in) {
-		return cmdenv.UsageError(errors.New("cannot ask for confirmation: stdin is not a terminal"), "review the changes with `creto diff`, then pass --yes")
+		return exit.UsageError(errors.New("cannot ask for confirmation: stdin is not a terminal"), "review the changes with `creto diff`, then pass --yes")
 	}
 	answer, err := env.Ask(ctx, in, fmt.Sprintf("Apply these %d changes? Type \"yes\": ", n), false)
 	if err == nil && strings.TrimSpace(answer) != "yes" {
-		err = cmdenv.LocalError(errors.New("nothing was changed"))
+		err = exit.LocalError(errors.New("nothing was changed"))
 	}
 	return err
 }

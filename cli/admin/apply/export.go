@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/admin/manifest"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -28,7 +29,7 @@ Customers' personal data and secrets are omitted. Price books appear as hashes, 
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if dir == "" {
-				return cmdenv.UsageError(errors.New("--files is required"), "pass the name of a new directory")
+				return exit.UsageError(errors.New("--files is required"), "pass the name of a new directory")
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				m, err := manifest.Export(ctx, cl, nhi.ID(tenant), readable)
@@ -36,7 +37,7 @@ Customers' personal data and secrets are omitted. Price books appear as hashes, 
 					return err
 				}
 				if err := m.Save(dir); err != nil {
-					return cmdenv.LocalError(fmt.Errorf("write configuration: %w", err))
+					return exit.LocalError(fmt.Errorf("write configuration: %w", err))
 				}
 				for _, w := range m.Warnings {
 					env.Infof("warning: %s", w)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/modelcall"
 )
 
@@ -35,7 +36,7 @@ func (o *callFilter) parse(ctx context.Context, env *cmdenv.Env) (f modelcall.Fi
 	f, now := o.Filter, time.Now()
 	for _, status := range f.ProviderStatus {
 		if status < 300 || status > 599 {
-			return f, cmdenv.UsageError(fmt.Errorf("--status %d is not an HTTP status from 300 to 599", status))
+			return f, exit.UsageError(fmt.Errorf("--status %d is not an HTTP status from 300 to 599", status))
 		}
 	}
 	if f.Since, err = parseInstant("--since", o.since, now); err != nil {
@@ -45,7 +46,7 @@ func (o *callFilter) parse(ctx context.Context, env *cmdenv.Env) (f modelcall.Fi
 		return f, err
 	}
 	if f.Until != 0 && f.Since >= f.Until {
-		return f, cmdenv.UsageError(errors.New("--since is not before --until"))
+		return f, exit.UsageError(errors.New("--since is not before --until"))
 	}
 	if o.agent != "" {
 		f.Agent, err = env.ResolveIdentity(ctx, o.agent)
@@ -63,7 +64,7 @@ func parseInstant(flag, text string, now time.Time) (int64, error) {
 	}
 	at, err := cmdenv.ParseTime(flag, text, now)
 	if err == nil && at.UnixNano() <= 0 {
-		err = cmdenv.UsageError(fmt.Errorf("%s is not after 1970", flag))
+		err = exit.UsageError(fmt.Errorf("%s is not after 1970", flag))
 	}
 	return at.UnixNano(), err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -135,18 +136,18 @@ that agent's calls, and a member lists those of their agents.`,
 
 // callError adds an exit code and a hint to the errors of package modelcall.
 func callError(id uint64, err error) error {
-	failure := func(code int, hint string) error { return &cmdenv.Failure{Code: code, Err: err, Hints: []string{hint}} }
+	failure := func(code int, hint string) error { return &exit.Failure{Code: code, Err: err, Hints: []string{hint}} }
 	switch {
 	case errors.Is(err, modelcall.ErrNotCall):
-		return failure(cmdenv.ExitNotFound, "pass the Creto-Call-Id header of a response, or an id from `creto inference calls`")
+		return failure(exit.NotFound, "pass the Creto-Call-Id header of a response, or an id from `creto inference calls`")
 	case errors.Is(err, modelcall.ErrEnded):
-		return failure(cmdenv.ExitRefused, "`creto inference proof "+strconv.FormatUint(id, 10)+"` and `creto verify` show how it ended")
+		return failure(exit.Refused, "`creto inference proof "+strconv.FormatUint(id, 10)+"` and `creto verify` show how it ended")
 	case errors.Is(err, modelcall.ErrRunning):
-		return failure(cmdenv.ExitRefused, "wait for the gateway, or pass --force; the gateway's own settlement is then refused")
+		return failure(exit.Refused, "wait for the gateway, or pass --force; the gateway's own settlement is then refused")
 	case errors.Is(err, modelcall.ErrNotReported):
-		return failure(cmdenv.ExitRefused, "pass the provider's counts as METER=N arguments without --reported, or pass --reserved")
+		return failure(exit.Refused, "pass the provider's counts as METER=N arguments without --reported, or pass --reserved")
 	case errors.Is(err, modelcall.ErrAboveHold):
-		return failure(cmdenv.ExitRefused, "check the counts, and pass --force if the provider billed them")
+		return failure(exit.Refused, "check the counts, and pass --force if the provider billed them")
 	}
 	return err
 }

@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/modelcall"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -42,7 +44,7 @@ If the call is not settled within --wait, the file proves only the reservation.`
 				return err
 			}
 			if o.Wait < 0 {
-				return cmdenv.UsageError(errors.New("--wait is negative"))
+				return exit.UsageError(errors.New("--wait is negative"))
 			}
 			if out == "" {
 				out = fmt.Sprintf("call-%d%s", id, modelcall.Extension)
@@ -81,8 +83,8 @@ func writeProof(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant n
 	if out == "-" {
 		return env.Output(out, file, false)
 	}
-	if err := cmdenv.CreateFile(out, file); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write evidence: %w", err), "choose another file with --out")
+	if err := durable.CreateFile(out, file); err != nil {
+		return exit.LocalError(fmt.Errorf("write evidence: %w", err), "choose another file with --out")
 	}
 	return env.PrintObject(proofView{ID: cmdenv.Count(id), Status: string(status), File: out})
 }

@@ -13,7 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/evidence/reconcile"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -71,11 +74,11 @@ export the log, such as auditor.`,
 func (o *reconcileOptions) check(paths []string) (err error) {
 	o.Paths = paths
 	if o.Complete && (!o.Resolve || o.from == "" || o.to == "") {
-		return cmdenv.UsageError(errors.New("--complete requires --resolve, --from and --to"))
+		return exit.UsageError(errors.New("--complete requires --resolve, --from and --to"))
 	}
 	zone, err := time.LoadLocation(o.TimeZone)
 	if err != nil || zone == time.Local {
-		return cmdenv.UsageError(fmt.Errorf("--time-zone %q is unknown", o.TimeZone), "use a name such as UTC or Europe/Berlin")
+		return exit.UsageError(fmt.Errorf("--time-zone %q is unknown", o.TimeZone), "use a name such as UTC or Europe/Berlin")
 	}
 	inZone := func(text string) string {
 		for _, layout := range []string{"2006-01", time.DateOnly} {
@@ -90,7 +93,7 @@ func (o *reconcileOptions) check(paths []string) (err error) {
 	}
 	for _, out := range []string{o.csv, o.Pack} {
 		if _, err := os.Lstat(out); err == nil {
-			return cmdenv.LocalError(&fs.PathError{Op: "create", Path: out, Err: fs.ErrExist})
+			return exit.LocalError(&fs.PathError{Op: "create", Path: out, Err: fs.ErrExist})
 		}
 	}
 	return nil
@@ -98,11 +101,11 @@ func (o *reconcileOptions) check(paths []string) (err error) {
 
 func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (err error) {
 	if env.Settings.From["token"] == cmdenv.FromLogin {
-		return cmdenv.UsageError(errors.New("a login reads only its own agent's calls, whatever your roles"),
+		return exit.UsageError(errors.New("a login reads only its own agent's calls, whatever your roles"),
 			"run `creto login --role finance`, or set CRETO_TOKEN_FILE to a token from `creto token create --role billing`")
 	}
-	if o.Resolve && !env.Settings.HasSigner(cmdenv.ByAuthority) {
-		return cmdenv.UsageError(errors.New("only a tenant admin or the tenant's authority can run --resolve"),
+	if o.Resolve && !signing.HasSigner(&env.Settings, signing.ByAuthority) {
+		return exit.UsageError(errors.New("only a tenant admin or the tenant's authority can run --resolve"),
 			"ask one of them to run it with their key (--as KEYFILE), or leave out --resolve to compare")
 	}
 	o.Warn = func(message string) { env.Infof("warning: %s", message) }
@@ -110,7 +113,7 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 	if o.csv != "" {
 		f, err := os.OpenFile(o.csv, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		defer func() {
 			if f.Close(); result == nil {
@@ -119,8 +122,8 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 		}()
 		o.CSV = f
 	}
-	if env.Settings.HasSigner(cmdenv.ByAuthority) || env.Settings.SendsRequests(cmdenv.ByAuthority) {
-		err = cmdenv.ActUnbounded(ctx, env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) (err error) {
+	if signing.HasSigner(&env.Settings, signing.ByAuthority) || signing.SendsRequests(&env.Settings, signing.ByAuthority) {
+		err = signing.ActUnbounded(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) (err error) {
 			o.Client, o.Tenant, o.Signer = w.Client, w.Tenant(), w.Agent
 			result, err = o.Run(ctx)
 			return err
@@ -138,18 +141,18 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 	_, badFile := errors.AsType[*reconcile.FileError](err)
 	switch {
 	case badFile, errors.Is(err, reconcile.ErrScope):
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	case errors.Is(err, reconcile.ErrNotRecorded):
-		return cmdenv.UsageError(err, "have someone with the finance role run the same command first, or pass --as KEYFILE")
+		return exit.UsageError(err, "have someone with the finance role run the same command first, or pass --as KEYFILE")
 	case err != nil:
 		return err
 	case result.Entry == 0:
 		env.Infof("warning: the ledger did not record this result; to record it, run `creto login --role finance` or pass --as KEYFILE")
 	case o.Pack != "":
-		env.Infof("pack written; check it with `creto verify %s --trust FILE`", cmdenv.ShellQuote(o.Pack))
+		env.Infof("pack written; check it with `creto verify %s --trust FILE`", shellword.Quote(o.Pack))
 	}
 	if problems := result.Problems(); o.fail && len(problems) > 0 {
-		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New(strings.Join(problems, "; "))}
+		return &exit.Failure{Code: exit.Local, Err: errors.New(strings.Join(problems, "; "))}
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/internal/pemfile"
 	"github.com/creto-systems/creto/nhi"
@@ -56,18 +57,18 @@ Signed by the tenant's authority or a tenant admin (--authority).`,
 
 func register(ctx context.Context, env *cmdenv.Env, o *registerOptions) error {
 	if err := agents.CheckName(o.name); err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	path := cmp.Or(o.authority, env.Settings.Authority)
 	if path == "" {
-		return cmdenv.UsageError(errors.New("the key of the tenant's authority or a tenant admin is required"), "pass --authority KEYFILE or set CRETO_AUTHORITY")
+		return exit.UsageError(errors.New("the key of the tenant's authority or a tenant admin is required"), "pass --authority KEYFILE or set CRETO_AUTHORITY")
 	}
 	file, key, err := env.ReadKey(ctx, path)
 	if err != nil {
 		return err
 	}
 	if env.Settings.UsesURL() && env.Settings.CA == "" {
-		return cmdenv.UsageError(errors.New("a separate gateway needs the cluster's CA"), "pass --addr HOST:PORT and --ca FILE")
+		return exit.UsageError(errors.New("a separate gateway needs the cluster's CA"), "pass --addr HOST:PORT and --ca FILE")
 	}
 	return env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error {
 		m := agents.Manager{Client: client, Tenant: nhi.ID(tenant), Store: agents.Store{Dir: o.dir}, Authority: agents.Signer{ID: file.ID, Key: key}, Suite: o.suite}
@@ -84,7 +85,7 @@ func register(ctx context.Context, env *cmdenv.Env, o *registerOptions) error {
 			err = maybe.WriteFile(view.Config, gateway.StarterConfig(env.Settings.Addrs), 0o644)
 		}
 		if err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		return env.PrintObject(view)
 	})

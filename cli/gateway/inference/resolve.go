@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
@@ -88,7 +90,7 @@ inference.resolve.`,
 			if err := o.readUsage(env, args[1:]); err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				return callError(id, resolve(ctx, env, w, id, &o))
 			})
 		},
@@ -117,24 +119,24 @@ func (o *resolveOptions) readUsage(env *cmdenv.Env, counts []string) (err error)
 		}
 	}
 	if choices != 1 {
-		return cmdenv.UsageError(errors.New("pass exactly one of --unbilled, --reserved, METER=N arguments and --answer; or --reported, alone or with METER=N"))
+		return exit.UsageError(errors.New("pass exactly one of --unbilled, --reserved, METER=N arguments and --answer; or --reported, alone or with METER=N"))
 	}
 	if len(o.dims) > 0 && (o.unbilled || o.Reserved) {
-		return cmdenv.UsageError(errors.New("--dim requires METER=N arguments, --reported or --answer"))
+		return exit.UsageError(errors.New("--dim requires METER=N arguments, --reported or --answer"))
 	}
 	if o.Usage, err = cmdenv.ParseQuantities(counts); err != nil {
 		return err
 	}
 	if o.answer != "" {
 		if o.response, err = env.ReadText(o.answer, maxAnswer); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("read --answer: %w", err))
+			return exit.LocalError(fmt.Errorf("read --answer: %w", err))
 		}
 	}
 	o.Dims = make(map[string]string)
 	for _, dim := range o.dims {
 		name, value, ok := strings.Cut(dim, "=")
 		if !ok || name == "" || name == kind.DimModel || name == kind.DimProvider {
-			return cmdenv.UsageError(fmt.Errorf("--dim %q: pass NAME=VALUE for a dimension other than model and provider", dim))
+			return exit.UsageError(fmt.Errorf("--dim %q: pass NAME=VALUE for a dimension other than model and provider", dim))
 		}
 		o.Dims[name] = value
 	}
@@ -152,7 +154,7 @@ func (o *resolveOptions) readResponse(model string) error {
 		err = errors.New("all token counts are zero")
 	}
 	if err != nil {
-		return cmdenv.UsageError(fmt.Errorf("%s: %w", cmdenv.InputName(o.answer), err), "pass the provider's JSON response with its usage field, METER=N arguments or --unbilled")
+		return exit.UsageError(fmt.Errorf("%s: %w", cmdenv.InputName(o.answer), err), "pass the provider's JSON response with its usage field, METER=N arguments or --unbilled")
 	}
 	dims := map[string]string{kind.DimPromptAbove: ""} // the response decides the prompt size
 	for _, d := range call.Dims() {
@@ -163,7 +165,7 @@ func (o *resolveOptions) readResponse(model string) error {
 	return nil
 }
 
-func resolve(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id uint64, o *resolveOptions) error {
+func resolve(ctx context.Context, env *cmdenv.Env, w *signing.Actor, id uint64, o *resolveOptions) error {
 	call, err := modelcall.GetOpen(ctx, w.Client, w.Tenant(), id)
 	if err != nil {
 		return err
@@ -177,7 +179,7 @@ func resolve(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id uint64, o
 	}
 	raw, err := p.Body.Encode()
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	result, err := w.Do(ctx, kind.CallResolve, raw, creto.WithAccount(p.Account()))
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
@@ -32,7 +34,7 @@ func (s *selection) checkArgs(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		for _, name := range append([]string{"all", "dry-run", "gateway-dead"}, filterFlags...) {
 			if name != "agent" && c.Flags().Changed(name) {
-				return cmdenv.UsageError(fmt.Errorf("--%s cannot be combined with a call ID or METER=N", name))
+				return exit.UsageError(fmt.Errorf("--%s cannot be combined with a call ID or METER=N", name))
 			}
 		}
 		return nil
@@ -43,7 +45,7 @@ func (s *selection) checkArgs(c *cobra.Command, args []string) error {
 		}
 		// An unset shell variable must not widen the selection.
 		if s.selected = true; c.Flag(name).Value.String() == "" {
-			return cmdenv.UsageError(fmt.Errorf("--%s is empty", name))
+			return exit.UsageError(fmt.Errorf("--%s is empty", name))
 		}
 	}
 	if f := c.Flag("agent"); f != nil && f.Changed {
@@ -51,11 +53,11 @@ func (s *selection) checkArgs(c *cobra.Command, args []string) error {
 	}
 	switch {
 	case c.Flags().Changed("account"):
-		return cmdenv.UsageError(errors.New("--account does not select calls"), "use --agent")
+		return exit.UsageError(errors.New("--account does not select calls"), "use --agent")
 	case s.all && s.selected:
-		return cmdenv.UsageError(errors.New("--all cannot be combined with a filter"))
+		return exit.UsageError(errors.New("--all cannot be combined with a filter"))
 	case !s.all && !s.selected:
-		return cmdenv.UsageError(errors.New("missing call ID"), "pass an ID, --all, or any of --deployment, --status, --since, --until, --session and --agent")
+		return exit.UsageError(errors.New("missing call ID"), "pass an ID, --all, or any of --deployment, --status, --since, --until, --session and --agent")
 	}
 	return nil
 }
@@ -78,7 +80,7 @@ func (g resolvedGroup) QuietID() string { return strings.Join(g.IDs, "\n") }
 func resolveSelection(ctx context.Context, env *cmdenv.Env, s *selection, o *resolveOptions) error {
 	choices := slices.DeleteFunc([]bool{o.unbilled, o.Reserved, o.Reported}, func(given bool) bool { return !given })
 	if len(choices) != 1 || o.answer != "" || len(o.dims) > 0 || o.Force {
-		return cmdenv.UsageError(errors.New("without a call ID, pass exactly one of --unbilled, --reserved and --reported, and none of --answer, --dim and --force"))
+		return exit.UsageError(errors.New("without a call ID, pass exactly one of --unbilled, --reserved and --reported, and none of --answer, --dim and --force"))
 	}
 	o.Force = s.gatewayDead
 	filter, err := s.parse(ctx, env)
@@ -95,7 +97,7 @@ func resolveSelection(ctx context.Context, env *cmdenv.Env, s *selection, o *res
 			return cmdenv.PrintList(env, groupResolved(plan, true))
 		})
 	}
-	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		plan, err := planSelection(ctx, env, w.Client, w.Tenant(), filter, o.Resolution)
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/server/datadir"
 )
@@ -50,7 +51,7 @@ If a file is invalid, it logs why and keeps the previous configuration.`,
 
 func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 	if o.config == "" {
-		return cmdenv.UsageError(errors.New("--config is required"), "`creto inference register` writes a configuration file")
+		return exit.UsageError(errors.New("--config is required"), "`creto inference register` writes a configuration file")
 	}
 	load := func() (*gateway.Config, error) {
 		config, err := gateway.LoadConfig(o.config, cmdenv.FileWarnings(env, o.config))
@@ -61,7 +62,7 @@ func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 	}
 	config, err := load()
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	// SIGHUP ends other commands. Ignore removes that handler.
 	hangup := make(chan os.Signal, 1)
@@ -75,7 +76,7 @@ func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 	defer runtime.KeepAlive(ballast)
 	g, err := gateway.Start(ctx, config, log)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	if ready := env.Settings.ReadyFile; ready != "" {
 		text, _ := json.Marshal(map[string]any{"inference_url": g.URL(), "metrics_url": g.MetricsURL(), "pid": os.Getpid()}) // cannot fail
@@ -97,7 +98,7 @@ func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.drain)
 	defer cancel()
 	if err = errors.Join(err, g.Close(drain)); err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	return nil
 }

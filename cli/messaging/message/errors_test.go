@@ -7,20 +7,21 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 )
 
 func TestExplain(t *testing.T) {
-	pending := cmdenv.LocalError(fmt.Errorf("%w: %w", mailbox.ErrPending, context.DeadlineExceeded), "repeat it")
+	pending := exit.LocalError(fmt.Errorf("%w: %w", mailbox.ErrPending, context.DeadlineExceeded), "repeat it")
 	for _, c := range []struct {
 		err          error
 		code         int
 		reason, hint string
 	}{
-		{pending, cmdenv.ExitUnavailable, "pending", "repeat it"},
-		{&mailbox.KeyError{Reason: mailbox.ErrKeyChanged}, cmdenv.ExitUntrusted, "key_changed", hintAccept},
-		{kind.ReasonSenderLimit, cmdenv.ExitQuota, "sender_limit", hintFull},
+		{pending, exit.Unavailable, "pending", "repeat it"},
+		{&mailbox.KeyError{Reason: mailbox.ErrKeyChanged}, exit.Untrusted, "key_changed", hintAccept},
+		{kind.ReasonSenderLimit, exit.Quota, "sender_limit", hintFull},
 	} {
 		got := cmdenv.ViewError(cmdenv.Explain(explain(fmt.Errorf("send: %w", c.err))))
 		if got.Code != c.code || got.Reason != c.reason || !slices.Contains(got.Hints, c.hint) {

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 )
 
@@ -45,7 +46,7 @@ After losing it, use --reset. Messages that were encrypted for the lost store be
 				if err != nil {
 					return err
 				}
-				files, err := env.Settings.MailboxFiles(env.Getenv, box.actor, box.actor.ID())
+				files, err := signing.MailboxFiles(&env.Settings, env.Getenv, box.actor, box.actor.ID())
 				if err != nil {
 					return err
 				}

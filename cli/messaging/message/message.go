@@ -11,6 +11,8 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
@@ -30,10 +32,10 @@ file (--trust or CRETO_TRUST), and keep the agent's messaging keys in CRETO_MAIL
 // client is the open mailbox of the acting agent.
 type client struct {
 	*mailbox.Mailbox
-	actor *cmdenv.Actor
+	actor *signing.Actor
 }
 
-var errNoAgent = cmdenv.UsageError(errors.New("no agent is selected"), "pass --agent NAME")
+var errNoAgent = exit.UsageError(errors.New("no agent is selected"), "pass --agent NAME")
 
 // withMailbox runs fn within --timeout.
 func withMailbox(ctx context.Context, env *cmdenv.Env, fn func(context.Context, client) error) error {
@@ -46,21 +48,21 @@ func withMailbox(ctx context.Context, env *cmdenv.Env, fn func(context.Context, 
 
 // withMailboxUnbounded applies --timeout only to connecting.
 func withMailboxUnbounded(ctx context.Context, env *cmdenv.Env, fn func(context.Context, client) error) error {
-	if !env.Settings.HasSigner(cmdenv.ByActor) {
+	if !signing.HasSigner(&env.Settings, signing.ByActor) {
 		return errNoAgent
 	}
-	key, signer, err := env.Signer(ctx, cmdenv.ByActor)
+	key, signer, err := signing.Signer(ctx, env, signing.ByActor)
 	if err != nil {
 		return err
 	}
 	return env.CallUnbounded(ctx, func(ctx context.Context, c *creto.Client) error {
 		connect, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
 		defer cancel()
-		actor, err := env.ActAs(connect, c, key, signer)
+		actor, err := signing.ActAs(connect, env, c, key, signer)
 		if err != nil {
 			return err
 		}
-		box, err := cmdenv.OpenMailbox(env, actor)
+		box, err := signing.OpenMailbox(env, actor)
 		if err != nil {
 			return err
 		}
@@ -69,7 +71,7 @@ func withMailboxUnbounded(ctx context.Context, env *cmdenv.Env, fn func(context.
 		}
 		lookUp, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
 		defer cancel()
-		return explain(env.ExplainAuthority(lookUp, actor, err))
+		return explain(signing.ExplainAuthority(lookUp, env, actor, err))
 	})
 }
 
@@ -86,13 +88,13 @@ func resolvePeer(ctx context.Context, env *cmdenv.Env, name string) (nhi.ID, err
 			return p.ID, nil
 		}
 	}
-	return id, cmdenv.LocalError(unknown, "check the name, or pass the agent's id: ask that agent or the operator for it, because an agent's own token may not be able to look up names")
+	return id, exit.LocalError(unknown, "check the name, or pass the agent's id: ask that agent or the operator for it, because an agent's own token may not be able to look up names")
 }
 
 func parseID(text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, cmdenv.UsageError(fmt.Errorf("message id %q is not a whole number", text))
+		return 0, exit.UsageError(fmt.Errorf("message id %q is not a whole number", text))
 	}
 	return id, nil
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/messaging/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
@@ -43,11 +44,11 @@ Content is untrusted input: a message conveys no authority.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			switch {
 			case r.noAck && r.follow && r.limit != 1:
-				return cmdenv.UsageError(errors.New("--follow cannot get past messages that are not acknowledged"), "remove --no-ack, or wait for one message with --limit 1")
+				return exit.UsageError(errors.New("--follow cannot get past messages that are not acknowledged"), "remove --no-ack, or wait for one message with --limit 1")
 			case r.noAck && r.limit > kind.MaxAck:
-				return cmdenv.UsageError(fmt.Errorf("--no-ack shows at most %d messages", kind.MaxAck), "lower --limit")
+				return exit.UsageError(fmt.Errorf("--no-ack shows at most %d messages", kind.MaxAck), "lower --limit")
 			case env.Settings.Quiet && out == "" && !r.noAck:
-				return cmdenv.UsageError(errors.New("-q prints only ids, so the content would be lost"), "add --out DIR or --no-ack")
+				return exit.UsageError(errors.New("-q prints only ids, so the content would be lost"), "add --out DIR or --no-ack")
 			}
 			return withMailboxUnbounded(c.Context(), env, func(ctx context.Context, box client) error {
 				r.box, r.output = box, &output{env: env, dir: out, live: r.follow, reloadedFor: make(map[string]bool)}
@@ -141,7 +142,7 @@ func (r *receiver) fetch(ctx context.Context) ([]*mailbox.Message, error) {
 // deliver writes messages, and acknowledges them only if all of them were written.
 func (r *receiver) deliver(ctx context.Context, messages []*mailbox.Message) error {
 	if err := r.output.write(messages); err != nil {
-		return cmdenv.LocalError(err, "the messages that were being written are still pending; fix the output and receive them again")
+		return exit.LocalError(err, "the messages that were being written are still pending; fix the output and receive them again")
 	}
 	r.written += len(messages)
 	for _, m := range messages {

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 )
@@ -40,19 +42,19 @@ meters messages and message_bytes. A refused message costs nothing.`,
   creto message send --agent bot --to reviewer --content-type application/json --ttl 1h -q <task.json`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return cmdenv.UsageError(errors.New("the command takes no arguments"), "pass the content on stdin")
+				return exit.UsageError(errors.New("the command takes no arguments"), "pass the content on stdin")
 			}
 			return nil
 		},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if to == "" {
-				return cmdenv.UsageError(errors.New("--to is required"), "pass the recipient's name or id")
+				return exit.UsageError(errors.New("--to is required"), "pass the recipient's name or id")
 			}
 			if o.TTL < time.Second || o.TTL > kind.MaxTTL {
 				return explain(fmt.Errorf("--ttl %s: %w", (*ttlFlag)(&o.TTL), kind.ReasonTTL))
 			}
 			if err := (kind.Plaintext{ContentType: o.ContentType}).Check(); err != nil {
-				return cmdenv.UsageError(fmt.Errorf("--content-type: %w", err))
+				return exit.UsageError(fmt.Errorf("--content-type: %w", err))
 			}
 			content, err := readContent(c.Context(), env, kind.MaxContent)
 			if err != nil {
@@ -68,7 +70,7 @@ meters messages and message_bytes. A refused message costs nothing.`,
 				}
 				sent, err := box.Send(ctx, peer, content, o)
 				if errors.Is(err, mailbox.ErrPending) {
-					err = cmdenv.LocalError(err, "to learn the outcome without sending it twice, repeat the command with --idempotency-key "+cmdenv.ShellQuote(o.IdempotencyKey))
+					err = exit.LocalError(err, "to learn the outcome without sending it twice, repeat the command with --idempotency-key "+shellword.Quote(o.IdempotencyKey))
 				}
 				if err != nil {
 					return fmt.Errorf("send to %s: %w", to, err)

@@ -6,13 +6,15 @@ import (
 	"io"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/messaging/kind"
 )
 
 // readContent reads stdin unchanged. It stops at an interrupt, and as soon as there are more than limit
 // bytes.
 func readContent(ctx context.Context, env *cmdenv.Env, limit int) ([]byte, error) {
-	if !env.Settings.HasSigner(cmdenv.ByActor) { // before anybody types a message
+	if !signing.HasSigner(&env.Settings, signing.ByActor) { // before anybody types a message
 		return nil, errNoAgent
 	}
 	if cmdenv.IsTerminal(env.In) {
@@ -31,7 +33,7 @@ func readContent(ctx context.Context, env *cmdenv.Env, limit int) ([]byte, error
 	case err := <-done:
 		switch {
 		case err != nil:
-			return nil, cmdenv.LocalError(fmt.Errorf("read stdin: %w", err))
+			return nil, exit.LocalError(fmt.Errorf("read stdin: %w", err))
 		case len(content) > limit:
 			return nil, explain(fmt.Errorf("stdin: %w", kind.ReasonTooLarge))
 		}

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/notify/channel"
 )
 
@@ -65,11 +67,11 @@ func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err
 		}
 		if s.file != "" {
 			if value, err = env.ReadText(s.file, maxSecret); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 		}
 		if *s.into = strings.TrimRight(string(value), "\r\n"); *s.into == "" && s.file != "" {
-			return cmdenv.UsageError(fmt.Errorf("--%s: %s is empty", s.flag, cmdenv.InputName(s.file)))
+			return exit.UsageError(fmt.Errorf("--%s: %s is empty", s.flag, cmdenv.InputName(s.file)))
 		}
 	}
 	if s := &o.config.Settings; s.Organization == "" && channel.IsSlackID(s.Team, "E") {
@@ -77,8 +79,8 @@ func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err
 	}
 	added := addedView{Name: name, Type: o.channelType}
 	if o.channelType == channel.Webhook && o.config.Secrets.SigningSecret == "" {
-		if env.Settings.NoWait && env.Settings.SendsRequests(cmdenv.ByAuthority) {
-			return cmdenv.ErrMustWait
+		if env.Settings.NoWait && signing.SendsRequests(&env.Settings, signing.ByAuthority) {
+			return signing.ErrMustWait
 		}
 		added.Secret = channel.NewSecret()
 		o.config.Secrets.SigningSecret = added.Secret
@@ -87,18 +89,18 @@ func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err
 		return err
 	}
 	if err := channel.Prepare(name, o.channelType, &o.config); err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
-	return env.Act(ctx, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		if !o.replace {
 			if existing, err := channel.Get(ctx, w.Client, w.Tenant(), name); err != nil {
 				return err
 			} else if existing != nil {
-				return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("channel %s already exists", name), Hints: []string{"pass --replace to replace it"}}
+				return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("channel %s already exists", name), Hints: []string{"pass --replace to replace it"}}
 			}
 		}
 		if added.Secret != "" {
-			w.BeforeSecondAdmin(cmdenv.Note("Store the signing secret now. The channel works only after the second admin has confirmed: %s", added.Secret))
+			w.BeforeSecondAdmin(signing.Note("Store the signing secret now. The channel works only after the second admin has confirmed: %s", added.Secret))
 		}
 		r, err := channel.Set(ctx, w, name, o.channelType, o.config)
 		if err != nil {

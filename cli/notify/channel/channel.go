@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/notify/channel"
@@ -79,7 +81,7 @@ func nameArg(c *cobra.Command, args []string) error {
 		return err
 	}
 	if err := outbox.CheckName(args[0]); err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	return nil
 }
@@ -114,10 +116,10 @@ func newTestCmd(env *cmdenv.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				err := channel.Test(ctx, w, w.Client, w.Tenant(), args[0], to)
 				if _, failed := errors.AsType[*channel.TestError](err); failed {
-					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err}
+					return &exit.Failure{Code: exit.Refused, Err: err}
 				} else if err != nil {
 					return err
 				}
@@ -136,12 +138,12 @@ func newRemoveCmd(env *cmdenv.Env) *cobra.Command {
 chain's next channel or are dropped. Revoke the channel's credentials at the provider as well.`,
 		Example: "  creto channel remove team-slack", Args: nameArg,
 		RunE: func(c *cobra.Command, args []string) error {
-			return env.Act(c.Context(), cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				r, err := channel.Remove(ctx, w, args[0])
 				if err != nil {
 					return err
 				}
-				return env.PrintObject(cmdenv.SubmittedOf(r))
+				return env.PrintObject(signing.SubmittedOf(r))
 			})
 		},
 	}
@@ -158,7 +160,7 @@ address; generate an app-level token with the scope connections:write after crea
 		Args:    nameArg,
 		RunE: func(_ *cobra.Command, args []string) (err error) {
 			if app.SocketMode == (app.Origin != "") {
-				return cmdenv.UsageError(errors.New("give either --url or --socket-mode"))
+				return exit.UsageError(errors.New("give either --url or --socket-mode"))
 			}
 			if app.Channel = args[0]; !app.SocketMode {
 				if app.Tenant, err = env.Tenant(); err != nil {
@@ -167,7 +169,7 @@ address; generate an app-level token with the scope connections:write after crea
 			}
 			manifest, err := app.Manifest()
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("--%w", err))
+				return exit.UsageError(fmt.Errorf("--%w", err))
 			}
 			return cmdenv.WriteJSON(env.Stdout(), manifest, "  ")
 		},

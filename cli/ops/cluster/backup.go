@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/backup"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -50,7 +51,7 @@ the node's directory.`,
   creto verify monday.creto-backup --trust trust.txt`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
+				return exit.UsageError(errors.New("no file"), "pass --out FILE")
 			}
 			return env.CallUnbounded(c.Context(), func(ctx context.Context, cl *creto.Client) error {
 				// The keyring last: an addendum of the state whose key is missing would not be opened, a key too many does no harm.
@@ -77,7 +78,7 @@ func runBackup(ctx context.Context, env *cmdenv.Env, cl *creto.Client, keyring b
 	}
 	f, err := os.OpenFile(out, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write backup: %w", err))
+		return exit.LocalError(fmt.Errorf("write backup: %w", err))
 	}
 	defer func() {
 		p.Done()
@@ -104,7 +105,7 @@ func runBackup(ctx context.Context, env *cmdenv.Env, cl *creto.Client, keyring b
 		return fmt.Errorf("check backup: %w", err)
 	}
 	if err := errors.Join(w.Flush(), f.Sync()); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write backup: %w", err))
+		return exit.LocalError(fmt.Errorf("write backup: %w", err))
 	}
 	return env.PrintObject(backupView{
 		File: out, Content: b.Content.String(), Bytes: cmdenv.Count(in.read), SHA256: cmdenv.HexOf(sum.Sum(nil)), Node: b.Node.String(), LedgerID: cmdenv.HexOf(b.LedgerID[:]),

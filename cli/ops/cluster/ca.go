@@ -15,6 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	"github.com/creto-systems/creto/ops/certs"
@@ -136,7 +139,7 @@ func newCAStatusCmd(env *cmdenv.Env) *cobra.Command {
 	}
 }
 
-var errNoCADir = cmdenv.UsageError(errors.New("no CA directory"), "pass the new CA's directory with --ca-dir")
+var errNoCADir = exit.UsageError(errors.New("no CA directory"), "pass the new CA's directory with --ca-dir")
 
 func newCACreateCmd(env *cmdenv.Env) *cobra.Command {
 	var dir string
@@ -150,16 +153,16 @@ command does not use the network and keeps a CA that --ca-dir already has.`,
 				return errNoCADir
 			}
 			if env.Settings.CA == "" {
-				return cmdenv.UsageError(errors.New("no trust bundle"), "pass the cluster's bundle with --ca FILE or CRETO_CA")
+				return exit.UsageError(errors.New("no trust bundle"), "pass the cluster's bundle with --ca FILE or CRETO_CA")
 			}
 			bundle, err := spiffe.LoadBundle(env.Settings.CA)
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			_, missing := spiffe.LoadCA(dir, rand.Reader)
 			ca, err := certs.CreateCA(dir, bundle.TrustDomain(), time.Now())
 			if err != nil {
-				return cmdenv.LocalError(err, "choose a new directory")
+				return exit.LocalError(err, "choose a new directory")
 			}
 			root := ca.Certificate()
 			if err := env.PrintObject(rootView{certs.Fingerprint(root), cmdenv.Instant(root.NotAfter)}); err != nil {
@@ -172,7 +175,7 @@ command does not use the network and keeps a CA that --ca-dir already has.`,
 					return nil
 				}
 			}
-			env.Infof("next: back up %s, then run `creto cluster ca add --ca-dir %[1]s`", cmdenv.ShellQuote(dir))
+			env.Infof("next: back up %s, then run `creto cluster ca add --ca-dir %[1]s`", shellword.Quote(dir))
 			return nil
 		},
 	}
@@ -213,19 +216,19 @@ func (o *caStep) run(ctx context.Context) (err error) {
 	}
 	if o.ca, err = spiffe.LoadCA(o.dir, rand.Reader); errors.Is(err, fs.ErrNotExist) {
 		if entries, _ := os.ReadDir(o.dir); len(entries) > 0 || o.step != certs.Add {
-			return cmdenv.LocalError(fmt.Errorf("%s is not a CA directory: %w", o.dir, err), "pass the new CA's directory, which has ca.pem and ca.key, with --ca-dir")
+			return exit.LocalError(fmt.Errorf("%s is not a CA directory: %w", o.dir, err), "pass the new CA's directory, which has ca.pem and ca.key, with --ca-dir")
 		}
-		return cmdenv.LocalError(err, fmt.Sprintf("create it with `creto cluster ca create --ca-dir %s`", cmdenv.ShellQuote(o.dir)))
+		return exit.LocalError(err, fmt.Sprintf("create it with `creto cluster ca create --ca-dir %s`", shellword.Quote(o.dir)))
 	} else if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	// The command rewrites this file, and a CA's own certificate must stay as it is.
 	if own := o.env.Settings.CA; filepath.Base(own) == "ca.pem" {
 		if _, err := spiffe.LoadCA(filepath.Dir(own), rand.Reader); err == nil {
-			return cmdenv.UsageError(fmt.Errorf("%s is a CA's certificate, not a trust bundle", own), "pass the bundle.pem in your admin directory with --ca")
+			return exit.UsageError(fmt.Errorf("%s is a CA's certificate, not a trust bundle", own), "pass the bundle.pem in your admin directory with --ca")
 		}
 	}
-	key, signer, err := o.env.Signer(ctx, cmdenv.ByAdmin)
+	key, signer, err := signing.Signer(ctx, o.env, signing.ByAdmin)
 	if err != nil {
 		return err
 	}
@@ -238,17 +241,17 @@ func (o *caStep) run(ctx context.Context) (err error) {
 	}
 	bundle, err := o.step.Bundle(before.bundle, o.ca.Certificate())
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("the CA in %s does not fit this cluster: %w", o.dir, err))
+		return exit.LocalError(fmt.Errorf("the CA in %s does not fit this cluster: %w", o.dir, err))
 	}
 	if root := o.ca.Certificate(); o.step == certs.Add && !o.older && !before.bundle.Has(root) && certs.Older(root, certs.Newest(before.bundle.Roots())) {
-		return &cmdenv.Failure{
-			Code: cmdenv.ExitRefused, Err: fmt.Errorf("nothing was changed: the CA in %s is older than the cluster's, and was probably retired", o.dir),
+		return &exit.Failure{
+			Code: exit.Refused, Err: fmt.Errorf("nothing was changed: the CA in %s is older than the cluster's, and was probably retired", o.dir),
 			Hints: []string{"create a CA in a new directory with `creto cluster ca create`; to trust this one anyway, add --allow-older-ca"},
 		}
 	}
 	if own, err := spiffe.LoadBundle(o.env.Settings.CA); o.step == certs.Activate && err == nil && !own.Has(o.ca.Certificate()) {
-		return &cmdenv.Failure{
-			Code: cmdenv.ExitRefused, Err: fmt.Errorf("nothing was changed: your bundle %s does not have the new CA", o.env.Settings.CA),
+		return &exit.Failure{
+			Code: exit.Refused, Err: fmt.Errorf("nothing was changed: your bundle %s does not have the new CA", o.env.Settings.CA),
 			Hints: []string{o.command(certs.Add) + " adds it"},
 		}
 	}
@@ -257,7 +260,7 @@ func (o *caStep) run(ctx context.Context) (err error) {
 		return err
 	}
 	if err := o.updateOwnFiles(bundle); err != nil {
-		return cmdenv.LocalError(err, "the cluster has accepted the step; fix the file and run the command again")
+		return exit.LocalError(err, "the cluster has accepted the step; fix the file and run the command again")
 	}
 	if len(failed) > 0 {
 		return o.incomplete(cmdenv.Map(failed, func(m *cretov1.MemberTrust) string { return "node " + m.GetNodeId() + ": " + m.GetProblem() }))
@@ -266,7 +269,7 @@ func (o *caStep) run(ctx context.Context) (err error) {
 }
 
 func (o *caStep) command(step certs.Step) string {
-	return fmt.Sprintf("`creto cluster ca %s --ca-dir %s`", step.Command(), cmdenv.ShellQuote(o.dir))
+	return fmt.Sprintf("`creto cluster ca %s --ca-dir %s`", step.Command(), shellword.Quote(o.dir))
 }
 
 func holdsCA(m *cretov1.MemberTrust) bool { return m.GetCa() != "" }
@@ -364,7 +367,7 @@ func (o *caStep) await(ctx context.Context) error {
 }
 
 func (o *caStep) report(s caStatus, root string, manual bool) error {
-	dir, bundle := cmdenv.ShellQuote(o.dir), cmdenv.ShellQuote(certs.BundleFile(o.dir))
+	dir, bundle := shellword.Quote(o.dir), shellword.Quote(certs.BundleFile(o.dir))
 	if pending := o.step.Pending(s.GetMembers(), root, o.force); len(pending) > 0 {
 		if manual {
 			return o.incomplete(pending, "no node holds the CA; run `creto cluster renew DIR --ca-dir "+dir+" --replace-ca` for each node")
@@ -391,8 +394,8 @@ func (o *caStep) report(s caStatus, root string, manual bool) error {
 }
 
 func (o *caStep) incomplete(reasons []string, hints ...string) error {
-	return &cmdenv.Failure{
-		Code: cmdenv.ExitUnavailable, Err: errors.New("the step is incomplete: " + strings.Join(reasons, "; ")),
+	return &exit.Failure{
+		Code: exit.Unavailable, Err: errors.New("the step is incomplete: " + strings.Join(reasons, "; ")),
 		Hints: append(hints, "the cluster keeps working; when these nodes are ready, run "+o.command(o.step)+" again"),
 	}
 }

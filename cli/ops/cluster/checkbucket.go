@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/bucket"
 )
 
@@ -23,7 +24,7 @@ of this environment. "creto setup --ssh" runs this command on new hosts before i
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if cmdenv.IsTerminal(env.In) {
-				return cmdenv.UsageError(errors.New("the bucket's URL is required on standard input"))
+				return exit.UsageError(errors.New("the bucket's URL is required on standard input"))
 			}
 			url, err := io.ReadAll(io.LimitReader(env.In, maxBucketURL))
 			if err == nil {
@@ -31,7 +32,7 @@ of this environment. "creto setup --ssh" runs this command on new hosts before i
 			}
 			// Setup reads both messages.
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("cannot use the bucket: %w", err), "pass its s3:// URL on standard input; docs/operations/buckets.md says where credentials go")
+				return exit.LocalError(fmt.Errorf("cannot use the bucket: %w", err), "pass its s3:// URL on standard input; docs/operations/buckets.md says where credentials go")
 			}
 			env.Infof("The bucket works.")
 			return nil

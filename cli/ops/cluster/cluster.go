@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
@@ -279,7 +281,7 @@ func parseRole(name string) (registry.Role, error) {
 	case "sandbox":
 		return registry.RoleSandbox, nil
 	}
-	return 0, cmdenv.UsageError(fmt.Errorf("--role %q is not voter or sandbox", name))
+	return 0, exit.UsageError(fmt.Errorf("--role %q is not voter or sandbox", name))
 }
 
 func newClusterTokenCmd(env *cmdenv.Env) *cobra.Command {
@@ -302,7 +304,7 @@ Requires an admin key (--as or CRETO_ADMIN).`,
 			if err != nil {
 				return err
 			}
-			return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 				st, err := cretov1.NewClusterServiceClient(w.Client).Status(ctx, &cretov1.StatusRequest{})
 				if err != nil {
 					return err
@@ -313,7 +315,7 @@ Requires an admin key (--as or CRETO_ADMIN).`,
 				}
 				body, err := (&ledger.JoinTokenBody{Token: digest, Role: role, Expires: expires.UnixNano()}).Encode()
 				if err != nil {
-					return cmdenv.UsageError(err)
+					return exit.UsageError(err)
 				}
 				r, err := w.Do(ctx, ledger.KindJoinTokenAdd, body)
 				if err != nil {
@@ -361,21 +363,21 @@ If the command is interrupted, run it again. It reuses the keys saved in --dir.`
 			s := &env.Settings
 			switch {
 			case o.dir == "":
-				return cmdenv.UsageError(errors.New("no directory"), "pass --dir with an empty directory")
+				return exit.UsageError(errors.New("no directory"), "pass --dir with an empty directory")
 			case o.joinToken == "":
-				return cmdenv.UsageError(errors.New("no join token"), "pass --join-token-file; create a token with `creto cluster token`")
+				return exit.UsageError(errors.New("no join token"), "pass --join-token-file; create a token with `creto cluster token`")
 			case len(s.Addrs) == 0:
-				return cmdenv.UsageError(errors.New("no address"), "pass --addr HOST:PORT of the node that has the CA")
+				return exit.UsageError(errors.New("no address"), "pass --addr HOST:PORT of the node that has the CA")
 			case s.CA == "":
-				return cmdenv.UsageError(errors.New("no trust bundle"), "pass --ca FILE")
+				return exit.UsageError(errors.New("no trust bundle"), "pass --ca FILE")
 			}
 			token, err := env.ReadText(o.joinToken, 4096)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("read join token: %w", err))
+				return exit.LocalError(fmt.Errorf("read join token: %w", err))
 			}
 			bundle, err := boundedfile.Read(s.CA, cmdenv.MaxConfig)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("read trust bundle: %w", err))
+				return exit.LocalError(fmt.Errorf("read trust bundle: %w", err))
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), s.Timeout)
 			defer cancel()
@@ -444,14 +446,14 @@ func newClusterMemberCmd(env *cmdenv.Env, use string, op ledger.MemberOp, short,
 			}
 			body, err := b.Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			k, signer, err := env.Signer(c.Context(), cmdenv.ByAdmin)
+			k, signer, err := signing.Signer(c.Context(), env, signing.ByAdmin)
 			if err != nil {
 				return err
 			}
 			return leaderCall(c.Context(), env, func(ctx context.Context, cl *creto.Client) error {
-				w, err := env.ActAs(ctx, cl, k, signer)
+				w, err := signing.ActAs(ctx, env, cl, k, signer)
 				if err != nil {
 					return err
 				}
@@ -486,7 +488,7 @@ func newClusterMemberCmd(env *cmdenv.Env, use string, op ledger.MemberOp, short,
 	return c
 }
 
-func revokeNode(ctx context.Context, w *cmdenv.Actor, id nhi.ID) error {
+func revokeNode(ctx context.Context, w *signing.Actor, id nhi.ID) error {
 	body, err := (&ledger.NodeRemoveBody{ID: id}).Encode()
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/server/bundle"
 	"github.com/creto-systems/creto/server/datadir"
 )
@@ -57,7 +58,7 @@ The node keeps up to 1 MiB of recent logs. --log adds the end of a file or of st
 			path := env.Settings.ConfigFile
 			if path == "" {
 				if o.dir == "" {
-					return cmdenv.UsageError(errors.New("no directory"), "pass the node's directory with --dir, or its configuration with --config")
+					return exit.UsageError(errors.New("no directory"), "pass the node's directory with --dir, or its configuration with --config")
 				}
 				path = filepath.Join(o.dir, datadir.ConfigFile)
 			}
@@ -75,17 +76,17 @@ The node keeps up to 1 MiB of recent logs. --log adds the end of a file or of st
 			var log []byte
 			if o.log != "" {
 				if log, err = endOf(env, o.log); err != nil {
-					return cmdenv.LocalError(fmt.Errorf("read log: %w", err))
+					return exit.LocalError(fmt.Errorf("read log: %w", err))
 				}
 			}
 			f, err := os.OpenFile(o.out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("create bundle: %w", err), "choose another path with --out; existing files are not overwritten")
+				return exit.LocalError(fmt.Errorf("create bundle: %w", err), "choose another path with --out; existing files are not overwritten")
 			}
 			m, err := bundle.Write(c.Context(), bundle.Config{Config: *cfg, Version: cmdenv.BuildVersion().Version, Log: log, Now: now}, f)
 			info, serr := f.Stat()
 			if err := errors.Join(err, serr, f.Close()); err != nil {
-				return cmdenv.LocalError(errors.Join(err, os.Remove(o.out)))
+				return exit.LocalError(errors.Join(err, os.Remove(o.out)))
 			}
 			for _, missing := range m.Missing {
 				env.Infof("not in the bundle: %s: %s", missing.What, missing.Why)

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/heads"
 	"github.com/creto-systems/creto/ops/doctor"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -59,14 +61,14 @@ reached. --strict also exits with 1 on a warning.`,
 		Example: "  creto doctor\n  creto doctor -o json --strict\n  creto doctor --tenant-only --token-file acme/read-token\n  sudo -u creto creto doctor --dir /var/lib/creto",
 		RunE: func(c *cobra.Command, _ []string) error {
 			report := &doctor.Report{Now: time.Now()}
-			code := cmdenv.ExitLocal
+			code := exit.Local
 			switch s := env.Settings; {
 			case tenantOnly && (dir != "" || !s.HasCluster() || s.Tenant.IsZero()):
-				return cmdenv.UsageError(errors.New("--tenant-only needs a cluster and a tenant"), "pass --addr, --ca and --tenant, and omit --dir")
+				return exit.UsageError(errors.New("--tenant-only needs a cluster and a tenant"), "pass --addr, --ca and --tenant, and omit --dir")
 			case tenantOnly:
 				switch status.Code(checkTenant(c.Context(), env, report, s.Addrs, true)) {
 				case codes.Unavailable, codes.DeadlineExceeded:
-					code = cmdenv.ExitUnavailable
+					code = exit.Unavailable
 				default:
 					checkHistory(c.Context(), env, report, s.Addrs)
 				}
@@ -93,12 +95,12 @@ reached. --strict also exits with 1 on a warning.`,
 					env.Infof("note: no tenant was checked; for that, run creto doctor --tenant-only with the tenant's credentials")
 				}
 				if !slices.ContainsFunc(nodes, func(n doctor.Node) bool { return n.Status != nil || n.Listening }) {
-					code = cmdenv.ExitUnavailable
+					code = exit.Unavailable
 				}
 			}
 			v, err := printFindings(env, report)
 			if err == nil && (v.Failures > 0 || strict && v.Warnings > 0) {
-				return &cmdenv.Failure{Code: code, Err: errors.New("a check failed"), Silent: true}
+				return &exit.Failure{Code: code, Err: errors.New("a check failed"), Silent: true}
 			}
 			return err
 		},
@@ -112,7 +114,7 @@ reached. --strict also exits with 1 on a warning.`,
 
 func surveyCluster(ctx context.Context, env *cmdenv.Env) ([]doctor.Node, error) {
 	if len(env.Settings.Addrs) == 0 || env.Settings.CA == "" {
-		return nil, cmdenv.UsageError(errors.New("no cluster and no node directory"),
+		return nil, exit.UsageError(errors.New("no cluster and no node directory"),
 			"pass --addr, --ca, --cert and --key to check a cluster, or --dir to check a node on this machine",
 			"with a login, pass --tenant-only; for the nodes of a cluster from setup, `creto setup --export DIR` writes an admin's certificate")
 	}
@@ -175,7 +177,7 @@ func checkHistory(ctx context.Context, env *cmdenv.Env, report *doctor.Report, a
 		defer cl.Close()
 		h.Restored, err = env.Settings.CompareHead(ctx, cl)
 	}
-	if rollback, ok := errors.AsType[*cmdenv.RollbackError](err); ok {
+	if rollback, ok := errors.AsType[*heads.RollbackError](err); ok {
 		h.Accept = rollback.KeepHint()
 	}
 	h.Err = err

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/pemfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
@@ -35,7 +36,7 @@ import (
 func readNodeDirectory(c *cobra.Command, env *cmdenv.Env, dir string) (doctor.Directory, error) {
 	path := filepath.Join(dir, datadir.ConfigFile)
 	if _, err := os.Stat(path); err != nil {
-		return doctor.Directory{}, cmdenv.LocalError(err, "pass the directory that has node.yaml, and run the command as the node's user")
+		return doctor.Directory{}, exit.LocalError(err, "pass the directory that has node.yaml, and run the command as the node's user")
 	}
 	d := doctor.Directory{Node: doctor.Node{Dir: dir}}
 	cfg, _, err := cmdenv.NodeConfig(env, c, path)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/setup/nodeupdate"
@@ -36,7 +37,7 @@ shows it as healthy.`,
 		Example: "  creto cluster drain --addr 10.0.0.2:7401\n  creto cluster drain --addr 10.0.0.2:7401 --wait 10m",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if len(env.Settings.Addrs) != 1 {
-				return cmdenv.UsageError(fmt.Errorf("%d addresses", len(env.Settings.Addrs)), "pass exactly one node with --addr HOST:PORT")
+				return exit.UsageError(fmt.Errorf("%d addresses", len(env.Settings.Addrs)), "pass exactly one node with --addr HOST:PORT")
 			}
 			req := new(cretov1.DrainRequest)
 			if wait != 0 {
@@ -54,8 +55,8 @@ shows it as healthy.`,
 					return err
 				}
 				if n := r.GetRunningCalls(); n > 0 {
-					return &cmdenv.Failure{
-						Code: cmdenv.ExitUnavailable, Err: fmt.Errorf("calls still running after %v: %d", wait, n),
+					return &exit.Failure{
+						Code: exit.Unavailable, Err: fmt.Errorf("calls still running after %v: %d", wait, n),
 						Hints: []string{"run the command again, or restart the node, which ends them"},
 					}
 				}

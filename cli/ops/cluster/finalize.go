@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/signing"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/setup/finalize"
@@ -75,12 +76,12 @@ before it takes effect.`,
 					return env.PrintObject(viewFinalize(r))
 				})
 			}
-			k, signer, err := env.Signer(c.Context(), cmdenv.ByAdmin)
+			k, signer, err := signing.Signer(c.Context(), env, signing.ByAdmin)
 			if err != nil {
 				return err
 			}
 			return leaderCall(c.Context(), env, func(ctx context.Context, cl *creto.Client) error {
-				w, err := env.ActAs(ctx, cl, k, signer)
+				w, err := signing.ActAs(ctx, env, cl, k, signer)
 				if err != nil {
 					return err
 				}

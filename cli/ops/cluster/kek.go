@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -62,11 +64,11 @@ over a secure channel.`,
 		Args:    cmdenv.ExactArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := keyring.CreateFile(args[0], rand.Reader); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			k, err := keyring.LoadFile(args[0], rand.Reader)
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			return env.PrintObject(kekCreated{args[0], k.ID().String()})
 		},
@@ -125,9 +127,9 @@ or write addenda. Requires an admin key (--as or CRETO_ADMIN).`,
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := keyring.ParseID(args[0])
 			if err != nil {
-				return cmdenv.UsageError(err, "creto kek status shows the ids of a node's keys")
+				return exit.UsageError(err, "creto kek status shows the ids of a node's keys")
 			}
-			return env.DoBody(c.Context(), cmdenv.ByAdmin, ledger.KindKEKRotate, func(*cmdenv.Actor) (interface{ Encode() ([]byte, error) }, error) {
+			return signing.DoBody(c.Context(), env, signing.ByAdmin, ledger.KindKEKRotate, func(*signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
 				return &ledger.KEKBody{KEK: id}, nil
 			})
 		},

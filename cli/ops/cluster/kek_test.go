@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/keyring"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/server/offline"
@@ -36,7 +37,7 @@ func TestKEKState(t *testing.T) {
 func TestRestoreExplainsMissingKEK(t *testing.T) {
 	missing := &offline.KEKError{Err: keyring.ErrNoKEK}
 	f := cmdenv.Explain(offlineError(fmt.Errorf("restore: %w", missing)))
-	if want := []string{missing.Hint()}; f.Code != cmdenv.ExitLocal || !slices.Equal(f.Hints, want) {
-		t.Errorf("got exit code %d and hints %q, want %d and %q", f.Code, f.Hints, cmdenv.ExitLocal, want)
+	if want := []string{missing.Hint()}; f.Code != exit.Local || !slices.Equal(f.Hints, want) {
+		t.Errorf("got exit code %d and hints %q, want %d and %q", f.Code, f.Hints, exit.Local, want)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -64,7 +66,7 @@ func findLogKey(ctx context.Context, c *creto.Client, public [32]byte) (logKeyVi
 var errConcurrentRotation = logKeyRefusal(errors.New("another admin changed the log keys at the same time"), "run `creto cluster log-key list`")
 
 func logKeyRefusal(err error, hint string) error {
-	return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err, Hints: []string{hint}}
+	return &exit.Failure{Code: exit.Refused, Err: err, Hints: []string{hint}}
 }
 
 func newLogKeyCmd(env *cmdenv.Env) *cobra.Command {
@@ -103,7 +105,7 @@ func newLogKeyAddCmd(env *cmdenv.Env) *cobra.Command {
 until one is retired. Requires an admin key with the security role (--as or CRETO_ADMIN).`,
 		Example: "  creto cluster log-key add --as admin/admin.key",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 				key, err := addLogKey(ctx, w)
 				if err != nil {
 					return err
@@ -115,7 +117,7 @@ until one is retired. Requires an admin key with the security role (--as or CRET
 	}
 }
 
-func addLogKey(ctx context.Context, w *cmdenv.Actor) (logKeyView, error) {
+func addLogKey(ctx context.Context, w *signing.Actor) (logKeyView, error) {
 	prepared, err := cretov1.NewLogKeyServiceClient(w.Client).PrepareLogKey(ctx, &cretov1.PrepareLogKeyRequest{})
 	if err != nil {
 		return logKeyView{}, err
@@ -144,7 +146,7 @@ creto cluster log-key add do not verify later proofs. A majority of voters must 
 key. Requires an admin key with the security role (--as or CRETO_ADMIN).`,
 		Example: "  creto cluster log-key retire --as admin/admin.key",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 				key, err := retireLogKey(ctx, w, newer)
 				if err != nil {
 					return err
@@ -158,7 +160,7 @@ key. Requires an admin key with the security role (--as or CRETO_ADMIN).`,
 	return c
 }
 
-func retireLogKey(ctx context.Context, w *cmdenv.Actor, newer bool) (logKeyView, error) {
+func retireLogKey(ctx context.Context, w *signing.Actor, newer bool) (logKeyView, error) {
 	keys, err := listLogKeys(ctx, w.Client)
 	if err != nil {
 		return logKeyView{}, err

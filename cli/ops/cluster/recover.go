@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/internal/boundedfile"
@@ -101,7 +103,7 @@ including this one.`,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || out == "" {
-				return cmdenv.UsageError(errors.New("--dir and --out are required"), "pass the node's directory with --dir and the statement file with --out")
+				return exit.UsageError(errors.New("--dir and --out are required"), "pass the node's directory with --dir and the statement file with --out")
 			}
 			var voters []nhi.ID
 			for _, text := range keep {
@@ -122,7 +124,7 @@ including this one.`,
 			st.StopAgents = stop
 			raw, err := st.Encode()
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			if err := createNew(out, raw); err != nil {
 				return err
@@ -157,15 +159,15 @@ admins over a separate channel.`,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
+				return exit.UsageError(errors.New("no file"), "pass --out FILE")
 			}
 			raw, err := boundedfile.Read(args[0], maxStatement)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("read statement: %w", err))
+				return exit.LocalError(fmt.Errorf("read statement: %w", err))
 			}
 			st, err := ledger.DecodeContinuation(raw)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("read statement: %w", err))
+				return exit.LocalError(fmt.Errorf("read statement: %w", err))
 			}
 			v := viewStatement(args[0], raw, st)
 			env.Infof("%s; ledger %s, from epoch %d on, voters %s; sha256 %s", v.How, v.LedgerID[:16], v.Epoch, strings.Join(v.Voters, " "), v.Digest)
@@ -186,20 +188,20 @@ admins over a separate channel.`,
 func signStatement(ctx context.Context, env *cmdenv.Env, out, digest string, statement []byte,
 	sign func(key nhi.Signer, admin nhi.ID, statement []byte) (ledger.AdminSignature, error),
 ) error {
-	k, key, err := env.Signer(ctx, cmdenv.ByAdmin)
+	k, key, err := signing.Signer(ctx, env, signing.ByAdmin)
 	if err != nil {
 		return err
 	}
 	if k.Role != "admin" {
-		return cmdenv.UsageError(fmt.Errorf("expected an admin key, got a key with role %q", k.Role), "pass an admin key with --as")
+		return exit.UsageError(fmt.Errorf("expected an admin key, got a key with role %q", k.Role), "pass an admin key with --as")
 	}
 	sig, err := sign(key, k.ID, statement)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	b, err := sig.Encode()
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	if err := createNew(out, b); err != nil {
 		return err
@@ -218,7 +220,7 @@ of the voters in the statement. Fails if the log has changed or too few admins h
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || statement == "" || len(sigs) == 0 {
-				return cmdenv.UsageError(errors.New("missing directory, statement or signature"), "pass --dir, --statement and --signature")
+				return exit.UsageError(errors.New("missing directory, statement or signature"), "pass --dir, --statement and --signature")
 			}
 			return finish(env, statement, sigs, func(s *ledger.SignedContinuation) error {
 				return cmdenv.AsOwner(dir, func() error { return offline.FinishRecovery(dir, s) })
@@ -235,19 +237,19 @@ of the voters in the statement. Fails if the log has changed or too few admins h
 func finish(env *cmdenv.Env, statement string, sigs []string, do func(*ledger.SignedContinuation) error) error {
 	raw, err := boundedfile.Read(statement, maxStatement)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read statement: %w", err))
+		return exit.LocalError(fmt.Errorf("read statement: %w", err))
 	}
 	st, err := ledger.DecodeContinuation(raw)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read statement: %w", err))
+		return exit.LocalError(fmt.Errorf("read statement: %w", err))
 	}
 	signed, err := offline.JoinSignatures(raw, sigs)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read signatures: %w", err))
+		return exit.LocalError(fmt.Errorf("read signatures: %w", err))
 	}
 	if err := do(signed); err != nil {
 		if st.How == ledger.Restored && errors.Is(err, ledger.ErrContinuation) && errors.Is(err, nhi.ErrBadSignature) {
-			return cmdenv.LocalError(err,
+			return exit.LocalError(err,
 				"if this admin rotated their key after the backup, the backup knows only the earlier key: sign again with the *.old file beside the key",
 				"otherwise the signature is for another statement: sign "+statement)
 		}
@@ -298,23 +300,23 @@ func offlineError(err error) error {
 		{offline.ErrLogShort, "this log cannot be recovered; use the survivor with the longest log, or restore a backup"},
 	} {
 		if errors.Is(err, e.is) {
-			return cmdenv.LocalError(err, e.hint)
+			return exit.LocalError(err, e.hint)
 		}
 	}
 	if k, ok := errors.AsType[*offline.KEKError](err); ok {
-		return cmdenv.LocalError(err, k.Hint())
+		return exit.LocalError(err, k.Hint())
 	}
-	return cmdenv.LocalError(err)
+	return exit.LocalError(err)
 }
 
 func createNew(path string, b []byte) (err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write %s: %w", path, err))
+		return exit.LocalError(fmt.Errorf("write %s: %w", path, err))
 	}
 	_, err = f.Write(b)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return cmdenv.LocalError(fmt.Errorf("write %s: %w", path, err))
+		return exit.LocalError(fmt.Errorf("write %s: %w", path, err))
 	}
 	return nil
 }
@@ -392,20 +394,20 @@ reads the archive. If it cannot, the checklist says so, and the restore continue
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, args []string) error {
 			if cfg.Dir == "" || len(nodes) == 0 {
-				return cmdenv.UsageError(errors.New("--dir and --node are required"), "pass --dir, and --node HOST for each node")
+				return exit.UsageError(errors.New("--dir and --node are required"), "pass --dir, and --node HOST for each node")
 			}
 			for _, text := range nodes {
 				n, err := datadir.ParseInitNode(text)
 				if err != nil {
-					return cmdenv.UsageError(fmt.Errorf("--node %w", err))
+					return exit.UsageError(fmt.Errorf("--node %w", err))
 				}
 				cfg.Nodes = append(cfg.Nodes, n)
 			}
 			if cfg.KEK != "" && cfg.KEKs != "" {
-				return cmdenv.UsageError(errors.New("--kek and --keks cannot be used together"), "add the key file to the list in --keks")
+				return exit.UsageError(errors.New("--kek and --keks cannot be used together"), "add the key file to the list in --keks")
 			}
 			if err := datadir.CheckArchive(cfg.Archive); err != nil {
-				return cmdenv.UsageError(fmt.Errorf("--archive: %w", err))
+				return exit.UsageError(fmt.Errorf("--archive: %w", err))
 			}
 			cleanup, err := openRestoreSource(c.Context(), env, &cfg, args[0], until)
 			defer cleanup()
@@ -421,7 +423,7 @@ reads the archive. If it cannot, the checklist says so, and the restore continue
 			}
 			raw, err := r.Statement.Encode()
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			v := restoreView{
 				statementView: viewStatement(r.File, raw, r.Statement), Dir: cfg.Dir, Nodes: r.NodeDirs, CADir: r.CADir, Leaves: cmdenv.Count(r.Backup.Leaves),
@@ -474,7 +476,7 @@ func newRestoreFinishCmd(env *cmdenv.Env) *cobra.Command {
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || len(sigs) == 0 {
-				return cmdenv.UsageError(errors.New("missing directory or signature"), "pass --dir and --signature")
+				return exit.UsageError(errors.New("missing directory or signature"), "pass --dir and --signature")
 			}
 			return finish(env, dir+"/"+offline.StatementFile, sigs, func(s *ledger.SignedContinuation) error { return offline.FinishRestore(dir, s) })
 		},

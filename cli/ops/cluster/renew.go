@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	"github.com/creto-systems/creto/server/datadir"
 )
@@ -52,11 +54,11 @@ cluster at --addr. The request is signed with DIR/admin.key, or with the key in 
 			var err error
 			switch caDir := cmp.Or(ca, datadir.OwnCADir(dir)); {
 			case r.ReplaceCA && ca == "":
-				return cmdenv.UsageError(errors.New("--replace-ca needs the new CA"), "pass its directory with --ca-dir")
+				return exit.UsageError(errors.New("--replace-ca needs the new CA"), "pass its directory with --ca-dir")
 			case caDir != "":
 				expires, err = renewOffline(caDir, dir, r)
 			case r.TTL != 0 || len(env.Settings.Addrs) == 0:
-				return cmdenv.UsageError(errors.New("no certificate authority"), "pass its directory with --ca-dir",
+				return exit.UsageError(errors.New("no certificate authority"), "pass its directory with --ca-dir",
 					"an admin with a valid certificate can pass --addr instead, without --ttl")
 			default:
 				expires, err = renewOnline(c.Context(), env, dir)
@@ -78,31 +80,31 @@ func renewOffline(ca, dir string, r datadir.Renewal) (time.Time, error) {
 	expires, err := r.Run(ca, dir, time.Now())
 	switch {
 	case errors.Is(err, datadir.ErrOlderCA):
-		return expires, cmdenv.LocalError(err, "this CA was probably retired; pass the cluster's current CA with --ca-dir",
+		return expires, exit.LocalError(err, "this CA was probably retired; pass the cluster's current CA with --ca-dir",
 			"only if the cluster went back to this CA, add --allow-older-ca")
 	case errors.Is(err, datadir.ErrOtherCA):
-		return expires, cmdenv.LocalError(err, "check that the CA belongs to this cluster; if it replaced the previous CA, add --replace-ca")
+		return expires, exit.LocalError(err, "check that the CA belongs to this cluster; if it replaced the previous CA, add --replace-ca")
 	}
-	return expires, cmdenv.LocalOr(err)
+	return expires, exit.LocalOr(err)
 }
 
 func renewOnline(ctx context.Context, env *cmdenv.Env, dir string) (expires time.Time, err error) {
 	files := datadir.SVIDFiles(dir)
 	old, err := spiffe.LoadSVID(files)
 	if err != nil {
-		return expires, cmdenv.LocalError(err)
+		return expires, exit.LocalError(err)
 	}
 	if old.Principal().Role != spiffe.RoleAdmin {
-		return expires, cmdenv.UsageError(fmt.Errorf("%s is not an admin certificate", files.Cert), "pass the CA's directory with --ca-dir")
+		return expires, exit.UsageError(fmt.Errorf("%s is not an admin certificate", files.Cert), "pass the CA's directory with --ca-dir")
 	}
 	env.Settings.PrepareRenewal(dir)
-	err = env.Act(ctx, cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+	err = signing.Act(ctx, env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 		svid, bundle, err := w.Admin().Renew(ctx, w.Client, old, false)
 		if err != nil {
 			return err
 		}
 		expires = svid.Certificate().NotAfter
-		return cmdenv.LocalOr(datadir.SaveSVID(files, svid, bundle))
+		return exit.LocalOr(datadir.SaveSVID(files, svid, bundle))
 	})
 	return expires, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ops/backups"
 	"github.com/creto-systems/creto/server/offline"
 )
@@ -19,13 +20,13 @@ func openRestoreSource(ctx context.Context, env *cmdenv.Env, cfg *offline.Restor
 	cleanup = func() {}
 	switch isURL := strings.HasPrefix(source, "s3://") || strings.HasPrefix(source, "file://"); {
 	case !isURL && until != "":
-		return cleanup, cmdenv.UsageError(errors.New("--until needs the log of continuous backups"), "pass the nodes' backups URL instead of a file")
+		return cleanup, exit.UsageError(errors.New("--until needs the log of continuous backups"), "pass the nodes' backups URL instead of a file")
 	case !isURL:
 		cfg.Backup = source
 		cfg.Trust, err = verifyRestoreFiles(ctx, env, source, cfg.Keyring)
 		return cleanup, err
 	case env.Settings.Trust == "" || cfg.Keyring != "":
-		return cleanup, cmdenv.UsageError(errors.New("a URL needs --trust, and takes no --keyring"))
+		return cleanup, exit.UsageError(errors.New("a URL needs --trust, and takes no --keyring"))
 	}
 	var fetch backups.FetchConfig
 	if until != "" {
@@ -35,7 +36,7 @@ func openRestoreSource(ctx context.Context, env *cmdenv.Env, cfg *offline.Restor
 	}
 	fetch.Dir, err = os.MkdirTemp(filepath.Dir(filepath.Clean(cfg.Dir)), ".creto-restore-")
 	if err != nil {
-		return cleanup, cmdenv.LocalError(err)
+		return cleanup, exit.LocalError(err)
 	}
 	return func() { _ = os.RemoveAll(fetch.Dir) }, downloadBackup(ctx, env, cfg, source, fetch)
 }

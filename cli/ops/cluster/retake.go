@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/server"
 )
 
@@ -39,7 +40,7 @@ node in those two cases. A cluster of one node has no copy, so restore a backup 
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if dir == "" {
-				return cmdenv.UsageError(errors.New("no directory"), "pass the stopped node's directory with --dir")
+				return exit.UsageError(errors.New("no directory"), "pass the stopped node's directory with --dir")
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
@@ -49,7 +50,7 @@ node in those two cases. A cluster of one node has no copy, so restore a backup 
 				return err
 			})
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			if err := env.PrintObject(retakeView{dir, r.From, cmdenv.Count(r.Index), cmdenv.Count(r.Epoch), cmdenv.Count(r.Mark.Epoch), r.Evidence}); err != nil {
 				return err

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/server/offline"
@@ -67,7 +68,7 @@ correct binary instead.`,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || out == "" {
-				return cmdenv.UsageError(errors.New("--dir and --out are required"), "pass the node's directory with --dir and the statement file with --out")
+				return exit.UsageError(errors.New("--dir and --out are required"), "pass the node's directory with --dir and the statement file with --out")
 			}
 			var p *offline.Poison
 			err := cmdenv.AsOwner(dir, func() (err error) {
@@ -75,11 +76,11 @@ correct binary instead.`,
 				return err
 			})
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			raw, err := p.Skip.Encode()
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			if err := createNew(out, raw); err != nil {
 				return err
@@ -102,7 +103,7 @@ func readSkip(file string) ([]byte, *ledger.Skip, error) {
 			return raw, s, nil
 		}
 	}
-	return nil, nil, cmdenv.LocalError(fmt.Errorf("read statement: %w", err))
+	return nil, nil, exit.LocalError(fmt.Errorf("read statement: %w", err))
 }
 
 func newSkipSignCmd(env *cmdenv.Env) *cobra.Command {
@@ -115,7 +116,7 @@ signature to --out. Compare its SHA-256 hash with the other admins over a separa
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
-				return cmdenv.UsageError(errors.New("no file"), "pass --out FILE")
+				return exit.UsageError(errors.New("no file"), "pass --out FILE")
 			}
 			raw, s, err := readSkip(args[0])
 			if err != nil {
@@ -142,7 +143,7 @@ this node.`,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
 			if dir == "" || statement == "" || len(sigs) == 0 {
-				return cmdenv.UsageError(errors.New("missing directory, statement or signature"), "pass --dir, --statement and --signature")
+				return exit.UsageError(errors.New("missing directory, statement or signature"), "pass --dir, --statement and --signature")
 			}
 			raw, s, err := readSkip(statement)
 			if err != nil {
@@ -150,7 +151,7 @@ this node.`,
 			}
 			signed, err := offline.JoinSkip(raw, sigs)
 			if err != nil {
-				return cmdenv.LocalError(fmt.Errorf("read signatures: %w", err))
+				return exit.LocalError(fmt.Errorf("read signatures: %w", err))
 			}
 			var file string
 			err = cmdenv.AsOwner(dir, func() (err error) {
@@ -158,7 +159,7 @@ this node.`,
 				return err
 			})
 			if err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			if err := env.PrintObject(viewSkip(file, raw, s)); err != nil {
 				return err

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/canon"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -150,13 +152,13 @@ Requires an admin key (--as or CRETO_ADMIN).`,
 		RunE: func(c *cobra.Command, args []string) error {
 			index, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {
-				return cmdenv.UsageError(fmt.Errorf("INDEX %q is not a number", args[0]))
+				return exit.UsageError(fmt.Errorf("INDEX %q is not a number", args[0]))
 			}
 			body, err := (&ledger.TimeClearBody{Index: index}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+			return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Do(ctx, ledger.KindTimeClear, body)
 				if err != nil {
 					return err

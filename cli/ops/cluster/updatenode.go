@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/setup/nodeupdate"
 )
 
@@ -32,13 +33,13 @@ would cost the cluster its quorum, and it continues if your connection breaks.`,
 	drainFlags(c, &cfg.Wait, &cfg.Delay, nodeupdate.DefaultWait)
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if cfg.Dir == "" || cmdenv.IsTerminal(env.In) {
-			return cmdenv.UsageError(errors.New("--dir and a tar archive on standard input are required"), "`creto setup FILE` prints the whole command")
+			return exit.UsageError(errors.New("--dir and a tar archive on standard input are required"), "`creto setup FILE` prints the whole command")
 		}
 		if cfg.Wait <= 0 || cfg.Delay < 0 {
-			return cmdenv.UsageError(errors.New("--wait must be positive, and --delay must not be negative"))
+			return exit.UsageError(errors.New("--wait must be positive, and --delay must not be negative"))
 		}
 		if cfg.Files, err = nodeupdate.ReadArchive(env.In); err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // a lost connection must not leave the node drained
 		lock := flock.New(filepath.Join(cfg.Dir, "update.lock"))
@@ -52,10 +53,10 @@ would cost the cluster its quorum, and it continues if your connection breaks.`,
 			return err
 		})
 		if err != nil {
-			return cmdenv.LocalError(err)
+			return exit.LocalError(err)
 		}
 		cfg.Version = cmdenv.BuildVersion().Version
-		return cmdenv.LocalOr(nodeupdate.Run(c.Context(), cfg))
+		return exit.LocalOr(nodeupdate.Run(c.Context(), cfg))
 	}
 	return c
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/update"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -65,7 +67,7 @@ Signed by an admin (--as or CRETO_ADMIN) who is an update approver; see "creto u
 		var body update.AcceptBody
 		if replaces != "" {
 			if body.ReplacesKey, err = nhi.ParseKeyID(replaces); err != nil {
-				return cmdenv.UsageError(fmt.Errorf("--replace-key %q is not a key ID", replaces), "see release_key_id in `creto update list -o json`")
+				return exit.UsageError(fmt.Errorf("--replace-key %q is not a key ID", replaces), "see release_key_id in `creto update list -o json`")
 			}
 		}
 		release, err := verifyBundle(env, args[0], keyPath)
@@ -73,7 +75,7 @@ Signed by an admin (--as or CRETO_ADMIN) who is an update approver; see "creto u
 			return err
 		}
 		body.Release = *release.Signed
-		return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+		return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 			if err := bundle.CheckCluster(ctx, w.Client, release); err != nil {
 				return bundleError(args[0], err)
 			}
@@ -133,9 +135,9 @@ Get --key-id from the person who holds the key, not from the cluster.`,
 			return err
 		}
 		if body.Key, err = nhi.ParseKeyID(keyID); err != nil {
-			return cmdenv.UsageError(fmt.Errorf("--key-id %q is not a key ID", keyID), "`creto admin create` prints the ID of a new admin's key")
+			return exit.UsageError(fmt.Errorf("--key-id %q is not a key ID", keyID), "`creto admin create` prints the ID of a new admin's key")
 		}
-		return env.Act(c.Context(), cmdenv.ByAdmin, func(ctx context.Context, w *cmdenv.Actor) error {
+		return signing.Act(c.Context(), env, signing.ByAdmin, func(ctx context.Context, w *signing.Actor) error {
 			result, tally, err := submitVote(ctx, env, w, update.KindEnroll, body)
 			if err != nil {
 				return err
@@ -146,10 +148,10 @@ Get --key-id from the person who holds the key, not from the cluster.`,
 	return c
 }
 
-func submitVote(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, kind string, body any) (*creto.Result, update.Tally, error) {
+func submitVote(ctx context.Context, env *cmdenv.Env, w *signing.Actor, kind string, body any) (*creto.Result, update.Tally, error) {
 	var tally update.Tally
 	if !w.Tenant().IsZero() {
-		return nil, tally, cmdenv.UsageError(fmt.Errorf("the signing key has the role %q, not admin", w.Key.Role), "pass an admin's key with --as")
+		return nil, tally, exit.UsageError(fmt.Errorf("the signing key has the role %q, not admin", w.Key.Role), "pass an admin's key with --as")
 	}
 	result, err := w.Do(ctx, kind, canon.MustMarshal(body))
 	if err != nil {
@@ -197,5 +199,5 @@ func explainRefusal(err error) error {
 	case update.ReasonEnrolled:
 		hint = "this admin is already an update approver"
 	}
-	return &cmdenv.Failure{Code: cmdenv.Explain(err).Code, Err: err, Hints: []string{hint}}
+	return &exit.Failure{Code: cmdenv.Explain(err).Code, Err: err, Hints: []string{hint}}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/update"
 	bundle "github.com/creto-systems/creto/ops/update"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -42,7 +43,7 @@ creto_VERSION_OS_ARCH for this machine, or else creto. This command restarts not
 	c.Flags().StringVar(&name, "file", "", "install only this file of the bundle")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if (dir == "") == (binary == "") {
-			return cmdenv.UsageError(errors.New("pass either --dir or --binary"))
+			return exit.UsageError(errors.New("pass either --dir or --binary"))
 		}
 		in, err := env.Open(args[0])
 		if err != nil {
@@ -59,7 +60,7 @@ creto_VERSION_OS_ARCH for this machine, or else creto. This command restarts not
 		}
 		files, err := selectFiles(&r.Release, name, binary != "")
 		if err != nil {
-			return cmdenv.LocalError(err, "choose one with --file")
+			return exit.LocalError(err, "choose one with --file")
 		}
 		v := installView{Version: r.Version, Path: dir, Changed: true, Files: cmdenv.Map(files, func(f update.File) string { return f.Name })}
 		if binary == "" {

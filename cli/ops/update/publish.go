@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/ledger/update"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/keyfile"
@@ -48,7 +50,7 @@ the private key away from the cluster. Give the public key to the admins over a 
 	c.Flag("suite").Usage = fmt.Sprintf("signature `SUITE` of the key: %s (default: %s)", strings.Join(cmdenv.SuiteNames(), " or "), suite)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if out == "" {
-			return cmdenv.UsageError(errors.New("no file for the key"), "pass --out FILE")
+			return exit.UsageError(errors.New("no file for the key"), "pass --out FILE")
 		}
 		key, err := suite.GenerateKey(rand.Reader)
 		if err != nil {
@@ -59,7 +61,7 @@ the private key away from the cluster. Give the public key to the admins over a 
 		if err := env.WriteKey(c.Context(), out, file, plain); err != nil {
 			return err
 		}
-		if err := cmdenv.CreateFile(out+".pub", bundle.FormatPublicKey(public)); err != nil {
+		if err := durable.CreateFile(out+".pub", bundle.FormatPublicKey(public)); err != nil {
 			return errors.Join(err, os.Remove(out))
 		}
 		if err := os.Chmod(out+".pub", 0o644); err != nil {
@@ -89,7 +91,7 @@ names. With --created, the same inputs produce the same bundle.`, update.MaxFile
 	f.StringVar(&out, "out", "", "file to write the bundle to")
 	c.RunE = func(c *cobra.Command, paths []string) error {
 		if manifest.Version == "" || keyPath == "" || out == "" {
-			return cmdenv.UsageError(errors.New("--version, --signing-key and --out are required"))
+			return exit.UsageError(errors.New("--version, --signing-key and --out are required"))
 		}
 		manifest.Version = strings.TrimPrefix(manifest.Version, "v")
 		if !f.Changed("feature-level") {
@@ -108,10 +110,10 @@ names. With --created, the same inputs produce the same bundle.`, update.MaxFile
 			return err
 		}
 		if file.Role != releaseRole {
-			return cmdenv.LocalError(fmt.Errorf("%s is not a release key: its role is %q", keyPath, file.Role), "create one with `creto update keygen`")
+			return exit.LocalError(fmt.Errorf("%s is not a release key: its role is %q", keyPath, file.Role), "create one with `creto update keygen`")
 		}
 		if slices.ContainsFunc(paths, func(path string) bool { return sameFile(path, keyPath) }) {
-			return cmdenv.UsageError(fmt.Errorf("the files include the private key %s", keyPath), "remove it from the list of files")
+			return exit.UsageError(fmt.Errorf("the files include the private key %s", keyPath), "remove it from the list of files")
 		}
 		w, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 		if err != nil {

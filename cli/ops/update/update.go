@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/update"
 	bundle "github.com/creto-systems/creto/ops/update"
 )
@@ -25,18 +26,18 @@ No step needs a network beyond the cluster. See docs/operations/air-gap.md.`,
 // bundleError gives an error about a bundle its exit code and hint.
 func bundleError(path string, err error) error {
 	fail := func(code int, hint string) error {
-		return &cmdenv.Failure{Code: code, Err: fmt.Errorf("%s: %w", cmdenv.InputName(path), err), Hints: []string{hint}}
+		return &exit.Failure{Code: code, Err: fmt.Errorf("%s: %w", cmdenv.InputName(path), err), Hints: []string{hint}}
 	}
 	const fetchAgain = "do not use this file; get a new copy from its publisher"
 	switch {
 	case errors.Is(err, bundle.ErrMalformed):
-		return fail(cmdenv.ExitMalformed, fetchAgain)
+		return fail(exit.Malformed, fetchAgain)
 	case errors.Is(err, update.ErrSignature):
-		return fail(cmdenv.ExitSignature, fetchAgain)
+		return fail(exit.Signature, fetchAgain)
 	case errors.Is(err, bundle.ErrUntrusted):
-		return fail(cmdenv.ExitUntrusted, "get the publisher's public key over a trusted channel; never take it from the bundle")
+		return fail(exit.Untrusted, "get the publisher's public key over a trusted channel; never take it from the bundle")
 	case errors.Is(err, bundle.ErrRefused):
-		return fail(cmdenv.ExitRefused, "see `creto update list` and `creto cluster status`")
+		return fail(exit.Refused, "see `creto update list` and `creto cluster status`")
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/update"
 	bundle "github.com/creto-systems/creto/ops/update"
 )
@@ -50,7 +51,7 @@ func releaseKeyFlag(c *cobra.Command, path *string) {
 
 func verifyBundle(env *cmdenv.Env, path, keyPath string) (*bundle.Release, error) {
 	if keyPath == "" {
-		return nil, cmdenv.UsageError(errors.New("no release key"), "pass the publisher's public key with --release-key FILE")
+		return nil, exit.UsageError(errors.New("no release key"), "pass the publisher's public key with --release-key FILE")
 	}
 	text, err := env.ReadText(keyPath, maxPublicKeyFile)
 	if err != nil {
@@ -58,7 +59,7 @@ func verifyBundle(env *cmdenv.Env, path, keyPath string) (*bundle.Release, error
 	}
 	key, err := bundle.ParsePublicKey(text)
 	if err != nil {
-		return nil, cmdenv.LocalError(fmt.Errorf("%s: %w", keyPath, err), "--release-key takes the .pub file that `creto update keygen` writes")
+		return nil, exit.LocalError(fmt.Errorf("%s: %w", keyPath, err), "--release-key takes the .pub file that `creto update keygen` writes")
 	}
 	in, err := env.Open(path)
 	if err != nil {

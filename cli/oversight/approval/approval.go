@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -51,7 +52,7 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			env.Settings.SayOwnOnly(env.Err, "your own requests, and pending ones that ask you")
 			if _, ok := kind.ParseState(state); !ok && state != "" {
-				return cmdenv.UsageError(fmt.Errorf("--state %q is not one of %s", state, strings.Join(states, ", ")))
+				return exit.UsageError(fmt.Errorf("--state %q is not one of %s", state, strings.Join(states, ", ")))
 			}
 			req := &cretov1.ListApprovalsRequest{State: state, IncludeAllowed: allowed}
 			if eligible != "" {

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -38,11 +40,11 @@ for a minute, and needs a request that was made with the agent's API token. Use 
 			}
 			var action nhi.Digest
 			if n, err := cmdenv.DecodeHex(action[:], digest); digest != "" && (err != nil || n != len(action)) {
-				return cmdenv.UsageError(fmt.Errorf("--action-digest %q is not 64 hexadecimal digits", digest))
+				return exit.UsageError(fmt.Errorf("--action-digest %q is not 64 hexadecimal digits", digest))
 			}
-			return asAgent(c.Context(), env, func(ctx context.Context, w *cmdenv.Actor) error {
+			return asAgent(c.Context(), env, func(ctx context.Context, w *signing.Actor) error {
 				if callToken {
-					return cmdenv.UsageError(errors.New("--call-token requires the agent's API token, not its key"),
+					return exit.UsageError(errors.New("--call-token requires the agent's API token, not its key"),
 						"request and claim without --agent and --as, with the token from `creto agent env NAME --api`")
 				}
 				if digest == "" {
@@ -126,22 +128,22 @@ func newApprovalReportCmd(env *cmdenv.Env) *cobra.Command {
 				return err
 			}
 			if token == "" {
-				return cmdenv.UsageError(errors.New("no fencing token"), "pass --token with the token that `creto approval claim` printed")
+				return exit.UsageError(errors.New("no fencing token"), "pass --token with the token that `creto approval claim` printed")
 			}
 			var t kind.FencingToken
 			if n, err := cmdenv.DecodeHex(t[:], token); err != nil || n != len(t) {
-				return cmdenv.UsageError(errors.New("--token is not a fencing token"), "use the token that `creto approval claim` printed")
+				return exit.UsageError(errors.New("--token is not a fencing token"), "use the token that `creto approval claim` printed")
 			}
 			if result != "executed" && result != "failed" {
-				return cmdenv.UsageError(fmt.Errorf("--result %q is not executed or failed", result))
+				return exit.UsageError(fmt.Errorf("--result %q is not executed or failed", result))
 			}
 			var text []byte
 			if description != "" {
 				if text, err = env.ReadBytes(description, 16<<20); err != nil {
-					return cmdenv.LocalError(fmt.Errorf("read description: %w", err))
+					return exit.LocalError(fmt.Errorf("read description: %w", err))
 				}
 			}
-			return asAgent(c.Context(), env, func(ctx context.Context, w *cmdenv.Actor) error {
+			return asAgent(c.Context(), env, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Report(ctx, id, t, result == "executed", text)
 				if err != nil {
 					return err
@@ -149,7 +151,7 @@ func newApprovalReportCmd(env *cmdenv.Env) *cobra.Command {
 				return env.PrintObject(reportedView{cmdenv.Count(r.Request), r.Counted, r.State.String()})
 			}, func(ctx context.Context, _ *creto.Client, api *creto.Approvals) error {
 				if description != "" {
-					return cmdenv.UsageError(errors.New("--description requires the agent's key, not a token"))
+					return exit.UsageError(errors.New("--description requires the agent's key, not a token"))
 				}
 				outcome, err := api.Report(ctx, id, t, result == "executed")
 				if err != nil {

@@ -8,12 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-var errEmptyText = cmdenv.UsageError(errors.New("the text is empty"))
+var errEmptyText = exit.UsageError(errors.New("the text is empty"))
 
 func newCommentCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
@@ -32,10 +34,10 @@ given again.`,
 			if err != nil {
 				return err
 			}
-			return asAgent(c.Context(), env, func(ctx context.Context, w *cmdenv.Actor) error {
+			return asAgent(c.Context(), env, func(ctx context.Context, w *signing.Actor) error {
 				if w.Key.Role == "human" && env.Settings.From["link"] != "--link" { // as in asPerson
 					env.Settings.Link = nhi.LinkID{}
-					person, err := env.ActAs(ctx, w.Client, w.Key, w.Signer)
+					person, err := signing.ActAs(ctx, env, w.Client, w.Key, w.Signer)
 					if err != nil {
 						return err
 					}
@@ -69,7 +71,7 @@ break-glass approval. "creto approval list --review-due" lists the open reviews.
 			if err != nil {
 				return err
 			}
-			return asPerson(c.Context(), env, cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return asPerson(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				return printResult(env)(w.Review(ctx, id, args[1]))
 			})
 		},

@@ -7,7 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	evidence "github.com/creto-systems/creto/evidence/approval"
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -56,8 +58,8 @@ investigator, reader, developer or tenant-admin.`,
 			case out == "":
 				out = fmt.Sprintf("approval-%d%s", id, evidence.Extension)
 			}
-			if err := cmdenv.CreateFile(out, file); err != nil {
-				return cmdenv.LocalError(fmt.Errorf("write evidence: %w", err), "choose another file with --out")
+			if err := durable.CreateFile(out, file); err != nil {
+				return exit.LocalError(fmt.Errorf("write evidence: %w", err), "choose another file with --out")
 			}
 			return env.PrintObject(evidenceView{Request: cmdenv.Count(id), File: out, Bytes: cmdenv.Count(len(file))})
 		},

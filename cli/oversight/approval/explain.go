@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	message "github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/callerteam"
@@ -110,7 +111,7 @@ command needs no cluster, and the agent is in no team unless you pass --supervis
 func (o *explainOptions) run(ctx context.Context, env *cmdenv.Env, operation, resource string) (err error) {
 	action := policy.Action{Operation: operation, Resource: resource, Origin: o.origin, Totals: o.totals, Supervision: o.supervision}
 	if o.supervision != "" && !callerteam.ValidSupervision(o.supervision) {
-		return cmdenv.UsageError(fmt.Errorf("--supervision %q is not off, record or enforce", o.supervision))
+		return exit.UsageError(fmt.Errorf("--supervision %q is not off, record or enforce", o.supervision))
 	}
 	if action.Parameters, err = readArguments(env, o.params); err != nil {
 		return err
@@ -170,7 +171,7 @@ func (o *explainOptions) runOffline(env *cmdenv.Env, action policy.Action) error
 	}
 	e, err := p.Explain(action)
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	return printExplanation(env, viewExplanation(e, func(id nhi.ID) string { return written[id] }))
 }
@@ -207,7 +208,7 @@ func (o *explainOptions) requester(ctx context.Context, env *cmdenv.Env, m *agen
 		by.Account = cmp.Or(own.Account, by.Account)
 	}
 	if by.Link.IsZero() {
-		return by, cmdenv.UsageError(fmt.Errorf("agent %q has no token, so its delegation is unknown", o.agent), "pass --link")
+		return by, exit.UsageError(fmt.Errorf("agent %q has no token, so its delegation is unknown", o.agent), "pass --link")
 	}
 	return by, nil
 }

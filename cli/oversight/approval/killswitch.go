@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -66,7 +68,7 @@ func newSwitchCmd(env *cmdenv.Env, verb, short string) *cobra.Command {
 		Example: "  creto kill-switch " + verb + " bot --reason 'incident 4711'\n  creto kill-switch " + verb + " --all",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if all == (len(args) == 1) {
-				return cmdenv.UsageError(errors.New("name one agent, or pass --all for the whole tenant"))
+				return exit.UsageError(errors.New("name one agent, or pass --all for the whole tenant"))
 			}
 			var agent nhi.ID
 			if !all {
@@ -74,10 +76,10 @@ func newSwitchCmd(env *cmdenv.Env, verb, short string) *cobra.Command {
 					return err
 				}
 				if agent.IsZero() {
-					return cmdenv.UsageError(errors.New("the zero ID is not an agent"))
+					return exit.UsageError(errors.New("the zero ID is not an agent"))
 				}
 			}
-			return asPerson(c.Context(), env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return asPerson(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.SetKillSwitch(ctx, agent, verb == "set", reason)
 				stillStopped := verb == "clear" && !all && tenantSwitchSet(ctx, w)
 				if err != nil {
@@ -99,7 +101,7 @@ const hintTenantSwitch = "the tenant-wide kill switch still stops this agent; a 
 
 // tenantSwitchSet reports whether the tenant-wide switch is set. It only selects a hint, so a failed
 // read counts as false.
-func tenantSwitchSet(ctx context.Context, w *cmdenv.Actor) bool {
+func tenantSwitchSet(ctx context.Context, w *signing.Actor) bool {
 	tenant := w.Tenant()
 	r, err := getControls(ctx, w.Client, tenant[:])
 	return err == nil && slices.ContainsFunc(r.GetKillSwitches(), func(k *cretov1.KillSwitch) bool { return k.GetAgent() == "" })

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -49,7 +50,7 @@ func decideInConsole(ctx context.Context, env *cmdenv.Env, requests []string) er
 		}
 		hints = append(hints, "decide in the console: "+cmp.Or(link, requestURL(env, typed)))
 	}
-	return cmdenv.LocalError(errors.New("a login cannot vote, because your agents can use it too"), hints...)
+	return exit.LocalError(errors.New("a login cannot vote, because your agents can use it too"), hints...)
 }
 
 // showInConsole adds a link to the failure to read a request with a login.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approvalapi"
@@ -45,10 +46,10 @@ func (v *approvalView) setArguments(d *cretov1.ApprovalDetail) error {
 // hint. It returns other errors as they are.
 func mismatchFailure(err error) error {
 	if verify.IsNewerFormat(err) {
-		return &cmdenv.Failure{Code: cmdenv.ExitMalformed, Err: err, Hints: []string{"this request needs a newer version of creto; upgrade it, or use the console"}}
+		return &exit.Failure{Code: exit.Malformed, Err: err, Hints: []string{"this request needs a newer version of creto; upgrade it, or use the console"}}
 	}
 	if e, ok := errors.AsType[*creto.MismatchError](err); ok {
-		return &cmdenv.Failure{Code: cmdenv.ExitSignature, Err: err, Hints: []string{e.Hint()}}
+		return &exit.Failure{Code: exit.Signature, Err: err, Hints: []string{e.Hint()}}
 	}
 	return err
 }
@@ -124,15 +125,15 @@ func readArguments(env *cmdenv.Env, text string) (json.RawMessage, error) {
 	if name, ok := strings.CutPrefix(text, "@"); ok {
 		var err error
 		if raw, err = env.ReadJSON(name, 8*kind.MaxArguments); err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read parameters: %w", err))
+			return nil, exit.LocalError(fmt.Errorf("read parameters: %w", err))
 		}
 	}
 	if len(raw) == 0 {
-		return nil, cmdenv.UsageError(errors.New("parameters are not a JSON object: they are empty"))
+		return nil, exit.UsageError(errors.New("parameters are not a JSON object: they are empty"))
 	}
 	params, err := kind.CanonicalArguments(raw)
 	if invalid, ok := errors.AsType[*kind.InvalidError](err); ok {
-		return nil, cmdenv.UsageError(errors.New("parameters " + invalid.Reason))
+		return nil, exit.UsageError(errors.New("parameters " + invalid.Reason))
 	}
 	return params, err
 }
@@ -140,9 +141,9 @@ func readArguments(env *cmdenv.Env, text string) (json.RawMessage, error) {
 // checkDecision refuses, before the confirmation, a decision that the request's parameters rule out.
 func checkDecision(d creto.Decision, q *creto.Question) error {
 	if err := q.CheckDecision(d); errors.Is(err, creto.ErrArgumentsErased) {
-		return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: err}
+		return &exit.Failure{Code: exit.Refused, Err: err}
 	} else if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -62,7 +63,7 @@ for limits on sums, such as payments per day.`
 func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
 	if p.dir != "" {
 		s, err := policy.ReadDir(p.dir)
-		return s, cmdenv.LocalOr(err)
+		return s, exit.LocalOr(err)
 	}
 	s := &policy.Source{Hard: authz.DefaultHard, HardName: p.hard, SoftName: p.soft, ChainsName: p.chains, TotalsName: p.totals}
 	for _, f := range []struct {
@@ -78,7 +79,7 @@ func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
 		}
 		text, err := env.ReadText(f.path, f.limit)
 		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read %s: %w", f.what, err))
+			return nil, exit.LocalError(fmt.Errorf("read %s: %w", f.what, err))
 		}
 		*f.to = string(text)
 	}
@@ -106,7 +107,7 @@ func (p *policyFiles) read(env *cmdenv.Env, resolve policy.Resolver) (*kind.Publ
 func checkSource(env *cmdenv.Env, s *policy.Source, resolve policy.Resolver) (*kind.PublishBody, error) {
 	b, err := s.Body(resolve)
 	if list, ok := errors.AsType[authz.PolicyErrors](err); ok {
-		return nil, cmdenv.LocalError(errors.New("the policy is invalid"), cmdenv.Map(list, (*authz.PolicyError).Error)...)
+		return nil, exit.LocalError(errors.New("the policy is invalid"), cmdenv.Map(list, (*authz.PolicyError).Error)...)
 	}
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/oversight/policy"
 )
@@ -62,7 +63,7 @@ See docs/reference/policies.md for the fields that describe the principal.`,
 func runTests(env *cmdenv.Env, files *policyFiles, path string) error {
 	text, err := env.ReadText(path, yamlfile.MaxSize)
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("read tests: %w", err))
+		return exit.LocalError(fmt.Errorf("read tests: %w", err))
 	}
 	p, err := files.compile(env, policy.PlaceholderID)
 	if err != nil {
@@ -70,7 +71,7 @@ func runTests(env *cmdenv.Env, files *policyFiles, path string) error {
 	}
 	results, err := p.Test(text, cmdenv.FileWarnings(env, path))
 	if err != nil {
-		return cmdenv.LocalError(fmt.Errorf("%s: %w", path, err))
+		return exit.LocalError(fmt.Errorf("%s: %w", path, err))
 	}
 	var rows []testView
 	var failures []string
@@ -85,5 +86,5 @@ func runTests(env *cmdenv.Env, files *policyFiles, path string) error {
 	if err := cmdenv.PrintList(env, rows); err != nil || len(failures) == 0 {
 		return err
 	}
-	return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("%d of %d tests failed", len(failures), len(rows)), Hints: failures}
+	return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("%d of %d tests failed", len(failures), len(rows)), Hints: failures}
 }

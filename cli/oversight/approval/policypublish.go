@@ -12,6 +12,8 @@ import (
 
 	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/policy"
@@ -46,7 +48,7 @@ func newPolicyPublishCmd(env *cmdenv.Env) *cobra.Command {
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if files == (policyFiles{}) && policy.HasFiles(defaultPolicyDir) {
-				return cmdenv.UsageError(errors.New("no policy files were named, but ./policy contains some"),
+				return exit.UsageError(errors.New("no policy files were named, but ./policy contains some"),
 					"to publish them, pass --dir policy", "to restore the default policy, which requires no approvals, run this in another directory")
 			}
 			p.resolve = func(text string) (nhi.ID, error) { return env.ResolveIdentity(c.Context(), text) }
@@ -57,9 +59,9 @@ func newPolicyPublishCmd(env *cmdenv.Env) *cobra.Command {
 				return err
 			}
 			if _, err := p.body.Encode(); err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return env.Act(c.Context(), cmdenv.ByAuthority, p.publish)
+			return signing.Act(c.Context(), env, signing.ByAuthority, p.publish)
 		},
 	}
 	files.add(c)
@@ -103,14 +105,14 @@ func (p *publication) compare(ctx context.Context, cluster policy.Cluster) error
 	return err
 }
 
-func (p *publication) publish(ctx context.Context, w *cmdenv.Actor) error {
+func (p *publication) publish(ctx context.Context, w *signing.Actor) error {
 	cluster := policy.Cluster{Conn: w.Client, Tenant: w.Tenant()}
 	if err := p.compare(ctx, cluster); err != nil {
 		return err
 	}
 	body, err := p.body.Encode()
 	if err != nil {
-		return cmdenv.UsageError(err)
+		return exit.UsageError(err)
 	}
 	warnings, usable := cluster.Warnings(ctx, p.body), cluster.Usable(ctx)
 	r, err := w.Do(ctx, kind.Publish, body, p.options...)

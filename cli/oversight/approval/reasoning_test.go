@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -36,7 +37,7 @@ func TestReasonsAreWhatWasSigned(t *testing.T) {
 	} {
 		got, err := matchReasons(tt.view, 7, tt.signed)
 		mismatch, ok := errors.AsType[*creto.MismatchError](err)
-		if got != tt.want || ok != tt.bad || ok && (mismatch.Request != 7 || cmdenv.Explain(err).Code != cmdenv.ExitSignature) {
+		if got != tt.want || ok != tt.bad || ok && (mismatch.Request != 7 || cmdenv.Explain(err).Code != exit.Signature) {
 			t.Errorf("%s: got %+v, %v, want %+v, mismatch %v", name, got, err, tt.want, tt.bad)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/oversight/policy"
 	"github.com/creto-systems/creto/oversight/replay"
@@ -39,13 +40,13 @@ erased or missing.`,
 		Args: cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) == 0 && arguments != "" {
-				return cmdenv.UsageError(errors.New("--arguments needs an EXPORT"), "a replay on a cluster reads the arguments there")
+				return exit.UsageError(errors.New("--arguments needs an EXPORT"), "a replay on a cluster reads the arguments there")
 			}
 			if len(args) == 0 && since == "" {
 				since = "7d"
 			}
 			if len(args) > 0 && o.Sample > 0 {
-				return cmdenv.UsageError(errors.New("--sample does not apply to an EXPORT"), "an export is verified and replayed whole")
+				return exit.UsageError(errors.New("--sample does not apply to an EXPORT"), "an export is verified and replayed whole")
 			}
 			if since != "" {
 				if d, err := cmdenv.ParseDuration(since); err == nil {
@@ -59,7 +60,7 @@ erased or missing.`,
 			}
 			if c.Flags().Changed("dir") {
 				if dir == "" {
-					return cmdenv.UsageError(errors.New("--dir is empty"), "pass the directory of the draft")
+					return exit.UsageError(errors.New("--dir is empty"), "pass the directory of the draft")
 				}
 				// Who approves does not change an answer, so names need no lookup.
 				if o.Draft, err = (&policyFiles{dir: dir}).read(env, policy.PlaceholderID); err != nil {
@@ -105,20 +106,20 @@ func replayExport(ctx context.Context, env *cmdenv.Env, path, argumentsPath stri
 	if argumentsPath != "" {
 		f, err := os.Open(argumentsPath)
 		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read arguments: %w", err))
+			return nil, exit.LocalError(fmt.Errorf("read arguments: %w", err))
 		}
 		defer f.Close()
 		arguments = f
 	}
 	r, err := replay.FromExport(ctx, path, trust, arguments, o)
 	if errors.Is(err, replay.ErrArguments) {
-		return nil, &cmdenv.Failure{Code: cmdenv.ExitMalformed, Err: fmt.Errorf("%s: %w", argumentsPath, err),
+		return nil, &exit.Failure{Code: exit.Malformed, Err: fmt.Errorf("%s: %w", argumentsPath, err),
 			Hints: []string{"use the unchanged file that `creto ledger export --arguments` wrote with this export"}}
 	}
 	if f, ok := errors.AsType[*verify.Failure](err); ok {
-		return nil, &cmdenv.Failure{Code: f.ExitCode, Err: fmt.Errorf("verify %s: %w", path, err), Hints: []string{f.Advice}}
+		return nil, &exit.Failure{Code: f.ExitCode, Err: fmt.Errorf("verify %s: %w", path, err), Hints: []string{f.Advice}}
 	}
-	return r, cmdenv.LocalOr(err)
+	return r, exit.LocalOr(err)
 }
 
 type replayView struct{ replay.Report }
@@ -134,8 +135,8 @@ func printReplay(env *cmdenv.Env, r *replay.Report) (err error) {
 	if err != nil || r.Draft || r.Changed == 0 {
 		return err
 	}
-	return &cmdenv.Failure{
-		Code: cmdenv.ExitConsistency, Err: fmt.Errorf("%d of %d decisions differ from the policy of their day", r.Changed, r.Total),
+	return &exit.Failure{
+		Code: exit.Consistency, Err: fmt.Errorf("%d of %d decisions differ from the policy of their day", r.Changed, r.Total),
 		Hints: []string{"inspect each example with `creto event get INDEX`, and ask the operator which release made the decision"},
 	}
 }

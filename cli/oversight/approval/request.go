@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -65,7 +67,7 @@ code is 6 and the request stays open.`,
 			}
 			finish := func(cl *creto.Client, tenant nhi.ID, v cmdenv.OpenedView) error {
 				if v.Request == 0 {
-					return &cmdenv.Failure{Code: cmdenv.ExitNotNeeded, Err: errors.New("no approval is needed: the policy allows the action as it is")}
+					return &exit.Failure{Code: exit.NotNeeded, Err: errors.New("no approval is needed: the policy allows the action as it is")}
 				}
 				if !o.wait {
 					return env.PrintObject(v)
@@ -75,7 +77,7 @@ code is 6 and the request stays open.`,
 				}
 				return await(c.Context(), env, cl, tenant, uint64(v.Request))
 			}
-			return asAgent(c.Context(), env, func(ctx context.Context, w *cmdenv.Actor) error {
+			return asAgent(c.Context(), env, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.RequestApproval(ctx, req)
 				if _, notPlain := w.Action(req); notPlain == nil && cannotRead(err) {
 					env.Infof("warning: these credentials cannot read the agent's requests, so the parameters are logged and cannot be erased")
@@ -127,7 +129,7 @@ func jsonParams(env *cmdenv.Env, text string) (any, error) {
 	if name, ok := strings.CutPrefix(text, "@"); ok {
 		b, err := env.ReadJSON(name, kind.MaxParameters*2)
 		if err != nil {
-			return nil, cmdenv.LocalError(fmt.Errorf("read parameters: %w", err))
+			return nil, exit.LocalError(fmt.Errorf("read parameters: %w", err))
 		}
 		raw = b
 	}
@@ -135,13 +137,13 @@ func jsonParams(env *cmdenv.Env, text string) (any, error) {
 	d.UseNumber()
 	var m map[string]any
 	if err := d.Decode(&m); err != nil {
-		return nil, cmdenv.UsageError(fmt.Errorf("parameters are not a JSON object: %w", err))
+		return nil, exit.UsageError(fmt.Errorf("parameters are not a JSON object: %w", err))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, cmdenv.UsageError(errors.New("parameters must be a single JSON object"))
+		return nil, exit.UsageError(errors.New("parameters must be a single JSON object"))
 	}
 	if _, err := kind.Parameters(m); err != nil {
-		return nil, cmdenv.UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	return m, nil
 }
@@ -161,20 +163,20 @@ instead.`,
 			}
 			body, err := (&kind.RefBody{Request: id}).Encode()
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			cancel := func(ctx context.Context, w *cmdenv.Actor) error {
+			cancel := func(ctx context.Context, w *signing.Actor) error {
 				return printResult(env)(w.Do(ctx, kind.Cancel, body))
 			}
 			err = asAgent(c.Context(), env, cancel, func(ctx context.Context, _ *creto.Client, api *creto.Approvals) error {
 				err := api.Cancel(ctx, id)
 				if creto.ApprovalReason(err) == kind.ReasonScope && usesLogin(env) {
-					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("a login cannot cancel this request"), Hints: []string{
+					return &exit.Failure{Code: exit.Refused, Err: errors.New("a login cannot cancel this request"), Hints: []string{
 						"to replace a budget request, run `creto budget request` with another amount",
 					}}
 				}
 				if creto.ApprovalReason(err) == kind.ReasonScope {
-					return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the token cannot cancel requests"), Hints: []string{
+					return &exit.Failure{Code: exit.Refused, Err: errors.New("the token cannot cancel requests"), Hints: []string{
 						"sign with --as NAME, as a tenant admin or the agent's owner, or pass --agent NAME",
 						"an agent's token can cancel its own requests if it was created with --kind 'approval.*'",
 					}}
@@ -185,8 +187,8 @@ instead.`,
 				env.Infof("request %d is cancelled", id)
 				return nil
 			})
-			if status.Code(err) == codes.PermissionDenied && env.Settings.SendsRequests(cmdenv.ByActor) {
-				return env.Act(c.Context(), cmdenv.ByActor, cancel)
+			if status.Code(err) == codes.PermissionDenied && signing.SendsRequests(&env.Settings, signing.ByActor) {
+				return signing.Act(c.Context(), env, signing.ByActor, cancel)
 			}
 			return err
 		},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -20,7 +21,7 @@ var shortCode = regexp.MustCompile(`^[a-zA-Z2-7]{4}-[a-zA-Z2-7]{4}$`)
 func resolveRequest(ctx context.Context, env *cmdenv.Env, text string) (id uint64, err error) {
 	if !shortCode.MatchString(text) {
 		if id, err = cmdenv.ParseIndex("request", text); err != nil {
-			return 0, cmdenv.UsageError(fmt.Errorf("invalid request %q", text),
+			return 0, exit.UsageError(fmt.Errorf("invalid request %q", text),
 				"use a request number (120) or a short code (k7f2-4xqp); see `creto approval list`")
 		}
 		return id, nil
@@ -47,15 +48,15 @@ func findShortCode(ctx context.Context, rpc cretov1.OversightServiceClient, tena
 	}
 	switch len(found) {
 	case 0:
-		return 0, &cmdenv.Failure{
-			Code: cmdenv.ExitNotFound, Err: fmt.Errorf("no request has the short code %s", code),
+		return 0, &exit.Failure{
+			Code: exit.NotFound, Err: fmt.Errorf("no request has the short code %s", code),
 			Hints: []string{"see: creto approval list"},
 		}
 	case 1:
 		return uint64(found[0]), nil
 	}
 	numbers := strings.Join(cmdenv.Map(found, cmdenv.Count.String), ", ")
-	return 0, cmdenv.UsageError(fmt.Errorf("short code %s matches requests %s", code, numbers), "use the request number")
+	return 0, exit.UsageError(fmt.Errorf("short code %s matches requests %s", code, numbers), "use the request number")
 }
 
 // checkShortCode checks a short code that the user typed against the verified request, because
@@ -65,5 +66,5 @@ func checkShortCode(typed string, q *creto.Question) error {
 		return nil
 	}
 	err := &creto.MismatchError{Request: q.Approval.GetRequestId(), Field: "short code"}
-	return &cmdenv.Failure{Code: cmdenv.ExitSignature, Err: err, Hints: []string{err.Hint()}}
+	return &exit.Failure{Code: exit.Signature, Err: err, Hints: []string{err.Hint()}}
 }

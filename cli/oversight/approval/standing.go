@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/policy"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -80,9 +82,9 @@ by *. Parameters that --equal and --at-most do not name can have any value.`,
 			}
 			raw, err := kind.EncodeBody(body)
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return asPerson(c.Context(), env, cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+			return asPerson(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.Do(ctx, kind.Standing, raw)
 				if err != nil {
 					return err
@@ -167,9 +169,9 @@ approvals of unclaimed requests no longer count.`,
 			}
 			raw, err := kind.EncodeBody(&kind.RevokeStandingBody{Grant: id})
 			if err != nil {
-				return cmdenv.UsageError(err)
+				return exit.UsageError(err)
 			}
-			return asPerson(c.Context(), env, cmdenv.ByAuthority, func(ctx context.Context, w *cmdenv.Actor) error {
+			return asPerson(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				return printResult(env)(w.Do(ctx, kind.RevokeStanding, raw))
 			})
 		},

@@ -4,6 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/oversight/policy"
 )
 
@@ -34,10 +36,10 @@ func newInitCmd(env *cmdenv.Env) *cobra.Command {
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := policy.WriteStarter(args[0], dir); err != nil {
-				return cmdenv.LocalError(err)
+				return exit.LocalError(err)
 			}
 			env.Infof("wrote the %s policy to %s. Next:", args[0], dir)
-			quoted := cmdenv.ShellQuote(dir)
+			quoted := shellword.Quote(dir)
 			for _, step := range append([]string{"policy test --dir " + quoted, "policy publish --dir " + quoted}, starterAgents[args[0]]...) {
 				env.Infof("  creto %s", step)
 			}

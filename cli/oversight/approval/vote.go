@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/cli/signing"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -34,7 +36,7 @@ type ballotView struct {
 
 func (v ballotView) QuietID() string { return cmp.Or(v.Refused, v.State) }
 
-var errActionDigest = &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: errors.New("the request's action does not match --action-digest")}
+var errActionDigest = &exit.Failure{Code: exit.Refused, Err: errors.New("the request's action does not match --action-digest")}
 
 const voteHelp = `
 
@@ -89,7 +91,7 @@ denial. The agent can then request the suggested action, and policy runs again.`
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if params == "" {
-				return cmdenv.UsageError(errors.New("--params is required"))
+				return exit.UsageError(errors.New("--params is required"))
 			}
 			if o.Parameters, err = readArguments(env, params); err != nil {
 				return err
@@ -128,7 +130,7 @@ under break_glass. Another person must run "creto approval review" before you ca
 		Args:    cmdenv.ExactArgs("REQUEST"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if strings.TrimSpace(o.Reason) == "" {
-				return cmdenv.UsageError(errors.New("--reason is required"))
+				return exit.UsageError(errors.New("--reason is required"))
 			}
 			return o.run(c.Context(), env, args)
 		},
@@ -136,16 +138,16 @@ under break_glass. Another person must run "creto approval review" before you ca
 }
 
 func (o *voteOptions) run(parent context.Context, env *cmdenv.Env, args []string) error {
-	if usesLogin(env) && !env.Settings.HasSigner(cmdenv.ByActor) {
+	if usesLogin(env) && !signing.HasSigner(&env.Settings, signing.ByActor) {
 		return decideInConsole(parent, env, args)
 	}
 	ids, err := resolveRequests(parent, env, args)
 	if err != nil {
 		return err
 	}
-	return asPerson(parent, env, cmdenv.ByActor, func(ctx context.Context, w *cmdenv.Actor) error {
+	return asPerson(parent, env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 		if w.Key.Role != "human" {
-			return cmdenv.UsageError(fmt.Errorf("only humans can vote; this key has the role %s", w.Key.Role), "select a human with --as")
+			return exit.UsageError(fmt.Errorf("only humans can vote; this key has the role %s", w.Key.Role), "select a human with --as")
 		}
 		var questions []*creto.Question
 		for i, id := range ids {
@@ -175,7 +177,7 @@ func (o *voteOptions) run(parent context.Context, env *cmdenv.Env, args []string
 
 func resolveRequests(ctx context.Context, env *cmdenv.Env, args []string) ([]uint64, error) {
 	if len(args) > kind.MaxBallots {
-		return nil, cmdenv.UsageError(fmt.Errorf("got %d requests; one decision covers at most %d", len(args), kind.MaxBallots))
+		return nil, exit.UsageError(fmt.Errorf("got %d requests; one decision covers at most %d", len(args), kind.MaxBallots))
 	}
 	var ids []uint64
 	for _, arg := range args {
@@ -184,7 +186,7 @@ func resolveRequests(ctx context.Context, env *cmdenv.Env, args []string) ([]uin
 			return nil, err
 		}
 		if slices.Contains(ids, id) {
-			return nil, cmdenv.UsageError(fmt.Errorf("request %d is listed twice", id))
+			return nil, exit.UsageError(fmt.Errorf("request %d is listed twice", id))
 		}
 		ids = append(ids, id)
 	}
@@ -192,7 +194,7 @@ func resolveRequests(ctx context.Context, env *cmdenv.Env, args []string) ([]uin
 }
 
 // present verifies a request and shows it on stderr. typed is how the user named it.
-func (o *voteOptions) present(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id uint64, typed string) (*creto.Question, error) {
+func (o *voteOptions) present(ctx context.Context, env *cmdenv.Env, w *signing.Actor, id uint64, typed string) (*creto.Question, error) {
 	q, err := question(ctx, env, w, id)
 	if err != nil {
 		return nil, err
@@ -253,16 +255,16 @@ func (o *voteOptions) print(env *cmdenv.Env, ids []uint64, questions []*creto.Qu
 	if err := cmdenv.PrintList(env, rows); err != nil || refused == 0 {
 		return err
 	}
-	return &cmdenv.Failure{Code: cmdenv.ExitRefused, Err: fmt.Errorf("%d of %d votes were refused", refused, len(rows))}
+	return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("%d of %d votes were refused", refused, len(rows))}
 }
 
 // question returns what a request asks, after holding what the server shows against what the agent signed.
-func question(ctx context.Context, env *cmdenv.Env, w *cmdenv.Actor, id uint64) (*creto.Question, error) {
+func question(ctx context.Context, env *cmdenv.Env, w *signing.Actor, id uint64) (*creto.Question, error) {
 	q, err := w.CheckApproval(ctx, id)
 	if _, differs := errors.AsType[*creto.MismatchError](err); differs {
 		// A person's budget request has no signature of theirs to check.
 		if r, _ := creto.DescribeApproval(ctx, w.Client, w.Tenant(), id); r.GetDetail().GetAction().GetOperation() == meterkind.Raise && len(r.GetDetail().GetApproval().GetPolicies()) == 0 {
-			return nil, cmdenv.LocalError(fmt.Errorf("request %d is a person's budget request", id), "decide it in the console: "+r.GetDetail().GetConsoleUrl())
+			return nil, exit.LocalError(fmt.Errorf("request %d is a person's budget request", id), "decide it in the console: "+r.GetDetail().GetConsoleUrl())
 		}
 	}
 	return q, mismatchFailure(err)
@@ -275,7 +277,7 @@ func (o *voteOptions) confirm(ctx context.Context, env *cmdenv.Env, n int) error
 	}
 	in, ok := env.In.(*os.File)
 	if !ok || !cmdenv.IsTerminal(in) {
-		return cmdenv.UsageError(errors.New("cannot ask for confirmation: no terminal"), "pass --yes, or --action-digest to vote on one specific action")
+		return exit.UsageError(errors.New("cannot ask for confirmation: no terminal"), "pass --yes, or --action-digest to vote on one specific action")
 	}
 	what := "this request"
 	if n > 1 {
@@ -286,7 +288,7 @@ func (o *voteOptions) confirm(ctx context.Context, env *cmdenv.Env, n int) error
 		return ctx.Err()
 	}
 	if err != nil || strings.TrimSpace(answer) != o.verb {
-		return &cmdenv.Failure{Code: cmdenv.ExitLocal, Err: errors.New("not confirmed; no vote was cast")}
+		return &exit.Failure{Code: exit.Local, Err: errors.New("not confirmed; no vote was cast")}
 	}
 	return nil
 }

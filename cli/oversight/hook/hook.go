@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/oversight/hook"
 	"github.com/creto-systems/creto/oversight/toolcheck"
 )
@@ -91,19 +92,19 @@ var clients = hook.Clients()
 
 func parseClient(name string) (hook.Client, error) {
 	if !slices.Contains(clients, name) {
-		return "", cmdenv.UsageError(fmt.Errorf("unknown client %q; use %s", name, strings.Join(clients, " or ")))
+		return "", exit.UsageError(fmt.Errorf("unknown client %q; use %s", name, strings.Join(clients, " or ")))
 	}
 	return hook.Client(name), nil
 }
 
 func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
 	if h.Wait < 0 || h.Wait > hook.MaxWait {
-		return cmdenv.UsageError(errors.New("--wait must be between 0s and 24h"))
+		return exit.UsageError(errors.New("--wait must be between 0s and 24h"))
 	}
 	if h.StateDir == "" {
 		cache, err := os.UserCacheDir()
 		if err != nil {
-			return cmdenv.LocalError(fmt.Errorf("find the state directory: %w", err), "pass --state-dir")
+			return exit.LocalError(fmt.Errorf("find the state directory: %w", err), "pass --state-dir")
 		}
 		h.StateDir = filepath.Join(cache, hook.CacheSubdir)
 	}
@@ -126,7 +127,7 @@ func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
 	}
 	if err != nil {
 		fmt.Fprintln(env.Err, err)
-		return &cmdenv.Failure{Code: ExitBlock, Err: err, Silent: true}
+		return &exit.Failure{Code: ExitBlock, Err: err, Silent: true}
 	}
 	return nil
 }

@@ -13,8 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
 	"github.com/creto-systems/creto/cli/session"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/oversight/hook"
 )
 
@@ -57,13 +59,13 @@ needs "creto run".`,
 func (o *settingsOptions) print(ctx context.Context, env *cmdenv.Env, client hook.Client) error {
 	// env(1) would take a path with "=" for a variable, and `creto run` recognizes the hook by its name.
 	if !path.IsAbs(o.program) || strings.Contains(o.program, "=") || !strings.HasPrefix(path.Base(o.program), "creto") {
-		return cmdenv.UsageError(errors.New("--program must be the absolute path of a file named creto, without an equals sign"))
+		return exit.UsageError(errors.New("--program must be the absolute path of a file named creto, without an equals sign"))
 	}
 	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
 	defer cancel()
 	web, err := session.NewClient(env.Getenv)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	tenant, gateway, err := o.findCluster(ctx, env, web)
 	if err != nil {
@@ -71,10 +73,10 @@ func (o *settingsOptions) print(ctx context.Context, env *cmdenv.Env, client hoo
 	}
 	if !o.ownLogin && launch.CanSelectGateway(client) {
 		if o.ownLogin, err = launch.LacksProvider(ctx, web, gateway); err != nil {
-			return &cmdenv.Failure{Code: cmdenv.ExitUnavailable, Err: err, Hints: []string{"try again, or pass --own-login to leave out the gateway"}}
+			return &exit.Failure{Code: exit.Unavailable, Err: err, Hints: []string{"try again, or pass --own-login to leave out the gateway"}}
 		}
 	}
-	quoted, calls := cmdenv.ShellQuote(o.program), "Model calls use the client's own login, without a budget."
+	quoted, calls := shellword.Quote(o.program), "Model calls use the client's own login, without a budget."
 	// With the tenant, neither a development cluster nor another company's login can answer the hook.
 	fleet := launch.Fleet{Program: o.program, QuotedProgram: quoted, Hook: launch.Hook{Program: launch.ShortLived + "CRETO_TENANT=" + tenant + " " + quoted}}
 	fleet.KeepHooks = o.keepHooks
@@ -83,7 +85,7 @@ func (o *settingsOptions) print(ctx context.Context, env *cmdenv.Env, client hoo
 	}
 	text, place, notes, err := fleet.ManagedSettings(client)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	env.Infof("Install this as %s.\nEach machine needs %s. Each person must be in a supervised team, and run `creto login`.\n%s\n%s", place, o.program, calls, strings.Join(notes, "\n"))
 	_, err = io.WriteString(env.Out, text)
@@ -100,14 +102,14 @@ func (o *settingsOptions) findCluster(ctx context.Context, env *cmdenv.Env, web 
 		}
 		login, err := store.Load()
 		if err != nil {
-			return "", "", cmdenv.LocalError(fmt.Errorf("find the cluster: %w", err), "without a login, pass --url https://NAME")
+			return "", "", exit.LocalError(fmt.Errorf("find the cluster: %w", err), "without a login, pass --url https://NAME")
 		}
 		details := login.Grant.Details
 		return details.Tenant, launch.BaseURL(cmp.Or(gateway, details.InferenceURL, login.Server.URL+"/inference")), nil
 	}
 	url, err := session.ParseURL(o.url)
 	if err != nil {
-		return "", "", cmdenv.UsageError(err)
+		return "", "", exit.UsageError(err)
 	}
 	server, err := session.Discover(ctx, web, url, env.Settings.Tenant)
 	if err != nil {

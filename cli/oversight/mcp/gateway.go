@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ops/certs"
 	"github.com/creto-systems/creto/oversight/mcpgateway"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -59,25 +60,25 @@ func serveGateway(ctx context.Context, env *cmdenv.Env, o *gatewayOptions) error
 	s := &env.Settings
 	switch {
 	case o.config == "":
-		return cmdenv.UsageError(errors.New("--config is required"))
+		return exit.UsageError(errors.New("--config is required"))
 	case o.drain < 0:
-		return cmdenv.UsageError(errors.New("--drain must not be negative"))
+		return exit.UsageError(errors.New("--drain must not be negative"))
 	}
 	load := func() (*mcpgateway.Config, error) {
 		return mcpgateway.LoadConfig(o.config, o.listen, cmdenv.FileWarnings(env, o.config))
 	}
 	config, err := load()
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	if !s.HasCluster() || s.Tenant.IsZero() {
-		return cmdenv.UsageError(errors.New("the gateway needs the cluster's address, its CA and a tenant"),
+		return exit.UsageError(errors.New("the gateway needs the cluster's address, its CA and a tenant"),
 			"pass --addr, --ca and --tenant, or set CRETO_ADDR, CRETO_CA and CRETO_TENANT")
 	}
 	// The operator's own token and certificate must not add to what a caller can do.
 	cluster, err := creto.Dial(ctx, creto.Options{Addrs: s.Addrs, CA: s.CA})
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	defer cluster.Close()
 	log := (&datadir.Config{Log: datadir.LogConfig{Level: o.logLevel}}).NewLogger(env.Err)
@@ -91,7 +92,7 @@ func serveGateway(ctx context.Context, env *cmdenv.Env, o *gatewayOptions) error
 	if config.TLS.CertFile != "" {
 		pair, err := certs.OpenKeyPair(config.TLS.CertFile, config.TLS.KeyFile)
 		if err != nil {
-			return cmdenv.LocalError(fmt.Errorf("read tls.cert_file and tls.key_file: %w", err))
+			return exit.LocalError(fmt.Errorf("read tls.cert_file and tls.key_file: %w", err))
 		}
 		security = pair.TLS()
 		report := func(err error) {
@@ -107,7 +108,7 @@ func serveGateway(ctx context.Context, env *cmdenv.Env, o *gatewayOptions) error
 	}
 	g, err := mcpgateway.Listen(ctx, config, options, security)
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	hangup := make(chan os.Signal, 1)
 	signal.Ignore(syscall.SIGHUP) // removes the handler that ends the command
@@ -125,13 +126,13 @@ func serveGateway(ctx context.Context, env *cmdenv.Env, o *gatewayOptions) error
 	if o.urlFile != "" {
 		text, _ := json.Marshal(map[string]any{"url": g.URL(), "metrics_url": g.MetricsURL(), "pid": os.Getpid()}) // cannot fail
 		if err := maybe.WriteFile(o.urlFile, append(text, '\n'), 0o644); err != nil {
-			return cmdenv.LocalError(fmt.Errorf("--url-file: %w", err))
+			return exit.LocalError(fmt.Errorf("--url-file: %w", err))
 		}
 		defer os.Remove(o.urlFile)
 	}
 	log.Info("serving", "url", g.URL())
 	if err := g.Run(ctx); err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	return nil
 }

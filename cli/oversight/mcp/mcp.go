@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/oversight/mcpgate"
 )
 
@@ -49,10 +50,10 @@ that it runs do not discover a development cluster.`,
 
 func run(ctx context.Context, env *cmdenv.Env, cfg mcpgate.Config, command []string) error {
 	if err := mcpgate.CheckName(cfg.Name); err != nil {
-		return cmdenv.UsageError(fmt.Errorf("--name: %w", err))
+		return exit.UsageError(fmt.Errorf("--name: %w", err))
 	}
 	if cfg.Wait < 0 {
-		return cmdenv.UsageError(errors.New("--wait must not be negative"))
+		return exit.UsageError(errors.New("--wait must not be negative"))
 	}
 	cluster, tenant, err := env.DialAsAgent(ctx)
 	if err != nil {
@@ -62,7 +63,7 @@ func run(ctx context.Context, env *cmdenv.Env, cfg mcpgate.Config, command []str
 	if cfg.StateDir == "" {
 		cache, err := os.UserCacheDir()
 		if err != nil {
-			return cmdenv.LocalError(fmt.Errorf("find the state directory: %w", err), "pass --state-dir")
+			return exit.LocalError(fmt.Errorf("find the state directory: %w", err), "pass --state-dir")
 		}
 		cfg.StateDir = filepath.Join(cache, "creto", "mcp")
 	}
@@ -75,7 +76,7 @@ func run(ctx context.Context, env *cmdenv.Env, cfg mcpgate.Config, command []str
 		&mcp.IOTransport{Reader: io.NopCloser(env.In), Writer: nopCloser{env.Out}, MaxLineLength: mcpgate.MaxMessage},
 		&mcpgate.Process{Command: server, Logf: cfg.Logf})
 	if err != nil {
-		return cmdenv.LocalError(err)
+		return exit.LocalError(err)
 	}
 	return nil
 }

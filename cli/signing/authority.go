@@ -1,4 +1,4 @@
-package cmdenv
+package signing
 
 import (
 	"bytes"
@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -56,7 +58,7 @@ func FlagText(f *creto.Flag) string {
 }
 
 // ExplainAuthority says that a fact was flagged, and adds to a refusal what the chain would have allowed.
-func (env *Env) ExplainAuthority(ctx context.Context, w *Actor, err error) error {
+func ExplainAuthority(ctx context.Context, env *cmdenv.Env, w *Actor, err error) error {
 	if w.last == nil {
 		return err
 	}
@@ -66,7 +68,7 @@ func (env *Env) ExplainAuthority(ctx context.Context, w *Actor, err error) error
 		hint = scopeHint(ctx, w)
 	case registry.CodeExpired.String(), registry.CodeLinkRevoked.String():
 		if hint = replacedKeyHint(ctx, w); hint == "" {
-			hint = env.renewalHint(ctx, w)
+			hint = renewalHint(ctx, env, w)
 		}
 	case registry.CodeKeyRevoked.String():
 		hint = replacedKeyHint(ctx, w)
@@ -87,8 +89,8 @@ func (env *Env) ExplainAuthority(ctx context.Context, w *Actor, err error) error
 	if _, ok := errors.AsType[*creto.RefusedError](err); !ok || hint == "" {
 		return err
 	}
-	f := Explain(err)
-	return &Failure{Code: f.Code, Err: err, Hints: append(f.Hints, hint)}
+	f := cmdenv.Explain(err)
+	return &exit.Failure{Code: f.Code, Err: err, Hints: append(f.Hints, hint)}
 }
 
 // replacedKeyHint returns "" unless the signer's identity is known to have a newer key.
@@ -105,22 +107,22 @@ func replacedKeyHint(ctx context.Context, w *Actor) string {
 }
 
 // renewalHint names the first delegation of the event's chain that has ended, and how to replace it.
-func (env *Env) renewalHint(ctx context.Context, w *Actor) string {
+func renewalHint(ctx context.Context, env *cmdenv.Env, w *Actor) string {
 	tenant, link := w.Tenant(), w.last.event.Link
 	r, err := cretov1.NewIdentityServiceClient(w.Client).GetChain(ctx, &cretov1.GetChainRequest{Tenant: tenant[:], LinkId: link[:]})
 	if err != nil {
 		return ""
 	}
 	fix := "create a new one with `creto delegation create`"
-	if env.Settings.agent != nil {
-		fix = "run `creto agent renew " + env.Settings.agent.Name + "` as its owner, and update any copies of its files"
+	if env.Settings.Agent != nil {
+		fix = "run `creto agent renew " + env.Settings.Agent.Name + "` as its owner, and update any copies of its files"
 	}
 	var path []string
 	for _, l := range r.GetLinks() {
 		if len(path) == 0 {
-			path = append(path, IDOf(l.GetIssuer()))
+			path = append(path, cmdenv.IDOf(l.GetIssuer()))
 		}
-		path = append(path, IDOf(l.GetSubject()))
+		path = append(path, cmdenv.IDOf(l.GetSubject()))
 		expires := time.UnixMilli(l.GetExpiresMs()).UTC()
 		ended := "expired at " + expires.Format(time.RFC3339)
 		if l.GetRevokedIndex() != 0 {

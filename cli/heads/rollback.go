@@ -1,4 +1,4 @@
-package cmdenv
+package heads
 
 import (
 	"context"
@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -29,21 +31,21 @@ func (e *RollbackError) Error() string { return e.Err.Error() }
 
 // KeepHint says how to go on with the cluster as it is.
 func (e *RollbackError) KeepHint() string {
-	return "only if the operator keeps the cluster as it is, keep a copy of this file and run: rm -f " + ShellQuote(e.Head)
+	return "only if the operator keeps the cluster as it is, keep a copy of this file and run: rm -f " + shellword.Quote(e.Head)
 }
 
 // Failure returns the error with its exit code and hints.
 func (e *RollbackError) Failure() error {
-	return &Failure{Code: ExitConsistency, Err: e, Hints: []string{rollbackHint, e.KeepHint()}}
+	return &exit.Failure{Code: exit.Consistency, Err: e, Hints: []string{rollbackHint, e.KeepHint()}}
 }
 
-// CompareHead compares the cluster's head with the saved one, and saves it. It returns a *RollbackError
+// Compare compares the cluster's head with the saved one, and saves it. It returns a *RollbackError
 // for a contradiction. Any other error means that nothing was compared.
 //
-// It is for commands that must keep working after a restore. Unlike checkHead, it pins no key and
+// It is for commands that must keep working after a restore. Unlike Check, it pins no key and
 // believes a cluster that declares a restore after that head. It keeps the head of the abandoned history
 // as evidence, and continues in a subdirectory. restored is true the first time that it does so.
-func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored bool, _ error) {
+func Compare(ctx context.Context, c *creto.Client, root string) (restored bool, _ error) {
 	r, err := cretov1.NewLedgerServiceClient(c).GetTrust(ctx, &cretov1.GetTrustRequest{})
 	if err != nil {
 		return false, err
@@ -53,7 +55,7 @@ func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored b
 		return false, err
 	}
 	trust.Quorum = verify.QuorumNone // the nodes can have changed since the saved head
-	for dir, skipped := s.heads, false; ; dir = filepath.Join(dir, "restored") {
+	for dir, skipped := root, false; ; dir = filepath.Join(dir, "restored") {
 		store, err := creto.OpenHeads(dir)
 		if err != nil {
 			return false, err

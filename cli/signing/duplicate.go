@@ -1,4 +1,4 @@
-package cmdenv
+package signing
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -19,10 +21,10 @@ func DuplicateNameFlag(c *cobra.Command, allow *bool) {
 
 // CheckNewName refuses a name for a new identity that could be mistaken for an existing one. It
 // only warns if the connection cannot read names, as a cluster admin's cannot.
-func CheckNewName(ctx context.Context, env *Env, w *Actor, name string) error {
+func CheckNewName(ctx context.Context, env *cmdenv.Env, w *Actor, name string) error {
 	err := names.CheckAvailable(ctx, w.Client, w.Tenant(), name, nhi.ID{})
 	if _, taken := errors.AsType[*names.TakenError](err); taken {
-		return LocalError(err, "choose another name, or pass --allow-duplicate-name")
+		return exit.LocalError(err, "choose another name, or pass --allow-duplicate-name")
 	}
 	if errors.Is(err, names.ErrPartial) || status.Code(err) == codes.PermissionDenied {
 		env.Infof("warning: these credentials cannot read all names, so %q may be a duplicate", name)

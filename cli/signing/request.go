@@ -1,4 +1,4 @@
-package cmdenv
+package signing
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/suites"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
@@ -38,22 +40,21 @@ var needResult = []string{
 }
 
 // errSent ends a command whose request was sent with --no-wait.
-var errSent = &Failure{Code: ExitOK, Err: errors.New("the change request was sent"), Silent: true}
+var errSent = &exit.Failure{Code: exit.OK, Err: errors.New("the change request was sent"), Silent: true}
 
 // SendsRequests reports whether a command's events go to an admin for confirmation, because it has a
 // suitable login and no key. A workload tries that only for `creto apply`.
-func (s *Settings) SendsRequests(by Role) bool {
-	asWorkload := s.shortLived.workload && s.shortLived.applies
-	return by != ByAdmin && !s.HasSigner(by) && (s.LoginHasRole(roles.TenantAdmin) || s.LoginHasRole(roles.Proposer) || asWorkload)
+func SendsRequests(s *cmdenv.Settings, by Role) bool {
+	return by != ByAdmin && !HasSigner(s, by) && (s.LoginHasRole(roles.TenantAdmin) || s.LoginHasRole(roles.Proposer) || s.AppliesAsWorkload())
 }
 
 // Requests makes actors whose events become change requests.
-type Requests struct{ *Env }
+type Requests struct{ *cmdenv.Env }
 
 // requester turns the events of an Actor into change requests.
 type requester struct {
 	change.Sender
-	env     *Env
+	env     *cmdenv.Env
 	active  uint32          // the cluster's feature level
 	command context.Context // has no time limit, because a person must confirm
 	limit   *time.Timer     // ends the command's own work; nil if that is unbounded
@@ -66,7 +67,7 @@ type requester struct {
 	results    []*creto.Result // of events; Flush fills them in
 }
 
-// Act is [Env.Act] for a caller whose events become change requests.
+// Act is [Act] for a caller whose events become change requests.
 func (env Requests) Act(ctx context.Context, fn func(context.Context, *Actor) error) error {
 	return env.CallUnbounded(ctx, func(command context.Context, c *creto.Client) error {
 		w, err := env.Actor(command, c)
@@ -77,7 +78,7 @@ func (env Requests) Act(ctx context.Context, fn func(context.Context, *Actor) er
 		defer cancel(nil)
 		w.requester.limit = time.AfterFunc(env.Settings.Timeout, func() { cancel(context.DeadlineExceeded) })
 		defer w.requester.limit.Stop()
-		err = env.ExplainAuthority(ctx, w, fn(ctx, w))
+		err = ExplainAuthority(ctx, env.Env, w, fn(ctx, w))
 		if err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 			return fmt.Errorf("no answer within %s from %s: %w", env.Settings.Timeout, strings.Join(env.Settings.Addrs, ", "), context.DeadlineExceeded)
 		}
@@ -87,16 +88,16 @@ func (env Requests) Act(ctx context.Context, fn func(context.Context, *Actor) er
 
 // ActorOrSigner returns who acts on a connection that the command has already.
 func (env Requests) ActorOrSigner(ctx context.Context, c *creto.Client, by Role) (*Actor, error) {
-	if env.Settings.SendsRequests(by) {
+	if SendsRequests(&env.Settings, by) {
 		return env.Actor(ctx, c)
 	}
-	key, signer, err := env.Signer(ctx, by) // it can ask for a passphrase, so the time limit starts afterwards
+	key, signer, err := Signer(ctx, env.Env, by) // it can ask for a passphrase, so the time limit starts afterwards
 	if err != nil {
 		return nil, err
 	}
 	connect, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
 	defer cancel()
-	return env.ActAs(connect, c, key, signer)
+	return ActAs(connect, env.Env, c, key, signer)
 }
 
 // Actor returns an Actor whose events become change requests. It signs with a key of no value, so
@@ -110,8 +111,8 @@ func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, err
 	if err == nil {
 		settings, err = cretov1.NewChangeServiceClient(c).GetChangeSettings(ctx, &cretov1.GetChangeSettingsRequest{Tenant: s.Tenant[:]})
 	}
-	if code := status.Code(err); s.shortLived.workload && (code == codes.PermissionDenied || code == codes.NotFound) {
-		return nil, UsageError(errNoKey, "pass --agent NAME or --as KEYFILE, or set CRETO_AUTHORITY", hintProposer)
+	if code := status.Code(err); s.UsesWorkload() && (code == codes.PermissionDenied || code == codes.NotFound) {
+		return nil, exit.UsageError(errNoKey, "pass --agent NAME or --as KEYFILE, or set CRETO_AUTHORITY", hintProposer)
 	} else if err != nil {
 		return nil, err
 	}
@@ -163,7 +164,7 @@ func (w *Actor) Flush() error {
 func (r *requester) submit(_ context.Context, req *cretov1.SubmitRequest) ([]*creto.Result, error) {
 	events, err := change.EventsOf(req)
 	if err != nil {
-		return nil, UsageError(err)
+		return nil, exit.UsageError(err)
 	}
 	var results []*creto.Result
 	for _, e := range events {
@@ -189,7 +190,7 @@ func checkConfirmable(kind string, active uint32) error {
 		return nil
 	}
 	err := fmt.Errorf("a passkey can confirm %s from feature level %d, but the cluster is at level %d; %w", kind, row.Confirmable, active, change.ErrNotMade)
-	return &Failure{Code: ExitRefused, Err: err, Hints: []string{"ask an operator to upgrade every node and run `creto cluster finalize`"}}
+	return &exit.Failure{Code: exit.Refused, Err: err, Hints: []string{"ask an operator to upgrade every node and run `creto cluster finalize`"}}
 }
 
 // needsKey says who can sign a kind that no passkey can confirm.
@@ -202,7 +203,7 @@ func needsKey(kind string) error {
 	if ledger.ConfirmableUnderTwoAdmins(kind) {
 		hints = append(hints, HintTwoAdmins)
 	}
-	return UsageError(err, hints...)
+	return exit.UsageError(err, hints...)
 }
 
 // flush sends the collected events, and fills in their results. Unless strict is set, the caller
@@ -216,7 +217,7 @@ func (r *requester) flush(strict bool) error {
 	}
 	requests, err := r.Split(events)
 	if err != nil {
-		return UsageError(err, "divide the input, and run the command for each part")
+		return exit.UsageError(err, "divide the input, and run the command for each part")
 	}
 	if err := r.checkNoWait(events, len(requests)); err != nil {
 		return err
@@ -236,14 +237,14 @@ func (r *requester) flush(strict bool) error {
 			}
 		}
 		if err == nil && got.Stopped != "" {
-			err = &Failure{Code: ExitRefused, Err: fmt.Errorf("the change request was stopped: %s", got.Stopped)}
+			err = &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("the change request was stopped: %s", got.Stopped)}
 		} else if err == nil && len(got.Results) < len(part) {
-			err = &Failure{Code: ExitUnavailable, Err: fmt.Errorf("the cluster did not record step %d (%s)", made+1, events[made].Kind)}
+			err = &exit.Failure{Code: exit.Unavailable, Err: fmt.Errorf("the cluster did not record step %d (%s)", made+1, events[made].Kind)}
 		}
 		if err != nil && made > 0 {
 			// The text stays, but the error must not match change.ErrNotMade.
 			cause := strings.ReplaceAll(err.Error(), change.ErrNotMade.Error(), "the rest was not")
-			return &Failure{Code: Explain(err).Code, Hints: Explain(err).Hints, Err: fmt.Errorf("%d of %d steps were made: %s", made, len(events), cause)}
+			return &exit.Failure{Code: cmdenv.Explain(err).Code, Hints: cmdenv.Explain(err).Hints, Err: fmt.Errorf("%d of %d steps were made: %s", made, len(events), cause)}
 		} else if err != nil {
 			return err
 		}
@@ -256,7 +257,7 @@ func (r *requester) checkNoWait(events []change.Event, requests int) error {
 	case !r.env.Settings.NoWait:
 		return nil
 	case requests > 1:
-		return UsageError(fmt.Errorf("--no-wait: this change has %d steps and needs %d confirmations, one after the other; %w",
+		return exit.UsageError(fmt.Errorf("--no-wait: this change has %d steps and needs %d confirmations, one after the other; %w",
 			len(events), requests, change.ErrNotMade), "run it without --no-wait")
 	case needsResult(events):
 		return ErrMustWait
@@ -269,14 +270,14 @@ func needsResult(events []change.Event) bool {
 }
 
 // ErrMustWait refuses --no-wait for a command that would lose a secret or leave its work unfinished.
-var ErrMustWait = UsageError(fmt.Errorf("--no-wait: this command has more to do after the confirmation; %w", change.ErrNotMade), "run it without --no-wait")
+var ErrMustWait = exit.UsageError(fmt.Errorf("--no-wait: this command has more to do after the confirmation; %w", change.ErrNotMade), "run it without --no-wait")
 
 // requestView is a change request that was sent. JSON names are a contract.
 type requestView struct {
-	ID      Count   `json:"change_request"`
-	URL     string  `json:"url"`
-	Code    string  `json:"code,omitempty"`
-	Expires Instant `json:"expires"`
+	ID      cmdenv.Count   `json:"change_request"`
+	URL     string         `json:"url"`
+	Code    string         `json:"code,omitempty"`
+	Expires cmdenv.Instant `json:"expires"`
 }
 
 func (v requestView) QuietID() string { return v.ID.String() }
@@ -285,7 +286,7 @@ func (v requestView) QuietID() string { return v.ID.String() }
 func (r *requester) confirm(events []change.Event) (none change.Outcome, _ error) {
 	sent, err := r.Send(r.command, events)
 	if code := status.Code(err); code == codes.FailedPrecondition || code == codes.InvalidArgument {
-		return none, &Failure{Code: ExitRefused, Err: fmt.Errorf("%s; %w", status.Convert(err).Message(), change.ErrNotMade)}
+		return none, &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("%s; %w", status.Convert(err).Message(), change.ErrNotMade)}
 	} else if err != nil {
 		return none, err
 	}
@@ -295,12 +296,12 @@ func (r *requester) confirm(events []change.Event) (none change.Outcome, _ error
 		r.env.Infof("A tenant admin must confirm this change: %s", sent.GetUrl())
 	}
 	if r.env.Settings.NoWait {
-		if err := r.env.PrintObject(requestView{Count(sent.GetId()), sent.GetUrl(), sent.GetCode(), InstantNs(sent.GetExpiresNs())}); err != nil {
+		if err := r.env.PrintObject(requestView{cmdenv.Count(sent.GetId()), sent.GetUrl(), sent.GetCode(), cmdenv.InstantNs(sent.GetExpiresNs())}); err != nil {
 			return none, err
 		}
 		return none, errSent
 	}
-	var bar *Progress
+	var bar *cmdenv.Progress
 	r.Progress = func(made, total uint64) {
 		if bar == nil {
 			r.env.Infof("The cluster is recording %d steps. It continues if this command ends.", total)
@@ -322,7 +323,7 @@ func (r *requester) confirm(events []change.Event) (none change.Outcome, _ error
 	case r.command.Err() != nil: // the root prints only that the command was interrupted
 		r.env.Infof("%s", strings.TrimSuffix(err.Error(), ": "+context.Canceled.Error()))
 	case errors.Is(err, change.ErrNotMade):
-		err = &Failure{Code: ExitRefused, Err: err, Hints: []string{"to send the change again, repeat the command"}}
+		err = &exit.Failure{Code: exit.Refused, Err: err, Hints: []string{"to send the change again, repeat the command"}}
 	}
 	return outcome, err
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -18,28 +17,11 @@ import (
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/access/suites"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/server/readyfile"
-)
-
-// Exit codes. Scripts rely on them: a number keeps its meaning.
-const (
-	ExitOK          = 0
-	ExitLocal       = 1
-	ExitRefused     = 2
-	ExitNotFound    = 3
-	ExitQuota       = 4
-	exitApproval    = 5
-	ExitUnavailable = 6
-	ExitNotNeeded   = 7
-	ExitUndelivered = 8
-	ExitSignature   = verify.ExitSignature
-	ExitInclusion   = verify.ExitInclusion
-	ExitConsistency = verify.ExitConsistency
-	ExitUntrusted   = verify.ExitUntrusted
-	ExitMalformed   = verify.ExitMalformed
 )
 
 // exitCodes is the one table of exit codes; docs/reference/exit-codes.md is written from it.
@@ -49,20 +31,20 @@ var exitCodes = []struct {
 	meaning string
 	next    string
 }{
-	{ExitOK, "ok", "Success.", ""},
-	{ExitLocal, "local", "Invalid argument, name, configuration or local file.", "Correct it; `--help` shows examples."},
-	{ExitRefused, "refused", "The request was permanently refused.", "Fix the reported cause; retrying unchanged will not help."},
-	{ExitNotFound, "not-found", "The object does not exist, or the caller may not see it.", "Check the id, and that token or certificate belong to this tenant."},
-	{ExitQuota, "quota", "A quota is exhausted or a mailbox is full; the error says which.", "Wait for the period to end, ask for less, or raise the limit."},
-	{exitApproval, "approval", "An approval was denied, has expired, was cancelled or is already used.", "Ask again with a new request."},
-	{ExitUnavailable, "unavailable", "No leader, no connection, overload or timeout.", "Try again; an event with the same id cannot take effect twice."},
-	{ExitNotNeeded, "not-needed", "No approval is needed: the policy allows the action as it is, and no request was opened.", "Proceed with the action."},
-	{ExitUndelivered, "undelivered", "A run's push, pull request or unsaved work did not reach the git host.", "The error says which, and on what branch the commits are."},
-	{ExitSignature, "signature", "A signature, payload or identity in a proof is invalid.", "Keep the file: if it is undamaged, it is evidence."},
-	{ExitInclusion, "inclusion", "An inclusion proof or the event count of a completeness file is invalid.", "Keep the file: if it is undamaged, it is evidence."},
-	{ExitConsistency, "consistency", "Two checkpoints conflict (a split view), a receipt conflicts with the log, or a replayed decision conflicts with its policy.", "Keep both files and stop relying on the cluster."},
-	{ExitUntrusted, "untrusted", "The signing keys are not in the trust file, or too few have signed.", "Get the current trust file over a trusted channel and compare its fingerprint."},
-	{ExitMalformed, "malformed", "A file cannot be read, needs a newer version, or was changed after it was written.", "Fetch it again, or upgrade if the hint says so."},
+	{exit.OK, "ok", "Success.", ""},
+	{exit.Local, "local", "Invalid argument, name, configuration or local file.", "Correct it; `--help` shows examples."},
+	{exit.Refused, "refused", "The request was permanently refused.", "Fix the reported cause; retrying unchanged will not help."},
+	{exit.NotFound, "not-found", "The object does not exist, or the caller may not see it.", "Check the id, and that token or certificate belong to this tenant."},
+	{exit.Quota, "quota", "A quota is exhausted or a mailbox is full; the error says which.", "Wait for the period to end, ask for less, or raise the limit."},
+	{exit.Approval, "approval", "An approval was denied, has expired, was cancelled or is already used.", "Ask again with a new request."},
+	{exit.Unavailable, "unavailable", "No leader, no connection, overload or timeout.", "Try again; an event with the same id cannot take effect twice."},
+	{exit.NotNeeded, "not-needed", "No approval is needed: the policy allows the action as it is, and no request was opened.", "Proceed with the action."},
+	{exit.Undelivered, "undelivered", "A run's push, pull request or unsaved work did not reach the git host.", "The error says which, and on what branch the commits are."},
+	{exit.Signature, "signature", "A signature, payload or identity in a proof is invalid.", "Keep the file: if it is undamaged, it is evidence."},
+	{exit.Inclusion, "inclusion", "An inclusion proof or the event count of a completeness file is invalid.", "Keep the file: if it is undamaged, it is evidence."},
+	{exit.Consistency, "consistency", "Two checkpoints conflict (a split view), a receipt conflicts with the log, or a replayed decision conflicts with its policy.", "Keep both files and stop relying on the cluster."},
+	{exit.Untrusted, "untrusted", "The signing keys are not in the trust file, or too few have signed.", "Get the current trust file over a trusted channel and compare its fingerprint."},
+	{exit.Malformed, "malformed", "A file cannot be read, needs a newer version, or was changed after it was written.", "Fetch it again, or upgrade if the hint says so."},
 }
 
 // ExitSummary is the table in one line, for help.
@@ -74,109 +56,58 @@ func ExitSummary() string {
 	return strings.Join(parts, ", ") + "."
 }
 
-// Failure is an error with the code it ends the program with.
-type Failure struct {
-	Code   int
-	Err    error
-	Hints  []string
-	Usage  bool          // the command line itself is wrong
-	Silent bool          // everything has been said
-	retry  time.Duration // when the server says to try again; 0 = it does not
-}
-
-func (f *Failure) Error() string { return f.Err.Error() }
-func (f *Failure) Unwrap() error { return f.Err }
-
-func UsageError(err error, hints ...string) error {
-	return &Failure{Code: ExitLocal, Err: err, Hints: hints, Usage: true}
-}
-
-func LocalError(err error, hints ...string) error {
-	return &Failure{Code: ExitLocal, Err: err, Hints: hints}
-}
-
 // StrictHelp describes the flag --strict of a command that applies files.
 const StrictHelp = "change nothing if reading the files gives a warning, such as for an ambiguous budget"
 
 // StrictError is the refusal of --strict. The warnings have been printed.
 func StrictError(path string) error {
-	return LocalError(fmt.Errorf("--strict refuses %s because of the warnings above", path), "fix them, or omit --strict")
-}
-
-func LocalOr(err error) error {
-	if err == nil {
-		return nil
-	}
-	return LocalError(err)
-}
-
-// Text is the message without what only programs read.
-func (f *Failure) Text() string {
-	s := f.Err.Error()
-	var st interface{ GRPCStatus() *status.Status }
-	if errors.As(f.Err, &st) {
-		if e, ok := st.(error); ok {
-			s = strings.ReplaceAll(s, e.Error(), st.GRPCStatus().Message())
-		}
-	}
-	return strings.TrimSpace(plainTransport(s))
-}
-
-// plainTransport takes gRPC's wrapping off the reason why there is no connection.
-func plainTransport(s string) string {
-	before, rest, ok := strings.Cut(s, `connection error: desc = "transport: `)
-	end := strings.LastIndex(rest, `"`)
-	if !ok || end < 0 {
-		return s
-	}
-	cause, _, _ := strings.Cut(strings.TrimPrefix(rest[:end], "Error while dialing: "), ". If you upgraded")
-	return before + "no connection: " + strings.ReplaceAll(cause, `\"`, `"`) + rest[end+1:]
+	return exit.LocalError(fmt.Errorf("--strict refuses %s because of the warnings above", path), "fix them, or omit --strict")
 }
 
 // exitOfOutcome is the one table from outcomes to exit codes.
 func exitOfOutcome(c verify.OutcomeCode) int {
 	switch c {
 	case verify.OutcomeAccepted, verify.OutcomeAcceptedFlagged:
-		return ExitOK
+		return exit.OK
 	case verify.OutcomeQuotaExhausted:
-		return ExitQuota
+		return exit.Quota
 	case verify.OutcomeNotFound:
-		return ExitNotFound
+		return exit.NotFound
 	}
-	return ExitRefused
+	return exit.Refused
 }
 
 // exitOfCode is the one table from gRPC codes to exit codes.
 func exitOfCode(c codes.Code) int {
 	switch c {
 	case codes.OK:
-		return ExitOK
+		return exit.OK
 	case codes.NotFound, codes.OutOfRange: // out of range: pruned
-		return ExitNotFound
+		return exit.NotFound
 	case codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted, codes.Aborted:
-		return ExitUnavailable
+		return exit.Unavailable
 	case codes.Canceled:
-		return ExitLocal
+		return exit.Local
 	}
-	return ExitRefused
+	return exit.Refused
 }
 
 // Explain returns the code and the hints of an error.
-func Explain(err error) *Failure {
-	if f, ok := errors.AsType[*Failure](err); ok {
+func Explain(err error) *exit.Failure {
+	if f, ok := errors.AsType[*exit.Failure](err); ok {
 		hints := f.Hints
 		// One that wraps another says no more than where it happened.
 		for in, ok := f, true; ok && len(hints) == 0; hints = in.Hints {
-			if in, ok = errors.AsType[*Failure](in.Err); !ok {
+			if in, ok = errors.AsType[*exit.Failure](in.Err); !ok {
 				break
 			}
 		}
 		if h := hintOfFile(err); len(hints) == 0 && h != "" {
 			hints = []string{h}
 		}
-		return &Failure{Code: f.Code, Err: err, Hints: hints, Usage: f.Usage, Silent: f.Silent, retry: f.retry}
+		return &exit.Failure{Code: f.Code, Err: err, Hints: hints, Usage: f.Usage, Silent: f.Silent, Retry: f.Retry}
 	}
-	f := &Failure{Code: ExitLocal, Err: err}
+	f := &exit.Failure{Code: exit.Local, Err: err}
 	hint := func(h string) {
 		if h != "" {
 			f.Hints = append(f.Hints, h)
@@ -188,7 +119,7 @@ func Explain(err error) *Failure {
 		return f
 	}
 	if e, ok := errors.AsType[*creto.EvidenceError](err); ok {
-		f.Code = ExitConsistency
+		f.Code = exit.Consistency
 		hint(e.Hint())
 		return f
 	}
@@ -197,7 +128,7 @@ func Explain(err error) *Failure {
 		return f
 	}
 	if _, ok := errors.AsType[*suites.RefusedError](err); ok {
-		f.Code = ExitRefused
+		f.Code = exit.Refused
 		return f
 	}
 	var st interface{ GRPCStatus() *status.Status }
@@ -206,7 +137,7 @@ func Explain(err error) *Failure {
 		f.Code = exitOfCode(s.Code())
 		for _, d := range s.Details() {
 			if r, ok := d.(*errdetails.RetryInfo); ok {
-				f.retry = r.GetRetryDelay().AsDuration()
+				f.Retry = r.GetRetryDelay().AsDuration()
 			}
 		}
 		explained := false // the caller was authenticated, and the message names the rule
@@ -225,11 +156,11 @@ func Explain(err error) *Failure {
 	case errors.Is(err, agents.ErrNoProfile):
 		hint("set CRETO_KEY_DIR to the directory that has the agent's files; for a new agent, run `creto agent create NAME`")
 	case errors.Is(err, names.ErrUnsigned):
-		f.Code = ExitSignature
+		f.Code = exit.Signature
 	case errors.Is(err, context.Canceled):
 		f.Err = errors.New("interrupted")
 	case errors.Is(err, context.DeadlineExceeded):
-		f.Code = ExitUnavailable
+		f.Code = exit.Unavailable
 		hint("raise --timeout, or see whether the cluster has a leader with `creto cluster status`")
 	default:
 		hint(hintOfFile(err))
@@ -294,25 +225,25 @@ func (notNeededError) Error() string {
 func (e notNeededError) Unwrap() error { return e.RefusedError }
 
 // explainRefusal says what the detail of a refused event says.
-func explainRefusal(f *Failure, r *creto.RefusedError) {
-	f.Code = ExitRefused
+func explainRefusal(f *exit.Failure, r *creto.RefusedError) {
+	f.Code = exit.Refused
 	if r.Result.State == creto.StateStale {
-		f.Code = ExitUnavailable
+		f.Code = exit.Unavailable
 	}
 	if r.Result.State == creto.StateSequenced || r.Result.State == creto.StateDuplicate {
 		f.Code = exitOfOutcome(r.Result.Outcome)
 		if strings.HasPrefix(r.Kind, "approval.") {
 			switch r.Result.Outcome {
 			case verify.OutcomeExpired, verify.OutcomeClosed:
-				f.Code = exitApproval
+				f.Code = exit.Approval
 			case verify.OutcomeNotFound:
 				if r.Kind != oversight.Request {
 					break
 				}
-				f.Code = ExitRefused
+				f.Code = exit.Refused
 				// What is not found is a policy that wants the action approved: that is leave to do it, and no error.
 				if why, err := oversight.DecodeRefusal(r.Result.Detail); err == nil && why.Reason == oversight.ReasonNotNeeded {
-					f.Code, f.Err = ExitNotNeeded, notNeededError{r}
+					f.Code, f.Err = exit.NotNeeded, notNeededError{r}
 					return
 				}
 			}

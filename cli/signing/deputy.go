@@ -1,4 +1,4 @@
-package cmdenv
+package signing
 
 import (
 	"github.com/creto-systems/creto/ledger/adminkinds"

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -30,12 +31,12 @@ func TestExitTable(t *testing.T) {
 		seen[e.code] = true
 	}
 	for c := verify.OutcomeCode(0); !strings.HasPrefix(c.String(), "outcome-"); c++ {
-		if code := exitOfOutcome(c); !seen[code] || (code == ExitOK) != c.Accepted() {
+		if code := exitOfOutcome(c); !seen[code] || (code == exit.OK) != c.Accepted() {
 			t.Errorf("outcome %s: exit code %d", c, code)
 		}
 	}
 	for c := codes.OK; c <= codes.Unauthenticated; c++ {
-		if code := exitOfCode(c); !seen[code] || (code == ExitOK) != (c == codes.OK) {
+		if code := exitOfCode(c); !seen[code] || (code == exit.OK) != (c == codes.OK) {
 			t.Errorf("gRPC code %s: exit code %d", c, code)
 		}
 	}
@@ -51,21 +52,21 @@ func TestExplain(t *testing.T) {
 		code int
 		text string
 	}{
-		{"usage", UsageError(fmt.Errorf("no file")), ExitLocal, "no file"},
-		{"wrapped", fmt.Errorf("do: %w", LocalError(fmt.Errorf("bad"))), ExitLocal, "do: bad"},
-		{"not found", status.Error(codes.NotFound, "not found"), ExitNotFound, "not found"},
-		{"wrapped status", fmt.Errorf("ask: %w", status.Error(codes.Unavailable, "no leader")), ExitUnavailable, "ask: no leader"},
+		{"usage", exit.UsageError(fmt.Errorf("no file")), exit.Local, "no file"},
+		{"wrapped", fmt.Errorf("do: %w", exit.LocalError(fmt.Errorf("bad"))), exit.Local, "do: bad"},
+		{"not found", status.Error(codes.NotFound, "not found"), exit.NotFound, "not found"},
+		{"wrapped status", fmt.Errorf("ask: %w", status.Error(codes.Unavailable, "no leader")), exit.Unavailable, "ask: no leader"},
 		{"refused connection", status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: dial tcp 127.0.0.1:1: connect: connection refused"`),
-			ExitUnavailable, "no connection: dial tcp 127.0.0.1:1: connect: connection refused"},
+			exit.Unavailable, "no connection: dial tcp 127.0.0.1:1: connect: connection refused"},
 		{"another protocol", fmt.Errorf("ask: %w", status.Error(codes.Unavailable, `connection error: desc = "transport: authentication handshake failed: no \"h2\". If you upgraded from a grpc-go version earlier, read on"`)),
-			ExitUnavailable, `ask: no connection: authentication handshake failed: no "h2"`},
-		{"quota", refused("usage", creto.StateSequenced, verify.OutcomeQuotaExhausted), ExitQuota, "usage refused: quota_exhausted"},
-		{"claimed", refused("approval.claim", creto.StateSequenced, verify.OutcomeClosed), exitApproval, "approval.claim refused: closed"},
-		{"closed lease", refused("quota.close", creto.StateSequenced, verify.OutcomeClosed), ExitRefused, "quota.close refused: closed"},
-		{"conflict", refused("usage", creto.StateConflict, 0), ExitRefused, "usage refused: conflict"},
-		{"stale", refused("usage", creto.StateStale, 0), ExitUnavailable, "usage refused: stale"},
-		{"verify", &verify.Failure{Step: "spine", ExitCode: verify.ExitInclusion, Advice: "x"}, ExitInclusion, ""},
-		{"evidence", &creto.EvidenceError{Err: fmt.Errorf("other leaf")}, ExitConsistency, "receipt contradicts the published log: other leaf"},
+			exit.Unavailable, `ask: no connection: authentication handshake failed: no "h2"`},
+		{"quota", refused("usage", creto.StateSequenced, verify.OutcomeQuotaExhausted), exit.Quota, "usage refused: quota_exhausted"},
+		{"claimed", refused("approval.claim", creto.StateSequenced, verify.OutcomeClosed), exit.Approval, "approval.claim refused: closed"},
+		{"closed lease", refused("quota.close", creto.StateSequenced, verify.OutcomeClosed), exit.Refused, "quota.close refused: closed"},
+		{"conflict", refused("usage", creto.StateConflict, 0), exit.Refused, "usage refused: conflict"},
+		{"stale", refused("usage", creto.StateStale, 0), exit.Unavailable, "usage refused: stale"},
+		{"verify", &verify.Failure{Step: "spine", ExitCode: verify.ExitInclusion, Advice: "x"}, exit.Inclusion, ""},
+		{"evidence", &creto.EvidenceError{Err: fmt.Errorf("other leaf")}, exit.Consistency, "receipt contradicts the published log: other leaf"},
 	} {
 		f := Explain(tt.err)
 		if f.Code != tt.code || tt.text != "" && f.Text() != tt.text {

@@ -1,4 +1,4 @@
-package cmdenv
+package heads
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package cmdenv
+package signing
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -63,16 +65,16 @@ func (r *requester) await(sent *cretov1.RequestChangeResponse, events []change.E
 		if r.command.Err() != nil {
 			cause = "interrupted"
 		}
-		err = LocalError(fmt.Errorf("%s: %w", cause, err),
+		err = exit.LocalError(fmt.Errorf("%s: %w", cause, err),
 			fmt.Sprintf("the change is made only if a second admin confirms it by %s; to stop it, reject it on that page", deadline(first.Expires)))
 	case err != nil && !notMade && r.twoAdmins && first.Admin == "" && r.saveFirst != nil && r.save(events):
 		// The login can have ended just after a passkey that no poll has seen.
-		err = LocalError(fmt.Errorf("%s; if an admin has confirmed it, %w", Explain(err).Text(), change.ErrLeft))
+		err = exit.LocalError(fmt.Errorf("%s; if an admin has confirmed it, %w", cmdenv.Explain(err).Text(), change.ErrLeft))
 	}
 	return outcome, err
 }
 
-func deadline(t time.Time) Instant { return Instant(t.UTC().Truncate(time.Second)) }
+func deadline(t time.Time) cmdenv.Instant { return cmdenv.Instant(t.UTC().Truncate(time.Second)) }
 
 // save reports whether nothing is lost if the events take effect after the command has ended.
 func (r *requester) save(events []change.Event) bool {
