@@ -13,4 +13,7 @@
 //   - Credit is drawn once, together with the invoice that draws it, and comes back when that is void.
 //
 // It reads no price and adds up no usage: books and invoices are files, and the ledger knows their hashes.
+//
+// This folder also holds price books, costs, invoices, imports of usage and Stripe. Its packages may
+// import the layers from internal to messaging, as docs/architecture.md orders them.
 package billing

@@ -23,4 +23,7 @@
 //
 // Raft tolerates crashes, not lies: a node that holds a valid key and misbehaves can harm the order of
 // commands. See DESIGN.md.
+//
+// This folder holds Raft and its log, and nothing that reads a command. Its packages may import the
+// layers from internal to proto, as docs/architecture.md orders them.
 package consensus

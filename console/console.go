@@ -6,6 +6,9 @@
 // are events that the node signs for the person, with a passkey assertion if the person has a passkey.
 //
 // static/htmx.min.js is dist/htmx.min.js of the npm package htmx.org 2.0.11, unchanged.
+//
+// This folder holds pages, templates and the indexes that only pages need. Its packages may import
+// the layers from internal to admin, as docs/architecture.md orders them.
 package console
 
 import (

@@ -4,4 +4,7 @@
 // Package ledger/verify checks the ledger's own proof formats. This package adds the formats that
 // need a domain package (backups, cost proofs, model calls, approvals and sandboxes) and
 // the file handling.
+//
+// This folder also holds audits, timelines, reconciliation and the OCSF export. Its packages may
+// import the layers from internal to notify, as docs/architecture.md orders them.
 package evidence

@@ -5,4 +5,8 @@
 // the request, and settles the actual cost. It never sends a request without a reservation, and
 // never releases one unless it knows what the provider billed. Package accounting sends both events
 // to the ledger. See "Model calls" in meter/DESIGN.md.
+//
+// This folder also holds providers' formats, guardrails, and the handlers and service for model
+// calls. Its packages may import the layers from internal to billing, as docs/architecture.md orders
+// them.
 package gateway

@@ -12,4 +12,8 @@
 //
 // The package does not order commands (consensus), decide policies (ledger/edge asks nhi/authz), sign heads
 // (ledger/publish) or check proofs (ledger/verify).
+//
+// This folder also holds the store, the edge, checkpoints, the verifier and the helpers that every
+// handler uses. Its packages may import the layers from internal to consensus, as
+// docs/architecture.md orders them.
 package ledger

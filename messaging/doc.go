@@ -2,4 +2,7 @@
 // sessions and mailboxes. It sees parties, times and sizes, but never content.
 //
 // The node registers [Messaging.Kinds]. DESIGN.md describes the tables and the reasons for the rules.
+//
+// This folder also holds the message service, the sidecar and the encryption that the SDK uses. Its
+// packages may import the layers from internal to access, as docs/architecture.md orders them.
 package messaging

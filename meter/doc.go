@@ -23,4 +23,8 @@
 //
 // It does not decide who may act (the ledger, the chain and policies do that first), price anything, or spend locally: it
 // grants the leases that do.
+//
+// This folder also holds usage ingestion, budgets, the meter catalog, customers, price arithmetic
+// and the enforcer. Its packages may import the layers from internal to sdk, as docs/architecture.md
+// orders them.
 package meter

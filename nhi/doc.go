@@ -22,4 +22,7 @@
 //
 // It does not decide whether a key may sign: registration, rotation, revocation
 // and delegation are in nhi/registry, policies in nhi/authz.
+//
+// This folder also holds the identity registry, policies, key files and certificates. Its packages
+// may import internal, and any package that links neither the store nor the SDK.
 package nhi

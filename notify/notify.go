@@ -1,5 +1,8 @@
 // Package notify delivers the outbox's messages by e-mail, Slack, Teams and webhook, and records
 // the decisions that come back through those channels.
+//
+// This folder also holds the settings of channels and the notices of expiry. Its packages may import
+// the layers from internal to sandbox, as docs/architecture.md orders them.
 package notify
 
 import (

@@ -18,4 +18,8 @@
 //
 // It does not evaluate Cedar (the edge does, with nhi/authz), verify signatures (the ledger does), count quotas (a
 // Reserver does), send notifications or run the action.
+//
+// This folder also holds the approval services, policies, the tool hook, the MCP gateway and the
+// control record. Its packages may import the layers from internal to gateway, as
+// docs/architecture.md orders them.
 package oversight

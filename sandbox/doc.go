@@ -20,4 +20,8 @@
 //
 // It runs nothing: nodes do (package sandbox/batch). It charges nothing itself: a Charger, wired by whoever assembles the
 // server, reserves and counts in the same step.
+//
+// This folder also holds the sandbox services, the two kinds of node, the egress proxy and the
+// delivery of runs. Its packages may import the layers from internal to oversight, as
+// docs/architecture.md orders them.
 package sandbox

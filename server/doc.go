@@ -11,4 +11,8 @@
 //   - The table in methods.go says who may call each RPC. An RPC without an entry is refused.
 //   - A caller without access to a tenant gets the same response as for a nonexistent tenant.
 //   - Internal error details go only to the server's log. Callers get a kind, a reason and a hint.
+//
+// This folder also holds the HTTP API, the data directory and the wiring of products; a product's
+// service belongs in its own folder. Its packages may import the layers from internal to console, as
+// docs/architecture.md orders them.
 package server

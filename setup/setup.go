@@ -1,5 +1,8 @@
 // Package setup takes one YAML file to a running cluster with a tenant, for `creto setup`. DESIGN.md
 // describes its steps.
+//
+// This folder holds the set-up file, the hosts' deployment and the tenant's plan. Its packages may
+// import the layers from internal to server, as docs/architecture.md orders them.
 package setup
 
 import (

@@ -24,15 +24,12 @@ func (v Violation) String() string { return v.Path + ": " + v.What }
 // Check returns every violation in the tree, sorted by path. An error means that the tree could
 // not be read or a file not parsed: then nothing is known about it.
 func Check(tree fs.FS) ([]Violation, error) {
-	c := &checker{tree: tree, sizes: map[string]packageSizes{}, packages: map[string]*pkg{}, imports: map[string][]string{}, importable: map[string]bool{}}
+	c := &checker{tree: tree, sizes: map[string]packageSizes{}, packages: map[string]*pkg{}, imports: map[string][]string{}}
 	if err := fs.WalkDir(tree, ".", c.visit); err != nil {
 		return nil, fmt.Errorf("walk tree: %w", err)
 	}
 	for dir, p := range c.packages {
 		c.checkPackage(dir, p)
-	}
-	for dir := range c.importable {
-		c.checkPublic(dir)
 	}
 	c.checkTypeSizes()
 	sort.Slice(c.found, func(i, j int) bool {
@@ -50,9 +47,8 @@ type checker struct {
 	found    []Violation
 
 	// These describe the non-test files, including generated ones.
-	imports    map[string][]string     // the module's packages that each package imports
-	importable map[string]bool         // the packages that declare something and are not commands
-	sizes      map[string]packageSizes // by package
+	imports map[string][]string     // the module's packages that each package imports
+	sizes   map[string]packageSizes // by package
 }
 
 // pkg is what is known of a folder with Go files, generated ones aside.
@@ -88,7 +84,7 @@ func (c *checker) visitFolder(name string) error {
 		if slices.Contains(unowned, name) {
 			return fs.SkipDir
 		}
-		if !slices.Contains(Folders, name) {
+		if !slices.Contains(layers, name) && !slices.Contains(otherFolders, name) {
 			c.add(name, "is not one of the top-level folders")
 			return fs.SkipDir
 		}
@@ -112,9 +108,8 @@ func (c *checker) visitFile(name string, src []byte) error {
 		return fmt.Errorf("parse: %w", err)
 	}
 	dir := path.Dir(name)
-	room := roomOf(dir)
-	if room == nil {
-		c.add(name, "is Go outside every room")
+	if layerOf(dir) < 0 {
+		c.add(name, "is Go code outside every layer")
 		return nil
 	}
 	for _, spec := range f.Imports {
@@ -122,12 +117,9 @@ func (c *checker) visitFile(name string, src []byte) error {
 		if err != nil {
 			return fmt.Errorf("parse import of %s: %w", name, err)
 		}
-		c.checkImport(name, room, imported)
+		c.checkImport(name, imported)
 	}
 	if !strings.HasSuffix(name, "_test.go") {
-		if f.Name.Name != "main" && slices.ContainsFunc(f.Decls, isDefinition) {
-			c.importable[dir] = true
-		}
 		if _, ok := sizeLimits[dir]; ok {
 			size := c.sizes[dir]
 			size.count(f)
@@ -146,86 +138,37 @@ func (c *checker) visitFile(name string, src []byte) error {
 		p.commented = true
 	}
 	if !strings.HasSuffix(name, "_test.go") {
-		c.checkSyntax(name, room, fset, f)
+		c.checkSyntax(name, fset, f)
 	}
 	return nil
 }
 
-// isDefinition reports whether a declaration is anything but an import.
-func isDefinition(decl ast.Decl) bool {
-	general, ok := decl.(*ast.GenDecl)
-	return !ok || general.Tok != token.IMPORT
-}
-
-func (c *checker) checkImport(name string, room *Room, imported string) {
-	isTest := strings.HasSuffix(name, "_test.go")
-	if imported == "C" {
+func (c *checker) checkImport(name, imported string) {
+	dir, isTest := path.Dir(name), strings.HasSuffix(name, "_test.go")
+	own, isOwn := strings.CutPrefix(imported, Module+"/")
+	isStandard := !strings.Contains(strings.SplitN(imported, "/", 2)[0], ".")
+	denied, _ := ruleFor(deniedPackages, dir)
+	allowed, isRestricted := ruleFor(allowedModules, dir)
+	switch {
+	case imported == "C":
 		c.add(name, "uses cgo")
-		return
+	case isTest:
+	case isOwn:
+		c.imports[dir] = append(c.imports[dir], own)
+	case slices.Contains(denied, imported):
+		c.add(name, "must not import %s", imported)
+	case isRestricted && !isStandard && !withinAny(imported, allowed):
+		c.add(name, "must not import %s: see allowedModules in test/arch/rules.go", imported)
 	}
-	if within(imported, Module) {
-		c.checkOwn(name, room, strings.TrimPrefix(strings.TrimPrefix(imported, Module), "/"), isTest)
-		return
-	}
-	if !strings.Contains(strings.SplitN(imported, "/", 2)[0], ".") { // standard library
-		if !isTest && slices.Contains(room.Denied, imported) {
-			c.add(name, "room %s must not import %s", room.Path, imported)
-		}
-		return
-	}
-	for library, homes := range Confined {
-		if within(imported, library) && room.Path != "test" && !slices.Contains(homes, room.Path) {
-			c.add(name, "room %s must not import %s: it stays in %s", room.Path, imported, strings.Join(homes, " and "))
+	for library, homes := range confined {
+		if within(imported, library) && !within(dir, "test") && !withinAny(dir, homes) {
+			c.add(name, "must not import %s: it stays in %s", imported, strings.Join(homes, " and "))
 		}
 	}
-	if room.External == nil || isTest {
-		return
-	}
-	for _, allowed := range room.External {
-		if within(imported, allowed) {
-			return
-		}
-	}
-	c.add(name, "room %s must not import %s: outside modules it may use are %s", room.Path, imported, strings.Join(room.External, ", "))
-}
-
-func (c *checker) checkOwn(name string, room *Room, dir string, isTest bool) {
-	to := roomOf(dir)
-	if to == nil {
-		c.add(name, "imports %q, which is in no room", dir)
-		return
-	}
-	if !isTest {
-		c.imports[path.Dir(name)] = append(c.imports[path.Dir(name)], dir)
-		c.checkLayerImport(name, dir)
-	}
-	if isTest && to.Path == "test" {
-		return
-	}
-	if to.Path == "test" && room.Path != "test" {
-		c.add(name, "imports %s outside a test", dir)
-		return
-	}
-	if within(dir, cliRoot) && !mayImportCLI(path.Dir(name), dir) {
-		c.add(name, "must not import %s: imports run from main to cli, a command group and cmdenv", dir)
-		return
-	}
-	if !room.mayImport(to) {
-		c.add(name, "room %s must not import %s", room.Path, dir)
-		return
-	}
-	if to.Path == "proto" && room.Path != "proto" && !room.AnyProto && !speaksWire(path.Base(name)) {
-		c.add(name, "generated API types belong in rpc.go")
-	}
-}
-
-// speaksWire reports whether a file is one of a room's rpc files.
-func speaksWire(base string) bool {
-	return base == "rpc.go" || strings.HasPrefix(base, "rpc_")
 }
 
 // checkSyntax looks for what ties a package to the process it runs in.
-func (c *checker) checkSyntax(name string, room *Room, fset *token.FileSet, f *ast.File) {
+func (c *checker) checkSyntax(name string, fset *token.FileSet, f *ast.File) {
 	contextName := ""
 	for _, spec := range f.Imports {
 		if spec.Path.Value == `"context"` {
@@ -240,7 +183,7 @@ func (c *checker) checkSyntax(name string, room *Room, fset *token.FileSet, f *a
 			c.add(name, "line %d: has an init function", fset.Position(fn.Pos()).Line)
 		}
 	}
-	if room.Root || contextName == "" {
+	if withinAny(path.Dir(name), contextRoots) || contextName == "" {
 		return
 	}
 	ast.Inspect(f, func(n ast.Node) bool {
@@ -249,7 +192,7 @@ func (c *checker) checkSyntax(name string, room *Room, fset *token.FileSet, f *a
 			return true
 		}
 		if x, ok := sel.X.(*ast.Ident); ok && x.Name == contextName {
-			c.add(name, "line %d: context.%s below cmd", fset.Position(sel.Pos()).Line, sel.Sel.Name)
+			c.add(name, "line %d: context.%s in a library", fset.Position(sel.Pos()).Line, sel.Sel.Name)
 		}
 		return true
 	})
@@ -259,6 +202,6 @@ func (c *checker) checkPackage(dir string, p *pkg) {
 	if !p.commented {
 		c.add(dir, "package has no comment")
 	}
-	c.checkHasLayer(dir)
+	c.checkLayers(dir)
 	c.checkServerDependency(dir)
 }

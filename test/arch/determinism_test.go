@@ -42,7 +42,7 @@ var applyExceptions = []exception{
 // the calls in a search of a map have no effects.
 func TestApplyIsDeterministic(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // nearly all that is read stays
-	r := checkDeterminism(loadProgram(t, Module+"/cmd/creto/node"), "ledger.Log.Apply", applyExceptions)
+	r := checkDeterminism(loadProgram(t, Module+"/server"), "ledger.Log.Apply", applyExceptions)
 	for _, f := range r.findings {
 		t.Errorf("%s: Apply must be deterministic, but uses %s (see docs/architecture.md)\n\t%s", f.position, f.what, strings.Join(f.chain, "\n\t> "))
 	}

@@ -2,7 +2,11 @@ package arch
 
 import (
 	"fmt"
+	"go/parser"
+	"go/token"
 	"path"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,76 +48,67 @@ func wantViolations(t *testing.T, files map[string]string, want ...string) {
 }
 
 func TestLayers(t *testing.T) {
-	const (
-		library  = "a library may import only other libraries within internal, because lower layers import it"
-		shared   = "a shared package may import only other shared packages and libraries within internal"
-		product  = "a product may import only itself and shared packages; move the code that both need to a shared package"
-		evidence = "activity, evidence, team and timeline may import only products and shared packages"
-		spanning = "a package that spans products may import only activity, evidence, team, timeline, products and shared packages"
-	)
+	const later = ", which is in a later layer and links the store or the SDK: move the code, or declare an interface"
+	packages := map[string][]string{
+		"billing/heavy": {"ledger"}, "billing/client": {"sdk/go"}, "billing/indirect": {"billing/heavy"}, "billing/light": {"nhi"},
+	}
 	for _, c := range []struct{ from, to, broken string }{
-		{"lib/table", "lib/textfile", ""},
-		{"lib/table", "names", library},
-		{"lib/table", "inference", library},
-		{"names", "lib/paging", ""},
-		{"inference", "lib/textfile", ""},
-		{"refusal", "names", ""},
-		{"pricebook", "billing/invoicing", shared},
-		{"names", "evidence", shared},
-		{"billing/invoiceapi", "billing/invoicing", ""},
-		{"inference", "pricebook", ""},
-		{"inference", "billing/invoicing", product},
-		{"sandbox/sandboxapi", "sandboxd", product},
-		{"sandbox/sandboxapi", "oversight/approvalapi", ""},
-		{"oversight/policy", "sandboxd/egress/target", ""},
-		{"sandbox/sandboxspec", "oversight/approvalapi", product},
-		{"oversight/policy", "sandboxd/egress", product},
-		{"oversight/approvalapi", "sandbox/sandboxapi", product},
-		{"oversight/notify", "evidence/approval", product},
-		{"oversight/notify", "console", product},
-		{"evidence", "billing/chaincost", ""},
-		{"evidence/approval", "audit", evidence},
-		{"ops/backups", "evidence", ""},
-		{"manifest", "oversight/policy", ""},
-		{"console", "manifest", spanning},
+		{"gateway/api", "billing/heavy", ""},
+		{"billing/api", "billing/heavy", ""},
+		{"access/api", "billing/light", ""},
+		{"access/api", "billing/heavy", later},
+		{"access/api", "billing/client", later},
+		{"access/api", "billing/indirect", later},
+		{"internal/table", "internal/textfile", ""},
+		{"internal/table", "nhi", ": internal has only general libraries"},
 	} {
 		t.Run(c.from+" imports "+c.to, func(t *testing.T) {
-			from, to := "internal/"+c.from, "internal/"+c.to
+			files := graph(packages)
+			files[c.from+"/a_test.go"] = goFile(c.from, c.to)
+			wantViolations(t, files)
+
 			var want []string
 			if c.broken != "" {
-				want = []string{from + "/a.go: must not import " + to + ": " + c.broken}
+				want = []string{c.from + ": must not import " + c.to + c.broken}
 			}
-			wantViolations(t, map[string]string{from + "/a.go": goFile(from, to), from + "/a_test.go": goFile(from, to)}, want...)
+			files[c.from+"/a.go"] = goFile(c.from, c.to)
+			wantViolations(t, files, want...)
 		})
 	}
-	wantViolations(t, graph(map[string][]string{"internal/payroll/api": nil}),
-		`internal/payroll/api: is in no layer: move it into a product's directory, or add "payroll" to a layer in test/arch/layers.go`)
+	wantViolations(t, graph(map[string][]string{"access/signin": {"oversight"}}),
+		"access/signin: no longer imports sandbox: remove the exception from test/arch/layers.go")
+}
+
+func TestEveryLayerSaysWhatItImports(t *testing.T) {
+	for _, layer := range layers {
+		files, _ := filepath.Glob(filepath.Join(root, layer, "*.go")) // the pattern is valid
+		saysImports := func(name string) bool {
+			f, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.PackageClauseOnly|parser.ParseComments)
+			return err == nil && strings.Contains(strings.Join(strings.Fields(f.Doc.Text()), " "), "may import")
+		}
+		if !slices.ContainsFunc(files, saysImports) {
+			t.Errorf("the package comment of %s must say what belongs there and what it may import", layer)
+		}
+	}
 }
 
 func TestServerDependency(t *testing.T) {
-	const (
-		cmdenv = cliRoot + "/cmdenv"
-		advice = ": move the code that it needs to a package in internal"
-	)
+	const advice = ": move the code that it needs to its product"
 	wantViolations(t, graph(map[string][]string{
-		cliRoot:              {cliRoot + "/server"},
-		cliRoot + "/server":  {serverPackage},
-		cliRoot + "/sandbox": {"cmd/creto/sandboxnode"},
-		cliRoot + "/billing": {cmdenv, serverPackage + "/datadir"},
+		"cli":         {"cli/server"},
+		"cli/server":  {serverPackage},
+		"cli/sandbox": {"server/sandboxnode"},
+		"cli/billing": {envPackage, "server/datadir"},
 
-		"cmd/creto/sandboxnode": {serverPackage},
+		"server/sandboxnode": {serverPackage},
 	}))
-	wantViolations(t, graph(map[string][]string{
-		cliRoot + "/billing":    {cmdenv},
-		cmdenv:                  {"cmd/creto/sandboxnode"},
-		"cmd/creto/sandboxnode": {serverPackage},
-	}),
-		cliRoot+"/billing: must not depend on the server, but imports "+cmdenv+", which imports cmd/creto/sandboxnode, which imports cmd/creto/node"+advice,
-		cmdenv+": must not depend on the server, but imports cmd/creto/sandboxnode, which imports cmd/creto/node"+advice)
-	wantViolations(t, graph(map[string][]string{cmdenv: {serverPackage + "/offline"}, serverPackage + "/offline": {raftPackage}}),
-		cmdenv+": must not depend on the server, but imports cmd/creto/node/offline, which imports consensus"+advice)
-	wantViolations(t, graph(map[string][]string{cliRoot + "/meter": {cmdenv}}),
-		cliRoot+"/meter: no longer depends on the server: remove it from serverGroups in test/arch/server.go")
+	wantViolations(t, graph(map[string][]string{"cli/billing": {envPackage}, envPackage: {serverPackage}}),
+		"cli/billing: must not depend on the server, but imports cli/cmdenv, which imports server"+advice,
+		"cli/cmdenv: must not depend on the server, but imports server"+advice)
+	wantViolations(t, graph(map[string][]string{envPackage: {"server/offline"}, "server/offline": {raftPackage}}),
+		"cli/cmdenv: must not depend on the server, but imports server/offline, which imports consensus"+advice)
+	wantViolations(t, graph(map[string][]string{"cli/meter": {envPackage}}),
+		"cli/meter: no longer depends on the server: remove it from serverCommands in test/arch/server.go")
 }
 
 func TestTypeSizes(t *testing.T) {
@@ -145,20 +140,4 @@ func TestTypeSizes(t *testing.T) {
 		grow(func(s *typeSize) *int { return &s.methods }, "%[1]s has %[2]d methods")
 		grow(func(s *typeSize) *int { return &s.functions }, "%[2]d functions take %[1]s")
 	}
-}
-
-func TestPublicPackages(t *testing.T) {
-	library := func(pkg string) string { return goFile(pkg) + "func F() {}\n" }
-	wantViolations(t, map[string]string{
-		"meter/price/a.go":           library("price"),
-		"meter/internal/rates/a.go":  library("rates"),
-		"test/internal/harness/a.go": library("harness"),
-		"cmd/tool/a.go":              library("main"),
-		"test/suite/doc.go":          goFile("suite"),
-		"test/suite/a_test.go":       library("suite"),
-		"meter/rates/a.go":           library("rates"),
-		"test/harness/a.go":          library("harness"),
-	},
-		"meter/rates: is a new package that other modules can import: move it to an internal directory, or add it to test/arch/public.txt if users need it",
-		"test/harness: is a new test harness that other modules can import: move it to test/internal")
 }

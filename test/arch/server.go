@@ -11,26 +11,24 @@ const serverPackage = "server"
 // raftPackage is the part of the server that links Raft.
 const raftPackage = "consensus"
 
-// serverGroups lists the command groups that may depend on serverPackage or raftPackage. Add none.
-var serverGroups = []string{"cluster", "demo", "identity", "meter", "sandbox", "server"}
+// serverCommands lists the packages of the CLI that may depend on serverPackage or raftPackage. Add none.
+var serverCommands = []string{"cli/access/identity", "cli/demo", "cli/meter", "cli/ops/cluster", "cli/sample", "cli/sandbox", "cli/server"}
 
-// checkServerDependency checks that cmdenv and the command groups link the server only if listed.
+// checkServerDependency checks that the packages below cli link the server only if they are listed.
 func (c *checker) checkServerDependency(pkg string) {
-	rest, ok := strings.CutPrefix(pkg, cliRoot+"/")
-	if !ok {
+	if !strings.HasPrefix(pkg, "cli/") {
 		return
 	}
-	group, _, _ := strings.Cut(rest, "/")
 	chain := c.importChain(pkg, serverPackage)
-	listed := slices.Contains(serverGroups, group)
-	if chain == nil && !listed {
+	listed := slices.Contains(serverCommands, pkg)
+	if chain == nil {
 		chain = c.importChain(pkg, raftPackage)
 	}
 	switch {
 	case chain != nil && !listed:
-		c.add(pkg, "must not depend on the server, but imports %s: move the code that it needs to a package in internal", strings.Join(chain, ", which imports "))
-	case chain == nil && listed && rest == group:
-		c.add(pkg, "no longer depends on the server: remove it from serverGroups in test/arch/server.go")
+		c.add(pkg, "must not depend on the server, but imports %s: move the code that it needs to its product", strings.Join(chain, ", which imports "))
+	case chain == nil && listed:
+		c.add(pkg, "no longer depends on the server: remove it from serverCommands in test/arch/server.go")
 	}
 }
 

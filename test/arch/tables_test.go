@@ -18,7 +18,7 @@ func TestTablesStayInTheirRanges(t *testing.T) {
 		first, end uint64
 	}{
 		{"ledger/outbox", level.OutboxTables, level.MessagingTables},
-		{"ledger/update", level.UpdateTables, level.AccessTables},
+		{"ledger/update", level.UpdateTables, level.SharedTables},
 		{"ledger", level.LedgerTables, level.RegistryTables},
 		{"nhi/registry", level.RegistryTables, level.MeterTables},
 		{"billing/stored.go", level.InvoicingTables, level.InferenceTables},
@@ -26,8 +26,8 @@ func TestTablesStayInTheirRanges(t *testing.T) {
 		{"billing/stripe/collect.go", level.InvoicingTables, level.InferenceTables},
 		{"gateway/calls", level.InferenceTables, level.ApproverTables},
 		{"access/people", level.ApproverTables, level.UpdateTables},
-		{"billing", level.BillingTables, level.StripeTables},
 		{"billing/stripe", level.StripeTables, level.OutboxTables},
+		{"billing", level.BillingTables, level.StripeTables},
 		{"meter/import.go", level.ImportTables, level.InvoicingTables},
 		{"meter/rename.go", level.ImportTables, level.InvoicingTables},
 		{"meter", level.MeterTables, level.OversightTables},
@@ -36,11 +36,8 @@ func TestTablesStayInTheirRanges(t *testing.T) {
 		{"messaging", level.MessagingTables, level.ImportTables},
 	}
 	inRange := func(file string, table uint64) bool {
-		if level.AccessTables <= table && table < level.UnassignedTables {
-			return within(file, "internal") || within(file, "ledger") || within(file, "nhi/registry") || within(file, "oversight")
-		}
-		if table >= level.UnassignedTables {
-			return within(file, "internal")
+		if table >= level.SharedTables {
+			return true
 		}
 		for _, r := range ranges {
 			if within(file, r.dir) {

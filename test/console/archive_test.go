@@ -14,7 +14,7 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// TestEvictedDay is the small version of TestArchivedMonth in test/inference.
+// TestEvictedDay is the small version of TestArchivedMonth in test/gateway.
 func TestEvictedDay(t *testing.T) {
 	lane.E2E(t)
 	archive := t.TempDir()

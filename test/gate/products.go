@@ -6,10 +6,10 @@ import (
 )
 
 // products are the names by which folders belong to a product. All other code is the core.
-var products = []string{"billing", "inference", "messaging", "oversight", "sandbox"}
+var products = []string{"billing", "gateway", "messaging", "oversight", "sandbox"}
 
 // productOf returns the product of a package, or "" for the core. The outermost folder whose name
-// starts with a product's decides, as in sandbox/egress and test/sandboxsdk.
+// starts with a product's decides, as in cli/sandbox and test/sandboxsdk.
 func productOf(dir string) string {
 	for folder := range strings.SplitSeq(dir, "/") {
 		for _, product := range products {

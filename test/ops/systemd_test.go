@@ -66,7 +66,7 @@ func TestRunbooksUnderSystemd(t *testing.T) {
 		if text := read(t, name); !strings.Contains(text, "\nAlert") && !strings.Contains(text, "TestRunbooksUnderSystemd") {
 			continue
 		}
-		// test/inference runs the first page's commands. The second's are in the CLI scripts, which can move the clock.
+		// test/gateway runs the first page's commands. The second's are in the CLI scripts, which can move the clock.
 		if base := filepath.Base(page); base == "gateway.md" || base == "access-expires.md" {
 			continue
 		}

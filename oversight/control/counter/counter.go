@@ -20,7 +20,7 @@ import (
 
 // Table has a Row for each chain ‖ position, the progress row under an empty key, and the keys from
 // prefixProgress on.
-const Table ledger.Table = level.UnassignedTables
+const Table ledger.Table = 0x9c
 
 // maxEarlierLinks is how many links one statement adds to control.Earlier.
 const maxEarlierLinks = 256

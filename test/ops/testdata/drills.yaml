@@ -48,13 +48,13 @@ alerts:
   CretoStripeBehind: test/ops.TestAlertDrills
   CretoStripeGraceEnding: test/ops.TestAlertDrills
   CretoStripeProblems: test/ops.TestAlertDrills
-  CretoGatewayDown: test/inference.TestGateway
-  CretoGatewayNotReady: test/inference.TestGateway
-  CretoGatewayTokenExpires: test/inference.TestGateway
-  CretoGatewayReloadFailed: test/inference.TestGateway
+  CretoGatewayDown: test/gateway.TestGateway
+  CretoGatewayNotReady: test/gateway.TestGateway
+  CretoGatewayTokenExpires: test/gateway.TestGateway
+  CretoGatewayReloadFailed: test/gateway.TestGateway
   CretoGatewayFallbackPrice: gateway.TestFallbackPriceOnEachPlatform
-  CretoGatewayUncheckedToolCall: test/inference.TestGateway
-  CretoGatewayUnresolvedCalls: test/inference.TestGateway
+  CretoGatewayUncheckedToolCall: test/gateway.TestGateway
+  CretoGatewayUnresolvedCalls: test/gateway.TestGateway
 
 runbooks:
   access-expires.md:
@@ -130,7 +130,7 @@ runbooks:
     - server.TestListenerYields
     - consensus.TestListenerBoundsConnections
   gateway.md:
-    - test/inference.TestGateway
+    - test/gateway.TestGateway
     - gateway.TestFallbackPriceOnEachPlatform
   hold-old.md:
     - test/ops.TestAlertDrills
