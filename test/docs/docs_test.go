@@ -197,14 +197,14 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestArchitectureListsPackages checks that the table of packages covers everything in internal.
+// TestArchitectureListsPackages checks that the table of packages has every top-level folder with Go code.
 func TestArchitectureListsPackages(t *testing.T) {
 	const page = "docs/architecture.md"
 	_, table, _ := strings.Cut(read(t, page), "\n## Packages\n")
 	table, _, _ = strings.Cut(table, "\n## ")
 	var listed []string
 	for line := range strings.Lines(table) {
-		if cells := strings.Split(line, "|"); len(cells) == 5 {
+		if cells := strings.Split(line, "|"); len(cells) == 6 {
 			for _, span := range codeSpan.FindAllStringSubmatch(cells[2], -1) {
 				listed = append(listed, span[1])
 			}
@@ -216,20 +216,11 @@ func TestArchitectureListsPackages(t *testing.T) {
 			t.Errorf("%s lists a missing package: %v", page, err)
 		}
 	}
-	err := fs.WalkDir(repository, "internal", func(name string, _ fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case slices.Contains(listed, name):
-			return fs.SkipDir
-		case strings.HasSuffix(name, ".go"):
-			t.Errorf("%s does not list the package %s", page, path.Dir(name))
-			return fs.SkipDir
+	files, _ := fs.Glob(repository, "*/*.go") // the pattern is valid
+	for _, name := range files {
+		if dir := path.Dir(name); !slices.Contains(listed, dir) && dir != "tools" {
+			t.Fatalf("%s does not list the folder %s", page, dir)
 		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
