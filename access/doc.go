@@ -1,4 +1,4 @@
 // Package access holds what gives people and workloads access: sign-in, SCIM, tokens, names and
-// change requests. Its packages may import the layers from internal to meter, as
-// docs/architecture.md orders them.
+// change requests. Its packages may import the folders from internal to meter in
+// docs/architecture.md, and light packages of later ones.
 package access

@@ -1,4 +1,4 @@
-// Package admin holds tenant admins' changes that span products: teams, budgets, manifests and their
-// review. Its packages may import the layers from internal to ops, as docs/architecture.md orders
-// them.
+// Package admin holds tenant admins' changes that span products: teams, budgets, manifests and the
+// review of change requests. Its packages may import the folders from internal to ops in
+// docs/architecture.md, and light packages of later ones.
 package admin

@@ -1,3 +1,4 @@
 // Package cmd holds the programs' entry points, and nothing that another package could use. Its
-// packages may import the layers from internal to cli, as docs/architecture.md orders them.
+// packages may import the folders from internal to cli in docs/architecture.md, and light packages
+// of later ones.
 package cmd

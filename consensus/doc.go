@@ -25,5 +25,5 @@
 // commands. See DESIGN.md.
 //
 // This folder holds Raft and its log, and nothing that reads a command. Its packages may import the
-// layers from internal to proto, as docs/architecture.md orders them.
+// folders from internal to proto in docs/architecture.md, and light packages of later ones.
 package consensus

@@ -8,7 +8,7 @@
 // static/htmx.min.js is dist/htmx.min.js of the npm package htmx.org 2.0.11, unchanged.
 //
 // This folder holds pages, templates and the indexes that only pages need. Its packages may import
-// the layers from internal to admin, as docs/architecture.md orders them.
+// the folders from internal to admin in docs/architecture.md, and light packages of later ones.
 package console
 
 import (

@@ -6,5 +6,6 @@
 // the file handling.
 //
 // This folder also holds audits, timelines, reconciliation and the OCSF export. Its packages may
-// import the layers from internal to notify, as docs/architecture.md orders them.
+// import the folders from internal to notify in docs/architecture.md, and light packages of later
+// ones.
 package evidence

@@ -7,6 +7,6 @@
 // to the ledger. See "Model calls" in meter/DESIGN.md.
 //
 // This folder also holds providers' formats, guardrails, and the handlers and service for model
-// calls. Its packages may import the layers from internal to billing, as docs/architecture.md orders
-// them.
+// calls. Its packages may import the folders from internal to billing in docs/architecture.md, and
+// light packages of later ones.
 package gateway

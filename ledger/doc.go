@@ -14,6 +14,6 @@
 // (ledger/publish) or check proofs (ledger/verify).
 //
 // This folder also holds the store, the edge, checkpoints, the verifier and the helpers that every
-// handler uses. Its packages may import the layers from internal to consensus, as
-// docs/architecture.md orders them.
+// handler uses. Its packages may import the folders from internal to consensus in
+// docs/architecture.md, and light packages of later ones.
 package ledger

@@ -4,5 +4,6 @@
 // The node registers [Messaging.Kinds]. DESIGN.md describes the tables and the reasons for the rules.
 //
 // This folder also holds the message service, the sidecar and the encryption that the SDK uses. Its
-// packages may import the layers from internal to access, as docs/architecture.md orders them.
+// packages may import the folders from internal to access in docs/architecture.md, and light
+// packages of later ones.
 package messaging

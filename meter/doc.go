@@ -5,7 +5,7 @@
 // [Meter.RegisterService], which answers GetQuota, QueryUsage, ListAccounts and GetLease over gRPC. Clients build bodies
 // with the …Body types; other domains take leases inside their own decisions with [Meter.ReserveAll].
 //
-// Invariants, true at every index (Q1 to Q6 of the design):
+// Invariants, true at every index:
 //
 //   - Q1: charged + open ≤ limit for every counter of a blocking quota, and over every window of a rolling one. The limit is the
 //     one in force: with raises, what was carried over, and what credits have paid. After it is lowered, a raise ends, a window gets
@@ -25,6 +25,6 @@
 // grants the leases that do.
 //
 // This folder also holds usage ingestion, budgets, the meter catalog, customers, price arithmetic
-// and the enforcer. Its packages may import the layers from internal to sdk, as docs/architecture.md
-// orders them.
+// and the enforcer. Its packages may import the folders from internal to sdk in
+// docs/architecture.md, and light packages of later ones.
 package meter

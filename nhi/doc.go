@@ -1,6 +1,5 @@
-// Package nhi says who a non-human identity is, what it signed and in whose
-// name: random ids, composite post-quantum keys, events, signed envelopes and
-// batches.
+// Package nhi implements non-human identities: random IDs, composite post-quantum keys, events,
+// signed envelopes and batches.
 //
 // The two calls most code needs are [SignEvent] (or [SignBatch]), which turns
 // the payload of an [Event] into an [Envelope], and [Envelope.VerifyEvents],
@@ -24,5 +23,5 @@
 // and delegation are in nhi/registry, policies in nhi/authz.
 //
 // This folder also holds the identity registry, policies, key files and certificates. Its packages
-// may import internal, and any package that links neither the store nor the SDK.
+// may import internal, and light packages of later folders (see docs/architecture.md).
 package nhi

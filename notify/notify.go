@@ -2,7 +2,7 @@
 // the decisions that come back through those channels.
 //
 // This folder also holds the settings of channels and the notices of expiry. Its packages may import
-// the layers from internal to sandbox, as docs/architecture.md orders them.
+// the folders from internal to sandbox in docs/architecture.md, and light packages of later ones.
 package notify
 
 import (

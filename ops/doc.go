@@ -1,4 +1,4 @@
 // Package ops holds what operators use: backups, the archive, certificates, updates, alerts and the
-// doctor. Its packages may import the layers from internal to evidence, as docs/architecture.md
-// orders them.
+// doctor. Its packages may import the folders from internal to evidence in docs/architecture.md, and
+// light packages of later ones.
 package ops

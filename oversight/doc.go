@@ -1,5 +1,5 @@
-// Package oversight takes an action from a policy that wants it approved to a used approval: published policies, requests,
-// votes, quorum, deadlines, grants, claims and reports, as handlers of the ledger and as queries over its state.
+// Package oversight has the handlers and queries for approvals: policies, requests, votes,
+// deadlines, grants, claims and reports.
 //
 // The two calls most programs need are [New], whose [Oversight.Kinds] the server gives to the ledger, and
 // [Oversight.RegisterService], which answers queries over gRPC. The edge asks [Oversight.ArgumentsAuthz] what to judge about
@@ -20,6 +20,6 @@
 // Reserver does), send notifications or run the action.
 //
 // This folder also holds the approval services, policies, the tool hook, the MCP gateway and the
-// control record. Its packages may import the layers from internal to gateway, as
-// docs/architecture.md orders them.
+// control record. Its packages may import the folders from internal to gateway in
+// docs/architecture.md, and light packages of later ones.
 package oversight

@@ -1,9 +1,9 @@
-// Package sandbox decides on the ledger which node runs what for whom: the registry of sandbox nodes, claims and their
-// allocation, and the nodes' reports with what the runs used.
+// Package sandbox schedules sandboxes on the ledger. It has the handlers for sandbox nodes, claims,
+// their allocation and the reports of their usage.
 //
 // It also keeps the templates and the state of sessions, which are long-lived sandboxes; see DESIGN.md.
 //
-// The two calls you need are New, whose Kinds go into the ledger's table of kinds, and NewServer, the gRPC service over it.
+// The two calls you need are New, whose Kinds go into the ledger's table of kinds, and Sandbox.RegisterService, for gRPC.
 // Get, List and Running read.
 //
 // Invariants:
@@ -21,7 +21,7 @@
 // It runs nothing: nodes do (package sandbox/batch). It charges nothing itself: a Charger, wired by whoever assembles the
 // server, reserves and counts in the same step.
 //
-// This folder also holds the sandbox services, the two kinds of node, the egress proxy and the
-// delivery of runs. Its packages may import the layers from internal to oversight, as
-// docs/architecture.md orders them.
+// This folder also holds the sandbox services, the nodes for sessions (daemon) and for single
+// commands (batch), the egress proxy and the delivery of runs. Its packages may import the folders
+// from internal to oversight in docs/architecture.md, and light packages of later ones.
 package sandbox

@@ -1,3 +1,3 @@
 // Package sdk holds the client libraries for Go, Python and TypeScript. Its packages may import the
-// layers from internal to ledger, as docs/architecture.md orders them.
+// folders from internal to ledger in docs/architecture.md, and light packages of later ones.
 package sdk

@@ -13,6 +13,6 @@
 //   - Internal error details go only to the server's log. Callers get a kind, a reason and a hint.
 //
 // This folder also holds the HTTP API, the data directory and the wiring of products; a product's
-// service belongs in its own folder. Its packages may import the layers from internal to console, as
-// docs/architecture.md orders them.
+// service belongs in its own folder. Its packages may import the folders from internal to console in
+// docs/architecture.md, and light packages of later ones.
 package server

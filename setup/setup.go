@@ -2,7 +2,8 @@
 // describes its steps.
 //
 // This folder holds the set-up file, the hosts' deployment and the tenant's plan. Its packages may
-// import the layers from internal to server, as docs/architecture.md orders them.
+// import the folders from internal to server in docs/architecture.md, and light packages of later
+// ones.
 package setup
 
 import (

@@ -26,7 +26,7 @@ var upwardImports = [][2]string{
 	{"oversight/approvalapi", "sandbox"},
 }
 
-// heavyPackages are the store and the SDK. A package that links neither can be imported from any layer
+// heavyPackages are the store, Raft and the SDK. A package that links none can be imported from any layer
 // but internal.
 var heavyPackages = []string{"ledger/internal/store", "consensus", "sdk/go"}
 
@@ -57,7 +57,7 @@ func (c *checker) checkLayers(pkg string) {
 		case within(pkg, "internal"):
 			c.add(pkg, "must not import %s: internal has only general libraries", imported)
 		case isHeavy():
-			c.add(pkg, "must not import %s, which is in a later layer and links the store or the SDK: move the code, or declare an interface", imported)
+			c.add(pkg, "must not import %s, which is in a later layer and links the store, Raft or the SDK: move the code, or declare an interface", imported)
 		}
 	}
 	for _, exception := range upwardImports {

@@ -48,7 +48,7 @@ func wantViolations(t *testing.T, files map[string]string, want ...string) {
 }
 
 func TestLayers(t *testing.T) {
-	const later = ", which is in a later layer and links the store or the SDK: move the code, or declare an interface"
+	const later = ", which is in a later layer and links the store, Raft or the SDK: move the code, or declare an interface"
 	packages := map[string][]string{
 		"billing/heavy": {"ledger"}, "billing/client": {"sdk/go"}, "billing/indirect": {"billing/heavy"}, "billing/light": {"nhi"},
 	}
