@@ -39,18 +39,13 @@ func (h Hold) Holds(account nhi.ID, link nhi.LinkID, meter string, period kind.P
 	})
 }
 
-// Hold reserves every bound at every blocking level of the event's account and chain, or nothing.
-// A throttle admits the work while it has any room, and is charged at the release.
-func (m *Meter) Hold(v ledger.View, ev *ledger.Event, at ledger.Stamp, bounds []verify.Quantity) (Hold, []ledger.Write, *Refusal) {
-	hold, writes, _, refused := m.HoldWithRoom(v, ev, at, bounds, 0)
-	return hold, writes, refused
-}
-
 // HintRoom is the hint of a hold that [Meter.HoldWithRoom] refuses for its margin.
 const HintRoom = "a budget or quota has too little room for a spare reservation"
 
-// HoldWithRoom is [Meter.Hold], but also refuses unless every blocking or throttling level has room
-// for margin times the bounds. It returns the earliest end of the periods in which it holds.
+// HoldWithRoom reserves every bound at every blocking level of the event's account and chain, or
+// nothing. A throttle admits the work while it has any room, and is charged at the release. The hold is
+// refused unless every blocking or throttling level also has room for margin times the bounds. It
+// returns the earliest end of the periods in which it holds.
 func (m *Meter) HoldWithRoom(v ledger.View, ev *ledger.Event, at ledger.Stamp, bounds []verify.Quantity, margin uint64) (_ Hold, _ []ledger.Write, periodEnd int64, _ *Refusal) {
 	if r := refuseAtQuality(v, at); r != nil {
 		return nil, nil, 0, r

@@ -582,3 +582,32 @@ func FuzzParsePublicKey(f *testing.F) {
 		}
 	})
 }
+
+// Verification is one envelope to verify and what came of it.
+type Verification struct {
+	Envelope *Envelope
+	Key      *PublicKey
+
+	Events  []*Event // set by VerifyAll, with Digests or Err
+	Digests []Digest
+	Err     error
+}
+
+// VerifyAll verifies all of vs in parallel and sets their results. Its own error
+// means that some were not verified; theirs say ErrPoolStopped or the context's.
+func (p *VerifyPool) VerifyAll(ctx context.Context, vs []Verification) error {
+	done := make([]bool, len(vs))
+	err := p.Do(ctx, len(vs), func(i int) {
+		v := &vs[i]
+		v.Events, v.Digests, v.Err = v.Envelope.VerifyEvents(v.Key)
+		done[i] = true
+	})
+	if err != nil {
+		for i := range vs {
+			if !done[i] {
+				vs[i].Err = err
+			}
+		}
+	}
+	return err
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -79,14 +80,9 @@ type formerChannel struct {
 }
 
 func loadControlRow(v ledger.View, at int64) *controlRow {
-	row := new(controlRow)
-	if value, ok := v.Get(tableControl, nil); ok {
-		if err := canon.Unmarshal(value, row); err != nil {
-			panic("corrupt row of control announcements: " + err.Error())
-		}
-	}
+	row, _ := rows.Value[controlRow](v, tableControl, nil)
 	row.Former = slices.DeleteFunc(row.Former, func(f formerChannel) bool { return f.Until <= at })
-	return row
+	return &row
 }
 
 func (r *controlRow) write() ledger.Write {

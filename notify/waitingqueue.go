@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -87,14 +88,7 @@ func (w waitingWatcher) After(v ledger.View, e ledger.Effect) ledger.Decision {
 
 // loadWaiting returns a row of tableWaiting, or nil.
 func loadWaiting[T any](v ledger.View, key []byte) *T {
-	value, ok := v.Get(tableWaiting, key)
-	if !ok {
-		return nil
-	}
-	row := new(T)
-	if err := canon.Unmarshal(value, row); err != nil {
-		panic("corrupt row of waiting mail: " + err.Error())
-	}
+	row, _ := rows.Get[T](v, tableWaiting, key)
 	return row
 }
 

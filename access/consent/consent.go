@@ -4,13 +4,13 @@ package consent
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
@@ -39,15 +39,8 @@ type Connection struct {
 // Get returns a connection, or nil if there is none or it was erased. It panics on a corrupt row,
 // which stops the node.
 func Get(v ledger.View, human nhi.ID, server string) *Connection {
-	value, ok := v.Get(table, connectionKey(human, server))
-	if !ok {
-		return nil
-	}
-	c := new(Connection)
-	if err := canon.Unmarshal(value, c); err != nil {
-		panic(fmt.Errorf("the connection of %s to %s is corrupt: %w", human, server, err))
-	}
-	if ledger.AddendaErased(v, c.Index) {
+	c, ok := rows.Get[Connection](v, table, connectionKey(human, server))
+	if !ok || ledger.AddendaErased(v, c.Index) {
 		return nil
 	}
 	return c

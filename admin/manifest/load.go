@@ -71,16 +71,6 @@ func Load(dir string) (*Manifest, error) {
 	return spec, nil
 }
 
-// Complete validates a manifest of accounts, quotas and sign-in rules that was built in memory.
-func (spec *Manifest) Complete() error {
-	for _, q := range spec.Quotas {
-		if err := q.expandBudget(); err != nil {
-			return err
-		}
-	}
-	return errors.Join(spec.check(spec.IDs), spec.checkSignIn())
-}
-
 // decodeStrict decodes YAML or JSON, and refuses unknown and repeated keys.
 func decodeStrict(text []byte, into any, options ...yamlfile.Option) (*yamlfile.Document, error) {
 	doc, err := yamlfile.Parse(text)

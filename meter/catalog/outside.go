@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -51,6 +50,3 @@ func SourcesOf(defined []Definition, external func(*Definition) bool) map[string
 
 // outside says whether a meter is made of events of another system.
 func (d *Definition) outside(s *ledger.Snapshot) bool { return d.Kind != "" && !s.Knows(d.Kind) }
-
-// Passes says whether the filters let an event of these dimensions through.
-func (d *Definition) Passes(dims map[string]string) bool { return aggregate.Passes(dims, d.Filters) }

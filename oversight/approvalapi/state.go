@@ -89,15 +89,6 @@ func (s *State) Arguments(request uint64) (data []byte, erased bool, err error) 
 	return s.either(a.Action.Parameters, a.ID, a.Action.Arguments)
 }
 
-// SuggestedArguments is Arguments for what an approver suggested. It is nil unless the request was edited.
-func (s *State) SuggestedArguments(request uint64) (data []byte, erased bool, err error) {
-	a, ok := oversight.GetApproval(s.View, request)
-	if !ok {
-		return nil, false, errNoRequest
-	}
-	return s.either(a.Suggested, a.Denial, a.SuggestedArguments)
-}
-
 // either returns an addendum of an event, or plain if the digest is zero.
 func (s *State) either(plain []byte, index uint64, digest nhi.Digest) (data []byte, erased bool, err error) {
 	if digest == (nhi.Digest{}) {
