@@ -191,7 +191,7 @@ func (c *charges) shrinkHold(l *Lease, n uint64) {
 	}
 }
 
-// Room returns the most of a meter that [Meter.Hold] could reserve at an account under a link,
+// Room returns the most of a meter that [Meter.HoldWithRoom] could reserve at an account under a link,
 // which may be zero. limited is false if no blocking quota or budget counts the meter.
 func (m *Meter) Room(v ledger.View, account nhi.ID, link nhi.LinkID, meter string, at int64) (room uint64, limited bool, err error) {
 	counters, err := m.QueryQuota(v, account, meter, link, at)

@@ -35,7 +35,7 @@ func (n accountNames) resolve(ctx context.Context, c *call, tenant nhi.ID, metho
 		customerID, isCustomer = strings.CutPrefix(name, subaccount.Prefix)
 	}
 	if isCustomer {
-		if token, err := (signer{n.s}).token(ctx, tenant); err == nil && token.HasSubaccounts() {
+		if token, err := signer(n).token(ctx, tenant); err == nil && token.HasSubaccounts() {
 			return n.ownCustomer(ctx, c, tenant, token, customerID, orDefault)
 		}
 	}
