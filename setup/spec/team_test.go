@@ -79,7 +79,7 @@ providers: [{name: p, url: "https://models.test/v1"}]
 mcp_servers: [{name: m, url: "https://mcp.test"}]
 teams: [{name: a, group: g, budget: 9USD/day, member_budget: 1USD/day, supervision: record}, {name: b, group: h, own_login: true}]`)))
 	scope := orPanic(json.Marshal(signinrule.MCPScope()))
-	want := fmt.Sprintf(`{"inference_url":"https://c.test/gateway/v1","rules":[`+
+	want := fmt.Sprintf(`{"inference_url":"https://c.test/inference/v1","rules":[`+
 		`{"group":"g","account":"a","budgets":["1USD/day"],"scope":%[1]s,"supervised":true,"alerts":true},`+
 		`{"group":"h","account":"b","scope":%[1]s,"alerts":true,"no_budget":true}]}`, scope)
 	if got := string(orPanic(json.Marshal(f.SignInRules()))); got != want {

@@ -99,7 +99,8 @@ func goBreaks(released, current []*types.Package, d docs) (breaks []string) {
 	for _, old := range released {
 		whole := wholePaths.MatchString(old.Path())
 		promised := slices.DeleteFunc(old.Scope().Names(), func(name string) bool {
-			return !whole && !d.show(old.Name()+"."+name) && !signatures.show(old.Path()+"."+name)
+			isShown := d.show(old.Name()+"."+name) || signatures.show(old.Path()+"."+name)
+			return !token.IsExported(name) || !whole && !isShown // invoice.issue is an event, not a Go name
 		})
 		if len(promised) == 0 {
 			continue

@@ -96,6 +96,9 @@ type importGraph struct {
 func readImports(tree fs.FS) (*importGraph, error) {
 	g := &importGraph{map[string][]string{}, map[string][]string{}, map[string]map[string]bool{}}
 	return g, walkGoFiles(tree, func(name string) error {
+		if describesFolder, _ := path.Match("*/doc.go", name); describesFolder {
+			return nil // by itself it makes no package that owns the files below it
+		}
 		src, err := fs.ReadFile(tree, name)
 		if err != nil {
 			return err
