@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/gateway/platform"
 	"github.com/creto-systems/creto/gateway/telemetry"
 	"github.com/creto-systems/creto/gateway/wire"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -42,6 +43,7 @@ type attempt struct {
 	permit  outage.Tracker
 	limiter *outage.Limiter // nil without the recommended defaults
 	ids     sealedIDs
+	secrets redact.Secrets // that the request was sent with
 	// counted is the reservation with the provider's count of the prompt; see checkLargeCall.
 	counted *kind.CallReserveBody
 	// servedBy is the model that the response's headers name.
@@ -215,7 +217,7 @@ func (a *attempt) awaitHeaders(ctx context.Context, cred cloudauth.Credential, b
 func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []byte) *failure {
 	a.target.disabled.Delete(a.target.model) // the ledger has accepted a reservation
 	resp, connected, err := a.awaitHeaders(ctx, cred, body)
-	a.posted = connected
+	a.posted, a.secrets = connected, a.target.secrets(cred)
 	if a.settlement.Prompt = a.promptDigest(); err != nil {
 		return a.broken(ctx, err, connected)
 	}
@@ -232,7 +234,7 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 	}
 	switch {
 	case resp.StatusCode/100 != 2:
-		return a.rejected(resp, cred)
+		return a.rejected(resp)
 	case isStream(a.request, resp):
 		return a.relayStream(ctx, resp)
 	}
@@ -245,7 +247,7 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 	}
 	out, result := a.request.ReadResponse(a.target.responseSource(resp), text, a.ids)
 	a.reportResult(result)
-	out = a.route.WrapResponse(resp, out)
+	out = a.route.WrapResponse(resp, withoutSecrets(a.secrets, out))
 	a.settlement.Response = a.digest(out)
 	a.settleResult(ctx, result)
 	if result.ProviderFault != "" && a.hasFallback {
@@ -299,7 +301,7 @@ func (a *attempt) upstreamError(ctx context.Context, err error) (e *wire.Error, 
 }
 
 // rejected settles an attempt with an error status.
-func (a *attempt) rejected(resp *http.Response, cred cloudauth.Credential) *failure {
+func (a *attempt) rejected(resp *http.Response) *failure {
 	status := resp.StatusCode
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorResponse)) // part of a body is in no API's format
 	switch reason := fmt.Sprintf("the provider answered with status %d", status); {
@@ -334,15 +336,15 @@ func (a *attempt) rejected(resp *http.Response, cred cloudauth.Credential) *fail
 	}
 	if misconfigured || limited || noSuchPath {
 		a.g.log.Error("provider refused the gateway", "call", a.grant.id, "deployment", a.target.Name, "status", status,
-			"request_id", a.settlement.RequestID, "reason", a.target.refusalReason(cred, text))
+			"request_id", a.settlement.RequestID, "reason", refusalReason(a.secrets, a.body, text))
 	} else if status >= 500 || status == http.StatusTooManyRequests {
 		a.g.log.Warn("provider call failed", "call", a.grant.id, "deployment", a.target.Name, "status", status,
-			"request_id", a.settlement.RequestID, "reason", a.target.refusalReason(cred, text))
+			"request_id", a.settlement.RequestID, "reason", refusalReason(a.secrets, a.body, text))
 	}
 	if misconfigured || noSuchPath { // the response can quote part of the key
 		return f
 	}
-	text = a.route.WrapResponse(resp, cloudauth.Redact(cred, text))
+	text = a.route.WrapResponse(resp, a.secrets.Bytes(text))
 	f.providerStatus = status
 	f.forward = func() { a.respond(resp, text) }
 	return f

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"encoding/json"
@@ -16,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/gateway/cloudauth"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 const maxLoggedReason = 1024
@@ -100,15 +102,32 @@ func readError(body []byte) providerError {
 
 var keyLikeWord = regexp.MustCompile(`[\w+/=*.~%-]{4,}`)
 
-// refusalReason returns, for the log, why a provider refused the gateway. Providers quote keys whole,
-// in part or masked, so it drops each word that is masked or shares eight characters with a secret.
-func (d *deployment) refusalReason(cred cloudauth.Credential, body []byte) string {
+// secrets returns the credential, and the keys in the query of the deployment's URL.
+func (d *deployment) secrets(cred cloudauth.Credential) redact.Secrets {
 	secrets := slices.Clone(cred.Secrets())
 	for name, values := range d.base.Query() {
 		if !slices.Contains(queryParameters, name) {
 			secrets = append(secrets, values...)
 		}
 	}
+	return secrets
+}
+
+// withoutSecrets is for an event or a response with a successful status, which can still be an error.
+// Any other is returned as it is, because a short key can be an ordinary word of an answer.
+func withoutSecrets(secrets redact.Secrets, text []byte) []byte {
+	count := func(s string) int { return bytes.Count(text, []byte(s)) }
+	named := count(`"error"`)
+	if named > 0 && named > count(`"error":null`)+count(`"error": null`) || count(`Exception"`) > 0 {
+		return secrets.Bytes(text)
+	}
+	return text
+}
+
+// refusalReason returns, for the log, why a provider refused the gateway, without the request's text.
+// Providers quote keys whole, in part or masked, so it drops each word that is masked or shares eight
+// characters with a secret.
+func refusalReason(secrets redact.Secrets, request, body []byte) string {
 	text := readError(body).Message
 	text = keyLikeWord.ReplaceAllStringFunc(text[:min(len(text), 2*maxLoggedReason)], func(word string) string {
 		quotes := func(secret string) bool {
@@ -121,10 +140,10 @@ func (d *deployment) refusalReason(cred cloudauth.Credential, body []byte) strin
 			return false
 		}
 		if strings.Contains(word, "**") || strings.Contains(strings.TrimRight(word, "."), "...") || slices.ContainsFunc(secrets, quotes) {
-			return "[redacted]"
+			return redact.Mark
 		}
 		return word
 	})
-	text = string(cloudauth.Redact(cred, []byte(text)))
+	text = redact.Quotes(secrets.Text(text), request)
 	return strings.ToValidUTF8(text[:min(len(text), maxLoggedReason)], "")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/gateway/outage"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -107,6 +108,46 @@ func TestLogHasReasonOfRefusal(t *testing.T) {
 	}
 }
 
+func TestErrorsCarryNoKeyAndLogsNoPrompt(t *testing.T) {
+	const (
+		prompt  = "Maria Keller, DE89370400440532013000"
+		failure = `{"error": {"message": "key ` + providerKey + ` cannot send ` + prompt + `", "type": "server_error"}}`
+		chunk   = `data: {"choices": [{"index": 0, "delta": {"content": "Hi"}}]}` + "\n\n"
+	)
+	for name, c := range map[string]struct {
+		status            int
+		contentType, body string
+	}{
+		"status 429":            {429, "application/json", failure},
+		"status 500":            {500, "application/json", failure},
+		"status 200":            {200, "application/json", failure},
+		"first event":           {200, "text/event-stream", "data: " + failure + "\n\n"},
+		"event after an answer": {200, "text/event-stream", chunk + "data: " + failure + "\n\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t, "deployments: [{name: d, ENDPOINT}]", []string{"m"}, respondWithStatus(c.status, c.body, "Content-Type", c.contentType))
+			var log bytes.Buffer
+			h.log = slog.New(slog.NewTextHandler(&log, nil))
+			request := fmt.Sprintf(`{"model": "m", "max_tokens": 500, "stream": %t, "messages": [{"role": "user", "content": %q}]}`, c.contentType == "text/event-stream", prompt)
+			if got := h.call("/v1/chat/completions", request).Body.String(); !strings.Contains(got, "key [redacted] cannot send") {
+				t.Errorf("got the answer %s, want the provider's error without the key", got)
+			}
+			for _, private := range []string{providerKey, "Maria", "Keller", "DE8937"} {
+				if strings.Contains(log.String(), private) {
+					t.Errorf("got %s in the log: %s", private, &log)
+				}
+			}
+		})
+	}
+}
+
+func TestAnswerThatLooksLikeAKeyIsUnchanged(t *testing.T) {
+	const event = `{"error":null,"text":"use the \"error\" of ollama"}`
+	if got := withoutSecrets(redact.Secrets{"ollama"}, []byte(event)); string(got) != event {
+		t.Errorf("got %s, want %s", got, event)
+	}
+}
+
 func FuzzRefusalReason(f *testing.F) {
 	const key = "sk-0123456789/abcdef"
 	for _, seed := range []string{key, `[{"error": {"message": "sk-0123456789\/abcdef"}}]`, `{"error": "?key=url-secret"}`, strings.Repeat("é", 2000)} {
@@ -114,7 +155,7 @@ func FuzzRefusalReason(f *testing.F) {
 	}
 	d := &deployment{base: &url.URL{RawQuery: "key=url-secret"}}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		got := d.refusalReason(cloudauth.Key(key), body)
+		got := refusalReason(d.secrets(cloudauth.Key(key)), nil, body)
 		if strings.Contains(got, key) || strings.Contains(got, "url-secret") || len(got) > maxLoggedReason || !utf8.ValidString(got) {
 			t.Errorf("got %q, want short text without secrets", got)
 		}

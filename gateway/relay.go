@@ -94,12 +94,14 @@ func (s *watchedStream) open() {
 }
 
 func (s *watchedStream) Write(event []byte) (int, error) {
+	safe := withoutSecrets(s.attempt.secrets, event)
 	if s.heldBytes += len(event); s.events == nil && s.heldBytes <= maxHeldBytes {
-		s.held = append(s.held, slices.Clone(event))
+		s.held = append(s.held, slices.Clone(safe))
 		return len(event), nil
 	}
 	s.open()
-	return s.events.Write(event)
+	_, err := s.events.Write(safe)
+	return len(event), err
 }
 
 func (s *watchedStream) flush() {

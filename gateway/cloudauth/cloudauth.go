@@ -3,7 +3,6 @@
 package cloudauth
 
 import (
-	"bytes"
 	"context"
 	"net/http"
 	"strings"
@@ -29,16 +28,6 @@ type signer interface {
 	Authorize(req *http.Request, body []byte, keyHeader string) error
 	// Secrets returns the values that must not reach a caller.
 	Secrets() []string
-}
-
-// Redact removes a credential's secrets from a provider's response.
-func Redact(c Credential, text []byte) []byte {
-	for _, secret := range c.Secrets() {
-		if secret != "" {
-			text = bytes.ReplaceAll(text, []byte(secret), []byte("[redacted]"))
-		}
-	}
-	return text
 }
 
 // KeySource is a function that returns the current static key, or "" if the provider needs none.

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -179,7 +180,7 @@ func TestVendors(t *testing.T) {
 		if got := req.Header.Get("Authorization"); err != nil || !strings.Contains(got, want) {
 			t.Errorf("got %q and %v, want %q", got, err, want)
 		}
-		if got := string(Redact(c, []byte("AKID secret session"))); got != "[redacted] [redacted] [redacted]" {
+		if got := string(redact.Secrets(c.Secrets()).Bytes([]byte("AKID secret session"))); got != "[redacted] [redacted] [redacted]" {
 			t.Errorf("got %q", got)
 		}
 	})

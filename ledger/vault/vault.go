@@ -18,6 +18,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/pemfile"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/internal/secretfile"
 	"github.com/creto-systems/creto/ledger/keyring"
 )
@@ -228,6 +229,7 @@ func (k *KEK) send(req *http.Request, out any) error {
 		return err
 	}
 	if resp.StatusCode != http.StatusOK {
+		raw = redact.Secrets{req.Header.Get("X-Vault-Token")}.Bytes(raw)
 		var failure struct{ Errors []string }
 		_ = json.Unmarshal(raw, &failure) // a proxy's response has no messages
 		return &statusError{resp.StatusCode, strings.Join(strings.Fields(strings.Join(failure.Errors, "; ")), " ")}

@@ -3,7 +3,6 @@ package mcpgateway
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/oauthex"
 
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/oversight/mcpgate"
 )
 
@@ -47,6 +47,11 @@ func (e *refusedError) response(req *jsonrpc.Request) *jsonrpc.Response {
 	})}
 }
 
+// serverText is the body of a refusal, which can quote the request.
+type serverText string
+
+func (t serverText) Error() string { return string(t) }
+
 // lostError is mcpgate.ErrNoResponse with a cause that the caller may see.
 type lostError struct{ reason string }
 
@@ -65,8 +70,8 @@ func failure(server *ServerConfig, resp *http.Response, key string) error {
 	if err != nil || len(text) > maxRefusalText { // a part of the key could remain
 		text = []byte("(body omitted)")
 	}
-	text = []byte(redact(string(bytes.TrimSpace(text)), server.URL, key))
-	e := &refusedError{cause: errors.New(string(text))}
+	text = server.secrets(key).Bytes(bytes.TrimSpace(text))
+	e := &refusedError{cause: serverText(text)}
 	answer := protocolError(text)
 	switch status {
 	case http.StatusUnauthorized, http.StatusForbidden:
@@ -116,7 +121,7 @@ func authProblem(server *ServerConfig, resp *http.Response, key string) string {
 	cause := fmt.Sprintf("HTTP %d", resp.StatusCode)
 	for _, name := range []string{"error", "error_description", "scope"} {
 		if value := params[name]; value != "" {
-			cause += fmt.Sprintf(", %s %.128q", name, redact(value, server.URL, key))
+			cause += fmt.Sprintf(", %s %.128q", name, server.secrets(key).Text(value))
 		}
 	}
 	switch {
@@ -132,10 +137,7 @@ func authProblem(server *ServerConfig, resp *http.Response, key string) string {
 	return "the MCP server refused the gateway's key (" + cause + "); ask the gateway's operator to check it"
 }
 
-// redact removes a server's URL and the value of its credential's header from a text.
-func redact(text, url, key string) string {
-	if key != "" {
-		text = strings.ReplaceAll(text, strings.TrimPrefix(key, "Bearer "), "KEY")
-	}
-	return strings.ReplaceAll(text, url, "URL")
+// secrets returns the keys in a server's URL, and the value of its credential's header.
+func (s *ServerConfig) secrets(key string) redact.Secrets {
+	return append(redact.InURL(s.URL), strings.TrimPrefix(key, "Bearer "))
 }

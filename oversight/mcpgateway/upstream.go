@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/oversight/mcpgate"
 )
 
@@ -131,8 +132,14 @@ func (r *remote) inspect(resp *jsonrpc.Response) {
 	if cancel, ok := r.calls.LoadAndDelete(resp.ID); ok {
 		time.AfterFunc(time.Second, cancel.(context.CancelFunc)) // a stream that ends by itself keeps its connection
 	}
-	if _, fromServer := resp.Error.(*jsonrpc.Error); resp.Error != nil && !fromServer {
+	switch failure, fromServer := resp.Error.(*jsonrpc.Error); {
+	case fromServer:
+		secrets := r.secrets()
+		failure.Message, failure.Data = secrets.Text(failure.Message), secrets.Bytes(failure.Data)
+	case resp.Error != nil:
 		resp.Error = r.lost(resp.Error)
+	case bytes.Contains(resp.Result, []byte(`"isError"`)) && string(mcpgate.ParseObject(resp.Result)["isError"]) == "true":
+		resp.Result = r.secrets().Bytes(resp.Result)
 	}
 	if !r.stateless && r.version.Load() == nil { // the first result is that of initialize
 		if version := mcpgate.ParseObject(resp.Result).Text("protocolVersion"); version != "" {
@@ -154,10 +161,12 @@ func (r *remote) lost(err error) error {
 	return mcpgate.ErrNoResponse
 }
 
-func (r *remote) redact(err error) error {
+func (r *remote) secrets() redact.Secrets {
 	_, key, _ := r.server.credential() // a key that cannot be read was not sent
-	return errors.New(redact(err.Error(), r.server.URL, key))
+	return r.server.secrets(key)
 }
+
+func (r *remote) redact(err error) error { return errors.New(r.secrets().Text(err.Error())) }
 
 func (r *remote) RoundTrip(req *http.Request) (*http.Response, error) {
 	out, ok := req.Context().Value(outgoingKey{}).(*outgoing)
@@ -283,6 +292,9 @@ func (r *remote) call(ctx context.Context, req *jsonrpc.Request) {
 	refused, ok := errors.AsType[*refusedError](err)
 	if ok {
 		if refused.cause != nil && req.Method != discoverMethod { // older servers refuse that
+			if text, ok := refused.cause.(serverText); ok {
+				refused.cause = errors.New(redact.Quotes(string(text), req.Params))
+			}
 			r.failures.Inc()
 			r.logf("%s failed: %v", req.Method, r.redact(refused))
 		}

@@ -1,6 +1,7 @@
 package mcpgateway
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -28,7 +29,7 @@ func TestRemoteFailures(t *testing.T) {
 		{"stopped", "did not run this call: the gateway cannot connect", false},
 		{"302", "did not run this call: the MCP server redirects to another URL at login.example.com (HTTP 302)", false},
 		{"307", "did not run this call: the MCP server redirects to its URL with a final slash (HTTP 307)", false},
-		{"403", `key (HTTP 403, error \"insufficient_scope\", error_description \"KEY is weak\", scope \"write\")`, false},
+		{"403", `key (HTTP 403, error \"insufficient_scope\", error_description \"[redacted] is weak\", scope \"write\")`, false},
 		{"303", "a tool may have run", false},
 		{"502", "a tool may have run, so check its effect before you repeat the call (HTTP 502 Bad Gateway)", false},
 		{"aborted", "a tool may have run", false},
@@ -93,5 +94,59 @@ func TestRemoteFailures(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestServerErrorsCarryNoKeyAndLogsNoArguments(t *testing.T) {
+	const key, argument = "0a1b2c3d4e5f6g7h", "Keller"
+	rpcError := `{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"QUOTE","data":{"url":"QUOTE"}}}`
+	for name, c := range map[string]struct {
+		status int
+		body   string
+	}{
+		"plain refusal":    {404, "Cannot POST QUOTE"},
+		"JSON-RPC refusal": {400, rpcError},
+		"redirect":         {307, ""},
+		"JSON-RPC error":   {200, rpcError},
+		"failed tool":      {200, `{"jsonrpc":"2.0","id":1,"result":{"isError":true,"content":[{"type":"text","text":"QUOTE"}]}}`},
+	} {
+		for _, path := range []string{"/s/" + key + "/mcp", "/mcp?apiKey=" + key} {
+			t.Run(name, func(t *testing.T) {
+				server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					w.Header().Set("Location", "https://moved.example.com"+r.RequestURI)
+					w.Header().Set("Content-Type", "application/json")
+					w.WriteHeader(c.status)
+					fmt.Fprint(w, strings.ReplaceAll(c.body, "QUOTE", r.RequestURI+" for "+argument))
+				}))
+				defer server.Close()
+				config := &ServerConfig{URL: server.URL + path}
+				r := &remote{
+					server: config, keys: &credentials{server: config, callers: new(callers)}, base: &http.Transport{DisableKeepAlives: true},
+					failures: newMetrics().serverFailures.WithLabelValues("s"),
+					logf: func(format string, args ...any) {
+						if line := fmt.Sprintf(format, args...); strings.Contains(line, key) || strings.Contains(line, argument) {
+							t.Errorf("got a key or an argument in the log: %s", line)
+						}
+					},
+				}
+				if _, err := r.Connect(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				defer r.Close()
+				id, _ := jsonrpc.MakeID(1.0) // a number is valid
+				params := json.RawMessage(`{"name":"t","arguments":{"patient":"` + argument + `"}}`)
+				if err := r.Write(t.Context(), &jsonrpc.Request{ID: id, Method: "tools/call", Params: params}); err != nil {
+					t.Fatal(err)
+				}
+				msg, err := r.Read(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				got, err := jsonrpc.EncodeMessage(msg)
+				if err != nil || bytes.Contains(got, []byte(key)) || !bytes.Contains(bytes.ToLower(got), []byte("error")) {
+					t.Errorf("got %s, %v, want an error without the key", got, err)
+				}
+			})
+		}
 	}
 }

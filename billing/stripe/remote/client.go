@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -257,7 +258,7 @@ func (c *Client) call(ctx context.Context, method, path string, form url.Values,
 		return fmt.Errorf("read answer of stripe: %w", err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return errorOf(resp, b)
+		return errorOf(resp, redact.Secrets{key}.Bytes(b))
 	}
 	if err := json.Unmarshal(b, answer); err != nil {
 		return fmt.Errorf("read answer of stripe: %w", err)
