@@ -96,11 +96,11 @@ func (h *History) rulesChange(l *Link, payload []byte, released Change) (c Chang
 func (h *History) ruleChange(old, f *Facts) string {
 	switch name := h.name(f.Subject); {
 	case h.rules != nil && f.Name == "":
-		return fmt.Sprintf("took %s out of the sign-in rule %q, so that none applies", name, old.Name)
+		return fmt.Sprintf("took %s out of the sign-in rule %s, so that none applies", name, quote(old.Name))
 	case h.rules != nil && old.Name == "":
-		return fmt.Sprintf("put %s under the sign-in rule %q", name, f.Name)
+		return fmt.Sprintf("put %s under the sign-in rule %s", name, quote(f.Name))
 	default:
-		return fmt.Sprintf("moved %s from the sign-in rule %q to %q", name, old.Name, f.Name)
+		return fmt.Sprintf("moved %s from the sign-in rule %s to %s", name, quote(old.Name), quote(f.Name))
 	}
 }
 

@@ -32,6 +32,11 @@ var applyExceptions = []exception{
 	{"ledger.Log.trim", "map order", "it evicts from a cache, by age"},
 	{"meter/kind.CallReserveBody.Shrink", "map order", "each key changes only its own bound"},
 	{"meter/kind.CallSettleBody.checkItems", "map order", "each key changes only its own sum"},
+	{"ledger/verify.validKeyName", "unicode.IsSpace", "Unicode 15 and 17 have the same spaces"},
+	{"ledger/update.Manifest.Check", "strings.ToLower", "only ASCII names pass"},
+	{"meter/kind.MoneyMeter", "strings.ToLower", "only ASCII codes pass"},
+	{"meter/kind.MoneyCurrency", "strings.ToUpper", "only ASCII codes pass"},
+	{"meter/money.ParseCurrency", "strings.ToUpper", "only ASCII codes pass"},
 	{"meter/money.ParseCurrency", "golang.org/x/text/currency.ParseISO", "it reads a fixed table; a change to that needs a feature level"},
 }
 

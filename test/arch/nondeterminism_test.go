@@ -26,8 +26,9 @@ var impure = regexp.MustCompile(`^(` + strings.Join([]string{
 	`time\.(Now|Since|Until|Sleep|After|AfterFunc|Tick|NewTimer|NewTicker|Timer\..*|Ticker\..*)`,
 	`time\.(Local|Time\.Local|LoadLocation|Parse)`, // they read the host's zone or its database
 	`fmt\.(Print|Scan|Fscan).*`,
-	`io(/.*|\.(Read|Copy|Pipe).*)`,                                            // Write and Close remain, for hashes and Pebble's values
-	`hash/maphash\..*|.*\.GenerateKey|crypto/(ecdsa|rsa)\..*(Sign|Encrypt).*`, // random
+	`unicode\..*|(strings|bytes)\.(ToLower|ToUpper|ToTitle|Title|EqualFold)|strconv\.(.*Quote.*|IsPrint|IsGraphic)`, // each Go release has new Unicode tables
+	`io(/.*|\.(Read|Copy|Pipe).*)`,                                                                                  // Write and Close remain, for hashes and Pebble's values
+	`hash/maphash\..*|.*\.GenerateKey|crypto/(ecdsa|rsa)\..*(Sign|Encrypt).*`,                                       // random
 	`reflect\.Value\.(MapKeys|MapRange|Seq|Seq2)|sync\.Map\.Range`,
 	`sync\.(WaitGroup\..*|.*\.Try.*)`,
 }, "|") + `)$`)
