@@ -19,8 +19,6 @@ file=$(command -v busybox) && ! ldd "$file" >/dev/null 2>&1 || missing+=(busybox
 need ip iproute2
 need nft nftables
 need python3 python3
-need node nodejs
-need npm npm
 need chromium chromium
 need promtool prometheus
 need prometheus prometheus
@@ -42,7 +40,6 @@ need mkfs.ext4 e2fsprogs
 need pdftotext poppler-utils
 need rsyslogd rsyslog
 compgen -G '/usr/lib/*/rsyslog/lmnsd_gtls.so' >/dev/null || missing+=(rsyslog-gnutls)
-python3 -c 'import pip' 2>/dev/null || missing+=(python3-pip)
 [[ -e /lib/systemd/systemd ]] || missing+=(systemd)
 [[ -e /usr/include/stdlib.h ]] || missing+=(libc6-dev)
 [[ -e /usr/share/fonts/truetype/dejavu/DejaVuSans.ttf ]] || missing+=(fonts-dejavu-core)

@@ -12,20 +12,18 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// TestVercelAI runs creto/ai and its example with the AI SDK, which needs Node.js 22.
+// TestVercelAI runs creto/ai and its example with the AI SDK.
 func TestVercelAI(t *testing.T) {
 	lane.Long(t)
 	lane.Reads(t, "sdk/testdata")
 	installed, err := filepath.Abs("../../bin/ai")
 	check(t, err)
-	node := filepath.Join(installed, "node", "bin", "node")
-	for _, path := range []string{node, filepath.Join(installed, "node_modules", ".ready")} {
-		if _, err := os.Stat(path); err != nil {
-			lane.Missing(t, "%s is not installed; run make vercel-ai", path)
-		}
+	if _, err := os.Stat(filepath.Join(installed, "node_modules", ".ready")); err != nil {
+		lane.Missing(t, "the AI SDK is not installed; run make vercel-ai")
 	}
+	node := lane.Program(t, "node")
 	bin, build := prepareBuild(t)
-	project := install(t, build).with("PATH=" + filepath.Dir(node) + ":" + build.get("PATH"))
+	project := install(t, build)
 	for _, name := range []string{"ai", "@ai-sdk", "zod"} {
 		check(t, os.Symlink(filepath.Join(installed, "node_modules", name), filepath.Join(project.dir, "node_modules", name)))
 	}

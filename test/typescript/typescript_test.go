@@ -174,10 +174,7 @@ func testConsumers(t *testing.T, dev shell, buildDir string) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("output of the README's examples (-want +got):\n%s", diff)
 	}
-	// Debian 12 has Node 18, which runs the client but cannot require an ES module.
-	if strings.TrimSpace(dev.run(t, "node", "-p", "process.features.require_module")) != "true" {
-		t.Log("this Node version cannot require ES modules; consumer.cts was only type-checked")
-	} else if got := dev.run(t, "node", "test/consumer.cjs"); got != "function\n" {
+	if got := dev.run(t, "node", "test/consumer.cjs"); got != "function\n" {
 		t.Errorf("consumer.cjs: got %q, want function", got)
 	}
 }

@@ -23,7 +23,7 @@ _END = bytes(2 * tarfile.BLOCKSIZE)
 _WINDOWS_SPECIAL = re.compile(r"[\\:]|[. ]$|^(con(in\$|out\$)?|prn|aux|nul|com\d|lpt\d) *(\.|$)", re.I)
 
 
-def pack(root: Path) -> Generator[bytes, None, None]:
+def pack(root: Path) -> Generator[bytes]:
     """Yield an archive of a directory's content. Links are copied, not followed."""
     pending = sorted(root.iterdir(), reverse=True)
     while pending:

@@ -7,14 +7,12 @@ import json
 import re
 from collections.abc import Callable, Mapping
 from importlib import resources
-from typing import Any, TypeVar
+from typing import Any
 
 from . import errors
 from ._command import Command
 from ._steps import Steps, resolve
 from .models import CodeException, CodeExecution, CodeResult, CommandResult
-
-T = TypeVar("T")
 
 # Reads the bridge from standard input. Files in the working directory must not shadow its imports.
 _LOADER = (
@@ -114,7 +112,7 @@ class Cell:
         return CodeExecution(stdout, stderr, self._results, self._error, self._count or 0)
 
 
-def _field(event: object, name: str, expected: type[T]) -> T:
+def _field[T](event: object, name: str, expected: type[T]) -> T:
     value = event.get(name) if isinstance(event, dict) else None
     if not isinstance(value, expected):
         error = errors.CretoError(f"the kernel sent an event without a valid {name!r}")

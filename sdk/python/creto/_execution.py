@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from . import errors
@@ -69,7 +69,7 @@ class Execution:
             text = "was already used by this claim"
             raise approval_error(errors.AlreadyClaimedError, self.approval, text, "claimed")
         self._entered = True
-        if self.start_by is not None and datetime.now(timezone.utc) > self.start_by:
+        if self.start_by is not None and datetime.now(UTC) > self.start_by:
             yield from self.abandon()
             text = (
                 f"had to start by {self.start_by:%H:%M:%S} UTC; enter the claim at once, and "

@@ -136,7 +136,7 @@ class Files:
         finally:
             partial.unlink(missing_ok=True)
 
-    def _write(self, path: str, content: Generator[bytes, None, None], mode: int | None) -> Upload:
+    def _write(self, path: str, content: Generator[bytes], mode: int | None) -> Upload:
         fields = {**_named(path), "upload_id": uuid.uuid4().hex}
         if mode is not None:
             fields["mode"] = values.integer("mode", mode, 1, 0o777)
@@ -164,7 +164,7 @@ def _named(path: str, field: str = "path") -> JSON:
     return {field: values.text(field, path, 1, 4096)}
 
 
-def _file_chunks(path: Path) -> Generator[bytes, None, None]:
+def _file_chunks(path: Path) -> Generator[bytes]:
     with path.open("rb") as file:
         while data := file.read(CHUNK):
             yield data

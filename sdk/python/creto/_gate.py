@@ -10,7 +10,7 @@ import typing
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
-from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, TypedDict, cast, overload
 
 import anyio
 import httpx
@@ -35,9 +35,8 @@ from .claim import AsyncClaim, Claim
 from .client import AsyncClient, Client
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
-F = TypeVar("F", bound=Callable[..., Any])
 AnyClient = Client | AsyncClient | None
 Text = str | Callable[[Mapping[str, Any]], str]
 
@@ -68,9 +67,9 @@ class Options(TypedDict, total=False):
 
 
 @overload
-def require_approval(operation: F, /) -> F: ...
+def require_approval[F: Callable[..., Any]](operation: F, /) -> F: ...
 @overload
-def require_approval(
+def require_approval[F: Callable[..., Any]](
     operation: str | None = None, /, **options: Unpack[Options]
 ) -> Callable[[F], F]: ...
 def require_approval(operation: Any = None, /, **options: Unpack[Options]) -> Any:

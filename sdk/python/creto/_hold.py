@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from decimal import Decimal
-from typing import Generic, TypeVar
 
 from ._transport import Steps
 from ._writer import Grant, KeyWriter, TokenWriter
@@ -13,10 +12,8 @@ from .errors import ConflictError, CretoError
 
 _log = logging.getLogger("creto")
 
-Amount = TypeVar("Amount", int, Decimal)
 
-
-class Hold(Generic[Amount]):
+class Hold[Amount: (int, Decimal)]:
     def __init__(
         self,
         writer: TokenWriter | KeyWriter,

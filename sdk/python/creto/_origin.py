@@ -7,9 +7,6 @@ import re
 import threading
 from collections.abc import Hashable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 _MAX_ID = 512  # bytes
 _MEMO_SIZE = 256
@@ -74,7 +71,7 @@ def looks_unique(call_id: str) -> bool:
     )
 
 
-class Memo(Generic[T]):
+class Memo[T]:
     """Keeps the latest values. Threads can share one."""
 
     def __init__(self) -> None:

@@ -6,7 +6,7 @@ import base64
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from . import _values as values
 from . import errors
@@ -17,8 +17,6 @@ from ._operations import Operations, _idempotent
 from ._responses import JSON
 from ._transport import Nodes, Steps
 from .models import CodeExecution, CodeResult, CommandResult, ProcessInfo, SandboxInfo
-
-T = TypeVar("T")
 
 _log = logging.getLogger("creto")
 
@@ -122,7 +120,7 @@ class Sandboxes(Operations):
 
 
 @dataclass(frozen=True)
-class Run(Generic[T]):
+class Run[T]:
     """A command that is not started yet, and the steps that wait for its result."""
 
     command: Command

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Generator
-from typing import TypeVar
 
 import httpx
 
-T = TypeVar("T")
 Reply = httpx.Response | httpx.RequestError | None
-Steps = Generator[httpx.Request | float | Callable[[], Awaitable[None]], Reply, T]
+type Steps[T] = Generator[httpx.Request | float | Callable[[], Awaitable[None]], Reply, T]
 
 # A request with this extension is not for a node, so it is verified with the public CAs.
 EXTERNAL = "creto_external"
 
 
-def resolve(result: T | Awaitable[T]) -> Steps[T]:
+def resolve[T](result: T | Awaitable[T]) -> Steps[T]:
     """Return the result of a callback that may be async."""
     if not inspect.isawaitable(result):
         return result

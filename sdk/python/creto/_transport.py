@@ -11,7 +11,7 @@ import random
 import ssl
 import time
 import urllib.parse
-from typing import Any, TypeVar
+from typing import Any
 
 import anyio
 import httpx
@@ -22,8 +22,6 @@ from ._responses import JSON, problem_error, state
 from ._steps import EXTERNAL, Reply
 from ._steps import Steps as Steps
 from .errors import AuthenticationError, ConfigurationError, CretoError, UnavailableError
-
-T = TypeVar("T")
 
 _FIRST_BACKOFF, _MAX_BACKOFF = 0.05, 2.0
 _NEXT_NODE = (408, 500, 502, 503, 504)
@@ -38,7 +36,7 @@ def http_options(config: Config) -> dict[str, Any]:
     return {"verify": config.tls, "trust_env": trust_env, "follow_redirects": False}
 
 
-def run(http: httpx.Client, steps: Steps[T]) -> T:
+def run[T](http: httpx.Client, steps: Steps[T]) -> T:
     reply: Reply = None
     while True:
         try:
@@ -61,7 +59,7 @@ def run(http: httpx.Client, steps: Steps[T]) -> T:
             time.sleep(step)
 
 
-async def run_async(http: httpx.AsyncClient, steps: Steps[T]) -> T:
+async def run_async[T](http: httpx.AsyncClient, steps: Steps[T]) -> T:
     reply: Reply = None
     while True:
         try:

@@ -19,7 +19,7 @@ class Upload:
     """Sends content in chunks. The last chunk completes the transfer."""
 
     def __init__(
-        self, nodes: Nodes, url: str, fields: JSON, content: Generator[bytes, None, None]
+        self, nodes: Nodes, url: str, fields: JSON, content: Generator[bytes]
     ) -> None:
         """`fields` identify the destination and the transfer in every request."""
         self._nodes, self._url, self._file, self._content = nodes, url, fields, content

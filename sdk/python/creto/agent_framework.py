@@ -45,7 +45,7 @@ from .approval import Approval
 from .errors import ApprovalPendingError, CretoError, InvalidRequestError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 __all__ = ["ApprovalMiddleware", "require_approval", "resume"]
 

@@ -14,7 +14,7 @@ import json
 import re
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import anyio.to_thread
 import pydantic
@@ -44,11 +44,10 @@ from .approval import Approval
 from .errors import ConfigurationError, CretoError, DeniedError, InvalidRequestError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 __all__ = ["ApprovalServer", "ApprovalTool", "approval_tool"]
 
-T = TypeVar("T")
 _CallInput = tuple[str, str, dict[str, Any]]  # the session, the call's ID and the model's input
 
 # The current call's session and ID.
@@ -157,7 +156,7 @@ class ApprovalTool(Gate):
         check = functools.partial(self._check, given=given, in_sub_agent=in_sub_agent)
         return await self.with_call(session, call_id, given, check, paused)
 
-    async def with_call(
+    async def with_call[T](
         self,
         session: str,
         call_id: str,

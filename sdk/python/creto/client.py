@@ -6,14 +6,15 @@ import copy
 import dataclasses
 import functools
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from decimal import Decimal
+from typing import Any, Concatenate
 
 import httpx
 
 from ._approvals import Approvals
 from ._config import StrPath, SubAgent, load
 from ._execution import Execution
-from ._hold import Amount, Hold
+from ._hold import Hold
 from ._operations import Operations
 from ._sandboxes import Sandboxes, Session
 from ._transport import Steps, http_options, run, run_async
@@ -22,16 +23,12 @@ from .errors import InvalidRequestError
 from .reservation import AsyncReservation, Reservation
 from .sandbox import Sandbox, SandboxRequest
 
-P = ParamSpec("P")
-T = TypeVar("T")
-C = TypeVar("C", bound="_Base")
-
 
 class _Operations(Approvals, Sandboxes):
     pass
 
 
-def _blocking(
+def _blocking[**P, T](
     operation: Callable[Concatenate[_Operations, P], Steps[T]],
 ) -> Callable[Concatenate[Client, P], T]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -40,7 +37,7 @@ def _blocking(
     return functools.wraps(operation)(method)
 
 
-def _blocking_reserve(
+def _blocking_reserve[Amount: (int, Decimal), **P](
     operation: Callable[Concatenate[Approvals, P], Steps[Hold[Amount]]],
 ) -> Callable[Concatenate[Client, P], Reservation[Amount]]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Reservation[Amount]:
@@ -50,7 +47,7 @@ def _blocking_reserve(
     return functools.wraps(operation)(method)
 
 
-def _blocking_claim(
+def _blocking_claim[**P](
     operation: Callable[Concatenate[Approvals, P], Steps[Execution]],
 ) -> Callable[Concatenate[Client, P], Claim]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Claim:
@@ -59,7 +56,7 @@ def _blocking_claim(
     return functools.wraps(operation)(method)
 
 
-def _blocking_sandbox(
+def _blocking_sandbox[**P](
     operation: Callable[Concatenate[Sandboxes, P], Steps[Session]],
 ) -> Callable[Concatenate[Client, P], Sandbox]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Sandbox:
@@ -68,7 +65,7 @@ def _blocking_sandbox(
     return functools.wraps(operation)(method)
 
 
-def _awaitable(
+def _awaitable[**P, T](
     operation: Callable[Concatenate[_Operations, P], Steps[T]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]:
     async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -77,7 +74,7 @@ def _awaitable(
     return functools.wraps(operation)(method)
 
 
-def _awaitable_reserve(
+def _awaitable_reserve[Amount: (int, Decimal), **P](
     operation: Callable[Concatenate[Approvals, P], Steps[Hold[Amount]]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, AsyncReservation[Amount]]]:
     async def method(
@@ -89,7 +86,7 @@ def _awaitable_reserve(
     return functools.wraps(operation)(method)
 
 
-def _awaitable_claim(
+def _awaitable_claim[**P](
     operation: Callable[Concatenate[Approvals, P], Steps[Execution]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, AsyncClaim]]:
     async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> AsyncClaim:
@@ -99,7 +96,7 @@ def _awaitable_claim(
     return functools.wraps(operation)(method)
 
 
-def _awaitable_sandbox(
+def _awaitable_sandbox[**P](
     operation: Callable[Concatenate[Sandboxes, P], Steps[Session]],
 ) -> Callable[Concatenate[AsyncClient, P], SandboxRequest]:
     def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> SandboxRequest:
@@ -144,7 +141,7 @@ class _Base:
         self._operations = _Operations(self._config)
         self._open()
 
-    def subagent(self: C, name: str, scope: Sequence[str], *, budget: str | None = None) -> C:
+    def subagent[C: _Base](self: C, name: str, scope: Sequence[str], *, budget: str | None = None) -> C:
         """Return a client of a sub-agent, whose token renews itself. This sends no request.
 
         The sub-agent has only the actions in `scope`, which must be part of this workload's. It

@@ -17,14 +17,14 @@ from openai import AsyncOpenAI, OpenAI
 
 from ._approvals import Approvals, describe_pause, is_waiting, reference_to
 from ._execution import refusal
-from ._gate import REFUSALS, Call, F, Gate, Options, connect, not_run
+from ._gate import REFUSALS, Call, Gate, Options, connect, not_run
 from ._origin import Origin
 from ._transport import Steps, run
 from .approval import Approval
 from .errors import CretoError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
     from .gateway import Gateway
 
@@ -35,7 +35,7 @@ _waiting: Counter[str] = Counter()
 _waiting_lock = threading.Lock()
 
 
-def require_approval(
+def require_approval[F: Callable[..., Any]](
     operation: str | None = None, /, **options: Unpack[Options]
 ) -> Callable[[F], F]:
     """Like `creto.require_approval`, but a refusal becomes the tool's result.

@@ -158,7 +158,7 @@ class _Auth(httpx2.Auth):  # type: ignore[misc]  # mypy skips httpx2
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
 
-    def sync_auth_flow(self, request: Any) -> Generator[Any, Any, None]:
+    def sync_auth_flow(self, request: Any) -> Generator[Any, Any]:
         token = self._gateway._token()
         response = yield self._authorize(request, token)
         if response.status_code == 401 and (fresh := self._gateway._token(token)) != token:

@@ -46,7 +46,7 @@ from .approval import Approval
 from .errors import ConfigurationError, CretoError, InvalidRequestError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 __all__ = ["aresume", "require_approval", "resume", "route_tools"]
 

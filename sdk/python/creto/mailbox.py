@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 import httpx
 
@@ -14,11 +14,8 @@ from ._sidecar import Sidecar
 from ._transport import Steps, run, run_async
 from .message import Message
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
-
-def _blocking(
+def _blocking[**P, T](
     operation: Callable[Concatenate[Messages, P], Steps[T]],
 ) -> Callable[Concatenate[Mailbox, P], T]:
     def method(self: Mailbox, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -27,7 +24,7 @@ def _blocking(
     return functools.wraps(operation)(method)
 
 
-def _awaitable(
+def _awaitable[**P, T](
     operation: Callable[Concatenate[Messages, P], Steps[T]],
 ) -> Callable[Concatenate[AsyncMailbox, P], Coroutine[Any, Any, T]]:
     async def method(self: AsyncMailbox, /, *args: P.args, **kwargs: P.kwargs) -> T:

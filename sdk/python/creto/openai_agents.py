@@ -13,7 +13,7 @@ import typing
 import uuid
 from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from agents import FunctionTool, RunContextWrapper, RunState, ToolApprovalItem, function_tool
 from agents.function_schema import function_schema
@@ -28,11 +28,9 @@ from .approval import Approval
 from .errors import CretoError, InvalidRequestError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 __all__ = ["approval_tool", "cancel", "resume"]
-
-T = TypeVar("T")
 
 # The current call's ID and conversation.
 _current: ContextVar[tuple[str, str]] = ContextVar("creto_call")
@@ -173,7 +171,7 @@ class _Gate(Gate):
     async def cancel(self, context: Any, arguments: Any, call_id: str) -> None:
         await self._with_call(context, arguments, call_id, True, self.cancel_request)
 
-    async def _with_call(
+    async def _with_call[T](
         self,
         context: Any,
         arguments: Any,

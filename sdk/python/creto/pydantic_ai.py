@@ -44,7 +44,7 @@ from .approval import Approval
 from .errors import ConfigurationError, CretoError, InvalidRequestError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 __all__ = ["require_approval", "resume", "resume_sync"]
 

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Generic, TypeVar
+from decimal import Decimal
 
 import anyio
 import httpx
 
-from ._hold import Amount, Hold
+from ._hold import Hold
 from ._transport import run, run_async
 
-_HTTP = TypeVar("_HTTP", httpx.Client, httpx.AsyncClient)
 
-
-class _Base(Generic[_HTTP, Amount]):
-    def __init__(self, http: _HTTP, hold: Hold[Amount]) -> None:
-        self._http: _HTTP = http
+class _Base[HTTP: (httpx.Client, httpx.AsyncClient), Amount: (int, Decimal)]:
+    def __init__(self, http: HTTP, hold: Hold[Amount]) -> None:
+        self._http: HTTP = http
         self._hold: Hold[Amount] = hold
         self.id = hold.grant.lease
         self.meter = hold.grant.unit.meter
@@ -27,7 +25,7 @@ class _Base(Generic[_HTTP, Amount]):
         return f"{type(self).__name__}(id={self.id}, meter={self.meter!r}, amount={self.amount!r})"
 
 
-class Reservation(_Base[httpx.Client, Amount]):
+class Reservation[Amount: (int, Decimal)](_Base[httpx.Client, Amount]):
     """A reserved amount. Leaving its `with` block without `settle` charges all of it."""
 
     def settle(self, spent: Amount | int | str) -> None:
@@ -42,7 +40,7 @@ class Reservation(_Base[httpx.Client, Amount]):
         run(self._http, self._hold.exit(error))
 
 
-class AsyncReservation(_Base[httpx.AsyncClient, Amount]):
+class AsyncReservation[Amount: (int, Decimal)](_Base[httpx.AsyncClient, Amount]):
     """A reserved amount. Leaving its `async with` block without `settle` charges all of it."""
 
     async def settle(self, spent: Amount | int | str) -> None:

@@ -6,7 +6,7 @@ import functools
 import threading
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterator
 from contextlib import closing, suppress
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 import anyio
 import httpx
@@ -17,34 +17,28 @@ from ._transport import Steps, run, run_async
 from ._upload import Upload
 from .models import CommandOutput
 
-P = ParamSpec("P")
-T = TypeVar("T")
-_State = TypeVar("_State")
-_State_co = TypeVar("_State_co", covariant=True)
-_HTTP = TypeVar("_HTTP", httpx.Client, httpx.AsyncClient)
 
-
-class _Handle(Generic[_HTTP, _State_co]):
-    def __init__(self, http: _HTTP, state: _State_co) -> None:
-        self._http: _HTTP = http
+class _Handle[HTTP: (httpx.Client, httpx.AsyncClient), State]:
+    def __init__(self, http: HTTP, state: State) -> None:
+        self._http: HTTP = http
         self._state = state
 
 
-def _blocking(
-    operation: Callable[Concatenate[_State, P], Steps[T]],
-) -> Callable[Concatenate[_Handle[httpx.Client, _State], P], T]:
-    def method(self: _Handle[httpx.Client, _State], /, *args: P.args, **kwargs: P.kwargs) -> T:
+def _blocking[State, **P, T](
+    operation: Callable[Concatenate[State, P], Steps[T]],
+) -> Callable[Concatenate[_Handle[httpx.Client, State], P], T]:
+    def method(self: _Handle[httpx.Client, State], /, *args: P.args, **kwargs: P.kwargs) -> T:
         with closing(operation(self._state, *args, **kwargs)) as steps:  # they may hold a file
             return run(self._http, steps)
 
     return functools.wraps(operation)(method)
 
 
-def _awaitable(
-    operation: Callable[Concatenate[_State, P], Steps[T]],
-) -> Callable[Concatenate[_Handle[httpx.AsyncClient, _State], P], Coroutine[Any, Any, T]]:
+def _awaitable[State, **P, T](
+    operation: Callable[Concatenate[State, P], Steps[T]],
+) -> Callable[Concatenate[_Handle[httpx.AsyncClient, State], P], Coroutine[Any, Any, T]]:
     async def method(
-        self: _Handle[httpx.AsyncClient, _State], /, *args: P.args, **kwargs: P.kwargs
+        self: _Handle[httpx.AsyncClient, State], /, *args: P.args, **kwargs: P.kwargs
     ) -> T:
         with closing(operation(self._state, *args, **kwargs)) as steps:
             return await run_async(self._http, steps)
@@ -52,7 +46,7 @@ def _awaitable(
     return functools.wraps(operation)(method)
 
 
-def _blocking_start(
+def _blocking_start[**P](
     operation: Callable[Concatenate[Session, P], Steps[Command]],
 ) -> Callable[Concatenate[Sandbox, P], Process]:
     def method(self: Sandbox, /, *args: P.args, **kwargs: P.kwargs) -> Process:
@@ -61,7 +55,7 @@ def _blocking_start(
     return functools.wraps(operation)(method)
 
 
-def _awaitable_start(
+def _awaitable_start[**P](
     operation: Callable[Concatenate[Session, P], Steps[Command]],
 ) -> Callable[Concatenate[AsyncSandbox, P], Coroutine[Any, Any, AsyncProcess]]:
     async def method(self: AsyncSandbox, /, *args: P.args, **kwargs: P.kwargs) -> AsyncProcess:
@@ -71,7 +65,7 @@ def _awaitable_start(
     return functools.wraps(operation)(method)
 
 
-def _blocking_run(
+def _blocking_run[**P, T](
     operation: Callable[Concatenate[Session, P], Run[T]],
 ) -> Callable[Concatenate[Sandbox, P], T]:
     def method(self: Sandbox, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -94,7 +88,7 @@ def _blocking_run(
     return functools.wraps(operation)(method)
 
 
-def _awaitable_run(
+def _awaitable_run[**P, T](
     operation: Callable[Concatenate[Session, P], Run[T]],
 ) -> Callable[Concatenate[AsyncSandbox, P], Coroutine[Any, Any, T]]:
     async def method(self: AsyncSandbox, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -110,7 +104,7 @@ def _awaitable_run(
     return functools.wraps(operation)(method)
 
 
-def _blocking_upload(
+def _blocking_upload[**P](
     operation: Callable[Concatenate[Session, P], Upload],
 ) -> Callable[Concatenate[Sandbox, P], None]:
     def method(self: Sandbox, /, *args: P.args, **kwargs: P.kwargs) -> None:
@@ -125,7 +119,7 @@ def _blocking_upload(
     return functools.wraps(operation)(method)
 
 
-def _awaitable_upload(
+def _awaitable_upload[**P](
     operation: Callable[Concatenate[Session, P], Upload],
 ) -> Callable[Concatenate[AsyncSandbox, P], Coroutine[Any, Any, None]]:
     async def method(self: AsyncSandbox, /, *args: P.args, **kwargs: P.kwargs) -> None:
@@ -141,7 +135,7 @@ def _awaitable_upload(
     return functools.wraps(operation)(method)
 
 
-async def _wait_while_feeding(http: httpx.AsyncClient, job: Run[T]) -> T:
+async def _wait_while_feeding[T](http: httpx.AsyncClient, job: Run[T]) -> T:
     outcome: T | Exception
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(run_async, http, job.command.feed())
@@ -155,7 +149,7 @@ async def _wait_while_feeding(http: httpx.AsyncClient, job: Run[T]) -> T:
     return outcome
 
 
-class _Process(_Handle[_HTTP, Command]):
+class _Process[HTTP: (httpx.Client, httpx.AsyncClient)](_Handle[HTTP, Command]):
     @property
     def id(self) -> str:
         """The ID that `attach_process` takes."""
@@ -193,7 +187,7 @@ class AsyncProcess(_Process[httpx.AsyncClient]):
             yield output
 
 
-class _Sandbox(_Handle[_HTTP, Session]):
+class _Sandbox[HTTP: (httpx.Client, httpx.AsyncClient)](_Handle[HTTP, Session]):
     @property
     def id(self) -> int:
         """The ID that `attach_sandbox` and the `creto sandbox` commands take."""

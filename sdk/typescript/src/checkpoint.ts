@@ -13,11 +13,11 @@ function importKey(key: unknown): Promise<webcrypto.CryptoKey> {
   if (!(key instanceof Uint8Array) || key.length !== 32) {
     throw new InvalidRequestError("the checkpoint key must be a Uint8Array of 32 bytes");
   }
-  return webcrypto.subtle.importKey("raw", key, "AES-GCM", false, ["encrypt", "decrypt"]);
+  return webcrypto.subtle.importKey("raw", new Uint8Array(key), "AES-GCM", false, ["encrypt", "decrypt"]);
 }
 
-function algorithm(iv: Uint8Array, operation: string): webcrypto.AesGcmParams {
-  return { name: "AES-GCM", iv, additionalData: Buffer.concat([PREFIX, Buffer.from(operation)]) };
+function algorithm(iv: Uint8Array, operation: string): webcrypto.AeadParams {
+  return { name: "AES-GCM", iv: new Uint8Array(iv), tagLength: 128, additionalData: Buffer.concat([PREFIX, Buffer.from(operation)]) };
 }
 
 function isEncrypted(stored: Uint8Array): boolean {
@@ -31,7 +31,7 @@ export async function sealCheckpoint(data: unknown, key: unknown, operation: str
   let stored = Buffer.from(data);
   if (key !== undefined) {
     const nonce = webcrypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-    const ciphertext = await webcrypto.subtle.encrypt(algorithm(nonce, operation), await importKey(key), data);
+    const ciphertext = await webcrypto.subtle.encrypt(algorithm(nonce, operation), await importKey(key), stored);
     stored = Buffer.concat([PREFIX, nonce, new Uint8Array(ciphertext)]);
   }
   if (stored.length > MAX_BYTES) {
@@ -48,7 +48,7 @@ export async function openCheckpoint(stored: Uint8Array, key: unknown, operation
   if (key === undefined) return new Uint8Array(stored);
   const end = PREFIX.length + NONCE_BYTES;
   const parameters = algorithm(stored.subarray(PREFIX.length, end), operation);
-  const plaintext = await webcrypto.subtle.decrypt(parameters, await importKey(key), stored.subarray(end)).catch(() => {
+  const plaintext = await webcrypto.subtle.decrypt(parameters, await importKey(key), new Uint8Array(stored.subarray(end))).catch(() => {
     throw new InvalidRequestError("cannot decrypt the checkpoint: the key is wrong, or the checkpoint was altered");
   });
   return new Uint8Array(plaintext);

@@ -88,7 +88,7 @@ export class LimitExceededError<Amount extends bigint | Money = bigint | Money> 
   /** Undefined if waiting does not help. */
   readonly resetsAt: Date | undefined;
 
-  constructor(refusal: Refusal<Amount>, details?: ErrorDetails, unit: string = refusal.meter) {
+  constructor(refusal: Refusal<Amount>, details?: ErrorDetails, unit = refusal.meter) {
     const { level, levelId, period, limit, remaining, requested, resetsAt } = refusal;
     const until = resetsAt ? ` until ${resetsAt.toISOString()}` : "";
     super(

@@ -4,7 +4,7 @@ import json
 import os
 import time
 from dataclasses import dataclass
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 
 import pytest
@@ -53,7 +53,7 @@ def test_late_start_and_failed_report(cluster, client, unreachable, caplog):
     cluster.approve(late.id)
     cluster.approve(lost.id)
     claim = client.claim_approval(late, BIG)
-    claim._execution.start_by = datetime(2000, 1, 1, tzinfo=timezone.utc)
+    claim._execution.start_by = datetime(2000, 1, 1, tzinfo=UTC)
     with pytest.raises(creto.ApprovalExpiredError), claim:
         pytest.fail("started late")
     with client.claim_approval(lost, BIG):

@@ -2,7 +2,7 @@ import asyncio
 import json
 import pickle
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal, localcontext
 from types import SimpleNamespace
 
@@ -174,7 +174,7 @@ def test_invalid_arguments_record_nothing(connect):
     for call in calls:
         with pytest.raises(creto.InvalidRequestError):
             call()
-    assert client.usage(start=datetime(2020, 1, 1, tzinfo=timezone.utc)) == []
+    assert client.usage(start=datetime(2020, 1, 1, tzinfo=UTC)) == []
 
 
 def test_revoked_agent_is_refused(agent, connect):
