@@ -41,7 +41,7 @@ FIPS_MODULE    := v1.26.0
 fips_go = GOTOOLCHAIN=$(FIPS_TOOLCHAIN) GOFIPS140=$(FIPS_MODULE) $(GO)
 
 .PHONY: fips
-fips: ## build bin/fips/creto with the FIPS 140-3 Go Cryptographic Module; downloads Go 1.27
+fips: ## build bin/fips/creto with the FIPS 140-3 Go Cryptographic Module
 	@[[ $$($(fips_go) env GOVERSION) != @(go1.27|go1.27rc*|go1.27.[0-4]) ]] || { echo "FIPS_TOOLCHAIN must be go1.27.5 or later" >&2; exit 1; }
 	$(fips_go) build -tags=fips -ldflags=-w -o bin/fips/creto ./cmd/creto
 	$(fips_go) build -tags=fips -ldflags='-s -w' -o bin/fips/creto-sandbox-init ./cmd/creto-sandbox-init
@@ -92,7 +92,7 @@ RELEASE_DIR    ?= $(CACHE)/release
 
 # Packages are built with this patch release, which the go command downloads. "local" selects the
 # installed Go. `make vuln` fails when a newer patch fixes a vulnerability.
-RELEASE_TOOLCHAIN ?= go1.26.12
+RELEASE_TOOLCHAIN ?= go1.27.5
 package release release-tools vuln: export GOTOOLCHAIN = $(RELEASE_TOOLCHAIN)
 
 # The command line can set these, but unrelated variables in the environment cannot.
@@ -210,10 +210,10 @@ $(LANE_TARGETS):
 GITEA_DIR         ?= $(CACHE)/gitea
 HELM_DIR          ?= $(CACHE)/helm
 HOST_PACKAGES_DIR ?= $(CACHE)/host-packages
+CREWAI_PYTHON_DIR ?= $(CACHE)/python-3.13
 KEYCLOAK_DIR      ?= $(CACHE)/keycloak
 KUBERNETES_DIR    ?= $(CACHE)/kubernetes
 MAILPIT_DIR       ?= $(CACHE)/mailpit
-NODEJS_DIR        ?= $(CACHE)/nodejs
 SEAWEEDFS_DIR     ?= $(CACHE)/seaweedfs
 VAULT_DIR         ?= $(CACHE)/vault
 VDE_DIR           ?= $(CACHE)/vde
@@ -280,22 +280,20 @@ long-deps: build python-env system-tools coding-agents claude-agent keycloak lla
 python-env: ## install the Python SDK's pinned dependencies in bin/clients/sdk
 	-@tools/pinned.sh venv bin/clients/sdk sdk/python/requirements-dev.txt
 
-# pip would take minutes to install these.
+# pip would take minutes to install these. CrewAI supports Python only up to 3.13.
 python-frameworks: ## install the agent frameworks that the Python adapters are tested on
 	-@tools/pinned.sh pip bin/clients/uv test/python/testdata/uv.txt
 	-@tools/pinned.sh uv bin/clients/frameworks test/python/testdata/frameworks.txt
-	-@tools/pinned.sh uv bin/clients/crewai test/python/testdata/crewai.txt
+	-@test -x '$(CREWAI_PYTHON_DIR)/bin/python3' || micromamba create --quiet --yes --prefix '$(CREWAI_PYTHON_DIR)' --override-channels --channel conda-forge python=3.13
+	-@PATH='$(CREWAI_PYTHON_DIR)/bin':$$PATH tools/pinned.sh uv bin/clients/crewai test/python/testdata/crewai.txt
 
 # The Claude Agent SDK includes Claude Code, which takes 330 MB.
 claude-agent:
 	-@tools/pinned.sh pip bin/clients/uv test/python/testdata/uv.txt
 	-@tools/pinned.sh uv bin/clients/claude-agent test/python/testdata/claude-agent.txt
 
-# Vercel's AI SDK, and the Node.js 22 that it needs.
 vercel-ai:
 	-@tools/pinned.sh npm bin/ai test/typescript/testdata/ai --ignore-scripts
-	-@deploy/packages/install-tools.sh '$(NODEJS_DIR)' nodejs=22.22.3 icu=78.3 libgcc=16.2.0 libstdcxx=16.2.0 \
-		libuv=1.52.1 libzlib=1.3.2 openssl=3.6.5 && ln -sfn '$(NODEJS_DIR)' bin/ai/node
 
 browser-env: ## install the browser tests' pinned packages in bin/browser
 	-@tools/pinned.sh npm bin/browser test/console/testdata
@@ -386,7 +384,7 @@ ACTIONLINT_DIR ?= $(CACHE)/actionlint
 .PHONY: site site-env actionlint
 system-tools: site-env actionlint
 
-site: ## build the documentation with search in bin/site (needs Python 3.11)
+site: ## build the documentation with search in bin/site
 	@tools/pinned.sh venv bin/clients/site tools/site/requirements.txt
 	bin/clients/site/bin/python tools/site/build.py
 

@@ -1,4 +1,4 @@
-//go:build fips && go1.27
+//go:build fips
 
 package nhi
 

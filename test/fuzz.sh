@@ -21,22 +21,14 @@ if [[ ${1-} == package ]]; then
 	failed=0
 	for target in $targets; do
 		start=$SECONDS
-		# Before Go 1.27 the deadline that ends a run is sometimes reported as a failure without
-		# an input (go.dev/issue/75804): that, and only that, is tried again.
-		for try in 1 2 3; do
-			if out=$(cd "$dir" && "$bin/fuzz.test" -test.timeout 0 -test.parallel 1 -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$FUZZTIME" \
-				-test.fuzzminimizetime 10x -test.fuzzcachedir "$corpus" 2>&1); then
-				last=$(grep -E '^fuzz: elapsed' <<<"$out" | tail -n 1 || true)
-				echo "fuzz: ok   $target ($((SECONDS - start)) s) ${pkg#*/creto/}${last:+, ${last#fuzz: }}"
-				break
-			fi
-			if ((try < 3)) && grep -q 'context deadline exceeded' <<<"$out" && ! grep -q 'Failing input written' <<<"$out"; then
-				continue
-			fi
+		if out=$(cd "$dir" && "$bin/fuzz.test" -test.timeout 0 -test.parallel 1 -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$FUZZTIME" \
+			-test.fuzzminimizetime 10x -test.fuzzcachedir "$corpus" 2>&1); then
+			last=$(grep -E '^fuzz: elapsed' <<<"$out" | tail -n 1 || true)
+			echo "fuzz: ok   $target ($((SECONDS - start)) s) ${pkg#*/creto/}${last:+, ${last#fuzz: }}"
+		else
 			printf 'fuzz: FAIL %s %s\n%s\n' "$target" "$pkg" "$out"
 			failed=1
-			break
-		done
+		fi
 	done
 	exit "$failed"
 fi

@@ -21,9 +21,12 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: "1.26" # the newest patch release; go.mod names the oldest
+          go-version: "1.27" # the newest patch release; go.mod names the oldest
           check-latest: true
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        with:
+          python-version-file: .python-version
       - name: Allow the tests' network namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: sudo apt-get update && sudo apt-get install -y tmux

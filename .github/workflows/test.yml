@@ -24,9 +24,12 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: "1.26" # the newest patch release; go.mod names the oldest
+          go-version: "1.27" # the newest patch release; go.mod names the oldest
           check-latest: true
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        with:
+          python-version-file: .python-version
       - name: Cache pinned tools
         uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:

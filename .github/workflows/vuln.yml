@@ -19,6 +19,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: "1.26" # it downloads the Makefile's RELEASE_TOOLCHAIN
+          go-version: "1.27" # it downloads the Makefile's RELEASE_TOOLCHAIN
           cache-dependency-path: "**/go.sum"
       - run: make vuln

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"encoding/hex"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"time"
-
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -26,12 +24,12 @@ func Parse(text []byte) (*invoice.Invoice, error) {
 	// Other programs must see the values that are verified. So a repeated key, a key in another
 	// case and text after the document are errors, although encoding/json accepts them.
 	inv := new(invoice.Invoice)
-	options := jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsontext.AllowDuplicateNames(false), jsonv2.MatchCaseInsensitiveNames(false))
+	options := jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.AllowDuplicateNames(false), jsonv2.MatchCaseInsensitiveNames(false))
 	if err := jsonv2.Unmarshal(text, inv, options, jsonv2.RejectUnknownMembers(true)); err != nil {
 		if jsonv2.Unmarshal(text, new(invoice.Invoice), options) == nil {
 			return nil, newError(Invalid, "%w; the field is misspelled or %w", err, verify.ErrNewerVersion)
 		}
-		if e, ok := errors.AsType[*jsonv1.UnmarshalTypeError](err); ok {
+		if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 			return nil, newError(Invalid, "%s: unexpected %s", cmp.Or(e.Field, "top level"), e.Value)
 		}
 		return nil, newError(Invalid, "%w", err)

@@ -18,7 +18,7 @@ check_release() {
 	[[ -n $COMMIT ]] || fail "the source has no git history; release from a clone, or set VERSION and COMMIT"
 	[[ ! -e .git || -z $(git status --porcelain) ]] ||
 		fail "the checkout has uncommitted changes; commit or stash what \`git status\` lists"
-	need npm "install Node.js 20.19 or later"
+	need npm "install Node.js 26 or later"
 	for tool in ko syft helm; do
 		need $tool "run \`make release-tools\` (needs micromamba), or install it yourself"
 	done

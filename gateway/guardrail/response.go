@@ -3,11 +3,10 @@ package guardrail
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/creto-systems/creto/gateway/wire"
 )

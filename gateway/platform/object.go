@@ -3,10 +3,9 @@ package platform
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"io"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // An object is the members of a JSON object, in order. The values keep their original bytes.

@@ -2,10 +2,9 @@ package wire
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // checkIndex compares lookups with scanning, for v and all that it contains. It returns v's depth.

@@ -1,11 +1,10 @@
 package wire
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // FuzzMeasure compares measure with decoding by jsontext and normalizing by x/text.

@@ -2,8 +2,7 @@ package wire
 
 import (
 	"bytes"
-
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // maxTextDepth bounds the time, because each level scans its content again.

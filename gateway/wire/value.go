@@ -3,10 +3,9 @@ package wire
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"iter"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A value is the text of a JSON value, as a slice of its document. It is empty if it is absent.

@@ -97,9 +97,9 @@ func TestFallbackPrices(t *testing.T) {
 
 func TestInvalidFamilies(t *testing.T) {
 	for families, want := range map[string]string{
-		`{"newest": "gpt-7", "factor": "2"}`:                                          "is not in model_table.models",
-		`{"newest": "gpt-4o", "factor": "2"}`:                                         "with a version",
-		`{"newest": "gpt-5.9"}`:                                                       "at least 1",
+		`{"newest": "gpt-7", "factor": "2"}`:  "is not in model_table.models",
+		`{"newest": "gpt-4o", "factor": "2"}`: "with a version",
+		`{"newest": "gpt-5.9"}`:               "at least 1",
 		`{"newest": "gpt-5.9", "factor": "2"}, {"newest": "gpt-5.10", "factor": "2"}`: "listed twice",
 	} {
 		if _, err := parseFamilyBook(`, "families": [` + families + `]`); err == nil || !strings.Contains(err.Error(), want) {

@@ -2,9 +2,9 @@ package rest
 
 import (
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"slices"
 
-	jsonv2 "github.com/go-json-experiment/json"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/creto-systems/creto/nhi"

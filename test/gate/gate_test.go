@@ -134,7 +134,7 @@ func inModule(t *testing.T, files map[string]string) (*runner, *strings.Builder)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files["go.mod"], files["lane/lane.go"] = "module m\ngo 1.26\n", string(source)
+	files["go.mod"], files["lane/lane.go"] = "module m\ngo 1.27\n", string(source)
 	t.Chdir(t.TempDir())
 	t.Setenv(lane.RequireAllEnv, "")
 	t.Setenv("MAKEFLAGS", "")

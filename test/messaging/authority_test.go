@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -167,7 +167,7 @@ func testTokenIsRefused(t *testing.T) {
 	}))
 	asToken := func(event string, body []byte, addenda ...nhi.Addendum) *creto.Result {
 		ev := &nhi.Event{
-			V: 1, LedgerID: c.tenant.Trust.LedgerID, Tenant: c.tenant.ID, ID: uuid.Must(uuid.NewV7()), Kind: event, Body: body,
+			V: 1, LedgerID: c.tenant.Trust.LedgerID, Tenant: c.tenant.ID, ID: uuid.NewV7(), Kind: event, Body: body,
 			Agent: c.alice.ID, Link: c.alice.Link, Account: c.tenant.ID, ClientTime: time.Now().UnixNano(),
 			Nonce: [16]byte(randomBytes(16)), Gateway: &nhi.Gateway{Token: token, Intent: sha256.Sum256(body)},
 		}

@@ -46,7 +46,7 @@ func TestVersion(t *testing.T) {
 // TestReleasesUseThePinnedGo runs the Makefile with stubs that print the selected toolchain.
 func TestReleasesUseThePinnedGo(t *testing.T) {
 	lane.System(t)
-	const oldestSafe = "go1.26.11" // it fixes GO-2026-6859, a crash of the HTTP server
+	const oldestSafe = "go1.27.5"
 	sh := in(t, t.TempDir(), "GOTOOLCHAIN=local")
 	sh.run(`cp "$1"/Makefile . && mkdir -p deploy/packages tools && install /dev/null tools/pinned.sh
 		echo 'echo "$GOTOOLCHAIN"' | tee deploy/packages/build.sh >tools/vuln.sh && chmod +x deploy/packages/* tools/*`, repoRoot(t))
@@ -95,7 +95,7 @@ func TestBuildRefuses(t *testing.T) {
 
 	for _, tt := range []struct{ mode, env, want string }{
 		{"package", "PATH=" + tools + "/bare", "goreleaser is not installed; run `make goreleaser`"},
-		{"package", "GOTOOLCHAIN=go1.26.999", "cannot download go1.26.999; pass RELEASE_TOOLCHAIN=local"},
+		{"package", "GOTOOLCHAIN=go1.27.999", "cannot download go1.27.999; pass RELEASE_TOOLCHAIN=local"},
 		{"package", "VERSION=1.2", `"v1.2" is not a semantic version`},
 		{"package", "COMMIT=main -X a=b", "not a hexadecimal commit ID"},
 		{"release", "PLATFORMS=linux/amd64,linux/arm64", "is not supported"},

@@ -2,9 +2,8 @@ package providerfile
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/creto-systems/creto/internal/table"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -95,10 +95,7 @@ func (m *Mailbox) encrypt(batch *creto.Batch, r *request, index uint64, s *sessi
 	if len(s.Ratchet.Handshake) > 0 {
 		body.Start = &s.Opened
 	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return record{}, err
-	}
+	id := uuid.NewV7()
 	ev := nhi.Event{LedgerID: m.agent.LedgerID(), Tenant: m.tenant, Agent: m.id, ID: id, Link: m.agent.Link(), Account: m.agent.Account()}
 	if ev.Body, err = kind.Encode(body); err != nil {
 		return record{}, err

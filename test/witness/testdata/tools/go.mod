@@ -1,6 +1,6 @@
 module github.com/creto-systems/creto/test/witness/testdata/tools
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	filippo.io/torchwood/cmd/litewitness
