@@ -101,18 +101,16 @@ func (r *relay) send(w http.ResponseWriter, req *http.Request, node string) (sen
 	sent = true
 	proxy := httputil.ReverseProxy{
 		Transport: r.transport, FlushInterval: -1, ErrorLog: slog.NewLogLogger(r.log.Handler(), slog.LevelDebug),
-		Rewrite: func(p *httputil.ProxyRequest) {
-			if p.Out.URL.Scheme, p.Out.URL.Host = "http", node; p.Out.Body != nil {
-				p.Out.Body = io.NopCloser(req.Body)
-			}
-		},
+		Rewrite: func(p *httputil.ProxyRequest) { p.Out.URL.Scheme, p.Out.URL.Host = "http", node },
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			if sent = !errors.Is(err, errNodeDown); sent {
 				writeError(w, &httpError{http.StatusBadGateway, "the node that has this agent's calls failed" + mayHaveRun})
 			}
 		},
 	}
-	proxy.ServeHTTP(w, req)
+	relayed := *req
+	relayed.Body = io.NopCloser(req.Body) // the proxy closes it, also if it sent nothing
+	proxy.ServeHTTP(w, &relayed)
 	return sent
 }
 
