@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 
 	aws "github.com/aws/smithy-go/eventstream"
@@ -66,13 +67,13 @@ func (r *Reader) Next() (Message, error) {
 	if err := r.read(preludeSize); err != nil {
 		return Message{}, err
 	}
-	// The library checks the prelude and then runs out of input.
+	// The length is used before the library sees the frame, so it is checked here.
 	prelude := r.frame.Bytes()
-	if _, err := aws.NewDecoder().Decode(bytes.NewReader(prelude), nil); !errors.Is(err, io.EOF) {
+	size, headers := int64(binary.BigEndian.Uint32(prelude)), int64(binary.BigEndian.Uint32(prelude[4:]))
+	if crc32.ChecksumIEEE(prelude[:8]) != binary.BigEndian.Uint32(prelude[8:]) || size < preludeSize+headers+crc32.Size {
 		return Message{}, fmt.Errorf("%w: invalid prelude", ErrMalformed)
 	}
-	size := int64(binary.BigEndian.Uint32(prelude))
-	if size > int64(r.limit) || binary.BigEndian.Uint32(prelude[4:]) > maxHeadersSize {
+	if size > int64(r.limit) || headers > maxHeadersSize {
 		return Message{}, ErrTooLarge
 	}
 	if err := r.read(size - preludeSize); err != nil {
