@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -69,7 +70,8 @@ func (n *fakeNode) start(t *testing.T, files Files) {
 	t.Chdir(dir)
 	t.Setenv("PATH", dir)
 	const script = "#!/bin/sh\ncase $1 in reload | restart) echo $1 >>commands ;; esac\n"
-	l, err := net.Listen("unix", "admin.sock")
+	// A server that stops late removes its socket, so the path must not depend on the working directory.
+	l, err := net.Listen("unix", filepath.Join(dir, "admin.sock"))
 	for _, err := range []error{err, os.Mkdir("keys", 0o700), files.Write("."), os.WriteFile("systemctl", []byte(script), 0o700)} {
 		if err != nil {
 			t.Fatal(err)
