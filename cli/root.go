@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
+	"math/big"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -114,8 +114,9 @@ func flagError(_ *cobra.Command, err error) error {
 	}
 	if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		want := ""
+		n, isWhole := new(big.Int).SetString(e.GetValue(), 0)
 		switch t := e.GetFlag().Value.Type(); {
-		case errors.Is(err, strconv.ErrRange):
+		case isWhole && (strings.HasPrefix(t, "int") || strings.HasPrefix(t, "uint") && n.Sign() >= 0):
 			want = "in the range of this flag"
 		case t == "duration":
 			want = "a duration, such as 90s or 24h"

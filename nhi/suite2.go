@@ -1,5 +1,7 @@
 //go:build !fips
 
+//lint:file-ignore SA1019 Suite 2 pairs Ed448 with ML-DSA, and its signatures must verify forever.
+
 package nhi
 
 import (

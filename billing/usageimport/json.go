@@ -73,7 +73,8 @@ func (f *file) readJSON(r io.Reader) error {
 		if _, located := errors.AsType[*textfile.Error](err); located {
 			return err
 		}
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		endsInValue := err != nil && err.Error() == "unexpected end of JSON input" // a *json.SyntaxError without a cause
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || endsInValue {
 			return f.errorf(j.line(), "the JSON is incomplete")
 		}
 		if err != nil {

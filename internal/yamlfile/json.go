@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -21,14 +22,15 @@ func CheckJSON(text []byte) error {
 	err := json.Unmarshal(text, new(json.RawMessage))
 	end := len(text)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		end = max(int(syntax.Offset)-1, 0)
+		_, size := utf8.DecodeLastRune(text[:syntax.Offset])
+		end = int(syntax.Offset) - size
 	}
 	problem := err.Error()
 	switch {
 	case strings.Contains(problem, "after top-level value"):
 		problem = "unexpected content after the document"
 	case end < len(text) && text[end] >= 0x80 && strings.HasPrefix(problem, "invalid character"):
-		// The decoder would show one byte of the character.
+		// The code point tells apart characters that look alike.
 		problem = fmt.Sprintf("invalid character %#U", bytes.Runes(text[end:min(end+4, len(text))])[0])
 	}
 	return syntaxError(text, 1+bytes.Count(text[:end], []byte("\n")), "invalid JSON", problem)

@@ -85,7 +85,7 @@ func encodeMessage(msg jsonrpc.Message) ([]byte, error) {
 	}
 	line := append(bytes.TrimSuffix(head, []byte("}")), `,"params":`...)
 	line, err = jsontext.AppendFormat(line, req.Params,
-		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true), jsontext.PreserveRawStrings(true))
+		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true), jsontext.PreserveRawStrings(true), jsontext.EscapeForJS(true))
 	if err != nil {
 		return nil, err
 	}

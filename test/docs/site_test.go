@@ -107,7 +107,7 @@ func TestSite(t *testing.T) {
 	}
 
 	const source = "test/arch/layers.go.html"
-	if !strings.Contains(file("docs/architecture.html"), source) || !strings.Contains(file(source), "productImports") || indexed[source] {
+	if !strings.Contains(file("docs/architecture.html"), source) || !strings.Contains(file(source), "upwardImports") || indexed[source] {
 		t.Errorf("want the architecture to link to %s, with the file's text and outside the search index", source)
 	}
 	// The theme's script loads Mermaid from a CDN for an element of that class.

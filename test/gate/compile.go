@@ -76,7 +76,7 @@ func (r *runner) build(out string, targets []target) error {
 	}
 	cmd := r.goCommand(module, args...)
 	if race {
-		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1", raceExperiment)
 	}
 	return cmd.Run()
 }

@@ -90,6 +90,10 @@ func takeRaceTurns(tests []test, seed string) (moved int) {
 // pure Go zstd that releases use; pkcs11 adds the HSM code.
 const raceTags = "pebblegozstd,pkcs11"
 
+// raceExperiment keeps the packages of withoutRace from using allocators that bypass the detector. It
+// would take their objects for the ones that had the same memory before, and report false races.
+const raceExperiment = "GOEXPERIMENT=nosizespecializedmalloc"
+
 // withoutRace lists third-party arithmetic that the race build compiles without instrumentation.
 // It starts no goroutines, and instrumenting it makes a signature six times slower.
 var withoutRace = []string{

@@ -32,7 +32,6 @@ from ._gate import (
     SUB_AGENT,
     AnyClient,
     Call,
-    F,
     Gate,
     Options,
     connect_async,
@@ -94,7 +93,7 @@ _runs = weakref.WeakKeyDictionary()
 _invocation: ContextVar[_Invocation] = ContextVar("creto_invocation")
 
 
-def require_approval(
+def require_approval[F: Callable[..., Any]](
     operation: str | None = None, /, **options: Unpack[Options]
 ) -> Callable[[F], F]:
     """Like `creto.require_approval`, but pause the run instead of waiting.

@@ -31,7 +31,6 @@ from ._gate import (
     REFUSALS,
     AnyClient,
     Call,
-    F,
     Gate,
     Options,
     already_ran,
@@ -63,7 +62,7 @@ _numbers: weakref.WeakKeyDictionary[Any, set[Any]] = weakref.WeakKeyDictionary()
 _numbers_lock = threading.Lock()
 
 
-def require_approval(
+def require_approval[F: Callable[..., Any]](
     operation: str | None = None, /, **options: Unpack[Options]
 ) -> Callable[[F], F]:
     """Like `creto.require_approval`, but interrupt the graph instead of waiting.

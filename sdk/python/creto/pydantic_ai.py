@@ -29,7 +29,6 @@ from ._gate import (
     REFUSALS,
     AnyClient,
     Call,
-    F,
     Gate,
     Options,
     already_ran,
@@ -53,7 +52,7 @@ _DEFERRED = "creto_requests"
 _metadata_lock = threading.Lock()
 
 
-def require_approval(
+def require_approval[F: Callable[..., Any]](
     operation: str | None = None, /, **options: Unpack[Options]
 ) -> Callable[[F], F]:
     """Like `creto.require_approval`, but defer the call instead of waiting.

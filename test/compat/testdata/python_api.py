@@ -86,7 +86,8 @@ def ancestors(cls: griffe.Class) -> set[str]:
         for c in (cls, *cls.mro())
         for base in c.bases
     )
-    return {name for path in paths if not (name := path.rpartition(".")[2]).startswith("_")}
+    names = {path.rpartition(".")[2] for path in paths} - {"Generic"}  # type parameters imply it
+    return {name for name in names if not name.startswith("_")}
 
 
 def main(docs_file: str, *roots: str) -> None:

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 Suite 2 pairs Ed448 with ML-DSA, and its signatures must verify forever.
+
 package main
 
 import (
