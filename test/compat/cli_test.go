@@ -54,7 +54,7 @@ var (
 // The global flags come first, so that a command's own flag of the same name replaces them.
 func flagTables(t *testing.T, reference string) map[string]string {
 	t.Helper()
-	reference = wrappedLine.ReplaceAllString(reference, " ")
+	reference = strings.ReplaceAll(wrappedLine.ReplaceAllString(reference, " "), "[=true|false]", "")
 	shared := make(map[string]string)
 	if section := sharedSection.FindStringSubmatch(reference); section != nil {
 		for _, m := range flagLine.FindAllStringSubmatch(section[1], -1) {
