@@ -68,8 +68,9 @@ func TestPushbackOverGRPC(t *testing.T) {
 		}
 	}
 
-	// What is applied is not answered while the test holds this.
+	// While the test holds this, Apply stops at the next seal.
 	s.machine.mu.Lock()
+	lastSeal := s.machine.sealed.Load()
 	held := true
 	release := func() {
 		if held {
@@ -78,6 +79,9 @@ func TestPushbackOverGRPC(t *testing.T) {
 		}
 	}
 	defer release()
+	unsealed := batch()
+	go func() { _, _ = cretov1.NewEventServiceClient(cc).Submit(t.Context(), unsealed) }() // it only causes a seal
+	eventually(t, "Apply stops at a seal", func() bool { return s.machine.sealed.Load() != lastSeal })
 	for _, call := range calls {
 		go submit(call)
 	}

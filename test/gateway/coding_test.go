@@ -65,7 +65,12 @@ func (c *codingSession) grow(t *testing.T, a *agent, gateways ...*gateway) {
 	for i := range 5 {
 		c.receive(t, gateways[i%len(gateways)].succeed(a, c.next(20_000, fmt.Sprint("cache_read=", 20_000*i))))
 	}
+	gateways[0].s.awaitCounts()
 }
+
+// awaitCounts waits until the ledger has the token counts of all calls. A gateway waits only a second
+// for them, which an overloaded machine can exceed, and then reserves for a prompt of unknown size.
+func (s *scenario) awaitCounts() { s.calls() }
 
 func codingAgentSpendsItsBudget(t *testing.T, s *scenario) {
 	p := s.startProvider(provider.Options{Key: providerKey})
@@ -122,7 +127,10 @@ func subagentsRunTogether(t *testing.T, s *scenario) {
 				replies <- err
 			}()
 		}
-		waitFor(t, "four calls at the provider", func() bool { return paused(p) == cap(replies) })
+		waitFor(t, "four calls at the provider", func() bool { return paused(p) == cap(replies) || len(replies) > 0 })
+		if len(replies) > 0 {
+			t.Fatalf("%s: a call ended before its release: %v", api, <-replies)
+		}
 		s.checkBudgets()
 		p.Release(pause)
 		for range cap(replies) {
@@ -161,7 +169,9 @@ func rewrittenHistoryStaysWithinBudget(t *testing.T, s *scenario) {
 		a, c := s.newAgent(5*dollar), &codingSession{api: api}
 		c.receive(t, g.succeed(a, c.next(10, "thinking=30000 output=30001")))
 		reply, calls := slices.Clone(c.items[1:]), 0
+		s.awaitCounts()
 		for ; g.send(a, c.next(10, "")).StatusCode == http.StatusOK; calls++ {
+			s.awaitCounts()
 			c.items = slices.Insert(c.items, calls%2*len(c.items), reply...)
 		}
 		if calls < 4 {
