@@ -22,9 +22,9 @@ async function prompt(publicKey) {
   try {
     credential = await navigator.credentials[publicKey.user ? "create" : "get"]({ publicKey });
   } catch (error) {
-    if (error.name === "InvalidStateError") throw new Error("This device already has one of your passkeys. Use another device.");
-    if (error.name === "SecurityError") throw new Error("Passkeys work only at the console's configured address.");
-    throw new Error("The passkey prompt was canceled or failed. Try again.");
+    if (error.name === "InvalidStateError") throw new Error("This device already has one of your passkeys. Use another device.", { cause: error });
+    if (error.name === "SecurityError") throw new Error("Passkeys work only at the console's configured address.", { cause: error });
+    throw new Error("The passkey prompt was canceled or failed. Try again.", { cause: error });
   }
   const response = {};
   for (const name of ["clientDataJSON", "attestationObject", "authenticatorData", "signature", "userHandle"]) {
