@@ -492,6 +492,11 @@ type ApprovalDetail struct {
 	RunTask    *RunTask `protobuf:"bytes,36,opt,name=run_task,json=runTask,proto3" json:"run_task,omitempty"`
 	// When that run stops waiting for a decision. It can be earlier than the request's own deadlines.
 	RunDeadlineNs int64 `protobuf:"varint,37,opt,name=run_deadline_ns,json=runDeadlineNs,proto3" json:"run_deadline_ns,omitempty"`
+	// True if the action's parameters are a copy with masks in place of credentials, which no digest
+	// covers. arguments_salt is then empty. Only the request's agent gets the exact parameters.
+	ArgumentsMasked bool `protobuf:"varint,38,opt,name=arguments_masked,json=argumentsMasked,proto3" json:"arguments_masked,omitempty"`
+	// How many different credentials the action's parameters have.
+	Credentials   uint32 `protobuf:"varint,39,opt,name=credentials,proto3" json:"credentials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -781,6 +786,20 @@ func (x *ApprovalDetail) GetRunTask() *RunTask {
 func (x *ApprovalDetail) GetRunDeadlineNs() int64 {
 	if x != nil {
 		return x.RunDeadlineNs
+	}
+	return 0
+}
+
+func (x *ApprovalDetail) GetArgumentsMasked() bool {
+	if x != nil {
+		return x.ArgumentsMasked
+	}
+	return false
+}
+
+func (x *ApprovalDetail) GetCredentials() uint32 {
+	if x != nil {
+		return x.Credentials
 	}
 	return 0
 }
@@ -3010,7 +3029,7 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x17RequestApprovalResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x120\n" +
 	"\x06detail\x18\x02 \x01(\v2\x18.creto.v1.ApprovalDetailR\x06detail\x125\n" +
-	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xd6\v\n" +
+	"\x05claim\x18\x03 \x01(\v2\x1f.creto.v1.ClaimApprovalResponseR\x05claim\"\xa3\f\n" +
 	"\x0eApprovalDetail\x12.\n" +
 	"\bapproval\x18\x01 \x01(\v2\x12.creto.v1.ApprovalR\bapproval\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x120\n" +
@@ -3059,7 +3078,9 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\vsandbox_run\x18# \x01(\x04R\n" +
 	"sandboxRun\x12,\n" +
 	"\brun_task\x18$ \x01(\v2\x11.creto.v1.RunTaskR\arunTask\x12&\n" +
-	"\x0frun_deadline_ns\x18% \x01(\x03R\rrunDeadlineNs\x1a8\n" +
+	"\x0frun_deadline_ns\x18% \x01(\x03R\rrunDeadlineNs\x12)\n" +
+	"\x10arguments_masked\x18& \x01(\bR\x0fargumentsMasked\x12 \n" +
+	"\vcredentials\x18' \x01(\rR\vcredentials\x1a8\n" +
 	"\n" +
 	"NamesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

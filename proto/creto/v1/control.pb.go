@@ -177,7 +177,10 @@ type ReadControlRecordRequest struct {
 	// Leaves out erasable arguments, and where tool calls ran.
 	WithoutArguments bool `protobuf:"varint,6,opt,name=without_arguments,json=withoutArguments,proto3" json:"without_arguments,omitempty"`
 	// From the previous response. The other fields must be the same.
-	Cursor        string `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cursor string `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Adds a masked copy of arguments that have credentials, which are always left out. A record with
+	// such a copy starts with creto-control/v3.
+	WithMasked    bool `protobuf:"varint,8,opt,name=with_masked,json=withMasked,proto3" json:"with_masked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -261,6 +264,13 @@ func (x *ReadControlRecordRequest) GetCursor() string {
 	return ""
 }
 
+func (x *ReadControlRecordRequest) GetWithMasked() bool {
+	if x != nil {
+		return x.WithMasked
+	}
+	return false
+}
+
 type ReadControlRecordResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Frames []byte                 `protobuf:"bytes,1,opt,name=frames,proto3" json:"frames,omitempty"`
@@ -331,7 +341,7 @@ const file_creto_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x17\n" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\x12\x1c\n" +
 	"\tstatement\x18\x03 \x01(\fR\tstatement\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\rR\aversion\"\x98\x02\n" +
+	"\aversion\x18\x04 \x01(\rR\aversion\"\xb9\x02\n" +
 	"\x18ReadControlRecordRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12'\n" +
 	"\x0fstatement_index\x18\x02 \x01(\x04R\x0estatementIndex\x12 \n" +
@@ -341,7 +351,9 @@ const file_creto_v1_control_proto_rawDesc = "" +
 	"to_time_ns\x18\x04 \x01(\x03R\btoTimeNs\x12#\n" +
 	"\rwithout_names\x18\x05 \x01(\bR\fwithoutNames\x12+\n" +
 	"\x11without_arguments\x18\x06 \x01(\bR\x10withoutArguments\x12 \n" +
-	"\x06cursor\x18\a \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x06cursor\"T\n" +
+	"\x06cursor\x18\a \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x06cursor\x12\x1f\n" +
+	"\vwith_masked\x18\b \x01(\bR\n" +
+	"withMasked\"T\n" +
 	"\x19ReadControlRecordResponse\x12\x16\n" +
 	"\x06frames\x18\x01 \x01(\fR\x06frames\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +

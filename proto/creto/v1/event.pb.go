@@ -610,8 +610,10 @@ type EventView struct {
 	Suspect bool `protobuf:"varint,13,opt,name=suspect,proto3" json:"suspect,omitempty"`
 	// Sizes of the addenda that max_addendum_bytes left out, by their position among the leaf's digests.
 	OmittedAddenda map[uint32]uint32 `protobuf:"bytes,14,rep,name=omitted_addenda,json=omittedAddenda,proto3" json:"omitted_addenda,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Copies of an action's addenda that have credentials. Those addenda are not in addenda.
+	MaskedAddenda []*MaskedAddendum `protobuf:"bytes,15,rep,name=masked_addenda,json=maskedAddenda,proto3" json:"masked_addenda,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EventView) Reset() {
@@ -742,6 +744,67 @@ func (x *EventView) GetOmittedAddenda() map[uint32]uint32 {
 	return nil
 }
 
+func (x *EventView) GetMaskedAddenda() []*MaskedAddendum {
+	if x != nil {
+		return x.MaskedAddenda
+	}
+	return nil
+}
+
+// A copy of an addendum with masks in place of its credentials. Nothing proves it.
+type MaskedAddendum struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The digest of the addendum.
+	Digest        []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MaskedAddendum) Reset() {
+	*x = MaskedAddendum{}
+	mi := &file_creto_v1_event_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MaskedAddendum) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MaskedAddendum) ProtoMessage() {}
+
+func (x *MaskedAddendum) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_event_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MaskedAddendum.ProtoReflect.Descriptor instead.
+func (*MaskedAddendum) Descriptor() ([]byte, []int) {
+	return file_creto_v1_event_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *MaskedAddendum) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *MaskedAddendum) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 type GetEventRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Tenant      []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -752,13 +815,16 @@ type GetEventRequest struct {
 	MaxAddendumBytes uint32 `protobuf:"varint,5,opt,name=max_addendum_bytes,json=maxAddendumBytes,proto3" json:"max_addendum_bytes,omitempty"`
 	// Leaves out the signature and the batch proof, which a node may have to read from the archive.
 	WithoutSignature bool `protobuf:"varint,6,opt,name=without_signature,json=withoutSignature,proto3" json:"without_signature,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Confirms that the caller reads masked_addenda. Without it, a request for the signature and the
+	// addenda fails if one is masked, because the answer would be incomplete evidence.
+	WithMasked    bool `protobuf:"varint,7,opt,name=with_masked,json=withMasked,proto3" json:"with_masked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetEventRequest) Reset() {
 	*x = GetEventRequest{}
-	mi := &file_creto_v1_event_proto_msgTypes[7]
+	mi := &file_creto_v1_event_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +836,7 @@ func (x *GetEventRequest) String() string {
 func (*GetEventRequest) ProtoMessage() {}
 
 func (x *GetEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_event_proto_msgTypes[7]
+	mi := &file_creto_v1_event_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +849,7 @@ func (x *GetEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEventRequest.ProtoReflect.Descriptor instead.
 func (*GetEventRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_event_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_event_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetEventRequest) GetTenant() []byte {
@@ -828,6 +894,13 @@ func (x *GetEventRequest) GetWithoutSignature() bool {
 	return false
 }
 
+func (x *GetEventRequest) GetWithMasked() bool {
+	if x != nil {
+		return x.WithMasked
+	}
+	return false
+}
+
 type GetEventResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Event         *EventView             `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
@@ -838,7 +911,7 @@ type GetEventResponse struct {
 
 func (x *GetEventResponse) Reset() {
 	*x = GetEventResponse{}
-	mi := &file_creto_v1_event_proto_msgTypes[8]
+	mi := &file_creto_v1_event_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -850,7 +923,7 @@ func (x *GetEventResponse) String() string {
 func (*GetEventResponse) ProtoMessage() {}
 
 func (x *GetEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_event_proto_msgTypes[8]
+	mi := &file_creto_v1_event_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -863,7 +936,7 @@ func (x *GetEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEventResponse.ProtoReflect.Descriptor instead.
 func (*GetEventResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_event_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_event_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetEventResponse) GetEvent() *EventView {
@@ -910,7 +983,7 @@ type EventFilter struct {
 
 func (x *EventFilter) Reset() {
 	*x = EventFilter{}
-	mi := &file_creto_v1_event_proto_msgTypes[9]
+	mi := &file_creto_v1_event_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +995,7 @@ func (x *EventFilter) String() string {
 func (*EventFilter) ProtoMessage() {}
 
 func (x *EventFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_event_proto_msgTypes[9]
+	mi := &file_creto_v1_event_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1008,7 @@ func (x *EventFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventFilter.ProtoReflect.Descriptor instead.
 func (*EventFilter) Descriptor() ([]byte, []int) {
-	return file_creto_v1_event_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_event_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EventFilter) GetKind() string {
@@ -1057,13 +1130,15 @@ type ListEventsRequest struct {
 	// Leaves out the signatures that with_payload adds. If the filter's kind starts with "inference."
 	// or is system.inference.resolved, the billing role can then read the payloads too.
 	WithoutSignatures bool `protobuf:"varint,9,opt,name=without_signatures,json=withoutSignatures,proto3" json:"without_signatures,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Returns addenda with their credentials, if the caller is a tenant admin.
+	Unmasked      bool `protobuf:"varint,10,opt,name=unmasked,proto3" json:"unmasked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_creto_v1_event_proto_msgTypes[10]
+	mi := &file_creto_v1_event_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1150,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_event_proto_msgTypes[10]
+	mi := &file_creto_v1_event_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1163,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_event_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_event_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListEventsRequest) GetTenant() []byte {
@@ -1154,6 +1229,13 @@ func (x *ListEventsRequest) GetWithoutSignatures() bool {
 	return false
 }
 
+func (x *ListEventsRequest) GetUnmasked() bool {
+	if x != nil {
+		return x.Unmasked
+	}
+	return false
+}
+
 type ListEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Each call scans a bounded range, so a page can be short or empty even if more pages follow.
@@ -1167,7 +1249,7 @@ type ListEventsResponse struct {
 
 func (x *ListEventsResponse) Reset() {
 	*x = ListEventsResponse{}
-	mi := &file_creto_v1_event_proto_msgTypes[11]
+	mi := &file_creto_v1_event_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1261,7 @@ func (x *ListEventsResponse) String() string {
 func (*ListEventsResponse) ProtoMessage() {}
 
 func (x *ListEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_event_proto_msgTypes[11]
+	mi := &file_creto_v1_event_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1274,7 @@ func (x *ListEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsResponse.ProtoReflect.Descriptor instead.
 func (*ListEventsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_event_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_event_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListEventsResponse) GetEvents() []*EventView {
@@ -1229,7 +1311,7 @@ type TailEventsRequest struct {
 
 func (x *TailEventsRequest) Reset() {
 	*x = TailEventsRequest{}
-	mi := &file_creto_v1_event_proto_msgTypes[12]
+	mi := &file_creto_v1_event_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1323,7 @@ func (x *TailEventsRequest) String() string {
 func (*TailEventsRequest) ProtoMessage() {}
 
 func (x *TailEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_event_proto_msgTypes[12]
+	mi := &file_creto_v1_event_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1336,7 @@ func (x *TailEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailEventsRequest.ProtoReflect.Descriptor instead.
 func (*TailEventsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_event_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_event_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TailEventsRequest) GetTenant() []byte {
@@ -1329,7 +1411,7 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\x0eSubmitResponse\x12*\n" +
 	"\aresults\x18\x01 \x03(\v2\x10.creto.v1.ResultR\aresults\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\tR\x06height\x12-\n" +
-	"\x12receipt_signatures\x18\x03 \x03(\fR\x11receiptSignatures\"\x9c\x04\n" +
+	"\x12receipt_signatures\x18\x03 \x03(\fR\x11receiptSignatures\"\xdd\x04\n" +
 	"\tEventView\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04leaf\x18\x02 \x01(\fR\x04leaf\x12\x1b\n" +
@@ -1346,17 +1428,23 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\x06height\x18\v \x01(\tR\x06height\x12&\n" +
 	"\x04read\x18\f \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\x18\n" +
 	"\asuspect\x18\r \x01(\bR\asuspect\x12P\n" +
-	"\x0fomitted_addenda\x18\x0e \x03(\v2'.creto.v1.EventView.OmittedAddendaEntryR\x0eomittedAddenda\x1aA\n" +
+	"\x0fomitted_addenda\x18\x0e \x03(\v2'.creto.v1.EventView.OmittedAddendaEntryR\x0eomittedAddenda\x12?\n" +
+	"\x0emasked_addenda\x18\x0f \x03(\v2\x18.creto.v1.MaskedAddendumR\rmaskedAddenda\x1aA\n" +
 	"\x13OmittedAddendaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x89\x02\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"<\n" +
+	"\x0eMaskedAddendum\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xaa\x02\n" +
 	"\x0fGetEventRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12!\n" +
 	"\fwith_addenda\x18\x03 \x01(\bR\vwithAddenda\x12A\n" +
 	"\vconsistency\x18\x04 \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12,\n" +
 	"\x12max_addendum_bytes\x18\x05 \x01(\rR\x10maxAddendumBytes\x12+\n" +
-	"\x11without_signature\x18\x06 \x01(\bR\x10withoutSignature\"e\n" +
+	"\x11without_signature\x18\x06 \x01(\bR\x10withoutSignature\x12\x1f\n" +
+	"\vwith_masked\x18\a \x01(\bR\n" +
+	"withMasked\"e\n" +
 	"\x10GetEventResponse\x12)\n" +
 	"\x05event\x18\x01 \x01(\v2\x13.creto.v1.EventViewR\x05event\x12&\n" +
 	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xe9\x03\n" +
@@ -1379,7 +1467,7 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\bto_index\x18\f \x01(\x04R\atoIndex\x12!\n" +
 	"\fwith_related\x18\r \x01(\bR\vwithRelated\x12\"\n" +
 	"\asession\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x02R\asession\x12\x1e\n" +
-	"\x05kinds\x18\x0f \x03(\tB\b\xbaH\x05\x92\x01\x02\x10@R\x05kinds\"\x87\x03\n" +
+	"\x05kinds\x18\x0f \x03(\tB\b\xbaH\x05\x92\x01\x02\x10@R\x05kinds\"\xa3\x03\n" +
 	"\x11ListEventsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12-\n" +
 	"\x06filter\x18\x02 \x01(\v2\x15.creto.v1.EventFilterR\x06filter\x12%\n" +
@@ -1389,7 +1477,9 @@ const file_creto_v1_event_proto_rawDesc = "" +
 	"\fwith_payload\x18\x06 \x01(\bR\vwithPayload\x12A\n" +
 	"\vconsistency\x18\a \x01(\x0e2\x15.creto.v1.ConsistencyB\b\xbaH\x05\x82\x01\x02\x10\x01R\vconsistency\x12!\n" +
 	"\fwith_addenda\x18\b \x01(\bR\vwithAddenda\x12-\n" +
-	"\x12without_signatures\x18\t \x01(\bR\x11withoutSignatures\"\x8a\x01\n" +
+	"\x12without_signatures\x18\t \x01(\bR\x11withoutSignatures\x12\x1a\n" +
+	"\bunmasked\x18\n" +
+	" \x01(\bR\bunmasked\"\x8a\x01\n" +
 	"\x12ListEventsResponse\x12+\n" +
 	"\x06events\x18\x01 \x03(\v2\x13.creto.v1.EventViewR\x06events\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
@@ -1425,7 +1515,7 @@ func file_creto_v1_event_proto_rawDescGZIP() []byte {
 }
 
 var file_creto_v1_event_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_creto_v1_event_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_creto_v1_event_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_creto_v1_event_proto_goTypes = []any{
 	(Height)(0),                // 0: creto.v1.Height
 	(Result_State)(0),          // 1: creto.v1.Result.State
@@ -1436,15 +1526,16 @@ var file_creto_v1_event_proto_goTypes = []any{
 	(*Result)(nil),             // 6: creto.v1.Result
 	(*SubmitResponse)(nil),     // 7: creto.v1.SubmitResponse
 	(*EventView)(nil),          // 8: creto.v1.EventView
-	(*GetEventRequest)(nil),    // 9: creto.v1.GetEventRequest
-	(*GetEventResponse)(nil),   // 10: creto.v1.GetEventResponse
-	(*EventFilter)(nil),        // 11: creto.v1.EventFilter
-	(*ListEventsRequest)(nil),  // 12: creto.v1.ListEventsRequest
-	(*ListEventsResponse)(nil), // 13: creto.v1.ListEventsResponse
-	(*TailEventsRequest)(nil),  // 14: creto.v1.TailEventsRequest
-	nil,                        // 15: creto.v1.EventView.OmittedAddendaEntry
-	(*ReadInfo)(nil),           // 16: creto.v1.ReadInfo
-	(Consistency)(0),           // 17: creto.v1.Consistency
+	(*MaskedAddendum)(nil),     // 9: creto.v1.MaskedAddendum
+	(*GetEventRequest)(nil),    // 10: creto.v1.GetEventRequest
+	(*GetEventResponse)(nil),   // 11: creto.v1.GetEventResponse
+	(*EventFilter)(nil),        // 12: creto.v1.EventFilter
+	(*ListEventsRequest)(nil),  // 13: creto.v1.ListEventsRequest
+	(*ListEventsResponse)(nil), // 14: creto.v1.ListEventsResponse
+	(*TailEventsRequest)(nil),  // 15: creto.v1.TailEventsRequest
+	nil,                        // 16: creto.v1.EventView.OmittedAddendaEntry
+	(*ReadInfo)(nil),           // 17: creto.v1.ReadInfo
+	(Consistency)(0),           // 18: creto.v1.Consistency
 }
 var file_creto_v1_event_proto_depIdxs = []int32{
 	2,  // 0: creto.v1.Addenda.items:type_name -> creto.v1.Addendum
@@ -1454,29 +1545,30 @@ var file_creto_v1_event_proto_depIdxs = []int32{
 	1,  // 4: creto.v1.Result.state:type_name -> creto.v1.Result.State
 	6,  // 5: creto.v1.SubmitResponse.results:type_name -> creto.v1.Result
 	2,  // 6: creto.v1.EventView.addenda:type_name -> creto.v1.Addendum
-	16, // 7: creto.v1.EventView.read:type_name -> creto.v1.ReadInfo
-	15, // 8: creto.v1.EventView.omitted_addenda:type_name -> creto.v1.EventView.OmittedAddendaEntry
-	17, // 9: creto.v1.GetEventRequest.consistency:type_name -> creto.v1.Consistency
-	8,  // 10: creto.v1.GetEventResponse.event:type_name -> creto.v1.EventView
-	16, // 11: creto.v1.GetEventResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 12: creto.v1.ListEventsRequest.filter:type_name -> creto.v1.EventFilter
-	17, // 13: creto.v1.ListEventsRequest.consistency:type_name -> creto.v1.Consistency
-	8,  // 14: creto.v1.ListEventsResponse.events:type_name -> creto.v1.EventView
-	16, // 15: creto.v1.ListEventsResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 16: creto.v1.TailEventsRequest.filter:type_name -> creto.v1.EventFilter
-	5,  // 17: creto.v1.EventService.Submit:input_type -> creto.v1.SubmitRequest
-	9,  // 18: creto.v1.EventService.GetEvent:input_type -> creto.v1.GetEventRequest
-	12, // 19: creto.v1.EventService.ListEvents:input_type -> creto.v1.ListEventsRequest
-	14, // 20: creto.v1.EventService.TailEvents:input_type -> creto.v1.TailEventsRequest
-	7,  // 21: creto.v1.EventService.Submit:output_type -> creto.v1.SubmitResponse
-	10, // 22: creto.v1.EventService.GetEvent:output_type -> creto.v1.GetEventResponse
-	13, // 23: creto.v1.EventService.ListEvents:output_type -> creto.v1.ListEventsResponse
-	8,  // 24: creto.v1.EventService.TailEvents:output_type -> creto.v1.EventView
-	21, // [21:25] is the sub-list for method output_type
-	17, // [17:21] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	17, // 7: creto.v1.EventView.read:type_name -> creto.v1.ReadInfo
+	16, // 8: creto.v1.EventView.omitted_addenda:type_name -> creto.v1.EventView.OmittedAddendaEntry
+	9,  // 9: creto.v1.EventView.masked_addenda:type_name -> creto.v1.MaskedAddendum
+	18, // 10: creto.v1.GetEventRequest.consistency:type_name -> creto.v1.Consistency
+	8,  // 11: creto.v1.GetEventResponse.event:type_name -> creto.v1.EventView
+	17, // 12: creto.v1.GetEventResponse.read:type_name -> creto.v1.ReadInfo
+	12, // 13: creto.v1.ListEventsRequest.filter:type_name -> creto.v1.EventFilter
+	18, // 14: creto.v1.ListEventsRequest.consistency:type_name -> creto.v1.Consistency
+	8,  // 15: creto.v1.ListEventsResponse.events:type_name -> creto.v1.EventView
+	17, // 16: creto.v1.ListEventsResponse.read:type_name -> creto.v1.ReadInfo
+	12, // 17: creto.v1.TailEventsRequest.filter:type_name -> creto.v1.EventFilter
+	5,  // 18: creto.v1.EventService.Submit:input_type -> creto.v1.SubmitRequest
+	10, // 19: creto.v1.EventService.GetEvent:input_type -> creto.v1.GetEventRequest
+	13, // 20: creto.v1.EventService.ListEvents:input_type -> creto.v1.ListEventsRequest
+	15, // 21: creto.v1.EventService.TailEvents:input_type -> creto.v1.TailEventsRequest
+	7,  // 22: creto.v1.EventService.Submit:output_type -> creto.v1.SubmitResponse
+	11, // 23: creto.v1.EventService.GetEvent:output_type -> creto.v1.GetEventResponse
+	14, // 24: creto.v1.EventService.ListEvents:output_type -> creto.v1.ListEventsResponse
+	8,  // 25: creto.v1.EventService.TailEvents:output_type -> creto.v1.EventView
+	22, // [22:26] is the sub-list for method output_type
+	18, // [18:22] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_event_proto_init() }
@@ -1491,7 +1583,7 @@ func file_creto_v1_event_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_event_proto_rawDesc), len(file_creto_v1_event_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
