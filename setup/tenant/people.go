@@ -117,6 +117,16 @@ func (t *peoplePlanner) planPeople(ctx context.Context) (items []*planItem, _ er
 		}
 		items = append(items, invitation)
 	}
+	written, err := t.File.Written()
+	if err != nil {
+		return nil, err
+	}
+	values := fmt.Sprint(written)
+	for _, name := range t.removedItems(personItem, nil) {
+		if !strings.Contains(values, name) {
+			t.people[name] = "" // see State.forgetRemovedPeople
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(t.people)) {
 		items = append(items, &planItem{name: personItem + name, file: t.people[name]})
 	}

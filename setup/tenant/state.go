@@ -163,6 +163,7 @@ func LoadState(f *spec.File, tenant nhi.ID) (*State, error) {
 	if s.Tenant != tenant || s.Applied == nil {
 		s = &State{Tenant: tenant, Applied: map[string]lastApplied{}, path: s.path}
 	}
+	s.forgetRemovedPeople()
 	s.loaded = text
 	return s, nil
 }
@@ -192,8 +193,17 @@ func (s *State) adopt(later *State, revision int64) (err error) {
 	return err
 }
 
+// forgetRemovedPeople drops the names that the file no longer has. The ledger records the state, and
+// would keep them after a person's erasure.
+func (s *State) forgetRemovedPeople() {
+	maps.DeleteFunc(s.Applied, func(item string, last lastApplied) bool {
+		return last == lastApplied{} && (strings.HasPrefix(item, adminItem) || strings.HasPrefix(item, personItem))
+	})
+}
+
 // Write replaces the file.
 func (s *State) Write() error {
+	s.forgetRemovedPeople()
 	text, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return err
