@@ -12,7 +12,6 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // The kinds of erasures beyond one leaf's (identity.erase). Both are signed by the tenant's authority.
@@ -20,19 +19,22 @@ const (
 	KindEraseSubject = "admin.erase.subject" // the addenda of all events about one identity or account
 	KindEraseTenant  = "admin.erase.tenant"  // the record keys of the whole tenant, which closes
 	KindErased       = "system.erased"       // an erasure of a subject has gone through the log
+
+	KindErasedLeaves = "system.erased.leaves" // some of the leaves whose addenda an erasure has taken
 )
 
 // Bounds of an erasure of a subject.
 const (
 	MaxEraseJobs  = 16   // of one tenant, that are not finished
 	MaxEraseLooks = 1024 // leaves that a step looks at
+
+	maxListedLeaves = 256 // in one ErasedLeavesBody
 )
 
 // wholeTenant stands for all leaves where an erased index stands.
 const wholeTenant = math.MaxUint64
 
-// EraseSubjectBody erases the addenda of all events before it that are about a subject: that it signed, that were signed under a
-// chain that begins with it, that were charged to it, or that registered or changed it.
+// EraseSubjectBody erases the addenda of all events before it that are about a subject; see Selection.
 type EraseSubjectBody struct {
 	Subject nhi.ID `cbor:"1,keyasint"`
 }
@@ -47,6 +49,12 @@ type EraseTenantBody struct {
 type ErasedBody struct {
 	Act    uint64 `cbor:"1,keyasint"` // leaf of the erasure
 	Leaves uint64 `cbor:"2,keyasint"` // whose addenda were erased by it
+}
+
+// ErasedLeavesBody is the payload of a system.erased.leaves leaf.
+type ErasedLeavesBody struct {
+	Act     uint64   `cbor:"1,keyasint"` // leaf of the erasure
+	Indices []uint64 `cbor:"2,keyasint"` // ascending
 }
 
 // Encode returns the canonical body.
@@ -81,6 +89,7 @@ type jobRow struct {
 	Raft       uint64 `cbor:"8,keyasint"`           // last command that erased a leaf about the subject, for this act or an earlier one
 	Last       uint64 `cbor:"9,keyasint"`           // leaf that it erased last
 	Begun      uint64 `cbor:"10,keyasint,omitzero"` // command of the first step, which stands behind all that the act erases
+	Source     source `cbor:"11,keyasint,omitzero"` // to which Next refers, from level.ErasureBySubject
 }
 
 // closedRow says that a tenant is erased.
@@ -199,7 +208,7 @@ func (a *apply) eraseStep(c *Command) (EraseResult, error) {
 	}
 	key := jobKey(retainJob, c.Job)
 	job, ok := getRow[jobRow](ts.view, store.TableRetention, key)
-	if !ok || job.Phase >= uint64(len(erasePhases)) {
+	if !ok || job.done() {
 		return EraseResult{Done: true}, nil
 	}
 	if h := held(ts.view); h != nil {
@@ -208,31 +217,17 @@ func (a *apply) eraseStep(c *Command) (EraseResult, error) {
 	if job.Begun == 0 {
 		job.Begun = a.entry.Index
 	}
-	var res EraseResult
-	looks := 0
-	for looks < MaxEraseLooks && job.Phase < uint64(len(erasePhases)) {
-		indices, err := a.about(ts, erasePhases[job.Phase], job, c.Job, MaxEraseLooks-looks)
-		if err != nil {
-			return res, err
-		}
-		if len(indices) == 0 {
-			job.Phase, job.Next = job.Phase+1, 0
-			continue
-		}
-		looks += len(indices)
-		job.Next = indices[len(indices)-1] + 1
-		for _, i := range indices {
-			erased, raft, err := a.eraseAbout(ts, i, c.Job)
-			if err != nil {
-				return res, err
-			}
-			res.Leaves += uint64(len(erased))
-			job.Leaves += uint64(len(erased))
-			job.note(raft, slices.Max(append(erased, i)))
-		}
+	step := a.eraseSelected
+	if a.meta.Active < level.ErasureBySubject {
+		step = a.eraseIndexed
 	}
-	if job.Phase == uint64(len(erasePhases)) {
-		res.Done = true
+	erased, err := step(ts, job, c.Job)
+	if err != nil {
+		return EraseResult{}, err
+	}
+	res := EraseResult{Leaves: uint64(len(erased)), Done: job.done()}
+	job.Leaves += res.Leaves
+	if res.Done {
 		a.x.Del(store.RowKey(nil, store.TableRetention, slot, jobKey(retainActive, c.Job)))
 		leaf := SystemLeaf{Kind: KindErased, Body: canon.MustMarshal(ErasedBody{Act: c.Job, Leaves: job.Leaves})}
 		if err := a.systemLeaf(ts, &leaf, &verify.Cause{Kind: verify.CauseEvent, Index: c.Job}, nhi.ID{}); err != nil {
@@ -243,58 +238,77 @@ func (a *apply) eraseStep(c *Command) (EraseResult, error) {
 	return res, nil
 }
 
-// about returns the next leaves before an erasure that one dimension says are about its subject, ascending.
-func (a *apply) about(ts *tenantState, dim store.Dimension, job *jobRow, act uint64, limit int) (out []uint64, err error) {
-	take := func(i uint64) bool {
-		if i >= job.Next && i < act {
-			out = append(out, i)
+// eraseIndexed is a step below level.ErasureBySubject.
+func (a *apply) eraseIndexed(ts *tenantState, job *jobRow, act uint64) (erased []uint64, err error) {
+	search := a.Log.newSubjectSearch(ts.view, act)
+	for looks := 0; looks < MaxEraseLooks && !job.done(); {
+		indices := search.next(sourceOf(erasePhases[job.Phase], store.Term(job.Subject)), job.Next, MaxEraseLooks-looks)
+		if len(indices) == 0 {
+			job.Phase, job.Next = job.Phase+1, 0
+			continue
 		}
-		return i < act && len(out) < limit
+		looks += len(indices)
+		job.Next = indices[len(indices)-1] + 1
+		if erased, err = a.eraseAll(ts, job, act, indices, erased); err != nil {
+			return nil, err
+		}
 	}
-	if dim == phaseIdentity {
-		from := binary.BigEndian.AppendUint64(append([]byte(nil), job.Subject[:]...), job.Next)
-		ts.view.Scan(Table(registry.TableIdentity), job.Subject[:], from, false, func(key, _ []byte) bool {
-			if len(key) != len(job.Subject)+8 {
-				err = store.Corrupt("identity key of %d bytes", len(key))
-				return false
-			}
-			return take(binary.BigEndian.Uint64(key[len(job.Subject):]))
-		})
-		all := out
-		for _, k := range a.Log.Kinds() {
-			if out = nil; k.About != nil {
-				k.About(ts.view, job.Subject, job.Next, take)
-			}
-			all = append(all, out...)
-		}
-		slices.Sort(all)
-		return all[:min(len(all), limit)], err
-	}
-	k := store.Posting{Slot: ts.Slot, Dim: dim, Term: store.Term(job.Subject)}
-	prefix := store.PostingPrefix(nil, k)
-	from := store.PostingKey(nil, k, job.Next)
-	a.x.Scan(prefix, from, true, func(raw, _ []byte) bool {
-		from = append([]byte(nil), raw...)
-		return false
-	})
-	a.x.Scan(prefix, from, false, func(raw, value []byte) bool {
-		if len(raw) != len(prefix)+8 {
-			err = store.Corrupt("posting key of %d bytes", len(raw))
-			return false
-		}
-		var all []uint64
-		if all, err = store.DecodePosting(binary.BigEndian.Uint64(raw[len(prefix):]), value, nil); err != nil {
-			return false
-		}
-		for _, i := range all {
-			if !take(i) {
-				return false
-			}
-		}
-		return true
-	})
-	return out, err
+	return erased, nil
 }
+
+// eraseSelected is a step from level.ErasureBySubject. A job from an earlier level starts again.
+func (a *apply) eraseSelected(ts *tenantState, job *jobRow, act uint64) (erased []uint64, err error) {
+	search, selection := a.Log.newSubjectSearch(ts.view, act), a.Log.selection(ts.view, job.Subject)
+	sources := sourcesOf(selection)
+	position, resumes := slices.BinarySearchFunc(sources, job.Source, compareSources)
+	if !resumes {
+		job.Next = 0
+	}
+	for looks := 0; looks < MaxEraseLooks && position < len(sources); {
+		indices := search.next(sources[position], job.Next, MaxEraseLooks-looks)
+		if looks += max(len(indices), 1); len(indices) == 0 {
+			position, job.Next = position+1, 0
+			continue
+		}
+		job.Next = indices[len(indices)-1] + 1
+		indices = slices.DeleteFunc(indices, func(index uint64) bool { return !search.selects(selection, index) })
+		if erased, err = a.eraseAll(ts, job, act, indices, erased); err != nil {
+			return nil, err
+		}
+	}
+	if position < len(sources) {
+		job.Source = sources[position]
+	} else {
+		job.Phase = uint64(len(erasePhases))
+	}
+	return erased, a.listErased(ts, act, erased)
+}
+
+// eraseAll erases the addenda of some leaves for a job, and appends those that had any to all.
+func (a *apply) eraseAll(ts *tenantState, job *jobRow, act uint64, indices, all []uint64) ([]uint64, error) {
+	for _, i := range indices {
+		erased, raft, err := a.eraseAbout(ts, i, act)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, erased...)
+		job.note(raft, slices.Max(append(erased, i)))
+	}
+	return all, nil
+}
+
+// listErased records which leaves an erasure has taken, because evidence cannot derive that from its subject.
+func (a *apply) listErased(ts *tenantState, act uint64, erased []uint64) error {
+	for indices := range slices.Chunk(slices.Sorted(slices.Values(erased)), maxListedLeaves) {
+		leaf := SystemLeaf{Kind: KindErasedLeaves, Body: canon.MustMarshal(ErasedLeavesBody{Act: act, Indices: indices})}
+		if err := a.systemLeaf(ts, &leaf, &verify.Cause{Kind: verify.CauseEvent, Index: act}, nhi.ID{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *jobRow) done() bool { return j.Phase >= uint64(len(erasePhases)) }
 
 // note keeps which of the erasures that a job counts on is the last in the order of commands: nodes purge in that order, so the job
 // is out of a node's files when that one is. Raft index 0 is one that a restored ledger takes as done.
@@ -368,7 +382,7 @@ func (s *Snapshot) ErasureJobs(slot uint32, from uint64, limit int) (out []Erasu
 		act := binary.BigEndian.Uint64(raw[len(prefix):])
 		out = append(out, ErasureJob{
 			Act: act, Subject: row.Subject, Time: row.Time, CompleteBy: row.CompleteBy, Leaves: row.Leaves,
-			Done: row.Phase >= uint64(len(erasePhases)), Erasure: Erasure{Index: act, RaftIndex: row.Raft}, last: row.Last, begun: row.Begun,
+			Done: row.done(), Erasure: Erasure{Index: act, RaftIndex: row.Raft}, last: row.Last, begun: row.Begun,
 		})
 		return len(out) < limit
 	})

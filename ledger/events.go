@@ -3,6 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -569,7 +570,12 @@ func (a *apply) perform(ts *tenantState, h *handlerEntry, d *Decision) error {
 // follow brings about what comes after the event's own leaf.
 func (a *apply) follow(ts *tenantState, in *incoming, d *Decision, index uint64) error {
 	for _, i := range d.EraseAddenda {
-		if _, err := a.eraseWithCopies(ts, i, index); err != nil {
+		erased, err := a.eraseWithCopies(ts, i, index)
+		tookCopies := slices.ContainsFunc(erased, func(leaf uint64) bool { return leaf != i })
+		if err == nil && tookCopies && a.meta.Active >= level.ErasureBySubject {
+			err = a.listErased(ts, index, erased)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -247,8 +247,11 @@ type Kind struct {
 	// pruned before it is. It is a pure function of view, leaf and payload; nil = never.
 	Open func(v View, leaf *verify.Leaf, payload []byte) bool
 	// About calls fn with the leaves of the kind that made or changed a subject, ascending from an index on, until it returns false: the
-	// subject's erasure takes their addenda, whoever signed them. It is a pure function of the view; nil = there are none.
+	// subject's erasure examines them, whoever signed them. It is a pure function of the view; nil = there are none.
 	About func(v View, subject nhi.ID, from uint64, fn func(index uint64) (more bool))
+	// Select decides for events of all kinds which addenda are about a subject, from
+	// level.ErasureBySubject. One kind has it. It is a pure function.
+	Select func(v View, subject nhi.ID) Selection
 	// Erased returns the writes and timers that follow when the leaf at index by erases the addenda
 	// of an accepted leaf of the kind. It is a pure function and may be nil.
 	Erased func(v View, leaf Recorded, by uint64) ([]Write, []Timer)

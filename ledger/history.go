@@ -17,23 +17,35 @@ func IndexesOfKind(v View, kind string, from uint64, limit int) (indexes []uint6
 	if !ok {
 		return nil
 	}
-	list := store.Posting{Slot: w.tenant.Slot, Dim: store.ByKind, Term: store.TextTerm(kind)}
-	prefix, start := store.PostingPrefix(nil, list), store.PostingKey(nil, list, from)
-	w.st.Scan(prefix, start, true, func(key, _ []byte) bool { // the row that has from can begin before it
-		start = bytes.Clone(key)
-		return false
-	})
-	w.st.Scan(prefix, start, false, func(key, value []byte) bool {
-		row, err := store.DecodePosting(binary.BigEndian.Uint64(key[len(prefix):]), value, nil)
-		store.Must(err)
-		for _, index := range row {
-			if index >= from && len(indexes) < limit {
-				indexes = append(indexes, index)
-			}
+	scanPostings(w.st, store.Posting{Slot: w.tenant.Slot, Dim: store.ByKind, Term: store.TextTerm(kind)}, from, func(index uint64) bool {
+		if len(indexes) < limit {
+			indexes = append(indexes, index)
 		}
 		return len(indexes) < limit
 	})
 	return indexes
+}
+
+// scanPostings calls fn with the indexes in a list from one on, until it returns false.
+func scanPostings(st store.State, list store.Posting, from uint64, fn func(index uint64) (more bool)) {
+	prefix, start := store.PostingPrefix(nil, list), store.PostingKey(nil, list, from)
+	st.Scan(prefix, start, true, func(key, _ []byte) bool { // the row that has from can begin before it
+		start = bytes.Clone(key)
+		return false
+	})
+	st.Scan(prefix, start, false, func(key, value []byte) bool {
+		if len(key) != len(prefix)+8 {
+			store.Must(store.Corrupt("posting key of %d bytes", len(key)))
+		}
+		row, err := store.DecodePosting(binary.BigEndian.Uint64(key[len(prefix):]), value, nil)
+		store.Must(err)
+		for _, index := range row {
+			if index >= from && !fn(index) {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // RaisedAt returns when an admin raised the ledger to a feature level. It returns 0 if the view's log

@@ -108,8 +108,11 @@ type Log struct {
 	kinds    map[string]*kindEntry
 	handlers map[string]*handlerEntry
 	gates    []func(View, *Event) *Decision
-	auth     authority
-	skips    map[uint64]*skipOrder // by Raft index; never changed
+
+	selectSubject func(View, nhi.ID) Selection // the one Kind.Select, or nil
+
+	auth  authority
+	skips map[uint64]*skipOrder // by Raft index; never changed
 
 	finishing []*kindEntry // the kinds that have Finished
 	observers []*kindEntry // the kinds that have Observe
@@ -261,6 +264,9 @@ func (l *Log) addKinds(kinds []Kind) error {
 				return fmt.Errorf("handler %q of kind %q declares the ledger's table %#x", name, k.Name, byte(t))
 			}
 			h.tables[t] = true
+		}
+		if k.Select != nil {
+			l.selectSubject = k.Select
 		}
 		if k.Gate != nil {
 			l.gates = append(l.gates, k.Gate)

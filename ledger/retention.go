@@ -323,8 +323,10 @@ func (l *Log) retentionKinds() []Kind {
 	terms.System, rotate.System = true, true
 	set := kind(KindRetentionSet, bodyCheck[RetentionBody])
 	set.Hold = l.holdRetention
+	erase := kind(KindEraseSubject, bodyCheck[EraseSubjectBody])
+	erase.Hold = l.holdErasure
 	return []Kind{
-		rotate, set, terms, hold, release, kind(KindEraseSubject, bodyCheck[EraseSubjectBody]),
+		rotate, set, terms, hold, release, erase,
 		kind(KindEraseTenant, bodyCheck[EraseTenantBody]), archiveLossKind(h),
 	}
 }

@@ -83,6 +83,15 @@ func MovedAccount(writes []ledger.Write) (account nhi.ID, moved bool) {
 // movesOf begins the keys of an account's moves. They stand among the children of the zero id, which is no account.
 func movesOf(id nhi.ID) []byte { return childKey(nhi.ID{}, id) }
 
+// Children returns up to limit accounts directly below one.
+func Children(v ledger.View, parent nhi.ID, limit int) (children []nhi.ID) {
+	v.Scan(TableChild, parent[:], nil, false, func(key, _ []byte) bool {
+		children = append(children, nhi.ID(key[len(parent):]))
+		return len(children) < limit
+	})
+	return children
+}
+
 // LastMove returns the last leaf that moved an account, or 0.
 func LastMove(v ledger.View) (index uint64) {
 	v.Scan(TableChild, make([]byte, len(nhi.ID{})), nil, false, func(key, _ []byte) bool {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -88,7 +89,8 @@ func erasableRequest(leaf ledger.Recorded) (*kind.RequestBody, bool) {
 }
 
 // copiesOfArguments returns the leaves that can repeat a request's arguments: its suggestions and
-// comments, the request that it supersedes, and the one that supersedes it.
+// comments, the request that it supersedes, and the one that supersedes it. From
+// level.ErasureBySubject so can its review, and the reason of a vote on that request alone.
 func copiesOfArguments(v ledger.View, leaf ledger.Recorded) (leaves []uint64) {
 	b, ok := erasableRequest(leaf)
 	if !ok {
@@ -104,9 +106,13 @@ func copiesOfArguments(v ledger.View, leaf ledger.Recorded) (leaves []uint64) {
 	if r.status.SupersededBy != 0 {
 		leaves = append(leaves, r.status.SupersededBy)
 	}
+	withReasons := v.Active() >= level.ErasureBySubject
+	if withReasons && r.status.Review != 0 {
+		leaves = append(leaves, r.status.Review)
+	}
 	for i := range r.votes {
-		if r.votes[i].Arguments != (nhi.Digest{}) {
-			leaves = append(leaves, r.votes[i].Index)
+		if vote := &r.votes[i]; vote.Arguments != (nhi.Digest{}) || withReasons && vote.hasOwnReason(v) {
+			leaves = append(leaves, vote.Index)
 		}
 	}
 	v.Scan(TableComment, requestKey(r.id), nil, false, func(key, _ []byte) bool {
@@ -114,6 +120,21 @@ func copiesOfArguments(v ledger.View, leaf ledger.Recorded) (leaves []uint64) {
 		return true
 	})
 	return leaves
+}
+
+// hasOwnReason reports whether a vote has a reason that it shares with no vote on another request.
+func (one *voteRow) hasOwnReason(v ledger.View) bool {
+	if one.Reason == (nhi.Digest{}) {
+		return false
+	}
+	leaf, _ := v.Leaf(one.Index)
+	ev, err := nhi.DecodeEvent(leaf.Event)
+	if err != nil {
+		return false
+	}
+	body, _ := kind.DecodeBody(ev.Kind, ev.Body)
+	decision, isDecision := body.(*kind.DecideBody)
+	return ev.Kind == kind.Vote || isDecision && len(decision.Ballots) == 1
 }
 
 // argumentsExpire reports whether a request was allowed without any person's involvement.

@@ -74,12 +74,12 @@ func changeArguments(to func(nhi.Addendum) []nhi.Addendum) func(*approval.Eviden
 	}
 }
 
-func withoutKind(name string) func(*approval.Evidence) {
+func withoutKind(names ...string) func(*approval.Evidence) {
 	return func(ev *approval.Evidence) {
 		ev.Entries = slices.DeleteFunc(ev.Entries, func(entry approval.Entry) bool {
 			proof, _ := verify.DecodeEventProof(entry.Proof)
 			leaf, _ := verify.DecodeLeaf(proof.Leaf)
-			return leaf.Kind == name && leaf.Index != ev.Request
+			return slices.Contains(names, leaf.Kind) && leaf.Index != ev.Request
 		})
 	}
 }
@@ -104,7 +104,8 @@ func TestEvidenceOfErasableArguments(t *testing.T) {
 	before := e.fetch(approved)
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: approved})
 	e.expectErased(approved, "executed", `vote approve by "bob"`)
-	e.expectFailure(approved, approval.StepArguments, withoutKind(registry.KindErase))
+	e.expectFailure(approved, approval.StepTexts, withoutKind(ledger.KindErasedLeaves)) // which has the vote's reason
+	e.expectFailure(approved, approval.StepTexts, withoutKind(registry.KindErase, ledger.KindErasedLeaves))
 	e.contains(e.text(before), "parameters "+arguments)
 
 	// Erasing any request of a series of edits erases the others and the suggestions.

@@ -398,7 +398,10 @@ func TestApprovalEvidence(t *testing.T) {
 
 	e.byAuthority(registry.KindErase, &registry.EraseBody{Index: executed})
 	e.byAuthority(ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: e.bob.id})
-	eventually(t, "the erasure", func() bool { return e.detail(executed).GetVotes()[0].GetReason() == "" })
+	e.byAuthority(ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: e.bot.id}) // a vote's reason is about the request
+	eventually(t, "the erasures", func() bool {
+		return e.detail(executed).GetVotes()[0].GetReason() == "" && strings.Contains(e.text(e.fetch(executed)), e.bob.id.String()+" (name erased)")
+	})
 	e.expect(executed, "executed", "reason (unverified) erased", "vote approve by human "+e.bob.id.String()+" (name erased)", "reason erased")
 }
 

@@ -94,6 +94,7 @@ var methods = map[string]rule{
 
 	// With event.addenda, which a proposer lacks, that admits only a tenant admin; see more.
 	cretov1.ErasureService_FindCustomerRequests_FullMethodName: of(roles.ChangeRequest),
+	cretov1.ErasureService_PlanErasure_FullMethodName:          of(roles.ChangeRequest),
 
 	cretov1.ArchiveService_WriteArchive_FullMethodName:   of(roles.LedgerRead), // and event.submit; see more
 	cretov1.ArchiveService_ForwardArchive_FullMethodName: accessNode,
@@ -324,7 +325,7 @@ func more(req any) []roles.Action {
 		out = append(out, roles.EventAddenda)
 	}
 	switch req.(type) {
-	case *cretov1.StateControlRecordRequest, *cretov1.ReadControlRecordRequest, *cretov1.FindCustomerRequestsRequest:
+	case *cretov1.StateControlRecordRequest, *cretov1.ReadControlRecordRequest, *cretov1.FindCustomerRequestsRequest, *cretov1.PlanErasureRequest:
 		out = append(out, roles.EventPayload, roles.EventAddenda)
 	}
 	if _, ok := req.(*cretov1.WriteArchiveRequest); ok {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 
+	"github.com/creto-systems/creto/admin/erasure"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approvalapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -196,4 +198,9 @@ func (r *retentionService) GetKeyEncryption(ctx context.Context, _ *cretov1.GetK
 		return nil, err
 	}
 	return resp, nil
+}
+
+func planErasure(ctx context.Context, state *approvalapi.State, subject nhi.ID) (erased, kept []string, err error) {
+	plan, err := erasure.Describe(ctx, state.Log(), state.Tenant(), subject)
+	return plan.Erased, plan.Kept, err
 }

@@ -55,6 +55,14 @@ func Kinds() []ledger.Kind {
 	return []ledger.Kind{{Name: Kind, Since: level.SetupRuns, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true}, operatorKind(), emergencyKind()}
 }
 
+// Last returns the index of the last accepted Kind event, or 0.
+func Last(v ledger.View) uint64 {
+	if row, ok := v.Get(tableRun, nil); ok {
+		return binary.BigEndian.Uint64(row)
+	}
+	return 0
+}
+
 type handler struct{}
 
 func (handler) Name() string { return "setuprun" }

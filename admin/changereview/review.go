@@ -27,6 +27,7 @@ type Review struct {
 	Recorded   Line             // the record's other entries; zero if there are none
 	Stops      []Line
 	Warnings   []string
+	Erasures   []Erasure
 	Job        *JobFacts // nil unless a CI job sent the request
 
 	Steps    []Step
@@ -56,6 +57,7 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 	r.Warnings = append(r.Warnings, reusedNameWarnings(state, events)...)
 	r.Warnings = append(r.Warnings, d.mailWarnings(events)...)
 	r.Warnings = append(r.Warnings, d.unsupervisedWarnings(events)...)
+	r.addErasures(ctx, d, events)
 	r.Unlisted = len(events) - len(r.Steps)
 
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)

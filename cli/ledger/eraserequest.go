@@ -18,7 +18,7 @@ import (
 func newEraseRequestCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "request REQUEST", Short: "Erase the arguments of a tool call or approval request",
-		Long: `Erase a request's arguments, reason, comments and suggested arguments. If the agent used a
+		Long: `Erase a request's arguments, and the reasons, comments and suggestions about it. If the agent used a
 suggestion, the original request and the new one are both erased. The request can no longer be
 claimed. Its evidence still verifies, and says that the arguments were erased.
 

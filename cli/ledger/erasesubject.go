@@ -1,8 +1,13 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -10,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/subaccount"
@@ -20,23 +26,22 @@ import (
 )
 
 func newEraseSubjectCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
+	var yes bool
+	c := &cobra.Command{
 		Use: "subject SUBJECT", Short: "Erase the personal data of a human, agent, account or customer",
-		Long: `Erase the addenda of all existing events that the subject signed, that were signed under a
-delegation chain starting at it, that were charged to it, or that registered it. This includes
-the arguments of tool calls, and approvers' suggestions for them. Mentions in other events are not
-found; erase those leaves individually.
+		Long: `Erase the data that is about a subject, whoever signed it. What the subject set up, issued or
+decided for others stays. The command first lists what it will erase and what stays in the signed log.
+
+A person includes their personal agent and their agents' tool calls. An agent includes its account.
+A customer includes its accounts, external IDs, stored events, invoices and requests.
 
 The subject is a name or an ID. If a name is ambiguous, write identity:NAME, account:NAME or
-customer:NAME.
-
-For a workload's customer, write customer:ID. The command then also erases the requests that were
-made for that customer, and says what it cannot find or erase. The account stays open without a
-name, and later usage under the ID is charged to it; creto account close refuses that usage.
-Commands then find the account as WORKLOAD/customer:ID.
+customer:NAME. For a workload's customer, write customer:ID, or WORKLOAD/customer:ID once its name
+is erased. An erased account stays open; creto account close refuses later usage.
 
 Requires the tenant's authority key (--as), or an admin's login under the rule of two admins.
-Erasure runs in the background; see creto erase status.`,
+With a key, it asks for confirmation at a terminal. Erasure runs in the background; see
+creto erase status.`,
 		Example: "  creto erase subject ada --as acme/authority.key\n  creto erase subject account:research --as acme/authority.key\n" +
 			"  creto erase subject customer:cus_81",
 		Args: cmdenv.ExactArgs("SUBJECT"),
@@ -45,49 +50,119 @@ Erasure runs in the background; see creto erase status.`,
 			if err != nil {
 				return err
 			}
-			if isCustomerAccount(c.Context(), env, id) {
-				return eraseCustomer(c.Context(), env, id)
+			e, err := prepareErasure(c.Context(), env, id)
+			if err == nil && !yes {
+				err = confirmErasure(c.Context(), env)
 			}
-			if account := accountOfCustomer(c.Context(), env, id); !account.IsZero() {
-				env.Infof("The customer's account keeps its own name. To erase that too, run `creto erase subject %s`.", account)
+			if err != nil {
+				return err
 			}
-			return erase(c.Context(), env, ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: id})
+			return e.submit(c.Context(), env)
 		},
 	}
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation at a terminal")
+	return c
 }
 
-// isCustomerAccount is false for a caller who cannot read accounts, and can still erase one by its ID.
-func isCustomerAccount(ctx context.Context, env *cmdenv.Env, id nhi.ID) bool {
-	var account names.Entry
-	err := env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error {
-		d, err := names.Describe(ctx, client, nhi.ID(tenant), names.Account, []nhi.ID{id})
-		if err == nil {
-			account, _ = d.Get(id)
-		}
-		return err
-	})
-	if err != nil && !env.Settings.Tenant.IsZero() {
-		env.Infof("warning: if the subject is a workload's customer, its requests stay, because its account cannot be read: %s", cmdenv.Explain(err).Text())
-	}
-	return account.Type == subaccount.AccountType
+// subjectErasure has the events that erase one subject.
+type subjectErasure struct {
+	subjects []nhi.ID            // the named one is last, so that its name still finds it after a failure
+	customer *erasedCustomerView // nil for other subjects
 }
 
-// erasedCustomerView is the erasure of a workload's customer. JSON names are a contract.
+// erasedCustomerView is the erasure of a customer. JSON names are a contract.
 type erasedCustomerView struct {
 	erasingView
 	Requests  []cmdenv.Count `json:"erased_requests"`
 	Permanent []cmdenv.Count `json:"permanent_requests"`
 }
 
-// eraseCustomer erases the account last, so that its name still finds it after a failure.
-func eraseCustomer(ctx context.Context, env *cmdenv.Env, account nhi.ID) error {
-	view, err := findCustomerRequests(ctx, env, account)
-	if err != nil {
-		return err
+// prepareErasure prints what the erasure will take and leave, before anybody confirms it.
+func prepareErasure(ctx context.Context, env *cmdenv.Env, id nhi.ID) (*subjectErasure, error) {
+	e := &subjectErasure{subjects: []nhi.ID{id}}
+	if account := accountOfAgent(ctx, env, id); !account.IsZero() {
+		e.subjects = []nhi.ID{account, id}
 	}
+	if err := e.printPlan(ctx, env); err != nil {
+		return nil, err
+	}
+	account, err := describe(ctx, env, names.Account, cmp.Or(accountOfCustomer(ctx, env, id), id))
+	if err != nil && !env.Settings.Tenant.IsZero() {
+		env.Infof("warning: if the subject is a customer, the requests that only name it stay, because its account cannot be read: %s", cmdenv.Explain(err).Text())
+	}
+	isWorkloads := account.Type == subaccount.AccountType
+	isBilled := !account.ID.IsZero() && account.ID != id && account.ID != env.Settings.Tenant
+	if !isWorkloads && !isBilled {
+		return e, nil
+	}
+	view, err := findCustomerRequests(ctx, env, account.ID)
+	if err != nil {
+		return nil, err
+	}
+	e.customer = &view
+	env.Infof("The account stays open, with its limits and totals but without a name. If the customer's ID is used again, it charges the same account, "+
+		"and its new data is not erased. To refuse that usage, run `creto account close %s`.", account.ID)
+	if isWorkloads {
+		env.Infof("From now on, commands find the account only by that ID or as WORKLOAD/%sID.", subaccount.Prefix)
+	}
+	return e, nil
+}
+
+func (e *subjectErasure) printPlan(ctx context.Context, env *cmdenv.Env) error {
+	if env.Settings.Tenant.IsZero() { // only the key names the tenant
+		env.Infof("warning: what the erasure takes is not listed, because no tenant is set")
+		return nil
+	}
+	var erased, kept []string
+	for _, id := range slices.Backward(e.subjects) {
+		var plan *cretov1.PlanErasureResponse
+		err := env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) (err error) {
+			plan, err = cretov1.NewErasureServiceClient(client).PlanErasure(ctx, &cretov1.PlanErasureRequest{Tenant: tenant, Subject: id[:]})
+			return err
+		})
+		if status.Code(err) == codes.PermissionDenied {
+			env.Infof("warning: what the erasure takes is not listed, because that needs a tenant admin's token")
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for _, line := range plan.GetErased() {
+			if id != e.subjects[len(e.subjects)-1] {
+				line += " (the agent's account)"
+			}
+			erased = append(erased, line)
+		}
+		kept = append(kept, slices.DeleteFunc(plan.GetKept(), func(line string) bool { return slices.Contains(kept, line) })...)
+	}
+	for _, list := range []struct {
+		title string
+		lines []string
+	}{{"Will be erased:", erased}, {"Will be kept:", kept}} {
+		env.Infof("%s", list.title)
+		for _, line := range list.lines {
+			env.Infof("  %s", line)
+		}
+	}
+	return nil
+}
+
+// confirmErasure asks at a terminal, unless a passkey will confirm.
+func confirmErasure(ctx context.Context, env *cmdenv.Env) error {
+	in, ok := env.In.(*os.File)
+	if !ok || !cmdenv.IsTerminal(in) || signing.SendsRequests(&env.Settings, signing.ByAuthority) {
+		return nil
+	}
+	answer, err := env.Ask(ctx, in, `Erase this data permanently? Type "yes": `, false)
+	if err == nil && strings.TrimSpace(answer) != "yes" {
+		err = exit.LocalError(errors.New("nothing was erased"))
+	}
+	return err
+}
+
+func (e *subjectErasure) submit(ctx context.Context, env *cmdenv.Env) error {
 	return signing.ActUnbounded(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 		var last *creto.Result
-		submit := func(kind string, body erasureBody) (err error) {
+		send := func(kind string, body erasureBody) (err error) {
 			ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
 			defer cancel()
 			last, err = sendErasure(ctx, w, kind, body)
@@ -97,24 +172,34 @@ func eraseCustomer(ctx context.Context, env *cmdenv.Env, account nhi.ID) error {
 			return err
 		}
 		err := w.Together(func() error {
-			for _, request := range view.Requests {
-				if err := submit(registry.KindErase, &registry.EraseBody{Index: uint64(request)}); err != nil {
+			for _, request := range cmp.Or(e.customer, new(erasedCustomerView)).Requests {
+				if err := send(registry.KindErase, &registry.EraseBody{Index: uint64(request)}); err != nil {
 					return err
 				}
 			}
-			return submit(ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: account})
+			for _, subject := range e.subjects {
+				if err := send(ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: subject}); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
 		if err != nil {
 			return err
 		}
-		if view.erasingView, err = erasingOf(last); err != nil {
+		view, err := erasingOf(last)
+		switch {
+		case err != nil:
 			return err
+		case e.customer == nil:
+			return env.PrintObject(view)
 		}
-		return env.PrintObject(view)
+		e.customer.erasingView = view
+		return env.PrintObject(*e.customer)
 	})
 }
 
-// findCustomerRequests says what the erasure will not reach, before anybody confirms it.
+// findCustomerRequests finds the requests that name a customer in their arguments, which Apply cannot read.
 func findCustomerRequests(ctx context.Context, env *cmdenv.Env, account nhi.ID) (erasedCustomerView, error) {
 	view := erasedCustomerView{Requests: []cmdenv.Count{}, Permanent: []cmdenv.Count{}}
 	count := func(index uint64) cmdenv.Count { return cmdenv.Count(index) }
@@ -148,8 +233,5 @@ func findCustomerRequests(ctx context.Context, env *cmdenv.Env, account nhi.ID) 
 	if len(view.Permanent) > 0 {
 		env.Infof("warning: the log has the parameters or resource of the requests %v; only `creto retention set approvals=DAYS` removes them", view.Permanent)
 	}
-	env.Infof("The account stays open, with its limits and totals but without a name. If the workload uses the ID again, it charges the same account, "+
-		"and its new requests are not erased. To refuse that usage, run `creto account close %s`.", account)
-	env.Infof("From now on, commands find the account only by that ID or as WORKLOAD/%sID.", subaccount.Prefix)
 	return view, nil
 }

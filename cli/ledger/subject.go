@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -49,17 +51,28 @@ func findSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, err
 	if id, err := nhi.ParseID(text); err == nil && len(accounts) == 0 {
 		return id, nil
 	}
+	matches := make(map[names.Kind][]names.Entry)
+	for _, kind := range kinds {
+		var err error
+		if matches[kind], err = env.SubjectsNamed(ctx, kind, text); err != nil {
+			return nhi.ID{}, fmt.Errorf("subject %q is not an id, and looking up %s names failed: %w", text, kind, err)
+		}
+	}
+	var own []nhi.ID // accounts that are erased with another match
+	for _, e := range matches[names.Identity] {
+		own = append(own, accountOfAgent(ctx, env, e.ID))
+	}
+	for _, e := range matches[names.Customer] {
+		own = append(own, accountOfCustomer(ctx, env, e.ID))
+	}
+	isOwn := func(e names.Entry) bool { return slices.Contains(own, e.ID) }
+	matches[names.Account], accounts = slices.DeleteFunc(matches[names.Account], isOwn), slices.DeleteFunc(accounts, isOwn)
+
 	var id nhi.ID
 	var candidates []string
 	for _, kind := range kinds {
-		matches, err := env.SubjectsNamed(ctx, kind, text)
-		if err != nil {
-			return nhi.ID{}, fmt.Errorf("subject %q is not an id, and looking up %s names failed: %w", text, kind, err)
-		}
-		for _, e := range matches {
-			if !paysForOneOf(ctx, env, e.ID, accounts) { // otherwise the account's erasure includes it
-				id, candidates = e.ID, append(candidates, fmt.Sprintf("candidate: %s:%s", kind, e))
-			}
+		for _, e := range matches[kind] {
+			id, candidates = e.ID, append(candidates, fmt.Sprintf("candidate: %s:%s", kind, e))
 		}
 	}
 	if len(candidates) > 0 && len(accounts) > 0 { // customer:NAME has always meant the billing customer
@@ -82,13 +95,32 @@ func findSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, err
 	return nhi.ID{}, exit.LocalError(fmt.Errorf("subject name %q is ambiguous: %d matches", text, len(candidates)), candidates...)
 }
 
-// paysForOneOf reports whether one of the accounts is known to be a billing customer's own.
-func paysForOneOf(ctx context.Context, env *cmdenv.Env, customer nhi.ID, accounts []names.Entry) bool {
-	if len(accounts) == 0 {
-		return false
+// describe returns an identity or an account. It is empty if the ID is of another kind.
+func describe(ctx context.Context, env *cmdenv.Env, kind names.Kind, id nhi.ID) (e names.Entry, _ error) {
+	err := env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error {
+		d, err := names.Describe(ctx, client, nhi.ID(tenant), kind, []nhi.ID{id})
+		if err == nil {
+			e, _ = d.Get(id)
+		}
+		return err
+	})
+	return e, err
+}
+
+// accountOfAgent returns the account that has an agent's name. Only the name ties them together, so
+// the result is zero if another identity or agent's account has it too, or the caller cannot read it.
+func accountOfAgent(ctx context.Context, env *cmdenv.Env, id nhi.ID) nhi.ID {
+	agent, _ := describe(ctx, env, names.Identity, id)
+	if agent.Type != registry.Agent.String() || agent.Name == "" {
+		return nhi.ID{}
 	}
-	own := accountOfCustomer(ctx, env, customer) // a failure makes the name ambiguous
-	return slices.ContainsFunc(accounts, func(e names.Entry) bool { return e.ID == own })
+	namesakes, _ := env.SubjectsNamed(ctx, names.Identity, agent.Name)
+	accounts, _ := env.SubjectsNamed(ctx, names.Account, agent.Name)
+	accounts = slices.DeleteFunc(accounts, func(e names.Entry) bool { return e.Type != agents.AccountType })
+	if len(namesakes) != 1 || len(accounts) != 1 {
+		return nhi.ID{}
+	}
+	return accounts[0].ID
 }
 
 // accountOfCustomer is zero for an ID that is no billing customer's, or that the caller cannot read.

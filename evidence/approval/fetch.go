@@ -5,6 +5,7 @@ package approval
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -244,6 +246,8 @@ var endings = map[kind.State]string{
 	kind.StateUnknown: kind.Unknown, kind.StateCancelled: kind.Cancel,
 }
 
+var errNoLeaf = errors.New("that the log no longer has")
+
 // search adds the first accepted leaf whose body matches, or the last one if the filter has an end.
 func (f *fetcher) search(ctx context.Context, filter *cretov1.EventFilter, match func(body any) bool) (*record, error) {
 	req := &cretov1.ListEventsRequest{Tenant: f.Tenant[:], Filter: filter, WithPayload: true, WithoutSignatures: true, NewestFirst: filter.GetToIndex() != 0, PageSize: 100}
@@ -264,7 +268,7 @@ func (f *fetcher) search(ctx context.Context, filter *cretov1.EventFilter, match
 			return f.records[leaf.Index], err
 		}
 	}
-	return nil, fmt.Errorf("the evidence needs a leaf of kind %s that the log no longer has", filter.GetKind())
+	return nil, fmt.Errorf("the evidence needs a leaf of kind %s %w", filter.GetKind(), errNoLeaf)
 }
 
 // add adds a leaf and the leaves that its verification needs.
@@ -331,16 +335,36 @@ func (f *fetcher) addTexts(ctx context.Context, r *record, view *cretov1.EventVi
 	}
 	var erasure uint64
 	if _, err := fmt.Sscanf(view.GetAddendaState(), "erased at index %d", &erasure); err == nil && (named || len(r.texts()) > 0 || r.lacksArguments()) {
-		if err := f.add(ctx, erasure); err != nil || r != request || !r.lacksArguments() {
-			return err
-		}
-		return f.addLinked(ctx, r, f.records[erasure])
+		return f.addErasure(ctx, r, erasure)
 	}
 	lacks := func(digest nhi.Digest) bool { _, ok := r.addendum(digest); return !ok }
 	if slices.ContainsFunc(r.texts(), lacks) || r.lacksArguments() && !withheld {
 		return f.addLastRestore(ctx, r.Index)
 	}
 	return nil
+}
+
+// addErasure adds what proves that the erasure at an index took a leaf's addenda: that erasure, or
+// its list of leaves if the verifier could not tell otherwise.
+func (f *fetcher) addErasure(ctx context.Context, r *record, index uint64) error {
+	erasure, _, err := f.read(ctx, index)
+	if err != nil {
+		return err
+	}
+	request := f.records[f.request]
+	withRequest := r.erasesWithRequest() && request.lacksArguments() && (erasure.Kind == registry.KindErase || erasure.erases(request))
+	if !erasure.erases(r) && !withRequest {
+		_, err := f.search(ctx, &cretov1.EventFilter{Kind: ledgerbody.KindErasedLeaves, FromIndex: index}, func(body any) bool {
+			return slices.Contains(body.(*ledgerbody.ErasedLeavesBody).Indices, r.Index)
+		})
+		if !errors.Is(err, errNoLeaf) { // erasures below level 9 have no list
+			return err
+		}
+	}
+	if err := f.add(ctx, index); err != nil || r != request || !r.lacksArguments() {
+		return err
+	}
+	return f.addLinked(ctx, r, erasure)
 }
 
 // addLastRestore adds the tenant's last restore, if it follows an index.

@@ -120,6 +120,8 @@ func decodeBody(kindName string, raw []byte) (any, error) {
 		return unmarshal[registry.EraseBody](raw)
 	case ledgerbody.KindEraseSubject:
 		return unmarshal[ledgerbody.EraseSubjectBody](raw)
+	case ledgerbody.KindErasedLeaves:
+		return unmarshal[ledgerbody.ErasedLeavesBody](raw)
 	case ledgerbody.KindRetentionSet:
 		return unmarshal[ledgerbody.RetentionBody](raw)
 	case ledgerbody.KindEraseTenant:
@@ -300,13 +302,15 @@ func prunesReport(body any, index uint64) bool {
 	return ok && b.Class == ledgerbody.RetainActivity && b.From <= index && index < b.To
 }
 
-// erases reports whether the leaf orders the erasure of another leaf's addenda.
+// erases reports whether the leaf orders or records the erasure of another leaf's addenda.
 func (r *record) erases(other *record) bool {
 	switch b := r.body.(type) {
 	case *registry.EraseBody:
 		return b.Index == other.Index
 	case *ledgerbody.EraseSubjectBody:
 		return r.Index > other.Index && (b.Subject == other.chain[0] || bytes.Contains(other.proof.Payload, b.Subject[:]))
+	case *ledgerbody.ErasedLeavesBody:
+		return slices.Contains(b.Indices, other.Index)
 	case *ledgerbody.RetentionBody:
 		return other.allowed() && expiresArguments(b)
 	}

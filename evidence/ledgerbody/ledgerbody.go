@@ -15,6 +15,7 @@ const (
 	KindRetentionSet   = "admin.retention.set"
 	KindEraseSubject   = "admin.erase.subject"
 	KindEraseTenant    = "admin.erase.tenant"
+	KindErasedLeaves   = "system.erased.leaves"
 	KindSent           = "outbox.sent"
 )
 
@@ -62,6 +63,12 @@ type ClassDays struct {
 // EraseSubjectBody is ledger.EraseSubjectBody.
 type EraseSubjectBody struct {
 	Subject nhi.ID `cbor:"1,keyasint"`
+}
+
+// ErasedLeavesBody is ledger.ErasedLeavesBody.
+type ErasedLeavesBody struct {
+	Act     uint64   `cbor:"1,keyasint"`
+	Indices []uint64 `cbor:"2,keyasint"`
 }
 
 // EraseTenantBody is ledger.EraseTenantBody.

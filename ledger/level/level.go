@@ -208,3 +208,8 @@ const (
 
 	Tallies = V8 // a run of like usage events writes its counters once, which changes only the state hash
 )
+
+// Features of level 9.
+const (
+	ErasureBySubject = V9 // an erasure takes the addenda that are about its subject, whoever signed them, and lists their leaves
+)

@@ -32,6 +32,17 @@ func Resolve(v ledger.View, external nhi.Digest, index uint64) (Payer, bool) {
 	return Payer{Customer: p.Customer, Subscription: p.Subscription, Account: p.Account}, true
 }
 
+// OwnerOf returns whose usage an external id stood for at an index. If it named nobody then, that is the next payer that it named.
+func OwnerOf(v ledger.View, external nhi.Digest, index uint64) (p Payer, ok bool) {
+	if p, ok = Resolve(v, external, index); !ok {
+		externals.Leaves(v, external[:], index, func(later uint64) bool {
+			p, ok = Resolve(v, external, later)
+			return !ok
+		})
+	}
+	return p, ok
+}
+
 // AccountOf returns the account that an external id stands for now: its payer's, or that which keeps what it uses until somebody is known
 // to pay. false: nobody knows the id, and it has used nothing of its own.
 func AccountOf(v ledger.View, external nhi.Digest) (nhi.ID, bool) {

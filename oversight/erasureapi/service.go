@@ -1,4 +1,4 @@
-// Package erasureapi implements ErasureService, which finds the approval requests of a workload's customer.
+// Package erasureapi implements ErasureService, which plans an erasure and finds a customer's approval requests.
 //
 // A request is charged to the workload's account, so the erasure of the customer's account does not
 // reach it. Arguments have no index, so a search reads every request of the tenant, a part in each call.
@@ -41,6 +41,7 @@ type Service struct {
 	cretov1.UnsafeErasureServiceServer
 	Approvals *approvalapi.Service
 	Caller    func(ctx context.Context, tenant nhi.ID) nhi.ID
+	Plan      func(ctx context.Context, state *approvalapi.State, subject nhi.ID) (erased, kept []string, err error)
 }
 
 // FindCustomerRequests implements cretov1.ErasureServiceServer.

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/access/setuprun"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/access/workload"
+	"github.com/creto-systems/creto/admin/erasure"
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/cost"
 	"github.com/creto-systems/creto/billing/lost"
@@ -112,7 +113,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 		d.Outbox.Wrap(people),
 		consent.Kinds(),
 		workload.Kinds(),
-		subaccount.Kinds(),
+		withErasure(subaccount.Kinds()),
 		gap.Kinds(),
 		d.Outbox.Wrap(controlRecord),
 		setuprun.Kinds(),
@@ -125,6 +126,12 @@ func (d *Domains) Kinds() []ledger.Kind {
 // withTwoAdmins makes the rule of two admins apply to events of every kind.
 func withTwoAdmins(kinds []ledger.Kind) []ledger.Kind {
 	kinds[slices.IndexFunc(kinds, func(k ledger.Kind) bool { return k.Name == request.KindSecond })].Gate = twoadmins.Gate
+	return kinds
+}
+
+// withErasure makes an erasure follow the subjects of addenda, for events of every kind.
+func withErasure(kinds []ledger.Kind) []ledger.Kind {
+	kinds[0].Select = erasure.Select
 	return kinds
 }
 

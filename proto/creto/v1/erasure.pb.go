@@ -22,6 +22,121 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type PlanErasureRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// An identity, account or customer.
+	Subject       []byte `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanErasureRequest) Reset() {
+	*x = PlanErasureRequest{}
+	mi := &file_creto_v1_erasure_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanErasureRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanErasureRequest) ProtoMessage() {}
+
+func (x *PlanErasureRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_erasure_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanErasureRequest.ProtoReflect.Descriptor instead.
+func (*PlanErasureRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_erasure_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *PlanErasureRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *PlanErasureRequest) GetSubject() []byte {
+	if x != nil {
+		return x.Subject
+	}
+	return nil
+}
+
+type PlanErasureResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What would be erased, one line for each kind of data.
+	Erased []string `protobuf:"bytes,1,rep,name=erased,proto3" json:"erased,omitempty"`
+	// What would stay.
+	Kept          []string  `protobuf:"bytes,2,rep,name=kept,proto3" json:"kept,omitempty"`
+	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanErasureResponse) Reset() {
+	*x = PlanErasureResponse{}
+	mi := &file_creto_v1_erasure_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanErasureResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanErasureResponse) ProtoMessage() {}
+
+func (x *PlanErasureResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_erasure_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanErasureResponse.ProtoReflect.Descriptor instead.
+func (*PlanErasureResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_erasure_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PlanErasureResponse) GetErased() []string {
+	if x != nil {
+		return x.Erased
+	}
+	return nil
+}
+
+func (x *PlanErasureResponse) GetKept() []string {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
+func (x *PlanErasureResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
 type FindCustomerRequestsRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Tenant  []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -34,7 +149,7 @@ type FindCustomerRequestsRequest struct {
 
 func (x *FindCustomerRequestsRequest) Reset() {
 	*x = FindCustomerRequestsRequest{}
-	mi := &file_creto_v1_erasure_proto_msgTypes[0]
+	mi := &file_creto_v1_erasure_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -46,7 +161,7 @@ func (x *FindCustomerRequestsRequest) String() string {
 func (*FindCustomerRequestsRequest) ProtoMessage() {}
 
 func (x *FindCustomerRequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_erasure_proto_msgTypes[0]
+	mi := &file_creto_v1_erasure_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -59,7 +174,7 @@ func (x *FindCustomerRequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCustomerRequestsRequest.ProtoReflect.Descriptor instead.
 func (*FindCustomerRequestsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_erasure_proto_rawDescGZIP(), []int{0}
+	return file_creto_v1_erasure_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FindCustomerRequestsRequest) GetTenant() []byte {
@@ -100,7 +215,7 @@ type FindCustomerRequestsResponse struct {
 
 func (x *FindCustomerRequestsResponse) Reset() {
 	*x = FindCustomerRequestsResponse{}
-	mi := &file_creto_v1_erasure_proto_msgTypes[1]
+	mi := &file_creto_v1_erasure_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -112,7 +227,7 @@ func (x *FindCustomerRequestsResponse) String() string {
 func (*FindCustomerRequestsResponse) ProtoMessage() {}
 
 func (x *FindCustomerRequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_erasure_proto_msgTypes[1]
+	mi := &file_creto_v1_erasure_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -125,7 +240,7 @@ func (x *FindCustomerRequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCustomerRequestsResponse.ProtoReflect.Descriptor instead.
 func (*FindCustomerRequestsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_erasure_proto_rawDescGZIP(), []int{1}
+	return file_creto_v1_erasure_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FindCustomerRequestsResponse) GetRequests() []uint64 {
@@ -167,7 +282,14 @@ var File_creto_v1_erasure_proto protoreflect.FileDescriptor
 
 const file_creto_v1_erasure_proto_rawDesc = "" +
 	"\n" +
-	"\x16creto/v1/erasure.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\x80\x01\n" +
+	"\x16creto/v1/erasure.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"X\n" +
+	"\x12PlanErasureRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
+	"\asubject\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\asubject\"i\n" +
+	"\x13PlanErasureResponse\x12\x16\n" +
+	"\x06erased\x18\x01 \x03(\tR\x06erased\x12\x12\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04kept\x12&\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x80\x01\n" +
 	"\x1bFindCustomerRequestsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\aaccount\x12\x1d\n" +
@@ -179,8 +301,9 @@ const file_creto_v1_erasure_proto_rawDesc = "" +
 	"\fnot_searched\x18\x03 \x03(\tR\vnotSearched\x12\x1d\n" +
 	"\n" +
 	"next_index\x18\x04 \x01(\x04R\tnextIndex\x12&\n" +
-	"\x04read\x18\x05 \x01(\v2\x12.creto.v1.ReadInfoR\x04read2w\n" +
-	"\x0eErasureService\x12e\n" +
+	"\x04read\x18\x05 \x01(\v2\x12.creto.v1.ReadInfoR\x04read2\xc3\x01\n" +
+	"\x0eErasureService\x12J\n" +
+	"\vPlanErasure\x12\x1c.creto.v1.PlanErasureRequest\x1a\x1d.creto.v1.PlanErasureResponse\x12e\n" +
 	"\x14FindCustomerRequests\x12%.creto.v1.FindCustomerRequestsRequest\x1a&.creto.v1.FindCustomerRequestsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
@@ -195,21 +318,26 @@ func file_creto_v1_erasure_proto_rawDescGZIP() []byte {
 	return file_creto_v1_erasure_proto_rawDescData
 }
 
-var file_creto_v1_erasure_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_creto_v1_erasure_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_creto_v1_erasure_proto_goTypes = []any{
-	(*FindCustomerRequestsRequest)(nil),  // 0: creto.v1.FindCustomerRequestsRequest
-	(*FindCustomerRequestsResponse)(nil), // 1: creto.v1.FindCustomerRequestsResponse
-	(*ReadInfo)(nil),                     // 2: creto.v1.ReadInfo
+	(*PlanErasureRequest)(nil),           // 0: creto.v1.PlanErasureRequest
+	(*PlanErasureResponse)(nil),          // 1: creto.v1.PlanErasureResponse
+	(*FindCustomerRequestsRequest)(nil),  // 2: creto.v1.FindCustomerRequestsRequest
+	(*FindCustomerRequestsResponse)(nil), // 3: creto.v1.FindCustomerRequestsResponse
+	(*ReadInfo)(nil),                     // 4: creto.v1.ReadInfo
 }
 var file_creto_v1_erasure_proto_depIdxs = []int32{
-	2, // 0: creto.v1.FindCustomerRequestsResponse.read:type_name -> creto.v1.ReadInfo
-	0, // 1: creto.v1.ErasureService.FindCustomerRequests:input_type -> creto.v1.FindCustomerRequestsRequest
-	1, // 2: creto.v1.ErasureService.FindCustomerRequests:output_type -> creto.v1.FindCustomerRequestsResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	4, // 0: creto.v1.PlanErasureResponse.read:type_name -> creto.v1.ReadInfo
+	4, // 1: creto.v1.FindCustomerRequestsResponse.read:type_name -> creto.v1.ReadInfo
+	0, // 2: creto.v1.ErasureService.PlanErasure:input_type -> creto.v1.PlanErasureRequest
+	2, // 3: creto.v1.ErasureService.FindCustomerRequests:input_type -> creto.v1.FindCustomerRequestsRequest
+	1, // 4: creto.v1.ErasureService.PlanErasure:output_type -> creto.v1.PlanErasureResponse
+	3, // 5: creto.v1.ErasureService.FindCustomerRequests:output_type -> creto.v1.FindCustomerRequestsResponse
+	4, // [4:6] is the sub-list for method output_type
+	2, // [2:4] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_erasure_proto_init() }
@@ -224,7 +352,7 @@ func file_creto_v1_erasure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_erasure_proto_rawDesc), len(file_creto_v1_erasure_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

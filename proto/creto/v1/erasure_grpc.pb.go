@@ -19,6 +19,7 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
+	ErasureService_PlanErasure_FullMethodName          = "/creto.v1.ErasureService/PlanErasure"
 	ErasureService_FindCustomerRequests_FullMethodName = "/creto.v1.ErasureService/FindCustomerRequests"
 )
 
@@ -26,8 +27,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ErasureService finds what the erasure of a subject does not reach by itself.
+// ErasureService prepares the erasure of a subject.
 type ErasureServiceClient interface {
+	// PlanErasure says what the erasure of a subject would take and leave. It returns none of that
+	// data, and fails with FAILED_PRECONDITION if the nodes would refuse the erasure.
+	PlanErasure(ctx context.Context, in *PlanErasureRequest, opts ...grpc.CallOption) (*PlanErasureResponse, error)
 	// FindCustomerRequests lists the approval requests that were made for a customer's account. It
 	// returns none of their content.
 	FindCustomerRequests(ctx context.Context, in *FindCustomerRequestsRequest, opts ...grpc.CallOption) (*FindCustomerRequestsResponse, error)
@@ -39,6 +43,16 @@ type erasureServiceClient struct {
 
 func NewErasureServiceClient(cc grpc.ClientConnInterface) ErasureServiceClient {
 	return &erasureServiceClient{cc}
+}
+
+func (c *erasureServiceClient) PlanErasure(ctx context.Context, in *PlanErasureRequest, opts ...grpc.CallOption) (*PlanErasureResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlanErasureResponse)
+	err := c.cc.Invoke(ctx, ErasureService_PlanErasure_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 func (c *erasureServiceClient) FindCustomerRequests(ctx context.Context, in *FindCustomerRequestsRequest, opts ...grpc.CallOption) (*FindCustomerRequestsResponse, error) {
@@ -55,8 +69,11 @@ func (c *erasureServiceClient) FindCustomerRequests(ctx context.Context, in *Fin
 // All implementations must embed UnimplementedErasureServiceServer
 // for forward compatibility.
 //
-// ErasureService finds what the erasure of a subject does not reach by itself.
+// ErasureService prepares the erasure of a subject.
 type ErasureServiceServer interface {
+	// PlanErasure says what the erasure of a subject would take and leave. It returns none of that
+	// data, and fails with FAILED_PRECONDITION if the nodes would refuse the erasure.
+	PlanErasure(context.Context, *PlanErasureRequest) (*PlanErasureResponse, error)
 	// FindCustomerRequests lists the approval requests that were made for a customer's account. It
 	// returns none of their content.
 	FindCustomerRequests(context.Context, *FindCustomerRequestsRequest) (*FindCustomerRequestsResponse, error)
@@ -70,6 +87,9 @@ type ErasureServiceServer interface {
 // pointer dereference when methods are called.
 type UnimplementedErasureServiceServer struct{}
 
+func (UnimplementedErasureServiceServer) PlanErasure(context.Context, *PlanErasureRequest) (*PlanErasureResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlanErasure not implemented")
+}
 func (UnimplementedErasureServiceServer) FindCustomerRequests(context.Context, *FindCustomerRequestsRequest) (*FindCustomerRequestsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindCustomerRequests not implemented")
 }
@@ -92,6 +112,24 @@ func RegisterErasureServiceServer(s grpc.ServiceRegistrar, srv ErasureServiceSer
 		t.testEmbeddedByValue()
 	}
 	s.RegisterService(&ErasureService_ServiceDesc, srv)
+}
+
+func _ErasureService_PlanErasure_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlanErasureRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ErasureServiceServer).PlanErasure(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ErasureService_PlanErasure_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ErasureServiceServer).PlanErasure(ctx, req.(*PlanErasureRequest))
+	}
+	return interceptor(ctx, in, info, handler)
 }
 
 func _ErasureService_FindCustomerRequests_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
@@ -119,6 +157,10 @@ var ErasureService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "creto.v1.ErasureService",
 	HandlerType: (*ErasureServiceServer)(nil),
 	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "PlanErasure",
+			Handler:    _ErasureService_PlanErasure_Handler,
+		},
 		{
 			MethodName: "FindCustomerRequests",
 			Handler:    _ErasureService_FindCustomerRequests_Handler,

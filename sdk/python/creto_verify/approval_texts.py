@@ -42,6 +42,7 @@ def _erasures(request: Request, entry: Entry) -> list[Entry]:
         for e in later
         if (e.kind == "identity.erase" and e.body.index == entry.index)
         or (e.kind == "admin.erase.subject" and (e.body.subject in event or e.body.subject == entry.delegation[0]))
+        or (e.kind == "system.erased.leaves" and entry.index in e.body.indices)
         or e.kind == "admin.erase.tenant"
     ]
 

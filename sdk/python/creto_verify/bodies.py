@@ -53,6 +53,7 @@ LAYOUTS = {
     "access.scim_member": """1 human:id 2 scim_group:any 3? member:bool 4? subject:digest
         5? group:text 6? groups:[text] 7? size:uint""",
     "admin.erase.subject": "1 subject:id",
+    "system.erased.leaves": "1 act:uint 2 indices:[uint]",
     "admin.erase.tenant": "1 tenant:id",
     "admin.retention.set": "1 classes:[retention]",
     "retention": "1 kind:uint 2 days:uint",
