@@ -173,16 +173,18 @@ func (c *markedCompany) work(t *testing.T) {
 func (c *markedCompany) erase(t *testing.T, subject, name string, listed ...string) {
 	t.Helper()
 	r := c.admin.send(t, "erase", "subject", name)
-	wantText(t, c.admin.read(t, r.page), listed...)
+	page := c.admin.read(t, r.page)
 	c.confirmFirst(t, r)
 	c.confirmSecond(t, r)
-	r.wantEnd(t, 0, listed...)
+	printed := r.end(t)
 	expect.Until(t, "the end of the erasure", func() bool {
 		return !strings.Contains(c.admin.creto(t, "erase", "status", "-o", "json"), "going through the log")
 	})
 	c.erased = append(c.erased, c.markers[subject]...)
 	delete(c.markers, subject)
 	c.check(t)
+	wantText(t, page, listed...)
+	wantText(t, printed.String(), append(listed, "Confirmed by")...)
 }
 
 // check searches every payload and addendum, and what only its own command can read.
