@@ -35,7 +35,7 @@ func TestLoginOutlastsAnOutageByEightHours(t *testing.T) {
 	}
 	f.want(f.renew(f.aged(token, 10*time.Minute)), 503, "temporarily_unavailable", "identity provider")
 
-	for status, code := range map[int]string{401: "invalid_client", 429: ""} {
+	for status, code := range map[int]string{400: "server_error", 401: "invalid_client", 429: ""} {
 		f.set(func() { f.reject = rejectPosts(status, code) })
 		f.want(f.renew(token), 503, "temporarily_unavailable", "")
 	}

@@ -38,7 +38,8 @@ func (e outageError) Unwrap() error { return e.error }
 // no outage. Neither is a rate limit or a canceled request, which a caller can cause.
 func IsOutage(err error) bool {
 	if answer, ok := errors.AsType[*Error](err); ok {
-		return answer.Temporary() && answer.Status != http.StatusTooManyRequests
+		// The code server_error is not enough: Okta sends it with 400 when a token hook refuses a person.
+		return answer.Status >= http.StatusInternalServerError || answer.Code == "temporarily_unavailable" && answer.Status != http.StatusTooManyRequests
 	}
 	return !errors.Is(err, context.Canceled) && (errors.As(err, new(outageError)) || errors.As(err, new(*url.Error)))
 }
