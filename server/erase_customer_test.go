@@ -45,13 +45,23 @@ func TestFindCustomerRequests(t *testing.T) {
 	})).GetDetail().GetApproval().GetRequestId()
 
 	req := &cretov1.FindCustomerRequestsRequest{Tenant: s.Tenant[:], Account: acme[:]}
-	for _, role := range []roles.Role{roles.Investigator, roles.Auditor, roles.Member} {
-		_, err := cretov1.NewErasureServiceClient(s.dial(0, s.newPerson(role.String(), role).session, false)).FindCustomerRequests(t.Context(), req)
+	plan := &cretov1.PlanErasureRequest{Tenant: s.Tenant[:], Subject: workload[:]}
+	for _, role := range []roles.Role{roles.Billing, roles.Approver, roles.Member} {
+		client := cretov1.NewErasureServiceClient(s.dial(0, s.newPerson(role.String(), role).session, false))
+		_, err := client.FindCustomerRequests(t.Context(), req)
 		if status.Code(err) != codes.PermissionDenied {
 			t.Errorf("%s: got %v, want a refusal", role, err)
 		}
+		if _, err := client.PlanErasure(t.Context(), plan); status.Code(err) != codes.PermissionDenied {
+			t.Errorf("%s: got %v, want no plan", role, err)
+		}
 	}
 	admin := cretov1.NewErasureServiceClient(s.dial(0, s.newPerson("admin", roles.TenantAdmin).session, false))
+	planned := must(admin.PlanErasure(t.Context(), plan))
+	asOfWhen(t, "PlanErasure", planned.GetRead(), true)
+	if got := strings.Join(planned.GetErased(), "\n"); !strings.Contains(got, "Arguments of tool calls and requests: ") {
+		t.Errorf("got the plan %q, want the account's tool calls", got)
+	}
 	var erasable, permanent []uint64
 	calls := 0
 	for calls == 0 || req.FromIndex != 0 {

@@ -92,9 +92,9 @@ var methods = map[string]rule{
 	cretov1.RetentionService_ListErasures_FullMethodName:     of(roles.LedgerRead),
 	cretov1.RetentionService_GetKeyEncryption_FullMethodName: accessOperator,
 
-	// With event.addenda, which a proposer lacks, that admits only a tenant admin; see more.
-	cretov1.ErasureService_FindCustomerRequests_FullMethodName: of(roles.ChangeRequest),
-	cretov1.ErasureService_PlanErasure_FullMethodName:          of(roles.ChangeRequest),
+	// They also need event.payload and event.addenda; see more.
+	cretov1.ErasureService_FindCustomerRequests_FullMethodName: of(roles.EventRead),
+	cretov1.ErasureService_PlanErasure_FullMethodName:          of(roles.EventRead),
 
 	cretov1.ArchiveService_WriteArchive_FullMethodName:   of(roles.LedgerRead), // and event.submit; see more
 	cretov1.ArchiveService_ForwardArchive_FullMethodName: accessNode,

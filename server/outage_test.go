@@ -307,6 +307,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "SupervisionService.ListSupervisionGaps", as: token, req: &cretov1.ListSupervisionGapsRequest{Tenant: tenant}},
 		{row: "ActivityService.SearchToolCalls", as: token, req: &cretov1.SearchToolCallsRequest{Tenant: tenant}},
 		{row: "ErasureService.FindCustomerRequests", as: token, req: &cretov1.FindCustomerRequestsRequest{Tenant: tenant, Account: tenant}},
+		{row: "ErasureService.PlanErasure", as: token, req: &cretov1.PlanErasureRequest{Tenant: tenant, Subject: tenant}},
 		{row: "ControlService.StateControlRecord", as: token, req: &cretov1.StateControlRecordRequest{Tenant: tenant}},
 		{row: "ControlService.ReadControlRecord", as: token, req: &cretov1.ReadControlRecordRequest{Tenant: tenant, ToTimeNs: 1}},
 		{row: "ChangeService.RequestChange", as: token, req: &cretov1.RequestChangeRequest{Tenant: tenant}},

@@ -138,6 +138,7 @@ var needsMore = map[string]string{
 	cretov1.SupervisionService_ListSupervisionGaps_FullMethodName: "TestSupervisionGaps",
 	cretov1.ActivityService_SearchToolCalls_FullMethodName:        "TestSearchToolCalls",
 	cretov1.ErasureService_FindCustomerRequests_FullMethodName:    "TestFindCustomerRequests",
+	cretov1.ErasureService_PlanErasure_FullMethodName:             "TestFindCustomerRequests",
 	cretov1.RetentionService_GetErasure_FullMethodName:            "TestErasureAndRotationOfACluster",
 	cretov1.SandboxService_GetSandbox_FullMethodName:              "sandbox: TestGetListAwait",
 	cretov1.SandboxService_AwaitSandbox_FullMethodName:            "sandbox: TestGetListAwait",

@@ -121,7 +121,7 @@ func (e *subjectErasure) printPlan(ctx context.Context, env *cmdenv.Env) error {
 			return err
 		})
 		if status.Code(err) == codes.PermissionDenied {
-			env.Infof("warning: what the erasure takes is not listed, because that needs a tenant admin's token")
+			env.Infof("warning: what the erasure takes is not listed, because your token cannot read personal data")
 			return nil
 		} else if err != nil {
 			return err
@@ -226,7 +226,8 @@ func findCustomerRequests(ctx context.Context, env *cmdenv.Env, account nhi.ID) 
 	case codes.OK:
 		env.Infof("Requests to erase with the account: %d. To erase another, run `creto erase request ID`.", len(view.Requests))
 	case codes.PermissionDenied:
-		env.Infof("warning: the customer's requests stay, because only a tenant admin can search them; repeat this as one, with WORKLOAD/customer:ID")
+		return view, exit.LocalError(errors.New("your token cannot read personal data, so the customer's requests cannot be found"),
+			"pass a tenant admin's token with --token-file")
 	default:
 		return view, fmt.Errorf("search the customer's requests: %w", err)
 	}
